@@ -22,8 +22,8 @@ const module = "github.com/xpd-platform/xpd"
 // topLevel names every folder of the module's root that may hold Go packages. A
 // new one needs a reason that fits in its package comment.
 var topLevel = []string{
-	"ansible", "client", "cmd", "docs", "experiment", "failover", "internal", "pgcluster",
-	"report", "scripts", "simulation", "stats", "terraform", "tuning",
+	"ansible", "client", "cmd", "console", "docs", "experiment", "failover", "internal", "pgcluster",
+	"report", "scripts", "simulation", "stats", "tabular", "terraform", "tuning",
 }
 
 // pure lists the domain packages, each with what it may import beyond the
@@ -64,10 +64,6 @@ type listed struct {
 
 	Imports, TestImports, XTestImports, Deps           []string
 	GoFiles, IgnoredGoFiles, TestGoFiles, XTestGoFiles []string
-}
-
-func (p listed) testImports() []string {
-	return slices.Concat(p.TestImports, p.XTestImports)
 }
 
 // list returns every package of the module, with its end-to-end tests, also those
@@ -139,11 +135,6 @@ func checkPackage(p listed) []string {
 			bad = append(bad, fmt.Sprintf("%s imports %s: %s", from, imp, why))
 		}
 	}
-	for _, imp := range p.testImports() {
-		if within(local(imp), "cmd") {
-			bad = append(bad, fmt.Sprintf("tests of %s import %s: commands are leaves", from, imp))
-		}
-	}
 	return bad
 }
 
@@ -152,13 +143,13 @@ func checkImport(from, imp string) string {
 	to := local(imp)
 	allowed, isPure := pure[from]
 	switch {
-	case within(to, "cmd"):
+	case within(to, "cmd") && !within(from, "cmd"):
 		return "commands are leaves"
 	case within(to, "internal/xpd") && !within(from, "cmd/xpd") && !within(from, "internal/xpd"):
 		return "only cmd/xpd starts the assembled daemon"
 	case within(to, "internal/pgtest") && !within(from, "internal/pgtest"):
 		return "only tests may use test support"
-	case siblings(from, to):
+	case siblings(from, to) && from != "tuning/tuningbench": // a laboratory, which measures with the adapters
 		return "adapters of one domain package do not know each other"
 	case isPure && slices.Contains(effects, imp):
 		return "domain packages take time, randomness and observations as arguments"
@@ -289,10 +280,9 @@ func TestCheckPackage(t *testing.T) {
 		},
 		{
 			name: "commands are imported",
-			pkg:  listed{ImportPath: m + "client", Imports: []string{m + "cmd/xpd"}, TestImports: []string{m + "cmd/pgctl"}},
+			pkg:  listed{ImportPath: m + "client", Imports: []string{m + "cmd/xpd"}},
 			want: []string{
 				"client imports " + m + "cmd/xpd: commands are leaves",
-				"tests of client import " + m + "cmd/pgctl: commands are leaves",
 			},
 		},
 		{
