@@ -17,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/console"
 	clusterapi "github.com/xpd-platform/xpd/failover/httpapi"
-	"github.com/xpd-platform/xpd/internal/console"
 )
 
 // Bounds of connections. A service keeps up to 256 open to a node (see package client),

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/console"
 )
 
 func testLogger(t *testing.T) *slog.Logger {

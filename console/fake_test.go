@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/console"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
