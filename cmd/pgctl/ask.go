@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
 // How long what is waited for, unless --timeout says otherwise.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/xpd-platform/xpd/internal/clientflags"
-	"github.com/xpd-platform/xpd/internal/version"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
 // Exit codes. The first four are those of status, for monitoring.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/clientflags"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 

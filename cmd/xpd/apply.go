@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/manifest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
-	"github.com/xpd-platform/xpd/internal/clientflags"
-	"github.com/xpd-platform/xpd/internal/manifest"
 )
 
 // validateCmd looks for mistakes in files, without a cluster.

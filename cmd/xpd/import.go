@@ -11,7 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
-	"github.com/xpd-platform/xpd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
 // exitRejected is the exit code of an import that left lines out.

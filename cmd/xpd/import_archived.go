@@ -9,7 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
-	"github.com/xpd-platform/xpd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/internal/months"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/xpd-platform/xpd/internal/clientflags"
-	"github.com/xpd-platform/xpd/internal/version"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
 // cli is the whole command line. Each command is a struct in a file of its own,

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/report/content"
 )
 

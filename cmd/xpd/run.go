@@ -16,9 +16,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/daemon"
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/flagfile"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/flagfile"
-	"github.com/xpd-platform/xpd/internal/xpd"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -39,7 +39,7 @@ type runCmd struct {
 	PGData       string            `name:"pg-data" env:"XPD_PG_DATA" type:"path" xor:"data" help:"PostgreSQL's data directory (default: pg/data in --dir)."`
 	Adopt        string            `env:"XPD_ADOPT" type:"path" xor:"data" help:"Take over the data directory of a PostgreSQL 15 that was set up without xpd, running or not; later it changes nothing."`
 	StopPostgres bool              `env:"XPD_STOP_POSTGRES" help:"Stop PostgreSQL on exit. Otherwise it runs on and the next xpd adopts it."`
-	Fence        xpd.FenceMode     `default:"auto" enum:"auto,always,off" env:"XPD_FENCE" help:"Close PostgreSQL when xpd is dead or hangs past its lease: where only the lease protects its commits (auto), whenever it is primary (always), or never (off)."`
+	Fence        daemon.FenceMode  `default:"auto" enum:"auto,always,off" env:"XPD_FENCE" help:"Close PostgreSQL when xpd is dead or hangs past its lease: where only the lease protects its commits (auto), whenever it is primary (always), or never (off)."`
 	Watchdog     string            `env:"XPD_WATCHDOG" type:"path" help:"Watchdog device that resets the host if a primary cannot be closed, such as /dev/watchdog."`
 	TLSDir       string            `name:"tls-dir" env:"XPD_TLS_DIR" type:"path" help:"Folder with this node's certificate, as xpd certs makes it: ca.crt, node.crt and node.key. Replaced files are taken without a restart."`
 	Tokens       string            `env:"XPD_TOKENS" type:"path" help:"File with the tokens of services and people, as xpd token makes it. Changes count within a second."`
@@ -108,12 +108,12 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	defer signal.Stop(reload)
 	command := []string{"/proc/self/exe", "fence"} // this program, also once it was replaced by another version
 	if c.Watchdog != "" {
-		if c.Fence == xpd.FenceOff {
+		if c.Fence == daemon.FenceOff {
 			return errors.New("--watchdog needs the fence, but that is off")
 		}
 		command = append(command, "--watchdog", c.Watchdog)
 	}
-	return xpd.Run(ctx, xpd.Options{
+	return daemon.Run(ctx, daemon.Options{
 		Fence: c.Fence, FenceCommand: command,
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret,
 		PGBin: c.PGBin, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare, PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,

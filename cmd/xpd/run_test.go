@@ -9,7 +9,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/xpd-platform/xpd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
 // TestRunConfig reads the file of the package with all that it suggests filled in.

@@ -145,7 +145,7 @@ func checkImport(from, imp string) string {
 	switch {
 	case within(to, "cmd") && !within(from, "cmd"):
 		return "commands are leaves"
-	case within(to, "internal/xpd") && !within(from, "cmd/xpd") && !within(from, "internal/xpd"):
+	case within(to, "cmd/xpd/internal/daemon") && !within(from, "cmd/xpd") && !within(from, "cmd/xpd/internal/daemon"):
 		return "only cmd/xpd starts the assembled daemon"
 	case within(to, "internal/pgtest") && !within(from, "internal/pgtest"):
 		return "only tests may use test support"
@@ -261,7 +261,7 @@ func TestCheckPackage(t *testing.T) {
 			name: "a package imports its own sub-folder, tests import a sibling",
 			pkg: listed{
 				ImportPath: m + "failover/raftstore", Imports: []string{m + "failover/raftstore/wire"},
-				XTestImports: []string{m + "failover/controller", m + "internal/pgtest", m + "internal/xpd"},
+				XTestImports: []string{m + "failover/controller", m + "internal/pgtest", m + "cmd/xpd/internal/daemon"},
 			},
 		},
 		{
@@ -271,12 +271,12 @@ func TestCheckPackage(t *testing.T) {
 		},
 		{
 			name: "the daemon is assembled elsewhere than in its command",
-			pkg:  listed{ImportPath: m + "cmd/pgctl", Imports: []string{m + "internal/xpd"}},
-			want: []string{"cmd/pgctl imports " + m + "internal/xpd: only cmd/xpd starts the assembled daemon"},
+			pkg:  listed{ImportPath: m + "cmd/pgctl", Imports: []string{m + "cmd/xpd/internal/daemon"}},
+			want: []string{"cmd/pgctl imports " + m + "cmd/xpd/internal/daemon: only cmd/xpd starts the assembled daemon"},
 		},
 		{
 			name: "the daemon is assembled in its command",
-			pkg:  listed{ImportPath: m + "cmd/xpd", Imports: []string{m + "internal/xpd"}},
+			pkg:  listed{ImportPath: m + "cmd/xpd", Imports: []string{m + "cmd/xpd/internal/daemon"}},
 		},
 		{
 			name: "commands are imported",

@@ -1,0 +1,71 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/hostfacts"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/agent"
+	"github.com/xpd-platform/xpd/tuning"
+)
+
+// facts are what this node's host has, and the settings of its own PostgreSQL.
+func (d *daemon) facts(ctx context.Context) (tuning.Facts, error) {
+	f := tuning.Facts{Node: d.Node}
+	local, ok := d.agent.(interface {
+		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
+	})
+	disks := d.agent.Report().Disks
+	i := slices.IndexFunc(disks, func(disk pgcluster.Disk) bool { return disk.Use == "data" })
+	if !ok || i < 0 {
+		return f, errWitness
+	}
+	c, err := local.ReadAs(ctx, agent.Database, agent.AdminRole)
+	if err != nil {
+		return f, err
+	}
+	defer c.Close(context.WithoutCancel(ctx))
+	if f.Settings, err = hostfacts.Settings(ctx, c); err != nil {
+		return f, err
+	}
+	f.Host, err = d.host(disks[i].Path)
+	return f, err
+}
+
+// host is this node's part of its host.
+func (o Options) host(data string) (tuning.Host, error) {
+	h, err := hostfacts.Read(data, filepath.Join(data, "pg_wal"))
+	share := max(1, o.HostShare)
+	h.Memory /= int64(share)
+	h.CPUs = max(1, h.CPUs/share)
+	return h, err
+}
+
+// initialSettings are what suits this node's part of its host.
+func (o Options) initialSettings(data string, chosen map[string]string) (map[string]string, error) {
+	h, err := o.host(data)
+	if err != nil {
+		return nil, err
+	}
+	all := tuning.Initial(h, chosen)
+	if !o.alone() {
+		// The PostgreSQL of another host may be built without lz4, and could not read this one's WAL.
+		delete(all, "wal_compression")
+	}
+	return all, nil
+}
+
+// alone reports whether the whole cluster is on this host.
+func (o Options) alone() bool {
+	n := 0
+	for _, m := range o.Members {
+		if m.Data() {
+			n++
+		}
+	}
+	return !o.Join && n <= o.HostShare
+}

@@ -1,0 +1,47 @@
+package daemon
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/tuning/queries"
+)
+
+// latencies are how long the API's requests took on this node, by method and route.
+func latencies(from prometheus.Gatherer) ([]queries.Latency, error) {
+	families, err := from.Gather()
+	if err != nil {
+		return nil, err
+	}
+	byRoute := map[string]*queries.Latency{}
+	var order []string
+	for _, f := range families {
+		if f.GetName() != "xpd_http_request_duration_seconds" {
+			continue
+		}
+		for _, m := range f.GetMetric() {
+			labels := map[string]string{}
+			for _, l := range m.GetLabel() {
+				labels[l.GetName()] = l.GetValue()
+			}
+			name := labels["method"] + " " + labels["route"]
+			l, known := byRoute[name]
+			if !known {
+				l = &queries.Latency{Route: name}
+				byRoute[name], order = l, append(order, name)
+			}
+			before := uint64(0)
+			for i, b := range m.GetHistogram().GetBucket() {
+				if i == len(l.Counts) {
+					l.Upper, l.Counts = append(l.Upper, b.GetUpperBound()), append(l.Counts, 0)
+				}
+				l.Counts[i] += b.GetCumulativeCount() - before
+				before = b.GetCumulativeCount()
+			}
+		}
+	}
+	out := make([]queries.Latency, 0, len(order))
+	for _, name := range order {
+		out = append(out, *byRoute[name])
+	}
+	return out, nil
+}

@@ -1,0 +1,70 @@
+package daemon
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Generators of Go code name a constant for each value of an enum and a type for each
+// component. One name for both does not compile.
+func TestHandler_openAPINamesNothingTwice(t *testing.T) {
+	t.Parallel()
+	srv := httptest.NewServer(newDaemon(t).handler())
+	defer srv.Close()
+	resp, err := http.Get(srv.URL + "/openapi.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var doc map[string]any
+	if err := json.NewDecoder(resp.Body).Decode(&doc); err != nil {
+		t.Fatal(err)
+	}
+	components, ok := doc["components"].(map[string]any)
+	if !ok {
+		t.Fatalf("the document has no components: %v", doc["components"])
+	}
+	types := map[string]string{}
+	for kind, named := range components {
+		for name := range named.(map[string]any) {
+			types[name] = kind
+		}
+	}
+	word := regexp.MustCompile(`[A-Za-z0-9]+`)
+	for _, value := range enumValues(doc) {
+		var name strings.Builder
+		for _, w := range word.FindAllString(value, -1) {
+			name.WriteString(strings.ToUpper(w[:1]) + w[1:])
+		}
+		if kind, taken := types[name.String()]; taken {
+			t.Errorf("%q of an enum has the name of %s in %s: call that otherwise", value, name.String(), kind)
+		}
+	}
+}
+
+// enumValues returns every text that an enum in v allows.
+func enumValues(v any) []string {
+	var values []string
+	switch x := v.(type) {
+	case []any:
+		for _, e := range x {
+			values = append(values, enumValues(e)...)
+		}
+	case map[string]any:
+		if enum, ok := x["enum"].([]any); ok {
+			for _, e := range enum {
+				if text, ok := e.(string); ok {
+					values = append(values, text)
+				}
+			}
+		}
+		for _, e := range x {
+			values = append(values, enumValues(e)...)
+		}
+	}
+	return values
+}

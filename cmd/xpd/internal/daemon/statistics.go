@@ -1,0 +1,25 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/hostfacts"
+	"github.com/xpd-platform/xpd/internal/pgfacts"
+	"github.com/xpd-platform/xpd/pgcluster/agent"
+	"github.com/xpd-platform/xpd/tuning/checks"
+)
+
+// statistics are what this node's own PostgreSQL has counted, be it primary or standby.
+func (d *daemon) statistics(ctx context.Context) (checks.Facts, error) {
+	local, ok := d.agent.(interface {
+		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
+	})
+	if !ok {
+		return checks.Facts{}, errWitness
+	}
+	f, err := pgfacts.Reader{Connect: local.ReadAs, Admin: agent.AdminRole, Lobby: agent.Database}.Read(ctx)
+	f.Node, f.Host = d.Node, hostfacts.Counters()
+	return f, err
+}

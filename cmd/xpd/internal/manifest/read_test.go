@@ -1,0 +1,111 @@
+package manifest_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/xpd-platform/xpd/cmd/xpd/internal/manifest"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/targeting"
+)
+
+const shop = `# what the shop tries
+layers:
+  - {key: page, unit_type: user}
+segments:
+  - key: staff
+    rule: email.endsWith("@shop.example")
+experiments:
+  - key: button
+    layer: page
+    slots: [{from: 0, to: 5000}]
+    eligible: '!segment("staff")'
+    start: 2026-05-04T08:00:00Z
+    treatments:
+      - &blue {key: blue, control: true, weight: 1, values: {button: blue, ratio: 1.0, columns: 4, on: yes}}
+      - key: green
+        weight: 1
+        values: {button: green, ratio: 1.5, columns: 0x10, on: "no"}
+    state: running
+`
+
+func write(t *testing.T, files map[string]string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func TestRead(t *testing.T) {
+	t.Parallel()
+	crlf := "\ufeff" + strings.ReplaceAll(shop, "\n", "\r\n")
+	for name, text := range map[string]string{"as it is": shop, "as Windows saves it": crlf} {
+		dir := write(t, map[string]string{"a/shop.yaml": text, ".git/x.yaml": "nonsense", "README.md": "nonsense"})
+		got, problems := manifest.Read([]string{dir}, targeting.Rules())
+		if len(problems) > 0 {
+			t.Fatalf("%s: %v", name, problems)
+		}
+		if len(got.Layers) != 1 || len(got.Segments) != 1 || len(got.Experiments) != 1 {
+			t.Fatalf("%s: read %+v", name, got)
+		}
+		e := got.Experiments[0]
+		want := map[string]experiment.Value{
+			"button": experiment.StringValue("green"), "ratio": experiment.FloatValue(1.5),
+			"columns": experiment.IntValue(16), "on": experiment.StringValue("no"),
+		}
+		if diff := cmp.Diff(want, e.Treatments[1].Values); diff != "" {
+			t.Errorf("%s: values (-want +got):\n%s", name, diff)
+		}
+		if e.State != experiment.StateRunning || e.Start == nil || e.Treatments[0].Values["ratio"] != experiment.FloatValue(1) {
+			t.Errorf("%s: read %+v", name, e)
+		}
+	}
+}
+
+// Each mistake is told with its line, and all of them at once.
+func TestRead_problems(t *testing.T) {
+	t.Parallel()
+	tests := map[string]struct{ old, new, want string }{
+		"a weight":          {"weight: 1\n", "weight: -1\n", "shop.yaml:16: treatments[1].weight: must be between"},
+		"a weight is text":  {"weight: 1\n", "weight: one\n", "shop.yaml:16: treatments.weight:"},
+		"a wrong name":      {"layer: page", "layr: page", "shop.yaml:9: layr:"},
+		"a time":            {"2026-05-04T08:00:00Z", "tomorrow", "shop.yaml:12: start:"},
+		"a rule":            {`'!segment("staff")'`, `country = "DE"`, "shop.yaml:11: eligible:"},
+		"a state":           {"state: running", "state: walking", "shop.yaml:18: state: unknown value"},
+		"a list":            {"experiments:", "experiment:", "shop.yaml:7: experiment: is none of layers, domains"},
+		"a rule of segment": {`email.endsWith("@shop.example")`, "email.endsWith(", "shop.yaml:6: rule:"},
+		"twice":             {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is declared in"},
+		"no YAML":           {"layers:\n", "layers: [\n", "shop.yaml:"},
+		"a tab":             {"    layer: page", "\tlayer: page", "shop.yaml:"},
+		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: key is there twice"},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if !strings.Contains(shop, tt.old) {
+				t.Fatalf("%q is not in the sample", tt.old)
+			}
+			dir := write(t, map[string]string{"shop.yaml": strings.Replace(shop, tt.old, tt.new, 1)})
+			_, problems := manifest.Read([]string{dir}, targeting.Rules())
+			var all []string
+			for _, p := range problems {
+				all = append(all, strings.TrimPrefix(p.Error(), dir+"/"))
+			}
+			if len(all) == 0 || !strings.HasPrefix(all[0], tt.want) {
+				t.Errorf("problems: %q, want %q", all, tt.want)
+			}
+		})
+	}
+}
