@@ -18,7 +18,7 @@
 //	request_*.go   what people ask for, and why it is refused
 //	assess*.go     the facts that people are told; plan*.go what a change of primary would do
 //
-// Package internal/explain has the words for both.
+// Package failover/explain has the words for both.
 //
 // # Safety
 //

@@ -3,7 +3,7 @@ package failover
 import (
 	"slices"
 
-	"github.com/xpd-platform/xpd/internal/explain"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 

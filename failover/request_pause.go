@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/explain"
+	"github.com/xpd-platform/xpd/failover/explain"
 )
 
 // maxPause bounds a pause: one that was forgotten must not leave a cluster without

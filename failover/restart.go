@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/explain"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/explain"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/tuning"
 )
 

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/explain"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/queries"
 )

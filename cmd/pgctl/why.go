@@ -12,7 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/explain"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 

@@ -30,7 +30,7 @@ var topLevel = []string{
 // standard library. An entry that ends in a slash allows all packages below it.
 var pure = map[string][]string{
 	"experiment": {module + "/experiment/internal/bucketing"},
-	"failover":   {module + "/pgcluster", module + "/internal/explain"},
+	"failover":   {module + "/pgcluster", module + "/failover/explain"},
 	"pgcluster":  nil,
 	"stats":      {"gonum.org/v1/gonum/", module + "/stats/figure"},
 	"tuning":     {module + "/pgcluster"},
@@ -41,7 +41,7 @@ var pure = map[string][]string{
 	"tuning/queries":        {module + "/pgcluster", module + "/tuning/internal/spare"},
 	"tuning/internal/spare": nil,
 
-	"internal/explain": {module + "/pgcluster"},
+	"failover/explain": {module + "/pgcluster"},
 
 	// The oracle must not know how package experiment decides.
 	"simulation/oracle": {module + "/client", module + "/report/content", module + "/simulation/world", "gonum.org/v1/gonum/"},

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/xpd-platform/xpd/internal/folder"
+	"github.com/xpd-platform/xpd/failover/folder"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
