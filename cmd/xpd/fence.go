@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/xpd-platform/xpd/failover/lease"
-	"github.com/xpd-platform/xpd/internal/fence"
+	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
 // fenceCmd is the helper of xpd run, which starts it.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/xpd-platform/xpd/internal/fence"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
 // FenceMode says when PostgreSQL is closed because its xpd is dead or hangs and the

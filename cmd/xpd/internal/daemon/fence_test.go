@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/fence"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
 func TestNewBeat(t *testing.T) {

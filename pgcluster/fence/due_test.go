@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/fence"
+	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
 func TestBeat_Due(t *testing.T) {

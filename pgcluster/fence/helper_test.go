@@ -19,8 +19,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/failover/lease"
-	"github.com/xpd-platform/xpd/internal/fence"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
 const patience = 30 * time.Second
