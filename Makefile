@@ -150,7 +150,7 @@ bench-report: deps ## measure reports of a large experiment, from its events and
 bench-tuning: deps build ## measure whether settings of PostgreSQL help, side by side; at most 15 minutes; ONLY=partial-index, ROUNDS=6, EACH=45s to choose
 	@$(if $(and $(RECORD),$(ONLY)),$(error RECORD keeps a whole run: leave out ONLY))
 	@$(REACHABLE) $(if $(RECORD),,exec) bin/xpd bench-tuning $(if $(ONLY),--only='$(ONLY)') $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(EACH),--each=$(EACH)) \
-		$(if $(RECORD),--json >bin/measured.json && mv bin/measured.json tuning/ && go test ./internal/tuningbench ./cmd/pgctl -run '^Test(Page.*|Tune)$$' -update)
+		$(if $(RECORD),--json >bin/measured.json && mv bin/measured.json tuning/ && go test ./tuning/tuningbench ./cmd/pgctl -run '^Test(Page.*|Tune)$$' -update)
 
 .PHONY: clean
 clean: ## remove what build made; keeps .local/ (data) and .tools/

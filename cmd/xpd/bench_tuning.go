@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/tuningbench"
+	"github.com/xpd-platform/xpd/tuning/tuningbench"
 )
 
 // benchTuningCmd measures whether settings help.

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgexplain"
+	"github.com/xpd-platform/xpd/tuning/pgexplain"
 )
 
 // However many units and events there are, no statement of the store's lacks an index, and

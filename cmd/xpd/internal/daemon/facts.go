@@ -7,10 +7,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/hostfacts"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/tuning"
+	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
 // facts are what this node's host has, and the settings of its own PostgreSQL.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/pgexplain"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
+	"github.com/xpd-platform/xpd/tuning/pgexplain"
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 

@@ -5,10 +5,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/hostfacts"
-	"github.com/xpd-platform/xpd/internal/pgfacts"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/tuning/checks"
+	"github.com/xpd-platform/xpd/tuning/hostfacts"
+	"github.com/xpd-platform/xpd/tuning/pgfacts"
 )
 
 // statistics are what this node's own PostgreSQL has counted, be it primary or standby.

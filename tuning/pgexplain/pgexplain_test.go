@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/xpd-platform/xpd/internal/pgexplain"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/tuning/pgexplain"
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 

@@ -28,7 +28,7 @@ func read(t *testing.T, path string, v any) {
 func all(t *testing.T) []tuning.Recommendation {
 	t.Helper()
 	var settings map[string]tuning.Setting
-	read(t, "../../tuning/testdata/postgresql15.json", &settings)
+	read(t, "../testdata/postgresql15.json", &settings)
 	for name, s := range settings {
 		if name != "max_connections" {
 			s.Value = s.Max
@@ -64,7 +64,7 @@ func TestRecommendations_nameTheirExperiments(t *testing.T) {
 func TestPage_showsWhatIsRecorded(t *testing.T) {
 	t.Parallel()
 	var recorded Report
-	read(t, "../../tuning/measured.json", &recorded)
+	read(t, "../measured.json", &recorded)
 	for _, r := range recorded.Results {
 		if !slices.Contains(Names(), r.Name) {
 			t.Errorf("tuning/measured.json: there is no experiment %q: run make bench-tuning RECORD=1", r.Name)
@@ -85,7 +85,7 @@ func TestPage_showsWhatIsRecorded(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s shows something else than tuning/measured.json: run go test ./internal/tuningbench -run Page -update", page)
+		t.Fatalf("%s shows something else than tuning/measured.json: run go test ./tuning/tuningbench -run Page -update", page)
 	}
 	if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 		t.Fatal(err)

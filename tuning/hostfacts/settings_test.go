@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/xpd-platform/xpd/internal/hostfacts"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/tuning"
+	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
 // What the tests of package tuning take for PostgreSQL's settings is what it says of them.
@@ -23,7 +23,7 @@ func TestSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile("../../tuning/testdata/postgresql15.json")
+	text, err := os.ReadFile("../testdata/postgresql15.json")
 	if err != nil {
 		t.Fatal(err)
 	}

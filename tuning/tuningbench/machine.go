@@ -5,8 +5,8 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/xpd-platform/xpd/internal/hostfacts"
 	"github.com/xpd-platform/xpd/tuning"
+	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
 // look returns what this machine is, and what package tuning recommends for it.

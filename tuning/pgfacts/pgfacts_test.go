@@ -13,10 +13,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/pgfacts"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/checks"
+	"github.com/xpd-platform/xpd/tuning/pgfacts"
 )
 
 //go:embed testdata/provoke.sql
