@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // Assignments says how lines are read as assignments.

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // partOverhead is more than a row has in a part beyond what its line has: ids and numbers.

@@ -12,9 +12,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/cells"
 	"github.com/xpd-platform/xpd/internal/money"
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // Events says how lines are read as events. Each of Columns, and the money columns

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // Suffixes that name the files beside an input.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/cells"
 	"github.com/xpd-platform/xpd/internal/money"
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // moneyColumns read the purchase of a row. Numbers with a fraction are in major units,

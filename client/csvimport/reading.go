@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/cells"
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 // Reading decides what cells may leave open. The zero value decides nothing: an import

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // reject is a line that was left out.

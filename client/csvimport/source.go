@@ -8,7 +8,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/xpd-platform/xpd/internal/tabular"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
 // headBytes of an input identify it, with its size.

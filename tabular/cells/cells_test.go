@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/cells"
 	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
 func TestClock(t *testing.T) {
