@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/months"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 // Archive moves events out of the database by month, and back. All fields are required.

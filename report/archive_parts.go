@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/months"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 // plannedSQL has statements planned for the part that they are about, and other tables read by key.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dblock"
-	"github.com/xpd-platform/xpd/internal/months"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/months"
 	"github.com/xpd-platform/xpd/stats"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/months"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 // mover moves events from the service into files.

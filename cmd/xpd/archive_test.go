@@ -26,11 +26,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/months"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 	reportapi "github.com/xpd-platform/xpd/report/httpapi"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 // oldShop is a service whose events are some months old.

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
-	"github.com/xpd-platform/xpd/internal/months"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 // importArchivedCmd is the way back of archiveCmd.

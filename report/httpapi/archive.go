@@ -14,9 +14,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/months"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 //go:embed archive_openapi.json

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/watch"
 	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/autopause"
 )
 
 const (
@@ -23,7 +23,7 @@ func (c chores) here() bool {
 
 // watch pauses experiments that should not go on.
 func (c chores) watch(ctx context.Context) error {
-	return watch.Run(ctx, watch.Options{
+	return autopause.Run(ctx, autopause.Options{
 		Experiments: c.store, Report: c.reporter.Report, Every: watchEvery, Logger: c.Logger, Here: c.here,
 	})
 }

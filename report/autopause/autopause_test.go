@@ -1,4 +1,4 @@
-package watch_test
+package autopause_test
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/watch"
+	"github.com/xpd-platform/xpd/report/autopause"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -62,7 +62,7 @@ func TestWhy(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if got := watch.Why(tt.e, tt.r); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
+			if got := autopause.Why(tt.e, tt.r); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 				t.Errorf("Why() = %q, want %q", got, tt.want)
 			}
 		})
@@ -91,7 +91,7 @@ func TestRun(t *testing.T) {
 	o := one{ramped(), make(chan int64)}
 	done := make(chan error, 1)
 	go func() {
-		done <- watch.Run(ctx, watch.Options{
+		done <- autopause.Run(ctx, autopause.Options{
 			Experiments: o, Here: func() bool { return true }, Every: time.Millisecond, Logger: slog.New(slog.DiscardHandler),
 			Report: func(context.Context, string) (content.Report, error) { return found(40, 0), nil },
 		})

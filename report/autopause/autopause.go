@@ -1,10 +1,10 @@
-// Package watch pauses experiments that should not take more units by themselves: while
+// Package autopause pauses experiments that should not take more units by themselves: while
 // traffic grows by a ramp, if the units are split otherwise than the weights say or if a
 // guardrail is hurt, and in any case once an experiment has all the units that it wants.
 //
 // Paused, an experiment takes nobody new and units keep their treatments, so that a false
 // alarm costs time only.
-package watch
+package autopause
 
 import (
 	"context"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/xpd-platform/xpd/internal/months"
+	"github.com/xpd-platform/xpd/report/months"
 )
 
 func rows() []months.Row {
