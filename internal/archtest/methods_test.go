@@ -1,44 +1,53 @@
 package archtest
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path/filepath"
 	"strings"
 	"testing"
 )
 
 // maxMethods bounds a type: past it, nobody can tell which of its methods matter for a change.
+// Those that it gets by embedding count too.
 const maxMethods = 40
 
 // larger names the types that have more, and how many. A number here may only shrink.
 var larger = map[string]int{
 	"client.Client":                   61,
+	"cmd/xpd/internal/daemon.chores":  54,
+	"cmd/xpd/internal/daemon.daemon":  51,
+	"experiment/pgstore.Flags":        58,
 	"experiment/pgstore.Store":        57,
+	"failover.assessment":             84,
+	"failover.decision":               128,
+	"failover.draft":                  80,
+	"failover.planning":               144,
+	"failover.request":                138,
+	"failover.succession":             62,
+	"failover.trier":                  162,
+	"failover.upkeep":                 97,
 	"failover/failovertest.cluster":   68,
 	"failover/failovertest.node":      95,
 	"failover/httpapi.server":         52,
+	"failover/httpapi.trials":         56,
+	"pgcluster/agent.Agent":           118,
+	"pgcluster/agent.joiner":          112,
+	"pgcluster/agent.leader":          107,
+	"pgcluster/agent.node":            54,
+	"pgcluster/agent.observer":        64,
+	"pgcluster/agent.recruiter":       101,
+	"pgcluster/agent.server":          85,
+	"pgcluster/agent.takeover":        94,
 	"simulation/localcluster.Cluster": 55,
 }
 
 func TestMethodsOfTypes(t *testing.T) {
 	t.Parallel()
-	found := map[string]int{}
-	for _, p := range list(t) {
-		files := token.NewFileSet()
-		for _, name := range p.GoFiles {
-			file, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, decl := range file.Decls {
-				if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil {
-					found[strings.TrimPrefix(p.ImportPath, module+"/")+"."+receiver(f)]++
-				}
-			}
-		}
-	}
+	found := countMethods(t)
 	for name, n := range found {
 		if _, known := larger[name]; !known && n > maxMethods {
 			t.Errorf("%s has %d methods, at most %d: take out a type or a package", name, n, maxMethods)
@@ -56,21 +65,53 @@ func TestMethodsOfTypes(t *testing.T) {
 	}
 }
 
-// receiver returns the name of the type that has the method f.
-func receiver(f *ast.FuncDecl) string {
-	of := f.Recv.List[0].Type
-	for {
-		switch t := of.(type) {
-		case *ast.StarExpr:
-			of = t.X
-		case *ast.IndexExpr:
-			of = t.X
-		case *ast.IndexListExpr:
-			of = t.X
-		case *ast.Ident:
-			return t.Name
-		default:
-			return "?"
+// countMethods returns the size of the method set of each type of the module.
+func countMethods(t *testing.T) map[string]int {
+	t.Helper()
+	d := declarations{files: token.NewFileSet(), listed: map[string]listed{}, checked: map[string]*types.Package{}}
+	for _, p := range list(t) {
+		d.listed[p.ImportPath] = p
+	}
+	found := map[string]int{}
+	for path := range d.listed {
+		pkg, err := d.Import(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range pkg.Scope().Names() {
+			if of, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok && !of.IsAlias() {
+				found[strings.TrimPrefix(path, module+"/")+"."+name] = types.NewMethodSet(types.NewPointer(of.Type())).Len()
+			}
 		}
 	}
+	return found
+}
+
+// declarations imports the module's packages from their source. It leaves out other modules and
+// the standard library, so nothing has to be compiled, and their methods do not count.
+type declarations struct {
+	files   *token.FileSet
+	listed  map[string]listed
+	checked map[string]*types.Package
+}
+
+func (d declarations) Import(path string) (*types.Package, error) {
+	if pkg, ok := d.checked[path]; ok {
+		return pkg, nil
+	}
+	p, ok := d.listed[path]
+	if !ok {
+		return nil, fmt.Errorf("%s is not of this module", path)
+	}
+	var files []*ast.File
+	for _, name := range p.GoFiles {
+		file, err := parser.ParseFile(d.files, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file)
+	}
+	config := types.Config{Importer: d, IgnoreFuncBodies: true, Error: func(error) {}}
+	d.checked[path], _ = config.Check(path, d.files, files, nil) // it complains of what was left out
+	return d.checked[path], nil
 }
