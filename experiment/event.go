@@ -48,6 +48,39 @@ const (
 	maxPropertyBytes = 256
 )
 
+// The largest numbers that an event may carry, with either sign. They keep sums and squares
+// finite, and are far above any real order: MaxAmount is a trillion rupiah.
+const (
+	MaxAmount = 100_000_000_000_000 // of ItemsTotal and Discounts, in minor units
+	MaxValue  = 1e15
+)
+
+// Sender is the kind of token that sent an event, and so how far it can be trusted. Its
+// numbers are stored.
+type Sender int16
+
+// Senders, from the most trusted to the least.
+const (
+	SenderUnknown      Sender = 0 // an older xpd stored the event; NULL in the database
+	SenderServer       Sender = 1 // a server of the shop, or an import
+	SenderSignedPage   Sender = 2 // a page, for the unit that the shop's server signed
+	SenderUnsignedPage Sender = 3 // a page with the public token: anybody, about any unit
+)
+
+// String returns the name that the API uses, "" for SenderUnknown.
+func (s Sender) String() string {
+	switch s {
+	case SenderServer:
+		return "server"
+	case SenderSignedPage:
+		return "signed_page"
+	case SenderUnsignedPage:
+		return "unsigned_page"
+	case SenderUnknown:
+	}
+	return ""
+}
+
 // Event is something that a unit did. Money is in minor units of Currency.
 //
 // The purchases of a unit that name one Order are one order. The latest of them says what
@@ -62,6 +95,7 @@ type Event struct {
 	Discounts  *int64 // nil in a purchase: none
 	Currency   string
 	Order      string // id of a purchase's order; empty: one of its own
+	Sender     Sender // set by the service, never by the caller
 
 	// Properties say more about it, such as device.
 	Properties map[string]Value
