@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -88,7 +89,7 @@ func (v *visit) seeCluster() (clusterPage, error) {
 	for _, e := range slices.Backward(events) {
 		row := eventRow{Event: e, What: eventName(e), Phases: phases(e.Steps, e.At)}
 		if e.Took > 0 {
-			row.Took = shortly(e.Took)
+			row.Took = words.Elapsed(e.Took)
 		}
 		page.Events = append(page.Events, row)
 	}
@@ -135,12 +136,12 @@ func newNodeRow(c client.Cluster, n failover.NodeStatus) nodeRow {
 		row.Health = label{"critical", "⚠", n.State}
 	}
 	if n.Age >= 0 {
-		row.Seen = shortly(n.Age) + " ago"
+		row.Seen = words.Elapsed(n.Age) + " ago"
 	}
 	if n.Role == pgcluster.RoleStandby && n.Gap >= 0 {
-		row.Behind = size(n.Gap)
+		row.Behind = words.Size(n.Gap)
 		if n.Lag >= 0 {
-			row.Behind += ", " + shortly(n.Lag)
+			row.Behind += ", " + words.Elapsed(n.Lag)
 		}
 	}
 	switch n.Sync {
@@ -175,31 +176,11 @@ func phases(steps []failover.PhaseTime, end time.Time) string {
 		}
 		text := string(s.Phase)
 		if took := until.Sub(s.At); took > 0 {
-			text += " " + shortly(took)
+			text += " " + words.Elapsed(took)
 		}
 		out = append(out, text)
 	}
 	return strings.Join(out, ", ")
-}
-
-// shortly is a duration with as much of it as matters.
-func shortly(d time.Duration) string {
-	switch {
-	case d < 10*time.Second:
-		return fmt.Sprintf("%.1f s", d.Seconds())
-	case d < time.Minute:
-		return fmt.Sprintf("%.0f s", d.Seconds())
-	}
-	return span(d)
-}
-
-func size(bytes int64) string {
-	units := []string{"B", "kB", "MB", "GB"}
-	i := 0
-	for ; bytes >= 1024 && i < len(units)-1; i++ {
-		bytes /= 1024
-	}
-	return fmt.Sprintf("%d %s", bytes, units[i])
 }
 
 type switchoverPage struct {
@@ -240,7 +221,7 @@ func (v *visit) askSwitchover(status int, to pgcluster.NodeID, problem string) e
 		}
 		text := n.State
 		if n.Gap >= 0 {
-			text += ", " + size(n.Gap) + " behind"
+			text += ", " + words.Size(n.Gap) + " behind"
 		}
 		if n.Why != failover.WhyNone && n.Why != "" {
 			text += ": " + n.Why

@@ -25,7 +25,7 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 		})
 	}
 	for _, r := range d.Requires {
-		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: words(r.Treatments)})
+		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: splitList(r.Treatments)})
 	}
 	for i, m := range d.Metrics {
 		out.Metrics = append(out.Metrics, m.metric(bad, fmt.Sprintf("metrics[%d].", i)))
@@ -65,7 +65,7 @@ func (m metricDraft) metric(bad problems, field string) experiment.Metric {
 		Margin: bad.number(field+"margin", m.Margin) / 100, Per: m.Per, Quantile: bad.number(field+"quantile", m.Quantile),
 		CapQuantile: bad.number(field+"cap_quantile", m.CapQuantile), BaselineDays: int(bad.whole(field+"baseline_days", m.BaselineDays)),
 	}
-	if steps := words(m.Steps); len(steps) > 0 {
+	if steps := splitList(m.Steps); len(steps) > 0 {
 		out.Steps = (*experiment.Steps)(&steps)
 	}
 	if m.FromHours+m.ToHours != "" {

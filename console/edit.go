@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // formPage is the form about an experiment, with what is wrong in it or what it would do.
@@ -116,7 +117,7 @@ func newFormPage(d draft, was *client.Experiment, s surroundings) *formPage {
 			p.Types = append(p.Types, l.UnitType)
 		}
 		free := share(freeIn(l.Key, d.Key, s.all))
-		p.Places = append(p.Places, place{l.Key, fmt.Sprintf("%s (%s, %s free)", l.Key, many(l.UnitType), percent(free))})
+		p.Places = append(p.Places, place{l.Key, fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
 	}
 	for _, e := range s.all {
 		if e.Key != d.Key && e.State != experiment.StateArchived && (was == nil || e.Layer != was.Layer) {
@@ -322,7 +323,7 @@ func newPreview(p *formPage, def experiment.Definition, e client.Experiment, lay
 	out.Changes = nil // against nothing
 	units := "units"
 	if layer != nil {
-		units = many(layer.UnitType)
+		units = words.Plural(layer.UnitType)
 	}
 	weights := 0
 	for _, t := range def.Treatments {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // quickly bounds how long a page waits for its report. The script fetches one that takes longer.
@@ -92,7 +93,7 @@ func (p *experimentPage) describe(ctx context.Context, api *client.Client) error
 		return err
 	}
 	p.Unit = unitType(layers, p.Layer)
-	p.Units, p.Share = many(p.Unit), percent(share(p.Slots))
+	p.Units, p.Share = words.Plural(p.Unit), percent(share(p.Slots))
 	all, err := api.Experiments(ctx, "")
 	if err != nil {
 		return err
@@ -169,7 +170,7 @@ func (c *console) late(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Unit: layer.UnitType, Units: many(layer.UnitType), Problem: problem}
+	page := experimentPage{Experiment: e, Unit: layer.UnitType, Units: words.Plural(layer.UnitType), Problem: problem}
 	if r != nil {
 		page.Result = newResult(*r, layer.UnitType)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -56,7 +57,7 @@ func (c *console) experiments(v *visit) error {
 	page.Tabs = tabs(all, page.State)
 	for _, e := range all {
 		if inTab(e, page.State) {
-			page.Rows = append(page.Rows, listed{e, many(unitType(layers, e.Layer)), percent(share(e.Slots))})
+			page.Rows = append(page.Rows, listed{e, words.Plural(unitType(layers, e.Layer)), percent(share(e.Slots))})
 		}
 	}
 	slices.SortFunc(page.Rows, func(a, b listed) int {

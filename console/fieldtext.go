@@ -131,8 +131,8 @@ func levelsText(all []experiment.Value) string {
 	return strings.Join(lines, "\n")
 }
 
-// words reads a list of names, nil if there are none.
-func words(text string) []string {
+// splitList reads a list of names, nil if there are none.
+func splitList(text string) []string {
 	all := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 	if len(all) == 0 {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -50,7 +50,7 @@ func (c *console) figures(v *visit) error {
 		return err
 	}
 	page.Series, page.Charts = &s, charts(s)
-	table := s.Table(money.Plain)
+	table := s.Table(words.PlainAmount)
 	page.Head, page.Lines = table[0], table[1:]
 	for i, name := range page.Head {
 		page.Head[i] = sentenceCase(strings.ReplaceAll(name, "_", " "))

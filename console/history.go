@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -59,7 +60,7 @@ func (c *console) history(v *visit) error {
 	case err != nil:
 		return err
 	default:
-		page.fill(h, many(layer.UnitType))
+		page.fill(h, words.Plural(layer.UnitType))
 	}
 	if v.r.FormValue("part") != "" { // of the experiment's page
 		return v.fragment("history", page)
@@ -121,7 +122,7 @@ func (p *historyPage) countUnits(units string) {
 	for i, day := range p.Days {
 		for _, t := range day.Treatments {
 			s.Points = append(s.Points, content.SeriesPoint{Date: day.Date, Treatment: t.Treatment, Units: t.New})
-			p.Lines[i] = append(p.Lines[i], count(t.New))
+			p.Lines[i] = append(p.Lines[i], words.Count(t.New))
 			if i == 0 {
 				p.Head = append(p.Head, "New in "+t.Treatment)
 			}

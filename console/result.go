@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -95,7 +96,7 @@ func newResult(r content.Report, units string) *result {
 		{r.LeftOut.Excluded, "were taken out by hand, such as staff"},
 	} {
 		if n.count > 0 {
-			out.Notes = append(out.Notes, fmt.Sprintf("%s %s, and do not count.", count(n.count), n.what))
+			out.Notes = append(out.Notes, fmt.Sprintf("%s %s, and do not count.", words.Count(n.count), n.what))
 		}
 	}
 	return out
@@ -137,7 +138,7 @@ func (out *result) countUnits(units string) {
 	switch {
 	case r.SRM.Mismatch:
 		out.Split = fmt.Sprintf("The %s are not split as they should be. Something loses or adds %s of one treatment, such as a redirect or an error on one page. "+
-			"Find it before you believe any figure here.", many(units), many(units))
+			"Find it before you believe any figure here.", words.Plural(units), words.Plural(units))
 	case r.SRM.P.Defined:
 		out.Split = "The split is as it should be."
 	default:
@@ -195,7 +196,7 @@ func (v *metricView) compare(row *resultRow, r content.Report, m content.Metric,
 	if v.Percent {
 		effect, show = lift, roughly
 	}
-	row.Change, row.Interval, row.Chance = undefined, between(effect.Interval, show), chance(c.Decisive)
+	row.Change, row.Interval, row.Chance = undefined, between(effect.Interval, show), pValue(c.Decisive)
 	if effect.Estimate.Defined {
 		row.Change = signed(show(effect.Estimate.Value))
 	}
@@ -246,7 +247,7 @@ func (v *metricView) countSteps(m content.Metric, results []content.Result) {
 				continue
 			}
 			share := float64(o.Steps[i]) / float64(o.Units)
-			units := stepUnits{Treatment: o.Treatment, Text: fmt.Sprintf("%s (%s)", count(o.Steps[i]), percent(share)), Bar: pixel(stepWidth * share)}
+			units := stepUnits{Treatment: o.Treatment, Text: fmt.Sprintf("%s (%s)", words.Count(o.Steps[i]), percent(share)), Bar: pixel(stepWidth * share)}
 			if i > 0 && o.Steps[i-1] > 0 {
 				units.Next = percent(float64(o.Steps[i])/float64(o.Steps[i-1])) + " went on"
 			}
@@ -276,21 +277,21 @@ func whatIs(m content.Metric, currency, unit string) string {
 	}
 	switch m.Kind {
 	case experiment.MetricConversion:
-		return "Share of " + many(unit) + " with a " + m.Event + where
+		return "Share of " + words.Plural(unit) + " with a " + m.Event + where
 	case experiment.MetricRetention:
-		return "Share of " + many(unit) + " that came back, with a " + m.Event + where
+		return "Share of " + words.Plural(unit) + " that came back, with a " + m.Event + where
 	case experiment.MetricFunnel:
-		return "Share of " + many(unit) + " that took all steps up to " + m.Event + where
+		return "Share of " + words.Plural(unit) + " that took all steps up to " + m.Event + where
 	case experiment.MetricMean:
-		return "Value of " + many(m.Event) + where + " per " + per
+		return "Value of " + words.Plural(m.Event) + where + " per " + per
 	case experiment.MetricCount:
-		return "Number of " + many(m.Event) + where + " per " + per
+		return "Number of " + words.Plural(m.Event) + where + " per " + per
 	case experiment.MetricSales:
 		return "Sales per " + per + where + in
 	case experiment.MetricDiscounts:
 		return "Discounts per " + per + where + in
 	case experiment.MetricQuantile:
-		return "Quantile of the values of " + many(m.Event) + where
+		return "Quantile of the values of " + words.Plural(m.Event) + where
 	}
 	return string(m.Kind) + " of " + m.Event + where
 }

@@ -27,7 +27,7 @@ type stepWords struct {
 }
 
 func wordsOf(s client.Step) (stepWords, bool) {
-	words, ok := map[client.Step]stepWords{
+	texts, ok := map[client.Step]stepWords{
 		client.Start: {
 			"Start", "Start this experiment?",
 			"From now on everybody who comes and is meant to take part gets a treatment, and keeps it.", "It has started.",
@@ -54,7 +54,7 @@ func wordsOf(s client.Step) (stepWords, bool) {
 			"A new run has begun.",
 		},
 	}[s]
-	return words, ok
+	return texts, ok
 }
 
 // stepsFrom returns what can be done with an experiment, the most likely first.
@@ -80,8 +80,8 @@ func stepsFrom(e client.Experiment) []stepLink {
 	}
 	var links []stepLink
 	for i, s := range steps {
-		words, _ := wordsOf(s)
-		link := stepLink{Step: s, Name: words.Name}
+		texts, _ := wordsOf(s)
+		link := stepLink{Step: s, Name: texts.Name}
 		if i == 0 && (s == client.Start || s == client.Resume) {
 			link.Class = "primary"
 		}
@@ -196,7 +196,7 @@ func problemText(p *client.Problem) string {
 
 // doneText says what somebody has done, by the name that the address has for it.
 func doneText(name string) string {
-	words, _ := wordsOf(client.Step(name))
+	texts, _ := wordsOf(client.Step(name))
 	switch name {
 	case "created":
 		return "It is saved as a draft. Nobody gets anything until you start it."
@@ -205,5 +205,5 @@ func doneText(name string) string {
 	case "switchover":
 		return "The switchover has begun. This page shows how far it is."
 	}
-	return words.Done
+	return texts.Done
 }

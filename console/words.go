@@ -3,14 +3,13 @@ package console
 import (
 	"html/template"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -18,7 +17,7 @@ import (
 func functions(files static) template.FuncMap {
 	return template.FuncMap{
 		"static":   files.url,
-		"count":    count[int64],
+		"count":    words.Count[int64],
 		"sentence": sentence,
 		"unbroken": unbroken,
 		"state":    stateOf,
@@ -68,39 +67,7 @@ func (f frame) Day(t time.Time) moment {
 }
 
 // Since says how long ago t was.
-func (f frame) Since(t time.Time) string { return span(f.Now.Sub(t)) }
-
-// span is a duration in its largest unit.
-func span(d time.Duration) string {
-	for _, unit := range []struct {
-		size time.Duration
-		name string
-	}{{24 * time.Hour, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}} {
-		if n := int64(d / unit.size); n > 0 {
-			return plural(n, unit.name)
-		}
-	}
-	return plural(max(0, int64(d/time.Second)), "second")
-}
-
-// plural is a number with a word for what it counts.
-func plural(n int64, word string) string {
-	if n == 1 {
-		return "1 " + word
-	}
-	return count(n) + " " + many(word)
-}
-
-// many is the plural of a type of unit, as people have named it.
-func many(word string) string {
-	if stem, ok := strings.CutSuffix(word, "y"); ok && !strings.HasSuffix(stem, "a") && !strings.HasSuffix(stem, "e") && !strings.HasSuffix(stem, "o") {
-		return stem + "ies"
-	}
-	if strings.HasSuffix(word, "s") {
-		return word
-	}
-	return word + "s"
-}
+func (f frame) Since(t time.Time) string { return words.Span(f.Now.Sub(t)) }
 
 // sentence makes a message of the API one.
 func sentence(text string) string {
@@ -117,38 +84,19 @@ func sentence(text string) string {
 	return text + "."
 }
 
-// count groups digits by three.
-func count[T int | int64](n T) string {
-	digits := strconv.FormatInt(int64(n), 10)
-	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
-}
-
 const undefined = "–"
 
-// significant prints v with that many digits that tell something.
-func significant(v float64, digits int) string {
-	a := math.Abs(v)
-	if a >= math.Pow10(digits-1) {
-		return strings.Replace(count(int64(math.Round(v))), "-", "−", 1)
-	}
-	if a == 0 {
-		return "0"
-	}
-	places := digits - 1 - int(math.Floor(math.Log10(a)))
-	text := strconv.FormatFloat(v, 'f', min(places, 8), 64)
-	if strings.Contains(text, ".") {
-		text = strings.TrimRight(strings.TrimRight(text, "0"), ".")
-	}
-	return strings.Replace(text, "-", "−", 1)
+// typeset gives a figure a real minus sign, and keeps it on one line with its unit.
+func typeset(text string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(text, "-", "−"), " ", gap)
 }
+
+func significant(v float64, digits int) string { return typeset(words.Significant(v, digits)) }
 
 // gap stands between a number and its unit, so that they stay together.
 const gap = "\u00a0"
 
-func percent(v float64) string { return significant(100*v, 3) + gap + "%" }
+func percent(v float64) string { return typeset(words.Percent(v)) }
 
 // roughly is a share with as much of it as matters beside an interval.
 func roughly(v float64) string { return significant(100*v, 2) + gap + "%" }
@@ -168,20 +116,16 @@ func between(i figure.Interval, show func(float64) string) string {
 	return signed(show(i.Low)) + " to " + signed(show(i.High))
 }
 
-// chance is a p-value.
-func chance(p figure.Number) string {
-	switch {
-	case !p.Defined:
+func pValue(p figure.Number) string {
+	if !p.Defined {
 		return undefined
-	case p.Value < 0.0001:
-		return "< 0.0001"
 	}
-	return strconv.FormatFloat(p.Value, 'f', 4, 64)
+	return words.PValue(p.Value)
 }
 
 // amount is one in minor units with its currency.
 func amount(minor float64, currency string) string {
-	return strings.NewReplacer("-", "−", " ", gap).Replace(money.Format(int64(math.Round(minor)), currency))
+	return typeset(words.Money(int64(math.Round(minor)), currency))
 }
 
 // unbroken keeps the numbers of a report's answer with their units.

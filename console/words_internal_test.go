@@ -15,8 +15,6 @@ import (
 func TestWords(t *testing.T) {
 	t.Parallel()
 	for got, want := range map[string]string{
-		count(1234567):                            "1,234,567",
-		count(-1234):                              "-1,234",
 		significant(0.0123, 3):                    "0.0123",
 		significant(-12.345, 3):                   "−12.3",
 		significant(1234.5, 3):                    "1,235",
@@ -25,10 +23,6 @@ func TestWords(t *testing.T) {
 		roughly(-0.3333):                          "−33 %",
 		amount(123450, "EUR"):                     "1,234.50 EUR",
 		amount(-5, "JPY"):                         "−5 JPY",
-		many("company"):                           "companies",
-		many("day"):                               "days",
-		plural(1, "hour"):                         "1 hour",
-		span(50 * time.Hour):                      "2 days",
 		sentence("is wrong"):                      "Is wrong.",
 		sentence("big_gift has none"):             "big_gift has none.",
 		sentence("is it?"):                        "Is it?",

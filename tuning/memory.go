@@ -1,6 +1,10 @@
 package tuning
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
 
 // subject is what rules look at: the smallest host, what it is for, and how many may connect.
 type subject struct {
@@ -36,27 +40,27 @@ func memory(s subject) []proposal {
 	return []proposal{
 		{
 			"shared_buffers", size(rounded(shared)), "p95",
-			fmt.Sprintf("a quarter of the %s that PostgreSQL's host has: what is read often stays in memory", human(s.Memory)),
+			fmt.Sprintf("a quarter of the %s that PostgreSQL's host has: what is read often stays in memory", words.Size(s.Memory)),
 			"PostgreSQL's manual, 20.4", Documented,
 		},
 		{
 			"effective_cache_size", size(rounded(total * 3 / 4)), "p95",
-			fmt.Sprintf("three quarters of %s hold data, here or in the kernel's cache; the planner then trusts in indexes", human(s.Memory)),
+			fmt.Sprintf("three quarters of %s hold data, here or in the kernel's cache; the planner then trusts in indexes", words.Size(s.Memory)),
 			"PostgreSQL's manual, 20.7", Documented,
 		},
 		{
 			"maintenance_work_mem", size(rounded(maintain)), "",
-			fmt.Sprintf("a sixteenth of %s, at most 2 GB: indexes are built in fewer passes", human(s.Memory)),
+			fmt.Sprintf("a sixteenth of %s, at most 2 GB: indexes are built in fewer passes", words.Size(s.Memory)),
 			"pgtune", Documented,
 		},
 		{
 			"autovacuum_work_mem", size(rounded(vacuum)), "p99",
-			fmt.Sprintf("a twentieth of %s for %d workers: more than 1 GB each is not used", human(s.Memory), vacuums),
+			fmt.Sprintf("a twentieth of %s for %d workers: more than 1 GB each is not used", words.Size(s.Memory), vacuums),
 			"PostgreSQL's manual, 20.4", Documented,
 		},
 		{
 			"work_mem", size(rounded(each)), "p95",
-			fmt.Sprintf("%s are left for %d connections, of which three in ten sort or hash at one time", human(int64(left)), s.connections),
+			fmt.Sprintf("%s are left for %d connections, of which three in ten sort or hash at one time", words.Size(int64(left)), s.connections),
 			"pgtune", Heuristic,
 		},
 	}
@@ -84,15 +88,4 @@ func rounded(bytes float64) int64 {
 		}
 	}
 	return n / KiB * KiB
-}
-
-func human(bytes int64) string {
-	const enough = 10 // of a unit to leave out its fraction
-	if bytes >= enough*GiB {
-		return fmt.Sprintf("%d GB", bytes/GiB)
-	}
-	if bytes >= GiB {
-		return fmt.Sprintf("%.1f GB", float64(bytes)/float64(GiB))
-	}
-	return fmt.Sprintf("%d MB", bytes/MiB)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -274,9 +274,9 @@ func (p *eventParser) count(sourceID, id string) {
 }
 
 func describePurchase(e client.ImportedEvent) string {
-	text := money.Format(*e.ItemsTotal, e.Currency)
+	text := words.Money(*e.ItemsTotal, e.Currency)
 	if e.Discounts != nil && *e.Discounts != 0 {
-		text += " less " + money.Format(*e.Discounts, e.Currency)
+		text += " less " + words.Money(*e.Discounts, e.Currency)
 	}
 	return text
 }

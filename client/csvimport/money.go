@@ -7,7 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
@@ -236,7 +236,7 @@ func (m *moneyColumns) restate(fields []string) {
 			continue
 		}
 		if n, err := m.minor(a, ""); err == nil {
-			fields[place] = money.Plain(n, a.Currency)
+			fields[place] = words.PlainAmount(n, a.Currency)
 		}
 	}
 }

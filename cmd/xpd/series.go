@@ -10,7 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -66,9 +66,7 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 // printSeries prints a table with amounts as people write them.
 func printSeries(out io.Writer, s content.Series) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	table := s.Table(func(minor int64, currency string) string {
-		return strings.TrimSuffix(money.Format(minor, currency), " "+currency)
-	})
+	table := s.Table(words.Amount)
 	for i, line := range table {
 		text := strings.Join(line, "\t") + "\t"
 		if i == 0 {

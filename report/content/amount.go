@@ -2,9 +2,8 @@ package content
 
 import (
 	"math"
-	"strings"
 
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -29,18 +28,18 @@ func (m Metric) between(i figure.Interval) string {
 // columns. Of a few cents it keeps the digits that matter, as means differ by less than one.
 func amount(minor float64, currency string) string {
 	const width = 9
-	v := minor / math.Pow10(money.Digits(currency))
+	v := minor / math.Pow10(words.CurrencyDigits(currency))
 	if a := math.Abs(minor); a < 10 && a > 0 {
-		return significant(v, 3)
+		return words.Compact(v, 3)
 	}
 	if math.Abs(v) < 1e7 {
-		text := strings.TrimSuffix(money.Format(int64(math.Round(minor)), currency), " "+currency)
+		text := words.Amount(int64(math.Round(minor)), currency)
 		if len(text) <= width {
 			return text
 		}
-		if text = count(int64(math.Round(v))); len(text) <= width {
+		if text = words.Count(int64(math.Round(v))); len(text) <= width {
 			return text
 		}
 	}
-	return significant(v, 3)
+	return words.Compact(v, 3)
 }

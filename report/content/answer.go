@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -148,7 +148,7 @@ func (c contest) value(r Result) string {
 	case metric.Of(c.metric.Kind).Percent:
 		return percent(r.Value)
 	case c.metric.Currency != "" && r.Value.Defined:
-		return money.Format(int64(math.Round(r.Value.Value)), c.metric.Currency)
+		return words.Money(int64(math.Round(r.Value.Value)), c.metric.Currency)
 	}
 	return number(r.Value, 6)
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/internal/metric"
 )
 
@@ -73,7 +73,7 @@ func (m Metric) writeSteps(b *strings.Builder, results []Result) {
 		var of []string
 		for _, r := range results {
 			if i < len(r.Steps) {
-				of = append(of, count(r.Steps[i])+" of "+r.Treatment)
+				of = append(of, words.Count(r.Steps[i])+" of "+r.Treatment)
 			}
 		}
 		writeParagraph(b, "  ", step+": "+strings.Join(of, ", "))
@@ -88,7 +88,7 @@ func (m Metric) writeCapped(b *strings.Builder, results []Result) {
 	var of []string
 	for _, r := range results {
 		if r.Capped > 0 {
-			of = append(of, count(r.Capped)+" of "+r.Treatment)
+			of = append(of, words.Count(r.Capped)+" of "+r.Treatment)
 		}
 	}
 	if len(of) == 0 {
@@ -96,10 +96,10 @@ func (m Metric) writeCapped(b *strings.Builder, results []Result) {
 	}
 	at := exact(*m.Cap)
 	if m.DefinedAs != nil && m.DefinedAs.CapQuantile != 0 {
-		at = significant(*m.Cap, 6)
+		at = words.Compact(*m.Cap, 6)
 	}
 	if m.Currency != "" {
-		at = money.Format(int64(math.Round(*m.Cap)), m.Currency)
+		at = words.Money(int64(math.Round(*m.Cap)), m.Currency)
 	}
 	writeParagraph(b, "  ", "units capped at "+at+": "+strings.Join(of, ", "))
 }
@@ -107,7 +107,7 @@ func (m Metric) writeCapped(b *strings.Builder, results []Result) {
 // exact prints what people wrote as they did, but for the groups of digits.
 func exact(v float64) string {
 	if v == math.Trunc(v) && math.Abs(v) < 1e15 {
-		return count(int64(v))
+		return words.Count(int64(v))
 	}
 	return strconv.FormatFloat(v, 'g', -1, 64)
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // SplitText says when the split broke, or returns "".
@@ -43,7 +45,7 @@ func (h History) WriteText(w io.Writer) error {
 		}
 		fmt.Fprint(table, day.Date)
 		for _, t := range day.Treatments {
-			fmt.Fprintf(table, "\t%s", count(t.New))
+			fmt.Fprintf(table, "\t%s", words.Count(t.New))
 		}
 		fmt.Fprintln(table)
 	}

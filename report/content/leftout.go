@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // writeLeftOut names the units that are not counted.
@@ -60,19 +62,11 @@ func writeList(b *strings.Builder, label string, items []item) {
 			i.name = strings.Replace(i.name, "s ", " ", 1)
 		}
 		if i.n > 0 {
-			fmt.Fprintf(b, "%s%s %s\n", label, count(i.n), i.name)
+			fmt.Fprintf(b, "%s%s %s\n", label, words.Count(i.n), i.name)
 		}
 	}
 }
 
-// spanText is a span without the units that are zero.
 func spanText(seconds float64) string {
-	text := time.Duration(seconds * float64(time.Second)).String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
+	return words.ExactSpan(time.Duration(seconds * float64(time.Second)))
 }

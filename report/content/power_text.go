@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -18,7 +19,7 @@ func Advise(p Power) string {
 	switch {
 	case once.Days == nil:
 		return fmt.Sprintf("Not within a year: %s asks for %s units, and %s come in %s. %s", lift, unitsText(once),
-			count(p.last().Units), weeksText(p.last().Days), p.remedy())
+			words.Count(p.last().Units), weeksText(p.last().Days), p.remedy())
 	case watched.Days == nil:
 		return fmt.Sprintf("To see %s, let it run for %s and judge it once, when the run is over (fixed_horizon). To look at any time would take more than a year.",
 			lift, daysText(*once.Days))
@@ -68,7 +69,7 @@ func (p Power) WriteText(w io.Writer) error {
 	writeParagraph(&b, "", p.Question.assumed())
 	fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "smallest lift", "units", "any time", "judged once")
 	for _, a := range p.After {
-		fmt.Fprintf(&b, "%-26s %12s %14s %14s\n", "after "+weeksText(a.Days), count(a.Units), percent(a.Watched), percent(a.FixedHorizon))
+		fmt.Fprintf(&b, "%-26s %12s %14s %14s\n", "after "+weeksText(a.Days), words.Count(a.Units), percent(a.Watched), percent(a.FixedHorizon))
 	}
 	if p.Question.Lift != 0 {
 		fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "for a lift of "+percent(p.Plan.Watched.Lift), "", "any time", "judged once")
@@ -112,24 +113,24 @@ func (q PowerQuery) assumed() string {
 	var of []string
 	switch {
 	case q.UnitsPerDay != 0 && q.Experiment == "":
-		of = append(of, "For "+significant(q.UnitsPerDay, 6)+" new units a day")
+		of = append(of, "For "+words.Compact(q.UnitsPerDay, 6)+" new units a day")
 	case q.Metric != "":
 		of = append(of, "For "+q.Metric+" as in "+q.Experiment)
 	default:
 		of = append(of, "As in "+q.Experiment)
 	}
 	if q.UnitsPerDay != 0 && q.Experiment != "" {
-		of = append(of, significant(q.UnitsPerDay, 6)+" new units a day")
+		of = append(of, words.Compact(q.UnitsPerDay, 6)+" new units a day")
 	}
 	switch {
 	case q.Rate != nil:
 		of = append(of, percent(figure.Of(*q.Rate))+" of the control convert")
 	case q.Mean != nil && q.SD != nil:
-		of = append(of, "the control has a mean of "+significant(*q.Mean, 4)+" with a standard deviation of "+significant(*q.SD, 4))
+		of = append(of, "the control has a mean of "+words.Compact(*q.Mean, 4)+" with a standard deviation of "+words.Compact(*q.SD, 4))
 	}
 	weights := make([]string, len(q.Weights))
 	for i, w := range q.Weights {
-		weights[i] = count(int64(w))
+		weights[i] = words.Count(int64(w))
 	}
 	of = append(of, "weights "+strings.Join(weights, ":"), percent(figure.Of(q.Traffic))+" of the layer's traffic")
 	if q.Goals > 1 {
@@ -138,24 +139,13 @@ func (q PowerQuery) assumed() string {
 	return strings.Join(of, ", ") + ". An effect that is there is seen with a chance of " + percent(figure.Of(q.Power)) + "."
 }
 
-func daysText(n int) string {
-	if n == 1 {
-		return "1 day"
-	}
-	return fmt.Sprintf("%d days", n)
-}
+func daysText(n int) string { return words.Counted(n, "day") }
 
-// weeksText is for what is told of whole weeks.
-func weeksText(days int) string {
-	if days == 7 {
-		return "1 week"
-	}
-	return fmt.Sprintf("%d weeks", days/7)
-}
+func weeksText(days int) string { return words.Counted(days/7, "week") }
 
 func unitsText(p PowerPlan) string {
 	if p.Units == nil {
 		return undefined
 	}
-	return count(*p.Units)
+	return words.Count(*p.Units)
 }

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -40,7 +39,7 @@ func (r Report) WriteText(w io.Writer) error {
 		if t.Control {
 			name += " (control)"
 		}
-		fmt.Fprintf(&b, "%-*s %9s %11s %11s\n", nameWidth+10, name, count(int64(t.Weight)), count(t.Assigned), count(t.Exposed))
+		fmt.Fprintf(&b, "%-*s %9s %11s %11s\n", nameWidth+10, name, words.Count(int64(t.Weight)), words.Count(t.Assigned), words.Count(t.Exposed))
 	}
 	r.writeLeftOut(&b)
 	r.writeEdits(&b)
@@ -146,7 +145,7 @@ func (m Metric) writeResults(b *strings.Builder, results []Result, by Method, co
 	fmt.Fprintf(b, "%-*s %9s %9s %10s %-23s %7s\n", nameWidth, "treatment", "units", strings.TrimSpace(metric.Of(m.Kind).Heading+" "+m.Currency),
 		"difference", fmt.Sprintf("%g %% interval", confidence), "p")
 	for _, r := range results {
-		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(r.Treatment, nameWidth), count(r.Units), m.figure(r.Value, 6))
+		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(r.Treatment, nameWidth), words.Count(r.Units), m.figure(r.Value, 6))
 		if c := r.Comparison; c != nil {
 			effect, lift, p := c.Shown(by)
 			fmt.Fprintf(b, " %10s %-23s %7s\n", m.figure(effect.Estimate, 4), m.between(effect.Interval), pValue(p))
@@ -182,43 +181,20 @@ func shorten(s string, width int) string {
 	return string([]rune(s)[:width-1]) + "…"
 }
 
-// count groups digits by three.
-func count(n int64) string {
-	digits := strconv.FormatInt(n, 10)
-	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
-}
-
 const undefined = "-"
 
 func number(n figure.Number, digits int) string {
 	if !n.Defined {
 		return undefined
 	}
-	return significant(n.Value, digits)
-}
-
-// significant prints v with that many significant digits: a whole number with more
-// of them in full, unless it is too wide for a column, where as for tiny numbers
-// four digits and an exponent must do.
-func significant(v float64, digits int) string {
-	a := math.Abs(v)
-	if a >= math.Pow10(digits) && a < min(1e7, math.Pow10(digits+3)) {
-		return count(int64(math.Round(v)))
-	}
-	if a >= math.Pow10(digits) || a < 1e-4 {
-		digits = min(digits, 4)
-	}
-	return strconv.FormatFloat(v, 'g', digits, 64)
+	return words.Compact(n.Value, digits)
 }
 
 func percent(n figure.Number) string {
 	if !n.Defined {
 		return undefined
 	}
-	return significant(100*n.Value, 3) + " %"
+	return words.Percent(n.Value)
 }
 
 // interval prints i with its ends multiplied by scale.
@@ -226,15 +202,12 @@ func interval(i figure.Interval, scale float64, unit string) string {
 	if !i.Defined {
 		return undefined
 	}
-	return "[" + significant(scale*i.Low, 3) + unit + ", " + significant(scale*i.High, 3) + unit + "]"
+	return "[" + words.Compact(scale*i.Low, 3) + unit + ", " + words.Compact(scale*i.High, 3) + unit + "]"
 }
 
 func pValue(n figure.Number) string {
-	switch {
-	case !n.Defined:
+	if !n.Defined {
 		return undefined
-	case n.Value < 0.0001:
-		return "<0.0001"
 	}
-	return strconv.FormatFloat(n.Value, 'f', 4, 64)
+	return words.PValue(n.Value)
 }

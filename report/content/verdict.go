@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -123,7 +124,7 @@ func (m Metric) holds(c Comparison, by Method) bool {
 // roughly keeps two digits of a number that is no more certain.
 func roughly(v float64) string {
 	unit := math.Pow10(max(0, int(math.Log10(v))-1))
-	return count(int64(math.Ceil(v/unit) * unit))
+	return words.Count(int64(math.Ceil(v/unit) * unit))
 }
 
 // patience says with how many units the clearest difference would show, and when: intervals

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
@@ -115,7 +115,7 @@ func TestParseAmount(t *testing.T) {
 		if err == nil {
 			var n int64
 			if n, err = a.Minor(a.Currency, tt.major); err == nil {
-				got = money.Format(n, a.Currency)
+				got = words.Money(n, a.Currency)
 			}
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // Currency returns the code that a cell stands for, such as EUR for eur and €. It
@@ -70,7 +70,7 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 		}
 	}
 	d, err := ParseDecimal(number, mark)
-	if _, doubt := errors.AsType[*DoubtError](err); doubt && money.Digits(currency) != 3 {
+	if _, doubt := errors.AsType[*DoubtError](err); doubt && words.CurrencyDigits(currency) != 3 {
 		// No money has three digits behind its mark, so it is between thousands.
 		if mark = Comma; strings.Contains(number, ",") {
 			mark = Point
@@ -115,7 +115,7 @@ func (a Amount) Whole() bool {
 // Minor returns the amount in minor units of currency. A number without a fraction has
 // them already, unless major.
 func (a Amount) Minor(currency string, major bool) (int64, error) {
-	places := money.Digits(currency)
+	places := words.CurrencyDigits(currency)
 	if a.Whole() && !major {
 		places = 0
 	}

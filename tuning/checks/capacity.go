@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 func ofCapacity() []Check {
@@ -28,11 +30,11 @@ func numbers(f *found, _ Facts, d Database) {
 			s = Critical
 		}
 		if c.Table == "" || c.Type == "bigint" {
-			f.add(s, fmt.Sprintf("the sequence %s is at %s of %s (%s)", c.Sequence, count(c.Last), count(c.Most), percent(used)),
+			f.add(s, fmt.Sprintf("the sequence %s is at %s of %s (%s)", c.Sequence, words.Count(c.Last), words.Count(c.Most), words.Percent(used)),
 				"let it count further, if what takes its numbers can", fmt.Sprintf("ALTER SEQUENCE %s AS bigint NO MAXVALUE", c.Sequence))
 			continue
 		}
-		f.add(s, fmt.Sprintf("%s.%s is at %s of %s (%s); after that no row can be added", c.Table, c.Column, count(c.Last), count(c.Most), percent(used)),
+		f.add(s, fmt.Sprintf("%s.%s is at %s of %s (%s); after that no row can be added", c.Table, c.Column, words.Count(c.Last), words.Count(c.Most), words.Percent(used)),
 			"make it and what refers to it larger, which writes the table anew while it is locked; for a large one, fill a second column first",
 			fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE bigint", c.Table, c.Column), fmt.Sprintf("ALTER SEQUENCE %s AS bigint", c.Sequence))
 	}
@@ -45,12 +47,12 @@ func connections(f *found, n Facts) {
 		if used >= 0.9 {
 			s = Critical
 		}
-		f.add(s, fmt.Sprintf("%s of %s connections are taken", count(n.Server.Sessions), count(most)),
+		f.add(s, fmt.Sprintf("%s of %s connections are taken", words.Count(n.Server.Sessions), words.Count(most)),
 			fmt.Sprintf("have clients keep fewer, or share them through a pooler; or pgctl settings set max_connections=%d, then pgctl restart --all", 2*n.number("max_connections")))
 	}
 	for _, r := range n.Server.Roles {
 		if used := share(float64(r.Used), float64(r.Limit)); used >= 0.9 {
-			f.add(Warning, fmt.Sprintf("%s has %s of the %s connections that it may have", r.Role, count(r.Used), count(r.Limit)),
+			f.add(Warning, fmt.Sprintf("%s has %s of the %s connections that it may have", r.Role, words.Count(r.Used), words.Count(r.Limit)),
 				"have its clients keep fewer, or let it have more", fmt.Sprintf("ALTER ROLE %s CONNECTION LIMIT %d", r.Role, 2*r.Limit))
 		}
 	}
@@ -61,7 +63,7 @@ func shortSessions(f *found, p Facts, d Database) {
 	if often := float64(d.Sessions) / since.Seconds(); often < 1 || took >= 10 {
 		return
 	}
-	f.add(Notice, fmt.Sprintf("%s in %s, each for %.1f seconds: to connect costs more than most statements", plural(d.Sessions, "connection"), span(since), took),
+	f.add(Notice, fmt.Sprintf("%s in %s, each for %.1f seconds: to connect costs more than most statements", words.Counted(d.Sessions, "connection"), words.Span(since), took),
 		"have clients keep their connections (a pool), or put a pooler before PostgreSQL")
 }
 
@@ -76,7 +78,7 @@ func cacheMisses(f *found, n Facts) {
 			continue
 		}
 		f.place = d.Name
-		f.add(Notice, fmt.Sprintf("statements spent %s of their time reading from disk: %s of %s pages were not in memory", percent(waits), count(d.Read), count(d.Hit+d.Read)),
+		f.add(Notice, fmt.Sprintf("statements spent %s of their time reading from disk: %s of %s pages were not in memory", words.Percent(waits), words.Count(d.Read), words.Count(d.Hit+d.Read)),
 			"pgctl tune says what shared_buffers should be; missing indexes read much, too: pgctl tune checks missing-index")
 	}
 }
@@ -94,7 +96,7 @@ func temporaryFiles(f *found, n Facts) {
 			most = fmt.Sprintf("; the most by: %s", s.short())
 		}
 		f.place = d.Name
-		f.add(Notice, fmt.Sprintf("statements wrote %s to %s in %s, because work_mem did not hold what they sort or join%s", size(d.TempBytes), plural(d.TempFiles, "temporary file"), span(since), most),
+		f.add(Notice, fmt.Sprintf("statements wrote %s to %s in %s, because work_mem did not hold what they sort or join%s", words.Size(d.TempBytes), words.Counted(d.TempFiles, "temporary file"), words.Span(since), most),
 			fmt.Sprintf("give it to those that need it: SET work_mem = '%dMB' before them, or ALTER ROLE for whoever sends them", max(1, 4*n.number("work_mem")/1024)))
 	}
 }

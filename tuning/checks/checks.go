@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -167,7 +167,7 @@ func (f *found) ready(n Facts) bool {
 // oldEnough reports whether something has been counted for as long as the check needs.
 func (f *found) oldEnough(now, since time.Time) bool {
 	if now.Sub(since) < f.check.after {
-		f.cannot("it rests on what PostgreSQL has counted in " + span(f.check.after) + ", and it has counted for less")
+		f.cannot("it rests on what PostgreSQL has counted in " + words.Span(f.check.after) + ", and it has counted for less")
 		return false
 	}
 	return true
@@ -212,49 +212,7 @@ func (f *found) cannot(why string) {
 	}
 }
 
-// span shows a time in the largest unit that it has at least one of.
-func span(d time.Duration) string {
-	for _, u := range []struct {
-		name string
-		unit time.Duration
-	}{{"day", day}, {"hour", hour}, {"minute", time.Minute}} {
-		if n := int64(d / u.unit); n > 0 {
-			return plural(n, u.name)
-		}
-	}
-	return plural(int64(d/time.Second), "second")
-}
-
-func seconds(s float64) string { return span(time.Duration(s * float64(time.Second))) }
-
-func plural(n int64, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return count(n) + " " + what + "s"
-}
-
-// count shows a number with its thousands apart.
-func count(n int64) string {
-	s := fmt.Sprint(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
-
-// size shows bytes as people say them.
-func size(n int64) string {
-	const unit = 1024
-	f, names := float64(n), []string{"B", "kB", "MB", "GB", "TB"}
-	for f >= unit && len(names) > 1 {
-		f, names = f/unit, names[1:]
-	}
-	return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") + " " + names[0]
-}
-
-// percent shows a share.
-func percent(f float64) string { return fmt.Sprintf("%.0f %%", 100*f) } //nolint:mnd // that is what it means
+func seconds(s float64) string { return words.Span(time.Duration(s * float64(time.Second))) }
 
 // share returns a part of a whole, or 0 of nothing.
 func share(part, whole float64) float64 {

@@ -44,7 +44,7 @@ func TestJudge(t *testing.T) {
 		want   checks.Severity
 		says   string
 	}{
-		"wraparound": {func(_ *checks.Facts, d *checks.Database) { d.XIDAge = 1_700_000_000 }, checks.Critical, "79 %"},
+		"wraparound": {func(_ *checks.Facts, d *checks.Database) { d.XIDAge = 1_700_000_000 }, checks.Critical, "79.2 %"},
 		"vacuum-blocked": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Receivers = []checks.Receiver{{Name: "n2", Horizon: 5_000_000}}
 			f.Server.Slots = []checks.Slot{{Name: "old", Active: true, Horizon: 9_000_000}}
@@ -60,7 +60,7 @@ func TestJudge(t *testing.T) {
 			w := &f.Server.WAL
 			w.Bytes, w.Images = 2*gib, 200_000
 			f.Server.Settings["wal_compression"] = "off"
-		}, checks.Notice, "76 % of 2 GB"},
+		}, checks.Notice, "76.3 % of 2 GB"},
 		"connections":    {func(f *checks.Facts, _ *checks.Database) { f.Server.Sessions = 180 }, checks.Critical, "180 of 190"},
 		"short-sessions": {func(_ *checks.Facts, d *checks.Database) { d.Sessions, d.SessionTime = 9_000_000, 900_000 }, checks.Notice, "0.1 seconds"},
 		"cache-misses": {func(_ *checks.Facts, d *checks.Database) {

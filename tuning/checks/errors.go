@@ -1,6 +1,10 @@
 package checks
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
 
 func ofErrors() []Check {
 	return []Check{
@@ -20,13 +24,13 @@ func corruption(f *found, n Facts) {
 			do = "make another node primary, pgctl switchover, and then replace the data here by a copy: pgctl reclone " + string(n.Node)
 		}
 		f.place = d.Name
-		f.add(Critical, fmt.Sprintf("%s had a wrong checksum: the disk, its controller or the memory is broken", plural(d.Corrupt, "page")), do+"; and have the host looked at")
+		f.add(Critical, fmt.Sprintf("%s had a wrong checksum: the disk, its controller or the memory is broken", words.Counted(d.Corrupt, "page")), do+"; and have the host looked at")
 	}
 }
 
 func deadlocks(f *found, p Facts, d Database) {
 	if d.Deadlocks > 0 {
-		f.add(Notice, fmt.Sprintf("%s in %s, each of which ended a transaction", plural(d.Deadlocks, "deadlock"), span(p.Server.At.Sub(d.since(p)))),
+		f.add(Notice, fmt.Sprintf("%s in %s, each of which ended a transaction", words.Counted(d.Deadlocks, "deadlock"), words.Span(p.Server.At.Sub(d.since(p)))),
 			"PostgreSQL's log names the statements; have all transactions lock rows in the same order, and repeat those that fail")
 	}
 }
@@ -34,6 +38,6 @@ func deadlocks(f *found, p Facts, d Database) {
 func rollbacks(f *found, _ Facts, d Database) {
 	all := d.Commits + d.Rollbacks
 	if part := share(float64(d.Rollbacks), float64(all)); all >= 10_000 && part > 0.1 {
-		f.add(Notice, fmt.Sprintf("%s of %s transactions were rolled back", percent(part), count(all)), "PostgreSQL's log shows the errors that caused it, unless the application does so on purpose")
+		f.add(Notice, fmt.Sprintf("%s of %s transactions were rolled back", words.Percent(part), words.Count(all)), "PostgreSQL's log shows the errors that caused it, unless the application does so on purpose")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tuning/internal/spare"
 )
 
@@ -99,7 +100,7 @@ func unusedIndexes(f *found, c Cluster) {
 			if i.Size < worthIndex || i.Unique || i.Needed || i.Serves || !i.Valid || scans[i.ID] > 0 {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write keeps it up", i.Name, i.Table, d.since(p).UTC().Format(time.DateOnly), size(i.Size)),
+			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write keeps it up", i.Name, i.Table, d.since(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
 				"unless it is new, was built anew, or is for what happens once a year, drop it", "DROP INDEX CONCURRENTLY "+i.Name)
 		}
 	})
@@ -122,7 +123,7 @@ func missingIndexes(f *found, c Cluster) {
 			if t.Rows < manyRows || n < manyScans || rows[t.ID]/n < manyRows || share(float64(n), float64(n+lookups[t.ID])) <= mostScans {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("%s was read as a whole %s, %s rows each time; %s used an index", t.Name, plural(n, "time"), count(rows[t.ID]/n), plural(lookups[t.ID], "other read")),
+			f.add(Notice, fmt.Sprintf("%s was read as a whole %s, %s rows each time; %s used an index", t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "other read")),
 				"find the statements that read it, and index what they look for: EXPLAIN shows Seq Scan where no index serves")
 		}
 	})
@@ -146,7 +147,7 @@ func duplicateIndexes(f *found, _ Facts, d Database) {
 	}
 	for n, i := range valid {
 		if other := all[n].Instead(all); other >= 0 && i.Size >= mib {
-			f.add(Notice, fmt.Sprintf("the index %s on %s (%s) has nothing that %s does not have, which begins with the same columns", i.Name, i.Table, size(i.Size), all[other].Name),
+			f.add(Notice, fmt.Sprintf("the index %s on %s (%s) has nothing that %s does not have, which begins with the same columns", i.Name, i.Table, words.Size(i.Size), all[other].Name),
 				"drop it", "DROP INDEX CONCURRENTLY "+i.Name)
 		}
 	}
@@ -158,7 +159,7 @@ func unservedKeys(f *found, _ Facts, d Database) {
 			continue
 		}
 		f.add(Notice, fmt.Sprintf("each delete in %s reads the whole of %s (%s), because no index begins with the columns of its foreign key %s; there were %s",
-			k.Parent, k.Table, size(k.Size), k.Name, count(k.Deletes)),
+			k.Parent, k.Table, words.Size(k.Size), k.Name, words.Count(k.Deletes)),
 			"make an index", fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s)", k.Table, k.Columns))
 	}
 }
@@ -168,7 +169,7 @@ func nullIndexes(f *found, _ Facts, d Database) {
 		if i.Size < worthIndex || i.Unique || i.Needed || !i.Valid || i.Method != "btree" || i.Predicate != "" || i.Nulls <= 0.5 {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s of what the index %s (%s) holds are nulls", percent(i.Nulls), i.Name, size(i.Size)),
+		f.add(Notice, fmt.Sprintf("%s of what the index %s (%s) holds are nulls", words.Percent(i.Nulls), i.Name, words.Size(i.Size)),
 			"unless statements look for nulls, make one without them, and drop this one",
 			fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s) WHERE %s IS NOT NULL", i.Table, i.Column, i.Column), "DROP INDEX CONCURRENTLY "+i.Name)
 	}
@@ -185,7 +186,7 @@ func bloatedIndexes(f *found, _ Facts, d Database) {
 	for _, i := range d.Indexes {
 		full := i.full()
 		if waste := i.Size - full; full > 0 && i.Valid && waste >= wasteIndex && share(float64(waste), float64(i.Size)) >= wasteShare {
-			f.add(Notice, fmt.Sprintf("the index %s has %s, of which about %s are empty", i.Name, size(i.Size), size(waste)),
+			f.add(Notice, fmt.Sprintf("the index %s has %s, of which about %s are empty", i.Name, words.Size(i.Size), words.Size(waste)),
 				"build it anew, for which there must be as much room again", "REINDEX INDEX CONCURRENTLY "+i.Name)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 func ofSettings() []Check {
@@ -162,17 +164,17 @@ func unequalSettings(f *found, c Cluster) {
 
 func hugePages(f *found, n Facts) {
 	if h := n.Host; h.HugePages > 0 && h.HugePages == h.HugePagesFree {
-		f.add(Warning, fmt.Sprintf("%s huge pages are reserved, and PostgreSQL uses none (huge_pages=%s): that memory is lost", count(h.HugePages), n.Server.Settings["huge_pages"]),
+		f.add(Warning, fmt.Sprintf("%s huge pages are reserved, and PostgreSQL uses none (huge_pages=%s): that memory is lost", words.Count(h.HugePages), n.Server.Settings["huge_pages"]),
 			"reserve as many as postgres -C shared_memory_size_in_huge_pages says, and pgctl restart "+string(n.Node)+"; or none: sysctl vm.nr_hugepages=0")
 	}
 }
 
 func network(f *found, n Facts) {
 	if h := n.Host; h.Overflows > 0 {
-		f.add(Notice, fmt.Sprintf("%s refused since the host was started, because too many came at once", plural(h.Overflows, "connection")), "sysctl net.core.somaxconn=4096, and have clients keep their connections")
+		f.add(Notice, fmt.Sprintf("%s refused since the host was started, because too many came at once", words.Counted(h.Overflows, "connection")), "sysctl net.core.somaxconn=4096, and have clients keep their connections")
 	}
 	if lost := share(float64(n.Host.Resent), float64(n.Host.Sent)); n.Host.Sent >= 1_000_000 && lost > 0.01 {
-		f.add(Warning, fmt.Sprintf("%.1f %% of what the host sent had to be sent again: each time somebody waited for 200 ms or more", 100*lost), "have cables, switches and the load of the network looked at")
+		f.add(Warning, fmt.Sprintf("%s of what the host sent had to be sent again: each time somebody waited for 200 ms or more", words.Percent(lost)), "have cables, switches and the load of the network looked at")
 	}
 }
 

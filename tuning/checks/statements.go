@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 func ofStatements() []Check {
@@ -54,7 +56,7 @@ func slowStatements(f *found, n Facts) {
 	const slow = 20 // ms
 	n.worst(f, func(s Statement) bool { return s.Mean >= slow },
 		func(s Statement) string {
-			return fmt.Sprintf("takes %.0f ms, %s, %s together", s.Mean, plural(s.Calls, "time"), seconds(s.Total/1000))
+			return fmt.Sprintf("takes %.0f ms, %s, %s together", s.Mean, words.Counted(s.Calls, "time"), seconds(s.Total/1000))
 		},
 		"EXPLAIN (ANALYZE, BUFFERS) says where its time goes")
 }
@@ -64,7 +66,7 @@ func erraticStatements(f *found, n Facts) {
 	n.worst(f, func(s Statement) bool {
 		return s.Longest >= felt && s.Longest > 50*s.Mean && s.late() >= often
 	}, func(s Statement) string {
-		return fmt.Sprintf("takes %.2f ms, but at least %s of %s took far longer, up to %.0f ms", s.Mean, count(s.late()), plural(s.Calls, "call"), s.Longest)
+		return fmt.Sprintf("takes %.2f ms, but at least %s of %s took far longer, up to %.0f ms", s.Mean, words.Count(s.late()), words.Counted(s.Calls, "call"), s.Longest)
 	}, "it waited for a lock, for the disk, or had another plan: pgctl settings set log_lock_waits=on, and auto_explain, tell which")
 }
 
@@ -96,6 +98,6 @@ func planning(f *found, n Facts) {
 func compilation(f *found, n Facts) {
 	n.worst(f, func(s Statement) bool { return s.Compiling > 0.1*s.Total && s.Compiling >= 1000 },
 		func(s Statement) string {
-			return fmt.Sprintf("was compiled for %s of its time (%s)", percent(share(s.Compiling, s.Total)), seconds(s.Compiling/1000))
+			return fmt.Sprintf("was compiled for %s of its time (%s)", words.Percent(share(s.Compiling, s.Total)), seconds(s.Compiling/1000))
 		}, "pgctl settings set jit=off")
 }

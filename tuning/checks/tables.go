@@ -1,6 +1,10 @@
 package checks
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
 
 func ofTables() []Check {
 	return []Check{
@@ -22,7 +26,7 @@ func behindVacuum(f *found, _ Facts, d Database) {
 		if t.Dead < manyDead || float64(t.Dead) < 2*t.Threshold || !late || t.Manual {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s has %s dead rows beside %s live ones; autovacuum should have begun at %s", t.Name, count(t.Dead), count(t.Live), count(int64(t.Threshold))),
+		f.add(Warning, fmt.Sprintf("%s has %s dead rows beside %s live ones; autovacuum should have begun at %s", t.Name, words.Count(t.Dead), words.Count(t.Live), words.Count(int64(t.Threshold))),
 			"clean it up; if they stay, pgctl tune checks vacuum-blocked says who still sees them", "VACUUM (ANALYZE) "+t.Name)
 	}
 }
@@ -30,7 +34,7 @@ func behindVacuum(f *found, _ Facts, d Database) {
 func manualTables(f *found, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		if t.Manual && t.Size >= worthIndex {
-			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which has %s and %s dead rows", t.Name, size(t.Size), count(t.Dead)),
+			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which has %s and %s dead rows", t.Name, words.Size(t.Size), words.Count(t.Dead)),
 				"have it on again", fmt.Sprintf("ALTER TABLE %s RESET (autovacuum_enabled)", t.Name))
 		}
 	}
@@ -45,7 +49,7 @@ func staleStatistics(f *found, _ Facts, d Database) {
 		if t.Analyzed != nil {
 			when = seconds(*t.Analyzed) + " ago"
 		}
-		f.add(Notice, fmt.Sprintf("%s rows of %s have changed since it was last analyzed (%s), of %s", count(t.Modified), t.Name, when, count(t.Live)),
+		f.add(Notice, fmt.Sprintf("%s rows of %s have changed since it was last analyzed (%s), of %s", words.Count(t.Modified), t.Name, when, words.Count(t.Live)),
 			"tell the planner", "ANALYZE "+t.Name)
 	}
 }
@@ -54,7 +58,7 @@ func bloatedTables(f *found, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		full := t.full()
 		if waste := t.Size - full; full > 0 && waste >= wasteTable && share(float64(waste), float64(t.Size)) >= wasteShare {
-			f.add(Notice, fmt.Sprintf("%s has %s, of which about %s are empty", t.Name, size(t.Size), size(waste)),
+			f.add(Notice, fmt.Sprintf("%s has %s, of which about %s are empty", t.Name, words.Size(t.Size), words.Size(waste)),
 				"new rows will fill it; if there will be none, write it anew while nobody needs it, for it is locked so long", "VACUUM (FULL, ANALYZE) "+t.Name)
 		}
 	}
@@ -75,7 +79,7 @@ func fewHotUpdates(f *found, _ Facts, d Database) {
 		if t.Updates < manyRows || hot >= 0.8 || t.Fill < 100 || t.Size < mib {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s of the %s updates of %s had to write all of its indexes", percent(1-hot), count(t.Updates), t.Name),
+		f.add(Notice, fmt.Sprintf("%s of the %s updates of %s had to write all of its indexes", words.Percent(1-hot), words.Count(t.Updates), t.Name),
 			"unless they change indexed columns, leave room in its pages, of which new ones have it", fmt.Sprintf("ALTER TABLE %s SET (fillfactor = 85)", t.Name))
 	}
 }
@@ -85,7 +89,7 @@ func unidentified(f *found, _ Facts, d Database) {
 		if t.Identified || t.Size < mib {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s (%s) has no primary key: equal rows cannot be told apart, and logical replication refuses its updates", t.Name, size(t.Size)),
+		f.add(Notice, fmt.Sprintf("%s (%s) has no primary key: equal rows cannot be told apart, and logical replication refuses its updates", t.Name, words.Size(t.Size)),
 			"name the columns that tell its rows apart, or add one, which writes the table anew while it is locked",
 			fmt.Sprintf("ALTER TABLE %s ADD COLUMN row_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", t.Name))
 	}

@@ -3,6 +3,8 @@ package checks
 import (
 	"fmt"
 	"slices"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 func ofTransactions() []Check {
@@ -34,7 +36,7 @@ func wraparound(f *found, _ Facts, d Database) {
 		if oldest := slices.MaxFunc(append(d.Tables, Table{}), func(a, b Table) int { return int(a.XIDAge - b.XIDAge) }); oldest.XIDAge > 0 {
 			sql = []string{"VACUUM (FREEZE) " + oldest.Name, sql[0]}
 		}
-		f.add(s, fmt.Sprintf("%s of the %s are used; at 100 %% the database takes no more writes", percent(used), n.what),
+		f.add(s, fmt.Sprintf("%s of the %s are used; at 100 %% the database takes no more writes", words.Percent(used), n.what),
 			"freeze its rows; if that frees none, pgctl tune checks vacuum-blocked says why", sql...)
 	}
 }
@@ -78,7 +80,7 @@ func lockQueue(f *found, p Facts) {
 	for _, pid := range pids {
 		q := queues[pid]
 		f.place = q.oldest.Database
-		f.add(Warning, fmt.Sprintf("%s in line behind the session %d, for up to %s (%s)%s", plural(q.n, "session"), pid, seconds(q.oldest.Age), q.oldest.Mode, p.doing(pid)),
+		f.add(Warning, fmt.Sprintf("%s in line behind the session %d, for up to %s (%s)%s", words.Counted(q.n, "session"), pid, seconds(q.oldest.Age), q.oldest.Mode, p.doing(pid)),
 			"have it end its transaction, or end it", fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
 	}
 }
@@ -184,6 +186,6 @@ func vacuumBlocked(f *found, p Facts) {
 		}
 	}
 	if worst.horizon >= many {
-		f.add(Warning, fmt.Sprintf("%s keeps the dead rows of %s transactions from being cleaned up", worst.who, count(worst.horizon)), worst.do, worst.sql...)
+		f.add(Warning, fmt.Sprintf("%s keeps the dead rows of %s transactions from being cleaned up", worst.who, words.Count(worst.horizon)), worst.do, worst.sql...)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -25,7 +26,7 @@ func archiving(f *found, p Facts) {
 	a := p.Server.Archive
 	if a.LastFail == nil || a.LastDone != nil && a.LastDone.After(*a.LastFail) {
 		if a.Ready >= manyReady {
-			f.add(Warning, fmt.Sprintf("%s wait to be archived: it is slower than they come", plural(a.Ready, "file")), "make archive_command faster: pgctl settings shows it")
+			f.add(Warning, fmt.Sprintf("%s wait to be archived: it is slower than they come", words.Counted(a.Ready, "file")), "make archive_command faster: pgctl settings shows it")
 		}
 		return
 	}
@@ -33,7 +34,7 @@ func archiving(f *found, p Facts) {
 	if a.Ready >= manyReady {
 		s = Critical // they are kept until the disk is full
 	}
-	f.add(s, fmt.Sprintf("archiving %s fails; %s, and nothing that is not archived is ever deleted: %s", a.File, a.since(), plural(a.Ready, "file")+" so far"),
+	f.add(s, fmt.Sprintf("archiving %s fails; %s, and nothing that is not archived is ever deleted: %s", a.File, a.since(), words.Counted(a.Ready, "file")+" so far"),
 		"PostgreSQL's log says what archive_command answers; mend that; or give the archive up, pgctl settings set archive_command=/bin/true, and nothing can be restored from then on")
 }
 
@@ -50,7 +51,7 @@ func slots(f *found, p Facts) {
 		if _, _, own := pgcluster.ParseSlotName(s.Name); own || s.Active || s.Retained < gib && s.Status != "lost" && s.Status != "unreserved" {
 			continue
 		}
-		what := fmt.Sprintf("keeps %s of WAL for a reader that is not there", size(s.Retained))
+		what := fmt.Sprintf("keeps %s of WAL for a reader that is not there", words.Size(s.Retained))
 		if s.Status == "lost" {
 			what = "is of no use any more: the WAL that its reader needs is gone"
 		}
@@ -64,7 +65,7 @@ func lag(f *found, p Facts) {
 		if r.Lag < late || r.Behind < far {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s replays %s late, and has %s of WAL to go: reads there are old, and a failover to it would take as long", r.Name, seconds(r.Lag), size(r.Behind)),
+		f.add(Warning, fmt.Sprintf("%s replays %s late, and has %s of WAL to go: reads there are old, and a failover to it would take as long", r.Name, seconds(r.Lag), words.Size(r.Behind)),
 			"see whether its disk or processor is busy, or a long statement there holds it up: pgctl tune checks long-transaction")
 	}
 }
@@ -79,7 +80,7 @@ func checkpoints(f *found, p Facts) {
 	case early > 0.5:
 		s = Warning
 	}
-	f.add(s, fmt.Sprintf("%s of %s came before their time, because %s MB of WAL were written: each makes writes dearer for a while", percent(early), plural(w.Requested+w.Timed, "checkpoint"), p.Server.Settings["max_wal_size"]),
+	f.add(s, fmt.Sprintf("%s of %s came before their time, because %s MB of WAL were written: each makes writes dearer for a while", words.Percent(early), words.Counted(w.Requested+w.Timed, "checkpoint"), p.Server.Settings["max_wal_size"]),
 		fmt.Sprintf("if the disk has room: pgctl settings set max_wal_size=%dMB", 2*p.number("max_wal_size")))
 }
 
@@ -92,7 +93,7 @@ func (n Facts) number(name string) int64 {
 func sessionWrites(f *found, p Facts) {
 	w := p.Server.Writer
 	if w.Synced > 0 {
-		f.add(Warning, fmt.Sprintf("sessions had to flush files to disk themselves %s, while their statements waited", plural(w.Synced, "time")),
+		f.add(Warning, fmt.Sprintf("sessions had to flush files to disk themselves %s, while their statements waited", words.Counted(w.Synced, "time")),
 			"the disk is too slow for its checkpoints: spread them with pgctl settings set checkpoint_timeout=15min")
 	}
 	own := share(float64(w.Backends), float64(w.Backends+w.Written+w.Cleaned))
@@ -100,7 +101,7 @@ func sessionWrites(f *found, p Facts) {
 		return
 	}
 	f.add(Notice, fmt.Sprintf("sessions wrote %s of all pages themselves, and the background writer stopped %s because it may write no more than %s at a time",
-		percent(own), plural(w.Stopped, "time"), plural(p.number("bgwriter_lru_maxpages"), "page")),
+		words.Percent(own), words.Counted(w.Stopped, "time"), words.Counted(p.number("bgwriter_lru_maxpages"), "page")),
 		fmt.Sprintf("pgctl settings set bgwriter_lru_maxpages=%d", min(1000, max(100, 4*p.number("bgwriter_lru_maxpages")))))
 }
 
@@ -110,7 +111,7 @@ func walBuffers(f *found, p Facts) {
 	if has := p.number("wal_buffers"); w.Full < 1000 || share(float64(w.Full), float64(w.Record)) <= 0.001 || has >= most {
 		return
 	}
-	f.add(Notice, fmt.Sprintf("the buffers of WAL (%s) were full %s", size(p.number("wal_buffers")*8192), plural(w.Full, "time")),
+	f.add(Notice, fmt.Sprintf("the buffers of WAL (%s) were full %s", words.Size(p.number("wal_buffers")*8192), words.Counted(w.Full, "time")),
 		"pgctl settings set wal_buffers=64MB, then pgctl restart --all")
 }
 
@@ -120,7 +121,7 @@ func wholePages(f *found, p Facts) {
 	if w.Bytes < float64(gib) || whole <= 0.5 || p.Server.Settings["wal_compression"] != "off" {
 		return
 	}
-	f.add(Notice, fmt.Sprintf("%s of %s of WAL are copies of whole pages, which each checkpoint causes anew", percent(whole), size(int64(w.Bytes))),
+	f.add(Notice, fmt.Sprintf("%s of %s of WAL are copies of whole pages, which each checkpoint causes anew", words.Percent(whole), words.Size(int64(w.Bytes))),
 		"compress them: pgctl settings set wal_compression=on")
 }
 
@@ -131,7 +132,7 @@ func conflicts(f *found, n Facts) {
 			continue
 		}
 		f.place = d.Name
-		f.add(Notice, fmt.Sprintf("%s in %s were cancelled, because replay needed what they read", plural(d.Conflicts, "statement"), span(since)),
+		f.add(Notice, fmt.Sprintf("%s in %s were cancelled, because replay needed what they read", words.Counted(d.Conflicts, "statement"), words.Span(since)),
 			"let them finish: pgctl settings set hot_standby_feedback=on, which keeps dead rows for so long; or ask the primary")
 	}
 }

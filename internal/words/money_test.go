@@ -1,12 +1,12 @@
-package money_test
+package words_test
 
 import (
 	"testing"
 
-	"github.com/xpd-platform/xpd/internal/money"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
-func TestFormat(t *testing.T) {
+func TestMoney(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		minor          int64
@@ -20,8 +20,8 @@ func TestFormat(t *testing.T) {
 		{999, "JPY", "999 JPY"},
 		{12345, "KWD", "12.345 KWD"},
 	} {
-		if got := money.Format(tt.minor, tt.currency); got != tt.want {
-			t.Errorf("Format(%d, %s) = %s, want %s", tt.minor, tt.currency, got, tt.want)
+		if got := words.Money(tt.minor, tt.currency); got != tt.want {
+			t.Errorf("Money(%d, %s) = %s, want %s", tt.minor, tt.currency, got, tt.want)
 		}
 	}
 }

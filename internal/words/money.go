@@ -1,0 +1,39 @@
+package words
+
+import (
+	"strconv"
+	"strings"
+)
+
+// CurrencyDigits returns how many digits the fraction of a currency has, by ISO 4217.
+func CurrencyDigits(currency string) int {
+	switch currency {
+	case "BIF", "CLP", "DJF", "GNF", "ISK", "JPY", "KMF", "KRW", "PYG", "RWF", "UGX", "VND", "VUV", "XAF", "XOF", "XPF":
+		return 0
+	case "BHD", "IQD", "JOD", "KWD", "LYD", "OMR", "TND":
+		return 3
+	}
+	return 2
+}
+
+// PlainAmount is an amount in minor units, such as cents, for programs to read, such as 1234.50.
+func PlainAmount(minor int64, currency string) string {
+	places := CurrencyDigits(currency)
+	digits, negative := strings.CutPrefix(strconv.FormatInt(minor, 10), "-")
+	if len(digits) <= places {
+		digits = strings.Repeat("0", places+1-len(digits)) + digits
+	}
+	if places > 0 {
+		digits = digits[:len(digits)-places] + "." + digits[len(digits)-places:]
+	}
+	if negative {
+		return "-" + digits
+	}
+	return digits
+}
+
+// Amount is PlainAmount for people, such as 1,234.50.
+func Amount(minor int64, currency string) string { return group(PlainAmount(minor, currency)) }
+
+// Money is Amount with its currency, such as 1,234.50 EUR.
+func Money(minor int64, currency string) string { return Amount(minor, currency) + " " + currency }
