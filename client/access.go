@@ -96,8 +96,8 @@ func bearer(token string) (func(http.Header), error) {
 	return func(h http.Header) { h.Set("Authorization", "Bearer "+token) }, nil
 }
 
-// stayHere makes hc answer with a redirect instead of following it.
-func stayHere(hc *http.Client) *http.Client {
+// withoutRedirects makes hc answer with a redirect instead of following it.
+func withoutRedirects(hc *http.Client) *http.Client {
 	stays := *hc
 	stays.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &stays

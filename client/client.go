@@ -80,7 +80,7 @@ func NewWith(urls []string, o Options) (*Client, error) {
 		return nil, err
 	}
 	if o.Token != "" {
-		c.http = stayHere(c.http)
+		c.http = withoutRedirects(c.http)
 	}
 	return c, nil
 }

@@ -118,8 +118,8 @@ func (c *Client) change(ctx context.Context, what, method, path string, in, out 
 		return fmt.Errorf("%s: encode request: %w", what, err)
 	}
 	var said error // what a node answered last, which tells more than that others do not
-	for i, shut := 0, 0; ; i++ {
-		answer, err := c.sendAwake(ctx, c.urls[i%len(c.urls)], q, body)
+	for i, unreachableInARow := 0, 0; ; i++ {
+		answer, err := c.sendAfterProbe(ctx, c.urls[i%len(c.urls)], q, body)
 		if err == nil {
 			if err := json.Unmarshal(answer, out); err != nil {
 				return fmt.Errorf("%s: decode answer: %w: %w", what, failover.ErrUncertain, err)
@@ -132,10 +132,10 @@ func (c *Client) change(ctx context.Context, what, method, path string, in, out 
 		if _, answered := errors.AsType[*Problem](err); answered || said == nil {
 			said = err
 		}
-		if shut++; !isBarred(err) {
-			shut = 0
+		if unreachableInARow++; !isBarred(err) {
+			unreachableInARow = 0
 		}
-		if shut == len(c.urls) {
+		if unreachableInARow == len(c.urls) {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		if i%len(c.urls) == len(c.urls)-1 {
@@ -147,11 +147,11 @@ func (c *Client) change(ctx context.Context, what, method, path string, in, out 
 	}
 }
 
-// sendAwake sends a change to a node only after it has shown that it answers, if there are
+// sendAfterProbe sends a change to a node only after it has shown that it answers, if there are
 // others: nobody would know what became of a change that was sent to one that hangs.
-func (c *Client) sendAwake(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
+func (c *Client) sendAfterProbe(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
 	if len(c.urls) > 1 {
-		if err := c.greet(ctx, base); err != nil {
+		if err := c.probe(ctx, base); err != nil {
 			return nil, err
 		}
 	}

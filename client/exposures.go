@@ -55,7 +55,7 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 	slices.SortStableFunc(all, func(a, b Exposure) int {
 		return slices.Index(experiments, a.Experiment) - slices.Index(experiments, b.Experiment)
 	})
-	return all, c.complain(nil, all)
+	return all, c.strictError(nil, all)
 }
 
 // exposedBefore returns the exposures that are known, each once, and the experiments of

@@ -34,10 +34,10 @@ const (
 // because it takes long: another node is asked besides, if the call may be under way twice.
 // If not, the node is asked whether it is there at all.
 type flight struct {
-	c        *Client
-	q        call
-	body     []byte
-	patience time.Duration // before a second node is asked
+	c          *Client
+	q          call
+	body       []byte
+	hedgeDelay time.Duration // before a second node is asked
 
 	round    []int             // the nodes that this round has yet to ask
 	asked    map[int]time.Time // those that have not answered yet, and since when
@@ -45,10 +45,10 @@ type flight struct {
 	next     *time.Timer // when another node is asked
 	tries    int
 
-	wait time.Duration // after a round in which every node failed
-	held time.Duration // the longest Retry-After of this round
-	shut int           // how many nodes in a row cannot be talked to at all
-	last error
+	wait              time.Duration // after a round in which every node failed
+	held              time.Duration // the longest Retry-After of this round
+	unreachableInARow int           // how many nodes in a row cannot be talked to at all
+	last              error
 }
 
 type outcome struct {
@@ -63,7 +63,7 @@ func (c *Client) try(ctx context.Context, q call, body []byte) ([]byte, error) {
 	attempts, cancel := context.WithCancel(ctx)
 	defer cancel() // those that are still under way
 	f := &flight{
-		c: c, q: q, body: body, patience: c.patience(ctx, len(body)), wait: minWait,
+		c: c, q: q, body: body, hedgeDelay: c.hedgeDelay(ctx, len(body)), wait: minWait,
 		asked: make(map[int]time.Time, 2), outcomes: make(chan outcome, len(c.urls)), next: time.NewTimer(0),
 	}
 	defer f.next.Stop()
@@ -80,16 +80,16 @@ func (c *Client) try(ctx context.Context, q call, body []byte) ([]byte, error) {
 			if f.over(o) {
 				return o.answer, o.err
 			}
-			f.goOn(attempts)
+			f.retry(attempts)
 		case <-ctx.Done():
 			return f.end(ctx)
 		}
 	}
 }
 
-// patience returns how long one node may take before a second one is asked: less where
+// hedgeDelay returns how long one node may take before a second one is asked: less where
 // the caller has little time.
-func (c *Client) patience(ctx context.Context, size int) time.Duration {
+func (c *Client) hedgeDelay(ctx context.Context, size int) time.Duration {
 	d := c.hedgeAfter + time.Duration(size>>10)*hedgePerKiB
 	if end, bounded := ctx.Deadline(); bounded {
 		d = min(d, time.Until(end)/3)
@@ -128,9 +128,9 @@ func (f *flight) ask(ctx context.Context) {
 	case !f.c.races(f.q) || len(f.asked) == len(f.c.urls):
 		f.next.Stop()
 	case hedge:
-		f.next.Reset(max(f.patience, hedgeMore))
+		f.next.Reset(max(f.hedgeDelay, hedgeMore))
 	default:
-		f.next.Reset(f.patience)
+		f.next.Reset(f.hedgeDelay)
 	}
 }
 
@@ -139,19 +139,19 @@ func (f *flight) over(o outcome) bool {
 	now := time.Now()
 	delete(f.asked, o.node)
 	if settled(o.err) {
-		f.leaveSlow(now)
+		f.markSlow(now)
 		f.c.nodes.answered(o.node, now)
 		return true
 	}
-	f.c.nodes.letDown(o.node, now)
+	f.c.nodes.markFailed(o.node, now)
 	f.last = o.err
 	if p, refused := errors.AsType[*Problem](o.err); refused {
 		f.held = max(f.held, p.retryAfter)
 	}
-	if f.shut++; !isBarred(o.err) {
-		f.shut = 0
+	if f.unreachableInARow++; !isBarred(o.err) {
+		f.unreachableInARow = 0
 	}
-	if f.shut < len(f.c.urls) {
+	if f.unreachableInARow < len(f.c.urls) {
 		return false
 	}
 	f.c.failed.Add(1)
@@ -164,8 +164,8 @@ func settled(err error) bool {
 	return err == nil || refused && p.Status != http.StatusBadGateway && p.Status != http.StatusServiceUnavailable
 }
 
-// goOn follows a failure: with the next node at once, or with all after a pause.
-func (f *flight) goOn(ctx context.Context) {
+// retry follows a failure: with the next node at once, or with all after a pause.
+func (f *flight) retry(ctx context.Context) {
 	if len(f.round) > 0 {
 		f.ask(ctx)
 		return
@@ -174,18 +174,18 @@ func (f *flight) goOn(ctx context.Context) {
 	f.wait, f.held = min(maxWait, 2*f.wait), 0
 }
 
-// leaveSlow makes calls begin with other nodes than those that have not answered.
-func (f *flight) leaveSlow(now time.Time) {
+// markSlow makes calls begin with other nodes than those that have not answered.
+func (f *flight) markSlow(now time.Time) {
 	for node, since := range f.asked {
-		if now.Sub(since) >= f.patience {
-			f.c.nodes.letDown(node, now)
+		if now.Sub(since) >= f.hedgeDelay {
+			f.c.nodes.markFailed(node, now)
 		}
 	}
 }
 
 // end is that of a call whose context has ended, and every attempt with it.
 func (f *flight) end(ctx context.Context) ([]byte, error) {
-	f.leaveSlow(time.Now())
+	f.markSlow(time.Now())
 	var silent []string
 	for range len(f.asked) {
 		o := <-f.outcomes
@@ -247,7 +247,7 @@ func (c *Client) watch(ctx context.Context, base string, end context.CancelCause
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			if err := c.greet(ctx, base); err != nil {
+			if err := c.probe(ctx, base); err != nil {
 				end(err)
 				return
 			}
@@ -255,8 +255,8 @@ func (c *Client) watch(ctx context.Context, base string, end context.CancelCause
 	}
 }
 
-// greet returns nil if a node answers at all, whatever it says.
-func (c *Client) greet(ctx context.Context, base string) error {
+// probe returns nil if a node answers at all, whatever it says.
+func (c *Client) probe(ctx context.Context, base string) error {
 	ctx, cancel := context.WithTimeout(ctx, watchTime)
 	defer cancel()
 	_, err := c.send(ctx, base, call{method: http.MethodGet, path: "/healthz"}, nil)

@@ -38,7 +38,7 @@ type NodeClient struct {
 // NewNodeClient returns a client of members, which know each other by token and, if
 // there is a trust, by their certificates: see NodeTransport.
 func NewNodeClient(members []pgcluster.Member, token string, trust func() *tls.Config) *NodeClient {
-	c := &NodeClient{scheme: "http://", token: token, http: stayHere(&http.Client{Transport: NodeTransport(trust)})}
+	c := &NodeClient{scheme: "http://", token: token, http: withoutRedirects(&http.Client{Transport: NodeTransport(trust)})}
 	if trust != nil {
 		c.scheme = "https://"
 	}

@@ -42,7 +42,7 @@ func (s *nodes) answered(node int, now time.Time) {
 	s.heard, s.probe = now, time.Time{}
 }
 
-func (s *nodes) letDown(node int, now time.Time) {
+func (s *nodes) markFailed(node int, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.left[node] = now.Add(leaveFor)

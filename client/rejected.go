@@ -31,9 +31,9 @@ func (e *RejectedError) Error() string {
 	return fmt.Sprintf("%d not stored: %s", all, strings.Join(lines, "; "))
 }
 
-// complain returns a *RejectedError if a strict client was told of anything that was not
+// strictError returns a *RejectedError if a strict client was told of anything that was not
 // stored.
-func (c *Client) complain(events []EventResult, exposures []Exposure) error {
+func (c *Client) strictError(events []EventResult, exposures []Exposure) error {
 	if !c.strict {
 		return nil
 	}

@@ -52,7 +52,7 @@ func (c *Client) Record(ctx context.Context, events []Event) ([]EventResult, err
 	if err != nil {
 		return nil, err
 	}
-	return results, c.complain(results, nil)
+	return results, c.strictError(results, nil)
 }
 
 func (c *Client) record(ctx context.Context, events []Event, patient bool) ([]EventResult, error) {

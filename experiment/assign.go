@@ -58,25 +58,25 @@ type assigning struct {
 // before the schedule and everything else that only gates enrolment, so that no
 // edit of a live experiment takes a treatment away.
 func (a *assigning) decide(e *entry) Decision {
-	a.tell(e, "unit_type", func() string { return "layer " + e.Layer + " divides units of type " + e.layer.UnitType })
+	a.addTrace(e, "unit_type", func() string { return "layer " + e.Layer + " divides units of type " + e.layer.UnitType })
 	if e.layer.UnitType != a.question.Unit.Type {
 		return e.refuse(ReasonWrongUnitType)
 	}
-	a.tell(e, "switched_off", func() string { return strconv.FormatBool(e.SwitchedOff) })
+	a.addTrace(e, "switched_off", func() string { return strconv.FormatBool(e.SwitchedOff) })
 	if e.SwitchedOff && e.State != StateArchived {
 		return e.refuse(ReasonSwitchedOff)
 	}
 	t := a.forced(e)
-	a.tell(e, "tester", func() string { return nameOf(t) })
+	a.addTrace(e, "tester", func() string { return nameOf(t) })
 	if t != nil {
 		return e.grant(t, ReasonForced)
 	}
-	a.tell(e, "state", func() string { return string(e.State) })
+	a.addTrace(e, "state", func() string { return string(e.State) })
 	if !e.State.Live() {
 		return a.ended(e)
 	}
 	row := a.row(e.Run.ID)
-	a.tell(e, "assignment", func() string { return e.sayAssignment(row) })
+	a.addTrace(e, "assignment", func() string { return e.sayAssignment(row) })
 	if row != nil {
 		if a.outranked(e, row) {
 			return e.refuse(ReasonLayerClaimed)
@@ -87,7 +87,7 @@ func (a *assigning) decide(e *entry) Decision {
 		return refusal
 	}
 	drawn := e.pick(a.question.Unit)
-	a.tell(e, "draw", func() string { return e.sayDraw(a.question.Unit, drawn) })
+	a.addTrace(e, "draw", func() string { return e.sayDraw(a.question.Unit, drawn) })
 	if drawn == nil {
 		return e.refuse(ReasonTraffic) // of the system that it came from
 	}
@@ -105,29 +105,29 @@ func (a *assigning) gate(e *entry) Decision {
 	if e.State == StatePaused {
 		return e.refuse(ReasonPaused)
 	}
-	a.tell(e, "schedule", func() string { return e.saySchedule(a.now) })
+	a.addTrace(e, "schedule", func() string { return e.saySchedule(a.now) })
 	switch {
 	case e.Start != nil && a.now.Before(*e.Start):
 		return e.refuse(ReasonNotStarted)
 	case e.End != nil && !a.now.Before(*e.End):
 		return e.refuse(ReasonEnded)
 	}
-	a.tell(e, "domain", func() string { return domain.sayDomain(u) })
+	a.addTrace(e, "domain", func() string { return domain.sayDomain(u) })
 	if !domain.has(u) {
 		return e.refuse(ReasonTraffic)
 	}
-	a.tell(e, "holdout", func() string { return domain.sayHoldout(u) })
+	a.addTrace(e, "holdout", func() string { return domain.sayHoldout(u) })
 	if d := domain.holds(u); d != nil {
 		return e.refuse(ReasonHoldout)
 	}
 	slot, open := e.layer.slot(u), e.openSlots(a.now)
 	owner, place := e.layer.owner(slot)
-	a.tell(e, "slot", func() string { return e.saySlot(slot, owner, place, open) })
+	a.addTrace(e, "slot", func() string { return e.saySlot(slot, owner, place, open) })
 	if owner != e || place >= open {
 		return e.refuse(ReasonTraffic)
 	}
 	other := a.claimant(e)
-	a.tell(e, "claim", func() string { return sayClaim(other) })
+	a.addTrace(e, "claim", func() string { return sayClaim(other) })
 	if other != nil {
 		return e.refuse(ReasonLayerClaimed)
 	}
@@ -181,7 +181,7 @@ func (a *assigning) outranked(e *entry, row *Assignment) bool {
 	}
 	for _, other := range e.layer.claiming {
 		if r := a.row(other.Run.ID); other != e && r != nil && CompareAge(*r, *row) < 0 {
-			a.tell(e, "claim", func() string { return sayClaim(other) })
+			a.addTrace(e, "claim", func() string { return sayClaim(other) })
 			return true
 		}
 	}
@@ -203,7 +203,7 @@ func (a *assigning) replaced(e *entry, row *Assignment) bool {
 func (a *assigning) meets(e *entry) bool {
 	for _, r := range e.requires {
 		d := a.decide(r.entry)
-		a.tell(e, "requires", func() string {
+		a.addTrace(e, "requires", func() string {
 			return fmt.Sprintf("%s of %s; the unit has %s (%s)", cmp.Or(strings.Join(r.treatments, " or "), "any treatment"), r.entry.Key, cmp.Or(d.Treatment, "none"), d.Reason)
 		})
 		if d.Reason != ReasonAssigned && d.Reason != ReasonShipped {
@@ -223,7 +223,7 @@ func (a *assigning) eligible(e *entry) Decision {
 	}
 	match, err := e.rule.Match(a.facts(e))
 	if a.question.Trace != nil { // or the closure would cost memory
-		a.tell(e, "rule", func() string { return a.sayRule(e, match, err) })
+		a.addTrace(e, "rule", func() string { return a.sayRule(e, match, err) })
 	}
 	switch {
 	case err != nil:
@@ -249,9 +249,9 @@ func (a *assigning) ended(e *entry) Decision {
 	if e.State != StateStopped {
 		return e.refuse(e.State.refusal())
 	}
-	a.tell(e, "outcome", e.sayOutcome)
+	a.addTrace(e, "outcome", e.sayOutcome)
 	if domain := e.layer.domain; e.shipped != nil && domain.has(a.question.Unit) && domain.withholds(a.question.Unit) {
-		a.tell(e, "holdout", func() string { return domain.sayHoldout(a.question.Unit) })
+		a.addTrace(e, "holdout", func() string { return domain.sayHoldout(a.question.Unit) })
 		return e.refuse(ReasonHoldout)
 	}
 	if e.shipped != nil {
@@ -259,7 +259,7 @@ func (a *assigning) ended(e *entry) Decision {
 	}
 	if e.keepsUnits() {
 		row := a.row(e.Run.ID)
-		a.tell(e, "assignment", func() string { return e.sayAssignment(row) })
+		a.addTrace(e, "assignment", func() string { return e.sayAssignment(row) })
 		if row != nil && a.replaced(e, row) {
 			return e.refuse(ReasonLayerClaimed)
 		}

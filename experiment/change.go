@@ -108,7 +108,7 @@ func Changes(old, next *Experiment, units int64) []Change {
 		if units == 0 && v.effect == EffectBias {
 			v = verdict{effect: EffectNewUnits}
 		}
-		out = append(out, Change{Field: p.field, From: told(from), To: told(to), Effect: v.effect, Why: v.why, refused: v.refused})
+		out = append(out, Change{Field: p.field, From: displayValue(from), To: displayValue(to), Effect: v.effect, Why: v.why, refused: v.refused})
 	}
 	for _, p := range parts() {
 		compare(p)
@@ -241,7 +241,7 @@ func jsonOf(v any) json.RawMessage {
 	return text
 }
 
-func told(text json.RawMessage) any {
+func displayValue(text json.RawMessage) any {
 	if text == nil {
 		return nil
 	}

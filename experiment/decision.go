@@ -38,7 +38,7 @@ type Question struct {
 	Previews    []string       // as Snapshot.Preview made them
 	Forced      []Forced       // for this question alone; they come before what is stored
 
-	Trace *Trace // of one experiment, for who asks why; then nothing is stored
+	Trace *Trace // of one experiment, to explain a decision; then nothing is stored
 }
 
 // Reason says why a unit has, or does not have, a treatment.
@@ -64,7 +64,7 @@ const (
 	ReasonSwitchedOff  Reason = "switched_off"      // nobody gets a treatment for now
 	ReasonEmptied      Reason = "treatment_emptied" // the unit's treatment was withdrawn
 	ReasonHoldout      Reason = "holdout"           // a domain keeps the unit out of experiments
-	ReasonPrerequisite Reason = "prerequisite"      // the unit has not the treatment of another experiment that it needs
+	ReasonPrerequisite Reason = "prerequisite"      // the unit lacks the treatment of another experiment that it needs
 	ReasonNotEligible  Reason = "not_eligible"      // the rule does not match
 	ReasonRuleFailed   Reason = "rule_failed"       // the rule cannot tell; Detail says why
 )

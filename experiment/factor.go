@@ -32,7 +32,7 @@ func (d Definition) validateFactors() error {
 				return invalid(field+".levels["+strconv.Itoa(j)+"]", "%s", reason)
 			}
 			if slices.Contains(f.Levels[:j], level) {
-				return invalid(field+".levels["+strconv.Itoa(j)+"]", "is there twice")
+				return invalid(field+".levels["+strconv.Itoa(j)+"]", "is given twice")
 			}
 		}
 	}

@@ -11,7 +11,7 @@ func CheckJoin(from, to Unit) error {
 		field string
 		unit  Unit
 	}{{"from", from}, {"to", to}} {
-		if nobody(side.unit.ID) {
+		if isPlaceholderID(side.unit.ID) {
 			return invalid(side.field+".id", "%q is what programs send when they have no id", side.unit.ID)
 		}
 	}
@@ -21,9 +21,9 @@ func CheckJoin(from, to Unit) error {
 	return nil
 }
 
-// nobody reports whether an id stands for none. All whose page is at fault would become one
+// isPlaceholderID reports whether an id stands for none. All whose page is at fault would become one
 // person, and that cannot be undone.
-func nobody(id string) bool {
+func isPlaceholderID(id string) bool {
 	return slices.Contains([]string{
 		"undefined", "null", "nil", "none", "nan", "true", "false", "0", "-1", "[object object]",
 		"anonymous", "guest", "unknown", "00000000-0000-0000-0000-000000000000",

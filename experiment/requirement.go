@@ -62,21 +62,21 @@ func (e *Experiment) CheckRequires(others []Experiment, layers []Layer) error {
 				return invalid(field+".treatments", "%s has no treatment %q", r.Experiment, key)
 			}
 		}
-		if circle := wayBack(byKey, []string{e.Key}, r.Experiment); circle != nil {
+		if circle := findCycle(byKey, []string{e.Key}, r.Experiment); circle != nil {
 			return invalid(field+".experiment", "requires itself: %s", strings.Join(circle, " → "))
 		}
 	}
 	return nil
 }
 
-// wayBack returns the way from the first of path over at back to it, nil if there is none.
-func wayBack(byKey map[string]*Experiment, path []string, at string) []string {
+// findCycle returns the way from the first of path over at back to it, nil if there is none.
+func findCycle(byKey map[string]*Experiment, path []string, at string) []string {
 	if at == path[0] {
 		return append(path, at)
 	}
 	if e := byKey[at]; e != nil && !slices.Contains(path, at) {
 		for _, r := range e.Requires {
-			if found := wayBack(byKey, append(slices.Clone(path), at), r.Experiment); found != nil {
+			if found := findCycle(byKey, append(slices.Clone(path), at), r.Experiment); found != nil {
 				return found
 			}
 		}

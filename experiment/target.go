@@ -89,7 +89,7 @@ func appendChange(all []Change, field string, from, to any, v verdict) []Change 
 	if bytes.Equal(was, is) {
 		return all
 	}
-	return append(all, Change{Field: field, From: told(was), To: told(is), Effect: v.effect, Why: v.why})
+	return append(all, Change{Field: field, From: displayValue(was), To: displayValue(is), Effect: v.effect, Why: v.why})
 }
 
 // Asked names the targets that decide who is enrolled in an experiment.

@@ -22,8 +22,8 @@ type Trace struct {
 	of       *entry
 }
 
-// tell adds a finding if somebody asks for them. What is found is put into words only then.
-func (a *assigning) tell(e *entry, check string, found func() string) {
+// addTrace adds a finding if somebody asks for them. What is found is put into words only then.
+func (a *assigning) addTrace(e *entry, check string, found func() string) {
 	if a.question.Trace != nil {
 		a.question.Trace.add(e, check, found())
 	}

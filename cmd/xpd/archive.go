@@ -51,7 +51,7 @@ func (c *archiveCmd) Run(ctx context.Context, s streams) error {
 	if c.DryRun {
 		return way.Explain(c.preview(ctx, s.out, m))
 	}
-	if err := m.unhindered(ctx); err != nil {
+	if err := m.checkNotNeeded(ctx); err != nil {
 		return way.Explain(err)
 	}
 	done := archived{Months: []savedMonth{}}

@@ -28,8 +28,8 @@ type mover struct {
 	parts [][]months.Month // what each part of the table has
 }
 
-// unhindered returns an error that names the experiments whose reports need the events.
-func (m *mover) unhindered(ctx context.Context) error {
+// checkNotNeeded returns an error that names the experiments whose reports need the events.
+func (m *mover) checkNotNeeded(ctx context.Context) error {
 	if err := m.replan(ctx); err != nil {
 		return err
 	}

@@ -105,5 +105,5 @@ func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (
 	} else {
 		report, err = simulation.BenchFailover(guarded, cluster, network, simulation.FailoverOptions{Options: load, Rounds: c.Rounds, Only: c.Only})
 	}
-	return report, because(guarded, err)
+	return report, withCause(guarded, err)
 }

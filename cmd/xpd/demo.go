@@ -106,7 +106,7 @@ func onNodes(ctx context.Context, s streams, dir string, pg pgFlags, by secureFl
 		return err
 	}
 	fmt.Fprintf(s.err, "Ready after %.1f s.\n", time.Since(began).Seconds())
-	return because(guarded, use(guarded, cluster))
+	return withCause(guarded, use(guarded, cluster))
 }
 
 func (f loadFlags) print(report simulation.Report, w io.Writer, extra ...func(simulation.Report, io.Writer) error) error {

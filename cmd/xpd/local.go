@@ -121,11 +121,11 @@ func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error 
 	if err == nil && len(had) == 0 {
 		err = simulation.Furnish(ctx, cl, time.Now())
 	}
-	return because(ctx, err)
+	return withCause(ctx, err)
 }
 
-// because returns the death that ended ctx instead of what followed from it.
-func because(ctx context.Context, err error) error {
+// withCause returns the death that ended ctx instead of what followed from it.
+func withCause(ctx context.Context, err error) error {
 	if death, ok := errors.AsType[*localcluster.DeathError](context.Cause(ctx)); ok && err != nil {
 		return death
 	}

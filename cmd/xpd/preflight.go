@@ -18,7 +18,7 @@ import (
 func (c *runCmd) checkSecretFile(ctx context.Context, log *slog.Logger) {
 	info, err := os.Stat(c.SecretFile)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
-		log.WarnContext(ctx, "--secret-file may be read by everybody on this host, and who has it has the cluster: chmod 600", "file", c.SecretFile)
+		log.WarnContext(ctx, "--secret-file may be read by everybody on this host, and anyone who has it controls the cluster: chmod 600", "file", c.SecretFile)
 	}
 }
 

@@ -54,7 +54,7 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err}
 	fmt.Fprintf(s.err, "%d people for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
-		return c.there(ctx, s, o)
+		return c.onRunningCluster(ctx, s, o)
 	}
 	return inFolder(ctx, s, "xpd-simulate-", c.Keep, func(dir string) error {
 		var report play.Report
@@ -72,8 +72,8 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-// there uses a cluster that runs already.
-func (c *simulateCmd) there(ctx context.Context, s streams, o play.Options) error {
+// onRunningCluster uses a cluster that runs already.
+func (c *simulateCmd) onRunningCluster(ctx context.Context, s streams, o play.Options) error {
 	way, err := clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}.Open(tokenEnv, s.err)
 	if err != nil {
 		return err

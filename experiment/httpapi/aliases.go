@@ -39,7 +39,7 @@ type aliasServer struct{ aliases Aliaser }
 
 type aliasJSON struct {
 	From unitJSON `json:"from"` // the anonymous id
-	To   unitJSON `json:"to"`   // that of who signed in
+	To   unitJSON `json:"to"`   // the id after signing in
 }
 
 func (s *aliasServer) alias(w http.ResponseWriter, r *http.Request) error {

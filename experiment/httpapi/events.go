@@ -117,7 +117,7 @@ func (s *server) record(w http.ResponseWriter, r *http.Request) error {
 		valid = append(valid, e)
 		places = append(places, i)
 	}
-	resp.Warnings = s.odditiesOf(valid)
+	resp.Warnings = s.eventWarnings(valid)
 	if strict && len(resp.Warnings) > 0 {
 		return invalid("events", "%s", resp.Warnings[0])
 	}
@@ -137,11 +137,11 @@ func (s *server) record(w http.ResponseWriter, r *http.Request) error {
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
-// odditiesOf returns each oddity of the events' units once.
-func (s *server) odditiesOf(events []experiment.Event) []string {
+// eventWarnings returns each warning about the events' units once.
+func (s *server) eventWarnings(events []experiment.Event) []string {
 	var out []string
 	for _, e := range events {
-		for _, odd := range s.oddities(e.Unit) {
+		for _, odd := range s.unitWarnings(e.Unit) {
 			if !slices.Contains(out, odd) {
 				out = append(out, odd)
 			}

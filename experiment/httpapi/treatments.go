@@ -76,7 +76,7 @@ func (s *server) answer(ctx context.Context, req treatmentsRequest, strict bool)
 	resp := treatmentsResponse{Unit: req.Unit, Treatments: make([]decisionJSON, len(answer.Decisions)), Values: answer.Values}
 	resp.Warnings = answer.Warnings
 	for _, u := range units {
-		resp.Warnings = append(resp.Warnings, s.oddities(u)...)
+		resp.Warnings = append(resp.Warnings, s.unitWarnings(u)...)
 	}
 	if strict && len(resp.Warnings) > 0 {
 		field, reason, _ := strings.Cut(resp.Warnings[0], ": ")
@@ -125,7 +125,7 @@ func (in treatmentsRequest) people() ([]experiment.Unit, error) {
 			return nil, inList(field, err)
 		}
 		if slices.ContainsFunc(units, func(o experiment.Unit) bool { return o.Type == u.Type }) {
-			return nil, invalid(field+".type", "is there twice: an experiment needs one unit")
+			return nil, invalid(field+".type", "is given twice: an experiment needs one unit")
 		}
 		units = append(units, u)
 	}

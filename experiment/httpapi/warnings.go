@@ -31,10 +31,10 @@ func warningsOf(e experiment.Experiment, now time.Time) []string {
 	return out
 }
 
-// oddities returns what is strange about a unit, each with the field that it is about. Ids
+// unitWarnings returns what is strange about a unit, each with the field that it is about. Ids
 // are compared byte by byte, since what is stored must not change: one that is
 // sent in two forms is two units.
-func (s *server) oddities(u experiment.Unit) []string {
+func (s *server) unitWarnings(u experiment.Unit) []string {
 	var out []string
 	if unused := s.unusedType(u.Type); unused != "" {
 		out = append(out, "unit.type: "+unused)

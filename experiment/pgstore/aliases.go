@@ -26,7 +26,7 @@ type aliasing struct{ from, to experiment.Unit }
 // Alias makes the person with the id from and the one with the id to one, as People.Join
 // does. From then on each of their ids answers with the earliest treatment that any got of a
 // run: on this node at once, on the others as soon as they hear of it, and nobody is enrolled
-// before. Who had two treatments of a run is noted for reports. Again changes nothing.
+// before. A person who had two treatments of a run is noted for reports. Again changes nothing.
 //
 // It returns an *experiment.InvalidError, experiment.ErrOtherPerson or
 // experiment.ErrTooManyIDs.
@@ -84,7 +84,7 @@ type joining struct {
 	refusals []error // one for each, nil if they are one person now
 
 	before, people experiment.People
-	touched        [][16]byte // all ids of who was joined
+	touched        [][16]byte // all ids of the joined people
 }
 
 func newJoining(asked []aliasing) *joining {
@@ -107,7 +107,7 @@ SELECT unit_key, person, pg_current_xact_id()::text::bigint
 FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
 ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
 
-	// Who had two treatments of a run, or was in two live experiments of a layer, says nothing
+	// A person who had two treatments of a run, or was in two live experiments of a layer, says nothing
 	// sure about either.
 	spoilJoinedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
@@ -158,9 +158,9 @@ func (j *joining) read(ctx context.Context, tx pgx.Tx) error {
 	b.Queue(shareSQL)
 	b.Queue(lockAliasesSQL)
 	b.Queue(readPeopleSQL, keys).Query(func(r pgx.Rows) error {
-		var id, speaker [16]byte
-		_, err := pgx.ForEachRow(r, []any{&id, &speaker}, func() error {
-			j.people[id] = speaker
+		var id, canonical [16]byte
+		_, err := pgx.ForEachRow(r, []any{&id, &canonical}, func() error {
+			j.people[id] = canonical
 			return nil
 		})
 		return err
@@ -171,7 +171,7 @@ func (j *joining) read(ctx context.Context, tx pgx.Tx) error {
 }
 
 func (j *joining) write(ctx context.Context, tx pgx.Tx, speakers [][16]byte) error {
-	changed := map[experiment.UnitKey]bool{} // people, by who speaks for them now
+	changed := map[experiment.UnitKey]bool{} // people, by their new canonical id
 	for _, s := range speakers {
 		changed[j.people.Of(s)] = true
 	}

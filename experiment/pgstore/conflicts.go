@@ -53,7 +53,7 @@ USING (
 WHERE person.unit_key = i.unit_key
 RETURNING i.row, person.had`
 
-	spoilImportedSQL = `
+	excludeJoinedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT DISTINCT $1::integer, i.unit_key
 FROM import_assignment i
@@ -67,7 +67,7 @@ ON CONFLICT DO NOTHING`
 
 // rejectJoined takes out the ids of people who have a treatment by another id.
 func (im *assignmentImport) rejectJoined(ctx context.Context, tx pgx.Tx) error {
-	if _, err := tx.Exec(ctx, spoilImportedSQL, *im.target.RunID); err != nil {
+	if _, err := tx.Exec(ctx, excludeJoinedSQL, *im.target.RunID); err != nil {
 		return fmt.Errorf("keep conflicts of people: %w", err)
 	}
 	rows, err := tx.Query(ctx, rejectJoinedSQL, *im.target.RunID, im.target.LayerID)

@@ -99,17 +99,17 @@ func (c *copyText) optionalFloat(v *float64) {
 	c.b = binary.BigEndian.AppendUint64(c.b, math.Float64bits(*v))
 }
 
-// hunch is what the last part of an import makes likely for the next one: that none of its
+// allNewGuess is what the last part of an import makes likely for the next one: that none of its
 // rows is stored yet. Nobody then has to look for them first, which takes a third of the time
 // that COPY does.
-type hunch struct{ allNew atomic.Pointer[[16]byte] }
+type allNewGuess struct{ allNew atomic.Pointer[[16]byte] }
 
-func (h *hunch) holds(part experiment.ImportPart) bool {
+func (h *allNewGuess) holds(part experiment.ImportPart) bool {
 	last := h.allNew.Load()
 	return last != nil && *last == part.Import
 }
 
-func (h *hunch) learn(part experiment.ImportPart, allNew bool) {
+func (h *allNewGuess) learn(part experiment.ImportPart, allNew bool) {
 	h.allNew.Store(nil)
 	if allNew {
 		h.allNew.Store(&part.Import)
@@ -118,7 +118,7 @@ func (h *hunch) learn(part experiment.ImportPart, allNew bool) {
 
 // copyNew copies rows that are not stored yet, which write is told, straight into the tables. It
 // returns false if that failed because somebody else stored one of them meanwhile.
-func (h *hunch) copyNew(
+func (h *allNewGuess) copyNew(
 	ctx context.Context, tx pgx.Tx, part experiment.ImportPart,
 	look func() (stored map[[16]byte]bool, err error), write func(stored map[[16]byte]bool) func(conn *pgx.Conn) error,
 ) (bool, error) {

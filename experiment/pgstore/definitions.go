@@ -119,7 +119,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 // experiment.Experiment.Revise does, an *experiment.SlotsError, an *experiment.BiasError,
 // experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, version int64) (experiment.Experiment, error) {
-	ctx, err := weighBias(ctx, s, d, version)
+	ctx, err := checkBias(ctx, s, d, version)
 	if err != nil {
 		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
 	}

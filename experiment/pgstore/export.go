@@ -87,14 +87,14 @@ func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, writ
 	})
 }
 
-// spare is a DB that need not keep the primary busy with what takes long.
-type spare interface {
+// longReader is a DB that need not keep the primary busy with what takes long.
+type longReader interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
 func readLong(ctx context.Context, db DB, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if spared, ok := db.(spare); ok {
-		return spared.ReadLong(ctx, "assignment, event, exposure, unit", fn)
+	if long, ok := db.(longReader); ok {
+		return long.ReadLong(ctx, "assignment, event, exposure, unit", fn)
 	}
 	return db.Read(ctx, fn)
 }

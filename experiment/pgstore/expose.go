@@ -91,7 +91,7 @@ func (s *Store) exposeUnit(
 		if err != nil {
 			return nil, err
 		}
-		found.tell(results, snap, requests)
+		found.fill(results, snap, requests)
 		if snap.Aliased() && !afresh && slices.ContainsFunc(results, notAssigned) {
 			afresh = true // another node may just have heard that somebody else's assignment is this unit's
 			continue
@@ -105,8 +105,8 @@ func (s *Store) exposeUnit(
 	}
 }
 
-// tell fills in results, but for those that a try before has confirmed.
-func (found exposed) tell(results []experiment.ExposureResult, snap *experiment.Snapshot, requests []experiment.ExposureRequest) {
+// fill fills in results, but for those that a try before has confirmed.
+func (found exposed) fill(results []experiment.ExposureResult, snap *experiment.Snapshot, requests []experiment.ExposureRequest) {
 	for i, r := range requests {
 		if results[i].Outcome == experiment.ExposureConfirmed {
 			continue

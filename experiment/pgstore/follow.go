@@ -186,7 +186,7 @@ func (s *Store) check(ctx context.Context) error {
 	}
 	now := s.now()
 	s.checked.Store(&now)
-	return s.tellAfterLoads(ctx)
+	return s.invalidateAfterLoads(ctx)
 }
 
 // listenUntil pokes notified for every change that the primary announces, and

@@ -16,7 +16,7 @@ INSERT INTO forced (unit_key, experiment_id, treatment, at) VALUES ($1, $2, $3, 
 ON CONFLICT (unit_key, experiment_id) DO UPDATE SET treatment = excluded.treatment`
 
 // A unit that has seen two treatments says nothing about either.
-const spoilSQL = `
+const excludeForcedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, unit_key FROM assignment
 WHERE unit_key IN (` + idsOfSQL + `) AND run_id IN (SELECT id FROM run WHERE experiment_id = $2)
@@ -44,7 +44,7 @@ func (t Targets) ForceTreatment(ctx context.Context, key string, u experiment.Un
 		}
 		var b pgx.Batch
 		b.Queue(forceSQL, unit, e.ID, treatment, at)
-		b.Queue(spoilSQL, unit, e.ID)
+		b.Queue(excludeForcedSQL, unit, e.ID)
 		return false, tx.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
@@ -53,18 +53,18 @@ func (t Targets) ForceTreatment(ctx context.Context, key string, u experiment.Un
 	return nil
 }
 
-const spoilRunsSQL = `
+const excludePreviewedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, $1 FROM unnest($2::int4[]) AS r (run_id)
 ON CONFLICT DO NOTHING`
 
-// spoil has reports on the runs leave a unit out.
-func spoil(ctx context.Context, db DB, u experiment.Unit, runs []int32) error {
+// excludePreviewed has reports on the runs leave a unit out.
+func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int32) error {
 	if len(runs) == 0 {
 		return nil
 	}
 	return db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		_, err := c.Exec(ctx, spoilRunsSQL, [16]byte(u.Key()), runs)
+		_, err := c.Exec(ctx, excludePreviewedSQL, [16]byte(u.Key()), runs)
 		return err
 	})
 }

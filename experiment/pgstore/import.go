@@ -83,21 +83,21 @@ func (s *Store) importAssignments(ctx context.Context, in experiment.AssignmentI
 // which is being stored.
 const maxImports = 16
 
-// maxBreather keeps one slow batch from stopping the next.
-const maxBreather = time.Second
+// maxCooldown keeps one slow batch from stopping the next.
+const maxCooldown = time.Second
 
-// breather is a time in which something must not be done again. The zero value is over.
-type breather struct {
+// cooldown is a time in which something must not be done again. The zero value is over.
+type cooldown struct {
 	until atomic.Pointer[time.Time]
 }
 
-func (b *breather) begin(d time.Duration) {
-	until := time.Now().Add(min(d, maxBreather))
+func (b *cooldown) begin(d time.Duration) {
+	until := time.Now().Add(min(d, maxCooldown))
 	b.until.Store(&until)
 }
 
 // wait returns when the time is over, or the error of ctx.
-func (b *breather) wait(ctx context.Context) error {
+func (b *cooldown) wait(ctx context.Context) error {
 	until := b.until.Load()
 	if until == nil {
 		return nil
@@ -347,27 +347,27 @@ func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx) error {
 const (
 	// Without a time in an import, a unit counts as assigned when the run started. Another
 	// import may tell when it was. Of people with several ids the earliest one stands, and has to.
-	mendAssignmentsSQL = `
+	correctAssignedAtSQL = `
 UPDATE assignment a SET assigned_at = i.assigned_at
 FROM import_assignment i
 WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND a.assigned_at = $2 AND i.assigned_at <> $2
     AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)`
 
-	mendExposuresSQL = `
+	correctExposedAtSQL = `
 UPDATE exposure x SET exposed_at = a.assigned_at
 FROM import_assignment i JOIN assignment a ON a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment
 WHERE x.unit_key = i.unit_key AND x.run_id = $1 AND x.exposed_at = $2 AND a.assigned_at <> $2`
 )
 
-// compare makes the exposures, and finds what the batch has otherwise than the database.
+// compare makes the exposures, and finds where the batch conflicts with the database.
 func (im *assignmentImport) compare(ctx context.Context, tx pgx.Tx) error {
 	runID := *im.target.RunID
-	for _, sql := range []string{mendAssignmentsSQL, mendExposuresSQL} {
+	for _, sql := range []string{correctAssignedAtSQL, correctExposedAtSQL} {
 		if int(im.inserted)+len(im.rejected) == len(im.Rows) {
 			break // no unit was there before
 		}
 		if _, err := tx.Exec(ctx, sql, runID, *im.target.StartedAt); err != nil {
-			return fmt.Errorf("mend times: %w", err)
+			return fmt.Errorf("correct times: %w", err)
 		}
 	}
 	if im.Exposed {

@@ -153,7 +153,7 @@ func (s *Store) change(ctx context.Context, fn func(ctx context.Context, tx pgx.
 	var version int64
 	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return unlessDry(pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			if err := lockAlone(ctx, tx); err != nil {
+			if err := lockExclusive(ctx, tx); err != nil {
 				return err
 			}
 			done, err := fn(ctx, tx)
@@ -173,9 +173,9 @@ func (s *Store) change(ctx context.Context, fn func(ctx context.Context, tx pgx.
 	return s.reach(ctx, version)
 }
 
-// lockAlone holds the definitions alone. It waits for an import first: whoever waits for the
+// lockExclusive holds the definitions alone. It waits for an import first: whoever waits for the
 // definitions holds up all new units.
-func lockAlone(ctx context.Context, tx pgx.Tx) error {
+func lockExclusive(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, lockLoadSQL); err != nil {
 		return fmt.Errorf("wait for an import: %w", err)
 	}

@@ -54,7 +54,7 @@ func (s *Store) loadAssignments(
 		l := load()
 		err := l.run(ctx, tx)
 		if err == nil && l.inserted > 0 && l.target.State.Live() {
-			s.untold.Store(true)
+			s.cachesStale.Store(true)
 		}
 		return l.result(), err
 	})
@@ -67,47 +67,47 @@ func (s *Store) loadAssignments(
 	if err != nil {
 		return experiment.ImportResult{}, err
 	}
-	if part.Last || s.now().Sub(s.told) >= tellEvery {
-		err = s.tell(ctx)
+	if part.Last || s.now().Sub(s.invalidatedAt) >= invalidateEvery {
+		err = s.invalidateCaches(ctx)
 	}
 	return result, err
 }
 
 const (
 	maxLoads = 4 // parts that are in memory, one of which is being stored
-	// tellEvery is how often caches are worth less because of an import, and new units wait
+	// invalidateEvery is how often caches are worth less because of an import, and new units wait
 	// until all nodes have read the definitions again.
-	tellEvery = 10 * time.Second
+	invalidateEvery = 10 * time.Second
 )
 
-// tell makes what nodes have cached about units count no more if there is a reason to. It
+// invalidateCaches makes all nodes drop the units they have cached, if they may be stale. It
 // is the caller's turn to import.
-func (s *Store) tell(ctx context.Context) error {
-	if !s.untold.Swap(false) {
+func (s *Store) invalidateCaches(ctx context.Context) error {
+	if !s.cachesStale.Swap(false) {
 		return nil
 	}
-	s.told = s.now()
+	s.invalidatedAt = s.now()
 	err := s.change(ctx, func(context.Context, pgx.Tx) (done bool, err error) { return false, nil })
 	if err != nil {
-		s.untold.Store(true)
+		s.cachesStale.Store(true)
 	}
 	return err
 }
 
-// tellAfterLoads tells of an import whose last part never came.
-func (s *Store) tellAfterLoads(ctx context.Context) error {
-	if !s.untold.Load() {
+// invalidateAfterLoads invalidates caches after an import whose last part never came.
+func (s *Store) invalidateAfterLoads(ctx context.Context) error {
+	if !s.cachesStale.Load() {
 		return nil
 	}
 	select {
 	case s.importing <- struct{}{}:
 		defer s.importing.end()
-		if s.now().Sub(s.told) < tellEvery {
+		if s.now().Sub(s.invalidatedAt) < invalidateEvery {
 			return nil
 		}
-		return s.tell(ctx)
+		return s.invalidateCaches(ctx)
 	default:
-		return nil // the next part tells
+		return nil // the next part does it
 	}
 }
 

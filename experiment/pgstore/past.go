@@ -183,11 +183,11 @@ func (p Past) drawn(ctx context.Context, experimentID int32) ([]experiment.Drawn
 	return drawn, err
 }
 
-// weighBias returns an *experiment.BiasError if d would bias the result of an experiment and
+// checkBias returns an *experiment.BiasError if d would bias the result of an experiment and
 // nobody has accepted that. It comes before the change, as to count units takes longer than
 // everybody else should wait for the definitions. The context that it returns is for the
 // change: it says that a bias was accepted only if there is one.
-func weighBias(ctx context.Context, s *Store, d experiment.Definition, version int64) (context.Context, error) {
+func checkBias(ctx context.Context, s *Store, d experiment.Definition, version int64) (context.Context, error) {
 	note := experiment.NoteOf(ctx)
 	accept := note.AcceptBias
 	note.AcceptBias = false

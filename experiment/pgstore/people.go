@@ -13,9 +13,9 @@ import (
 // person is what a node knows of somebody with several ids, beside what decides about
 // treatments.
 type person struct {
-	speaker experiment.UnitKey           // for which new rows are written
-	changed int64                        // tells whether other ids came to the person since
-	holders map[int32]experiment.UnitKey // by run: the id whose assignment stands
+	canonical experiment.UnitKey           // for which new rows are written
+	changed   int64                        // tells whether other ids came to the person since
+	holders   map[int32]experiment.UnitKey // by run: the id whose assignment stands
 }
 
 // idsOfSQL returns all ids of the person who has $1.
@@ -36,19 +36,19 @@ WHERE m.unit_key = ANY ($1::uuid[])`
 type foundPerson struct {
 	person
 
-	unit experiment.Unit // the speaker
+	unit experiment.Unit // the canonical id
 	ids  []experiment.UnitKey
 }
 
 func queuePeople(b *pgx.Batch, keys []experiment.UnitKey, people map[experiment.UnitKey]*foundPerson) {
 	b.Queue(lookUpPeopleSQL, uuids(keys)).Query(func(r pgx.Rows) error {
-		var asked, speaker, id [16]byte
+		var asked, canonical, id [16]byte
 		var changed int64
 		var unit experiment.Unit
-		_, err := pgx.ForEachRow(r, []any{&asked, &speaker, &changed, &unit.Type, &unit.ID, &id}, func() error {
+		_, err := pgx.ForEachRow(r, []any{&asked, &canonical, &changed, &unit.Type, &unit.ID, &id}, func() error {
 			p := people[asked]
 			if p == nil {
-				p = &foundPerson{person: person{speaker: speaker, changed: changed}, unit: unit}
+				p = &foundPerson{person: person{canonical: canonical, changed: changed}, unit: unit}
 				people[asked] = p
 			}
 			p.ids = append(p.ids, id)
@@ -79,12 +79,12 @@ func (p *foundPerson) known(byUnit map[experiment.UnitKey]*experiment.Known) kep
 	return kept{known: experiment.KnownOf(p.unit, all), person: &who}
 }
 
-// speaker returns the id for which new rows of the unit's are written.
-func (k kept) speaker(unit experiment.UnitKey) experiment.UnitKey {
+// canonical returns the id for which new rows of the unit's are written.
+func (k kept) canonical(unit experiment.UnitKey) experiment.UnitKey {
 	if k.person == nil {
 		return unit
 	}
-	return k.person.speaker
+	return k.person.canonical
 }
 
 // holder returns the id under which a run of the unit's stands, or would.
@@ -94,7 +94,7 @@ func (k kept) holder(unit experiment.UnitKey, run int32) experiment.UnitKey {
 			return id
 		}
 	}
-	return k.speaker(unit)
+	return k.canonical(unit)
 }
 
 // peopleFollower drops from the cache who got another id on another node.

@@ -41,15 +41,15 @@ func Prepare(ctx context.Context, c *pgx.Conn) error {
 		prepared = append(prepared, s)
 	}
 	if c.PgConn().ParameterStatus("in_hot_standby") == "on" {
-		return rehearse(ctx, c, prepared)
+		return warmPlans(ctx, c, prepared)
 	}
 	return nil
 }
 
-// rehearse plans what was prepared, in one round trip and without running it. The first
+// warmPlans plans what was prepared, in one round trip and without running it. The first
 // use of a statement in a session is slow, as it reads the catalogs. The sessions on a
 // standby have time for that; after its promotion, everybody would wait for all of them.
-func rehearse(ctx context.Context, c *pgx.Conn, prepared []*pgconn.StatementDescription) error {
+func warmPlans(ctx context.Context, c *pgx.Conn, prepared []*pgconn.StatementDescription) error {
 	script := []string{byKeySQL, "SELECT check_definitions(version) FROM definitions"}
 	for _, s := range prepared {
 		sql := "EXPLAIN EXECUTE " + s.Name

@@ -76,13 +76,13 @@ type Store struct {
 	changing  semaphore
 	importing semaphore     // of the caller that imports assignments
 	imports   chan struct{} // taken by each import, also one that waits
-	imported  breather      // between two batches of imported assignments
+	imported  cooldown      // between two batches of imported assignments
 
-	loads  chan struct{} // taken by each part of a large import, also one that waits
-	untold atomic.Bool   // caches may lack what was loaded
-	told   time.Time     // when they were last made to count no more; importing guards it
+	loads         chan struct{} // taken by each part of a large import, also one that waits
+	cachesStale   atomic.Bool   // caches may lack what was loaded
+	invalidatedAt time.Time     // importing guards it
 
-	newUnits, newAssignments, newEvents hunch
+	newUnits, newAssignments, newEvents allNewGuess
 
 	lookups     *group[experiment.UnitKey, lookedUp]
 	assignments *group[enrolment, enrolled]

@@ -69,19 +69,19 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 			return a, false, err
 		}
 		if len(d.q.Previews) > 0 && d.q.Trace == nil { // who asks why changes nothing
-			if err := spoil(ctx, d.s.db, d.q.Unit, d.snap.Spoiled(d.q, k.known)); err != nil {
+			if err := excludePreviewed(ctx, d.s.db, d.q.Unit, d.snap.Spoiled(d.q, k.known)); err != nil {
 				return a, false, err
 			}
 		}
 		decisions, fresh := d.snap.Decide(d.q, k.known, now)
-		if d.q.Trace == nil && k.remembered && slices.ContainsFunc(decisions, goesByAttributes) {
+		if d.q.Trace == nil && k.remembered && slices.ContainsFunc(decisions, dependsOnAttributes) {
 			continue
 		}
 		who := k.known.Speaker(d.q.Unit)
 		if len(fresh) == 0 || d.q.Trace != nil {
 			return d.snap.Answer(who, decisions), true, nil
 		}
-		stored, err := d.s.assignments.do(ctx, newEnrolment(who, k.speaker(key), d.snap, k.person, fresh), 1)
+		stored, err := d.s.assignments.do(ctx, newEnrolment(who, k.canonical(key), d.snap, k.person, fresh), 1)
 		switch {
 		case err != nil, stored.stale:
 			return a, false, err
@@ -96,9 +96,9 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 	}
 }
 
-// goesByAttributes reports whether other attributes might have led to another decision. Then
+// dependsOnAttributes reports whether other attributes might have led to another decision. Then
 // another node may have been told them, and have enrolled the unit since its rows were read here.
-func goesByAttributes(d experiment.Decision) bool {
+func dependsOnAttributes(d experiment.Decision) bool {
 	return d.Reason == experiment.ReasonNotEligible || d.Reason == experiment.ReasonRuleFailed || d.Reason == experiment.ReasonPrerequisite
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 // While a person gets another id, nobody may be enrolled for either: one would be drawn
-// without regard to the other. So who enrols shares the lock of the person, and who joins
-// people holds those of both alone. There are few locks, and many people to each, as a
+// without regard to the other. So enrolling shares the lock of the person, and joining
+// people locks both exclusively. There are few locks, and many people to each, as a
 // server has not room for one each.
 const (
 	sharePeopleSQL = `SELECT pg_advisory_xact_lock_shared(7300128, part) FROM unnest($1::int4[]) AS p (part)`

@@ -290,7 +290,7 @@ func TestHurried(t *testing.T) {
 	}
 	for _, tt := range tests {
 		w := &impatient{ResponseWriter: httptest.NewRecorder()}
-		hurried(tt.h).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/x", strings.NewReader(tt.body)))
+		limitUnreadBody(tt.h).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/x", strings.NewReader(tt.body)))
 		if w.deadlines != tt.want {
 			t.Errorf("%s: %d deadlines, want %d", tt.name, w.deadlines, tt.want)
 		}

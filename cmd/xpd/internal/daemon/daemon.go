@@ -101,8 +101,8 @@ func Run(ctx context.Context, o Options) error {
 		{"removals", func(ctx context.Context) error { return d.remember(ctx, known.Gone) }},
 		{"store", d.runStore},
 		{"flags", d.flags.Run},
-		{"watch", chores{d}.watch},
-		{"sums", chores{d}.keepSums},
+		{"watch", primaryJobs{d}.watch},
+		{"sums", primaryJobs{d}.keepSums},
 	}, d.serving(listeners), []stage{
 		{"controller", d.controller.Run},
 	}))

@@ -38,9 +38,9 @@ func (d *daemon) known() string {
 	return d.folder.Known()
 }
 
-// onceTaken answers no orders, and tells no leader how this node is, before its folder is
+// afterFolderCheck answers no orders, and tells no leader how this node is, before its folder is
 // known to be the right one.
-func (d *daemon) onceTaken(next http.Handler) http.Handler {
+func (d *daemon) afterFolderCheck(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if d.folder.Taken() || (r.URL.Path != "/v1/node/report" && r.URL.Path != "/v1/node/orders") {
 			next.ServeHTTP(w, r)

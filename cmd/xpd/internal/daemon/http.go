@@ -72,7 +72,7 @@ func (d *daemon) listen(ctx context.Context) (listeners, error) {
 
 		addr string
 	}{
-		{listener{name: "http", tls: d.serverTLS(), hold: d.holdTo(), most: maxClients, handler: d.site}, d.self.HTTPAddr()},
+		{listener{name: "http", tls: d.serverTLS(), hold: d.revocationWatch(), most: maxClients, handler: d.site}, d.self.HTTPAddr()},
 		{listener{name: "health", most: maxProbes, open: true, handler: d.healthHandler}, d.HealthListen},
 	}
 	var open listeners
@@ -101,7 +101,7 @@ func (d *daemon) serving(ds listeners) []stage {
 
 // site serves the API and, beside it, the console for people, which asks nothing else.
 func (d *daemon) site() http.Handler {
-	return console.Beside(d.unlessRemoved(d.onceTaken(d.handler())), console.Options{
+	return console.Beside(d.unlessRemoved(d.afterFolderCheck(d.handler())), console.Options{
 		SignIn: d.tokens != nil, Proxy: d.Proxy, Forward: d.guard.Forward, Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil, Logger: d.Logger,
 	})
 }
@@ -111,13 +111,13 @@ func (d *daemon) healthHandler() http.Handler {
 	r := chi.NewRouter()
 	r.Use(middleware.GetHead)
 	r.Group(clusterapi.Health(d.clusterOptions()))
-	r.Method(http.MethodGet, "/metrics", patient(d.metrics()))
+	r.Method(http.MethodGet, "/metrics", withScrapeDeadline(d.metrics()))
 	return r
 }
 
-// patient gives next more time than openTimeout: a machine that is short of processors,
+// withScrapeDeadline gives next more time than openTimeout: a machine that is short of processors,
 // of which the figures tell, needs seconds to put them together.
-func patient(next http.Handler) http.Handler {
+func withScrapeDeadline(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(scrapeTimeout)) // on a closed connection it changes nothing
 		next.ServeHTTP(w, r)
@@ -137,7 +137,7 @@ func (d listener) serve(ctx context.Context, drain time.Duration, logger *slog.L
 	limiter := newConnLimiter(d.most, d.hold)
 	limiter.open = d.open
 	srv := &http.Server{
-		Handler:           hurried(d.handler()),
+		Handler:           limitUnreadBody(d.handler()),
 		Protocols:         &protocols,
 		TLSConfig:         d.tls,
 		ReadHeaderTimeout: headerTimeout,
@@ -174,10 +174,10 @@ func (d listener) serve(ctx context.Context, drain time.Duration, logger *slog.L
 	return nil
 }
 
-// hurried bounds how long a server waits for the rest of a body that next did not want, as
+// limitUnreadBody bounds how long a server waits for the rest of a body that next did not want, as
 // of a request that it refused: an unauthenticated client must not hold connections with
 // it.
-func hurried(next http.Handler) http.Handler {
+func limitUnreadBody(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength == 0 {
 			next.ServeHTTP(w, r)

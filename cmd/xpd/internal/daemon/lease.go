@@ -53,7 +53,7 @@ func (a leased) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r.LeaseLeft = a.lease.Left()
 	r.LeaderFor, r.Leaderless = a.touch()
 	r.Folder = a.folder()
-	r.Tries, r.Requests = true, a.served.lately(time.Now())
+	r.Tries, r.Requests = true, a.served.recent(time.Now())
 	if a.certs != nil {
 		r.UnusedTLS = a.certs.Unused()
 	}

@@ -142,7 +142,7 @@ func (d *daemon) askRemoved(ctx context.Context, s failover.State, index uint64,
 		asked++
 		go func() {
 			who, err := d.nodes.IdentityAt(ctx, m)
-			answers <- err == nil && outvoted(d.Node, s.SystemID, index, who)
+			answers <- err == nil && knowsRemoval(d.Node, s.SystemID, index, who)
 		}()
 	}
 	for range asked {
@@ -158,9 +158,9 @@ func (d *daemon) askRemoved(ctx context.Context, s failover.State, index uint64,
 	return false
 }
 
-// outvoted reports whether the node that answered as who knows that self is no member any
+// knowsRemoval reports whether the node that answered as who knows that self is no member any
 // more.
-func outvoted(self pgcluster.NodeID, system string, index uint64, who pgcluster.Identity) bool {
+func knowsRemoval(self pgcluster.NodeID, system string, index uint64, who pgcluster.Identity) bool {
 	if who.Cluster != system || who.Applied < index || len(who.Members) == 0 {
 		return false
 	}

@@ -93,11 +93,11 @@ func TestOutvoted(t *testing.T) {
 		"a node of no cluster":                 {20, empty, false},
 	}
 	for name, tt := range tests {
-		if got := outvoted("n3", "7", tt.index, tt.who); got != tt.want {
+		if got := knowsRemoval("n3", "7", tt.index, tt.who); got != tt.want {
 			t.Errorf("%s: outvoted() = %v, want %v", name, got, tt.want)
 		}
 	}
-	if outvoted("n3", "8", 20, without) {
+	if knowsRemoval("n3", "8", 20, without) {
 		t.Error("a node of another cluster outvotes")
 	}
 }

@@ -156,18 +156,18 @@ func (d *daemon) raftTLS() *raftstore.TLS {
 	if d.certs == nil {
 		return nil
 	}
-	return &raftstore.TLS{Server: d.certs.NodeServerConfig(d.welcome), Client: d.certs.NodeClientConfig, Hold: d.holdTo()}
+	return &raftstore.TLS{Server: d.certs.NodeServerConfig(d.mayConnect), Client: d.certs.NodeClientConfig, Hold: d.revocationWatch()}
 }
 
-// welcome reports whether the node id may open connections to this one.
-func (d *daemon) welcome(id pgcluster.NodeID) bool { return !d.membership.banned(id) }
+// mayConnect reports whether the node id may open connections to this one.
+func (d *daemon) mayConnect(id pgcluster.NodeID) bool { return !d.membership.banned(id) }
 
-// holdTo returns what closes connections that would not be let in any more; nil: nothing does.
-func (d *daemon) holdTo() func(net.Conn, []*x509.Certificate) func() {
+// revocationWatch returns what closes connections that would not be let in any more; nil: nothing does.
+func (d *daemon) revocationWatch() func(net.Conn, []*x509.Certificate) func() {
 	if d.certs == nil {
 		return nil
 	}
-	return func(conn net.Conn, peer []*x509.Certificate) func() { return d.certs.Hold(conn, peer, d.welcome) }
+	return func(conn net.Conn, peer []*x509.Certificate) func() { return d.certs.Hold(conn, peer, d.mayConnect) }
 }
 
 // followFiles returns the stages that follow the files.

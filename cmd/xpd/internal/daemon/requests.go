@@ -56,8 +56,8 @@ func (q *requests) observe(route string, code int, now time.Time, took time.Dura
 	s.took[min(i, len(s.took)-1)].Add(1)
 }
 
-// lately returns the figures of the last seconds, or nil if there were no requests.
-func (q *requests) lately(now time.Time) *pgcluster.Requests {
+// recent returns the figures of the last seconds, or nil if there were no requests.
+func (q *requests) recent(now time.Time) *pgcluster.Requests {
 	var out pgcluster.Requests
 	var took [len(requestTimes)]int
 	for i := range q.seconds {

@@ -14,7 +14,7 @@ func TestRequests(t *testing.T) {
 	t.Parallel()
 	var q requests
 	start := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
-	if got := q.lately(start); got != nil {
+	if got := q.recent(start); got != nil {
 		t.Errorf("before any: %+v, want nothing", got)
 	}
 	q.observe("/v1/treatments", 200, start, 2*time.Millisecond) // what comes with the first of a second may not count
@@ -33,7 +33,7 @@ func TestRequests(t *testing.T) {
 	}
 	all.Wait()
 	q.observe("/v1/events", 200, start.Add(time.Second), 2*time.Millisecond)
-	got := q.lately(start.Add(time.Second))
+	got := q.recent(start.Add(time.Second))
 	// Of each hundred 92 are fast, so 95 are not.
 	if got == nil || got.P95 < time.Second || got.P95 > 1500*time.Millisecond {
 		t.Fatalf("%+v, want 95 of 100 to take a second", got)
@@ -41,11 +41,11 @@ func TestRequests(t *testing.T) {
 	if diff := cmp.Diff(&pgcluster.Requests{Count: 102, Failed: 8, P95: got.P95}, got); diff != "" {
 		t.Errorf("lately() (-want +got):\n%s", diff)
 	}
-	if got := q.lately(start.Add(11 * time.Second)); got == nil || got.Count != 1 || got.P95 > 3*time.Millisecond {
+	if got := q.recent(start.Add(11 * time.Second)); got == nil || got.Count != 1 || got.P95 > 3*time.Millisecond {
 		t.Errorf("after 11 s: %+v, want the one of the last ten", got)
 	}
 	q.observe("/v1/events", 200, start.Add(11*time.Second), time.Millisecond) // where those of the first second were
-	if got := q.lately(start.Add(11 * time.Second)); got == nil || got.Count != 2 || got.Failed != 0 {
+	if got := q.recent(start.Add(11 * time.Second)); got == nil || got.Count != 2 || got.Failed != 0 {
 		t.Errorf("%+v, want two", got)
 	}
 }

@@ -106,7 +106,7 @@ func parse(path string, r io.Reader, flags []*kong.Flag) (values, error) {
 		key, value := top.Content[i], top.Content[i+1]
 		f, err := find(flags, key.Value)
 		if err == nil && out[f] != nil {
-			err = errors.New("is there twice")
+			err = errors.New("is given twice")
 		}
 		if err == nil && value.Tag != "!!null" { // a name without a value says nothing
 			out[f] = plain(value)

@@ -80,7 +80,7 @@ func TestRead_mistakes(t *testing.T) {
 		"node: n1\ntls_dri: x\n":           "xpd.yaml:2: tls_dri: there is no such setting",
 		"node: n1\n\npg_dato: x\n":         "xpd.yaml:3: pg_dato: there is no such setting; perhaps pg-data?",
 		"node: n1\ndrain: soon\n":          "xpd.yaml:2: drain: ",
-		"node: n1\nnode: n2\n":             "xpd.yaml:2: node: is there twice",
+		"node: n1\nnode: n2\n":             "xpd.yaml:2: node: is given twice",
 		"node: n1\nfence-dir: x\n":         "xpd.yaml:2: fence-dir: there is no such setting",
 		"node: n1\nconfig: x\n":            "xpd.yaml:2: config: there is no such setting",
 		"node n1\n":                        "xpd.yaml:1: want lines such as node: n1",

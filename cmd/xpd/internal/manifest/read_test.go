@@ -89,7 +89,7 @@ func TestRead_problems(t *testing.T) {
 		"twice":             {"  - key: staff\n", "  - key: staff\n  - key: staff\n", "shop.yaml:6: key: segment staff is declared in"},
 		"no YAML":           {"layers:\n", "layers: [\n", "shop.yaml:"},
 		"a tab":             {"    layer: page", "\tlayer: page", "shop.yaml:"},
-		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: key is there twice"},
+		"a name twice":      {"    layer: page", "    key: b\n    layer: page", "shop.yaml:9: key is given twice"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

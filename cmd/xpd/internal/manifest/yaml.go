@@ -40,7 +40,7 @@ func toJSON(node *yaml.Node, depth int) (json.RawMessage, error) {
 		for i := 0; i < len(node.Content); i += 2 {
 			name := node.Content[i].Value
 			if seen[name] {
-				return nil, lineError{node.Content[i].Line, fmt.Errorf("%s is there twice", name)}
+				return nil, lineError{node.Content[i].Line, fmt.Errorf("%s is given twice", name)}
 			}
 			seen[name] = true
 			part, err := toJSON(node.Content[i+1], depth+1)

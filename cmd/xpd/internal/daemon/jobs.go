@@ -13,22 +13,22 @@ const (
 	keepEvery  = 5 * time.Second // and a report from kept sums is as old
 )
 
-// chores are what one node does for all: the one that has the primary.
-type chores struct{ *daemon }
+// primaryJobs are what one node does for all: the one that has the primary.
+type primaryJobs struct{ *daemon }
 
-func (c chores) here() bool {
+func (c primaryJobs) here() bool {
 	t := c.pools.Target()
 	return t.Open && t.Node == c.Node && c.ready() == nil
 }
 
 // watch pauses experiments that should not go on.
-func (c chores) watch(ctx context.Context) error {
+func (c primaryJobs) watch(ctx context.Context) error {
 	return autopause.Run(ctx, autopause.Options{
 		Experiments: c.store, Report: c.reporter.Report, Every: watchEvery, Logger: c.Logger, Here: c.here,
 	})
 }
 
 // keepSums keeps up the sums of large reports.
-func (c chores) keepSums(ctx context.Context) error {
+func (c primaryJobs) keepSums(ctx context.Context) error {
 	return report.Keeper{DB: c.database, Experiments: c.store, Here: c.here, Every: keepEvery, Logger: c.Logger}.Run(ctx)
 }
