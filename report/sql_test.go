@@ -1,0 +1,184 @@
+package report_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// TestSQL holds every statement that reports send, whole and as PostgreSQL got it, in testdata/sql.
+// After a change, run it with -update and read the difference as SQL.
+func TestSQL(t *testing.T) {
+	t.Parallel()
+	s := newSQLStory(t)
+	s.fromEvents()
+	s.fromKeptSums()
+	s.ofPeople()
+	s.archive()
+	s.log.checkComplete(t)
+}
+
+// sqlStory asks for one of everything. It is also the definition that reports see, so that each
+// kind of metric can have a file of its own.
+type sqlStory struct {
+	t *testing.T
+	f fixture
+	*oneExperiment
+
+	log      *sqlLog
+	db       pgtest.DB
+	reporter *report.Reporter
+	keeper   report.Keeper
+	at       time.Time
+}
+
+func newSQLStory(t *testing.T) sqlStory {
+	t.Helper()
+	s := sqlStory{t: t, f: newFixture(t), at: time.Date(2026, 1, 10, 0, 0, 0, 0, time.UTC)}
+	s.f.follow(t)
+	s.f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	s.f.start(t)
+	for _, treatment := range []string{"blue", "green"} {
+		s.f.assign(t, treatment, s.at, units(treatment, 20)...)
+		for i, id := range units(treatment, 20) {
+			bought := purchase(id, s.at, int64(100+i), "EUR")
+			bought.Properties = map[string]experiment.Value{"device": experiment.StringValue("mobile")}
+			s.f.record(t, bought, valued(id, s.at, float64(i)))
+		}
+	}
+	e, err := s.f.Experiment(t.Context(), "button")
+	s.must(nil, err)
+	s.oneExperiment = &oneExperiment{e}
+	s.log, s.db = newSQLLog(t, s.f.pool)
+	s.reporter, err = report.New(report.Options{DB: s.db, Experiments: s, Domains: s.f.Targets(), Now: time.Now})
+	s.must(nil, err)
+	s.keeper = report.Keeper{DB: s.db, Experiments: s, Logger: slog.New(slog.DiscardHandler)}
+	return s
+}
+
+func (s sqlStory) must(_ any, err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s sqlStory) report(file string, by report.Settings) {
+	s.t.Helper()
+	s.must(s.reporter.ReportWith(s.t.Context(), "button", by))
+	s.log.golden(s.t, file)
+}
+
+func (s sqlStory) keep(file string) {
+	s.t.Helper()
+	s.must(nil, s.keeper.Step(s.t.Context()))
+	s.log.golden(s.t, file)
+}
+
+// shapes are metrics whose statements differ.
+func shapes() []experiment.Metric {
+	mobile := &experiment.Conditions{"device": experiment.StringValue("mobile")}
+	return []experiment.Metric{
+		{Key: "conversion", Kind: experiment.MetricConversion, Event: "visit", Where: mobile},
+		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"},
+		{Key: "discounts_per_order", Kind: experiment.MetricDiscounts, Event: "purchase", Per: "purchase", Cap: new(900.0)},
+		{Key: "sales_per_visit", Kind: experiment.MetricSales, Event: "purchase", Per: "visit"},
+		{Key: "count_with_baseline", Kind: experiment.MetricCount, Event: "purchase", BaselineDays: 14},
+		{Key: "mean_capped", Kind: experiment.MetricMean, Event: "rounds", CapQuantile: 0.9},
+		{Key: "retention", Kind: experiment.MetricRetention, Event: "rounds", Window: &experiment.Window{FromHours: 12, ToHours: 36}},
+		{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"rounds"}, Window: &experiment.Window{ToHours: 1}},
+		{Key: "quantile", Kind: experiment.MetricQuantile, Event: "rounds", Quantile: 0.5},
+	}
+}
+
+func (s sqlStory) fromEvents() {
+	ctx := s.t.Context()
+	s.e.Metrics = []experiment.Metric{{Key: "none", Kind: "unknown"}}
+	s.report("report", report.Settings{})
+	for _, m := range shapes() {
+		s.e.Metrics = []experiment.Metric{m}
+		s.report("metric_"+m.Key, report.Settings{})
+		s.must(s.reporter.History(ctx, "button", content.HistoryQuery{}))
+		s.log.golden(s.t, "history_"+m.Key)
+	}
+	s.e.Metrics = shapes()[:1]
+	s.report("report_by_segment", report.Settings{By: "device"})
+	s.report("report_by_day", report.Settings{Days: 1})
+	s.report("report_as_of", report.Settings{AsOf: new(time.Now())})
+	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
+	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))
+	s.log.golden(s.t, "series")
+	s.must(s.reporter.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1, Rate: new(0.1)}))
+	s.log.golden(s.t, "power")
+}
+
+func (s sqlStory) fromKeptSums() {
+	ctx, now := s.t.Context(), time.Now()
+	slow, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s, Now: func() time.Time {
+		now = now.Add(time.Minute)
+		return now
+	}})
+	s.must(nil, err)
+	s.must(slow.ReportWith(ctx, "button", report.Settings{Afresh: true}))
+	s.keep("keeper")
+	for _, m := range shapes() {
+		s.e.Metrics = []experiment.Metric{m}
+		s.must(nil, s.keeper.Step(ctx))
+		s.report("kept_"+m.Key, report.Settings{})
+	}
+	s.e.Metrics = []experiment.Metric{shapes()[5], shapes()[8]}
+	parts := report.Settings{By: "device", Days: 1}
+	s.must(slow.ReportWith(ctx, "button", parts))
+	s.log.forget()
+	s.keep("keeper_by_segment_and_day")
+	s.report("kept_by_segment_and_day", parts)
+	s.f.assign(s.t, "blue", s.at, "late")
+	s.keep("keeper_catches_up")
+	s.e.Metrics, s.e.State = shapes()[:1], experiment.StateArchived
+	s.keep("keeper_drops")
+	s.report("report_archived", report.Settings{})
+	s.e.State = experiment.StateRunning
+}
+
+func (s sqlStory) ofPeople() {
+	ctx := s.t.Context()
+	s.must(nil, pgstore.AliasesOf(s.f.Store).Alias(ctx, unit("late"), unit("blue0")))
+	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
+	s.report("with_aliases", report.Settings{})
+	s.must(s.f.Targets().PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
+	s.must(s.f.Targets().PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
+	s.must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))
+	s.log.golden(s.t, "holdout")
+}
+
+func (s sqlStory) archive() {
+	ctx, january := s.t.Context(), []string{"2026-01"}
+	s.e.State, s.e.Run.StoppedAt = experiment.StateStopped, time.Now()
+	a := report.Archive{DB: s.db, Experiments: s, Now: time.Now}
+	s.must(a.Plan(ctx, "2026-02"))
+	s.must(a.Prepare(ctx, january))
+	found, err := a.Sums(ctx, "2026-02", 0)
+	s.must(nil, err)
+	events, err := a.Events(ctx, january, 0)
+	s.must(nil, err)
+	s.must(a.Remove(ctx, 0, found.Months))
+	s.must(a.Restore(ctx, events.Rows))
+	s.log.golden(s.t, "archive")
+}
+
+type oneExperiment struct{ e experiment.Experiment }
+
+func (o *oneExperiment) Experiment(context.Context, string) (experiment.Experiment, error) {
+	return o.e, nil
+}
+
+func (o *oneExperiment) Experiments(context.Context) ([]experiment.Experiment, error) {
+	return []experiment.Experiment{o.e}, nil
+}

@@ -1,0 +1,47 @@
+-- $3 = 36h0m0s
+SELECT width_bucket(greatest(x.exposed_at, a.assigned_at) + $3::interval, $2::timestamptz[]) AS period, a.treatment, count(*) FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND greatest(x.exposed_at, a.assigned_at) + $3::interval < $4::timestamptz GROUP BY period, a.treatment;
+
+-- $3 = 36h0m0s, $4 = 36h0m0s, $5 = 12h0m0s, $7 = rounds
+SELECT period, treatment, currency, (sum(sum(sign * counted)) OVER past)::bigint AS counted, (sum(sum(sign * converted)) OVER past)::bigint AS converted, (sum(sum(sign * capped)) OVER past)::bigint AS capped, (sum(sum(sign * sum::numeric)) OVER past)::text AS sum, (sum(sum(sign * squares::numeric)) OVER past)::text AS squares
+FROM (
+  SELECT period, sign, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+    coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
+    count(*) FILTER (WHERE capped) AS capped,
+    sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
+    sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
+    sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+  FROM (
+    SELECT period, sign, treatment, currency, counted, acted, value AS value, false AS capped,
+      before_exposure, after_stop, without_value, corrected, cancelled, without_order
+    FROM (
+      SELECT did.*, change.* FROM (
+        SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
+          0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
+          0::bigint AS cancelled, 0::bigint AS without_order, period AS begins, lead(period) OVER past AS ends
+        FROM (
+          SELECT unit_key, treatment, currency, width_bucket(entered, $2::timestamptz[]) AS period, bool_or(acted) AS acted,
+            count(*) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
+          FROM (
+            SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
+              exposed, exposed + $3::interval AS entered
+            FROM (
+              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'outside'
+                WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+              FROM (
+                SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $5::interval AS since,
+                  greatest(x.exposed_at, a.assigned_at) + $4::interval AS till, e.occurred_at, e.occurred_at > coalesce($6::timestamptz, 'infinity') AS late, e.value
+                FROM assignment a
+                JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+                JOIN event e ON e.unit_key = a.unit_key
+                WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $7::text AND greatest(x.exposed_at, a.assigned_at) < $8::timestamptz) seen
+            ) judged) act
+          WHERE fate IN ('counts', 'other', 'pair')
+          GROUP BY unit_key, treatment, currency, period
+        ) did
+        WINDOW past AS (PARTITION BY unit_key, treatment, currency ORDER BY period)) did
+      CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
+      WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends) unit
+  ) unit
+  GROUP BY period, sign, treatment, currency) change
+GROUP BY period, treatment, currency
+WINDOW past AS (PARTITION BY treatment, currency ORDER BY period);

@@ -1,0 +1,129 @@
+-- $3 = 0s
+WITH changed AS (
+  INSERT INTO kept_unit (run_id, unit_key, treatment, version, exposed_at, excluded, conflicting, segments)
+  SELECT $1::integer, unit_key, treatment, version, exposed_at, excluded, conflicting, segments FROM (
+    SELECT member.*, segments
+    FROM (
+      SELECT a.unit_key, a.treatment, a.version, a.assigned_at,
+        CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at,
+        a.unit_key IN (SELECT unit_key FROM exclusion) AS excluded,
+        a.unit_key IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AS conflicting
+      FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1) member
+    LEFT JOIN (
+      SELECT unit_key, jsonb_object_agg(property, value) AS segments FROM (
+        SELECT unit_key, property, coalesce(value, '') AS value
+        FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1)) unit
+        CROSS JOIN unnest($2::text[]) property
+        LEFT JOIN (
+          SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+          FROM (
+            SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
+              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late, e.properties
+            FROM assignment a
+            JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+            JOIN event e ON e.unit_key = a.unit_key
+            WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.properties ?| $2::text[]) seen
+          CROSS JOIN unnest($2::text[]) property
+          WHERE properties ->> property IS NOT NULL AND NOT late
+          ORDER BY unit_key, property, occurred_at > exposed,
+            CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+        ) found USING (unit_key, property)) found GROUP BY unit_key
+    ) told USING (unit_key)) found
+  RETURNING *
+)
+INSERT INTO kept_count AS k (run_id, property, segment, hour, treatment, version, assigned, exposed, late, conflicting, excluded)
+SELECT $1::integer, property, segment, hour, treatment, version, assigned, exposed, late, conflicting, excluded
+FROM (
+  SELECT property, segment, hour, treatment, version,
+    count(*) FILTER (WHERE counts) AS assigned,
+    count(*) FILTER (WHERE counts AND exposed_at <= coalesce($6::timestamptz, 'infinity')) AS exposed,
+    count(*) FILTER (WHERE counts AND exposed_at > $6::timestamptz) AS late,
+    count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
+    count(*) FILTER (WHERE excluded) AS excluded
+  FROM (
+    SELECT property, segment, hour, treatment, version, exposed_at, excluded, NOT excluded AND ($7::boolean OR NOT conflicting) AS counts
+    FROM (SELECT changed.*, part.*, coalesce(date_bin('1 hour', exposed_at, $5::timestamptz), '-infinity') AS hour FROM changed, LATERAL (SELECT '' AS property, '' AS segment UNION ALL SELECT * FROM jsonb_each_text(changed.segments)) part) found
+  ) unit
+  GROUP BY property, segment, hour, treatment, version) difference
+ON CONFLICT (run_id, property, segment, hour, treatment, version) DO UPDATE SET assigned = k.assigned + excluded.assigned, exposed = k.exposed + excluded.exposed, late = k.late + excluded.late, conflicting = k.conflicting + excluded.conflicting, excluded = k.excluded + excluded.excluded;
+
+-- $3 = -1m0s, $5 = rounds, $8 = 24h0m0s, $9 = -1m0s, $11 = rounds
+WITH changed AS (
+  INSERT INTO kept_total (run_id, segments, hour, metric, unit_key, treatment, currency, acted, counted, value,
+      before_exposure, after_stop, without_value, corrected, cancelled, without_order)
+  SELECT $1::integer, CASE WHEN NOT total.metric <> $12::integer THEN segments END,
+    CASE WHEN total.metric <> $12::integer OR $13::boolean THEN date_bin('1 hour', exposed_at, $14::timestamptz) ELSE '-infinity' END, total.*
+  FROM (SELECT $2::integer AS metric, unit_key, treatment, currency, acted, counted, value,
+      before_exposure, after_stop, without_value, corrected, cancelled, without_order FROM (
+      SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
+        count(*) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        count(*) FILTER (WHERE fate = 'before') AS before_exposure,
+        count(*) FILTER (WHERE fate = 'after') AS after_stop,
+        count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
+        count(*) FILTER (WHERE fate = 'corrected') AS corrected,
+        count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        count(*) FILTER (WHERE fate = 'stray') AS without_order
+      FROM (
+        SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
+          exposed, greatest(exposed, occurred_at) AS entered
+        FROM (
+          SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+            WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+          FROM (
+            SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
+              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late, e.value
+            FROM assignment a
+            JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+            JOIN event e ON e.unit_key = a.unit_key
+            WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $5::text) seen
+        ) judged) act
+      GROUP BY unit_key, treatment, currency) unit
+    UNION ALL
+    SELECT $6::integer + (day + 1) * $7::integer, unit_key, treatment, currency, acted, counted, value,
+      before_exposure, after_stop, without_value, corrected, cancelled, without_order
+    FROM (
+      SELECT unit_key, treatment, day, currency, bool_or(acted) AS acted,
+        count(*) FILTER (WHERE fate = 'counts') AS counted,
+        coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+        count(*) FILTER (WHERE fate = 'before') AS before_exposure,
+        count(*) FILTER (WHERE fate = 'after') AS after_stop,
+        count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
+        count(*) FILTER (WHERE fate = 'corrected') AS corrected,
+        count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+        count(*) FILTER (WHERE fate = 'stray') AS without_order
+      FROM (SELECT *, floor(extract(epoch FROM entered - exposed) / 86400)::integer AS day FROM (
+          SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
+            exposed, greatest(exposed, occurred_at) AS entered
+          FROM (
+            SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+              WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+            FROM (
+              SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $9::interval AS since,
+                greatest(x.exposed_at, a.assigned_at) + $8::interval AS till, e.occurred_at, e.occurred_at > coalesce($10::timestamptz, 'infinity') AS late, e.value
+              FROM assignment a
+              JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+              JOIN event e ON e.unit_key = a.unit_key
+              WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $11::text) seen
+          ) judged) act WHERE fate IN ('counts', 'other')) act
+      GROUP BY unit_key, treatment, day, currency) unit) total
+  JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
+  RETURNING *
+)
+INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, sum, squares, others, alone, other, other_squares, products)
+SELECT $1::integer, metric, property, segment, hour, treatment, coalesce(currency, ''), counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order,
+  sum::numeric, squares::numeric, 0, 0, 0, 0, 0
+FROM (
+  SELECT metric, property, segment, hour, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+    coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
+    count(*) FILTER (WHERE capped) AS capped,
+    sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
+    sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
+    sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+  FROM (
+    SELECT metric, property, segment, hour, treatment, currency, counted, acted, value AS value, false AS capped,
+      before_exposure, after_stop, without_value, corrected, cancelled, without_order
+    FROM (SELECT * FROM changed, LATERAL (SELECT '' AS property, '' AS segment UNION ALL SELECT * FROM jsonb_each_text(changed.segments)) part) unit
+  ) unit
+  GROUP BY metric, property, segment, hour, treatment, currency) difference
+ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;

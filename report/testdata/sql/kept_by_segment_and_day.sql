@@ -1,0 +1,134 @@
+-- $2 = device
+SELECT segment, sum(exposed)::bigint FROM kept_count WHERE run_id = $1 AND property = $2 GROUP BY segment HAVING sum(exposed) > 0;
+
+-- $2 = device
+SELECT treatment, version, sum(assigned)::bigint AS assigned, sum(exposed)::bigint AS exposed, sum(late)::bigint AS late,
+  sum(conflicting)::bigint AS conflicting, sum(excluded)::bigint AS excluded
+FROM kept_count
+WHERE run_id = $1::integer AND property = $2::text AND segment = ANY ($3::text[])
+GROUP BY treatment, version;
+
+-- $3 = device
+SELECT coalesce(currency, ''), sum(part)::text
+FROM (
+  SELECT currency, value * (CASE WHEN $5::bigint BETWEEN since AND upto THEN 1 - $6::numeric ELSE 0 END
+      + CASE WHEN $5::bigint - 1 BETWEEN since AND upto THEN $6::numeric ELSE 0 END) AS part
+  FROM (
+    SELECT currency, value, sum(count(*)) OVER top - count(*) + 1 AS since, sum(count(*)) OVER top AS upto
+    FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $2::smallint AND segments ->> $3::text = ANY ($4::text[])) unit
+    WHERE value > 0
+    GROUP BY currency, value
+    WINDOW top AS (PARTITION BY currency ORDER BY value DESC)
+  ) ranked
+) placed
+WHERE part > 0
+GROUP BY currency;
+
+-- $2 = device, $8 = device
+SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS counted, sum(converted)::bigint AS converted,
+  sum(capped)::bigint AS capped, sum(sum)::text AS sum, sum(squares)::text AS squares,
+  sum(others)::bigint AS others, sum(alone)::bigint AS alone, sum(other)::text AS other,
+  sum(other_squares)::text AS other_squares, sum(products)::text AS products,
+  sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop, sum(without_value)::bigint AS without_value,
+  sum(corrected)::bigint AS corrected, sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+FROM (
+  SELECT treatment, currency, counted, converted, capped, sum, squares, others, alone, other, other_squares, products,
+    before_exposure, after_stop, without_value, corrected, cancelled, without_order
+  FROM kept_sum
+  WHERE run_id = $1::integer AND property = $2::text AND segment = ANY ($3::text[]) AND metric = $4::smallint AND hour < coalesce($5::timestamptz, 'infinity')
+  UNION ALL
+  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * coalesce(other, 0),
+    0, 0, 0, 0, 0, 0
+  FROM (SELECT *, coalesce($6::jsonb ->> currency, $6::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $7::smallint AND segments ->> $8::text = ANY ($9::text[])) unit) unit
+  WHERE value > cap
+) part
+GROUP BY treatment, currency;
+
+-- $3 = -1m0s, $5 = device, $7 = rounds
+SELECT count(*), percentile_cont($2::float8) WITHIN GROUP (ORDER BY value::float8) FROM (SELECT unit_key, value FROM (
+    SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
+      exposed, greatest(exposed, occurred_at) AS entered
+    FROM (
+      SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+        WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+      FROM (
+        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
+          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late, e.value
+        FROM assignment a
+        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+        JOIN event e ON e.unit_key = a.unit_key
+        WHERE a.run_id = $1 AND a.unit_key IN (SELECT unit_key FROM kept_unit WHERE run_id = $1 AND segments ->> $5::text = ANY ($6::text[])) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $7::text) seen
+    ) judged) act
+  WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $8::smallint) v;
+
+-- $3 = -1m0s, $5 = device, $7 = rounds
+SELECT count(*), sum(below), sum(below * below), sum(below * of), sum(of), sum(of * of) FROM (
+  SELECT count(*) AS of, count(*) FILTER (WHERE value::float8 <= $2::float8) AS below
+  FROM (SELECT unit_key, value FROM (
+      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
+        exposed, greatest(exposed, occurred_at) AS entered
+      FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+        FROM (
+          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
+            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late, e.value
+          FROM assignment a
+          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+          JOIN event e ON e.unit_key = a.unit_key
+          WHERE a.run_id = $1 AND a.unit_key IN (SELECT unit_key FROM kept_unit WHERE run_id = $1 AND segments ->> $5::text = ANY ($6::text[])) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $7::text) seen
+      ) judged) act
+    WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $8::smallint) v GROUP BY unit_key
+) unit;
+
+-- $4 = -1m0s, $6 = device, $8 = rounds
+SELECT percentile_disc($2::float8) WITHIN GROUP (ORDER BY value::float8),
+  percentile_disc($3::float8) WITHIN GROUP (ORDER BY value::float8) FROM (SELECT unit_key, value FROM (
+    SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, value::text::numeric AS value,
+      exposed, greatest(exposed, occurred_at) AS entered
+    FROM (
+      SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+        WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+      FROM (
+        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
+          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late, e.value
+        FROM assignment a
+        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+        JOIN event e ON e.unit_key = a.unit_key
+        WHERE a.run_id = $1 AND a.unit_key IN (SELECT unit_key FROM kept_unit WHERE run_id = $1 AND segments ->> $6::text = ANY ($7::text[])) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $8::text) seen
+    ) judged) act
+  WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $9::smallint) v;
+
+SELECT coalesce(currency, ''), sum(part)::text
+FROM (
+  SELECT currency, value * (CASE WHEN $4::bigint BETWEEN since AND upto THEN 1 - $5::numeric ELSE 0 END
+      + CASE WHEN $4::bigint - 1 BETWEEN since AND upto THEN $5::numeric ELSE 0 END) AS part
+  FROM (
+    SELECT currency, value, sum(count(*)) OVER top - count(*) + 1 AS since, sum(count(*)) OVER top AS upto
+    FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $2::smallint AND hour < $3::timestamptz) unit
+    WHERE value > 0
+    GROUP BY currency, value
+    WINDOW top AS (PARTITION BY currency ORDER BY value DESC)
+  ) ranked
+) placed
+WHERE part > 0
+GROUP BY currency;
+
+SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS counted, sum(converted)::bigint AS converted,
+  sum(capped)::bigint AS capped, sum(sum)::text AS sum, sum(squares)::text AS squares,
+  sum(others)::bigint AS others, sum(alone)::bigint AS alone, sum(other)::text AS other,
+  sum(other_squares)::text AS other_squares, sum(products)::text AS products,
+  sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop, sum(without_value)::bigint AS without_value,
+  sum(corrected)::bigint AS corrected, sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+FROM (
+  SELECT treatment, currency, counted, converted, capped, sum, squares, others, alone, other, other_squares, products,
+    before_exposure, after_stop, without_value, corrected, cancelled, without_order
+  FROM kept_sum
+  WHERE run_id = $1::integer AND property = $2::text AND metric = $3::smallint AND hour < coalesce($4::timestamptz, 'infinity')
+  UNION ALL
+  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * coalesce(other, 0),
+    0, 0, 0, 0, 0, 0
+  FROM (SELECT *, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $6::smallint AND hour < $7::timestamptz) unit) unit
+  WHERE value > cap
+) part
+GROUP BY treatment, currency;

@@ -1,0 +1,40 @@
+-- $2 = 36h0m0s
+SELECT a.treatment, count(*) FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND greatest(x.exposed_at, a.assigned_at) + $2::interval < $3::timestamptz GROUP BY a.treatment;
+
+-- $2 = 36h0m0s, $3 = 36h0m0s, $4 = 12h0m0s, $6 = rounds
+SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
+  coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
+  count(*) FILTER (WHERE capped) AS capped,
+  sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
+  sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
+  sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+FROM (
+  SELECT treatment, currency, counted, acted, value AS value, false AS capped,
+    before_exposure, after_stop, without_value, corrected, cancelled, without_order
+  FROM (
+    SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
+      count(*) FILTER (WHERE fate = 'counts') AS counted,
+      coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
+      count(*) FILTER (WHERE fate = 'before') AS before_exposure,
+      count(*) FILTER (WHERE fate = 'after') AS after_stop,
+      count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
+      count(*) FILTER (WHERE fate = 'corrected') AS corrected,
+      count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
+      count(*) FILTER (WHERE fate = 'stray') AS without_order
+    FROM (
+      SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
+        exposed, exposed + $2::interval AS entered
+      FROM (
+        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'outside'
+          WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
+        FROM (
+          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
+            greatest(x.exposed_at, a.assigned_at) + $3::interval AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late, e.value
+          FROM assignment a
+          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+          JOIN event e ON e.unit_key = a.unit_key
+          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $6::text AND greatest(x.exposed_at, a.assigned_at) < $7::timestamptz) seen
+      ) judged) act
+    GROUP BY unit_key, treatment, currency) unit
+) unit
+GROUP BY treatment, currency;

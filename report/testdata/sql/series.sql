@@ -1,0 +1,83 @@
+SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
+FROM (
+  SELECT treatment, unit_key, width_bucket(occurred_at, $2::timestamptz[]) AS period,
+    count(*) FILTER (WHERE type = 'session') AS sessions,
+    count(*) FILTER (WHERE type = $3::text) AS events
+  FROM (
+    SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+    FROM event e
+    WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
+  WHERE occurred_at >= since
+  GROUP BY treatment, unit_key, period
+) unit
+GROUP BY treatment, period;
+
+SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
+  count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
+  sum(items_total)::bigint AS items_total, sum(discounts)::bigint AS discounts, sum(items_total::numeric - discounts)::bigint AS sales
+FROM (
+  SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
+    stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
+  FROM (
+    SELECT *, count(*) OVER placed AS purchases,
+      coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
+      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+      items_total >= 0 AND 1 = row_number() OVER (
+        placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+    FROM (
+      SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      FROM event e
+      WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
+        AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
+    ) did
+    WINDOW placed AS (PARTITION BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END)
+  ) purchase
+  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
+) counted
+GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
+
+SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2 ORDER BY month);
+
+-- $4 = 1m0s
+SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
+FROM (
+  SELECT treatment, unit_key, width_bucket(occurred_at, $2::timestamptz[]) AS period,
+    count(*) FILTER (WHERE type = 'session') AS sessions,
+    count(*) FILTER (WHERE type = $3::text) AS events
+  FROM (
+    SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $4::interval AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+    FROM assignment a
+    JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+    JOIN event e ON e.unit_key = a.unit_key
+    WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($5::timestamptz, 'infinity') AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
+  WHERE occurred_at >= since
+  GROUP BY treatment, unit_key, period
+) unit
+GROUP BY treatment, period;
+
+-- $3 = 1m0s
+SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
+  count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
+  sum(items_total)::bigint AS items_total, sum(discounts)::bigint AS discounts, sum(items_total::numeric - discounts)::bigint AS sales
+FROM (
+  SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
+    stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
+  FROM (
+    SELECT *, count(*) OVER placed AS purchases,
+      coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
+      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+      items_total >= 0 AND 1 = row_number() OVER (
+        placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+    FROM (
+      SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      FROM assignment a
+      JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+      JOIN event e ON e.unit_key = a.unit_key
+      WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
+        AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
+    ) did
+    WINDOW placed AS (PARTITION BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END)
+  ) purchase
+  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
+) counted
+GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
