@@ -40,7 +40,7 @@ func (k Keeper) Run(ctx context.Context) error {
 	// Half a processor at most. With less it would never catch up with what came while it worked out
 	// the sums of a large run for the first time, which takes minutes.
 	const rest = 1
-	poll.Often(ctx, k.Every, rest, func(ctx context.Context) {
+	poll.Every(ctx, k.Every, rest, func(ctx context.Context) {
 		if !k.Here() {
 			return
 		}

@@ -6,8 +6,8 @@ package dblock
 // two numbers each (7300128 and a part), come last.
 const (
 	Imports     = "7300128432" // one part of an import at a time
-	Changes     = "7300128433" // who waits for Definitions alone has it first, and parts of imports have it
-	Definitions = "7300128431" // shared by who writes assignments, alone by who changes definitions; migrations have it, too
+	Changes     = "7300128433" // taken before the exclusive lock on Definitions, and by parts of imports
+	Definitions = "7300128431" // shared lock for assignments, exclusive lock for changes of definitions and migrations
 	Aliases     = "7300128434" // one node at a time joins people
 	Sums        = "7300128435" // one node at a time keeps up the sums of reports
 )

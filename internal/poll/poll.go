@@ -1,4 +1,4 @@
-// Package poll waits for what tells nobody when it happens.
+// Package poll waits for conditions that send no signal.
 package poll
 
 import (
@@ -24,9 +24,9 @@ func Until(ctx context.Context, interval time.Duration, check func(context.Conte
 	}
 }
 
-// Often does work again and again until ctx ends: every so long, but resting so many times as
+// Every does work again and again until ctx ends: every so long, but resting so many times as
 // long as it worked, so that it never takes more than its share of a processor.
-func Often(ctx context.Context, every time.Duration, rest int, work func(context.Context)) {
+func Every(ctx context.Context, every time.Duration, rest int, work func(context.Context)) {
 	timer := time.NewTimer(every)
 	defer timer.Stop()
 	for {

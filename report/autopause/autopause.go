@@ -43,7 +43,7 @@ type Options struct {
 // long as it worked.
 func Run(ctx context.Context, o Options) error {
 	const rest = 20
-	poll.Often(ctx, o.Every, rest, func(ctx context.Context) {
+	poll.Every(ctx, o.Every, rest, func(ctx context.Context) {
 		if !o.Here() {
 			return
 		}
