@@ -154,7 +154,7 @@ func TestDSN_connects(t *testing.T) {
 	n := healthy(t)
 	down := n.state.Members[0]
 	down.PGPort = 1
-	n.state.Members = []pgcluster.Member{down, c.Members()[1], c.Members()[0]}
+	n.state.Members = []pgcluster.Member{down, {ID: "n2", Host: "127.0.0.1", PGPort: c.Ports()[1]}, {ID: "n1", Host: "127.0.0.1", PGPort: c.Ports()[0]}}
 	url := serve(t, n)
 	psql, noPsql := exec.LookPath("psql")
 	for want, flags := range map[string][]string{"f": nil, "t": {"--read-only"}} {

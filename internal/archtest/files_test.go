@@ -54,7 +54,7 @@ func TestFileLengths(t *testing.T) {
 func TestDomainStartsNoGoroutine(t *testing.T) {
 	t.Parallel()
 	for _, p := range list(t) {
-		if _, isPure := pure[local(p.ImportPath)]; !isPure {
+		if !isPure(local(p.ImportPath)) {
 			continue
 		}
 		files := token.NewFileSet()

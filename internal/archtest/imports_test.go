@@ -19,33 +19,18 @@ import (
 
 const module = "github.com/xpd-platform/xpd"
 
-// topLevel names every folder of the module's root that may hold Go packages. A
-// new one needs a reason that fits in its package comment.
-var topLevel = []string{
-	"ansible", "client", "cmd", "console", "docs", "experiment", "failover", "internal", "pgcluster",
-	"report", "scripts", "simulation", "stats", "tabular", "terraform", "tuning",
+// floors are the top-level folders, the lowest first. Nobody imports upward: a package imports
+// from its own folder and from those before it.
+var floors = []string{
+	"internal", "pgcluster", "experiment", "stats", "tabular", "failover", "tuning", "report", "api", "client", "console", "simulation", "cmd",
 }
 
-// pure lists the domain packages, each with what it may import beyond the
-// standard library. An entry that ends in a slash allows all packages below it.
-var pure = map[string][]string{
-	"experiment": {module + "/experiment/internal/bucketing"},
-	"failover":   {module + "/pgcluster", module + "/failover/explain"},
-	"pgcluster":  nil,
-	"stats":      {"gonum.org/v1/gonum/", module + "/stats/figure"},
-	"tuning":     {module + "/pgcluster"},
-
-	"experiment/internal/bucketing": nil,
-
-	"tuning/checks":         {module + "/pgcluster", module + "/tuning/internal/spare"},
-	"tuning/queries":        {module + "/pgcluster", module + "/tuning/internal/spare"},
-	"tuning/internal/spare": nil,
-
-	"failover/explain": {module + "/pgcluster"},
-
-	// The oracle must not know how package experiment decides.
-	"simulation/oracle": {module + "/client", module + "/report/content", module + "/simulation/world", "gonum.org/v1/gonum/"},
-	"simulation/world":  {module + "/client", module + "/experiment"},
+// pure are the domain packages. They import each other, gonum and the standard library without
+// its effects.
+var pure = []string{
+	"experiment", "experiment/internal/bucketing", "failover", "failover/explain", "internal/money", "internal/words", "pgcluster", "stats", "stats/figure",
+	"tuning", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
+	"report/content", "report/internal/metric", "internal/sheet",
 }
 
 // effects are the parts of the standard library that reach outside the process,
@@ -111,7 +96,7 @@ func TestImports(t *testing.T) {
 func TestClientIsLight(t *testing.T) {
 	t.Parallel()
 	for _, p := range list(t) {
-		if folder := local(p.ImportPath); folder != "client" && folder != "client/clienttest" {
+		if local(p.ImportPath) != "client" {
 			continue
 		}
 		for _, dep := range p.Deps {
@@ -127,7 +112,7 @@ func TestClientIsLight(t *testing.T) {
 func checkPackage(p listed) []string {
 	var bad []string
 	from := local(p.ImportPath)
-	if !slices.Contains(topLevel, firstFolder(from)) {
+	if len(p.GoFiles) > 0 && floor(from) < 0 {
 		bad = append(bad, fmt.Sprintf("%s: not in a top-level folder that the design knows", p.ImportPath))
 	}
 	for _, imp := range p.Imports {
@@ -141,22 +126,33 @@ func checkPackage(p listed) []string {
 // checkImport returns why the package in folder from must not import imp, or "".
 func checkImport(from, imp string) string {
 	to := local(imp)
-	allowed, isPure := pure[from]
 	switch {
-	case within(to, "cmd") && !within(from, "cmd"):
-		return "commands are leaves"
-	case within(to, "cmd/xpd/internal/daemon") && !within(from, "cmd/xpd") && !within(from, "cmd/xpd/internal/daemon"):
-		return "only cmd/xpd starts the assembled daemon"
-	case within(to, "internal/pgtest") && !within(from, "internal/pgtest"):
+	case floor(to) > floor(from) && !namesNodes(from, to):
+		return "nobody imports upward"
+	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest"):
 		return "only tests may use test support"
 	case siblings(from, to) && from != "tuning/tuningbench": // a laboratory, which measures with the adapters
 		return "adapters of one domain package do not know each other"
-	case isPure && slices.Contains(effects, imp):
+	case from == "simulation/oracle" && (to == "experiment" || to == "stats"):
+		return "the oracle must not know how the product decides"
+	case !isPure(from):
+		return ""
+	case slices.Contains(effects, imp):
 		return "domain packages take time, randomness and observations as arguments"
-	case isPure && !isStandard(imp) && !slices.ContainsFunc(allowed, func(a string) bool { return covers(a, imp) }):
-		return "not among the imports allowed to this domain package"
+	case !isStandard(imp) && !isPure(to) && to != "client" && !strings.HasPrefix(imp, "gonum.org/v1/gonum/"): // models of simulation speak in the client's types
+		return "domain packages import no adapter and no library"
 	}
 	return ""
+}
+
+// floor is below 0 for what is in none of the floors.
+func floor(folder string) int { return slices.Index(floors, firstFolder(folder)) }
+
+func isPure(folder string) bool { return slices.Contains(pure, folder) }
+
+// namesNodes is the one exception: tokens and certificates say which node is calling.
+func namesNodes(from, to string) bool {
+	return to == "pgcluster" && (from == "internal/access" || from == "internal/certs")
 }
 
 // siblings reports whether a and b lie in two different sub-folders of one
@@ -164,9 +160,7 @@ func checkImport(from, imp string) string {
 func siblings(a, b string) bool {
 	parentA, restA, okA := strings.Cut(a, "/")
 	parentB, restB, okB := strings.Cut(b, "/")
-	_, isPure := pure[parentA]
-	_, shared := pure[b]
-	return okA && okB && isPure && !shared && parentA == parentB && firstFolder(restA) != firstFolder(restB) && firstFolder(restB) != "internal"
+	return okA && okB && isPure(parentA) && !isPure(b) && parentA == parentB && firstFolder(restA) != firstFolder(restB) && firstFolder(restB) != "internal"
 }
 
 // local returns the folder, below the module's root, of a package of this module,
@@ -177,16 +171,6 @@ func local(importPath string) string {
 		return ""
 	}
 	return folder
-}
-
-// within reports whether folder is parent or lies below it.
-func within(folder, parent string) bool {
-	return folder == parent || strings.HasPrefix(folder, parent+"/")
-}
-
-// covers reports whether the entry allowed of pure allows imp.
-func covers(allowed, imp string) bool {
-	return imp == allowed || strings.HasSuffix(allowed, "/") && strings.HasPrefix(imp, allowed)
 }
 
 // isStandard holds because every other import path starts with a host name.
@@ -222,21 +206,21 @@ func TestCheckPackage(t *testing.T) {
 		},
 		{
 			name: "stats may use nothing else",
-			pkg:  listed{ImportPath: m + "stats", Imports: []string{"gonum.org/v1/plot", m + "pgcluster"}},
+			pkg:  listed{ImportPath: m + "stats", Imports: []string{"gonum.org/v1/plot", m + "pgcluster/pool"}},
 			want: []string{
-				"stats imports gonum.org/v1/plot: not among the imports allowed to this domain package",
-				"stats imports " + m + "pgcluster: not among the imports allowed to this domain package",
+				"stats imports gonum.org/v1/plot: domain packages import no adapter and no library",
+				"stats imports " + m + "pgcluster/pool: domain packages import no adapter and no library",
 			},
 		},
 		{
 			name: "the vocabulary imports a domain package",
 			pkg:  listed{ImportPath: m + "pgcluster", Imports: []string{m + "failover"}},
-			want: []string{"pgcluster imports " + m + "failover: not among the imports allowed to this domain package"},
+			want: []string{"pgcluster imports " + m + "failover: nobody imports upward"},
 		},
 		{
 			name: "a domain package imports its own adapter",
 			pkg:  listed{ImportPath: m + "experiment", Imports: []string{m + "experiment/pgstore"}},
-			want: []string{"experiment imports " + m + "experiment/pgstore: not among the imports allowed to this domain package"},
+			want: []string{"experiment imports " + m + "experiment/pgstore: domain packages import no adapter and no library"},
 		},
 		{
 			name: "a domain package does input and output",
@@ -270,29 +254,30 @@ func TestCheckPackage(t *testing.T) {
 			want: []string{"simulation imports " + m + "internal/pgtest: only tests may use test support"},
 		},
 		{
-			name: "the daemon is assembled elsewhere than in its command",
-			pkg:  listed{ImportPath: m + "cmd/pgctl", Imports: []string{m + "cmd/xpd/internal/daemon"}},
-			want: []string{"cmd/pgctl imports " + m + "cmd/xpd/internal/daemon: only cmd/xpd starts the assembled daemon"},
+			name: "what everybody uses imports one of its users",
+			pkg:  listed{ImportPath: m + "internal/access", Imports: []string{m + "pgcluster", m + "experiment"}},
+			want: []string{"internal/access imports " + m + "experiment: nobody imports upward"},
 		},
 		{
-			name: "the daemon is assembled in its command",
-			pkg:  listed{ImportPath: m + "cmd/xpd", Imports: []string{m + "cmd/xpd/internal/daemon"}},
+			name: "the oracle asks the product",
+			pkg:  listed{ImportPath: m + "simulation/oracle", Imports: []string{m + "client", m + "experiment"}},
+			want: []string{"simulation/oracle imports " + m + "experiment: the oracle must not know how the product decides"},
 		},
 		{
 			name: "commands are imported",
 			pkg:  listed{ImportPath: m + "client", Imports: []string{m + "cmd/xpd"}},
 			want: []string{
-				"client imports " + m + "cmd/xpd: commands are leaves",
+				"client imports " + m + "cmd/xpd: nobody imports upward",
 			},
 		},
 		{
 			name: "a top-level folder that the design does not know",
-			pkg:  listed{ImportPath: m + "pkg/retry"},
+			pkg:  listed{ImportPath: m + "pkg/retry", GoFiles: []string{"retry.go"}},
 			want: []string{m + "pkg/retry: not in a top-level folder that the design knows"},
 		},
 		{
 			name: "a package in the root",
-			pkg:  listed{ImportPath: module},
+			pkg:  listed{ImportPath: module, GoFiles: []string{"xpd.go"}},
 			want: []string{module + ": not in a top-level folder that the design knows"},
 		},
 	}

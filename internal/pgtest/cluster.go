@@ -10,8 +10,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
-
-	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // Cluster is a primary and its streaming standbys, numbered from 0, which is the
@@ -21,7 +19,7 @@ import (
 type Cluster struct {
 	t       testing.TB
 	servers []*server
-	members []pgcluster.Member
+	ports   []int
 }
 
 // NewCluster starts n servers on loopback and returns once all standbys stream.
@@ -30,14 +28,13 @@ type Cluster struct {
 func NewCluster(tb testing.TB, n int) *Cluster {
 	tb.Helper()
 	dir := Dir(tb)
-	c := &Cluster{t: tb}
-	for i, port := range FreePorts(tb, n) {
-		id := pgcluster.NodeID(fmt.Sprintf("n%d", i+1))
-		c.members = append(c.members, pgcluster.Member{ID: id, Host: "127.0.0.1", PGPort: port})
-		s, err := newServer(dir, string(id), c.dsn(i),
+	c := &Cluster{t: tb, ports: FreePorts(tb, n)}
+	for i, port := range c.ports {
+		id := c.Name(i)
+		s, err := newServer(dir, id, c.dsn(i),
 			"listen_addresses = '127.0.0.1'", "port = "+strconv.Itoa(port), "unix_socket_directories = ''",
 			"wal_keep_size = 128MB", "wal_retrieve_retry_interval = 100ms", "restart_after_crash = off",
-			"cluster_name = "+string(id), "primary_conninfo = '"+c.conninfo(0, i)+"'")
+			"cluster_name = "+id, "primary_conninfo = '"+c.conninfo(0, i)+"'")
 		if err != nil {
 			tb.Fatalf("prepare %s: %v", id, err)
 		}
@@ -62,9 +59,11 @@ func NewCluster(tb testing.TB, n int) *Cluster {
 	return c
 }
 
-// Members returns the servers as the cluster's nodes n1, n2 and so on; server i
-// is the member at index i. They have no HTTP and Raft ports.
-func (c *Cluster) Members() []pgcluster.Member { return c.members }
+// Name returns that of server i: n1, n2 and so on.
+func (*Cluster) Name(i int) string { return fmt.Sprintf("n%d", i+1) }
+
+// Ports returns where the servers listen on 127.0.0.1.
+func (c *Cluster) Ports() []int { return c.ports }
 
 // DSN returns a connection string for the superuser in server i's database
 // postgres.
@@ -76,7 +75,7 @@ func (c *Cluster) Exec(i int, sql string, args ...any) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
 	if err := c.servers[i].exec(ctx, sql, args...); err != nil {
-		c.t.Fatalf("%s: %s: %v", c.members[i].ID, sql, err)
+		c.t.Fatalf("%s: %s: %v", c.Name(i), sql, err)
 	}
 }
 
@@ -88,7 +87,7 @@ func (c *Cluster) WaitUntil(i int, sql string, args ...any) {
 	defer cancel()
 	conn, err := pgx.Connect(ctx, c.DSN(i))
 	if err != nil {
-		c.t.Fatalf("%s: %v", c.members[i].ID, err)
+		c.t.Fatalf("%s: %v", c.Name(i), err)
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
 	err = poll(ctx, func() (bool, error) {
@@ -97,7 +96,7 @@ func (c *Cluster) WaitUntil(i int, sql string, args ...any) {
 		return ok, err
 	})
 	if err != nil {
-		c.t.Fatalf("%s: wait until %s, %v: %v", c.members[i].ID, sql, args, err)
+		c.t.Fatalf("%s: wait until %s, %v: %v", c.Name(i), sql, args, err)
 	}
 }
 
@@ -119,7 +118,7 @@ func (c *Cluster) Promote(i int) {
 func (c *Cluster) Follow(i, upstream int) {
 	c.t.Helper()
 	c.alter(i, "primary_conninfo", c.conninfo(upstream, i))
-	c.WaitUntil(upstream, "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming' AND application_name = $1", string(c.members[i].ID))
+	c.WaitUntil(upstream, "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming' AND application_name = $1", c.Name(i))
 }
 
 // Kill9 kills all processes of server i with SIGKILL, its postmaster first.
@@ -139,7 +138,7 @@ func (c *Cluster) do(i int, f func(*server, context.Context) error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
 	if err := f(c.servers[i], ctx); err != nil {
-		c.t.Fatalf("%s: %v", c.members[i].ID, err)
+		c.t.Fatalf("%s: %v", c.Name(i), err)
 	}
 }
 
@@ -153,11 +152,11 @@ func (c *Cluster) alter(i int, setting, value string) {
 }
 
 func (c *Cluster) dsn(i int) string {
-	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres dbname=postgres", c.members[i].PGPort)
+	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres dbname=postgres", c.ports[i])
 }
 
 // conninfo is what standby i needs to stream from server upstream. It holds no
 // quotes.
 func (c *Cluster) conninfo(upstream, i int) string {
-	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres application_name=%s", c.members[upstream].PGPort, c.members[i].ID)
+	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres application_name=%s", c.ports[upstream], c.Name(i))
 }

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
@@ -59,7 +60,7 @@ func start(t *testing.T, c *pgtest.Cluster) running {
 
 func options(c *pgtest.Cluster, reg *prometheus.Registry) pool.Options {
 	return pool.Options{
-		Members: c.Members(), Database: "postgres", User: "postgres", Prepare: prepare,
+		Members: membersOf(c), Database: "postgres", User: "postgres", Prepare: prepare,
 		MaxConns: maxConns, MinConns: minConns, MaxWaiting: maxWaiting,
 		Logger: slog.New(slog.DiscardHandler), Registry: reg,
 	}
@@ -86,7 +87,7 @@ func startWith(t *testing.T, c *pgtest.Cluster, change func(*pool.Options)) runn
 		}
 	})
 	t.Cleanup(stop)
-	for i := range c.Members() {
+	for i := range membersOf(c) {
 		c.WaitUntil(i, "SELECT count(*) >= $1 FROM pg_stat_activity WHERE application_name = 'xpd-pool' AND state = 'idle' AND query LIKE 'INSERT%'", minConns)
 	}
 	return running{Pools: p, reg: reg, stop: stop}
@@ -96,7 +97,7 @@ func startWith(t *testing.T, c *pgtest.Cluster, change func(*pool.Options)) runn
 const committing = "SELECT count(*) = 1 FROM pg_stat_activity WHERE application_name = 'xpd-pool' AND wait_event = 'SyncRep'"
 
 func target(epoch uint64, c *pgtest.Cluster, i int) pool.Target {
-	return pool.Target{Node: c.Members()[i].ID, Epoch: epoch, Open: true}
+	return pool.Target{Node: membersOf(c)[i].ID, Epoch: epoch, Open: true}
 }
 
 // waitFor waits until a condition of this process holds.
@@ -135,4 +136,11 @@ func metric(reg *prometheus.Registry, name, label string) (float64, error) {
 		}
 	}
 	return 0, fmt.Errorf("no metric %s %s", name, label)
+}
+
+func membersOf(c *pgtest.Cluster) (all []pgcluster.Member) {
+	for i, port := range c.Ports() {
+		all = append(all, pgcluster.Member{ID: pgcluster.NodeID(c.Name(i)), Host: "127.0.0.1", PGPort: port})
+	}
+	return all
 }

@@ -64,7 +64,7 @@ func (g *gate) pass(c net.Conn) {
 func TestDo_servesACrowdByTheSessionsThatAreThere(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
-	m := c.Members()[0]
+	m := membersOf(c)[0]
 	g := newGate(t, m.PGAddr())
 	const crowd, room = 100, 40 // room is for far more sessions than are kept
 	p := startWith(t, c, func(o *pool.Options) {

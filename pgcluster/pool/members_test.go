@@ -14,7 +14,7 @@ func TestSetMembers(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
 	p := start(t, c)
-	all := c.Members()
+	all := membersOf(c)
 
 	p.SetMembers(all[:1])
 	c.WaitUntil(1, "SELECT count(*) = 0 FROM pg_stat_activity WHERE application_name = 'xpd-pool'")

@@ -87,7 +87,7 @@ func TestDo_waitsForTheNextPrimary(t *testing.T) {
 	wg.Wait()
 	c.WaitUntil(1, "SELECT count(*) = $1 FROM written", writers*each)
 
-	if got, err := testutil.GatherAndCount(p.reg, "xpd_pool_connections"); err != nil || got != len(c.Members()) {
+	if got, err := testutil.GatherAndCount(p.reg, "xpd_pool_connections"); err != nil || got != len(membersOf(c)) {
 		t.Errorf("series of connections = %d, %v, want one for each node", got, err)
 	}
 	c.Start(0) // a node that returns is warmed by itself
@@ -352,7 +352,7 @@ func TestPools_prepareOnceTheSchemaExists(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
 	p, err := pool.New(pool.Options{
-		Members: c.Members(), Database: "postgres", User: "postgres", Prepare: prepare,
+		Members: membersOf(c), Database: "postgres", User: "postgres", Prepare: prepare,
 		MaxConns: 1, MinConns: 1, MaxWaiting: 1, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {
@@ -409,7 +409,7 @@ func TestNew_refusesBadOptions(t *testing.T) {
 func BenchmarkDo_overhead(b *testing.B) {
 	c := pgtest.NewCluster(b, 1)
 	p, err := pool.New(pool.Options{
-		Members: c.Members(), Database: "postgres", User: "postgres",
+		Members: membersOf(c), Database: "postgres", User: "postgres",
 		MaxConns: 2, MinConns: 1, MaxWaiting: 1, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 	})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // pgx leaves a reader on the socket after a slow write. The check whether the
@@ -15,7 +16,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 	c := pgtest.NewCluster(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	config, err := connConfig(c.Members()[0], Options{Database: "postgres", User: "postgres"})
+	config, err := connConfig(pgcluster.Member{ID: "n1", Host: "127.0.0.1", PGPort: c.Ports()[0]}, Options{Database: "postgres", User: "postgres"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func encrypt(t *testing.T, c *pgtest.Cluster, host string) func() *tls.Config {
 	for _, name := range []string{certs.CertFile, certs.KeyFile} {
 		copyFile(t, filepath.Join(dir, "tls", "n1", name), filepath.Join(dir, name))
 	}
-	for i := range c.Members() {
+	for i := range membersOf(c) {
 		c.Exec(i, fmt.Sprintf("ALTER SYSTEM SET ssl_cert_file = '%s/%s'", dir, certs.CertFile))
 		c.Exec(i, fmt.Sprintf("ALTER SYSTEM SET ssl_key_file = '%s/%s'", dir, certs.KeyFile))
 		c.Exec(i, "ALTER SYSTEM SET ssl = on")
@@ -77,7 +77,7 @@ func TestPools_TLS(t *testing.T) {
 	c := pgtest.NewCluster(t, 2)
 	secure := encrypt(t, c, "127.0.0.1")
 	p := startWith(t, c, func(o *pool.Options) { o.TLS = secure })
-	for i := range c.Members() {
+	for i := range membersOf(c) {
 		c.WaitUntil(i, `SELECT bool_and(ssl) AND count(*) >= $1 FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)
 			WHERE application_name = 'xpd-pool'`, minConns)
 	}

@@ -71,7 +71,7 @@ func reader(conf *pgx.ConnConfig) pgfacts.Reader {
 func (b bed) facts(age time.Duration) checks.Cluster {
 	b.t.Helper()
 	var all checks.Cluster
-	for i := range b.Members() {
+	for i := range b.Ports() {
 		conf, err := pgx.ParseConfig(b.DSN(i))
 		if err != nil {
 			b.t.Fatal(err)
@@ -80,7 +80,7 @@ func (b bed) facts(age time.Duration) checks.Cluster {
 		if err != nil || len(f.Unread) > 0 {
 			b.t.Fatalf("read the facts: %v, %v", err, f.Unread)
 		}
-		f.Node = b.Members()[i].ID
+		f.Node = pgcluster.NodeID(b.Name(i))
 		for _, d := range f.Databases {
 			for _, t := range d.Tables {
 				if t.Analyzed != nil {
