@@ -99,7 +99,7 @@ faults: deps ## break real processes and, as root, real hosts under load: one li
 		-run '$(or $(RUN),^TestF|^TestSecured|^TestStranger)' ./simulation ./simulation/netns 2>&1 || true; } | tee bin/faults/test.json | bin/faults/report
 
 .PHONY: compat
-compat: deps apidiff ## check that what worked with the first release still does: one line per check
+compat: deps apidiff ## check that what worked with earlier releases still does: one line per check
 	@go build -o bin/report ./internal/faults
 	@$(REACHABLE) { XPD_FAULTS=all go test -json -count=1 -p 1 -timeout 20m -run '^TestCompat' ./internal/released ./simulation 2>&1 || true; } | bin/report -checks
 

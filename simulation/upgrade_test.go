@@ -25,7 +25,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// upgrade is a cluster that begins with the programs of the first release.
+// upgrade is a cluster that begins with the programs of a release.
 type upgrade struct {
 	bed
 	source string // of the release
@@ -33,13 +33,21 @@ type upgrade struct {
 	xpd    string // a link to what nodes are started with
 }
 
+// eachRelease runs a test for one release after the other.
+func eachRelease(t *testing.T, test func(*testing.T, released.Release)) {
+	t.Helper()
+	for _, r := range released.All() {
+		t.Run(r.String(), func(t *testing.T) { test(t, r) })
+	}
+}
+
 // newUpgrade builds the released xpd.
-func newUpgrade(t *testing.T, tune func(*localcluster.Options)) *upgrade {
+func newUpgrade(t *testing.T, r released.Release, tune func(*localcluster.Options)) *upgrade {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts a cluster of real processes")
 	}
-	source := released.Source(t)
+	source := r.Source(t)
 	dir, err := faulttest.MakeDir("")
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +89,12 @@ func (u *upgrade) startNew(ctx context.Context) error {
 // that kept the released programs find all that they used.
 func TestCompat_upgrade(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	slow(t)
-	u := newUpgrade(t, func(o *localcluster.Options) { o.KeepPostgres = true })
+	eachRelease(t, upgradeUnderLoad)
+}
+
+func upgradeUnderLoad(t *testing.T, r released.Release) {
+	t.Helper()
+	u := newUpgrade(t, r, func(o *localcluster.Options) { o.KeepPostgres = true })
 	if err := os.CopyFS(filepath.Join(u.source, "cmd", "shop"), os.DirFS("testdata/released")); err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +119,16 @@ func TestCompat_upgrade(t *testing.T) { //nolint:paralleltest // see faults_test
 			if i == 0 {
 				t.Run("an old node knows what a new one stored", func(t *testing.T) { //nolint:paralleltest // one story
 					storeByNew(ctx, t, s.Cluster, id, primary)
+					if r.Format >= 2 {
+						newer, older := format2{t, s.Cluster, id}, format2{t, s.Cluster, primary}
+						newer.store(ctx)
+						newer.expect(ctx, older.ask(ctx))
+					}
 				})
 			}
+		}
+		if r.Format >= 2 {
+			u.useFormat2(ctx, t, s.Cluster)
 		}
 		u.useOld(ctx, t, s.Cluster)
 		return nil
@@ -267,7 +288,7 @@ func run(ctx context.Context, t *testing.T, c *localcluster.Cluster, program str
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(os.Environ(), c.Env()...)
+	cmd.Env = append(append(os.Environ(), c.Env()...), "XPD_SERVER="+strings.Join(c.URLs(), ","))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%s: %v\n%s", strings.Join(cmd.Args, " "), err, out)
 	}
@@ -276,7 +297,12 @@ func run(ctx context.Context, t *testing.T, c *localcluster.Cluster, program str
 // Nodes that the released program filled say the same once this checkout's runs on their
 // folders: the PostgreSQL schema, the Raft entries and the data folders are read as they were.
 func TestCompat_storedFormats(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	u := newUpgrade(t, func(o *localcluster.Options) { o.Nodes = 2 })
+	eachRelease(t, readStored)
+}
+
+func readStored(t *testing.T, r released.Release) {
+	t.Helper()
+	u := newUpgrade(t, r, func(o *localcluster.Options) { o.Nodes = 2 })
 	c := u.use(t)
 	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
 	defer cancel()
@@ -286,6 +312,12 @@ func TestCompat_storedFormats(t *testing.T) { //nolint:paralleltest // see fault
 	}
 	store(ctx, t, cl)
 	before := ask(ctx, t, cl)
+	second := format2{t: t, cluster: c, node: "n1"}
+	var said map[string]any
+	if r.Format >= 2 {
+		second.store(ctx)
+		said = second.ask(ctx)
+	}
 	if err := errors.Join(c.StopNode(ctx, "n2"), c.StopNode(ctx, "n1"), u.startNew(ctx), c.StartNode("n1"), c.StartNode("n2")); err != nil {
 		t.Fatal(err)
 	}
@@ -293,4 +325,8 @@ func TestCompat_storedFormats(t *testing.T) { //nolint:paralleltest // see fault
 		t.Fatal(err)
 	}
 	expect(ctx, t, cl, before)
+	if r.Format >= 2 {
+		second.expect(ctx, said)
+		second.goOn(ctx)
+	}
 }

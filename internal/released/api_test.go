@@ -11,12 +11,12 @@ import (
 )
 
 // accepted are incompatible changes, as apidiff words them, that break no program that anybody
-// has a reason to write, and why.
-var accepted = map[string]string{
+// has a reason to write, and why; by the release that they differ from.
+var accepted = map[string]map[string]string{"403573d": {
 	"./client.Event: old is comparable, new is not":         byAddress,
 	"./client.ImportedEvent: old is comparable, new is not": byAddress,
 	"./experiment.Event: old is comparable, new is not":     byAddress,
-}
+}}
 
 // byAddress is why nobody asked whether two events are the same by ==.
 const byAddress = "== compared where their amounts are in memory; now they have a map, too"
@@ -25,6 +25,21 @@ const byAddress = "== compared where their amounts are in memory; now they have 
 // ones.
 func TestCompat_goAPI(t *testing.T) {
 	t.Parallel()
+	all := released.All()
+	for _, r := range all {
+		t.Run(r.String(), func(t *testing.T) {
+			t.Parallel()
+			if r != all[len(all)-1] && os.Getenv("XPD_FAULTS") == "" {
+				t.Skip("the latest release has all its names; make compat checks it by itself")
+			}
+			compareAPI(t, r)
+		})
+	}
+}
+
+func compareAPI(t *testing.T, r released.Release) {
+	t.Helper()
+	accepted := accepted[r.String()]
 	apidiff, err := filepath.Abs("../../.tools/bin/apidiff")
 	if err != nil {
 		t.Fatal(err)
@@ -47,7 +62,7 @@ func TestCompat_goAPI(t *testing.T) {
 		}
 		return string(out)
 	}
-	source := released.Source(t)
+	source := r.Source(t)
 	before, after := filepath.Join(t.TempDir(), "before"), filepath.Join(t.TempDir(), "after")
 	run(source, "-w", before, module)
 	run("../..", "-w", after, module)

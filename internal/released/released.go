@@ -1,4 +1,4 @@
-// Package released gives tests the source and the programs of the first release, whose
+// Package released gives tests the source and the programs of earlier releases, whose
 // users every later version serves. See docs/compatibility.md.
 package released
 
@@ -11,12 +11,25 @@ import (
 	"testing"
 )
 
-// Commit is the first release.
-const Commit = "403573d58cb1f588d6eb187f10622cf4f16b1b12"
+// Release is a version that people run.
+type Release struct {
+	Format int // version of what it stores
+	Commit string
+}
+
+// All returns the releases, the oldest first.
+func All() []Release {
+	return []Release{
+		{Format: 1, Commit: "403573d58cb1f588d6eb187f10622cf4f16b1b12"},
+		{Format: 2, Commit: "ea72c75e224ecd3f46c06044203a27a08b2669b5"},
+	}
+}
+
+func (r Release) String() string { return r.Commit[:7] }
 
 // Source returns a folder with the source of the release, gone when the test ends. Where
 // the history lacks that commit, the test is skipped.
-func Source(tb testing.TB) string {
+func (r Release) Source(tb testing.TB) string {
 	tb.Helper()
 	root, err := moduleRoot(tb)
 	if err != nil {
@@ -27,11 +40,11 @@ func Source(tb testing.TB) string {
 		cmd.Stderr = tb.Output()
 		return cmd
 	}
-	if err := git("cat-file", "-e", Commit+"^{commit}").Run(); err != nil {
-		tb.Skipf("this checkout lacks the released commit %s: git fetch --unshallow, or git fetch origin %[1]s", Commit)
+	if err := git("cat-file", "-e", r.Commit+"^{commit}").Run(); err != nil {
+		tb.Skipf("this checkout lacks the released commit %s: git fetch --unshallow, or git fetch origin %[1]s", r.Commit)
 	}
 	dir := tb.TempDir()
-	archive, unpack := git("archive", Commit), exec.CommandContext(tb.Context(), "tar", "-x", "-C", dir)
+	archive, unpack := git("archive", r.Commit), exec.CommandContext(tb.Context(), "tar", "-x", "-C", dir)
 	unpack.Stderr = tb.Output()
 	if unpack.Stdin, err = archive.StdoutPipe(); err != nil {
 		tb.Fatal(err)

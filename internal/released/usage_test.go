@@ -2,6 +2,7 @@ package released_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"go/importer"
@@ -23,17 +24,28 @@ const module = "github.com/xpd-platform/xpd"
 // unnamed is how export data calls a result whose name is blank.
 var unnamed = regexp.MustCompile(`#rv\d+`)
 
+// hidden matches types in the internal folder of another package, which cannot be named from here.
+var hidden = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+/internal/`)
+
 // usage is a Go file that uses names as the types that they had.
 type usage struct {
 	imports map[string]string
 	body    bytes.Buffer
 }
 
+// moved says where internal packages are now whose types are part of released names. No
+// program could import them, so that their paths were never promised.
+var moved = map[string]string{
+	module + "/internal/explain": module + "/failover/explain",
+	module + "/internal/months":  module + "/report/months",
+}
+
 func (u *usage) name(p *types.Package) string {
-	if u.imports[p.Path()] == "" {
-		u.imports[p.Path()] = fmt.Sprint("p", len(u.imports))
+	path := cmp.Or(moved[p.Path()], p.Path())
+	if u.imports[path] == "" {
+		u.imports[path] = fmt.Sprint("p", len(u.imports))
 	}
-	return u.imports[p.Path()]
+	return u.imports[path]
 }
 
 // add uses all that a package exports.
@@ -63,7 +75,11 @@ func (u *usage) add(p *types.Package) {
 // addType uses the fields and methods of a type.
 func (u *usage) addType(ref string, t types.Type) {
 	use := func(o types.Object) {
-		if o.Exported() {
+		switch {
+		case !o.Exported():
+		case hidden.MatchString(o.Type().String()):
+			fmt.Fprintf(&u.body, "func _(x *%s) { _ = (*x).%s }\n", ref, o.Name())
+		default:
 			fmt.Fprintf(&u.body, "func _(x *%s) { var _ %s = (*x).%s }\n", ref, types.TypeString(o.Type(), u.name), o.Name())
 		}
 	}
@@ -109,7 +125,7 @@ func compile(t *testing.T, source string) {
 			t.Fatal(err)
 		}
 		exports[p.ImportPath] = p.Export
-		if strings.HasPrefix(p.ImportPath, module) && p.Name != "main" && !strings.Contains(p.ImportPath, "/internal/") {
+		if strings.HasPrefix(p.ImportPath, module) && p.Name != "main" && p.Export != "" && !strings.Contains(p.ImportPath, "/internal/") {
 			public = append(public, p.ImportPath)
 		}
 	}

@@ -1,4 +1,4 @@
-// Command shop does one thing with a cluster through the Go client of the first release,
+// Command shop does one thing with a cluster through the Go client of a release,
 // with whose source it is compiled.
 package main
 

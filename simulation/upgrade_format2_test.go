@@ -1,0 +1,206 @@
+package simulation_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// format2 has a node store and show what format 2 has added. It speaks JSON and not through
+// today's client, which would not miss a field that was renamed on both sides.
+type format2 struct {
+	t       *testing.T
+	cluster *localcluster.Cluster
+	node    pgcluster.NodeID
+}
+
+const (
+	giftMembers = 24
+	giftReport  = "GET /v1/experiments/gift/report"
+)
+
+// send takes a method, a path and perhaps a body, and returns the answer.
+func (f format2) send(ctx context.Context, request string) map[string]any {
+	f.t.Helper()
+	method, rest, _ := strings.Cut(request, " ")
+	path, body, _ := strings.Cut(rest, " ")
+	node := slices.IndexFunc(f.cluster.Members(), func(m pgcluster.Member) bool { return m.ID == f.node })
+	req, err := http.NewRequestWithContext(ctx, method, f.cluster.URLs()[node]+path, strings.NewReader(body))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	req.Close = true // nodes are restarted in between
+	if strings.HasPrefix(body, "{") {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var answer map[string]any
+	text, err := io.ReadAll(resp.Body)
+	if err == nil && len(text) > 0 {
+		err = json.Unmarshal(text, &answer)
+	}
+	if err != nil || resp.StatusCode >= http.StatusMultipleChoices {
+		f.t.Fatalf("%s: %s, %v\n%s", request, resp.Status, err, text)
+	}
+	return answer
+}
+
+func member(i int) string { return fmt.Sprintf(`{"type": "member", "id": "m%d"}`, i) }
+
+func giftQuestion(i int) string {
+	return `POST /v1/treatments {"unit": ` + member(i) + `, "attributes": {"country": "DE"}, "experiments": ["gift"]}`
+}
+
+func (f format2) store(ctx context.Context) {
+	f.t.Helper()
+	for _, request := range []string{
+		`PUT /v1/domains/club {"slots": [{"from": 0, "to": 10000}], "holdout": 500, "values": {"theme": "autumn"}}`,
+		`PUT /v1/segments/staff {"description": "Our own people"}`,
+		"PUT /v1/segments/staff/units?type=member m0\nm1\n",
+		`POST /v1/layers {"key": "club_page", "unit_type": "member", "domain": "club"}`,
+		`POST /v1/experiments {"key": "gift", "layer": "club_page", "slots": [{"from": 0, "to": 10000}], "owner": "growth",
+			"eligible": "country == \"DE\" && !segment(\"staff\")", "max_units": 1000,
+			"treatments": [{"key": "none", "control": true, "weight": 1}, {"key": "tea", "weight": 1, "values": {"gift": "tea"}}],
+			"metrics": [{"key": "sales", "kind": "sales", "event": "purchase", "cap": 5000},
+				{"key": "order_value", "kind": "sales", "event": "purchase", "per": "purchase", "observed": true},
+				{"key": "mobile", "kind": "conversion", "event": "purchase", "where": {"device": "mobile"}, "guardrail": true, "margin": 0.5},
+				{"key": "checkout", "kind": "funnel", "event": "purchase", "steps": ["view"]}]}`,
+		`PUT /v1/experiments/gift/testers/member/m2 {"treatment": "tea"}`,
+		`POST /v1/experiments/gift/start?reason=launch`,
+	} {
+		f.send(ctx, request)
+	}
+	f.shop(ctx, 0, giftMembers)
+	f.send(ctx, `POST /v1/aliases {"from": `+member(3)+`, "to": `+member(giftMembers)+`}`)
+	f.send(ctx, `PUT /v1/units/member/m4/exclusion {"reason": "robot"}`)
+	f.keepSums(ctx)
+}
+
+// shop has members see their treatments and order. Who has ordered before corrects that order.
+func (f format2) shop(ctx context.Context, from, to int) {
+	f.t.Helper()
+	for i := from; i < to; i++ {
+		f.send(ctx, giftQuestion(i))
+		f.send(ctx, `POST /v1/exposures {"unit": `+member(i)+`, "experiments": ["gift"]}`)
+		for _, what := range []string{`"view"`, fmt.Sprintf(`"purchase", "order_id": "o%d", "items_total": %d, "currency": "EUR"`, i, 300*i+to)} {
+			f.send(ctx, fmt.Sprintf(`POST /v1/events?strict=1 {"events": [{"id": %q, "unit": %s, "properties": {"device": %q}, "type": %s}]}`,
+				uuid.NewString(), member(i), []string{"mobile", "desktop"}[i%2], what))
+		}
+	}
+}
+
+// keepSums asks for kept sums as a report does that took too long.
+func (f format2) keepSums(ctx context.Context) {
+	f.t.Helper()
+	primary, err := f.cluster.Primary(ctx)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	conn, err := f.cluster.Admin(ctx, primary)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer conn.Close(ctx)
+	if _, err := conn.Exec(ctx, `
+WITH kept AS (INSERT INTO kept_run (run_id, scope, through) SELECT max(id), '', now() FROM run ON CONFLICT DO NOTHING)
+INSERT INTO kept_breakdown (run_id, property, days) SELECT max(id), 'device', 0 FROM run`); err != nil {
+		f.t.Fatal(err)
+	}
+	f.keptReport(ctx)
+}
+
+// keptReport waits for a report from kept sums that have all that was stored until now.
+func (f format2) keptReport(ctx context.Context) (report map[string]any) {
+	f.t.Helper()
+	now := time.Now()
+	if err := soonish(ctx, "a report from kept sums", func() bool {
+		report = f.send(ctx, giftReport+"?by=device")
+		through, err := time.Parse(time.RFC3339, fmt.Sprint(report["watermark"]))
+		return err == nil && through.After(now) && report["watermark"] != report["generated_at"] // as it is from events
+	}); err != nil {
+		f.t.Fatal(err)
+	}
+	return report
+}
+
+// ask returns the answers about all that store stored, by their requests.
+func (f format2) ask(ctx context.Context) map[string]any {
+	f.t.Helper()
+	requests := []string{
+		"GET /v1/domains/club", "GET /v1/domains/club/versions", "GET /v1/segments/staff", "GET /v1/segments/staff/versions",
+		"GET /v1/layers/club_page", "GET /v1/experiments/gift", "GET /v1/experiments/gift/versions",
+		"GET /v1/units/member/m3", "GET /v1/units/member/m4/data", giftReport, giftReport + "?by=device",
+	}
+	for i := range giftMembers {
+		requests = append(requests, giftQuestion(i))
+	}
+	requests = append(requests, fmt.Sprint("GET /v1/units/member/m", giftMembers)) // has all by its alias
+	answers := map[string]any{}
+	for _, request := range requests {
+		answers[request] = f.send(ctx, request)
+	}
+	return answers
+}
+
+// lostOrChanged compares two answers, but for added fields, sentences and when they were given.
+func lostOrChanged(before, after map[string]any) string {
+	return cmp.Diff(before, after, cmpopts.EquateApprox(1e-9, 1e-9), cmp.FilterPath(func(p cmp.Path) bool {
+		field, ok := p.Last().(cmp.MapIndex)
+		if !ok {
+			return false
+		}
+		was, is := field.Values()
+		return !was.IsValid() || is.IsValid() && slices.Contains([]string{"generated_at", "watermark", "answer"}, field.Key().String())
+	}, cmp.Ignore()))
+}
+
+// expect checks that the node says all that a released one said.
+func (f format2) expect(ctx context.Context, said map[string]any) {
+	f.t.Helper()
+	if diff := lostOrChanged(said, f.ask(ctx)); diff != "" {
+		f.t.Errorf("-released +today:\n%s", diff)
+	}
+}
+
+// goOn checks that sums which a release began to keep are carried on rightly.
+func (f format2) goOn(ctx context.Context) {
+	f.t.Helper()
+	f.shop(ctx, giftMembers-6, giftMembers+6)
+	kept := f.keptReport(ctx)
+	if diff := lostOrChanged(f.send(ctx, giftReport+"?by=device&afresh=1"), kept); diff != "" {
+		f.t.Errorf("-from events +from kept sums:\n%s", diff)
+	}
+}
+
+// useFormat2 runs commands that came with format 2, as they were released, on what store stored.
+func (u *upgrade) useFormat2(ctx context.Context, t *testing.T, c *localcluster.Cluster) {
+	t.Helper()
+	for _, command := range []string{
+		"xpd experiment list", "xpd experiment show gift", "xpd segment versions staff", "xpd report gift --by device",
+		"xpd report gift --history", "xpd series --experiment gift", "xpd experiment pause gift",
+		"pgctl tune facts", "pgctl tune history", "pgctl audit",
+	} {
+		t.Run("released "+command, func(t *testing.T) {
+			args := strings.Fields(command)
+			run(ctx, t, c, filepath.Join(u.old, args[0]), args[1:]...)
+		})
+	}
+}
