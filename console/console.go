@@ -8,6 +8,8 @@
 // Pages are made here, charts too, and work without a script; the one there is loads what takes
 // long, and repeats what changes. Nothing comes from another host, and what people have written
 // is text everywhere.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package console
 
 import (
@@ -74,7 +76,7 @@ func New(o Options) http.Handler {
 		mux.HandleFunc(method+" "+Root+path, c.serve(h))
 	}
 	mux.HandleFunc(Root, c.serve(func(*visit) error { return errNoPage }))
-	return hardened(mux)
+	return withSecurityHeaders(mux)
 }
 
 // routes lists every page and every form.
@@ -123,9 +125,9 @@ func Beside(api http.Handler, o Options) http.Handler {
 	})
 }
 
-// hardened has browsers load nothing but what is served here, run no script in a page, and
+// withSecurityHeaders has browsers load nothing but what is served here, run no script in a page, and
 // show no page in another one.
-func hardened(next http.Handler) http.Handler {
+func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "+

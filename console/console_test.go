@@ -203,7 +203,7 @@ func TestSignIn_byProxy(t *testing.T) {
 	}
 }
 
-// Who follows a link in a mail comes without cookies, and must not lose them.
+// A person who follows a link in a mail comes without cookies, and must not lose them.
 func TestLinksFromElsewhere(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newFakeAPI())

@@ -45,11 +45,11 @@ type order struct {
 // day is a part of a timeline.
 type day struct {
 	At      time.Time
-	Moments []happening
+	Moments []timelineEntry
 }
 
-// happening is one line of a timeline.
-type happening struct {
+// timelineEntry is one line of a timeline.
+type timelineEntry struct {
 	At     time.Time
 	Sign   string
 	Text   string
@@ -62,7 +62,7 @@ func (c *console) customer(v *visit) error {
 	ctx, cancel := v.soon()
 	defer cancel()
 	page := customerPage{Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"}}
-	// Who looks customers up need not be allowed to see experiments.
+	// A person who looks customers up need not be allowed to see experiments.
 	if layers, err := v.api.Layers(ctx); err == nil {
 		for _, l := range layers {
 			page.Types = append(page.Types, l.UnitType)
@@ -88,14 +88,14 @@ func newPerson(h client.History, zone *time.Location) *person {
 			p.Others = append(p.Others, id)
 		}
 	}
-	var all []happening
+	var all []timelineEntry
 	for _, a := range h.Assignments {
 		who := otherID(h, a.Unit)
 		if a.ExposedAt != nil {
-			all = append(all, happening{At: *a.ExposedAt, Sign: "◆", Text: fmt.Sprintf("Saw “%s” of the experiment", a.Treatment), Link: a.Experiment, Unit: who})
+			all = append(all, timelineEntry{At: *a.ExposedAt, Sign: "◆", Text: fmt.Sprintf("Saw “%s” of the experiment", a.Treatment), Link: a.Experiment, Unit: who})
 		}
 		if a.ExposedAt == nil || a.ExposedAt.Sub(a.AssignedAt) > time.Minute {
-			all = append(all, happening{At: a.AssignedAt, Sign: "◇", Text: fmt.Sprintf("Was given “%s” of the experiment", a.Treatment), Link: a.Experiment, Unit: who})
+			all = append(all, timelineEntry{At: a.AssignedAt, Sign: "◇", Text: fmt.Sprintf("Was given “%s” of the experiment", a.Treatment), Link: a.Experiment, Unit: who})
 		}
 	}
 	for _, e := range h.Events {
@@ -103,7 +103,7 @@ func newPerson(h client.History, zone *time.Location) *person {
 		happened.Unit = otherID(h, e.Unit)
 		all = append(all, happened)
 	}
-	slices.SortStableFunc(all, func(a, b happening) int { return b.At.Compare(a.At) })
+	slices.SortStableFunc(all, func(a, b timelineEntry) int { return b.At.Compare(a.At) })
 	for _, one := range all {
 		y, m, d := one.At.In(zone).Date()
 		at := time.Date(y, m, d, 0, 0, 0, 0, zone)
@@ -125,8 +125,8 @@ func otherID(h client.History, u client.Unit) string {
 }
 
 // tell says in plain words what an event was.
-func tell(e client.Event) happening {
-	out := happening{At: e.OccurredAt, Sign: "•", Text: "Did “" + e.Type + "”", Detail: properties(e)}
+func tell(e client.Event) timelineEntry {
+	out := timelineEntry{At: e.OccurredAt, Sign: "•", Text: "Did “" + e.Type + "”", Detail: properties(e)}
 	switch {
 	case e.Type == experiment.EventSession:
 		out.Sign, out.Text = "→", "Came to the shop"

@@ -32,8 +32,8 @@ type formPage struct {
 // Ran reports whether units have treatments, which stay theirs.
 func (p *formPage) Ran() bool { return p.Was != nil && p.Was.Run != nil }
 
-// Troubled reports whether something is wrong in a part of the form.
-func (p *formPage) Troubled(fields ...string) bool {
+// HasProblems reports whether something is wrong in a part of the form.
+func (p *formPage) HasProblems(fields ...string) bool {
 	return slices.ContainsFunc(p.Wrong(), func(name string) bool {
 		return slices.ContainsFunc(fields, func(part string) bool { return strings.HasPrefix(name, part) })
 	})

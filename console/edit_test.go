@@ -183,7 +183,7 @@ func textOf(n *html.Node) string {
 	return b.String()
 }
 
-// Who was slower sees what the form would do to the experiment as it is now, and may go on.
+// The slower of two editors sees what the form would do to the experiment as it is now, and may go on.
 func TestChange_meanwhile(t *testing.T) {
 	t.Parallel()
 	api := newFakeAPI()

@@ -37,7 +37,7 @@ func (c *console) reach(v *visit) error {
 	if err != nil {
 		return err
 	}
-	sights := c.sights(ctx, v, now)
+	sights := c.nodeViews(ctx, v, now)
 	page := reachPage{}
 	for _, m := range now.Members {
 		page.Nodes = append(page.Nodes, m.ID)
@@ -56,8 +56,8 @@ func (c *console) reach(v *visit) error {
 	return v.fragment("reach", page)
 }
 
-// sights asks all members at once, as the viewer, and returns what those see that answer in time.
-func (c *console) sights(ctx context.Context, v *visit, now client.Cluster) []failover.NodeView {
+// nodeViews asks all members at once, as the viewer, and returns what those see that answer in time.
+func (c *console) nodeViews(ctx context.Context, v *visit, now client.Cluster) []failover.NodeView {
 	ctx, cancel := context.WithTimeout(ctx, peerTime)
 	defer cancel()
 	answers := make([]failover.NodeView, len(now.Members))

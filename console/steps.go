@@ -34,7 +34,7 @@ func wordsOf(s client.Step) (stepWords, bool) {
 		},
 		client.Pause: {
 			"Pause", "Pause this experiment?",
-			"Nobody new joins. Who has a treatment keeps it, and what they do goes on to count.", "It is paused.",
+			"Nobody new joins. Those who have a treatment keep it, and what they do still counts.", "It is paused.",
 		},
 		client.Resume: {"Resume", "Resume this experiment?", "New people join again.", "It goes on."},
 		client.Stop:   {"Stop", "Stop this experiment?", "Its result is final then. Choose what people get from now on:", "It has stopped."},

@@ -6,4 +6,6 @@
 //
 // It holds a few rows at a time whatever the size of the file, but for workbooks.
 // What the cells mean is the caller's affair.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package tabular

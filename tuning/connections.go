@@ -6,8 +6,8 @@ import "time"
 func connections(subject) []proposal {
 	return []proposal{
 		{
-			"client_connection_check_interval", lasting(5 * time.Second), "p99", //nolint:mnd // the rule itself
-			"statements of clients that are gone end, instead of going on for nobody", "PostgreSQL's manual, 20.3", Documented,
+			"client_connection_check_interval", duration(5 * time.Second), "p99", //nolint:mnd // the rule itself
+			"statements of clients that are gone are cancelled", "PostgreSQL's manual, 20.3", Documented,
 		},
 	}
 }

@@ -50,7 +50,7 @@ func (d Disk) queue() []Recommendation {
 		add("scheduler", d.Scheduler, "none", "the disk itself knows better what to do first")
 	}
 	if d.Kind == DiskFlash && d.ReadAhead > much {
-		add("read_ahead_kb", strconv.Itoa(d.ReadAhead), strconv.Itoa(usual), "of a page that is looked up, that much is read with it, and pushes out what is in use")
+		add("read_ahead_kb", strconv.Itoa(d.ReadAhead), strconv.Itoa(usual), "each random read brings that much read-ahead, which evicts pages that are in use")
 	}
 	return out
 }

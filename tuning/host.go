@@ -26,7 +26,7 @@ type sysctl struct {
 
 var sysctls = []sysctl{ //nolint:gochecknoglobals // a constant table
 	{"vm.dirty_background_bytes", 64 * MiB, false, "p99.9", "the kernel begins to write early, so that a commit does not wait behind gigabytes of others"},
-	{"vm.dirty_bytes", 512 * MiB, false, "p99.9", "whoever writes a lot is slowed down before all others are; the default, a fifth of the memory, stalls for seconds"},
+	{"vm.dirty_bytes", 512 * MiB, false, "p99.9", "a process that writes a lot is slowed down before all others are; the default, a fifth of the memory, stalls for seconds"},
 	{"vm.swappiness", 1, false, "p99.9", "shared buffers stay in memory"},
 	{"net.core.somaxconn", 4096, true, "p99.9", "after a failover all clients connect at once"},
 	{"net.ipv4.tcp_retries2", 8, false, "p99.9", "a client of a host that is gone learns of it within two minutes, not within fifteen"},
@@ -57,7 +57,7 @@ func kernel(h Host) []Recommendation {
 	if h.HugePages == "always" {
 		out = append(out, Recommendation{
 			Name: "transparent_hugepage", Group: Kernel, Current: h.HugePages, Proposed: "madvise",
-			Takes: Sysctl, Percentile: "p99.9", Reason: "the kernel stalls PostgreSQL while it puts large pages together", Source: "Red Hat's tuned profiles", Confidence: Documented,
+			Takes: Sysctl, Percentile: "p99.9", Reason: "the kernel stalls PostgreSQL while it compacts memory for transparent huge pages", Source: "Red Hat's tuned profiles", Confidence: Documented,
 		})
 	}
 	slices.SortFunc(out, func(a, b Recommendation) int { return cmp.Compare(a.Name, b.Name) })

@@ -12,7 +12,7 @@ func limits(h Host) []Recommendation {
 	}
 	return []Recommendation{{
 		Name: "LimitNOFILE", Group: Limits, Current: strconv.FormatInt(h.OpenFiles, 10), Proposed: strconv.Itoa(openFiles),
-		Takes: Service, Percentile: "p99.9", Reason: "without files to open, xpd refuses connections and PostgreSQL stops",
+		Takes: Service, Percentile: "p99.9", Reason: "without free file descriptors, xpd refuses connections and PostgreSQL stops",
 		Source: "systemd.exec(5), PostgreSQL's manual, 19.4.3", Confidence: Documented,
 	}}
 }

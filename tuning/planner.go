@@ -10,7 +10,7 @@ func planner(s subject) []proposal {
 	if s.load != Analysis {
 		out = append(out, proposal{
 			"jit", word("off"), "p99",
-			"compiling costs more than it saves in short statements, and begins when the planner overrates one", "pgtune, timescaledb-tune", Documented,
+			"JIT compilation costs more than it saves in short statements, and begins when the planner overrates one", "pgtune, timescaledb-tune", Documented,
 		}, proposal{
 			"max_parallel_workers_per_gather", number(s.perGather()), "p99",
 			fmt.Sprintf("of %d processors one statement must not take those of the others", s.CPUs), "pgtune", Heuristic,
@@ -19,9 +19,9 @@ func planner(s subject) []proposal {
 	if !s.known() {
 		return out // what a disk is decides on the rest
 	}
-	cost, ahead, why := 1.1, 200.0, "no data are on rotating disks: what is apart is read as fast as what is in a row"
+	cost, ahead, why := 1.1, 200.0, "no data are on rotating disks: random reads are as fast as sequential ones"
 	if s.rotates() {
-		cost, ahead, why = 4, 2, "some data are on rotating disks, which read best in a row"
+		cost, ahead, why = 4, 2, "some data are on rotating disks, where random reads are slow"
 	}
 	return append(out,
 		proposal{"random_page_cost", number(cost), "p95", why, "PostgreSQL's manual, 20.7", Documented},

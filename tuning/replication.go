@@ -8,8 +8,8 @@ func replication(subject) []proposal {
 	const late = 30 * time.Second
 	return []proposal{
 		{
-			"max_standby_streaming_delay", atMost(lasting(late)), "p99.9",
-			"a standby that waits longer for those who read there has as much to catch up with when it is to be the primary", "PostgreSQL's manual, 20.6.3", Documented,
+			"max_standby_streaming_delay", atMost(duration(late)), "p99.9",
+			"a standby that delays replay for its queries has that much replication lag to make up in a failover", "PostgreSQL's manual, 20.6.3", Documented,
 		},
 		{
 			"wal_keep_size", atMost(size(GiB)), "",

@@ -13,10 +13,10 @@ func vacuum(s subject) []proposal {
 	const aCore, least, most = 200, 600, 6000
 	cost := min(max(aCore*s.CPUs, least), most)
 	return []proposal{
-		{"autovacuum_naptime", lasting(naptime), "p99", "tables that change a lot are looked at sooner", "timescaledb-tune", Heuristic},
+		{"autovacuum_naptime", duration(naptime), "p99", "autovacuum gets to busy tables sooner", "timescaledb-tune", Heuristic},
 		{
 			"autovacuum_vacuum_scale_factor", number(dead), "p99",
-			fmt.Sprintf("a table is cleaned once %g %% of it are dead rows, which every scan reads", dead*100), "autobase, pigsty", Heuristic, //nolint:mnd // per cent
+			fmt.Sprintf("a table is vacuumed once %g %% of it are dead tuples, which every scan reads", dead*100), "autobase, pigsty", Heuristic, //nolint:mnd // per cent
 		},
 		{
 			"autovacuum_analyze_scale_factor", number(changed), "p99",
@@ -24,11 +24,11 @@ func vacuum(s subject) []proposal {
 		},
 		{
 			"autovacuum_vacuum_insert_scale_factor", number(0.1), "p95", //nolint:mnd // the rule itself
-			"tables that only grow become readable from their indexes alone", "autobase", Heuristic,
+			"insert-only tables are vacuumed too, which allows index-only scans", "autobase", Heuristic,
 		},
 		{
 			"autovacuum_vacuum_cost_limit", number(float64(cost)), "p99",
-			fmt.Sprintf("with %d processors cleaning keeps up with writes", s.CPUs), "PostgreSQL's manual, 20.10", Heuristic,
+			fmt.Sprintf("with %d processors autovacuum keeps up with writes", s.CPUs), "PostgreSQL's manual, 20.10", Heuristic,
 		},
 	}
 }

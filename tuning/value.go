@@ -25,11 +25,11 @@ const (
 	aTime
 )
 
-func size(bytes int64) value        { return value{kind: aSize, number: float64(bytes)} }
-func lasting(d time.Duration) value { return value{kind: aTime, number: d.Seconds()} }
-func number(n float64) value        { return value{kind: aNumber, number: n} }
-func atMost(v value) value          { v.most = true; return v }
-func word(w string) value           { return value{word: w} }
+func size(bytes int64) value         { return value{kind: aSize, number: float64(bytes)} }
+func duration(d time.Duration) value { return value{kind: aTime, number: d.Seconds()} }
+func number(n float64) value         { return value{kind: aNumber, number: n} }
+func atMost(v value) value           { v.most = true; return v }
+func word(w string) value            { return value{word: w} }
 
 // units are PostgreSQL's, in bytes and seconds.
 var units = map[string]float64{ //nolint:gochecknoglobals // a constant table

@@ -7,11 +7,11 @@ func wal(s subject) []proposal {
 	return []proposal{
 		{
 			"wal_compression", word("lz4"), "p99",
-			"pages that are written whole after a checkpoint take less than half, at a fraction of pglz's time", "PostgreSQL's manual, 20.5", Documented,
+			"full-page writes take less than half the space, at a fraction of pglz's time", "PostgreSQL's manual, 20.5", Documented,
 		},
 		{
-			"checkpoint_timeout", lasting(s.checkpoints()), "p99",
-			"after each checkpoint every page that changes is written whole, once", "PostgreSQL's manual, 30.5", Documented,
+			"checkpoint_timeout", duration(s.checkpoints()), "p99",
+			"fewer checkpoints cause fewer full-page writes", "PostgreSQL's manual, 30.5", Documented,
 		},
 		{
 			"checkpoint_completion_target", number(0.9), "p99", //nolint:mnd // PostgreSQL's own default since 14

@@ -216,7 +216,7 @@ func writePage[L line](f *file, lines []L) error {
 		_ = out.Write(l.names()) // Error tells
 	}
 	for _, l := range lines {
-		_ = out.Write(sheet.Harmless(l.cells())) // likewise
+		_ = out.Write(sheet.EscapeFormulas(l.cells())) // likewise
 	}
 	out.Flush()
 	return out.Error()

@@ -58,7 +58,7 @@ INSERT INTO event (id, unit_key, occurred_at, received_at, type, value) SELECT g
 			t.Error(err)
 		}
 	})
-	report, err := pgexplain.Reader{Admin: looker, Lobby: conf.Database, Only: conf.Database, Connect: func(ctx context.Context, database, role string) (*pgx.Conn, error) {
+	report, err := pgexplain.Reader{Admin: looker, AnyDatabase: conf.Database, Only: conf.Database, Connect: func(ctx context.Context, database, role string) (*pgx.Conn, error) {
 		c := conf.Copy()
 		c.Database, c.User = database, role
 		return pgx.ConnectConfig(ctx, c)

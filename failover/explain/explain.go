@@ -4,6 +4,8 @@
 //
 // It finds out nothing. Package failover works out the facts, each of a type of its own, so
 // that code tells them apart by their types, and never by what they say.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package explain
 
 import (

@@ -2,6 +2,8 @@
 // folder says whose it is, of which cluster, and which of the folders it is that the node
 // has had; the cluster remembers the last one. A folder that does not fit votes for nobody
 // and takes no orders.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package folder
 
 import (

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Harmless marks cells that a spreadsheet would take for a formula as text, in place.
-func Harmless(cells []string) []string {
+// EscapeFormulas marks cells that a spreadsheet would take for a formula as text, in place.
+func EscapeFormulas(cells []string) []string {
 	for i, c := range cells {
 		if _, err := strconv.ParseFloat(c, 64); err != nil && c != "" && strings.ContainsRune("=+-@\t\r", rune(c[0])) {
 			cells[i] = "'" + c

@@ -11,4 +11,6 @@
 // A file with the helper's process id, which it holds locked, keeps a second one away.
 // A new xpd replaces the helper that it finds, which closes nothing. The helper ends
 // by itself when neither its xpd nor PostgreSQL is there.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package fence

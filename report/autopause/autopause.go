@@ -4,6 +4,8 @@
 //
 // Paused, an experiment takes nobody new and units keep their treatments, so that a false
 // alarm costs time only.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package autopause
 
 import (

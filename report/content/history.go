@@ -112,7 +112,7 @@ type HistoryResult struct {
 func (h History) WriteCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	for _, line := range h.table() {
-		_ = out.Write(sheet.Harmless(line)) // Error tells
+		_ = out.Write(sheet.EscapeFormulas(line)) // Error tells
 	}
 	out.Flush()
 	return out.Error()

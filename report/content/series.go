@@ -120,7 +120,7 @@ type SeriesMoney struct {
 func (s Series) WriteCSV(w io.Writer) error {
 	out := csv.NewWriter(w)
 	for _, line := range s.Table(func(minor int64, _ string) string { return strconv.FormatInt(minor, 10) }) {
-		_ = out.Write(sheet.Harmless(line)) // Error tells
+		_ = out.Write(sheet.EscapeFormulas(line)) // Error tells
 	}
 	out.Flush()
 	return out.Error()

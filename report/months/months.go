@@ -1,6 +1,8 @@
 // Package months is how events leave the database, by the month in which they occurred, and come
 // back: as rows of text, which the service, its client and the files have in common, and as
 // tallies, by which each can tell whether it has the same events as another.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package months
 
 import (

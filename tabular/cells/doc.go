@@ -2,6 +2,8 @@
 // ids, yes and no, numbers, amounts of money and times. What has one reading it takes
 // as that, exactly. What has two it refuses with a *DoubtError that names both, unless
 // the caller has said which one is meant.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package cells
 
 // DoubtError says that a cell can be read in two ways, and what decides.

@@ -10,16 +10,16 @@ import (
 
 func ofCapacity() []Check {
 	return []Check{
-		{Code: "number-exhaustion", Finds: "columns that soon have no number for a new row", database: numbers},
-		{Code: "connections", Finds: "connections that are nearly used up", node: connections},
+		{Code: "number-exhaustion", Finds: "sequences and integer columns close to overflow", database: sequenceExhaustion},
+		{Code: "connections", Finds: "connections close to max_connections or a role's limit", node: connections},
 		{Code: "short-sessions", Finds: "clients that connect for every statement", after: day, database: shortSessions},
-		{Code: "cache-misses", Finds: "time that goes by while pages are read from disk", after: day, node: cacheMisses},
-		{Code: "temporary-files", Finds: "statements that sort on disk", after: hour, node: temporaryFiles},
-		{Code: "transaction-caches", Finds: "time that goes by while the state of transactions is read", after: hour, node: transactionCaches},
+		{Code: "cache-misses", Finds: "a low cache hit ratio: time spent reading pages from disk", after: day, node: cacheMisses},
+		{Code: "temporary-files", Finds: "statements that spill to temporary files (work_mem)", after: hour, node: temporaryFiles},
+		{Code: "transaction-caches", Finds: "SLRU cache misses (subtransactions, multixacts)", after: hour, node: slruMisses},
 	}
 }
 
-func numbers(f *found, _ Facts, d Database) {
+func sequenceExhaustion(f *found, _ Facts, d Database) {
 	for _, c := range d.Counters {
 		used := share(float64(c.Last), float64(c.Most))
 		s := Warning
@@ -31,11 +31,11 @@ func numbers(f *found, _ Facts, d Database) {
 		}
 		if c.Table == "" || c.Type == "bigint" {
 			f.add(s, fmt.Sprintf("the sequence %s is at %s of %s (%s)", c.Sequence, words.Count(c.Last), words.Count(c.Most), words.Percent(used)),
-				"let it count further, if what takes its numbers can", fmt.Sprintf("ALTER SEQUENCE %s AS bigint NO MAXVALUE", c.Sequence))
+				"raise its maximum, if the columns that use it can hold more", fmt.Sprintf("ALTER SEQUENCE %s AS bigint NO MAXVALUE", c.Sequence))
 			continue
 		}
 		f.add(s, fmt.Sprintf("%s.%s is at %s of %s (%s); after that no row can be added", c.Table, c.Column, words.Count(c.Last), words.Count(c.Most), words.Percent(used)),
-			"make it and what refers to it larger, which writes the table anew while it is locked; for a large one, fill a second column first",
+			"widen it and the foreign keys to it, which rewrites the table under an exclusive lock; for a large one, fill a second column first",
 			fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE bigint", c.Table, c.Column), fmt.Sprintf("ALTER SEQUENCE %s AS bigint", c.Sequence))
 	}
 }
@@ -97,11 +97,11 @@ func temporaryFiles(f *found, n Facts) {
 		}
 		f.place = d.Name
 		f.add(Notice, fmt.Sprintf("statements wrote %s to %s in %s, because work_mem did not hold what they sort or join%s", words.Size(d.TempBytes), words.Counted(d.TempFiles, "temporary file"), words.Span(since), most),
-			fmt.Sprintf("give it to those that need it: SET work_mem = '%dMB' before them, or ALTER ROLE for whoever sends them", max(1, 4*n.number("work_mem")/1024)))
+			fmt.Sprintf("give it to those that need it: SET work_mem = '%dMB' before them, or ALTER ROLE for the role that runs them", max(1, 4*n.number("work_mem")/1024)))
 	}
 }
 
-func transactionCaches(f *found, n Facts) {
+func slruMisses(f *found, n Facts) {
 	why := map[string]string{
 		"Subtrans": "many savepoints in one transaction (or exceptions caught in PL/pgSQL) beside a long one", "MultiXactOffset": "many sessions that lock the same rows, as foreign keys do",
 		"MultiXactMember": "many sessions that lock the same rows, as foreign keys do",

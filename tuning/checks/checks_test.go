@@ -48,13 +48,13 @@ func TestJudge(t *testing.T) {
 		"vacuum-blocked": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Receivers = []checks.Receiver{{Name: "n2", Horizon: 5_000_000}}
 			f.Server.Slots = []checks.Slot{{Name: "old", Active: true, Horizon: 9_000_000}}
-		}, checks.Warning, "slot old keeps the dead rows of 9,000,000"},
+		}, checks.Warning, "slot old keeps the dead tuples of 9,000,000"},
 		"slot-wal": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Slots = []checks.Slot{{Name: "old", Retained: 3 * gib}, {Name: pgcluster.SlotName(1, "n2"), Retained: 3 * gib}, {Name: "new", Retained: 3 * gib, Active: true}}
 		}, checks.Warning, "slot old keeps 3 GB"},
 		"replica-lag": {func(f *checks.Facts, _ *checks.Database) {
 			f.Server.Receivers = []checks.Receiver{{Name: "n2", Behind: gib, Lag: 90}, {Name: "n3", Behind: 10, Lag: 90}}
-		}, checks.Warning, "n2 replays 1 minute late"},
+		}, checks.Warning, "n2 has a replication lag of 1 minute"},
 		"session-writes": {func(f *checks.Facts, _ *checks.Database) { f.Server.Writer.Synced = 3 }, checks.Warning, "3 times"},
 		"wal-volume": {func(f *checks.Facts, _ *checks.Database) {
 			w := &f.Server.WAL
@@ -82,7 +82,7 @@ func TestJudge(t *testing.T) {
 			i := index
 			i.Size, i.Rows, i.Width = 300*mib, 1_000_000, 8
 			d.Indexes = []checks.Index{i}
-		}, checks.Notice, "300 MB, of which about 278.8 MB are empty"},
+		}, checks.Notice, "300 MB, of which about 278.8 MB are bloat"},
 		"bloated-table": {func(_ *checks.Facts, d *checks.Database) {
 			d.Tables[0].Size, d.Tables[0].Rows, d.Tables[0].Width = gib, 1_000_000, 100
 		}, checks.Notice, "of which about"},
@@ -173,7 +173,7 @@ func TestSelect(t *testing.T) {
 	}
 }
 
-// The manual names each check, and no other.
+// The manual names each check in the words of pgctl, and no other.
 func TestAll_areInTheManual(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/tuning.md")
@@ -185,12 +185,11 @@ func TestAll_areInTheManual(t *testing.T) {
 	var documented, codes []string
 	for line := range strings.Lines(section) {
 		if rest, ok := strings.CutPrefix(line, "| `"); ok {
-			code, _, _ := strings.Cut(rest, "`")
-			documented = append(documented, code)
+			documented = append(documented, rest)
 		}
 	}
 	for _, c := range checks.All() {
-		codes = append(codes, c.Code)
+		codes = append(codes, c.Code+"` | "+c.Finds+" |\n")
 	}
 	slices.Sort(documented)
 	slices.Sort(codes)

@@ -8,9 +8,9 @@ import (
 
 func ofErrors() []Check {
 	return []Check{
-		{Code: "checksum-failures", Finds: "pages that the disk gave back otherwise than written", node: corruption},
-		{Code: "deadlocks", Finds: "transactions that waited for each other", database: deadlocks},
-		{Code: "rollbacks", Finds: "work that is thrown away", after: hour, database: rollbacks},
+		{Code: "checksum-failures", Finds: "corrupt pages, found by data checksums", node: corruption},
+		{Code: "deadlocks", Finds: "deadlocks between transactions", database: deadlocks},
+		{Code: "rollbacks", Finds: "a high share of transactions rolled back", after: hour, database: rollbacks},
 	}
 }
 

@@ -55,7 +55,7 @@ type Table struct {
 	Live       int64    `json:"live"`
 	Dead       int64    `json:"dead"`
 	Modified   int64    `json:"modified"`  // since it was analyzed
-	Threshold  float64  `json:"threshold"` // of dead rows, above which autovacuum begins
+	Threshold  float64  `json:"threshold"` // of dead tuples, above which autovacuum begins
 	Vacuumed   *float64 `json:"vacuumed"`  // seconds ago
 	Analyzed   *float64 `json:"analyzed"`  // seconds ago
 }

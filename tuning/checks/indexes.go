@@ -18,13 +18,13 @@ const (
 
 func ofIndexes() []Check {
 	return []Check{
-		{Code: "invalid-index", Finds: "indexes that no statement can use, because building them failed", database: invalidIndexes},
-		{Code: "missing-index", Finds: "large tables that are read as a whole again and again", after: day, cluster: missingIndexes},
+		{Code: "invalid-index", Finds: "invalid indexes, left by a failed build", database: invalidIndexes},
+		{Code: "missing-index", Finds: "large tables with frequent sequential scans", after: day, cluster: missingIndexes},
 		{Code: "unused-index", Finds: "indexes that no node has used for a week", after: week, cluster: unusedIndexes},
-		{Code: "duplicate-index", Finds: "indexes that another one stands in for", database: duplicateIndexes},
-		{Code: "foreign-key-index", Finds: "foreign keys for which each delete reads a whole table", after: day, database: unservedKeys},
+		{Code: "duplicate-index", Finds: "duplicate and redundant indexes", database: duplicateIndexes},
+		{Code: "foreign-key-index", Finds: "foreign keys without an index", after: day, database: unindexedForeignKeys},
 		{Code: "null-index", Finds: "indexes that hold mostly nulls", database: nullIndexes},
-		{Code: "bloated-index", Finds: "indexes that are mostly empty", database: bloatedIndexes},
+		{Code: "bloated-index", Finds: "index bloat", database: bloatedIndexes},
 	}
 }
 
@@ -33,9 +33,9 @@ func invalidIndexes(f *found, _ Facts, d Database) {
 		if i.Valid || i.Building {
 			continue
 		}
-		problem := fmt.Sprintf("building the index %s on %s failed: no statement uses it, and writes may keep it up", i.Name, i.Table)
+		problem := fmt.Sprintf("building the index %s on %s failed: no statement uses it, and writes may still update it", i.Name, i.Table)
 		if i.Needed {
-			f.add(Warning, problem, "build it anew", "REINDEX INDEX CONCURRENTLY "+i.Name)
+			f.add(Warning, problem, "rebuild it", "REINDEX INDEX CONCURRENTLY "+i.Name)
 			continue
 		}
 		f.add(Warning, problem, "drop it, and make it again if it is needed; a unique one fails while there are equal rows", "DROP INDEX CONCURRENTLY "+i.Name)
@@ -100,8 +100,8 @@ func unusedIndexes(f *found, c Cluster) {
 			if i.Size < worthIndex || i.Unique || i.Needed || i.Serves || !i.Valid || scans[i.ID] > 0 {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write keeps it up", i.Name, i.Table, d.since(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
-				"unless it is new, was built anew, or is for what happens once a year, drop it", "DROP INDEX CONCURRENTLY "+i.Name)
+			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write has to update it", i.Name, i.Table, d.since(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
+				"unless it is new, was rebuilt, or is for what happens once a year, drop it", "DROP INDEX CONCURRENTLY "+i.Name)
 		}
 	})
 }
@@ -123,7 +123,7 @@ func missingIndexes(f *found, c Cluster) {
 			if t.Rows < manyRows || n < manyScans || rows[t.ID]/n < manyRows || share(float64(n), float64(n+lookups[t.ID])) <= mostScans {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("%s was read as a whole %s, %s rows each time; %s used an index", t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "other read")),
+			f.add(Notice, fmt.Sprintf("%s was scanned sequentially %s, %s rows each time; %s used an index", t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "other read")),
 				"find the statements that read it, and index what they look for: EXPLAIN shows Seq Scan where no index serves")
 		}
 	})
@@ -153,7 +153,7 @@ func duplicateIndexes(f *found, _ Facts, d Database) {
 	}
 }
 
-func unservedKeys(f *found, _ Facts, d Database) {
+func unindexedForeignKeys(f *found, _ Facts, d Database) {
 	for _, k := range d.Keys {
 		if k.Size < worthIndex || k.Deletes == 0 {
 			continue
@@ -186,8 +186,8 @@ func bloatedIndexes(f *found, _ Facts, d Database) {
 	for _, i := range d.Indexes {
 		full := i.full()
 		if waste := i.Size - full; full > 0 && i.Valid && waste >= wasteIndex && share(float64(waste), float64(i.Size)) >= wasteShare {
-			f.add(Notice, fmt.Sprintf("the index %s has %s, of which about %s are empty", i.Name, words.Size(i.Size), words.Size(waste)),
-				"build it anew, for which there must be as much room again", "REINDEX INDEX CONCURRENTLY "+i.Name)
+			f.add(Notice, fmt.Sprintf("the index %s has %s, of which about %s are bloat", i.Name, words.Size(i.Size), words.Size(waste)),
+				"rebuild it, which needs disk space for a second copy", "REINDEX INDEX CONCURRENTLY "+i.Name)
 		}
 	}
 }

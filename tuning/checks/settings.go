@@ -11,16 +11,16 @@ import (
 
 func ofSettings() []Check {
 	return []Check{
-		{Code: "collation-version", Finds: "indexes in an order that the host no longer has", database: collations},
-		{Code: "asynchronous-commits", Finds: "roles whose commits a failover may lose", primary: asynchronousCommits},
+		{Code: "collation-version", Finds: "indexes built with another collation version", database: collations},
+		{Code: "asynchronous-commits", Finds: "roles whose synchronous_commit waits for no standby", primary: asynchronousCommits},
 		{Code: "configuration-errors", Finds: "settings that PostgreSQL does not understand", node: configurationErrors},
-		{Code: "trusted-hosts", Finds: "hosts that need no password", node: trustedHosts},
+		{Code: "trusted-hosts", Finds: "trust authentication in pg_hba.conf", node: trustedHosts},
 		{Code: "unsafe-settings", Finds: "settings that should only be for a test", node: unsafeSettings},
 		{Code: "pending-restart", Finds: "settings that wait for a restart", node: pendingRestart},
-		{Code: "unequal-settings", Finds: "settings with which a failover changes plans", cluster: unequalSettings},
-		{Code: "huge-pages", Finds: "memory that is reserved, and not used", node: hugePages},
-		{Code: "network", Finds: "connections that were refused, and data that was lost on the way", node: network},
-		{Code: "old-extension", Finds: "extensions that an upgrade left behind", database: oldExtensions},
+		{Code: "unequal-settings", Finds: "planner settings that differ between nodes", cluster: unequalSettings},
+		{Code: "huge-pages", Finds: "huge pages that are reserved and not used", node: hugePages},
+		{Code: "network", Finds: "listen queue overflows and TCP retransmissions", node: network},
+		{Code: "old-extension", Finds: "extensions that need ALTER EXTENSION UPDATE", database: oldExtensions},
 	}
 }
 
@@ -59,12 +59,12 @@ func Settings() []string {
 
 func collations(f *found, _ Facts, d Database) {
 	if d.Collation != "" && d.CollationIs != "" && d.Collation != d.CollationIs {
-		f.add(Warning, fmt.Sprintf("the host orders text by version %s, and indexes were built by %s: they may not find rows, or hold some twice", d.CollationIs, d.Collation),
-			"build the indexes of text anew, then say so", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER DATABASE %s REFRESH COLLATION VERSION", d.Quoted))
+		f.add(Warning, fmt.Sprintf("the host has collation version %s, and indexes were built with %s: they may not find rows, or hold some twice", d.CollationIs, d.Collation),
+			"rebuild the indexes on text, then refresh the collation version", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER DATABASE %s REFRESH COLLATION VERSION", d.Quoted))
 	}
 	for _, c := range d.Collations {
-		f.add(Warning, fmt.Sprintf("the host orders text otherwise than when indexes with the collation %s were built", c),
-			"build those indexes anew, then say so", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER COLLATION %s REFRESH VERSION", c))
+		f.add(Warning, fmt.Sprintf("the version of the collation %s has changed since its indexes were built", c),
+			"rebuild those indexes, then refresh the collation version", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER COLLATION %s REFRESH VERSION", c))
 	}
 }
 
@@ -75,14 +75,14 @@ func asynchronousCommits(f *found, p Facts) {
 			continue
 		}
 		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which waits for no standby: a failover loses what was committed last", c.whose(), value),
-			"unless that may be, take it back", c.reset(name))
+			"unless that is acceptable, reset it", c.reset(name))
 	}
 }
 
 func (c Chosen) whose() string {
 	switch {
 	case c.Role == "":
-		return "whoever uses the database " + c.Database
+		return "every role in the database " + c.Database
 	case c.Database == "":
 		return c.Role
 	}
@@ -110,7 +110,7 @@ func configurationErrors(f *found, n Facts) {
 
 func trustedHosts(f *found, n Facts) {
 	if len(n.Server.Trusted) > 0 {
-		f.add(Warning, fmt.Sprintf("whoever comes from %s is let in as anybody, without a password", strings.Join(n.Server.Trusted, ", ")),
+		f.add(Warning, fmt.Sprintf("any client from %s can log in as any role, without a password", strings.Join(n.Server.Trusted, ", ")),
 			"the rule came with the PostgreSQL that was adopted, and no command changes it: keep other hosts out with a firewall, and roles that nobody needs from logging in (ALTER ROLE name NOLOGIN)")
 	}
 }
@@ -127,7 +127,7 @@ func unsafeSettings(f *found, n Facts) {
 	}
 	for _, c := range n.Server.Chosen {
 		if name, value, _ := strings.Cut(c.Setting, "="); bad[name] != "" && bad[name] == value {
-			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.whose(), c.Setting, harm(name)), "take it back", c.reset(name))
+			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.whose(), c.Setting, harm(name)), "reset it", c.reset(name))
 		}
 	}
 }
@@ -137,7 +137,7 @@ func harm(name string) string {
 	case strings.HasPrefix(name, "enable_"):
 		return "keeps the planner from what is often the best plan"
 	case name == "autovacuum" || name == "track_counts":
-		return "lets dead rows pile up until the database takes no more writes"
+		return "lets dead tuples pile up until the database takes no more writes"
 	}
 	return "risks the data"
 }
@@ -174,7 +174,7 @@ func network(f *found, n Facts) {
 		f.add(Notice, fmt.Sprintf("%s refused since the host was started, because too many came at once", words.Counted(h.Overflows, "connection")), "sysctl net.core.somaxconn=4096, and have clients keep their connections")
 	}
 	if lost := share(float64(n.Host.Resent), float64(n.Host.Sent)); n.Host.Sent >= 1_000_000 && lost > 0.01 {
-		f.add(Warning, fmt.Sprintf("%s of what the host sent had to be sent again: each time somebody waited for 200 ms or more", words.Percent(lost)), "have cables, switches and the load of the network looked at")
+		f.add(Warning, fmt.Sprintf("%s of the host's TCP segments were retransmitted: each time a client waited for 200 ms or more", words.Percent(lost)), "have cables, switches and the load of the network looked at")
 	}
 }
 

@@ -10,11 +10,11 @@ import (
 
 func ofStatements() []Check {
 	return []Check{
-		{Code: "slow-statements", Finds: "statements that take long, and come often", statements: true, node: slowStatements},
-		{Code: "erratic-statements", Finds: "statements that are quick but for some", statements: true, node: erraticStatements},
-		{Code: "chatty-statements", Finds: "one row at a time, many times a second", statements: true, node: chattyStatements},
+		{Code: "slow-statements", Finds: "statements that are slow and frequent", statements: true, node: slowStatements},
+		{Code: "erratic-statements", Finds: "statements that are usually fast and sometimes very slow", statements: true, node: erraticStatements},
+		{Code: "chatty-statements", Finds: "N+1 queries: one row at a time, many times a second", statements: true, node: chattyStatements},
 		{Code: "planning", Finds: "statements that take longer to plan than to run", statements: true, node: planning},
-		{Code: "compilation", Finds: "statements that are compiled for longer than that helps", statements: true, node: compilation},
+		{Code: "compilation", Finds: "JIT compilation that costs more than it saves", statements: true, node: compilation},
 	}
 }
 
@@ -98,6 +98,6 @@ func planning(f *found, n Facts) {
 func compilation(f *found, n Facts) {
 	n.worst(f, func(s Statement) bool { return s.Compiling > 0.1*s.Total && s.Compiling >= 1000 },
 		func(s Statement) string {
-			return fmt.Sprintf("was compiled for %s of its time (%s)", words.Percent(share(s.Compiling, s.Total)), seconds(s.Compiling/1000))
+			return fmt.Sprintf("was JIT-compiled for %s of its time (%s)", words.Percent(share(s.Compiling, s.Total)), seconds(s.Compiling/1000))
 		}, "pgctl settings set jit=off")
 }

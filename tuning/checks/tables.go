@@ -8,34 +8,34 @@ import (
 
 func ofTables() []Check {
 	return []Check{
-		{Code: "vacuum-behind", Finds: "tables with many dead rows that nobody has cleaned up", database: behindVacuum},
-		{Code: "vacuum-off", Finds: "tables that are not cleaned up by themselves", database: manualTables},
-		{Code: "stale-statistics", Finds: "tables of which the planner knows what they were", database: staleStatistics},
-		{Code: "bloated-table", Finds: "tables that are mostly empty", database: bloatedTables},
-		{Code: "full-pages", Finds: "updates that write all indexes, because pages have no room", after: day, database: fewHotUpdates},
-		{Code: "no-primary-key", Finds: "tables whose rows nothing tells apart", database: unidentified},
+		{Code: "vacuum-behind", Finds: "tables with many dead tuples", database: deadTuples},
+		{Code: "vacuum-off", Finds: "tables with autovacuum turned off", database: autovacuumOff},
+		{Code: "stale-statistics", Finds: "tables with outdated planner statistics", database: staleStatistics},
+		{Code: "bloated-table", Finds: "table bloat", database: bloatedTables},
+		{Code: "full-pages", Finds: "tables with few HOT updates (fillfactor)", after: day, database: fewHotUpdates},
+		{Code: "no-primary-key", Finds: "tables without a primary key", database: missingPrimaryKeys},
 	}
 }
 
 const manyDead = 10_000
 
-func behindVacuum(f *found, _ Facts, d Database) {
+func deadTuples(f *found, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		// Autovacuum looks at each database once a minute, and one table after the other.
 		late := t.Vacuumed == nil || *t.Vacuumed > (30*60)
 		if t.Dead < manyDead || float64(t.Dead) < 2*t.Threshold || !late || t.Manual {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s has %s dead rows beside %s live ones; autovacuum should have begun at %s", t.Name, words.Count(t.Dead), words.Count(t.Live), words.Count(int64(t.Threshold))),
-			"clean it up; if they stay, pgctl tune checks vacuum-blocked says who still sees them", "VACUUM (ANALYZE) "+t.Name)
+		f.add(Warning, fmt.Sprintf("%s has %s dead tuples beside %s live ones; autovacuum should have begun at %s", t.Name, words.Count(t.Dead), words.Count(t.Live), words.Count(int64(t.Threshold))),
+			"vacuum it; if they stay, pgctl tune checks vacuum-blocked says what holds them back", "VACUUM (ANALYZE) "+t.Name)
 	}
 }
 
-func manualTables(f *found, _ Facts, d Database) {
+func autovacuumOff(f *found, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		if t.Manual && t.Size >= worthIndex {
-			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which has %s and %s dead rows", t.Name, words.Size(t.Size), words.Count(t.Dead)),
-				"have it on again", fmt.Sprintf("ALTER TABLE %s RESET (autovacuum_enabled)", t.Name))
+			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which has %s and %s dead tuples", t.Name, words.Size(t.Size), words.Count(t.Dead)),
+				"turn it on again", fmt.Sprintf("ALTER TABLE %s RESET (autovacuum_enabled)", t.Name))
 		}
 	}
 }
@@ -58,8 +58,8 @@ func bloatedTables(f *found, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		full := t.full()
 		if waste := t.Size - full; full > 0 && waste >= wasteTable && share(float64(waste), float64(t.Size)) >= wasteShare {
-			f.add(Notice, fmt.Sprintf("%s has %s, of which about %s are empty", t.Name, words.Size(t.Size), words.Size(waste)),
-				"new rows will fill it; if there will be none, write it anew while nobody needs it, for it is locked so long", "VACUUM (FULL, ANALYZE) "+t.Name)
+			f.add(Notice, fmt.Sprintf("%s has %s, of which about %s are bloat", t.Name, words.Size(t.Size), words.Size(waste)),
+				"new rows will fill it; if there will be none, rewrite it at a quiet time, as that takes an exclusive lock", "VACUUM (FULL, ANALYZE) "+t.Name)
 		}
 	}
 }
@@ -79,18 +79,18 @@ func fewHotUpdates(f *found, _ Facts, d Database) {
 		if t.Updates < manyRows || hot >= 0.8 || t.Fill < 100 || t.Size < mib {
 			continue
 		}
-		f.add(Notice, fmt.Sprintf("%s of the %s updates of %s had to write all of its indexes", words.Percent(1-hot), words.Count(t.Updates), t.Name),
-			"unless they change indexed columns, leave room in its pages, of which new ones have it", fmt.Sprintf("ALTER TABLE %s SET (fillfactor = 85)", t.Name))
+		f.add(Notice, fmt.Sprintf("%s of the %s updates of %s were not HOT, and wrote to all of its indexes", words.Percent(1-hot), words.Count(t.Updates), t.Name),
+			"unless they change indexed columns, lower its fillfactor, which applies to new pages", fmt.Sprintf("ALTER TABLE %s SET (fillfactor = 85)", t.Name))
 	}
 }
 
-func unidentified(f *found, _ Facts, d Database) {
+func missingPrimaryKeys(f *found, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		if t.Identified || t.Size < mib {
 			continue
 		}
 		f.add(Notice, fmt.Sprintf("%s (%s) has no primary key: equal rows cannot be told apart, and logical replication refuses its updates", t.Name, words.Size(t.Size)),
-			"name the columns that tell its rows apart, or add one, which writes the table anew while it is locked",
+			"make unique columns its primary key, or add one, which rewrites the table under an exclusive lock",
 			fmt.Sprintf("ALTER TABLE %s ADD COLUMN row_id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY", t.Name))
 	}
 }

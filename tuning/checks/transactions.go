@@ -9,12 +9,12 @@ import (
 
 func ofTransactions() []Check {
 	return []Check{
-		{Code: "wraparound", Finds: "databases that soon take no writes, for want of transaction numbers", database: wraparound},
+		{Code: "wraparound", Finds: "databases close to transaction ID wraparound", database: wraparound},
 		{Code: "lock-queue", Finds: "sessions that wait for a lock", primary: lockQueue},
-		{Code: "idle-transaction", Finds: "transactions in which nothing happens", node: idleTransactions},
-		{Code: "long-transaction", Finds: "transactions that run for very long", node: longTransactions},
-		{Code: "prepared-transaction", Finds: "transactions of two phases that were forgotten", primary: preparedTransactions},
-		{Code: "vacuum-blocked", Finds: "who keeps dead rows from being cleaned up", primary: vacuumBlocked},
+		{Code: "idle-transaction", Finds: "sessions that are idle in transaction", node: idleTransactions},
+		{Code: "long-transaction", Finds: "long-running transactions", node: longTransactions},
+		{Code: "prepared-transaction", Finds: "orphaned prepared transactions (two-phase commit)", primary: preparedTransactions},
+		{Code: "vacuum-blocked", Finds: "what holds back the xmin horizon, and with it vacuum", primary: vacuumBlocked},
 	}
 }
 
@@ -23,7 +23,7 @@ func wraparound(f *found, _ Facts, d Database) {
 	for _, n := range []struct {
 		what string
 		age  int64
-	}{{"transaction numbers", d.XIDAge}, {"numbers of shared row locks", d.MXIDAge}} {
+	}{{"transaction IDs", d.XIDAge}, {"multixact IDs", d.MXIDAge}} {
 		used := share(float64(n.age), all)
 		s := Warning
 		switch {
@@ -128,7 +128,7 @@ func idleTransactions(f *found, n Facts) {
 			continue
 		}
 		f.place = s.Database
-		f.add(Warning, fmt.Sprintf("the session %d of %s has done nothing for %s within a transaction, and keeps its locks and dead rows", s.PID, s.who(), seconds(s.Idle)),
+		f.add(Warning, fmt.Sprintf("the session %d of %s has been idle in transaction for %s, and keeps its locks and dead tuples", s.PID, s.who(), seconds(s.Idle)),
 			"end it, and have PostgreSQL end the next one", fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID),
 			fmt.Sprintf("ALTER ROLE %s SET idle_in_transaction_session_timeout = '1min'", s.User))
 	}
@@ -140,7 +140,7 @@ func longTransactions(f *found, n Facts) {
 			continue
 		}
 		f.place = s.Database
-		f.add(Notice, fmt.Sprintf("the session %d of %s has had a transaction open for %s: nothing that was deleted since is cleaned up", s.PID, s.who(), seconds(s.Age)),
+		f.add(Notice, fmt.Sprintf("the session %d of %s has had a transaction open for %s: vacuum removes nothing that was deleted since", s.PID, s.who(), seconds(s.Age)),
 			"if it is no backup or report that is to take so long, cancel its statement", fmt.Sprintf("SELECT pg_cancel_backend(%d)", s.PID))
 	}
 }
@@ -151,12 +151,12 @@ func preparedTransactions(f *found, p Facts) {
 			continue
 		}
 		f.place = t.Database
-		f.add(Warning, fmt.Sprintf("the transaction %s of %s was prepared %s ago, and keeps its locks and dead rows for ever", t.Name, t.Owner, seconds(t.Age)),
-			"ask whoever coordinates it, then end it", "ROLLBACK PREPARED "+t.Name)
+		f.add(Warning, fmt.Sprintf("the transaction %s of %s was prepared %s ago, and keeps its locks and dead tuples for ever", t.Name, t.Owner, seconds(t.Age)),
+			"check with its transaction manager, then end it", "ROLLBACK PREPARED "+t.Name)
 	}
 }
 
-// vacuumBlocked names who still sees the most dead rows.
+// vacuumBlocked names who still sees the most dead tuples.
 func vacuumBlocked(f *found, p Facts) {
 	const many = 1_000_000
 	type holder struct {
@@ -177,7 +177,7 @@ func vacuumBlocked(f *found, p Facts) {
 	}
 	for _, s := range p.Server.Slots {
 		if s.Horizon > worst.horizon {
-			worst = holder{"the replication slot " + s.Name, "have its reader go on or, if it has none any more, drop it", s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)}}
+			worst = holder{"the replication slot " + s.Name, "resume its consumer or, if it has none any more, drop it", s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)}}
 		}
 	}
 	for _, r := range p.Server.Receivers {
@@ -186,6 +186,6 @@ func vacuumBlocked(f *found, p Facts) {
 		}
 	}
 	if worst.horizon >= many {
-		f.add(Warning, fmt.Sprintf("%s keeps the dead rows of %s transactions from being cleaned up", worst.who, words.Count(worst.horizon)), worst.do, worst.sql...)
+		f.add(Warning, fmt.Sprintf("%s keeps the dead tuples of %s transactions from being vacuumed", worst.who, words.Count(worst.horizon)), worst.do, worst.sql...)
 	}
 }

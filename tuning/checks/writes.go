@@ -11,13 +11,13 @@ import (
 func ofWrites() []Check {
 	return []Check{
 		{Code: "archiving", Finds: "WAL that cannot be archived", primary: archiving},
-		{Code: "slot-wal", Finds: "replication slots whose reader is gone", primary: slots},
-		{Code: "replica-lag", Finds: "standbys that replay late", primary: lag},
-		{Code: "checkpoints", Finds: "checkpoints that come too early", after: hour, primary: checkpoints},
-		{Code: "session-writes", Finds: "statements that have to write pages themselves", after: hour, primary: sessionWrites},
-		{Code: "wal-buffers", Finds: "commits that wait for room in the buffers of WAL", after: hour, primary: walBuffers},
-		{Code: "wal-volume", Finds: "WAL that is mostly copies of whole pages", after: hour, primary: wholePages},
-		{Code: "standby-conflicts", Finds: "statements on standbys that were cancelled", after: day, node: conflicts},
+		{Code: "slot-wal", Finds: "inactive replication slots that retain WAL", primary: slots},
+		{Code: "replica-lag", Finds: "standbys with replication lag", primary: lag},
+		{Code: "checkpoints", Finds: "checkpoints forced by max_wal_size", after: hour, primary: checkpoints},
+		{Code: "session-writes", Finds: "backends that write dirty buffers themselves", after: hour, primary: sessionWrites},
+		{Code: "wal-buffers", Finds: "commits that wait because the WAL buffers are full", after: hour, primary: walBuffers},
+		{Code: "wal-volume", Finds: "WAL that is mostly full-page writes", after: hour, primary: fullPageWrites},
+		{Code: "standby-conflicts", Finds: "statements on standbys cancelled by recovery conflicts", after: day, node: conflicts},
 	}
 }
 
@@ -35,7 +35,7 @@ func archiving(f *found, p Facts) {
 		s = Critical // they are kept until the disk is full
 	}
 	f.add(s, fmt.Sprintf("archiving %s fails; %s, and nothing that is not archived is ever deleted: %s", a.File, a.since(), words.Counted(a.Ready, "file")+" so far"),
-		"PostgreSQL's log says what archive_command answers; mend that; or give the archive up, pgctl settings set archive_command=/bin/true, and nothing can be restored from then on")
+		"PostgreSQL's log says what archive_command answers; fix that; or give the archive up, pgctl settings set archive_command=/bin/true, and nothing can be restored from then on")
 }
 
 // since says when something was archived last.
@@ -51,11 +51,11 @@ func slots(f *found, p Facts) {
 		if _, _, own := pgcluster.ParseSlotName(s.Name); own || s.Active || s.Retained < gib && s.Status != "lost" && s.Status != "unreserved" {
 			continue
 		}
-		what := fmt.Sprintf("keeps %s of WAL for a reader that is not there", words.Size(s.Retained))
+		what := fmt.Sprintf("keeps %s of WAL for a consumer that is not connected", words.Size(s.Retained))
 		if s.Status == "lost" {
-			what = "is of no use any more: the WAL that its reader needs is gone"
+			what = "is of no use any more: the WAL that its consumer needs is gone"
 		}
-		f.add(Warning, fmt.Sprintf("the replication slot %s %s", s.Name, what), "start its reader, or drop it", fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name))
+		f.add(Warning, fmt.Sprintf("the replication slot %s %s", s.Name, what), "start its consumer, or drop it", fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name))
 	}
 }
 
@@ -65,7 +65,7 @@ func lag(f *found, p Facts) {
 		if r.Lag < late || r.Behind < far {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s replays %s late, and has %s of WAL to go: reads there are old, and a failover to it would take as long", r.Name, seconds(r.Lag), words.Size(r.Behind)),
+		f.add(Warning, fmt.Sprintf("%s has a replication lag of %s, with %s of WAL to replay: reads there are stale, and a failover to it would take as long", r.Name, seconds(r.Lag), words.Size(r.Behind)),
 			"see whether its disk or processor is busy, or a long statement there holds it up: pgctl tune checks long-transaction")
 	}
 }
@@ -80,7 +80,7 @@ func checkpoints(f *found, p Facts) {
 	case early > 0.5:
 		s = Warning
 	}
-	f.add(s, fmt.Sprintf("%s of %s came before their time, because %s MB of WAL were written: each makes writes dearer for a while", words.Percent(early), words.Counted(w.Requested+w.Timed, "checkpoint"), p.Server.Settings["max_wal_size"]),
+	f.add(s, fmt.Sprintf("%s of %s were forced early, because %s MB of WAL were written: each slows writes down for a while", words.Percent(early), words.Counted(w.Requested+w.Timed, "checkpoint"), p.Server.Settings["max_wal_size"]),
 		fmt.Sprintf("if the disk has room: pgctl settings set max_wal_size=%dMB", 2*p.number("max_wal_size")))
 }
 
@@ -111,17 +111,17 @@ func walBuffers(f *found, p Facts) {
 	if has := p.number("wal_buffers"); w.Full < 1000 || share(float64(w.Full), float64(w.Record)) <= 0.001 || has >= most {
 		return
 	}
-	f.add(Notice, fmt.Sprintf("the buffers of WAL (%s) were full %s", words.Size(p.number("wal_buffers")*8192), words.Counted(w.Full, "time")),
+	f.add(Notice, fmt.Sprintf("the WAL buffers (%s) were full %s", words.Size(p.number("wal_buffers")*8192), words.Counted(w.Full, "time")),
 		"pgctl settings set wal_buffers=64MB, then pgctl restart --all")
 }
 
-func wholePages(f *found, p Facts) {
+func fullPageWrites(f *found, p Facts) {
 	w := p.Server.WAL
 	whole := min(1, share(float64(w.Images)*8192, w.Bytes))
 	if w.Bytes < float64(gib) || whole <= 0.5 || p.Server.Settings["wal_compression"] != "off" {
 		return
 	}
-	f.add(Notice, fmt.Sprintf("%s of %s of WAL are copies of whole pages, which each checkpoint causes anew", words.Percent(whole), words.Size(int64(w.Bytes))),
+	f.add(Notice, fmt.Sprintf("%s of %s of WAL are full-page writes, which follow each checkpoint", words.Percent(whole), words.Size(int64(w.Bytes))),
 		"compress them: pgctl settings set wal_compression=on")
 }
 
@@ -132,7 +132,7 @@ func conflicts(f *found, n Facts) {
 			continue
 		}
 		f.place = d.Name
-		f.add(Notice, fmt.Sprintf("%s in %s were cancelled, because replay needed what they read", words.Counted(d.Conflicts, "statement"), words.Span(since)),
-			"let them finish: pgctl settings set hot_standby_feedback=on, which keeps dead rows for so long; or ask the primary")
+		f.add(Notice, fmt.Sprintf("%s in %s were cancelled, because of recovery conflicts", words.Counted(d.Conflicts, "statement"), words.Span(since)),
+			"let them finish: pgctl settings set hot_standby_feedback=on, which keeps dead tuples for so long; or ask the primary")
 	}
 }

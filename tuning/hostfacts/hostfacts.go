@@ -1,4 +1,6 @@
 // Package hostfacts finds out what package tuning wants to know of the host that it runs on.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package hostfacts
 
 import (

@@ -60,14 +60,14 @@ func (r Reader) statements(ctx context.Context, databases []string) ([]queries.S
 // missing says what is to be done first: only a library that was loaded can count.
 func (r Reader) missing(ctx context.Context) error {
 	var loaded string
-	err := r.within(ctx, r.Lobby, r.Admin, func(c *pgx.Conn) error {
+	err := r.within(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
 		return c.QueryRow(ctx, "SELECT current_setting('shared_preload_libraries')").Scan(&loaded)
 	})
 	if err != nil {
 		return err
 	}
 	if strings.Contains(loaded, library) {
-		return &missingError{"CREATE EXTENSION " + library + " in database " + r.Lobby + ", on the primary, as a superuser"}
+		return &missingError{"CREATE EXTENSION " + library + " in database " + r.AnyDatabase + ", on the primary, as a superuser"}
 	}
 	return notLoaded(loaded)
 }

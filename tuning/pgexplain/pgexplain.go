@@ -4,6 +4,8 @@
 //
 // Planning may already run functions that the statement calls. So each statement is planned in
 // a session of the role that it came from, which can do no more than that role can.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package pgexplain
 
 import (
@@ -29,10 +31,10 @@ type Connect func(ctx context.Context, database, role string) (*pgx.Conn, error)
 
 // Reader looks at one PostgreSQL.
 type Reader struct {
-	Connect Connect
-	Admin   string // a superuser, which looks at catalogues only, and whose statements are left out
-	Lobby   string // a database that is there
-	Only    string // the database to look at; empty: all
+	Connect     Connect
+	Admin       string // a superuser, which looks at catalogues only, and whose statements are left out
+	AnyDatabase string // to connect to first
+	Only        string // the database to look at; empty: all
 }
 
 // Read returns what would make statements faster. What it cannot look at is in the notes.
@@ -77,8 +79,8 @@ func (r Reader) within(ctx context.Context, database, role string, do func(*pgx.
 }
 
 func (r Reader) databases(ctx context.Context) (all []string, err error) {
-	err = r.within(ctx, r.Lobby, r.Admin, func(c *pgx.Conn) error {
-		rows, err := c.Query(ctx, "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND $2::text IN ('', datname::text) ORDER BY datname <> $1::text, datname", r.Lobby, r.Only)
+	err = r.within(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
+		rows, err := c.Query(ctx, "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND $2::text IN ('', datname::text) ORDER BY datname <> $1::text, datname", r.AnyDatabase, r.Only)
 		if err != nil {
 			return err
 		}

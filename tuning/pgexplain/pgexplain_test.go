@@ -71,7 +71,7 @@ func (b bed) run(all ...string) {
 
 func (b bed) report() queries.Report {
 	b.Helper()
-	report, err := pgexplain.Reader{Connect: b.connect, Admin: "postgres", Lobby: b.name, Only: b.name}.Read(b.Context())
+	report, err := pgexplain.Reader{Connect: b.connect, Admin: "postgres", AnyDatabase: b.name, Only: b.name}.Read(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestRead_parameter(t *testing.T) {
 	}
 }
 
-// Indexes that are there twice, and one that is not there.
+// Duplicate indexes, and a missing one.
 func TestRead_indexes(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)

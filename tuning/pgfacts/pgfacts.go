@@ -1,5 +1,7 @@
 // Package pgfacts reads what package checks judges from a node's own PostgreSQL: from its
 // catalogues and statistics, never from tables of people.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package pgfacts
 
 import (
@@ -41,9 +43,9 @@ var (
 // Reader asks one PostgreSQL.
 type Reader struct {
 	// Connect opens a session that only reads, in a database as a role. The reader closes it.
-	Connect func(ctx context.Context, database, role string) (*pgx.Conn, error)
-	Admin   string // a superuser, whose own transactions and statements are left out
-	Lobby   string // a database that is there
+	Connect     func(ctx context.Context, database, role string) (*pgx.Conn, error)
+	Admin       string // a superuser, whose own transactions and statements are left out
+	AnyDatabase string // to connect to first
 }
 
 // inspect runs do in a session of its own.
@@ -67,7 +69,7 @@ func (r Reader) inspect(ctx context.Context, database string, do func(*pgx.Conn)
 // Read returns the facts but for what the host knows.
 func (r Reader) Read(ctx context.Context) (checks.Facts, error) {
 	f := checks.Facts{Databases: []checks.Database{}, Statements: []checks.Statement{}, Unread: []checks.Unread{}}
-	err := r.inspect(ctx, r.Lobby, func(c *pgx.Conn) error {
+	err := r.inspect(ctx, r.AnyDatabase, func(c *pgx.Conn) error {
 		return errors.Join(ask(ctx, c, &f.Server, serverSQL, checks.Settings(), r.Admin), ask(ctx, c, &f.Databases, databasesSQL))
 	})
 	if err != nil {

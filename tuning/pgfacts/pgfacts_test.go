@@ -57,7 +57,7 @@ func (b bed) exec(c *pgx.Conn, sql string) {
 
 // reader asks a server as xpd asks its own.
 func reader(conf *pgx.ConnConfig) pgfacts.Reader {
-	return pgfacts.Reader{Admin: "xpd_admin", Lobby: "postgres", Connect: func(ctx context.Context, database, _ string) (*pgx.Conn, error) {
+	return pgfacts.Reader{Admin: "xpd_admin", AnyDatabase: "postgres", Connect: func(ctx context.Context, database, _ string) (*pgx.Conn, error) {
 		c := conf.Copy()
 		c.Database = database
 		maps.Copy(c.RuntimeParams, map[string]string{

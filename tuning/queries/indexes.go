@@ -13,7 +13,7 @@ import (
 const (
 	manyRows  = 10_000
 	fewRows   = 20      // a scan that is worth an index finds at most one of so many rows
-	worthSize = 1 << 20 // of an index that is there twice
+	worthSize = 1 << 20 // of a duplicate index
 )
 
 // Redundant returns the indexes of a database that another one stands in for.
@@ -32,7 +32,7 @@ func (c Catalog) Redundant(database string) []Finding {
 		}
 		out = append(out, Finding{
 			Kind: Redundant, Database: database, Table: all[n].Table, Index: i.Name,
-			Problem: fmt.Sprintf("%s has all that this index has, in the same order, and each write keeps up both", all[other].Name),
+			Problem: fmt.Sprintf("%s has all that this index has, in the same order, and each write has to update both", all[other].Name),
 			Do:      []string{fmt.Sprintf("DROP INDEX CONCURRENTLY %s.%s", identifier(i.Schema), identifier(i.Name))},
 		})
 	}

@@ -36,7 +36,7 @@ func DelayedAcks(all []Latency) []Finding {
 		}
 		out = append(out, Finding{
 			Kind: DelayedAck, Route: l.Route,
-			Problem: fmt.Sprintf("%d of %d requests took about 40 ms, and hardly any a little more or less: so long a kernel holds back an acknowledgement, for which a client waits that sends a request in two parts", at, total),
+			Problem: fmt.Sprintf("%d of %d requests took about 40 ms, and hardly any a little more or less: a client that sends a request in two parts waits that long for a delayed ACK (Nagle's algorithm)", at, total),
 			Do: []string{
 				"have the client set TCP_NODELAY, or send header and body in one write",
 				"have a proxy in between do so: tcp_nodelay on (nginx), option http-no-delay (HAProxy)",

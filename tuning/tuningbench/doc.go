@@ -7,4 +7,6 @@
 // A B B A, so that a machine that slowly changes treats both alike.
 //
 // An Experiment is one entry in experiments.go. How it is judged is in verdict.go.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package tuningbench

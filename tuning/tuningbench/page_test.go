@@ -101,5 +101,9 @@ func unproven(t *testing.T) string {
 			names = append(names, "`"+r.Name+"`")
 		}
 	}
-	return "Recommended without a measured effect: " + strings.Join(names, ", ") + ".\n"
+	var lines []string
+	for some := range slices.Chunk(names, 3) {
+		lines = append(lines, strings.Join(some, ", "))
+	}
+	return "Recommended without a measured effect:\n" + strings.Join(lines, ",\n") + ".\n"
 }

@@ -104,7 +104,7 @@ func (r *Result) notes() []string {
 	a, b := r.UsedA, r.UsedB
 	differ("%.1f → %.1f kB of WAL a request", float64(a.WALBytes)/kib, float64(b.WALBytes)/kib, 1)
 	differ("%.0f → %.0f kB of temporary files a request", float64(a.TempBytes)/kib, float64(b.TempBytes)/kib, 1)
-	differ("%.0f → %.0f %% of updates leave indexes alone", a.HOT*percent, b.HOT*percent, 1)
+	differ("%.0f → %.0f %% HOT updates", a.HOT*percent, b.HOT*percent, 1)
 	differ("%.0f → %.0f checkpoints", float64(a.Checkpoints), float64(b.Checkpoints), 2) //nolint:mnd // one may be by chance
 	for _, w := range []struct {
 		name   string

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 func name(percentile float64) string { return fmt.Sprintf("p%g", percentile*100) } //nolint:mnd // per cent
@@ -16,7 +18,7 @@ func (e Effect) String() string {
 	if e.Ratio < 1 {
 		word, times = "shorter", 1/e.Ratio
 	}
-	return fmt.Sprintf("%s %.2g times %s", name(e.Percentile), times, word)
+	return fmt.Sprintf("%s %s times %s", name(e.Percentile), words.Significant(times, 2), word)
 }
 
 // interval is B's latency as a share of A's.

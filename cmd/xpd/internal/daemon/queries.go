@@ -18,7 +18,7 @@ func (d *daemon) queries(ctx context.Context) (queries.Report, error) {
 	if !ok {
 		return queries.Report{}, errWitness
 	}
-	report, err := pgexplain.Reader{Connect: local.ReadAs, Admin: agent.AdminRole, Lobby: agent.Database}.Read(ctx)
+	report, err := pgexplain.Reader{Connect: local.ReadAs, Admin: agent.AdminRole, AnyDatabase: agent.Database}.Read(ctx)
 	if err != nil {
 		return report, err
 	}

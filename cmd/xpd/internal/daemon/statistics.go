@@ -19,7 +19,7 @@ func (d *daemon) statistics(ctx context.Context) (checks.Facts, error) {
 	if !ok {
 		return checks.Facts{}, errWitness
 	}
-	f, err := pgfacts.Reader{Connect: local.ReadAs, Admin: agent.AdminRole, Lobby: agent.Database}.Read(ctx)
+	f, err := pgfacts.Reader{Connect: local.ReadAs, Admin: agent.AdminRole, AnyDatabase: agent.Database}.Read(ctx)
 	f.Node, f.Host = d.Node, hostfacts.Counters()
 	return f, err
 }
