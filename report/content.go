@@ -1,7 +1,6 @@
 package report
 
 import (
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -56,14 +55,3 @@ const (
 	TestDelta   = content.TestDelta
 	TestRanks   = content.TestRanks
 )
-
-// alpha is the error probability of every interval: they are 95 % intervals.
-const alpha = 0.05
-
-// defaultMetrics are those of an experiment that names none.
-func defaultMetrics() []experiment.Metric {
-	return []experiment.Metric{
-		{Key: "conversion", Kind: experiment.MetricConversion, Event: experiment.EventPurchase},
-		{Key: "sales_per_unit", Kind: experiment.MetricSales, Event: experiment.EventPurchase},
-	}
-}

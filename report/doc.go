@@ -5,10 +5,15 @@
 // The units of a report are those whose exposure in the current run was confirmed
 // before its stop; their events count from the exposure to the stop, with a tolerance
 // for clocks. A unit without an event counts as one that did nothing. What is left out is
-// counted, too.
+// counted, too. All figures of a report are of one moment.
 //
-// The database reduces everything to counts and exact sums, one pass for each
-// metric, and package stats makes the tests of them. All figures of a report are
-// of one moment. The package neither stores reports nor corrects intervals and
-// p-values for several metrics or repeated looks.
+// This package takes the requests, a few at a time, and picks the source of their figures:
+//
+//	internal/eventsql   reduces events to counts and exact sums, in SQL
+//	internal/kept       has the same sums ready, for large runs
+//	internal/analysis   compares the treatments by the sums of either, and judges; no SQL
+//	content             is the result and its words; no SQL, no statistics
+//
+// Beside them, internal/power plans experiments and internal/archive moves old events out.
+// Every statement stands whole in testdata/sql.
 package report

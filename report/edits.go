@@ -43,3 +43,27 @@ func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edi
 	}
 	return out, nil
 }
+
+// edits returns what was changed in the run of e that biases its result.
+func (r *Reporter) edits(ctx context.Context, e experiment.Experiment) ([]Edit, error) {
+	if r.o.Past == nil {
+		return nil, nil
+	}
+	all, err := r.o.Past.Versions(ctx, e.Key)
+	if err != nil {
+		return nil, err
+	}
+	var out []Edit
+	for _, v := range all {
+		if v.Run == nil || v.Run.ID != e.Run.ID {
+			continue
+		}
+		for _, c := range experiment.Biased(v.Changes) {
+			out = append(out, Edit{
+				Version: v.Version, At: v.UpdatedAt, Author: v.Author, Field: c.Field, Why: c.Why, Accepted: v.AcceptedBias,
+			})
+		}
+	}
+	around, err := targetEdits(ctx, r.o.Past, e)
+	return append(out, around...), err
+}

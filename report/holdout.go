@@ -6,25 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
 // Domains knows the shares of the traffic. Domains returns all of them.
 type Domains interface {
 	Domains(ctx context.Context) ([]experiment.Domain, error)
 }
-
-// Sides of a holdout, in the place of treatments.
-const (
-	heldOut int16 = iota
-	treated
-)
 
 // Holdout compares the units that a domain holds out with all others that are in it, whether or not
 // an experiment had them: who was seen in the time range counts from then on. It returns
@@ -47,39 +40,38 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		return Report{}, err
 	}
 	// The two sides are as the treatments of an experiment that runs in that time.
-	e := experiment.Experiment{State: experiment.StateRunning, Run: &experiment.Run{StartedAt: span.from}}
+	e := experiment.Experiment{State: experiment.StateRunning, Run: &experiment.Run{StartedAt: span.From}}
 	e.Treatments = []experiment.Treatment{
-		{No: heldOut, Key: "holdout", Control: true, Weight: d.Holdout},
-		{No: treated, Key: "experiments", Weight: experiment.SlotCount - d.Holdout},
+		{No: eventsql.HeldOut, Key: "holdout", Control: true, Weight: d.Holdout},
+		{No: eventsql.Treated, Key: "experiments", Weight: experiment.SlotCount - d.Holdout},
 	}
 	if e.Metrics, err = r.metricsFor(ctx, q.Experiment); err != nil {
 		return Report{}, err
 	}
 	out := Report{
-		Domain: d.Key, Version: d.Version, StartedAt: span.from, GeneratedAt: now, Watermark: now, Alpha: alpha,
+		Domain: d.Key, Version: d.Version, StartedAt: span.From, GeneratedAt: now, Watermark: now, Alpha: analysis.Alpha,
 	}
-	if !span.to.After(now) {
-		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.to, &span.to
+	if !span.To.After(now) {
+		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.To, &span.To
 	}
 	out.State = e.State
-	s := newScope(*e.Run, Settings{Tolerance: new(time.Duration(0))}, now)
-	s.domain = seenSince(way, cmp.Or(q.UnitType, "user"), span)
 	var had int64
-	err = r.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		if err := r.fillHoldout(ctx, tx, e, s, &out); err != nil {
+	err = r.read(ctx, func(ctx context.Context, v eventsql.View) (err error) {
+		s := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(way, cmp.Or(q.UnitType, "user"), span)
+		if err := fillHoldout(ctx, e, s, &out); err != nil {
 			return err
 		}
-		err := tx.QueryRow(ctx, enrolledSQL(s), s.run, within(d.Key, all)).Scan(&had)
+		had, err = s.Enrolled(ctx, within(d.Key, all))
 		return err
 	})
 	if err == nil {
-		err = judge(&out, e, nil)
+		err = analysis.Judge(&out, e, nil)
 	}
 	if err != nil {
 		return Report{}, fmt.Errorf("report on the holdout of domain %q: %w", d.Key, err)
 	}
 	edit := Edit{Version: d.Version, At: d.UpdatedAt, Field: "the domain"}
-	if d.UpdatedAt.After(span.from) {
+	if d.UpdatedAt.After(span.From) {
 		edit.Why = "other units may have been held out before: begin with the day after"
 		out.Edits = append(out.Edits, edit)
 	}
@@ -116,30 +108,27 @@ func wayTo(key string, all []experiment.Domain) ([]experiment.Domain, error) {
 	case len(way) == 0 && key != experiment.EveryoneDomain:
 		return nil, experiment.ErrNotFound
 	case len(way) == 0 || way[0].Holdout == 0:
-		return nil, invalid("domain", "%s holds nobody out: set its holdout, and come back when people had time to differ", key)
+		return nil, analysis.Invalid("domain", "%s holds nobody out: set its holdout, and come back when people had time to differ", key)
 	case way[0].Holdout == experiment.SlotCount:
-		return nil, invalid("domain", "%s holds everybody out, which leaves nobody to compare with", key)
+		return nil, analysis.Invalid("domain", "%s holds everybody out, which leaves nobody to compare with", key)
 	}
 	return way, nil
 }
 
-// span is from when to when units are looked at.
-type span struct{ from, to time.Time }
-
-func newSpan(q content.HoldoutQuery, changed, now time.Time) (span, error) {
+func newSpan(q content.HoldoutQuery, changed, now time.Time) (eventsql.Span, error) {
 	c, err := newCalendar(content.SeriesQuery{TimeZone: q.TimeZone, From: q.From, To: q.To})
 	if err != nil {
-		return span{}, err
+		return eventsql.Span{}, err
 	}
-	out := span{changed, now.Add(time.Nanosecond)}
+	out := eventsql.Span{From: changed, To: now.Add(time.Nanosecond)}
 	if !c.from.IsZero() {
-		out.from = midnight(c.from, c.zone).UTC()
+		out.From = midnight(c.from, c.zone).UTC()
 	}
 	if !c.to.IsZero() {
-		out.to = midnight(c.to, c.zone).UTC()
+		out.To = midnight(c.to, c.zone).UTC()
 	}
-	if !out.from.Before(out.to) || !out.from.Before(now) {
-		return out, invalid("from", "%s is not before the end, %s", out.from.Format(time.RFC3339), out.to.Format(time.RFC3339))
+	if !out.From.Before(out.To) || !out.From.Before(now) {
+		return out, analysis.Invalid("from", "%s is not before the end, %s", out.From.Format(time.RFC3339), out.To.Format(time.RFC3339))
 	}
 	return out, nil
 }
@@ -148,43 +137,30 @@ func newSpan(q content.HoldoutQuery, changed, now time.Time) (span, error) {
 // for them: they were held out, or not, then too.
 func (r *Reporter) metricsFor(ctx context.Context, key string) ([]experiment.Metric, error) {
 	if key == "" {
-		return defaultMetrics(), nil
+		return analysis.MetricsOf(experiment.Experiment{}), nil
 	}
 	e, err := r.o.Experiments.Experiment(ctx, key)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return nil, invalid("experiment", "there is no %q: GET /v1/experiments lists all", key)
+		return nil, noExperiment(key)
 	}
-	metrics := slices.Clone(metricsOf(e))
+	metrics := slices.Clone(analysis.MetricsOf(e))
 	for i := range metrics {
 		metrics[i].BaselineDays = 0
 	}
 	return metrics, err
 }
 
-func (r *Reporter) fillHoldout(ctx context.Context, tx pgx.Tx, e experiment.Experiment, s scope, out *Report) error {
-	timeout := strconv.FormatInt(r.o.Timeout.Milliseconds(), 10)
-	if err := tx.QueryRow(ctx, limitsSQL, timeout).Scan(nil, nil, nil, &s.aliased); err != nil {
-		return fmt.Errorf("limit the queries: %w", err)
-	}
-	gone, err := movedMonths(ctx, tx, out.StartedAt, s.horizon)
+func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope, out *Report) error {
+	gone, err := s.MovedMonths(ctx, out.StartedAt, s.Horizon)
 	if err == nil && gone != "" {
-		err = invalid("from", "events of %s were moved out of the database: begin later, or bring them back", gone)
+		err = analysis.Invalid("from", "events of %s were moved out of the database: begin later, or bring them back", gone)
 	}
 	if err != nil {
 		return err
 	}
-	counts, err := readCounts(ctx, tx, s)
-	if err != nil {
-		return err
-	}
-	out.Treatments, out.LeftOut = countTreatments(e.Treatments, counts), leftOut(counts)
-	var weights []weight
+	var weights []analysis.Weight
 	for _, t := range e.Treatments {
-		weights = append(weights, weight{Treatment: t.No, Weight: int64(t.Weight)})
+		weights = append(weights, analysis.Weight{Treatment: t.No, Weight: int64(t.Weight)})
 	}
-	if out.SRM, err = checkSplits(e.Treatments, counts, weights); err != nil {
-		return err
-	}
-	out.Metrics, err = measureAll(ctx, tx, s, e, out.Treatments)
-	return err
+	return analysis.Fill(ctx, s, e, weights, Settings{}, out)
 }

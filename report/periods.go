@@ -121,6 +121,15 @@ func dayOf(at time.Time, zone *time.Location) time.Time {
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 }
 
+// midnights returns when days begin.
+func (c calendar) midnights(days []time.Time) []time.Time {
+	begins := make([]time.Time, len(days))
+	for i, day := range days {
+		begins[i] = midnight(day, c.zone)
+	}
+	return begins
+}
+
 // midnight returns when a day begins in zone.
 func midnight(day time.Time, zone *time.Location) time.Time {
 	year, month, date := day.Date()

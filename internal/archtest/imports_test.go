@@ -28,9 +28,9 @@ var floors = []string{
 // pure are the domain packages. They import each other, gonum and the standard library without
 // its effects.
 var pure = []string{
-	"experiment", "experiment/internal/bucketing", "failover", "failover/explain", "internal/money", "internal/words", "pgcluster", "stats", "stats/figure",
+	"experiment", "experiment/internal/bucketing", "failover", "failover/explain", "internal/words", "pgcluster", "stats", "stats/figure",
 	"tuning", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
-	"report/content", "report/internal/metric", "internal/sheet",
+	"report/content", "report/internal/metric", "report/internal/analysis", "report/internal/power", "internal/sheet",
 }
 
 // effects are the parts of the standard library that reach outside the process,

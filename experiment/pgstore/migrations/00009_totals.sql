@@ -1,5 +1,7 @@
 -- +goose Up
 
+-- The tables of package report/internal/kept, whose comment shows how they work together.
+
 -- Runs whose reports are kept up in steps, as their events are too many to be read each time. What
 -- is kept was worked out for scope.
 CREATE TABLE kept_run (

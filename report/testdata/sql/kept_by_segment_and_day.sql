@@ -1,5 +1,6 @@
 -- $2 = device
-SELECT segment, sum(exposed)::bigint FROM kept_count WHERE run_id = $1 AND property = $2 GROUP BY segment HAVING sum(exposed) > 0;
+SELECT ARRAY[segment] AS values, sum(exposed)::bigint AS count FROM kept_count
+WHERE run_id = $1 AND property = $2::text GROUP BY segment HAVING sum(exposed) > 0;
 
 -- $2 = device
 SELECT treatment, version, sum(assigned)::bigint AS assigned, sum(exposed)::bigint AS exposed, sum(late)::bigint AS late,
@@ -9,7 +10,7 @@ WHERE run_id = $1::integer AND property = $2::text AND segment = ANY ($3::text[]
 GROUP BY treatment, version;
 
 -- $3 = device
-SELECT coalesce(currency, ''), sum(part)::text
+SELECT coalesce(currency, '') AS currency, sum(part)::text AS value
 FROM (
   SELECT currency, value * (CASE WHEN $5::bigint BETWEEN since AND upto THEN 1 - $6::numeric ELSE 0 END
       + CASE WHEN $5::bigint - 1 BETWEEN since AND upto THEN $6::numeric ELSE 0 END) AS part
@@ -99,7 +100,7 @@ SELECT percentile_disc($2::float8) WITHIN GROUP (ORDER BY value::float8),
     ) judged) act
   WHERE fate = 'counts' AND value IS NOT NULL AND treatment = $9::smallint) v;
 
-SELECT coalesce(currency, ''), sum(part)::text
+SELECT coalesce(currency, '') AS currency, sum(part)::text AS value
 FROM (
   SELECT currency, value * (CASE WHEN $4::bigint BETWEEN since AND upto THEN 1 - $5::numeric ELSE 0 END
       + CASE WHEN $4::bigint - 1 BETWEEN since AND upto THEN $5::numeric ELSE 0 END) AS part

@@ -51,7 +51,7 @@ FROM (
   GROUP BY metric, property, segment, hour, treatment, currency) difference
 ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;
 
-SELECT coalesce(currency, ''), sum(part)::text
+SELECT coalesce(currency, '') AS currency, sum(part)::text AS value
 FROM (
   SELECT currency, value * (CASE WHEN $3::bigint BETWEEN since AND upto THEN 1 - $4::numeric ELSE 0 END
       + CASE WHEN $3::bigint - 1 BETWEEN since AND upto THEN $4::numeric ELSE 0 END) AS part

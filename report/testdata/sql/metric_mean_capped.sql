@@ -1,5 +1,5 @@
 -- $2 = -1m0s, $4 = rounds
-SELECT coalesce(currency, ''), sum(part)::text
+SELECT coalesce(currency, '') AS currency, sum(part)::text AS value
 FROM (
   SELECT currency, value * (CASE WHEN $5::bigint BETWEEN since AND upto THEN 1 - $6::numeric ELSE 0 END
       + CASE WHEN $5::bigint - 1 BETWEEN since AND upto THEN $6::numeric ELSE 0 END) AS part

@@ -3,10 +3,15 @@ FROM pg_stat_user_tables
 WHERE schemaname = current_schema() AND relname IN ('alias', 'assignment', 'assignment_conflict', 'event', 'exposure')
   AND n_mod_since_analyze > 1000 + n_live_tup / 10;
 
-SELECT scope, through, frozen FROM kept_run WHERE run_id = $1;
-
 SELECT set_config('statement_timeout', $1, true) || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
   set_config('plan_cache_mode', 'force_custom_plan', true), EXISTS (SELECT FROM alias);
+
+SELECT v.version, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
+FROM experiment_version v
+CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
+WHERE v.experiment_id = $1;
+
+SELECT scope, through, frozen FROM kept_run WHERE run_id = $1;
 
 SELECT treatment, version,
   count(*) FILTER (WHERE counts) AS assigned,
@@ -24,8 +29,3 @@ FROM (
     FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1) found
 ) unit
 GROUP BY treatment, version;
-
-SELECT v.version, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
-FROM experiment_version v
-CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
-WHERE v.experiment_id = $1;

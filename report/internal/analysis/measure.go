@@ -1,0 +1,215 @@
+package analysis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/metric"
+)
+
+// Fill works out all figures of a report. It may run again.
+func Fill(ctx context.Context, s Source, e experiment.Experiment, weights []Weight, by content.Settings, out *content.Report) error {
+	counts, err := s.Counts(ctx)
+	if err != nil {
+		return err
+	}
+	out.Treatments, out.LeftOut = countTreatments(e.Treatments, counts), leftOut(counts)
+	if out.SRM, err = checkSplits(e.Treatments, counts, weights); err != nil {
+		return err
+	}
+	if out.Metrics, err = measureAll(ctx, s, e, out.Treatments); err != nil {
+		return err
+	}
+	if by.By != "" {
+		if out.Segments, err = measureSegments(ctx, s, e, by.By); err != nil {
+			return err
+		}
+	}
+	out.Days, err = measureDays(ctx, s, e, by.Days, out.Treatments)
+	return err
+}
+
+func measureAll(ctx context.Context, s Source, e experiment.Experiment, counted []content.Treatment) (out []content.Metric, err error) {
+	for _, m := range MetricsOf(e) {
+		result, err := Measure(ctx, s, m, newArms(e.Treatments, counted))
+		if err != nil {
+			return nil, fmt.Errorf("metric %q: %w", m.Key, err)
+		}
+		out = append(out, result)
+	}
+	return out, nil
+}
+
+// Measure reads a metric and compares the treatments by it. What the events
+// themselves make impossible is a Problem of the metric, not an error.
+func Measure(ctx context.Context, s Source, m experiment.Metric, arms []arm) (content.Metric, error) {
+	out := content.Metric{
+		Metric: m.Key, Kind: m.Kind, Event: m.Event, LowerIsBetter: m.LowerIsBetter, Cap: m.Cap, DefinedAs: &m, Results: []content.Result{},
+	}
+	by, ok := methodOf(m)
+	if !ok { // a later version of xpd defined it
+		out.Problem = unknownKind(m)
+		return out, nil
+	}
+	if s.Lacks(m) {
+		out.Problem = "its sums cannot be kept, and the events were moved out of the database"
+		return out, nil
+	}
+	arms, open, err := matureArms(ctx, s, m, arms)
+	if err != nil {
+		return out, err
+	}
+	if m.Kind == experiment.MetricQuantile {
+		return measureQuantile(ctx, s, m, arms, out)
+	}
+	caps, err := s.Caps(ctx, m, ExposedOf(arms))
+	if err != nil {
+		return out, err
+	}
+	rows, err := s.Sums(ctx, m, caps)
+	if err != nil {
+		return out, err
+	}
+	if !slices.ContainsFunc(rows, SumsRow.Found) {
+		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
+			return out, err
+		}
+	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 }) {
+		out.Problem = cutsAll(m)
+	}
+	out.LeftOut = eventsLeftOut(metric.Of(m.Kind), rows)
+	out.LeftOut.OpenWindow = open
+	err = fill(&out, by, m, rows, caps, arms)
+	return out, err
+}
+
+func unknownKind(m experiment.Metric) string {
+	return fmt.Sprintf("this version of xpd does not know metrics of kind %q", m.Kind)
+}
+
+func cutsAll(m experiment.Metric) string {
+	return fmt.Sprintf("less than %g %% of the units come to anything, so that cap_quantile would cut it all: choose a higher one", 100*(1-m.CapQuantile))
+}
+
+var errTooLarge = errors.New("the values are too large to be added up")
+
+// fill adds the results in each currency.
+func fill(out *content.Metric, by method, m experiment.Metric, rows []SumsRow, caps Caps, arms []arm) error {
+	for i, currency := range currencies(m, rows) {
+		found, ok := sumsIn(currency, m, rows, arms)
+		if !ok {
+			out.Problem = errTooLarge.Error()
+			return nil
+		}
+		results, err := compare(by, m, arms, found)
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			out.Currency, out.Results, out.Cap = currency, results, caps.of(currency)
+		} else {
+			out.Others = append(out.Others, content.InCurrency{Currency: currency, Cap: caps.of(currency), Results: results})
+		}
+	}
+	return nil
+}
+
+// matureArms leaves out units whose window is still open, and returns how many those are.
+func matureArms(ctx context.Context, s Source, m experiment.Metric, arms []arm) (mature []arm, open int64, err error) {
+	if !WaitsForWindow(m) {
+		return arms, 0, nil
+	}
+	units, err := s.Mature(ctx, Hours(m.Window.ToHours))
+	if err != nil {
+		return nil, 0, err
+	}
+	mature = recounted(arms, units)
+	return mature, ExposedOf(arms) - ExposedOf(mature), nil
+}
+
+func eventsLeftOut(kind metric.Kind, rows []SumsRow) (out content.LeftOutEvents) {
+	for _, r := range rows {
+		out.BeforeExposure += r.BeforeExposure
+		out.AfterStop += r.AfterStop
+		out.Corrected += r.Corrected
+		out.Cancelled += r.Cancelled
+		out.WithoutOrder += r.WithoutOrder
+		if kind.NeedsValue {
+			out.WithoutValue += r.WithoutValue
+		}
+	}
+	return out
+}
+
+// sumsIn returns the sums of each treatment, with the units that did nothing. It returns
+// false if one is too large for float64.
+func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []arm) (map[int16]sums, bool) {
+	found := make(map[int16]sums, len(arms))
+	for _, a := range arms {
+		var own, other SumsRow
+		for _, r := range rows {
+			if r.Treatment != a.No {
+				continue
+			}
+			if r.CurrencyCode() == currency {
+				own = r
+			}
+			if r.CurrencyCode() == "" && IsMoneyPerCount(m) || r.CurrencyCode() == currency && !IsMoneyPerCount(m) {
+				other = r
+			}
+		}
+		sum, ok := own.sums(a.exposed, other, m.Per != "")
+		if !ok {
+			return nil, false
+		}
+		found[a.No] = sum
+	}
+	if m.Kind == experiment.MetricFunnel {
+		addSteps(found, m, rows)
+	}
+	return found, true
+}
+
+// addSteps adds how many units took each step of a funnel.
+func addSteps(found map[int16]sums, m experiment.Metric, rows []SumsRow) {
+	steps := len(StepsOf(m))
+	for no, s := range found {
+		s.steps = make([]int64, steps)
+		for _, r := range rows {
+			last, err := strconv.Atoi(r.CurrencyCode())
+			if err != nil || r.Treatment != no {
+				continue
+			}
+			for i := range last {
+				s.steps[i] += r.Converted
+			}
+		}
+		s.converted = s.steps[steps-1]
+		found[no] = s
+	}
+}
+
+// currencies lists those in which something counts, that of most units first: a few
+// purchases in another one do not decide what a metric is about. There is always one,
+// which is empty if nothing has any.
+func currencies(m experiment.Metric, rows []SumsRow) []string {
+	units := map[string]int64{}
+	for _, r := range rows {
+		if r.Counted > 0 && m.Kind != experiment.MetricFunnel {
+			units[r.CurrencyCode()] += r.Converted
+		}
+	}
+	if len(units) == 0 {
+		return []string{""}
+	}
+	names := slices.Collect(maps.Keys(units))
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(units[b], units[a]), cmp.Compare(a, b)) })
+	return names
+}

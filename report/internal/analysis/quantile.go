@@ -1,0 +1,64 @@
+package analysis
+
+import (
+	"context"
+
+	"gonum.org/v1/gonum/mathext"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// measureQuantile compares the treatments by a quantile of the values of events, of which a unit
+// may have many. They are alike, and so worth fewer than they are: the ranks that bound the
+// quantile are those of as many events as would have the same error if each had its own unit
+// (Deng, Knoblich and Lu 2018, KDD, section 4).
+func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []arm, out content.Metric) (content.Metric, error) {
+	found := make(map[int16]sums, len(arms))
+	values := int64(0)
+	for _, a := range arms {
+		points, capable, err := s.Quantile(ctx, m, a.No)
+		if err != nil {
+			return out, err
+		}
+		values += points.N
+		found[a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: capable}
+	}
+	if values == 0 {
+		var err error
+		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
+			return out, err
+		}
+	}
+	by, _ := methodOf(m)
+	results, err := compare(by, m, arms, found)
+	out.Results = results
+	return out, err
+}
+
+func quantileOf(s sums) (value, variance stats.Number) {
+	if s.points.N == 0 {
+		return stats.Number{}, stats.Number{}
+	}
+	return stats.Number{Value: s.points.At, Defined: true}, stats.Number{}
+}
+
+func compareQuantiles(control, treatment sums, alpha float64) (*content.Comparison, error) {
+	if control.points.N == 0 || treatment.points.N == 0 {
+		return &content.Comparison{Test: content.TestRanks}, nil
+	}
+	t, err := stats.Quantiles(widen(control.points, alpha), widen(treatment.points, alpha), alpha)
+	if err != nil {
+		return nil, err
+	}
+	return &content.Comparison{Test: content.TestRanks, Difference: t.Difference, Lift: t.Lift, Statistic: t.T, P: t.P}, nil
+}
+
+// widen moves the points, which were read for intervals of the usual error probability, to where
+// those of another one would be.
+func widen(p stats.QuantilePoints, to float64) stats.QuantilePoints {
+	factor := mathext.NormalQuantile(to/2) / mathext.NormalQuantile(Alpha/2)
+	p.Low, p.High = p.At-factor*(p.At-p.Low), p.At+factor*(p.High-p.At)
+	return p
+}

@@ -1,0 +1,156 @@
+package analysis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// maxSegments bounds what a report tells apart.
+const maxSegments = 20
+
+// Segment is the units with some values of a property, which is one value but for the last segment.
+type Segment struct {
+	Values []string
+	Count  int
+	Units  [][16]byte // nil: those that are kept
+}
+
+// readSegments returns the segments by a property, that of most units first. What is too many to be
+// told apart comes last, together.
+func readSegments(ctx context.Context, s Source, property string) ([]Segment, error) {
+	out, err := s.Segments(ctx, property)
+	if err != nil {
+		return nil, fmt.Errorf("tell units apart by %q: %w", property, err)
+	}
+	if len(out) == 0 || len(out) == 1 && out[0].Values[0] == "" {
+		return nil, &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("no event of the exposed units has the property %q", property)}
+	}
+	slices.SortFunc(out, func(a, b Segment) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Values[0], b.Values[0]))
+	})
+	if len(out) > maxSegments {
+		others := &out[maxSegments-1]
+		for _, o := range out[maxSegments:] {
+			others.Values, others.Units = append(others.Values, o.Values...), append(others.Units, o.Units...)
+		}
+		out = out[:maxSegments]
+	}
+	return out, nil
+}
+
+// partial is a segment or a day. It may well lack a type of event: the whole says so if all do.
+type partial struct{ Source }
+
+func (partial) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
+
+// measureSegments measures each segment as the whole.
+func measureSegments(ctx context.Context, s Source, e experiment.Experiment, by string) ([]content.Segment, error) {
+	found, err := readSegments(ctx, s, by)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]content.Segment, 0, len(found))
+	for _, f := range found {
+		s := partial{s.OfSegment(by, f)}
+		counts, err := s.Counts(ctx)
+		if err != nil {
+			return nil, err
+		}
+		next := content.Segment{Segment: f.Values[0], Treatments: countTreatments(e.Treatments, counts)}
+		if len(f.Values) > 1 {
+			next.Segment, next.Others = "", len(f.Values)
+		}
+		if next.Metrics, err = measureAll(ctx, s, e, next.Treatments); err != nil {
+			return nil, err
+		}
+		out = append(out, next)
+	}
+	return out, nil
+}
+
+// differing tests for each metric and treatment whether its effect differs between segments.
+func differing(r content.Report) []content.Differing {
+	var out []content.Differing
+	for i, m := range r.Metrics {
+		for j, result := range m.Results {
+			if result.Comparison == nil {
+				continue
+			}
+			var effects []stats.Estimate
+			for _, s := range r.Segments {
+				if j < len(s.Metrics[i].Results) {
+					effects = append(effects, estimateOf(*s.Metrics[i].Results[j].Comparison))
+				}
+			}
+			found := stats.Heterogeneous(effects)
+			out = append(out, content.Differing{Metric: m.Metric, Treatment: result.Treatment, P: found.Test.P, Share: found.Share})
+		}
+	}
+	return out
+}
+
+func estimateOf(c content.Comparison) stats.Estimate {
+	e := stats.Estimate{Value: c.Difference.Estimate}
+	if c.Statistic.Defined && c.Statistic.Value != 0 {
+		e.SE = stats.Number{Value: math.Abs(e.Value.Value / c.Statistic.Value), Defined: true}
+	}
+	return e
+}
+
+// measureDays measures what units did on each of the first days after their exposure, each time
+// of those units that have come so far.
+func measureDays(ctx context.Context, s Source, e experiment.Experiment, days int, counted []content.Treatment) ([]content.Day, error) {
+	var out []content.Day
+	for day := range days {
+		next := content.Day{Day: day}
+		s := partial{s.OnDay(day)}
+		for _, m := range MetricsOf(e) {
+			if !HasDailySums(m) {
+				continue
+			}
+			result, err := Measure(ctx, s, OnDays(m, day, 1), newArms(e.Treatments, counted))
+			if err != nil {
+				return nil, fmt.Errorf("metric %q: %w", m.Key, err)
+			}
+			result.LeftOut = content.LeftOutEvents{OpenWindow: result.LeftOut.OpenWindow} // the metric itself tells of the others
+			next.Metrics = append(next.Metrics, result)
+		}
+		out = append(out, next)
+	}
+	return out, nil
+}
+
+// judgeSegments corrects for how many there are to find something in: a result in one of them
+// is a hint, and the share of false ones among these hints is bounded.
+func judgeSegments(r *content.Report) {
+	if len(r.Segments) > 0 {
+		r.Differing = differing(*r)
+	}
+	var all []*content.Comparison
+	var family []stats.Number
+	for _, s := range r.Segments {
+		for _, m := range s.Metrics {
+			for _, result := range m.Results {
+				if c := result.Comparison; c != nil {
+					c.Decisive = Decisive(*c, r.Method, r.StoppedAt != nil)
+					all, family = append(all, c), append(family, c.Decisive)
+				}
+			}
+		}
+	}
+	for i, p := range stats.BenjaminiHochberg(family) {
+		all[i].Decisive = p
+	}
+	for _, s := range r.Segments {
+		for i, m := range s.Metrics {
+			s.Metrics[i].Answer = r.Verdict(m)
+		}
+	}
+}

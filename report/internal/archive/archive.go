@@ -1,0 +1,238 @@
+// Package archive moves old events out of the database, and back.
+package archive
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/kept"
+	"github.com/xpd-platform/xpd/report/months"
+)
+
+// Archive moves events out of the database by month, and back. All fields are required.
+//
+// It works on one part of the table at a time, and remembers nothing of its callers: each step may
+// be repeated, at any node. Events are removed only from a part in which the caller knows all of
+// them, so that none is lost that came in meanwhile.
+type Archive struct {
+	DB interface {
+		Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
+		kept.Writer
+	}
+	Experiments interface {
+		Experiments(ctx context.Context) ([]experiment.Experiment, error)
+	}
+	Now func() time.Time
+}
+
+const (
+	keepFor    = 10 * time.Second // after which no more sums are kept in one step
+	openFor    = "1 day"          // after which somebody has to make sure again that no report needs the events
+	partBlocks = 256              // 2 MB
+	maxPart    = 1<<32/partBlocks - 2
+)
+
+// Plan says what there is to do before events from before a month can leave.
+func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
+	cut, err := a.cut("before", before)
+	if err != nil {
+		return months.Plan{}, err
+	}
+	needs, err := a.needs(ctx, cut)
+	if err != nil {
+		return months.Plan{}, err
+	}
+	out := months.Plan{Experiments: []months.Need{}}
+	for _, n := range needs {
+		out.Experiments = append(out.Experiments, months.Need{Experiment: n.of.Key, Since: n.since.UTC(), Do: n.do()})
+	}
+	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		size := `SELECT ceil(pg_relation_size('event') / current_setting('block_size')::float8 / $1)::bigint`
+		if err := tx.QueryRow(ctx, size, partBlocks).Scan(&out.Parts); err != nil {
+			return err
+		}
+		out.Moved, err = collectMonths(tx.Query(ctx, `SELECT month, events, checksum FROM moved_month WHERE events > 0 ORDER BY month`))
+		return err
+	})
+	if err != nil {
+		return months.Plan{}, fmt.Errorf("plan to move events out: %w", err)
+	}
+	return out, nil
+}
+
+// cut returns when a month begins. All before it must be over.
+func (a Archive) cut(field, month string) (time.Time, error) {
+	cut, err := months.Parse(month)
+	if err != nil {
+		return cut, &experiment.InvalidError{Field: field, Reason: err.Error()}
+	}
+	if now := months.Name(a.Now()); month > now {
+		return cut, &experiment.InvalidError{Field: field, Reason: "only months that are over can leave the database, so that it is " + now + " at the latest"}
+	}
+	return cut, nil
+}
+
+// need is an experiment whose report needs events.
+type need struct {
+	of           experiment.Experiment
+	began, since time.Time
+}
+
+// do says what people have to do about it.
+func (n need) do() string {
+	if n.of.State == experiment.StateStopped {
+		return ""
+	}
+	return fmt.Sprintf("is %s: stop it, or move out only what was before %s", n.of.State, months.Name(n.since))
+}
+
+// needs returns the experiments that still need events from before cut, by their keys. Those that
+// are archived have no say.
+func (a Archive) needs(ctx context.Context, cut time.Time) ([]need, error) {
+	all, err := a.Experiments.Experiments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var out []need
+	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		out = nil
+		first, err := timesOfRuns(tx.Query(ctx, `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`)) // imported ones may be earlier than the run
+		if err != nil {
+			return err
+		}
+		for _, e := range all {
+			if e.Run == nil || e.State == experiment.StateArchived {
+				continue
+			}
+			n := need{of: e, began: e.Run.StartedAt}
+			if at, ok := first[e.Run.ID]; ok && at.Before(n.began) {
+				n.began = at
+			}
+			n.since = kept.NeededSince(e, n.began)
+			if met, err := n.met(ctx, tx, cut); err != nil {
+				return err
+			} else if !met {
+				out = append(out, n)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("look for experiments that need events: %w", err)
+	}
+	return out, nil
+}
+
+// met reports whether events from before cut may go as far as n is concerned.
+func (n need) met(ctx context.Context, tx pgx.Tx, cut time.Time) (bool, error) {
+	if !n.since.Before(cut) {
+		return true, nil
+	}
+	if n.of.State != experiment.StateStopped {
+		return false, nil
+	}
+	return kept.IsFrozen(ctx, tx, n.of, n.began)
+}
+
+func timesOfRuns(rows pgx.Rows, err error) (map[int32]time.Time, error) {
+	if err != nil {
+		return nil, err
+	}
+	out := map[int32]time.Time{}
+	var run int32
+	var at time.Time
+	_, err = pgx.ForEachRow(rows, []any{&run, &at}, func() error {
+		out[run] = at
+		return nil
+	})
+	return out, err
+}
+
+// Prepare keeps the sums of some of the stopped experiments that need the events of months. Once
+// none is left, it lets Remove have them. Experiments that go on are an *experiment.InvalidError.
+func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, error) {
+	begun := a.Now()
+	cut, err := a.after(names)
+	if err != nil {
+		return months.Prepared{}, err
+	}
+	needs, err := a.needs(ctx, cut)
+	if err != nil {
+		return months.Prepared{}, err
+	}
+	for _, n := range needs {
+		if do := n.do(); do != "" {
+			return months.Prepared{}, &experiment.InvalidError{Field: "months", Reason: fmt.Sprintf("experiment %q needs the events, and %s", n.of.Key, do)}
+		}
+	}
+	out := months.Prepared{Kept: []string{}, Left: len(needs)}
+	for _, n := range needs {
+		if err := kept.Freeze(ctx, a.DB, n.of, n.began); err != nil {
+			return months.Prepared{}, fmt.Errorf("keep the sums of experiment %q: %w", n.of.Key, err)
+		}
+		out.Kept = append(out.Kept, n.of.Key)
+		if out.Left--; out.Left > 0 && a.Now().Sub(begun) > keepFor {
+			return out, nil
+		}
+	}
+	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		_, err := c.Exec(ctx, `
+INSERT INTO moved_month (month, opened, events, checksum) SELECT name, now(), 0, 0 FROM unnest($1::text[]) name
+ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)
+		return err
+	})
+	if err != nil {
+		return months.Prepared{}, fmt.Errorf("let events of %v go: %w", names, err)
+	}
+	return out, nil
+}
+
+// after returns when the last of some months ends.
+func (a Archive) after(names []string) (end time.Time, err error) {
+	if len(names) == 0 {
+		return end, &experiment.InvalidError{Field: "months", Reason: "must name one at least"}
+	}
+	begin, err := months.Parse(slices.Max(names))
+	if err != nil {
+		return end, &experiment.InvalidError{Field: "months", Reason: err.Error()}
+	}
+	for _, name := range names {
+		if _, err := a.cut("months", name); err != nil {
+			return end, err
+		}
+	}
+	return a.cut("months", months.Name(begin.AddDate(0, 1, 0)))
+}
+
+// read runs fn in a transaction that only reads.
+func (a Archive) read(ctx context.Context, fn func(context.Context, pgx.Tx) error) error {
+	return a.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+			if _, err := tx.Exec(ctx, plannedSQL); err != nil {
+				return err
+			}
+			return fn(ctx, tx)
+		})
+	})
+}
+
+// collectMonths reads a name, a number and a checksum from each row.
+func collectMonths(rows pgx.Rows, err error) ([]months.Month, error) {
+	if err != nil {
+		return nil, err
+	}
+	out := []months.Month{}
+	var m months.Month
+	var checksum int64
+	_, err = pgx.ForEachRow(rows, []any{&m.Month, &m.Events, &checksum}, func() error {
+		m.Checksum = months.Checksum(checksum) //nolint:gosec // it has 60 bits
+		out = append(out, m)
+		return nil
+	})
+	return out, err
+}

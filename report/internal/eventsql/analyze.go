@@ -1,0 +1,45 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// outdatedSQL lists the tables that have changed so much since they were last analysed
+// that PostgreSQL would plan a report for other tables than these. It analyses by itself, but
+// up to a minute later.
+const outdatedSQL = `
+SELECT quote_ident(relname)
+FROM pg_stat_user_tables
+WHERE schemaname = current_schema() AND relname IN ('alias', 'assignment', 'assignment_conflict', 'event', 'exposure')
+	AND n_mod_since_analyze > 1000 + n_live_tup / 10`
+
+// Analyze has PostgreSQL learn what was loaded, unless it is at it already. Statistics are
+// worth no wait for a standby.
+func Analyze(ctx context.Context, c *pgx.Conn) error {
+	rows, err := c.Query(ctx, outdatedSQL)
+	if err != nil {
+		return fmt.Errorf("look for outdated statistics: %w", err)
+	}
+	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return fmt.Errorf("look for outdated statistics: %w", err)
+	}
+	if len(tables) == 0 {
+		return nil
+	}
+	err = pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `SET LOCAL synchronous_commit = local`); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, "ANALYZE (SKIP_LOCKED) "+strings.Join(tables, ", "))
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("analyse %s: %w", strings.Join(tables, ", "), err)
+	}
+	return nil
+}

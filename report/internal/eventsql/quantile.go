@@ -1,0 +1,73 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+	"math/big"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/metric"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// valuesSQL returns the values that count of one treatment.
+func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
+	return `SELECT unit_key, value FROM (` + judgedEventsSQL(q, s, s.chosen(m), metric.Of(m.Kind)) + `) act
+	WHERE fate = 'counts' AND value IS NOT NULL AND treatment = ` + q.Arg(treatment, "smallint")
+}
+
+// Quantile implements analysis.Source.
+func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (stats.QuantilePoints, int64, error) {
+	points := stats.QuantilePoints{Q: m.Quantile}
+	q := s.Query()
+	var at *float64
+	sql := `SELECT count(*), percentile_cont(` + q.Arg(m.Quantile, "float8") + `) WITHIN GROUP (ORDER BY value::float8) FROM (` + valuesSQL(q, s, m, treatment) + `) v`
+	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&points.N, &at); err != nil {
+		return points, 0, fmt.Errorf("find the quantile: %w", err)
+	}
+	if at == nil {
+		return points, 0, nil
+	}
+	points.At = *at
+	units, alike, err := s.readAlike(ctx, m, treatment, points)
+	if err != nil {
+		return points, 0, err
+	}
+	points.N = alike
+	low, high, ok := stats.QuantileRanks(alike, m.Quantile, analysis.Alpha)
+	if !ok {
+		points.Low, points.High = points.At, points.At
+		return points, units, nil
+	}
+	q = s.Query()
+	sql = `SELECT percentile_disc(` + q.Arg(low, "float8") + `) WITHIN GROUP (ORDER BY value::float8),
+	percentile_disc(` + q.Arg(high, "float8") + `) WITHIN GROUP (ORDER BY value::float8) FROM (` + valuesSQL(q, s, m, treatment) + `) v`
+	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&points.Low, &points.High); err != nil {
+		return points, units, fmt.Errorf("find what bounds the quantile: %w", err)
+	}
+	points.Low, points.High = min(points.Low, points.At), max(points.High, points.At)
+	return points, units, nil
+}
+
+// readAlike returns how many units have a value, and how many values of units of their own would
+// tell as much as those that there are.
+func (s Scope) readAlike(ctx context.Context, m experiment.Metric, treatment int16, points stats.QuantilePoints) (units, alike int64, err error) {
+	q := s.Query()
+	sql := `SELECT count(*), sum(below), sum(below * below), sum(below * of), sum(of), sum(of * of) FROM (
+		SELECT count(*) AS of, count(*) FILTER (WHERE value::float8 <= ` + q.Arg(points.At, "float8") + `) AS below
+		FROM (` + valuesSQL(q, s, m, treatment) + `) v GROUP BY unit_key
+	) unit`
+	var below, belowSquared, products, of, ofSquared int64
+	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&units, &below, &belowSquared, &products, &of, &ofSquared); err != nil {
+		return 0, 0, fmt.Errorf("count the values of units: %w", err)
+	}
+	whole := func(n int64) *big.Rat { return new(big.Rat).SetInt64(n) }
+	joint := stats.ExactJoint(units, whole(below), whole(of), whole(belowSquared), whole(products), whole(ofSquared))
+	share, variance := joint.Ratio()
+	if !variance.Defined || variance.Value == 0 {
+		return units, units, nil
+	}
+	single := share.Value * (1 - share.Value)
+	return units, min(points.N, int64(single*float64(units)/variance.Value)), nil
+}

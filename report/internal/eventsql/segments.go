@@ -1,0 +1,90 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+)
+
+// Bounds of what a report tells apart.
+const (
+	maxSegmentUnits = 2_000_000 // without kept sums
+	maxValues       = 1000      // of a property, among so many units
+	sampledUnits    = 10_000
+)
+
+// SegmentsSQL tells the exposed units apart by properties of their events: by the last value
+// before the exposure, which no treatment can have changed, or else by the first one after it.
+// That of units without one is empty.
+func SegmentsSQL(q *Query, s Scope, properties []string) string {
+	of, names := s.population(), q.Arg(properties, "text[]")
+	return `
+	SELECT unit_key, property, coalesce(value, '') AS value
+	FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + counted(q, s, of) + `) unit
+	CROSS JOIN unnest(` + names + `) property
+	LEFT JOIN (
+		SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+		FROM (` + exposedEventsSQL(q, s, choice{}, `, e.properties`) + ` AND e.properties ?| ` + names + `) seen
+		CROSS JOIN unnest(` + names + `) property
+		WHERE properties ->> property IS NOT NULL AND NOT late
+		ORDER BY unit_key, property, occurred_at > exposed,
+			CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+	) found USING (unit_key, property)`
+}
+
+// Segments implements analysis.Source.
+func (s Scope) Segments(ctx context.Context, property string) ([]analysis.Segment, error) {
+	if err := s.checkValues(ctx, property); err != nil {
+		return nil, err
+	}
+	return s.readUnits(ctx, property)
+}
+
+// OfSegment implements analysis.Source.
+func (s Scope) OfSegment(_ string, of analysis.Segment) analysis.Source {
+	s.Only = of.Units
+	return s
+}
+
+// OnDay implements analysis.Source. The window of the metric picks the day's events.
+func (s Scope) OnDay(int) analysis.Source { return s }
+
+// checkValues refuses a property that is another one for nearly every unit, such as a session:
+// nobody could read the report, and its sums would be as many as the events.
+func (s Scope) checkValues(ctx context.Context, property string) error {
+	if err := s.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2)`, s.Run, sampledUnits).Scan(&s.Only); err != nil {
+		return err
+	}
+	found, err := s.readUnits(ctx, property)
+	if err == nil && len(found) > maxValues {
+		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("the property %q has more than %d values", property, maxValues)}
+	}
+	return err
+}
+
+func (s Scope) readUnits(ctx context.Context, property string) ([]analysis.Segment, error) {
+	q := s.Query()
+	sql := `SELECT unit_key, value FROM (` + SegmentsSQL(q, s, []string{property}) + `) found LIMIT ` + q.Arg(maxSegmentUnits+1, "bigint")
+	type found struct {
+		UnitKey [16]byte
+		Value   string
+	}
+	all, err := Collect[found](ctx, q, "list units", sql)
+	if err != nil {
+		return nil, err
+	}
+	units := map[string][][16]byte{}
+	for _, f := range all {
+		units[f.Value] = append(units[f.Value], f.UnitKey)
+	}
+	if len(all) > maxSegmentUnits {
+		return nil, fmt.Errorf("more than %d units: %w", maxSegmentUnits, context.DeadlineExceeded) // from now on they are kept
+	}
+	out := make([]analysis.Segment, 0, len(units))
+	for value, of := range units {
+		out = append(out, analysis.Segment{Values: []string{value}, Count: len(of), Units: of})
+	}
+	return out, nil
+}

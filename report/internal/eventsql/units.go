@@ -1,0 +1,102 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/power"
+)
+
+// MembersSQL returns the units of a run. An exposure is never taken to be earlier than its
+// assignment, whatever was stored.
+func MembersSQL(q *Query, s Scope) string {
+	of := s.population()
+	sql := `
+		SELECT a.unit_key, a.treatment, a.version, a.assigned_at,
+			CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at,
+			a.unit_key IN (` + of.excluded + `) AS excluded,
+			a.unit_key IN (` + of.mixed + `) AS conflicting
+		FROM ` + of.assigned + only(q, s)
+	if s.asOf != nil {
+		sql += ` AND a.assigned_at <= ` + q.Arg(*s.asOf, "timestamptz")
+	}
+	return sql
+}
+
+// CountsSQL reduces members to one row for each treatment and version, and for whatever else they
+// are told apart by: columns, each with a comma behind it.
+func CountsSQL(q *Query, s Scope, members, by string) string {
+	until := q.Arg(s.exposedUntil, "timestamptz")
+	late := "exposed_at > " + until
+	if s.asOf != nil && s.exposedUntil == s.asOf {
+		late = "false" // they were not exposed yet
+	}
+	return `
+SELECT ` + by + `treatment, version,
+	count(*) FILTER (WHERE counts) AS assigned,
+	count(*) FILTER (WHERE counts AND exposed_at <= coalesce(` + until + `, 'infinity')) AS exposed,
+	count(*) FILTER (WHERE counts AND ` + late + `) AS late,
+	count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
+	count(*) FILTER (WHERE excluded) AS excluded
+FROM (
+	SELECT ` + by + `treatment, version, exposed_at, excluded, NOT excluded AND (` + q.Arg(s.conflicting, "boolean") + ` OR NOT conflicting) AS counts
+	FROM (` + members + `) found
+) unit
+GROUP BY ` + by + `treatment, version`
+}
+
+// Counts implements analysis.Source.
+func (s Scope) Counts(ctx context.Context) ([]analysis.Count, error) {
+	q := s.Query()
+	return Collect[analysis.Count](ctx, q, "count units", CountsSQL(q, s, MembersSQL(q, s), ""))
+}
+
+// matureSQL selects the exposed units whose window has ended, and says when it did.
+func matureSQL(q *Query, s Scope, window time.Duration) (ended, from string) {
+	of := s.population()
+	ended = exposedSQL + ` + ` + q.Arg(window, "interval")
+	return ended, `FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + counted(q, s, of) + ` AND ` + ended + ` < ` + q.Arg(s.Closed(window).Add(window), "timestamptz")
+}
+
+// Mature implements analysis.Source.
+func (s Scope) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
+	q := s.Query()
+	_, from := matureSQL(q, s, window)
+	return Collect[analysis.Count](ctx, q, "count units whose window has ended", `SELECT a.treatment, count(*) AS exposed `+from+` GROUP BY a.treatment`)
+}
+
+const weightsSQL = `
+SELECT v.version, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
+FROM experiment_version v
+CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
+WHERE v.experiment_id = $1`
+
+// Weights returns those of all versions of an experiment.
+func (v View) Weights(ctx context.Context, experimentID int32) ([]analysis.Weight, error) {
+	return Collect[analysis.Weight](ctx, &Query{v.Tx, []any{experimentID}}, "read weights", weightsSQL)
+}
+
+// FirstExposure returns when the first unit saw its treatment, or the horizon if none had by then.
+func (s Scope) FirstExposure(ctx context.Context) (time.Time, error) {
+	var first *time.Time
+	sql := `SELECT min(` + exposedSQL + `) FROM ` + s.population().assigned + ` AND x.exposed_at IS NOT NULL`
+	if err := s.Tx.QueryRow(ctx, sql, s.Run).Scan(&first); err != nil {
+		return time.Time{}, fmt.Errorf("look for the first exposure: %w", err)
+	}
+	if first == nil || first.After(s.Horizon) {
+		return s.Horizon, nil
+	}
+	return *first, nil
+}
+
+// Newcomers counts the units by the hour of their exposure.
+func (s Scope) Newcomers(ctx context.Context) ([]power.Newcomers, error) {
+	q, of := s.Query(), s.population()
+	return Collect[power.Newcomers](ctx, q, "count new units", `
+SELECT date_bin('1 hour', `+exposedSQL+`, 'epoch') AS hour, count(*) AS units
+FROM `+of.assigned+` AND x.exposed_at IS NOT NULL`+counted(q, s, of)+`
+GROUP BY 1
+ORDER BY 1`)
+}

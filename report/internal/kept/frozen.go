@@ -1,0 +1,179 @@
+package kept
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/months"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// needsNoEvents refuses the settings that a frozen run cannot answer.
+func needsNoEvents(by content.Settings) error {
+	setting := readsEvents(by)
+	switch {
+	case by.By != "":
+		setting = "by"
+	case by.Days != 0:
+		setting = "days"
+	}
+	if setting != "" {
+		return &experiment.InvalidError{Field: setting, Reason: "needs the events of the run, which were moved out of the database: there is only the report without it"}
+	}
+	return nil
+}
+
+// Lost returns the p-values of the goals that the sums lack, from when there were events.
+func (k *Sums) Lost() []stats.Number { return k.scope.Lost }
+
+// Lacks implements analysis.Source.
+func (k *Sums) Lacks(m experiment.Metric) bool {
+	return k.Frozen && (!keepable(m) || k.scope.Form == 1 && analysis.WaitsForWindow(m)) // which was not kept then
+}
+
+// NeverReceived implements analysis.Source. A frozen run says what it said while there were events.
+func (k *Sums) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
+	if k.Frozen {
+		return k.scope.Problems[m.Key], nil
+	}
+	return k.events.NeverReceived(ctx, m)
+}
+
+// movedOut returns an *experiment.InvalidError for an archived experiment whose events are gone: of
+// these nobody has kept the sums.
+func movedOut(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
+	if e.State != experiment.StateArchived {
+		return nil
+	}
+	var missing bool
+	err := tx.QueryRow(ctx, `SELECT $1::integer IS NOT NULL AND `+lostSQL,
+		e.Run.ID, months.Name(NeededSince(e, e.Run.StartedAt)), months.Name(e.Run.StoppedAt)).Scan(&missing)
+	if err != nil {
+		return fmt.Errorf("look for events that were moved out: %w", err)
+	}
+	if missing {
+		return &experiment.InvalidError{Field: "experiment", Reason: "is archived, and its events were moved out of the database: import them to have a report"}
+	}
+	return nil
+}
+
+// IsFrozen reports whether nothing is left to be done about the run of e, which is over and began
+// at that time. While its events are there, its sums are kept again after a while: some may have
+// come late.
+func IsFrozen(ctx context.Context, tx pgx.Tx, e experiment.Experiment, began time.Time) (kept bool, err error) {
+	err = tx.QueryRow(ctx, `
+SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen AND (through > now() - interval '1 hour' OR `+lostSQL+`))`,
+		e.Run.ID, months.Name(NeededSince(e, began)), months.Name(e.Run.StoppedAt)).Scan(&kept)
+	if err != nil {
+		return false, fmt.Errorf("look for kept sums: %w", err)
+	}
+	return kept, nil
+}
+
+// lostSQL is whether events are gone that a run needs.
+const lostSQL = `EXISTS (SELECT FROM moved_month WHERE events > 0 AND month BETWEEN $2 AND $3)`
+
+// NeededSince returns from when on the events of e matter to it.
+func NeededSince(e experiment.Experiment, began time.Time) time.Time {
+	days := 0
+	for _, m := range analysis.MetricsOf(e) {
+		days = max(days, m.BaselineDays)
+	}
+	return began.Add(-content.DefaultTolerance).AddDate(0, 0, -days)
+}
+
+// Freeze keeps the sums of a run for good, all of one moment. After that its events are not needed.
+func Freeze(ctx context.Context, db Writer, e experiment.Experiment, began time.Time) error {
+	return db.Do(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+		// The lock of beginSQL, but before the transaction has its view of the tables.
+		if _, err := c.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Sums+`)`); err != nil {
+			return err
+		}
+		defer func() {
+			_, unlocked := c.Exec(ctx, `SELECT pg_advisory_unlock(`+dblock.Sums+`)`)
+			err = errors.Join(err, unlocked)
+		}()
+		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
+			now, err := begin(ctx, tx)
+			if err != nil {
+				return err
+			}
+			if kept, err := IsFrozen(ctx, tx, e, began); kept || err != nil {
+				return err // somebody else did it
+			}
+			return freezeNow(ctx, tx, keeping(e, breakdown{}, now.View), e)
+		})
+	})
+}
+
+func freezeNow(ctx context.Context, tx pgx.Tx, u upkeep, e experiment.Experiment) error {
+	if err := u.addAll(ctx); err != nil {
+		return err
+	}
+	s := u.Scope
+	s.Open, s.Horizon = false, e.Run.StoppedAt
+	scope := newScope(e, breakdown{})
+	scope.Problems = map[string]string{}
+	var err error
+	if scope.Lost, err = lostGoals(ctx, s, e); err != nil {
+		return err
+	}
+	sums := &Sums{events: s, scope: scope}
+	for _, m := range u.metrics {
+		if !keepable(m) {
+			continue
+		}
+		rows, err := sums.Sums(ctx, m, nil)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(rows, analysis.SumsRow.Found) {
+			continue
+		}
+		if scope.Problems[m.Key], err = s.NeverReceived(ctx, m); err != nil {
+			return err
+		}
+	}
+	text, err := scope.text()
+	if err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, `
+INSERT INTO kept_run (run_id, scope, through, frozen) VALUES ($1, $2, now(), true)
+ON CONFLICT (run_id) DO UPDATE SET scope = excluded.scope, through = excluded.through, frozen = true`, e.Run.ID, text)
+	return err
+}
+
+// lostGoals judges the goals of which no sums are kept. Without them, the others would have to be
+// corrected for fewer comparisons, and a treatment could win only because events were moved out.
+func lostGoals(ctx context.Context, s analysis.Source, e experiment.Experiment) ([]stats.Number, error) {
+	arms, err := analysis.ReadArms(ctx, s, e)
+	if err != nil {
+		return nil, err
+	}
+	var out []stats.Number
+	for _, m := range analysis.MetricsOf(e) {
+		if keepable(m) || !m.IsGoal() {
+			continue
+		}
+		found, err := analysis.Measure(ctx, s, m, arms)
+		if err != nil {
+			return nil, fmt.Errorf("metric %q: %w", m.Key, err)
+		}
+		for _, result := range found.Results {
+			if c := result.Comparison; c != nil {
+				out = append(out, analysis.Decisive(*c, content.Method{FixedHorizon: e.FixedHorizon}, true))
+			}
+		}
+	}
+	return out, nil
+}

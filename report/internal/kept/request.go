@@ -1,0 +1,48 @@
+package kept
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+const (
+	keepSQL = `
+WITH run AS (INSERT INTO kept_run (run_id, scope, through) VALUES ($1, '', now()) ON CONFLICT DO NOTHING)
+INSERT INTO kept_breakdown (run_id, property, days)
+SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND 10 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
+ON CONFLICT DO NOTHING`
+
+	afreshSQL = `
+WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1)
+UPDATE kept_run SET scope = '' WHERE run_id = $1 AND NOT frozen`
+)
+
+// Request has the sums of a run kept from now on, with the breakdown that by asks for.
+func Request(ctx context.Context, db Writer, run int32, by content.Settings) error {
+	return write(ctx, db, keepSQL, run, by.By, by.Days)
+}
+
+// Rebuild has the sums of a run worked out anew, without breakdowns.
+func Rebuild(ctx context.Context, db Writer, run int32) error { return write(ctx, db, afreshSQL, run) }
+
+// write changes which sums are kept, also for somebody who has given up. Without db none are.
+func write(ctx context.Context, db Writer, sql string, args ...any) error {
+	if db == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		_, err := c.Exec(ctx, sql, args...)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("ask for the sums of the run: %w", err)
+	}
+	return nil
+}

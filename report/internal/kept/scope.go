@@ -1,0 +1,78 @@
+package kept
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/metric"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// breakdown is what people asked to have told apart.
+type breakdown struct {
+	By   []string `json:"by,omitempty"`   // properties
+	Days int      `json:"days,omitempty"` // since the exposure
+}
+
+// scope is what sums are kept for. Those of another one are of no use.
+type scope struct {
+	Form    int                 `json:"form"` // grows when the same events come to something else
+	Metrics []experiment.Metric `json:"metrics"`
+	Stopped time.Time           `json:"stopped"`
+	breakdown
+
+	// Of a frozen run.
+	Problems map[string]string `json:"problems,omitempty"` // of metrics
+	Lost     []stats.Number    `json:"lost,omitempty"`     // p-values of the goals that have no sums, by all treatments
+}
+
+// form is 1 where there are no sums for metrics with a window.
+const form = 2
+
+func newScope(e experiment.Experiment, by breakdown) scope {
+	return scope{Form: form, Metrics: analysis.MetricsOf(e), Stopped: e.Run.StoppedAt.UTC(), breakdown: by}
+}
+
+func (s scope) text() (string, error) {
+	text, err := json.Marshal(s)
+	if err != nil {
+		return "", fmt.Errorf("write down what sums are for: %w", err)
+	}
+	return string(text), nil
+}
+
+func parseScope(text string) (s scope, err error) {
+	if text == "" { // not worked out yet
+		return s, nil
+	}
+	if err := json.Unmarshal([]byte(text), &s); err != nil {
+		return s, fmt.Errorf("read what sums are for: %w", err)
+	}
+	return s, nil
+}
+
+// keepable reports whether the sums of m only change with events, and not with each other.
+func keepable(m experiment.Metric) bool {
+	return metric.Of(m.Kind).Comparison != 0 && m.Kind != experiment.MetricQuantile && (!analysis.WaitsForWindow(m) || analysis.Hours(m.Window.ToHours)%time.Hour == 0)
+}
+
+// readsEvents names the setting that no sums are kept for, or returns "".
+func readsEvents(by content.Settings) string {
+	switch {
+	case by.Afresh:
+		return "afresh"
+	case by.AsOf != nil:
+		return "as_of"
+	case by.AfterStop != 0:
+		return "after_stop_seconds"
+	case by.Conflicting:
+		return "conflicting"
+	case analysis.Tolerance(by) != content.DefaultTolerance:
+		return "tolerance_seconds"
+	}
+	return ""
+}

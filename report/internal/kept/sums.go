@@ -1,0 +1,200 @@
+package kept
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// Sums are sums that are kept up in steps: of a run, or of a part of it. They are an analysis.Source.
+type Sums struct {
+	events  eventsql.Scope // the same units, for what no sums are kept of
+	Through time.Time      // they have all that was committed before
+
+	property string   // empty: all units
+	values   []string // of the property
+	day      int      // since the exposure, from 1 on; 0: all
+
+	Frozen bool // there may be no events any more
+	scope  scope
+}
+
+// Read returns nil if nothing is kept for these settings, and an *experiment.InvalidError if
+// there is nothing else for them.
+func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, by content.Settings) (*Sums, error) {
+	var k Sums
+	var has string
+	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &k.Frozen)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, movedOut(ctx, v.Tx, e)
+	} else if err != nil {
+		return nil, fmt.Errorf("look for kept sums: %w", err)
+	}
+	if k.scope, err = parseScope(has); err != nil {
+		return nil, err
+	}
+	k.events = eventsql.NewScope(v, *e.Run, by, k.Through)
+	if k.Frozen {
+		return &k, needsNoEvents(by)
+	}
+	want, err := newScope(e, k.scope.breakdown).text()
+	if err != nil {
+		return nil, err
+	}
+	if has != want || readsEvents(by) != "" || by.By != "" && !slices.Contains(k.scope.By, by.By) || by.Days > k.scope.Days {
+		return nil, movedOut(ctx, v.Tx, e)
+	}
+	return &k, nil
+}
+
+// Metrics returns those that the sums are of: of a frozen run as they were then.
+func (k *Sums) Metrics() []experiment.Metric { return k.scope.Metrics }
+
+// Segments implements analysis.Source.
+func (k *Sums) Segments(ctx context.Context, property string) ([]analysis.Segment, error) {
+	q := k.events.Query()
+	return eventsql.Collect[analysis.Segment](ctx, q, "list segments", `
+SELECT ARRAY[segment] AS values, sum(exposed)::bigint AS count FROM kept_count
+WHERE run_id = $1 AND property = `+q.Arg(property, "text")+` GROUP BY segment HAVING sum(exposed) > 0`)
+}
+
+// OfSegment implements analysis.Source.
+func (k *Sums) OfSegment(property string, of analysis.Segment) analysis.Source {
+	part := *k
+	part.property, part.values = property, of.Values
+	part.events.Among = func(q *eventsql.Query) string {
+		return `SELECT unit_key FROM kept_unit WHERE run_id = $1 AND ` + part.segmentSQL(q)
+	}
+	return &part
+}
+
+// OnDay implements analysis.Source.
+func (k *Sums) OnDay(day int) analysis.Source {
+	part := *k
+	part.day = day + 1
+	return &part
+}
+
+// partSQL is true for the sums of the part that k is of.
+func (k *Sums) partSQL(q *eventsql.Query) string {
+	sql := `run_id = $1::integer AND property = ` + q.Arg(k.property, "text")
+	if k.property != "" {
+		sql += ` AND segment = ANY (` + q.Arg(k.values, "text[]") + `)`
+	}
+	return sql
+}
+
+// segmentSQL is true for the units of that part.
+func (k *Sums) segmentSQL(q *eventsql.Query) string {
+	return `segments ->> ` + q.Arg(k.property, "text") + ` = ANY (` + q.Arg(k.values, "text[]") + `)`
+}
+
+// Counts implements analysis.Source.
+func (k *Sums) Counts(ctx context.Context) ([]analysis.Count, error) {
+	q := k.events.Query()
+	return eventsql.Collect[analysis.Count](ctx, q, "count units", `
+SELECT treatment, version, sum(assigned)::bigint AS assigned, sum(exposed)::bigint AS exposed, sum(late)::bigint AS late,
+	sum(conflicting)::bigint AS conflicting, sum(excluded)::bigint AS excluded
+FROM kept_count
+WHERE `+k.partSQL(q)+`
+GROUP BY treatment, version`)
+}
+
+// Mature implements analysis.Source.
+func (k *Sums) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
+	if window%time.Hour != 0 {
+		return k.events.Mature(ctx, window)
+	}
+	q := k.events.Query()
+	return eventsql.Collect[analysis.Count](ctx, q, "count units whose window has ended", `
+SELECT treatment, sum(exposed)::bigint AS exposed FROM kept_count
+WHERE `+k.partSQL(q)+` AND hour < `+q.Arg(k.events.Closed(window), "timestamptz")+`
+GROUP BY treatment`)
+}
+
+// no returns the number of a metric in the tables.
+func (k *Sums) no(q *eventsql.Query, m experiment.Metric) string {
+	place := slices.IndexFunc(k.scope.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key })
+	return q.Arg(place+k.day*len(k.scope.Metrics), "smallint")
+}
+
+// Quantile implements analysis.Source. No sums can be kept of one.
+func (k *Sums) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (stats.QuantilePoints, int64, error) {
+	return k.events.Quantile(ctx, m, treatment)
+}
+
+// Caps implements analysis.Source.
+func (k *Sums) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
+	if !keepable(m) {
+		return k.events.Caps(ctx, m, exposed)
+	}
+	q := k.events.Query()
+	return eventsql.ReadCaps(ctx, q, k.totalsSQL(q, m), m, exposed)
+}
+
+// totalsSQL reads what eventsql.UnitsSQL came to.
+func (k *Sums) totalsSQL(q *eventsql.Query, m experiment.Metric) string {
+	sql := `SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = ` + k.no(q, m)
+	if k.property != "" {
+		sql += ` AND ` + k.segmentSQL(q)
+	}
+	if analysis.WaitsForWindow(m) {
+		sql += ` AND hour < ` + q.Arg(k.events.Closed(analysis.Hours(m.Window.ToHours)), "timestamptz")
+	}
+	return sql
+}
+
+// Sums implements analysis.Source. Caps that are not fixed are no part of what is kept: their
+// effect comes from the few units that are above them.
+func (k *Sums) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
+	if !keepable(m) {
+		return k.events.Sums(ctx, m, caps)
+	}
+	q := k.events.Query()
+	var before *time.Time // nil: all
+	if analysis.WaitsForWindow(m) {
+		before = new(k.events.Closed(analysis.Hours(m.Window.ToHours)))
+	}
+	return eventsql.Collect[analysis.SumsRow](ctx, q, "sum up", `
+SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS counted, sum(converted)::bigint AS converted,
+	sum(capped)::bigint AS capped, sum(sum)::text AS sum, sum(squares)::text AS squares,
+	sum(others)::bigint AS others, sum(alone)::bigint AS alone, sum(other)::text AS other,
+	sum(other_squares)::text AS other_squares, sum(products)::text AS products,
+	sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop, sum(without_value)::bigint AS without_value,
+	sum(corrected)::bigint AS corrected, sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+FROM (
+	SELECT treatment, currency, counted, converted, capped, sum, squares, others, alone, other, other_squares, products,
+		before_exposure, after_stop, without_value, corrected, cancelled, without_order
+	FROM kept_sum
+	WHERE `+k.partSQL(q)+` AND metric = `+k.no(q, m)+` AND hour < coalesce(`+q.Arg(before, "timestamptz")+`, 'infinity')`+
+		k.cutSQL(q, m, caps)+`
+) part
+GROUP BY treatment, currency`)
+}
+
+// cutSQL adds to the rows of Sums what caps take off them.
+func (k *Sums) cutSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps) string {
+	if m.CapQuantile == 0 || len(caps) == 0 {
+		return ""
+	}
+	pair := "coalesce(other, 0)"
+	if analysis.IsMoneyPerCount(m) {
+		pair = "pair"
+	}
+	return `
+	UNION ALL
+	SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * ` + pair + `,
+		0, 0, 0, 0, 0, 0
+	FROM (SELECT *, ` + eventsql.CapSQL(q, caps) + ` AS cap FROM (` + k.totalsSQL(q, m) + `) unit) unit
+	WHERE value > cap`
+}
