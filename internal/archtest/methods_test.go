@@ -34,14 +34,6 @@ var larger = map[string]int{
 	"failover/failovertest.node":      95,
 	"failover/httpapi.server":         52,
 	"failover/httpapi.trials":         56,
-	"pgcluster/agent.Agent":           118,
-	"pgcluster/agent.joiner":          112,
-	"pgcluster/agent.leader":          107,
-	"pgcluster/agent.node":            54,
-	"pgcluster/agent.observer":        64,
-	"pgcluster/agent.recruiter":       101,
-	"pgcluster/agent.server":          85,
-	"pgcluster/agent.takeover":        94,
 	"simulation/localcluster.Cluster": 55,
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
+	"log/slog"
 	"reflect"
 	"sync"
 	"time"
@@ -13,9 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/osuser"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
-	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
-	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
@@ -25,12 +24,33 @@ import (
 // It takes the orders and looks after the server. What an order takes is done by parts that
 // know nothing of each other.
 type Agent struct {
-	*server
-
-	leader    *leader
-	recruiter *recruiter
-	joiner    *joiner
-	takeover  *takeover
+	self       pgcluster.NodeID
+	binDir     string
+	stopOnExit bool
+	paths      paths
+	owner      atomicfile.Owner
+	state      *stateFile
+	publisher  *publisher
+	orders     *orders
+	roster     *roster
+	dialer     *dialer
+	work       *work
+	rules      *ruleSessions
+	choices    *pgconf.Choices
+	conf       *configuration
+	postmaster *postmaster.Postmaster
+	storage    *storage
+	archive    *archive.Archive
+	slotKeeper *slotKeeper
+	observer   *observer
+	server     *server
+	leader     *leader
+	recruiter  *recruiter
+	joiner     *joiner
+	takeover   *takeover
+	caretaker  *caretaker
+	monitor    *monitor
+	log        *slog.Logger
 
 	// Of the reconcile loop alone.
 	lastError  string
@@ -63,33 +83,8 @@ func New(o Options) (*Agent, error) {
 	if o.limits == (limits{}) {
 		o.limits = usualLimits()
 	}
-	n := &node{
-		o: o, p: p, owner: atomicfile.Owner{Credential: cred}, state: state,
-		log:       o.Logger,
-		wake:      make(chan struct{}, 1),
-		publisher: newPublisher(o.Node, newMetrics(o.Registry)),
-	}
-	s := &server{observer: &observer{node: n}}
-	a := &Agent{
-		server: s, recruiter: &recruiter{s}, joiner: &joiner{server: s}, takeover: &takeover{s},
-		leader: &leader{server: s, barriers: make(chan barrier, 1)},
-	}
-	a.dialer = &dialer{sockets: p.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, known: a.member}
-	a.postmaster = postmaster.New(p.place(o, cred), o.Logger)
-	a.data = datadir.Dir{Path: p.data, Mark: filepath.Join(p.pg, "rewind.in-progress"), Node: o.Node, Owner: a.owner}
-	a.diverged = wal.Diverged{Dir: p.diverged, Owner: a.owner, Log: o.Logger}
-	a.archive = &archive.Archive{
-		Data: p.data, Left: filepath.Join(p.pg, "unarchived"), Owner: a.owner,
-		Environ: func() []string { return a.choices.Adopted().Variables() },
-		Running: func() bool { return a.Report().Running() }, Local: a.askLocal, Primary: a.askPrimary, Log: o.Logger,
-	}
-	a.slots = &slots.Slots{
-		Node: o.Node, Peers: a.peers, Standby: a.retains, Within: a.within,
-		Data: p.data, Owner: a.owner, Log: o.Logger,
-	}
-	state.get().report(&a.report)
-	a.configureWith(o.node(p))
-	return a, nil
+	all := &parts{paths: p, owner: atomicfile.Owner{Credential: cred}, state: state}
+	return all.assemble(o), nil
 }
 
 // Run adopts a running PostgreSQL or finds out how it ended, then carries out
@@ -105,28 +100,27 @@ func (a *Agent) Run(ctx context.Context) error {
 		return err
 	}
 	var loops sync.WaitGroup
-	m := &monitor{dialer: a.dialer, publisher: a.publisher, postmaster: a.postmaster, log: a.log}
-	loops.Go(func() { a.probe(ctx) })
-	loops.Go(func() { m.heartbeat(ctx) })
-	loops.Go(func() { m.knock(ctx) })
+	loops.Go(func() { a.observer.probe(ctx) })
+	loops.Go(func() { a.monitor.heartbeat(ctx) })
+	loops.Go(func() { a.monitor.knock(ctx) })
 	loops.Go(func() { a.leader.commitBarriers(ctx) })
-	loops.Go(func() { a.retain(ctx) })
+	loops.Go(func() { a.slotKeeper.retain(ctx) })
 	loops.Go(func() { a.reconcile(ctx) })
 	loops.Go(func() { a.conf.keep(ctx) })
 	loops.Go(func() { a.conf.keepCerts(ctx) })
-	loops.Go(func() { a.lookAfter(ctx) })
-	loops.Go(func() { a.watchDisks(ctx) })
-	loops.Go(func() { a.reads.watch(ctx, a.p.data) })
-	loops.Go(func() { m.tryWrites(ctx) })
+	loops.Go(func() { a.caretaker.lookAfter(ctx) })
+	loops.Go(func() { a.storage.watchDisks(ctx) })
+	loops.Go(func() { a.publisher.vitals.reads.watch(ctx, a.paths.data) })
+	loops.Go(func() { a.monitor.tryWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })
 	<-ctx.Done()
-	if !a.o.StopOnExit {
+	if !a.stopOnExit {
 		loops.Wait()
 		return nil
 	}
-	a.publish(func(r *pgcluster.Report) { r.Stopping = true })
+	a.publisher.publish(func(r *pgcluster.Report) { r.Stopping = true })
 	loops.Wait()
-	return a.stop(context.WithoutCancel(ctx), fastStop)
+	return a.server.stop(context.WithoutCancel(ctx), fastStop)
 }
 
 // begin makes the folders and takes over what is there.
@@ -134,7 +128,7 @@ func (a *Agent) begin(ctx context.Context) error {
 	if err := a.postmaster.CheckHost(); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	for _, dir := range []string{a.p.pg, string(a.p.conf), a.p.run, a.p.log, a.p.diverged} {
+	for _, dir := range []string{a.paths.pg, string(a.paths.conf), a.paths.run, a.paths.log, a.paths.diverged} {
 		if err := a.owner.Mkdir(dir); err != nil {
 			return fmt.Errorf("agent: make folder: %w", err)
 		}
@@ -145,45 +139,39 @@ func (a *Agent) begin(ctx context.Context) error {
 	if err := a.choices.Validate(ctx); err != nil {
 		a.log.WarnContext(ctx, "settings not checked, will retry", "error", err)
 	}
-	a.reportSetAside()
-	found, err := a.findServer(ctx)
+	a.storage.reportSetAside()
+	found, err := a.server.findServer(ctx)
 	if err != nil {
 		return fmt.Errorf("agent: find PostgreSQL: %w", err)
 	}
-	if s := a.running(); s != nil && s.Foreign {
+	if s := a.postmaster.Server(); s != nil && s.Foreign {
 		return a.takeover.beginForeign(ctx)
 	}
 	if !found {
-		if a.foreign() { // what runs there is not for us to kill
-			a.beginStopped(ctx)
+		if a.takeover.foreign() { // what runs there is not for us to kill
+			a.server.beginStopped(ctx)
 			return nil
 		}
 		if err := a.postmaster.KillOrphans(ctx); err != nil {
 			return fmt.Errorf("agent: %w", err)
 		}
-		a.beginStopped(ctx)
+		a.server.beginStopped(ctx)
 		return nil
 	}
-	a.log.InfoContext(ctx, "found PostgreSQL running", "pid", a.running().PID)
-	if err := a.findNeeds(ctx); err != nil {
+	a.log.InfoContext(ctx, "found PostgreSQL running", "pid", a.postmaster.Server().PID)
+	if err := a.server.findNeeds(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	// What was saved may not have been written when our predecessor ended.
 	if err := a.conf.apply(func(*settings) {}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	c, err := wal.ReadControl(ctx, a.o.BinDir, a.p.data)
+	c, err := wal.ReadControl(ctx, a.binDir, a.paths.data)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	a.publish(func(r *pgcluster.Report) { r.SystemID = c.SystemID })
+	a.publisher.publish(func(r *pgcluster.Report) { r.SystemID = c.SystemID })
 	return nil
-}
-
-func (a *Agent) beginStopped(ctx context.Context) {
-	d, err := a.inspect(ctx)
-	// Broken data is reported, not a reason to leave the cluster.
-	a.refreshStopped(ctx, err != nil || (d.role != pgcluster.RoleNone && !d.control.Clean()), "")
 }
 
 // Submit accepts an order: it returns nil once the order's stamp is durable and
@@ -201,7 +189,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	if a.repeated(o) {
 		return nil
 	}
-	a.makeRoomFor(ctx, o)
+	a.storage.makeRoomFor(ctx, o)
 	_, err := a.state.update(func(s *saved) error {
 		if o.Stamp.Before(s.Pledged) {
 			return fmt.Errorf("%w: %v, pledged %v", pgcluster.ErrStaleOrder, o.Stamp, s.Pledged)
@@ -212,31 +200,31 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	if err != nil {
 		return err
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if o.Stamp.Before(a.order.Stamp) {
+	a.publisher.mu.Lock()
+	defer a.publisher.mu.Unlock()
+	if o.Stamp.Before(a.orders.order.Stamp) {
 		return fmt.Errorf("%w: overtaken", pgcluster.ErrStaleOrder)
 	}
-	resume := a.held
-	a.held = false
-	if sameGoal(o, a.order) && (o.Kind != pgcluster.OrderCheckpoint || !a.report.Order.Done) {
+	resume := a.orders.held
+	a.orders.held = false
+	if sameGoal(o, a.orders.order) && (o.Kind != pgcluster.OrderCheckpoint || !a.publisher.report.Order.Done) {
 		// A new reason for what is under way or done: a clone need not start over.
-		a.order = o
-		a.publishLocked(func(r *pgcluster.Report) {
+		a.orders.order = o
+		a.publisher.publishLocked(func(r *pgcluster.Report) {
 			a.state.get().report(r)
 			r.Order.Stamp = o.Stamp
 		})
 		if resume {
-			a.wakeUp()
+			a.orders.wakeUp()
 		}
 		return nil
 	}
-	a.order = o
-	a.accepted++
-	if a.interrupt != nil {
-		a.interrupt()
+	a.orders.order = o
+	a.orders.accepted++
+	if a.orders.interrupt != nil {
+		a.orders.interrupt()
 	}
-	a.publishLocked(func(r *pgcluster.Report) {
+	a.publisher.publishLocked(func(r *pgcluster.Report) {
 		a.state.get().report(r)
 		r.Order = pgcluster.OrderStatus{Kind: o.Kind, Stamp: o.Stamp, Step: "accepted"}
 		if o.Kind == pgcluster.OrderFollow {
@@ -244,21 +232,21 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 			r.Order.Sync = o.Sync.Names()
 		}
 	})
-	a.wakeUp()
+	a.orders.wakeUp()
 	return nil
 }
 
 // repeated reports whether o is the current order, and takes back the agent's
 // reluctance to restart a server that died.
 func (a *Agent) repeated(o pgcluster.Order) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !reflect.DeepEqual(o, a.order) {
+	a.publisher.mu.Lock()
+	defer a.publisher.mu.Unlock()
+	if !reflect.DeepEqual(o, a.orders.order) {
 		return false
 	}
-	if a.held {
-		a.held = false
-		a.wakeUp()
+	if a.orders.held {
+		a.orders.held = false
+		a.orders.wakeUp()
 	}
 	return true
 }
@@ -271,28 +259,21 @@ func sameGoal(x, y pgcluster.Order) bool {
 	return reflect.DeepEqual(x, y)
 }
 
-func (a *node) wakeUp() {
-	select {
-	case a.wake <- struct{}{}:
-	default: // it is awake already
-	}
-}
-
 func (a *Agent) checkOrder(o pgcluster.Order) error {
-	if o.Node != a.o.Node {
-		return fmt.Errorf("order is for node %q, this is %q", o.Node, a.o.Node)
+	if o.Node != a.self {
+		return fmt.Errorf("order is for node %q, this is %q", o.Node, a.self)
 	}
 	switch o.Kind {
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderLead, pgcluster.OrderCheckpoint, pgcluster.OrderStop,
 		pgcluster.OrderRestart, pgcluster.OrderRest:
 	case pgcluster.OrderFollow:
-		if _, ok := a.member(o.Upstream); !ok || o.Upstream == a.o.Node {
+		if _, ok := a.roster.member(o.Upstream); !ok || o.Upstream == a.self {
 			return fmt.Errorf("order to follow %q: not another member", o.Upstream)
 		}
 	default:
 		return fmt.Errorf("order kind %q is unknown", o.Kind)
 	}
-	if own := a.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID {
+	if own := a.publisher.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID {
 		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, own, o.SystemID)
 	}
 	return nil
@@ -306,13 +287,13 @@ const (
 // reconcile carries out the current order until ctx ends, again after a failure,
 // and again when the node has slipped from it.
 func (a *Agent) reconcile(ctx context.Context) {
-	defer a.closeWork(ctx)
+	defer a.work.closeWork(ctx)
 	pause := reviewInterval
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.wake:
+		case <-a.orders.wake:
 		case <-time.After(pause):
 		}
 		pause = a.attempt(ctx)
@@ -323,38 +304,38 @@ func (a *Agent) reconcile(ctx context.Context) {
 func (a *Agent) attempt(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	a.mu.Lock()
-	o, number, held := a.order, a.accepted, a.held
-	idle := number == 0 || held || (a.report.Order.Done && satisfied(o, a.report))
-	a.interrupt = cancel
-	a.mu.Unlock()
+	a.publisher.mu.Lock()
+	o, number, held := a.orders.order, a.orders.accepted, a.orders.held
+	idle := number == 0 || held || (a.publisher.report.Order.Done && satisfied(o, a.publisher.report))
+	a.orders.interrupt = cancel
+	a.publisher.mu.Unlock()
 	if idle {
 		a.review(ctx, o)
 		return reviewInterval
 	}
 	err := a.checkOrder(o) // again: the data may have come after the order
 	if err == nil {
-		err = a.settle(ctx)
+		err = a.server.settle(ctx)
 	}
 	if err == nil && o.Kind != pgcluster.OrderRest {
 		err = a.takeover.takeOver(ctx, o)
 	}
 	if err == nil {
 		if o.Kind != pgcluster.OrderLead {
-			a.keepFresh(ctx, nil)
+			a.rules.keepFresh(ctx, nil)
 		}
 		err = a.carryOut(ctx, o)
 	}
 	if ctx.Err() != nil {
 		return 0 // another order, or the end
 	}
-	a.metrics.attempt(o.Kind, err)
+	a.publisher.metrics.attempt(o.Kind, err)
 	return a.finish(ctx, o.Kind, number, err)
 }
 
 // review mends what can slip without a report that shows it.
 func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
-	r := a.Report()
+	r := a.publisher.Report()
 	if !r.Order.Done || !r.Running() {
 		return
 	}
@@ -364,10 +345,10 @@ func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
 		err = a.leader.serve(ctx, o.Stamp.Epoch)
 	case pgcluster.OrderFollow, pgcluster.OrderRestart:
 		var stopped bool
-		if stopped, err = a.stopLacking(ctx); stopped {
-			a.wakeUp() // to start it again
+		if stopped, err = a.server.stopLacking(ctx); stopped {
+			a.orders.wakeUp() // to start it again
 		} else if err == nil {
-			err = a.rehearse(ctx)
+			err = a.server.rehearse(ctx)
 		}
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRest:
 		return
@@ -380,14 +361,6 @@ func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
 		a.lastReview = text
 		a.log.WarnContext(ctx, "reviewed", "order", string(o.Kind), "error", text) // empty once all is in order again
 	}
-}
-
-// settle waits for a server that somebody has asked to end.
-func (a *Agent) settle(ctx context.Context) error {
-	if s := a.running(); s != nil && s.Stopping() {
-		return a.stop(ctx, fastStop)
-	}
-	return nil
 }
 
 func (a *Agent) carryOut(ctx context.Context, o pgcluster.Order) error {
@@ -435,9 +408,9 @@ const archiveWait = 5 * time.Second
 
 // checkpoint makes a fast stop short.
 func (a *Agent) checkpoint(ctx context.Context) error {
-	a.step("checkpoint")
+	a.publisher.step("checkpoint")
 	began := time.Now()
-	conn, err := a.admin(ctx)
+	conn, err := a.work.admin(ctx)
 	if err != nil {
 		return err
 	}
@@ -447,7 +420,7 @@ func (a *Agent) checkpoint(ctx context.Context) error {
 	if !a.archive.Behind() {
 		return nil
 	}
-	a.step("letting the archiver finish")
+	a.publisher.step("letting the archiver finish")
 	return a.archive.Await(ctx, began.Add(archiveWait))
 }
 

@@ -16,8 +16,8 @@ WHERE c.backend_type = 'client backend' AND c.xact_start IS NOT NULL AND c.usena
 
 // clearWay lets a standby that is being promoted replay the rest of its WAL at once. It would
 // wait for queries as long as max_standby_streaming_delay says, and with it all who write.
-func (a *leader) clearWay(ctx context.Context) error {
-	conn, err := a.admin(ctx)
+func (l *leader) clearWay(ctx context.Context) error {
+	conn, err := l.work.admin(ctx)
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (a *leader) clearWay(ctx context.Context) error {
 		return fmt.Errorf("end what holds up the replay: %w", err)
 	}
 	if ended > 0 {
-		a.log.InfoContext(ctx, "ended transactions that held up the promotion", "sessions", ended)
+		l.log.InfoContext(ctx, "ended transactions that held up the promotion", "sessions", ended)
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,16 +20,15 @@ type settings = pgconf.Ordered
 
 // configuration brings what is chosen and saved into the files, and into the running server.
 type configuration struct {
-	*dialer
-	*publisher
-
+	dialer     *dialer
+	publisher  *publisher
 	choices    *pgconf.Choices
 	files      *pgconf.Files // while writing is held, but for the key to the upstream
 	postmaster *postmaster.Postmaster
 	certs      *certs.Store  // nil: none
 	room       func() uint64 // that WAL may take on its disk
 	state      *stateFile
-	save       func(func(*saved)) (saved, error)
+	initial    func(data string, chosen map[string]string) (map[string]string, error)
 	unprove    func() // the rule of synchronous commits changes
 	log        *slog.Logger
 
@@ -38,24 +36,6 @@ type configuration struct {
 	writing sync.Mutex    // one writer of the files at a time
 	owed    atomic.Bool   // the files or the running server may not have what is saved
 	told    atomic.Int64  // when the server was last told to read the files again, in microseconds since 1970
-}
-
-// configureWith prepares what the agent needs for the configuration of n.
-func (a *Agent) configureWith(n pgconf.Node) {
-	a.choices = pgconf.New(pgconf.Options{
-		Node: n, Data: a.p.data, BinDir: a.o.BinDir, Trial: a.p.trial(), Files: a.owner, Log: a.log,
-		Saved:   func() pgconf.Saved { return a.state.get().Saved },
-		Program: func(ctx context.Context, name string, args ...string) error { return a.runTool(ctx, "", name, args...) },
-	})
-	a.conf = &configuration{
-		dialer: a.dialer, publisher: a.publisher, postmaster: a.postmaster, choices: a.choices, certs: a.o.TLS,
-		files: pgconf.NewFiles(n.Dir, a.owner, a.log), room: func() uint64 { return walRoom(a.disks()) },
-		state: a.state, save: a.save, unprove: func() { a.setProof(proof{}) }, log: a.log, again: make(chan struct{}, 1),
-	}
-	a.guard = a.newGuard(n)
-	a.work = &work{open: a.connect, server: a.running, told: &a.conf.told}
-	a.ruleSessions = &ruleSessions{dialer: a.dialer, postmaster: a.postmaster, undone: a.guard.Undone}
-	a.roles = newRoles(a.o, a.guard.Changes)
 }
 
 // Configure makes c the members and the cluster-wide settings. It returns at once;
@@ -66,16 +46,6 @@ func (a *Agent) Configure(c pgcluster.Config) {
 	if a.choices.Agree(c) {
 		a.conf.renew()
 	}
-}
-
-// member returns the member called id.
-func (a *node) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
-	all := a.choices.Members()
-	i := slices.IndexFunc(all, func(m pgcluster.Member) bool { return m.ID == id })
-	if i < 0 {
-		return pgcluster.Member{}, false
-	}
-	return all[i], true
 }
 
 // renew has the files written again soon.
@@ -130,7 +100,7 @@ func (c *configuration) configure(ctx context.Context) error {
 	agreed := c.choices.Agreed()
 	if known := c.state.get().Config; agreed.Version > 0 || len(agreed.Members) > 0 {
 		if known == nil || known.Version != agreed.Version || !known.Equal(agreed) {
-			if _, err := c.save(func(s *saved) { s.Config = &agreed }); err != nil {
+			if _, err := c.state.save(func(s *saved) { s.Config = &agreed }); err != nil {
 				return err
 			}
 		}
@@ -156,7 +126,7 @@ var errUnconfirmed = errors.New("configuration not read by PostgreSQL yet")
 func (c *configuration) confirm(ctx context.Context, before time.Time, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	conn, err := c.connect(ctx)
+	conn, err := c.dialer.connect(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUnconfirmed, err)
 	}
@@ -173,7 +143,7 @@ func (c *configuration) confirm(ctx context.Context, before time.Time, version u
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUnconfirmed, err)
 	}
-	c.publish(func(r *pgcluster.Report) {
+	c.publisher.publish(func(r *pgcluster.Report) {
 		r.Config = version
 		pending.Report(r)
 	})
@@ -201,7 +171,7 @@ func (c *configuration) write() error {
 		return err
 	}
 	idle := c.server() == nil
-	c.publish(func(r *pgcluster.Report) {
+	c.publisher.publish(func(r *pgcluster.Report) {
 		r.Refused = complaints
 		if idle { // else confirm sets it, once it is known what waits for a restart
 			r.Config = version
@@ -225,7 +195,7 @@ func (c *configuration) apply(change func(*settings)) error {
 	c.owed.Store(true)
 	// Saved before it is written: after a crash in between, the agent writes the
 	// files again from what it saved.
-	_, err := c.save(func(s *saved) {
+	_, err := c.state.save(func(s *saved) {
 		before := s.Settings.Sync
 		if change(&s.Settings); s.Settings.Sync != before {
 			c.unprove()

@@ -17,9 +17,9 @@ func (s saved) good() []string { return s.Copies.GoodIn(s.Followed) }
 
 // forgetCopies takes no slot for a copy any more: the node has led, or is about to be given
 // other WAL than it had.
-func (a *node) forgetCopies() error {
-	a.publish(func(r *pgcluster.Report) { r.UncopiedSlots = nil })
-	_, err := a.save(func(s *saved) { s.Copies = nil })
+func (k *slotKeeper) forgetCopies() error {
+	k.publisher.publish(func(r *pgcluster.Report) { r.UncopiedSlots = nil })
+	_, err := k.state.save(func(s *saved) { s.Copies = nil })
 	if err != nil {
 		return fmt.Errorf("forget copies of logical slots: %w", err)
 	}
@@ -27,14 +27,14 @@ func (a *node) forgetCopies() error {
 }
 
 // keepGoodCopies drops what would go on with a gap after a promotion.
-func (a *leader) keepGoodCopies(ctx context.Context) error {
+func (l *leader) keepGoodCopies(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, slots.Timeout)
 	defer cancel()
-	conn, err := a.admin(ctx)
+	conn, err := l.work.admin(ctx)
 	if err != nil {
 		return err
 	}
-	return a.slots.KeepCopies(ctx, conn, a.state.get().good())
+	return l.slots.KeepCopies(ctx, conn, l.state.get().good())
 }
 
 // copyTimeout bounds one round. The first for a slot decodes all that its reader has
@@ -43,39 +43,39 @@ const copyTimeout = 30 * time.Second
 
 // copyOnce lets a standby's copies follow their originals, and notes which of them may outlive
 // a promotion.
-func (a *Agent) copyOnce(ctx context.Context) error {
-	if !a.choices.Node().CopiesSlots() {
-		return a.forgetCopies()
+func (k *slotKeeper) copyOnce(ctx context.Context) error {
+	if !k.choices.Node().CopiesSlots() {
+		return k.forgetCopies()
 	}
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
-	conn, err := a.connect(ctx)
+	conn, err := k.dialer.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer closeConn(ctx, conn)
-	st := a.state.get()
+	st := k.state.get()
 	had := slots.Copies{Good: st.good()}
 	if st.Copies != nil {
 		had.Since = st.Copies.Since
 	}
 	var originals slots.Originals
-	err = a.askMember(ctx, st.Settings.Upstream, func(ctx context.Context, primary *pgx.Conn) error {
-		originals, err = a.slots.ReadOriginals(ctx, primary, st.Settings.Stream)
+	err = k.dialer.askMember(ctx, st.Settings.Upstream, func(ctx context.Context, primary *pgx.Conn) error {
+		originals, err = k.slots.ReadOriginals(ctx, primary, st.Settings.Stream)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	good, missing, err := a.slots.Follow(ctx, conn, originals, had)
+	good, missing, err := k.slots.Follow(ctx, conn, originals, had)
 	if err != nil {
 		return err
 	}
-	a.publish(func(r *pgcluster.Report) { r.UncopiedSlots = missing })
+	k.publisher.publish(func(r *pgcluster.Report) { r.UncopiedSlots = missing })
 	if slices.Equal(had.Good, good) {
 		return nil
 	}
-	_, err = a.save(func(now *saved) {
+	_, err = k.state.save(func(now *saved) {
 		if now.Copies == st.Copies { // else they are others
 			now.Copies = &slots.Copies{Since: now.Copies.Since, Good: good, Epoch: st.Settings.Stream}
 		}
@@ -86,28 +86,28 @@ func (a *Agent) copyOnce(ctx context.Context) error {
 // fetchCopies gives a standby that is about to be started the logical slots of its upstream.
 // Without the option it starts with none. What goes wrong costs copies, and is no reason not to
 // start.
-func (a *server) fetchCopies(ctx context.Context) {
-	st := a.state.get()
-	if !exists(a.p.standbySignal()) {
+func (k *slotKeeper) fetchCopies(ctx context.Context) {
+	st := k.state.get()
+	if !exists(k.paths.standbySignal()) {
 		return
 	}
 	var err error
 	switch {
-	case !a.choices.Node().CopiesSlots():
-		err = a.slots.RemoveCopies(ctx)
+	case !k.choices.Node().CopiesSlots():
+		err = k.slots.RemoveCopies(ctx)
 	case st.Settings.Upstream != "": // else it may be promoted: promote drops what is not good
 		had := slots.Copies{Good: st.good(), Epoch: st.Settings.Stream}
 		if st.Copies != nil {
 			had.Since = st.Copies.Since
 		}
-		err = a.askMember(ctx, st.Settings.Upstream, func(ctx context.Context, upstream *pgx.Conn) error {
-			return a.slots.Fetch(ctx, upstream, had, a.choices.Node().FreeSlots(), func(c slots.Copies) error {
-				_, err := a.save(func(s *saved) { s.Copies = &c })
+		err = k.dialer.askMember(ctx, st.Settings.Upstream, func(ctx context.Context, upstream *pgx.Conn) error {
+			return k.slots.Fetch(ctx, upstream, had, k.choices.Node().FreeSlots(), func(c slots.Copies) error {
+				_, err := k.state.save(func(s *saved) { s.Copies = &c })
 				return err
 			})
 		})
 	}
 	if err != nil {
-		a.log.WarnContext(ctx, "logical slots not copied", "error", err)
+		k.log.WarnContext(ctx, "logical slots not copied", "error", err)
 	}
 }

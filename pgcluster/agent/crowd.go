@@ -20,11 +20,11 @@ WHERE (SELECT sum(n) FROM taken) >= current_setting('max_connections')::int - cu
 ORDER BY n DESC, who, place LIMIT 5`
 
 // lookAtCrowd reports who holds all connections, if they are taken.
-func (a *Agent) lookAtCrowd(ctx context.Context, conn *pgx.Conn) error {
+func (ct *caretaker) lookAtCrowd(ctx context.Context, conn *pgx.Conn) error {
 	crowd, err := names(ctx, conn, crowdSQL)
 	if err != nil {
 		return fmt.Errorf("look at who is connected: %w", err)
 	}
-	a.publish(func(r *pgcluster.Report) { r.Crowd = crowd })
+	ct.publisher.publish(func(r *pgcluster.Report) { r.Crowd = crowd })
 	return nil
 }

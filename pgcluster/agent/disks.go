@@ -2,35 +2,52 @@ package agent
 
 import (
 	"context"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
+
+// storage looks at the data directory and the disks under it, without asking a server.
+type storage struct {
+	binDir     string
+	paths      paths
+	owner      atomicfile.Owner
+	data       datadir.Dir
+	diverged   wal.Diverged
+	publisher  *publisher
+	postmaster *postmaster.Postmaster
+	log        *slog.Logger
+}
 
 const diskInterval = 2 * time.Second
 
 // watchDisks reports how full the filesystems are until ctx ends, keeps a reserve, and
 // bounds the server's log. It is a loop of its own: a filesystem that hangs holds up nothing else.
-func (a *Agent) watchDisks(ctx context.Context) {
+func (sg *storage) watchDisks(ctx context.Context) {
 	trends := map[string]*trend{}
 	for {
-		disks, now := a.disks(), time.Now()
+		disks, now := sg.disks(), time.Now()
 		for i, d := range disks {
 			if trends[d.Use] == nil {
 				trends[d.Use] = &trend{}
 			}
 			disks[i].FullIn = trends[d.Use].fullIn(now, d.Free)
 		}
-		a.publish(func(r *pgcluster.Report) { r.Disks = disks })
-		if err := a.keepReserve(ctx, disks); err != nil {
-			a.log.WarnContext(ctx, "disk not well", "error", err)
+		sg.publisher.publish(func(r *pgcluster.Report) { r.Disks = disks })
+		if err := sg.keepReserve(ctx, disks); err != nil {
+			sg.log.WarnContext(ctx, "disk not well", "error", err)
 		}
-		if err := a.postmaster.TrimLog(); err != nil {
-			a.log.WarnContext(ctx, "PostgreSQL's log was cut", "error", err)
+		if err := sg.postmaster.TrimLog(); err != nil {
+			sg.log.WarnContext(ctx, "PostgreSQL's log was cut", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -42,15 +59,15 @@ func (a *Agent) watchDisks(ctx context.Context) {
 
 // disks lists the filesystems that the node depends on. The WAL is listed if it has
 // one of its own.
-func (a *node) disks() []pgcluster.Disk {
-	data := a.p.data
+func (sg *storage) disks() []pgcluster.Disk {
+	data := sg.paths.data
 	if !exists(data) {
 		data = filepath.Dir(data)
 	}
-	uses := []pgcluster.Disk{{Use: "data", Path: data}, {Use: "state", Path: filepath.Dir(a.p.state)}}
+	uses := []pgcluster.Disk{{Use: "data", Path: data}, {Use: "state", Path: filepath.Dir(sg.paths.state)}}
 	// Follows a link, which is how initdb puts the WAL elsewhere.
-	if wal, err := filepath.EvalSymlinks(string(a.p.wal())); err == nil && device(wal) != device(data) {
-		uses = append(uses, pgcluster.Disk{Use: "wal", Path: wal})
+	if dir, err := filepath.EvalSymlinks(string(sg.paths.wal())); err == nil && device(dir) != device(data) {
+		uses = append(uses, pgcluster.Disk{Use: "wal", Path: dir})
 	}
 	var all []pgcluster.Disk
 	for _, d := range uses {

@@ -22,9 +22,9 @@ func TestAgent_attemptsNothingWhileItsServerEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := a.pretend(t)
-	a.order, a.accepted = pgcluster.Order{Kind: pgcluster.OrderLead, Node: "n1"}, 1
-	a.report.Process, a.report.Order = pgcluster.ProcessRunning, pgcluster.OrderStatus{Kind: pgcluster.OrderLead, Done: true}
-	a.publishEnding(s)
+	a.orders.order, a.orders.accepted = pgcluster.Order{Kind: pgcluster.OrderLead, Node: "n1"}, 1
+	a.publisher.report.Process, a.publisher.report.Order = pgcluster.ProcessRunning, pgcluster.OrderStatus{Kind: pgcluster.OrderLead, Done: true}
+	a.server.publishEnding(s)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if pause := a.attempt(ctx); pause != reviewInterval {
@@ -41,6 +41,7 @@ func (a *Agent) pretend(t *testing.T) *postmaster.Server {
 	}
 	dir := t.TempDir()
 	a.postmaster = postmaster.New(postmaster.Place{BinDir: players, Folder: dir, Data: dir, Log: filepath.Join(dir, "log")}, slog.New(slog.DiscardHandler))
+	a.server.postmaster = a.postmaster
 	s, err := a.postmaster.Start([]string{"PLAY=exec sleep 600"})
 	if err != nil {
 		t.Fatal(err)

@@ -19,4 +19,4 @@ func exists(path string) bool {
 }
 
 // DataDir returns where PostgreSQL's data is.
-func (a *Agent) DataDir() string { return a.p.data }
+func (a *Agent) DataDir() string { return a.paths.data }

@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
+	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
@@ -19,97 +23,117 @@ const diagnoseAfter = 2 * time.Second
 
 // joiner makes the node a standby, whatever its data has been through.
 type joiner struct {
-	*server
+	self       pgcluster.NodeID
+	binDir     string
+	secrets    Secrets
+	paths      paths
+	owner      atomicfile.Owner
+	data       datadir.Dir
+	state      *stateFile
+	publisher  *publisher
+	roster     *roster
+	dialer     *dialer
+	work       *work
+	choices    *pgconf.Choices
+	conf       *configuration
+	postmaster *postmaster.Postmaster
+	tools      *tools
+	storage    *storage
+	archive    *archive.Archive
+	slotKeeper *slotKeeper
+	observer   *observer
+	server     *server
+	log        *slog.Logger
 
 	copies backoff // of clones and rewinds; of the reconcile loop alone
 }
 
 // follow makes the node a standby of the order's upstream: by pointing what runs
 // at it, or by a start, a rewind or a clone, whichever the local WAL needs.
-func (a *joiner) follow(ctx context.Context, o pgcluster.Order) error {
-	if _, err := a.save(func(s *saved) { s.Recruited, s.Barrier, s.Open = 0, 0, 0 }); err != nil {
+func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
+	if _, err := j.state.save(func(s *saved) { s.Recruited, s.Barrier, s.Open = 0, 0, 0 }); err != nil {
 		return err
 	}
-	if err := a.fence(ctx); err != nil {
+	if err := j.server.fence(ctx); err != nil {
 		return err
 	}
-	if a.running() == nil {
-		a.archive.Save(ctx, o.Lineage) // before anything becomes of the data
+	if j.postmaster.Server() == nil {
+		j.archive.Save(ctx, o.Lineage) // before anything becomes of the data
 	}
-	if err := a.replaceData(ctx, o); err != nil {
+	if err := j.replaceData(ctx, o); err != nil {
 		return err
 	}
 	var err error
 	switch {
-	case a.running() == nil:
-		err = a.followFromStopped(ctx, o)
-	case !a.Report().Running():
+	case j.postmaster.Server() == nil:
+		err = j.followFromStopped(ctx, o)
+	case !j.publisher.Report().Running():
 		// It may lack WAL without which it does not answer.
-		err = a.startAttached(ctx, o)
+		err = j.startAttached(ctx, o)
 	}
 	if err != nil {
 		return err
 	}
-	if err := a.followUp(ctx, o); err != nil {
+	if err := j.followUp(ctx, o); err != nil {
 		return err
 	}
 	if o.Sync.K > 0 {
-		if err := a.getReady(ctx, o.Sync.Names()); err != nil {
+		if err := j.server.getReady(ctx, o.Sync.Names()); err != nil {
 			return err
 		}
 	}
-	a.copies = backoff{}
-	return a.data.RemoveOld(0)
+	j.copies = backoff{}
+	return j.data.RemoveOld(0)
 }
 
 // replaceData clones anew if the order asks for it.
-func (a *joiner) replaceData(ctx context.Context, o pgcluster.Order) error {
+func (j *joiner) replaceData(ctx context.Context, o pgcluster.Order) error {
 	// Not again for a repeated order: what it has now may be what was acknowledged.
-	st := a.state.get()
+	st := j.state.get()
 	asked := o.Clone > st.Cloned
 	if asked && o.Void {
 		asked = false
-		if _, err := a.save(func(s *saved) { s.Cloned = o.Clone }); err != nil {
+		if _, err := j.state.save(func(s *saved) { s.Cloned = o.Clone }); err != nil {
 			return err
 		}
 	}
 	if asked && o.Discard {
-		if err := a.discard(ctx, o); err != nil {
+		if err := j.discard(ctx, o); err != nil {
 			return err
 		}
 	}
 	if asked || (o.Reclone && max(st.Led, st.Followed) != o.Stamp.Epoch) {
-		return a.takeWay(ctx, o, wal.Clone)
+		return j.takeWay(ctx, o, wal.Clone)
 	}
 	return nil
 }
 
 // followFromStopped brings the data directory onto the upstream's lineage as far
 // as one can tell without a server, and starts it.
-func (a *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error {
-	d, err := a.inspect(ctx)
+func (j *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error {
+	d, err := j.storage.inspect(ctx)
 	if err != nil {
 		return err
 	}
 	if d.role == pgcluster.RoleNone {
-		return a.clone(ctx, o)
+		return j.clone(ctx, o)
 	}
 	if o.SystemID != "" && d.control.SystemID != o.SystemID {
 		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
 	}
 	if d.role == pgcluster.RolePrimary {
-		return a.followAsFormerPrimary(ctx, o, d)
+		return j.followAsFormerPrimary(ctx, o, d)
 	}
 	// What it has received is known only after a start.
-	return a.startAttached(ctx, o)
+	return j.startAttached(ctx, o)
 }
 
-func (a *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d stopped) error {
-	if err := a.forgetCopies(); err != nil {
+func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d stopped) error {
+	if err := j.slotKeeper.forgetCopies(); err != nil {
 		return err
 	}
 	if !d.known { // it crashed, or was frozen and killed
-		d.position.LSN, d.known = a.p.wal().FindEnd(d.control, d.lineage)
+		d.position.LSN, d.known = j.paths.wal().FindEnd(d.control, d.lineage)
 	}
 	end := d.position
 	way := wal.WayTo(o.Lineage, d.lineage, end)
@@ -121,36 +145,36 @@ func (a *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d
 		way = wal.Rewind
 	}
 	if way == wal.Follow {
-		return a.startAttached(ctx, o)
+		return j.startAttached(ctx, o)
 	}
-	return a.takeWay(ctx, o, way)
+	return j.takeWay(ctx, o, way)
 }
 
 // takeWay rewinds or clones. Both need an upstream that is on its new timeline.
-func (a *joiner) takeWay(ctx context.Context, o pgcluster.Order, way wal.Way) error {
-	if err := a.checkUpstream(ctx, o); err != nil {
+func (j *joiner) takeWay(ctx context.Context, o pgcluster.Order, way wal.Way) error {
+	if err := j.checkUpstream(ctx, o); err != nil {
 		return err
 	}
-	if err := a.roomFor(ctx, way, o); err != nil {
+	if err := j.roomFor(ctx, way, o); err != nil {
 		return err
 	}
-	if err := a.stop(ctx, fastStop); err != nil {
+	if err := j.server.stop(ctx, fastStop); err != nil {
 		return err
 	}
-	if err := a.forgetCopies(); err != nil {
+	if err := j.slotKeeper.forgetCopies(); err != nil {
 		return err
 	}
 	if way == wal.Rewind {
-		return a.rewind(ctx, o)
+		return j.rewind(ctx, o)
 	}
-	return a.clone(ctx, o)
+	return j.clone(ctx, o)
 }
 
 // checkUpstream makes sure that the upstream is a primary of our cluster.
-func (a *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
+func (j *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
-	conn, err := a.connectTo(ctx, o.Upstream)
+	conn, err := j.dialer.connectTo(ctx, o.Upstream)
 	if err != nil {
 		return err
 	}
@@ -172,11 +196,11 @@ func (a *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 }
 
 // attach lets the node log in to its upstream and tells it to.
-func (a *joiner) attach(o pgcluster.Order) error {
-	if _, err := a.save(func(s *saved) { s.Followed = o.Stamp.Epoch }); err != nil {
+func (j *joiner) attach(o pgcluster.Order) error {
+	if _, err := j.state.save(func(s *saved) { s.Followed = o.Stamp.Epoch }); err != nil {
 		return err
 	}
-	if err := a.conf.files.GiveKey(a.o.Secrets.Replication); err != nil {
+	if err := j.conf.files.GiveKey(j.secrets.Replication); err != nil {
 		return err
 	}
 	next := pgconf.Detached()
@@ -184,93 +208,93 @@ func (a *joiner) attach(o pgcluster.Order) error {
 	if o.Sync.K > 0 {
 		next.Sync, next.Serving = o.Sync.Names(), true
 	}
-	if a.state.get().Settings == next && !a.conf.owed.Load() {
+	if j.state.get().Settings == next && !j.conf.owed.Load() {
 		return nil // to load it again would cost each session time
 	}
-	return a.conf.apply(func(s *settings) { *s = next })
+	return j.conf.apply(func(s *settings) { *s = next })
 }
 
 // startAttached starts a standby that streams from the upstream as soon as it has
 // replayed its own WAL. It is safe whatever that WAL is: the upstream refuses a
 // start from where it has never been.
-func (a *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
-	a.step("starting as a standby of " + string(o.Upstream))
-	if err := a.data.MarkStandby(); err != nil {
+func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
+	j.publisher.step("starting as a standby of " + string(o.Upstream))
+	if err := j.data.MarkStandby(); err != nil {
 		return err
 	}
-	if err := a.attach(o); err != nil {
+	if err := j.attach(o); err != nil {
 		return err
 	}
-	mark := a.postmaster.MarkLog()
-	if err := a.launchIfDown(ctx); err != nil {
+	mark := j.postmaster.MarkLog()
+	if err := j.server.launchIfDown(ctx); err != nil {
 		return err
 	}
 	for {
 		bounded, cancel := context.WithTimeout(ctx, diagnoseAfter)
-		err := a.awaitRunning(bounded)
+		err := j.server.awaitRunning(bounded)
 		cancel()
 		switch {
 		case err == nil || ctx.Err() != nil:
 			return err
 		case errors.Is(err, postmaster.ErrGone) && mark.Says("requested timeline"):
-			return a.takeWay(ctx, o, wal.Rewind)
+			return j.takeWay(ctx, o, wal.Rewind)
 		case errors.Is(err, postmaster.ErrGone):
 			return err
 		case mark.Says("has already been removed"):
-			return a.takeWay(ctx, o, wal.Clone)
+			return j.takeWay(ctx, o, wal.Clone)
 		}
 	}
 }
 
-func (a *server) launchIfDown(ctx context.Context) error {
-	if a.running() != nil {
+func (sv *server) launchIfDown(ctx context.Context) error {
+	if sv.postmaster.Server() != nil {
 		return nil
 	}
-	if err := a.launch(ctx); err != nil {
+	if err := sv.launch(ctx); err != nil {
 		return fmt.Errorf("start PostgreSQL: %w", err)
 	}
 	return nil
 }
 
 // followUp points a running standby at the upstream and returns once it streams.
-func (a *joiner) followUp(ctx context.Context, o pgcluster.Order) error {
-	if err := a.awaitRunning(ctx); err != nil {
+func (j *joiner) followUp(ctx context.Context, o pgcluster.Order) error {
+	if err := j.server.awaitRunning(ctx); err != nil {
 		return err
 	}
-	way, err := a.currentWay(ctx, o)
+	way, err := j.currentWay(ctx, o)
 	if err != nil {
 		return err
 	}
 	if way != wal.Follow {
-		return a.takeWay(ctx, o, way)
+		return j.takeWay(ctx, o, way)
 	}
-	mark := a.postmaster.MarkLog()
-	if err := a.attach(o); err != nil {
+	mark := j.postmaster.MarkLog()
+	if err := j.attach(o); err != nil {
 		return err
 	}
-	a.step("waiting to stream from " + string(o.Upstream))
+	j.publisher.step("waiting to stream from " + string(o.Upstream))
 	for {
 		bounded, cancel := context.WithTimeout(ctx, diagnoseAfter)
-		err := a.awaitStreaming(bounded, o.Upstream, o.Stamp.Epoch)
+		err := j.awaitStreaming(bounded, o.Upstream, o.Stamp.Epoch)
 		cancel()
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
 		if mark.Says("has already been removed") {
-			return a.takeWay(ctx, o, wal.Clone)
+			return j.takeWay(ctx, o, wal.Clone)
 		}
-		if way, err := a.currentWay(ctx, o); err != nil || way != wal.Follow {
+		if way, err := j.currentWay(ctx, o); err != nil || way != wal.Follow {
 			return errors.Join(err, errors.New("the standby replayed past the upstream's lineage"))
 		}
 	}
 }
 
-func (a *joiner) currentWay(ctx context.Context, o pgcluster.Order) (wal.Way, error) {
-	conn, err := a.admin(ctx)
+func (j *joiner) currentWay(ctx context.Context, o pgcluster.Order) (wal.Way, error) {
+	conn, err := j.work.admin(ctx)
 	if err != nil {
 		return 0, err
 	}
-	now, err := a.observeWithin(ctx, conn)
+	now, err := j.observer.observeWithin(ctx, conn)
 	if err != nil {
 		return 0, err
 	}
@@ -295,24 +319,24 @@ func ahead(ordered, local pgcluster.Lineage) bool {
 // this epoch: the one of the upstream before may live on for a moment. It must have heard
 // something: an upstream that lacks the WAL agrees to send it, and then fails. Until the
 // first message both times are that of the receiver's start.
-func (a *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, epoch uint64) error {
-	m, ok := a.member(upstream)
+func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, epoch uint64) error {
+	m, ok := j.roster.member(upstream)
 	if !ok {
 		return fmt.Errorf("stream from %q: not a member", upstream)
 	}
 	sql := fmt.Sprintf(`
 SELECT count(*) = 1 FROM pg_stat_wal_receiver
 WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time AND sender_host = %s AND sender_port = %d AND slot_name = %s`,
-		quoteLiteral(m.Host), m.PGPort, quoteLiteral(pgcluster.SlotName(epoch, a.o.Node)))
+		quoteLiteral(m.Host), m.PGPort, quoteLiteral(pgcluster.SlotName(epoch, j.self)))
 	err := until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var streams bool
-		err := a.queryRow(ctx, sql, &streams)
+		err := j.work.queryRow(ctx, sql, &streams)
 		return streams, err
 	})
 	if err != nil {
 		return fmt.Errorf("stream from %s: %w", upstream, err)
 	}
-	a.probeNow()
-	err = a.await(ctx, func(r pgcluster.Report) (bool, error) { return r.Receiver.Streaming, nil })
+	j.publisher.probeNow()
+	err = j.publisher.await(ctx, func(r pgcluster.Report) (bool, error) { return r.Receiver.Streaming, nil })
 	return err
 }

@@ -34,8 +34,7 @@ type proof struct {
 // ruleSessions are opened under a rule of synchronous commits, to prove that it is in force and
 // to commit the barrier. But for openFresh and the proof, they are owned by the reconcile loop.
 type ruleSessions struct {
-	*dialer
-
+	dialer     *dialer
 	postmaster *postmaster.Postmaster
 	undone     func() uint64 // counts overrides that were taken back
 	fresh      *freshSession // for the barrier of the order under way; may be nil
@@ -62,7 +61,7 @@ func (r *ruleSessions) setProof(p proof) {
 // openFresh opens a session on a server whose sessions show the rule names already. It is
 // never cancelled, see onceDialer.
 func (r *ruleSessions) openFresh(ctx context.Context, names string) (*freshSession, error) {
-	c, err := r.localConfig()
+	c, err := r.dialer.localConfig()
 	if err != nil {
 		return nil, err
 	}

@@ -39,19 +39,19 @@ type handover struct {
 // anything more, and is killed then: a switchover waits neither for the end of its sessions nor
 // for a last checkpoint, which take many times as long. It reports false if the server goes on,
 // because this did not succeed in time or no node takes over.
-func (a *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
+func (rc *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
 	if o.Upstream == "" {
 		return false, nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, a.o.limits.handOver)
+	bounded, cancel := context.WithTimeout(ctx, rc.limits.handOver)
 	defer cancel()
 	done, err := false, error(nil)
 	for !done && err == nil && bounded.Err() == nil {
-		done, err = a.tryHandOver(bounded, s, o)
+		done, err = rc.tryHandOver(bounded, s, o)
 	}
 	if !done {
 		if err != nil && ctx.Err() == nil {
-			a.log.InfoContext(ctx, "the primary is shut down in the ordinary way", "error", err)
+			rc.log.InfoContext(ctx, "the primary is shut down in the ordinary way", "error", err)
 		}
 		return false, ctx.Err()
 	}
@@ -64,33 +64,33 @@ func (a *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgclus
 
 // tryHandOver returns false if something was written between the last look at the successor and
 // the moment when the last process stood still.
-func (a *recruiter) tryHandOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
-	start, end, err := a.passWAL(ctx, o.Upstream)
+func (rc *recruiter) tryHandOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
+	start, end, err := rc.passWAL(ctx, o.Upstream)
 	if err != nil {
 		return false, err
 	}
-	err = a.freeze(ctx, s)
-	if err == nil && a.p.wal().EndsAt(start, end) {
-		if _, err = a.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err == nil {
-			a.handedOver.Store(&handover{server: s, end: end})
+	err = rc.freeze(ctx, s)
+	if err == nil && rc.paths.wal().EndsAt(start, end) {
+		if _, err = rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err == nil {
+			rc.server.handedOver.Store(&handover{server: s, end: end})
 			s.WillEnd()
-			a.publishShut(s, end)
+			rc.publishShut(s, end)
 			return true, nil
 		}
 	}
-	return false, errors.Join(err, a.postmaster.Unfreeze())
+	return false, errors.Join(err, rc.postmaster.Unfreeze())
 }
 
-func (a *recruiter) freeze(ctx context.Context, s *postmaster.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, a.o.limits.freeze)
+func (rc *recruiter) freeze(ctx context.Context, s *postmaster.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, rc.limits.freeze)
 	defer cancel()
-	return a.postmaster.Freeze(ctx, s)
+	return rc.postmaster.Freeze(ctx, s)
 }
 
 // passWAL has the server write all WAL that there is, and waits until the successor has it. It
 // returns where the last record begins and where it ends.
-func (a *recruiter) passWAL(ctx context.Context, successor pgcluster.NodeID) (start pgcluster.LSN, end pgcluster.Position, err error) {
-	conn, err := a.admin(ctx)
+func (rc *recruiter) passWAL(ctx context.Context, successor pgcluster.NodeID) (start pgcluster.LSN, end pgcluster.Position, err error) {
+	conn, err := rc.work.admin(ctx)
 	if err != nil {
 		return 0, end, err
 	}
@@ -103,7 +103,7 @@ func (a *recruiter) passWAL(ctx context.Context, successor pgcluster.NodeID) (st
 		return 0, end, fmt.Errorf("write the last commit: %w", err)
 	}
 	err = until(ctx, time.Millisecond, func(ctx context.Context) (bool, error) {
-		o, err := a.observe(ctx, conn)
+		o, err := rc.observer.observe(ctx, conn)
 		end = o.position
 		return slices.ContainsFunc(o.senders, func(s pgcluster.Sender) bool {
 			return s.Node == successor && s.Streaming && s.Flushed >= end.LSN

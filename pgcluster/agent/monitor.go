@@ -16,14 +16,11 @@ const heartbeatInterval = 500 * time.Millisecond
 // monitor finds out, in loops of its own, how well a server that runs does its work: whether it
 // lets anybody in, takes writes, and gets them to its disk.
 type monitor struct {
-	*dialer
-	*publisher
-
+	dialer     *dialer
+	publisher  *publisher
 	postmaster *postmaster.Postmaster
 	log        *slog.Logger
 }
-
-func (m *monitor) running() *postmaster.Server { return m.postmaster.Server() }
 
 // heartbeat writes a little WAL on a primary, so that its standbys hear from it
 // even when it is idle. The message is outside any transaction: it takes no
@@ -46,22 +43,22 @@ func (m *monitor) heartbeat(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		s := m.running()
+		s := m.postmaster.Server()
 		if conn != nil && (s != of || conn.IsClosed()) {
 			closeConn(ctx, conn)
 			conn = nil
 		}
-		r := m.Report()
+		r := m.publisher.Report()
 		if s == nil || !r.Running() || s.Stopping() {
-			m.beats.idle()
+			m.publisher.vitals.beats.idle()
 			continue
 		}
 		if conn == nil { // also to a standby: once it is promoted, others need its time
 			of = s
-			conn, _ = m.connect(ctx)
+			conn, _ = m.dialer.connect(ctx)
 		}
 		if conn == nil || r.Role != pgcluster.RolePrimary {
-			m.beats.idle()
+			m.publisher.vitals.beats.idle()
 			continue
 		}
 		conn = m.beat(ctx, conn)
@@ -72,18 +69,18 @@ func (m *monitor) heartbeat(ctx context.Context) {
 // hangs would be left behind, and the next one too. Failure is left to the probe to
 // report.
 func (m *monitor) beat(ctx context.Context, conn *pgx.Conn) *pgx.Conn {
-	m.beats.try()
+	m.publisher.vitals.beats.try()
 	var flushed, end string
 	err := conn.QueryRow(ctx, "SELECT pg_current_wal_flush_lsn()::text, pg_logical_emit_message(false, 'xpd.heartbeat', '')::text").
 		Scan(&flushed, &end)
 	if err != nil {
-		m.beats.idle()
+		m.publisher.vitals.beats.idle()
 		closeConn(ctx, conn)
 		return nil
 	}
 	// What PostgreSQL writes as text is an LSN.
 	onDisk, _ := pgcluster.ParseLSN(flushed)
 	written, _ := pgcluster.ParseLSN(end)
-	m.beats.beaten(written, onDisk)
+	m.publisher.vitals.beats.beaten(written, onDisk)
 	return conn
 }

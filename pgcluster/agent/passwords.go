@@ -17,7 +17,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
@@ -48,15 +47,15 @@ func newRoles(o Options, changes *pgconf.Changes) *roles {
 
 // keepRoles makes the rest of the roles of an adopted primary, and sees that members and the
 // service can log in.
-func (a *leader) keepRoles(ctx context.Context) error {
-	if err := a.adoptRoles(ctx); err != nil {
+func (l *leader) keepRoles(ctx context.Context) error {
+	if err := l.adoptRoles(ctx); err != nil {
 		return err
 	}
-	conn, err := a.admin(ctx)
+	conn, err := l.work.admin(ctx)
 	if err != nil {
 		return err
 	}
-	return a.roles.mend(ctx, conn)
+	return l.roles.mend(ctx, conn)
 }
 
 // unmendedError says that roles of the agent's cannot log in, and why they still cannot.
@@ -172,15 +171,6 @@ func (r *roles) verify(ctx context.Context, conn *pgx.Conn) error {
 	defer r.mu.Unlock()
 	_, err := r.changed(ctx, conn)
 	return err
-}
-
-// leadsByOrder reports whether the node is the primary that it was last ordered to be.
-func (a *node) leadsByOrder() bool {
-	a.mu.Lock()
-	o, role := a.order, a.report.Role
-	a.mu.Unlock()
-	st := a.state.get()
-	return role == pgcluster.RolePrimary && o.Kind == pgcluster.OrderLead && st.Led == o.Stamp.Epoch && (st.Adopted == nil || st.Adopted.Roles)
 }
 
 // verifies reports whether a verifier of PostgreSQL's is that of an ASCII password

@@ -10,8 +10,8 @@ import (
 // ReadAs opens a session in a database of the local server that cannot write, as any role: the
 // socket is for root and PostgreSQL's own user only, who could do all of it anyway. The role's
 // own settings count, such as where it looks for tables. The caller closes the session.
-func (d *dialer) ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error) {
-	c, err := d.localConfig()
+func (a *Agent) ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error) {
+	c, err := a.dialer.localConfig()
 	if err != nil {
 		return nil, err
 	}

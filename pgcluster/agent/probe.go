@@ -35,33 +35,41 @@ type observation struct {
 
 // observer asks the server what it is and how far it got.
 type observer struct {
-	*node
+	paths      paths
+	state      *stateFile
+	publisher  *publisher
+	orders     *orders
+	roster     *roster
+	dialer     *dialer
+	work       *work
+	rules      *ruleSessions
+	postmaster *postmaster.Postmaster
 
 	prober prober
 }
 
 // probe keeps the report fresh until ctx ends.
-func (a *observer) probe(ctx context.Context) {
-	defer a.prober.drop(ctx)
+func (ob *observer) probe(ctx context.Context) {
+	defer ob.prober.drop(ctx)
 	interval := probeInterval
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(interval):
-		case <-a.kick:
+		case <-ob.publisher.kick:
 		}
-		s := a.running()
+		s := ob.postmaster.Server()
 		interval = probeInterval
 		// One that is to end answers nobody, and each try costs it a process.
 		if s == nil || s.Foreign || s.Stopping() {
 			continue
 		}
-		a.mu.Lock()
-		a.tried = time.Now()
-		a.mu.Unlock()
-		if err := a.probeOnce(ctx, s); err != nil && ctx.Err() == nil {
-			interval = a.probeFailed(s, err)
+		ob.publisher.mu.Lock()
+		ob.publisher.tried = time.Now()
+		ob.publisher.mu.Unlock()
+		if err := ob.probeOnce(ctx, s); err != nil && ctx.Err() == nil {
+			interval = ob.probeFailed(s, err)
 		}
 	}
 }
@@ -83,57 +91,57 @@ func (p *prober) drop(ctx context.Context) {
 }
 
 // probeOnce observes s and publishes.
-func (a *observer) probeOnce(ctx context.Context, s *postmaster.Server) error {
+func (ob *observer) probeOnce(ctx context.Context, s *postmaster.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	p := &a.prober
+	p := &ob.prober
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	generation := a.postmaster.Generation()
+	generation := ob.postmaster.Generation()
 	if p.conn != nil && (p.of != s || p.conn.IsClosed()) {
 		closeConn(ctx, p.conn)
 		p.conn = nil
 	}
 	if p.conn == nil {
 		var err error
-		if p.conn, err = a.connect(ctx); err != nil {
+		if p.conn, err = ob.dialer.connect(ctx); err != nil {
 			return err
 		}
 		p.of = s
 	}
-	o, err := a.observe(ctx, p.conn)
+	o, err := ob.observe(ctx, p.conn)
 	if err == nil {
-		a.publishObservation(o, generation)
+		ob.publishObservation(o, generation)
 	}
 	return err
 }
 
 // probeFailed notes that the server did not answer and returns when to ask again.
 // The rest of the report stays as it was: a server that hangs is not down.
-func (a *observer) probeFailed(s *postmaster.Server, err error) time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.running() != s {
+func (ob *observer) probeFailed(s *postmaster.Server, err error) time.Duration {
+	ob.publisher.mu.Lock()
+	defer ob.publisher.mu.Unlock()
+	if ob.postmaster.Server() != s {
 		return startingInterval
 	}
-	if a.report.Process == pgcluster.ProcessStarting {
+	if ob.publisher.report.Process == pgcluster.ProcessStarting {
 		return startingInterval // not accepting connections yet is no news
 	}
-	a.publishLocked(func(r *pgcluster.Report) { r.LastError = err.Error() })
+	ob.publisher.publishLocked(func(r *pgcluster.Report) { r.LastError = err.Error() })
 	return probeInterval
 }
 
 // publishObservation reports o unless something newer is known: the generation
 // has moved on since the observation began.
-func (a *observer) publishObservation(o observation, generation uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !a.postmaster.Holds(generation) {
+func (ob *observer) publishObservation(o observation, generation uint64) {
+	ob.publisher.mu.Lock()
+	defer ob.publisher.mu.Unlock()
+	if !ob.postmaster.Holds(generation) {
 		return
 	}
-	a.probed = time.Now()
-	a.streamed.received(o.receiver.Streaming, o.written, o.flushed)
-	a.publishLocked(func(r *pgcluster.Report) {
+	ob.publisher.probed = time.Now()
+	ob.publisher.vitals.streamed.received(o.receiver.Streaming, o.written, o.flushed)
+	ob.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Process = pgcluster.ProcessRunning
 		r.Role = o.role
 		r.Position, r.PositionKnown = o.position, o.known
@@ -142,19 +150,19 @@ func (a *observer) publishObservation(o observation, generation uint64) {
 		r.Receiver.Streaming, r.Receiver.HeardAgo = o.receiver.Streaming, o.receiver.HeardAgo
 		r.Senders = o.senders
 		r.SyncNames = o.syncNames
-		if a.state.get().Settings.Arming {
+		if ob.state.get().Settings.Arming {
 			r.SyncNames = "" // not in force for every backend
 		}
-		if a.order.Kind == pgcluster.OrderLead && r.SyncNames != a.order.Sync.Names() {
+		if ob.orders.order.Kind == pgcluster.OrderLead && r.SyncNames != ob.orders.order.Sync.Names() {
 			r.Order.SyncSeq = 0 // until it is confirmed again
-			a.setProof(proof{})
+			ob.rules.setProof(proof{})
 		}
 		r.LastError = ""
 	})
 	// Commits may not wait for whom they should, or somebody has promoted a standby.
-	urgent := a.order.Kind == pgcluster.OrderLead || o.role == pgcluster.RolePrimary
-	if urgent && a.report.Order.Done && !satisfied(a.order, a.report) {
-		a.wakeUp()
+	urgent := ob.orders.order.Kind == pgcluster.OrderLead || o.role == pgcluster.RolePrimary
+	if urgent && ob.publisher.report.Order.Done && !satisfied(ob.orders.order, ob.publisher.report) {
+		ob.orders.wakeUp()
 	}
 }
 
@@ -171,7 +179,7 @@ SELECT pg_is_in_recovery(),
        coalesce((SELECT written_lsn::text FROM pg_stat_wal_receiver), '0/0')`
 
 // observe asks the server for all that a report needs.
-func (a *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, error) {
+func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, error) {
 	var (
 		o                                   observation
 		recovering                          bool
@@ -184,7 +192,7 @@ func (a *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, er
 	var b pgx.Batch
 	b.Queue(sendersSQL).Query(func(rows pgx.Rows) error {
 		var err error
-		o.senders, err = a.senders(rows)
+		o.senders, err = ob.senders(rows)
 		return err
 	})
 	b.Queue(observeSQL).QueryRow(func(row pgx.Row) error {
@@ -201,7 +209,7 @@ func (a *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, er
 		o.syncNames = "" // in force only on a primary
 		o.receiver.HeardAgo = max(0, time.Duration(heard*float64(time.Second)))
 		if o.written, err = pgcluster.ParseLSN(written); err == nil {
-			err = a.locateStandby(&o, received, replay)
+			err = ob.locateStandby(&o, received, replay)
 		}
 	} else {
 		o.role = pgcluster.RolePrimary
@@ -210,7 +218,7 @@ func (a *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, er
 	if err != nil {
 		return o, fmt.Errorf("probe PostgreSQL: %w", err)
 	}
-	o.lineage, err = a.lineageOf(o.position.Timeline)
+	o.lineage, err = ob.lineageOf(o.position.Timeline)
 	return o, err
 }
 
@@ -223,7 +231,7 @@ func locatePrimary(o *observation, flushed, timeline string) error {
 	return err
 }
 
-func (a *observer) locateStandby(o *observation, received, replay string) error {
+func (ob *observer) locateStandby(o *observation, received, replay string) error {
 	r, err := pgcluster.ParseLSN(received)
 	if err != nil {
 		return err
@@ -236,7 +244,7 @@ func (a *observer) locateStandby(o *observation, received, replay string) error 
 	o.position.LSN = max(r, o.replayed)
 	// Without a timeline, as when the file is just being replaced, the position is
 	// not known this time.
-	if o.position.Timeline, err = a.p.wal().TimelineAt(o.position.LSN); err != nil {
+	if o.position.Timeline, err = ob.paths.wal().TimelineAt(o.position.LSN); err != nil {
 		o.known = false
 	}
 	return nil
@@ -244,14 +252,14 @@ func (a *observer) locateStandby(o *observation, received, replay string) error 
 
 // lineageOf reads the lineage of a timeline, with a memory: a history file never changes, but it
 // may not be there yet.
-func (a *observer) lineageOf(t pgcluster.Timeline) (pgcluster.Lineage, error) {
-	a.mu.Lock()
-	last := a.report.Lineage
-	a.mu.Unlock()
+func (ob *observer) lineageOf(t pgcluster.Timeline) (pgcluster.Lineage, error) {
+	ob.publisher.mu.Lock()
+	last := ob.publisher.report.Lineage
+	ob.publisher.mu.Unlock()
 	if len(last) > 0 && last.Current() == t {
 		return last, nil
 	}
-	return a.p.wal().Lineage(t)
+	return ob.paths.wal().Lineage(t)
 }
 
 const sendersSQL = `
@@ -278,12 +286,12 @@ type senderRow struct {
 // senders lists the members that stream from here; clones under way are left out.
 // One that does not hold its slot of the epoch is not said to have anything: it is about
 // to be ended.
-func (a *observer) senders(rows pgx.Rows) ([]pgcluster.Sender, error) {
+func (ob *observer) senders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByName[senderRow])
 	if err != nil {
 		return nil, fmt.Errorf("list senders: %w", err)
 	}
-	led := a.state.get().Led
+	led := ob.state.get().Led
 	var all []pgcluster.Sender
 	for _, row := range found {
 		s := pgcluster.Sender{
@@ -292,7 +300,7 @@ func (a *observer) senders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 			SyncPriority: row.Priority,
 			ReplayLag:    time.Duration(row.Lag * float64(time.Second)),
 		}
-		if _, ok := a.member(s.Node); !ok {
+		if _, ok := ob.roster.member(s.Node); !ok {
 			continue
 		}
 		if s.Flushed, err = pgcluster.ParseLSN(row.Flushed); err != nil {

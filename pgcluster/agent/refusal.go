@@ -87,7 +87,7 @@ func (m *monitor) tryWrites(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		s, r := m.running(), m.Report()
+		s, r := m.postmaster.Server(), m.publisher.Report()
 		open := s != nil && !s.Stopping() && r.Running() && r.Role == pgcluster.RolePrimary && r.Open != 0
 		if !open || s != of || time.Since(opened) > trySession {
 			drop()
@@ -111,7 +111,7 @@ func (m *monitor) tryWrites(ctx context.Context) {
 }
 
 func (m *monitor) openTry(ctx context.Context) (*pgx.Conn, error) {
-	conn, err := m.connect(ctx)
+	conn, err := m.dialer.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -121,19 +121,19 @@ func (m *monitor) openTry(ctx context.Context) (*pgx.Conn, error) {
 
 // noteTry notes how a write ended. That nobody could be asked is for others to find.
 func (m *monitor) noteTry(ctx context.Context, err error) {
-	before := m.balks.now()
+	before := m.publisher.vitals.balks.now()
 	refusal, refused := refusalOf(err)
 	switch {
 	case refused:
-		m.balks.note(refusal)
+		m.publisher.vitals.balks.note(refusal)
 		if before == nil {
 			m.log.WarnContext(ctx, "PostgreSQL refuses writes", "error", err)
 		}
 	case err == nil && before != nil:
-		m.balks.end()
+		m.publisher.vitals.balks.end()
 		m.log.InfoContext(ctx, "PostgreSQL takes writes again", "refused_for", before.For)
 	}
-	m.metrics.refused.Set(gauge(m.balks.now() != nil))
+	m.publisher.metrics.refused.Set(gauge(m.publisher.vitals.balks.now() != nil))
 }
 
 // refusalOf returns what err says that PostgreSQL would say to every write.

@@ -15,35 +15,35 @@ import (
 
 // rehearse asks a standby what a promotion will, once for each session that orders use: in a
 // session, a question takes several times as long the first time. It changes nothing.
-func (a *server) rehearse(ctx context.Context) error {
-	conn, err := a.admin(ctx)
-	if err != nil || conn == a.rehearsed {
+func (sv *server) rehearse(ctx context.Context) error {
+	conn, err := sv.work.admin(ctx)
+	if err != nil || conn == sv.rehearsed {
 		return err
 	}
-	if err := a.askAhead(ctx, conn); err != nil {
+	if err := sv.askAhead(ctx, conn); err != nil {
 		return err
 	}
-	a.rehearsed = conn
+	sv.rehearsed = conn
 	return nil
 }
 
 // askAhead asks all that a promotion asks.
-func (a *server) askAhead(ctx context.Context, conn *pgx.Conn) error {
+func (sv *server) askAhead(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	if _, _, err := a.guard.Role(ctx, conn); err != nil {
+	if _, _, err := sv.guard.Role(ctx, conn); err != nil {
 		return err
 	}
-	if err := a.roles.verify(ctx, conn); err != nil {
+	if err := sv.roles.verify(ctx, conn); err != nil {
 		return err
 	}
-	if _, err := a.observe(ctx, conn); err != nil {
+	if _, err := sv.observer.observe(ctx, conn); err != nil {
 		return err
 	}
 	if err := slots.Rehearse(ctx, conn); err != nil {
 		return err
 	}
-	if _, err := a.guard.Find(ctx, conn); err != nil {
+	if _, err := sv.guard.Find(ctx, conn); err != nil {
 		return err
 	}
 	return nil
@@ -52,11 +52,11 @@ func (a *server) askAhead(ctx context.Context, conn *pgx.Conn) error {
 // lookAhead reports what would make a change of primary fail at this node although all
 // seems well: roles of a primary that nobody could follow or serve with and that cannot be
 // set right, or a standby that refuses what a promotion asks in a new session.
-func (a *Agent) lookAhead(ctx context.Context, l *lookout, role pgcluster.Role) error {
+func (ct *caretaker) lookAhead(ctx context.Context, l *lookout, role pgcluster.Role) error {
 	var unready string
 	switch {
-	case a.leadsByOrder():
-		err := a.roles.mend(ctx, l.conn)
+	case ct.orders.leadsByOrder():
+		err := ct.roles.mend(ctx, l.conn)
 		if unmended, is := errors.AsType[*unmendedError](err); is {
 			unready = unmended.Error()
 		} else if err != nil {
@@ -66,14 +66,14 @@ func (a *Agent) lookAhead(ctx context.Context, l *lookout, role pgcluster.Role) 
 		return nil
 	case role == pgcluster.RoleStandby:
 		l.ahead = time.Now()
-		err := a.tryAhead(ctx)
+		err := ct.tryAhead(ctx)
 		if refusal, is := errors.AsType[*pgconn.PgError](err); is && lasting(refusal.Code) {
 			unready = "its promotion would fail: " + err.Error()
 		} else if err != nil {
 			return err
 		}
 	}
-	a.publish(func(r *pgcluster.Report) {
+	ct.publisher.publish(func(r *pgcluster.Report) {
 		if r.Unready = nil; unready != "" {
 			r.Unready = []string{unready}
 		}
@@ -81,13 +81,13 @@ func (a *Agent) lookAhead(ctx context.Context, l *lookout, role pgcluster.Role) 
 	return nil
 }
 
-func (a *Agent) tryAhead(ctx context.Context) error {
-	conn, err := a.connect(ctx)
+func (ct *caretaker) tryAhead(ctx context.Context) error {
+	conn, err := ct.dialer.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer closeConn(ctx, conn)
-	return a.askAhead(ctx, conn)
+	return ct.server.askAhead(ctx, conn)
 }
 
 // lasting reports whether a server will say the same next time: it does not start or end,

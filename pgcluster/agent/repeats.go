@@ -68,12 +68,12 @@ func (a *Agent) finish(ctx context.Context, kind pgcluster.OrderKind, number uin
 		a.log.WarnContext(ctx, "order not carried out, will retry", "order", string(kind), "error", err)
 	}
 	a.lastError = text
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.accepted != number {
+	a.publisher.mu.Lock()
+	defer a.publisher.mu.Unlock()
+	if a.orders.accepted != number {
 		return pause
 	}
-	a.publishLocked(func(r *pgcluster.Report) {
+	a.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Order.Error, r.Order.Stuck = text, stuck
 		r.Order.Done = err == nil
 		if err == nil {

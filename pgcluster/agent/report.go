@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/pgcluster"
-	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
 // vitals are what the loops of monitor have found out.
@@ -22,8 +21,7 @@ type vitals struct {
 
 // publisher keeps the node's report, and tells of each change.
 type publisher struct {
-	vitals
-
+	vitals  vitals
 	metrics *metrics
 	kick    chan struct{} // probe now
 
@@ -43,13 +41,15 @@ func newPublisher(node pgcluster.NodeID, m *metrics) *publisher {
 
 // Report returns the latest snapshot. It never waits for PostgreSQL. The caller
 // must not change what the report points to.
+func (a *Agent) Report() pgcluster.Report { return a.publisher.Report() }
+
 func (p *publisher) Report() pgcluster.Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.snapshot()
 }
 
-// snapshot returns the report with its ages brought up to now. a.mu is held.
+// snapshot returns the report with its ages brought up to now. p.mu is held.
 func (p *publisher) snapshot() pgcluster.Report {
 	r := p.report
 	r.Wall = time.Now()
@@ -58,17 +58,21 @@ func (p *publisher) snapshot() pgcluster.Report {
 	}
 	if !r.Down() {
 		r.AnsweredAgo = time.Since(p.probed)
-		r.ConnectStalled = p.connects.lasts()
-		r.WriteStalled = max(p.beats.lasts(), p.streamed.lasts())
-		r.DataStalled = p.reads.deadFor()
+		r.ConnectStalled = p.vitals.connects.lasts()
+		r.WriteStalled = max(p.vitals.beats.lasts(), p.vitals.streamed.lasts())
+		r.DataStalled = p.vitals.reads.deadFor()
 	}
-	r.WriteRefused = p.balks.now()
+	r.WriteRefused = p.vitals.balks.now()
 	return r
 }
 
 // Changed returns a report whose Seq is above after, as soon as there is one, or
 // the latest report when ctx ends. The caller waits for news: the server is looked
 // at at once unless that was done a moment ago.
+func (a *Agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
+	return a.publisher.Changed(ctx, after)
+}
+
 func (p *publisher) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	for {
 		p.mu.Lock()
@@ -151,20 +155,6 @@ func (p *publisher) probeNow() {
 	}
 }
 
-// save makes a change durable, then reports it.
-func (a *node) save(change func(*saved)) (saved, error) {
-	st, err := a.state.update(func(s *saved) error {
-		change(s)
-		return nil
-	})
-	if err != nil {
-		return st, err
-	}
-	// The newest state, not this one: two savers may publish in either order.
-	a.publish(func(r *pgcluster.Report) { a.state.get().report(r) })
-	return st, nil
-}
-
 // report copies what the state says into r. Barrier and Open are claims about a
 // living server.
 func (s saved) report(r *pgcluster.Report) {
@@ -180,56 +170,4 @@ func (s saved) report(r *pgcluster.Report) {
 	if s.Settings.Upstream == "" {
 		r.CopiedSlots, r.UncopiedSlots = nil, nil
 	}
-}
-
-// refreshStopped reports the data directory of a server that is not running any
-// more: only now may another be started.
-func (a *server) refreshStopped(ctx context.Context, crashed bool, lastError string) {
-	d, err := a.inspect(ctx)
-	if err != nil {
-		a.log.WarnContext(ctx, "data directory not readable", "error", err)
-		lastError = err.Error()
-	}
-	// A server that is gone lets nobody write, and a new one starts closed. If this
-	// cannot be saved, the next start does it.
-	_, unsaved := a.save(func(s *saved) {
-		s.Barrier, s.Open, s.Promoting = 0, 0, false
-		s.Settings.Writable, s.Settings.Arming, s.Settings.Serving = false, false, false
-	})
-	if unsaved != nil {
-		a.log.WarnContext(ctx, "end of PostgreSQL not saved", "error", unsaved)
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if h := a.handedOver.Load(); h != nil && h.server == a.running() {
-		d.position, d.known = h.end, true // the control file does not say
-	}
-	a.postmaster.Forget() // a probe that is under way saw the living
-	a.streamed.idle()
-	// Only a node that reports a crash is told again.
-	a.held = crashed && (a.held || a.report.Order.Done)
-	a.publishLocked(func(r *pgcluster.Report) {
-		r.Order.Done = r.Order.Done && !crashed
-		r.Process, r.Ending = pgcluster.ProcessStopped, false
-		if crashed {
-			r.Process = pgcluster.ProcessCrashed
-		}
-		if err == nil {
-			r.Role, r.Lineage = d.role, d.lineage
-			r.Position, r.PositionKnown = d.position, d.known
-			if d.role == pgcluster.RoleNone {
-				r.SystemID = ""
-			} else {
-				r.SystemID = d.control.SystemID
-			}
-		} else {
-			r.PositionKnown = false
-		}
-		r.Replayed = 0
-		r.Receiver.Streaming, r.Receiver.HeardAgo = false, 0
-		r.Senders = nil
-		r.SyncNames, r.Crowd = "", nil
-		pgconf.Pending{}.Report(r)
-		r.LastError = lastError
-	})
 }

@@ -20,40 +20,40 @@ const mostReserve = 64 << 20
 
 // reserve is a file that takes room on the disk of the data until PostgreSQL has none. Where
 // the data is on a filesystem of its own, it is in there, by a name that copies leave out.
-func (a *node) reserve() string {
-	if device(a.p.data) != device(a.p.pg) {
-		return filepath.Join(a.p.data, "pgsql_tmp.reserve")
+func (sg *storage) reserve() string {
+	if device(sg.paths.data) != device(sg.paths.pg) {
+		return filepath.Join(sg.paths.data, "pgsql_tmp.reserve")
 	}
-	return filepath.Join(a.p.pg, "reserve")
+	return filepath.Join(sg.paths.pg, "reserve")
 }
 
 // freeReserve gives the room of the reserve to PostgreSQL.
-func (a *node) freeReserve(ctx context.Context) {
-	err := os.Remove(a.reserve())
+func (sg *storage) freeReserve(ctx context.Context) {
+	err := os.Remove(sg.reserve())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		a.log.WarnContext(ctx, "reserve not removed", "error", err)
+		sg.log.WarnContext(ctx, "reserve not removed", "error", err)
 	default:
-		a.log.InfoContext(ctx, "removed the reserve: the disk is full", "file", a.reserve())
+		sg.log.InfoContext(ctx, "removed the reserve: the disk is full", "file", sg.reserve())
 	}
 }
 
 // makeRoomFor sees that o can be carried out where writes are refused: it takes room to stop
 // in order, and to follow.
-func (a *Agent) makeRoomFor(ctx context.Context, o pgcluster.Order) {
-	if no := a.balks.now(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
-		a.freeReserve(ctx)
+func (sg *storage) makeRoomFor(ctx context.Context, o pgcluster.Order) {
+	if no := sg.publisher.vitals.balks.now(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
+		sg.freeReserve(ctx)
 	}
 }
 
 // keepReserve makes the reserve once there is room, and anew after writes were refused: that
 // it can be made shows that the node could take them. A primary that is open finds that out
 // by itself.
-func (a *Agent) keepReserve(ctx context.Context, disks []pgcluster.Disk) error {
-	r, refused := a.Report(), a.balks.now() != nil
+func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) error {
+	r, refused := sg.publisher.Report(), sg.publisher.vitals.balks.now() != nil
 	disk, ok := dataDisk(disks)
-	if !ok || !r.Running() || refused && r.Role == pgcluster.RolePrimary || !refused && exists(a.reserve()) {
+	if !ok || !r.Running() || refused && r.Role == pgcluster.RolePrimary || !refused && exists(sg.reserve()) {
 		return nil
 	}
 	size := min(mostReserve, disk.Total/16)
@@ -62,23 +62,23 @@ func (a *Agent) keepReserve(ctx context.Context, disks []pgcluster.Disk) error {
 	if after.Scarce() {
 		return nil
 	}
-	if err := a.makeReserve(int64(size)); err != nil {
-		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, os.Remove(a.reserve())))
+	if err := sg.makeReserve(int64(size)); err != nil {
+		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, os.Remove(sg.reserve())))
 	}
 	if refused {
-		a.balks.end()
-		a.metrics.refused.Set(0)
-		a.log.InfoContext(ctx, "the disk takes writes again")
+		sg.publisher.vitals.balks.end()
+		sg.publisher.metrics.refused.Set(0)
+		sg.log.InfoContext(ctx, "the disk takes writes again")
 	}
 	return nil
 }
 
-func (a *node) makeReserve(size int64) error {
-	err := a.owner.Create(a.reserve(), []byte("Made by xpd: it removes this file when the disk is full.\n"))
+func (sg *storage) makeReserve(size int64) error {
+	err := sg.owner.Create(sg.reserve(), []byte("Made by xpd: it removes this file when the disk is full.\n"))
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(a.reserve(), os.O_WRONLY|syscall.O_NOFOLLOW, 0)
+	f, err := os.OpenFile(sg.reserve(), os.O_WRONLY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}

@@ -12,41 +12,41 @@ var errRestartPrimary = errors.New("this node is no standby: a primary is restar
 
 // restart stops a standby and starts it as it was, once for each restart's number. It
 // returns once the standby streams again.
-func (a *joiner) restart(ctx context.Context, o pgcluster.Order) error {
-	leads, err := a.leads(ctx)
+func (j *joiner) restart(ctx context.Context, o pgcluster.Order) error {
+	leads, err := j.leads(ctx)
 	if err != nil {
 		return err
 	}
 	if leads {
 		return errRestartPrimary
 	}
-	if a.running() != nil && a.state.get().Restarted != o.Restart {
-		a.step("stopping to restart")
-		if err := a.stop(ctx, fastStop); err != nil {
+	if j.postmaster.Server() != nil && j.state.get().Restarted != o.Restart {
+		j.publisher.step("stopping to restart")
+		if err := j.server.stop(ctx, fastStop); err != nil {
 			return err
 		}
 	}
-	a.step("starting again")
-	if err := a.start(ctx); err != nil {
+	j.publisher.step("starting again")
+	if err := j.server.start(ctx); err != nil {
 		return err
 	}
-	s, err := a.save(func(s *saved) { s.Restarted = o.Restart })
+	s, err := j.state.save(func(s *saved) { s.Restarted = o.Restart })
 	if err != nil || s.Settings.Upstream == "" {
 		return err
 	}
-	a.step("waiting to stream from " + string(s.Settings.Upstream))
+	j.publisher.step("waiting to stream from " + string(s.Settings.Upstream))
 	bounded, cancel := context.WithTimeout(ctx, slots.Timeout)
 	defer cancel()
-	return a.awaitStreaming(bounded, s.Settings.Upstream, s.Settings.Stream)
+	return j.awaitStreaming(bounded, s.Settings.Upstream, s.Settings.Stream)
 }
 
 // leads reports whether the node is a primary, may become one at any moment, or would
 // start as one.
-func (a *joiner) leads(ctx context.Context) (bool, error) {
-	if a.running() != nil {
-		return a.mayLead(ctx)
+func (j *joiner) leads(ctx context.Context) (bool, error) {
+	if j.postmaster.Server() != nil {
+		return j.server.mayLead(ctx)
 	}
-	d, err := a.inspect(ctx)
+	d, err := j.storage.inspect(ctx)
 	if err == nil && d.role == pgcluster.RoleNone {
 		err = errNoData
 	}

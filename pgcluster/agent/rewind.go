@@ -17,60 +17,60 @@ import (
 //
 // While pg_rewind works, the data directory is neither what it was nor what it will
 // be, and pg_rewind cannot go on with what it has begun; the marker says so.
-func (a *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
-	a.step("rewinding to " + string(o.Upstream))
-	if err := a.postmaster.KillOrphans(ctx); err != nil {
+func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
+	j.publisher.step("rewinding to " + string(o.Upstream))
+	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if err := a.postmaster.RemoveLocks(); err != nil { // pg_rewind lets PostgreSQL recover first
+	if err := j.postmaster.RemoveLocks(); err != nil { // pg_rewind lets PostgreSQL recover first
 		return fmt.Errorf("begin rewind: %w", err)
 	}
-	standby := exists(a.p.standbySignal())
+	standby := exists(j.paths.standbySignal())
 	// pg_rewind believes the control file, which names the new timeline only after
 	// a checkpoint.
-	if err := a.checkpointOn(ctx, o.Upstream); err != nil {
+	if err := j.checkpointOn(ctx, o.Upstream); err != nil {
 		return err
 	}
-	if err := a.saveDiverged(ctx, o.Lineage); err != nil {
-		return a.copyFailed(ctx, o, err)
+	if err := j.storage.saveDiverged(ctx, o.Lineage); err != nil {
+		return j.copyFailed(ctx, o, err)
 	}
-	if err := a.data.Tear(); err != nil {
+	if err := j.data.Tear(); err != nil {
 		return fmt.Errorf("begin rewind: %w", err)
 	}
-	if err := a.conf.write(); err != nil {
+	if err := j.conf.write(); err != nil {
 		return err
 	}
-	m, _ := a.member(o.Upstream) // checkOrder made sure
-	source := a.choices.Node().ToolSource(m, "xpd-rewind", AdminRole)
-	source["dbname"] = a.lobby() // where the checkpoint was
-	err := a.runTool(ctx, a.o.Secrets.Admin, "pg_rewind", "--target-pgdata="+a.p.data,
-		"--source-server="+pgconf.Conninfo(source), "--config-file="+a.p.conf.Config())
+	m, _ := j.roster.member(o.Upstream) // checkOrder made sure
+	source := j.choices.Node().ToolSource(m, "xpd-rewind", AdminRole)
+	source["dbname"] = j.dialer.lobby() // where the checkpoint was
+	err := j.tools.runTool(ctx, j.secrets.Admin, "pg_rewind", "--target-pgdata="+j.paths.data,
+		"--source-server="+pgconf.Conninfo(source), "--config-file="+j.paths.conf.Config())
 	if ctx.Err() != nil {
 		return err
 	}
 	if err != nil && untouched(err) {
-		return errors.Join(err, a.data.Mend())
+		return errors.Join(err, j.data.Mend())
 	}
 	if err != nil {
-		a.log.WarnContext(ctx, "rewind failed, cloning instead", "error", err)
-		return a.clone(ctx, o)
+		j.log.WarnContext(ctx, "rewind failed, cloning instead", "error", err)
+		return j.clone(ctx, o)
 	}
-	if err := a.awaitEpoch(ctx, o); err != nil {
+	if err := j.awaitEpoch(ctx, o); err != nil {
 		return err // the marker stays: what was copied is good for nothing
 	}
 	if standby {
-		if err := a.p.wal().DropTorn(o.Lineage); err != nil {
+		if err := j.paths.wal().DropTorn(o.Lineage); err != nil {
 			return err
 		}
 	}
-	if err := a.data.MarkStandby(); err != nil {
+	if err := j.data.MarkStandby(); err != nil {
 		return err
 	}
-	if err := a.data.Mend(); err != nil {
+	if err := j.data.Mend(); err != nil {
 		return err
 	}
-	a.refreshStopped(ctx, false, "")
-	return a.startAttached(ctx, o)
+	j.server.refreshStopped(ctx, false, "")
+	return j.startAttached(ctx, o)
 }
 
 // errPassed is the end of the epoch that was read in.
@@ -78,13 +78,13 @@ var errPassed = errors.New("not the primary of its epoch any more")
 
 // awaitEpoch is checkEpoch, repeated while the upstream does not say: a rewind that is
 // complete is not thrown away because one connection fails.
-func (a *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
+func (j *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
 	for {
-		err := a.checkEpoch(ctx, o)
+		err := j.checkEpoch(ctx, o)
 		if err == nil || errors.Is(err, errPassed) {
 			return err
 		}
-		a.step("rewound, waiting to hear that this is still the primary's epoch: " + err.Error())
+		j.publisher.step("rewound, waiting to hear that this is still the primary's epoch: " + err.Error())
 		select {
 		case <-ctx.Done():
 			return err
@@ -97,17 +97,17 @@ func (a *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
 // in the order's epoch, or before. Its primary may have lost the role and have got it
 // back in a later epoch, which need never open: the timeline of that one may have the
 // number of another. Only an epoch's own primary has its slots.
-func (a *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
+func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
-	conn, err := a.connectTo(ctx, o.Upstream)
+	conn, err := j.dialer.connectTo(ctx, o.Upstream)
 	if err != nil {
 		return err
 	}
 	defer closeConn(ctx, conn)
 	var has, recovering bool
 	err = conn.QueryRow(ctx, "SELECT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1), pg_is_in_recovery()",
-		pgcluster.SlotName(o.Stamp.Epoch, a.o.Node)).Scan(&has, &recovering)
+		pgcluster.SlotName(o.Stamp.Epoch, j.self)).Scan(&has, &recovering)
 	if err != nil {
 		return fmt.Errorf("look at the slots of %s: %w", o.Upstream, err)
 	}
@@ -121,8 +121,8 @@ func (a *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 // a message so only if it could not connect, which is the first thing to do.
 func untouched(err error) bool { return strings.Contains(err.Error(), "error: connection to server ") }
 
-func (a *joiner) checkpointOn(ctx context.Context, id pgcluster.NodeID) error {
-	conn, err := a.connectTo(ctx, id)
+func (j *joiner) checkpointOn(ctx context.Context, id pgcluster.NodeID) error {
+	conn, err := j.dialer.connectTo(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -64,27 +64,27 @@ const spare = 64 << 20
 
 // roomFor makes sure, before anything is stopped or changed, that what is about to
 // come from the upstream fits on the disk.
-func (a *joiner) roomFor(ctx context.Context, way wal.Way, o pgcluster.Order) error {
+func (j *joiner) roomFor(ctx context.Context, way wal.Way, o pgcluster.Order) error {
 	what := copyOf(o)
-	if err := a.copies.held(what); err != nil {
+	if err := j.copies.held(what); err != nil {
 		return err
 	}
 	name := "a copy"
 	if way == wal.Rewind {
 		name = "a rewind"
 	}
-	needs, err := a.needs(ctx, way, o)
+	needs, err := j.needs(ctx, way, o)
 	if err != nil {
 		return err
 	}
-	dir := a.data.Above()
+	dir := j.data.Above()
 	free, err := disk.Free(dir)
 	if err != nil {
 		return err
 	}
 	if free < needs[dir] {
-		a.freeReserve(ctx)
-		if err := a.dropHalves(ctx); err != nil {
+		j.storage.freeReserve(ctx)
+		if err := j.dropHalves(ctx); err != nil {
 			return err
 		}
 	}
@@ -93,26 +93,26 @@ func (a *joiner) roomFor(ctx context.Context, way wal.Way, o pgcluster.Order) er
 			return err
 		}
 		if free < need {
-			return a.copies.failed(what, fmt.Errorf("%s of %s needs %d MB in %s, %d MB are free: %s",
-				name, o.Upstream, need>>20, dir, free>>20, a.roomAdvice()), false)
+			return j.copies.failed(what, fmt.Errorf("%s of %s needs %d MB in %s, %d MB are free: %s",
+				name, o.Upstream, need>>20, dir, free>>20, j.roomAdvice()), false)
 		}
 	}
 	return nil
 }
 
 // needs returns how many bytes must be free in which folders, one of each disk.
-func (a *joiner) needs(ctx context.Context, way wal.Way, o pgcluster.Order) (map[string]uint64, error) {
-	dir := a.data.Above()
+func (j *joiner) needs(ctx context.Context, way wal.Way, o pgcluster.Order) (map[string]uint64, error) {
+	dir := j.data.Above()
 	if way == wal.Rewind {
 		// All of the upstream's WAL; of the data, next to nothing is new.
-		need, err := a.sizeOf(ctx, o.Upstream, "SELECT coalesce(sum(size), 0)::int8 FROM pg_ls_waldir()")
+		need, err := j.sizeOf(ctx, o.Upstream, "SELECT coalesce(sum(size), 0)::int8 FROM pg_ls_waldir()")
 		return map[string]uint64{dir: need + spare}, err
 	}
-	need, err := a.sizeOf(ctx, o.Upstream, sizeSQL)
+	need, err := j.sizeOf(ctx, o.Upstream, sizeSQL)
 	if err != nil {
 		return nil, err
 	}
-	spaces, err := a.tablespacesOf(ctx, o.Upstream)
+	spaces, err := j.tablespacesOf(ctx, o.Upstream)
 	if err != nil {
 		return nil, err
 	}
@@ -134,10 +134,10 @@ func (a *joiner) needs(ctx context.Context, way wal.Way, o pgcluster.Order) (map
 }
 
 // sizeOf has the upstream say how much there is.
-func (a *joiner) sizeOf(ctx context.Context, upstream pgcluster.NodeID, sql string) (bytes uint64, err error) {
+func (j *joiner) sizeOf(ctx context.Context, upstream pgcluster.NodeID, sql string) (bytes uint64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
-	conn, err := a.connectTo(ctx, upstream)
+	conn, err := j.dialer.connectTo(ctx, upstream)
 	if err != nil {
 		return 0, err
 	}
@@ -151,42 +151,42 @@ func (a *joiner) sizeOf(ctx context.Context, upstream pgcluster.NodeID, sql stri
 // dropHalves deletes what nobody can use, and what may take the room of a copy for good:
 // part of a copy, and data that a rewind left half done. Their own WAL was saved before
 // the rewind began.
-func (a *joiner) dropHalves(ctx context.Context) error {
-	if err := a.data.Remove(a.data.Beside("clone")); err != nil {
+func (j *joiner) dropHalves(ctx context.Context) error {
+	if err := j.data.Remove(j.data.Beside("clone")); err != nil {
 		return err
 	}
-	if a.data.Exists() && a.data.Torn() {
-		if err := a.postmaster.KillOrphans(ctx); err != nil { // half a rewind has no server
+	if j.data.Exists() && j.data.Torn() {
+		if err := j.postmaster.KillOrphans(ctx); err != nil { // half a rewind has no server
 			return err
 		}
-		a.log.WarnContext(ctx, "deleting half a rewind to make room for a copy", "data", a.p.data)
+		j.log.WarnContext(ctx, "deleting half a rewind to make room for a copy", "data", j.paths.data)
 		// What is deleted in part must not pass for data once the marker is gone.
-		if err := a.data.TakeAway(a.data.Half()); err != nil {
+		if err := j.data.TakeAway(j.data.Half()); err != nil {
 			return err
 		}
 	}
-	return a.data.Remove(a.data.Half())
+	return j.data.Remove(j.data.Half())
 }
 
 // roomAdvice says what to do about a full disk.
-func (a *joiner) roomAdvice() string {
-	advice := fmt.Sprintf("make room, it then goes on by itself; WAL that was set aside in %s may be moved away", a.p.diverged)
-	if a.data.Whole() {
+func (j *joiner) roomAdvice() string {
+	advice := fmt.Sprintf("make room, it then goes on by itself; WAL that was set aside in %s may be moved away", j.paths.diverged)
+	if j.data.Whole() {
 		advice += "; the data that is there was not touched"
 	}
 	return advice
 }
 
 // copyFailed notes that a copy failed and says what to do.
-func (a *joiner) copyFailed(ctx context.Context, o pgcluster.Order, err error) error {
+func (j *joiner) copyFailed(ctx context.Context, o pgcluster.Order, err error) error {
 	if ctx.Err() != nil {
 		return err // another order
 	}
 	full := strings.Contains(err.Error(), "No space left on device") || errors.Is(err, unix.ENOSPC)
 	if full {
-		err = fmt.Errorf("%w: %s", err, a.roomAdvice())
+		err = fmt.Errorf("%w: %s", err, j.roomAdvice())
 	}
-	return a.copies.failed(copyOf(o), err, !full) // with room it goes on by itself, soon
+	return j.copies.failed(copyOf(o), err, !full) // with room it goes on by itself, soon
 }
 
 // copyOf names what is copied: if people ask for another copy, it is another.
@@ -195,14 +195,14 @@ func copyOf(o pgcluster.Order) string {
 }
 
 // tablespacesOf returns the tablespaces that a copy of the upstream will have.
-func (a *joiner) tablespacesOf(ctx context.Context, upstream pgcluster.NodeID) (all []datadir.Tablespace, err error) {
-	err = a.askMember(ctx, upstream, func(ctx context.Context, conn *pgx.Conn) error {
+func (j *joiner) tablespacesOf(ctx context.Context, upstream pgcluster.NodeID) (all []datadir.Tablespace, err error) {
+	err = j.dialer.askMember(ctx, upstream, func(ctx context.Context, conn *pgx.Conn) error {
 		all, err = datadir.Tablespaces(ctx, conn)
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ask for tablespaces: %w", err)
 	}
-	a.data.PlaceCopies(all)
+	j.data.PlaceCopies(all)
 	return all, nil
 }

@@ -23,7 +23,7 @@ ORDER BY s.name`
 // RunningSettings returns the settings that this node's PostgreSQL does not have by
 // default, sorted by their names, but for those that only the agent changes.
 func (a *Agent) RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting, error) {
-	conn, err := a.connect(ctx)
+	conn, err := a.dialer.connect(ctx)
 	if err != nil {
 		return nil, err
 	}

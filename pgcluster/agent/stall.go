@@ -87,9 +87,9 @@ func (m *monitor) knock(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		s := m.running()
+		s := m.postmaster.Server()
 		if s != of {
-			m.connects.reset()
+			m.publisher.vitals.connects.reset()
 			of, let = s, time.Time{}
 		}
 		if s == nil || s.Foreign || s.Stopping() {
@@ -97,15 +97,15 @@ func (m *monitor) knock(ctx context.Context) {
 		}
 		ok := time.Since(let) < knockInterval && s.Lively()
 		if !ok {
-			m.connects.try()
+			m.publisher.vitals.connects.try()
 			if ok = m.knockOnce(ctx); ok {
 				let = time.Now()
 			} else {
 				let = time.Time{}
 			}
 		}
-		if ctx.Err() == nil && m.running() == s {
-			m.connects.end(ok)
+		if ctx.Err() == nil && m.postmaster.Server() == s {
+			m.publisher.vitals.connects.end(ok)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func (m *monitor) knock(ctx context.Context) {
 func (m *monitor) knockOnce(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
 	defer cancel()
-	conn, err := m.connect(ctx)
+	conn, err := m.dialer.connect(ctx)
 	if err != nil {
 		var answer *pgconn.PgError
 		return errors.As(err, &answer) && answer.Code != ""

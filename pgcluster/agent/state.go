@@ -41,7 +41,8 @@ type saved struct {
 // one counts: a new file for each would have every order wait for the disk several times
 // as long. It is safe for concurrent use.
 type stateFile struct {
-	path string
+	path   string
+	onSave func() // called after each save
 
 	writing sync.Mutex // one update at a time; a slow disk must not hold up get
 	lines   *os.File   // to append to; nil until the file was written anew
@@ -151,4 +152,16 @@ func (f *stateFile) close() {
 		f.lines.Close() //nolint:gosec // what counts was synced
 		f.lines = nil
 	}
+}
+
+// save makes a change durable, then has it reported.
+func (f *stateFile) save(change func(*saved)) (saved, error) {
+	st, err := f.update(func(s *saved) error {
+		change(s)
+		return nil
+	})
+	if err == nil {
+		f.onSave()
+	}
+	return st, err
 }

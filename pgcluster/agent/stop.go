@@ -20,48 +20,48 @@ const (
 
 // stopInOrder ends the server so that the standbys, or at least the one that takes over,
 // have every byte. A former primary that ended this way counts as recruited.
-func (a *recruiter) stopInOrder(ctx context.Context, o pgcluster.Order) error {
+func (rc *recruiter) stopInOrder(ctx context.Context, o pgcluster.Order) error {
 	leads := false
-	if a.running() != nil && a.Report().Running() {
-		recovering, err := a.recovering(ctx)
+	if rc.postmaster.Server() != nil && rc.publisher.Report().Running() {
+		recovering, err := rc.work.recovering(ctx)
 		if err != nil {
 			return err
 		}
 		leads = !recovering
 	}
 	if leads {
-		if err := a.drain(ctx); err != nil {
+		if err := rc.drain(ctx); err != nil {
 			return err
 		}
 	}
-	if err := a.conf.files.TakeKeyAway(); err != nil {
+	if err := rc.conf.files.TakeKeyAway(); err != nil {
 		return err
 	}
 	if leads { // last, so that few come back in between
-		if err := a.endDecoding(ctx); err != nil {
+		if err := rc.server.endDecoding(ctx); err != nil {
 			return err
 		}
 	}
-	a.step("stopping")
+	rc.publisher.step("stopping")
 	deadline := time.Now().Add(orderedStop)
 	if leads {
-		if err := a.shut(ctx, o); err != nil {
+		if err := rc.shut(ctx, o); err != nil {
 			return err
 		}
 	}
-	if err := a.stop(ctx, time.Until(deadline)); err != nil {
+	if err := rc.server.stop(ctx, time.Until(deadline)); err != nil {
 		return err
 	}
 	// Before the pledge: nobody may be left who could acknowledge anything.
-	if err := a.postmaster.KillOrphans(ctx); err != nil {
+	if err := rc.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	role, err := a.roleStopped(ctx)
+	role, err := rc.roleStopped(ctx)
 	if err != nil {
 		return err
 	}
-	if role == pgcluster.RolePrimary && a.state.get().Recruited != o.Stamp.Epoch {
-		_, err = a.save(func(s *saved) { s.Recruited = o.Stamp.Epoch })
+	if role == pgcluster.RolePrimary && rc.state.get().Recruited != o.Stamp.Epoch {
+		_, err = rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch })
 	}
 	return err
 }
@@ -71,15 +71,15 @@ func (a *recruiter) stopInOrder(ctx context.Context, o pgcluster.Order) error {
 // postmaster take a while longer, and so do clients that are refused a connection meanwhile, which
 // need not delay a switchover. Whatever keeps this from succeeding is left to the caller, which
 // waits for the end.
-func (a *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
-	s := a.running()
+func (rc *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
+	s := rc.postmaster.Server()
 	if s == nil {
 		return nil
 	}
-	if done, err := a.handOver(ctx, s, o); done || err != nil {
+	if done, err := rc.handOver(ctx, s, o); done || err != nil {
 		return err
 	}
-	down, err := wal.IsShutDown(a.p.data)
+	down, err := wal.IsShutDown(rc.paths.data)
 	if err != nil || down { // it has not written yet that it is in production
 		return err
 	}
@@ -95,31 +95,31 @@ func (a *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
 			return false, postmaster.ErrGone
 		default:
 		}
-		return wal.IsShutDown(a.p.data)
+		return wal.IsShutDown(rc.paths.data)
 	})
 	if err != nil {
 		return ctx.Err()
 	}
-	d, err := a.inspect(ctx)
+	d, err := rc.storage.inspect(ctx)
 	if err != nil || d.role != pgcluster.RolePrimary || !d.known {
 		return ctx.Err()
 	}
-	if _, err := a.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err != nil {
+	if _, err := rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err != nil {
 		return err
 	}
-	a.publishShut(s, d.position)
+	rc.publishShut(s, d.position)
 	return nil
 }
 
 // publishShut reports that s has written its last, at end, before its processes are gone.
-func (a *recruiter) publishShut(s *postmaster.Server, end pgcluster.Position) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.running() != s {
+func (rc *recruiter) publishShut(s *postmaster.Server, end pgcluster.Position) {
+	rc.publisher.mu.Lock()
+	defer rc.publisher.mu.Unlock()
+	if rc.postmaster.Server() != s {
 		return
 	}
-	a.postmaster.Outdate() // a probe that is under way saw the living
-	a.publishLocked(func(r *pgcluster.Report) {
+	rc.postmaster.Outdate() // a probe that is under way saw the living
+	rc.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Process, r.Ending = pgcluster.ProcessStopped, true
 		r.Position, r.PositionKnown = end, true
 	})
@@ -127,36 +127,36 @@ func (a *recruiter) publishShut(s *postmaster.Server, end pgcluster.Position) {
 
 // roleStopped returns what the data would start as. Who has just seen the server's clean
 // end need not read it all again: a switchover waits for this.
-func (a *recruiter) roleStopped(ctx context.Context) (pgcluster.Role, error) {
-	if r := a.Report(); r.Process == pgcluster.ProcessStopped && r.PositionKnown {
+func (rc *recruiter) roleStopped(ctx context.Context) (pgcluster.Role, error) {
+	if r := rc.publisher.Report(); r.Process == pgcluster.ProcessStopped && r.PositionKnown {
 		return r.Role, nil
 	}
-	d, err := a.inspect(ctx)
+	d, err := rc.storage.inspect(ctx)
 	return d.role, err
 }
 
 // drain gives transactions that have written a moment to end. It closes the gate to others
 // only if that takes longer than most do: every session has to hear of that.
-func (a *recruiter) drain(ctx context.Context) error {
-	a.step("letting transactions end")
-	if ended, err := a.writersEnd(ctx, shortDrain); err != nil || ended {
+func (rc *recruiter) drain(ctx context.Context) error {
+	rc.publisher.step("letting transactions end")
+	if ended, err := rc.writersEnd(ctx, shortDrain); err != nil || ended {
 		return err
 	}
-	if err := a.conf.apply(func(s *settings) { s.Writable = false }); err != nil {
+	if err := rc.conf.apply(func(s *settings) { s.Writable = false }); err != nil {
 		return err
 	}
-	_, err := a.writersEnd(ctx, a.o.limits.drain)
+	_, err := rc.writersEnd(ctx, rc.limits.drain)
 	return err
 }
 
 // writersEnd waits, but no longer than d, until there is a moment without a transaction that
 // has written.
-func (a *recruiter) writersEnd(ctx context.Context, d time.Duration) (bool, error) {
+func (rc *recruiter) writersEnd(ctx context.Context, d time.Duration) (bool, error) {
 	bounded, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	err := until(bounded, 5*time.Millisecond, func(context.Context) (bool, error) {
 		var writers int
-		err := a.queryRow(ctx, `
+		err := rc.work.queryRow(ctx, `
 SELECT count(*) FROM pg_stat_activity
 WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL AND pid <> pg_backend_pid()
   AND application_name <> 'xpd_agent'`, &writers)
@@ -172,12 +172,12 @@ WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL AND pid <> pg_
 // confirmed all of its WAL, which some do seconds later or never, and a stop that takes too
 // long is no clean one. What they have not confirmed is kept, and their slot does
 // not outlive a change of primary anyway.
-func (a *server) endDecoding(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, a.o.limits.drain)
+func (sv *server) endDecoding(ctx context.Context) error {
+	bounded, cancel := context.WithTimeout(ctx, sv.limits.drain)
 	defer cancel()
 	err := until(bounded, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var readers int
-		err := a.queryRow(ctx, `
+		err := sv.work.queryRow(ctx, `
 SELECT count(pg_terminate_backend(active_pid)) FROM pg_replication_slots
 WHERE slot_type = 'logical' AND active_pid IS NOT NULL`, &readers)
 		return readers == 0, err

@@ -18,19 +18,19 @@ type stopped struct {
 
 // inspect reads the data directory. Without one, the role is RoleNone; so it is
 // with half a rewind, which is neither what it was nor what it would become.
-func (a *node) inspect(ctx context.Context) (stopped, error) {
-	if !a.data.Whole() {
+func (sg *storage) inspect(ctx context.Context) (stopped, error) {
+	if !sg.data.Whole() {
 		return stopped{role: pgcluster.RoleNone}, nil
 	}
-	c, err := wal.ReadControl(ctx, a.o.BinDir, a.p.data)
+	c, err := wal.ReadControl(ctx, sg.binDir, sg.paths.data)
 	if err != nil {
 		return stopped{}, err
 	}
-	d := stopped{role: a.roleOf(c), control: c}
-	if d.lineage, err = a.p.wal().Lineage(c.Newest()); err != nil {
+	d := stopped{role: sg.roleOf(c), control: c}
+	if d.lineage, err = sg.paths.wal().Lineage(c.Newest()); err != nil {
 		return stopped{}, err
 	}
-	if d.position, d.known, err = a.p.wal().End(c); err != nil {
+	if d.position, d.known, err = sg.paths.wal().End(c); err != nil {
 		return stopped{}, err
 	}
 	return d, nil
@@ -39,27 +39,27 @@ func (a *node) inspect(ctx context.Context) (stopped, error) {
 // roleOf returns what the data would start as. A promotion removes standby.signal
 // before it records the new timeline; what dies in between must go on as the
 // standby it was, or it would be a primary on the old timeline.
-func (a *node) roleOf(c wal.Control) pgcluster.Role {
-	if exists(a.p.standbySignal()) || c.Recovering() {
+func (sg *storage) roleOf(c wal.Control) pgcluster.Role {
+	if exists(sg.paths.standbySignal()) || c.Recovering() {
 		return pgcluster.RoleStandby
 	}
 	return pgcluster.RolePrimary
 }
 
 // saveDiverged keeps the WAL that only this node has.
-func (a *node) saveDiverged(ctx context.Context, upstream pgcluster.Lineage) error {
-	d, err := a.inspect(ctx)
+func (sg *storage) saveDiverged(ctx context.Context, upstream pgcluster.Lineage) error {
+	d, err := sg.inspect(ctx)
 	if err != nil {
 		return err
 	}
-	if err := a.diverged.Save(ctx, a.p.wal(), d.control, upstream); err != nil {
+	if err := sg.diverged.Save(ctx, sg.paths.wal(), d.control, upstream); err != nil {
 		return err
 	}
-	a.reportSetAside()
+	sg.reportSetAside()
 	return nil
 }
 
-func (a *node) reportSetAside() {
-	kept := a.diverged.Kept()
-	a.publish(func(r *pgcluster.Report) { r.SetAside = kept })
+func (sg *storage) reportSetAside() {
+	kept := sg.diverged.Kept()
+	sg.publisher.publish(func(r *pgcluster.Report) { r.SetAside = kept })
 }

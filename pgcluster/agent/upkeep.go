@@ -4,16 +4,36 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
+
+// caretaker does the routine checks of a running server, whatever the order is.
+type caretaker struct {
+	paths      paths
+	state      *stateFile
+	publisher  *publisher
+	orders     *orders
+	dialer     *dialer
+	choices    *pgconf.Choices
+	guard      *pgconf.Guard
+	conf       *configuration
+	roles      *roles
+	postmaster *postmaster.Postmaster
+	archive    *archive.Archive
+	server     *server
+	takeover   *takeover
+	log        *slog.Logger
+}
 
 const (
 	upkeepInterval = 2 * time.Second
@@ -23,7 +43,7 @@ const (
 
 // lookAfter watches over what changes rarely, and undoes what nobody may change,
 // until ctx ends. It has its own connection and holds up neither probes nor orders.
-func (a *Agent) lookAfter(ctx context.Context) {
+func (ct *caretaker) lookAfter(ctx context.Context) {
 	var l lookout
 	defer func() { l.close(ctx) }()
 	for {
@@ -32,11 +52,11 @@ func (a *Agent) lookAfter(ctx context.Context) {
 			return
 		case <-time.After(upkeepInterval):
 		}
-		a.guard.Changes.Forget(time.Now())
-		a.conf.undoEdits()
-		err := a.look(ctx, &l)
+		ct.guard.Changes.Forget(time.Now())
+		ct.conf.undoEdits()
+		err := ct.look(ctx, &l)
 		if err != nil && ctx.Err() == nil {
-			a.log.DebugContext(ctx, "settings not looked at, will retry", "error", err)
+			ct.log.DebugContext(ctx, "settings not looked at, will retry", "error", err)
 		}
 	}
 }
@@ -57,67 +77,67 @@ func (l *lookout) close(ctx context.Context) {
 	}
 }
 
-func (a *Agent) look(ctx context.Context, l *lookout) error {
-	if a.foreign() {
-		return a.takeover.lookAtForeign(ctx)
+func (ct *caretaker) look(ctx context.Context, l *lookout) error {
+	if ct.takeover.foreign() {
+		return ct.takeover.lookAtForeign(ctx)
 	}
-	s := a.running()
+	s := ct.postmaster.Server()
 	if l.conn != nil && (s != l.of || l.conn.IsClosed()) {
 		l.close(ctx)
 	}
-	r := a.Report()
+	r := ct.publisher.Report()
 	if s == nil || !r.Running() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
 	if l.conn == nil {
-		conn, err := a.connect(ctx)
+		conn, err := ct.dialer.connect(ctx)
 		if err != nil {
 			return err
 		}
 		l.conn, l.of = conn, s
 	}
-	if err := errors.Join(a.lookAtCrowd(ctx, l.conn), a.lookOver(ctx, l.conn)); err != nil {
+	if err := errors.Join(ct.lookAtCrowd(ctx, l.conn), ct.lookOver(ctx, l.conn)); err != nil {
 		return err
 	}
-	if err := a.lookAhead(ctx, l, r.Role); err != nil {
+	if err := ct.lookAhead(ctx, l, r.Role); err != nil {
 		return err
 	}
 	if time.Since(l.sized) >= sizeInterval {
 		l.sized = time.Now() // once for each interval, even if it takes too long
-		if err := a.measure(ctx, l.conn); err != nil {
+		if err := ct.measure(ctx, l.conn); err != nil {
 			return err
 		}
 	}
 	if r.Role != pgcluster.RolePrimary {
 		l.roles = time.Time{}
-		a.publish(func(r *pgcluster.Report) { r.Weak = nil }) // that was another time
+		ct.publisher.publish(func(r *pgcluster.Report) { r.Weak = nil }) // that was another time
 		return nil
 	}
 	if time.Since(l.roles) < rolesInterval {
 		return nil
 	}
 	l.roles = time.Now()
-	weak, err := a.guard.UndoRoles(ctx, l.conn, func() bool {
-		st := a.state.get() // before clients may write, the node's WAL is not ours to add to
+	weak, err := ct.guard.UndoRoles(ctx, l.conn, func() bool {
+		st := ct.state.get() // before clients may write, the node's WAL is not ours to add to
 		return st.Open != 0 && st.Open == st.Led
 	})
 	if err == nil {
-		a.publish(func(r *pgcluster.Report) { r.Weak = weak })
+		ct.publisher.publish(func(r *pgcluster.Report) { r.Weak = weak })
 	}
 	return err
 }
 
 // lookOver looks at the settings and slots of a server that answers.
-func (a *Agent) lookOver(ctx context.Context, conn *pgx.Conn) error {
-	if err := a.guard.Undo(ctx, conn); err != nil {
+func (ct *caretaker) lookOver(ctx context.Context, conn *pgx.Conn) error {
+	if err := ct.guard.Undo(ctx, conn); err != nil {
 		return err
 	}
-	if served, err := a.choices.Prove(ctx, conn); err != nil {
+	if served, err := ct.choices.Prove(ctx, conn); err != nil {
 		return err
 	} else if served != nil {
-		if _, err := a.save(func(s *saved) { s.Proven = served }); err != nil {
+		if _, err := ct.state.save(func(s *saved) { s.Proven = served }); err != nil {
 			return err
 		}
 	}
@@ -134,11 +154,11 @@ func (a *Agent) lookOver(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return err
 	}
-	archive, err := a.archive.Look(ctx, conn)
+	archive, err := ct.archive.Look(ctx, conn)
 	if err != nil {
 		return err
 	}
-	a.publish(func(r *pgcluster.Report) {
+	ct.publisher.publish(func(r *pgcluster.Report) {
 		r.LogicalSlots, r.Slots, r.Archive = logical, holding, archive
 		pending.Report(r)
 	})
@@ -148,7 +168,7 @@ func (a *Agent) lookOver(ctx context.Context, conn *pgx.Conn) error {
 const sizeSQL = "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"
 
 // measure reports how much there is to clone, on the disk of the data.
-func (a *Agent) measure(ctx context.Context, conn *pgx.Conn) error {
+func (ct *caretaker) measure(ctx context.Context, conn *pgx.Conn) error {
 	var size int64
 	if err := conn.QueryRow(ctx, sizeSQL).Scan(&size); err != nil {
 		return fmt.Errorf("measure the databases: %w", err)
@@ -158,11 +178,11 @@ func (a *Agent) measure(ctx context.Context, conn *pgx.Conn) error {
 		return fmt.Errorf("measure the databases: %w", err)
 	}
 	for _, t := range spaces {
-		if device(t.From) != device(a.p.data) {
+		if device(t.From) != device(ct.paths.data) {
 			size -= int64(t.Bytes) //nolint:gosec // PostgreSQL counts in int64
 		}
 	}
-	a.publish(func(r *pgcluster.Report) { r.DataBytes = uint64(max(0, size)) })
+	ct.publisher.publish(func(r *pgcluster.Report) { r.DataBytes = uint64(max(0, size)) })
 	return nil
 }
 

@@ -42,10 +42,10 @@ func walRoom(disks []pgcluster.Disk) uint64 {
 
 // shedWAL has a standby let go of WAL at once when its disk could not hold as much again. It
 // would do so only after as much time as its primary takes between two checkpoints.
-func (a *Agent) shedWAL(ctx context.Context) error {
+func (k *slotKeeper) shedWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*fastStop)
 	defer cancel()
-	conn, err := a.connect(ctx)
+	conn, err := k.dialer.connect(ctx)
 	if err != nil {
 		return err
 	}
@@ -54,10 +54,10 @@ func (a *Agent) shedWAL(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := a.Report()
+	r := k.publisher.Report()
 	held := r.Replayed - min(r.Replayed, redo)
 	tight := func(d pgcluster.Disk) bool { return d.Use != "state" && pgcluster.LSN(d.Free) < held }
-	if !slices.ContainsFunc(a.disks(), tight) {
+	if !slices.ContainsFunc(k.storage.disks(), tight) {
 		return nil
 	}
 	if _, err := conn.Exec(ctx, "CHECKPOINT"); err != nil {

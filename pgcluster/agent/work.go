@@ -93,3 +93,11 @@ func (w *work) awaitReload(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (w *work) recovering(ctx context.Context) (bool, error) {
+	var b bool
+	if err := w.queryRow(ctx, "SELECT pg_is_in_recovery()", &b); err != nil {
+		return false, fmt.Errorf("ask for the role: %w", err)
+	}
+	return b, nil
+}

@@ -1,0 +1,162 @@
+package agent
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
+	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
+)
+
+// parts is everything that an agent is made of, while it is put together. No part gets all of it.
+type parts struct {
+	paths      paths
+	owner      atomicfile.Owner
+	data       datadir.Dir
+	diverged   wal.Diverged
+	state      *stateFile
+	publisher  *publisher
+	orders     *orders
+	roster     *roster
+	dialer     *dialer
+	work       *work
+	rules      *ruleSessions
+	choices    *pgconf.Choices
+	guard      *pgconf.Guard
+	conf       *configuration
+	roles      *roles
+	postmaster *postmaster.Postmaster
+	tools      *tools
+	storage    *storage
+	archive    *archive.Archive
+	slots      *slots.Slots
+	slotKeeper *slotKeeper
+	observer   *observer
+	server     *server
+	leader     *leader
+	recruiter  *recruiter
+	joiner     *joiner
+	takeover   *takeover
+	caretaker  *caretaker
+	monitor    *monitor
+}
+
+// assemble makes the parts from the bottom up. One that needs a later part gets a function.
+func (p *parts) assemble(o Options) *Agent {
+	p.makeBase(o)
+	p.makeConfiguration(o)
+	p.makeServer(o)
+	p.leader = &leader{
+		owner: p.owner, data: p.data, state: p.state, publisher: p.publisher, dialer: p.dialer, work: p.work, rules: p.rules,
+		choices: p.choices, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, tools: p.tools,
+		storage: p.storage, slots: p.slots, observer: p.observer, server: p.server, log: o.Logger, barriers: make(chan barrier, 1),
+	}
+	p.recruiter = &recruiter{
+		limits: o.limits, paths: p.paths, data: p.data, state: p.state, publisher: p.publisher, work: p.work, conf: p.conf,
+		postmaster: p.postmaster, storage: p.storage, observer: p.observer, server: p.server, log: o.Logger,
+	}
+	p.joiner = &joiner{
+		self: o.Node, binDir: o.BinDir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, state: p.state,
+		publisher: p.publisher, roster: p.roster, dialer: p.dialer, work: p.work, choices: p.choices, conf: p.conf,
+		postmaster: p.postmaster, tools: p.tools, storage: p.storage, archive: p.archive, slotKeeper: p.slotKeeper,
+		observer: p.observer, server: p.server, log: o.Logger,
+	}
+	p.takeover = &takeover{
+		binDir: o.BinDir, adopt: o.Adopt, paths: p.paths, owner: p.owner, data: p.data, state: p.state, publisher: p.publisher,
+		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, server: p.server, log: o.Logger,
+	}
+	p.caretaker = &caretaker{
+		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
+		guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, archive: p.archive, server: p.server,
+		takeover: p.takeover, log: o.Logger,
+	}
+	p.monitor = &monitor{publisher: p.publisher, dialer: p.dialer, postmaster: p.postmaster, log: o.Logger}
+	return &Agent{
+		self: o.Node, binDir: o.BinDir, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
+		publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work, rules: p.rules,
+		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
+		slotKeeper: p.slotKeeper, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
+		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, log: o.Logger,
+	}
+}
+
+func (p *parts) makeBase(o Options) {
+	p.publisher = newPublisher(o.Node, newMetrics(o.Registry))
+	p.state.get().report(&p.publisher.report)
+	// The newest state, not the one just saved: two savers may publish in either order.
+	p.state.onSave = func() { p.publisher.publish(func(r *pgcluster.Report) { p.state.get().report(r) }) }
+	p.orders = &orders{state: p.state, publisher: p.publisher, wake: make(chan struct{}, 1)}
+	p.postmaster = postmaster.New(p.paths.place(o, p.owner.Credential), o.Logger)
+	p.data = datadir.Dir{Path: p.paths.data, Mark: filepath.Join(p.paths.pg, "rewind.in-progress"), Node: o.Node, Owner: p.owner}
+	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
+	p.storage = &storage{
+		binDir: o.BinDir, paths: p.paths, owner: p.owner, data: p.data, diverged: p.diverged, publisher: p.publisher,
+		postmaster: p.postmaster, log: o.Logger,
+	}
+}
+
+func (p *parts) makeConfiguration(o Options) {
+	n := o.node(p.paths)
+	p.choices = pgconf.New(pgconf.Options{
+		Node: n, Data: p.paths.data, BinDir: o.BinDir, Trial: p.paths.trial(), Files: p.owner, Log: o.Logger,
+		Saved: func() pgconf.Saved { return p.state.get().Saved },
+		Program: func(ctx context.Context, name string, args ...string) error {
+			return p.tools.runTool(ctx, "", name, args...)
+		},
+	})
+	p.tools = &tools{binDir: o.BinDir, paths: p.paths, owner: p.owner, choices: p.choices}
+	p.roster = &roster{self: o.Node, choices: p.choices}
+	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, known: p.roster.member}
+	p.conf = &configuration{
+		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, choices: p.choices, certs: o.TLS,
+		files: pgconf.NewFiles(n.Dir, p.owner, o.Logger), room: func() uint64 { return walRoom(p.storage.disks()) },
+		state: p.state, initial: o.Initial, unprove: func() { p.rules.setProof(proof{}) }, log: o.Logger, again: make(chan struct{}, 1),
+	}
+	p.guard = &pgconf.Guard{
+		Names: n.Guarded(), Log: o.Logger,
+		Changes: pgconf.NewChanges(func(list []string) { p.publisher.publish(func(r *pgcluster.Report) { r.Overrides = list }) }),
+		Reload: func(withoutRule bool) error {
+			return p.conf.apply(func(s *settings) { s.Arming = s.Arming || withoutRule })
+		},
+		Detour: func() {
+			if srv := p.postmaster.Server(); srv != nil {
+				p.recruiter.tampered.Store(srv)
+			}
+		},
+	}
+	p.roles = newRoles(o, p.guard.Changes)
+}
+
+func (p *parts) makeServer(o Options) {
+	p.work = &work{open: p.dialer.connect, server: p.postmaster.Server, told: &p.conf.told}
+	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, undone: p.guard.Undone}
+	p.slots = &slots.Slots{
+		Node: o.Node, Peers: p.roster.peers, Standby: p.orders.retains, Within: p.dialer.within,
+		Data: p.paths.data, Owner: p.owner, Log: o.Logger,
+	}
+	p.slotKeeper = &slotKeeper{
+		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
+		storage: p.storage, slots: p.slots, log: o.Logger,
+	}
+	p.archive = &archive.Archive{
+		Data: p.paths.data, Left: filepath.Join(p.paths.pg, "unarchived"), Owner: p.owner,
+		Environ: func() []string { return p.choices.Adopted().Variables() },
+		Running: func() bool { return p.publisher.Report().Running() },
+		Local:   p.dialer.askLocal, Primary: p.slotKeeper.askPrimary, Log: o.Logger,
+	}
+	p.observer = &observer{
+		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work,
+		rules: p.rules, postmaster: p.postmaster,
+	}
+	p.server = &server{
+		binDir: o.BinDir, limits: o.limits, paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
+		rules: p.rules, choices: p.choices, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster,
+		storage: p.storage, slotKeeper: p.slotKeeper, observer: p.observer, log: o.Logger,
+	}
+}
