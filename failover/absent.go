@@ -73,7 +73,7 @@ func (s State) absent(id pgcluster.NodeID) bool { _, ok := s.Absent[id]; return 
 // leftOut returns the nodes that people have the cluster do without, in order.
 func (s State) leftOut() []pgcluster.NodeID {
 	if len(s.Absent) == 0 {
-		return nil // nearly always, and every Step asks
+		return nil // nearly always, and every decision asks
 	}
 	return slices.Sorted(maps.Keys(s.Absent))
 }

@@ -151,14 +151,14 @@ func TestStep_reclone(t *testing.T) {
 				> n3 follow e1 n1`,
 		},
 	})
-	if s, _ := failover.Step(steadyWith(durable(1, "n2"), takenBack), see(only(streams), standby("n2"), standby("n3", told)), policy); len(s.Absent) != 1 {
+	if s, _ := failover.Decide(steadyWith(durable(1, "n2"), takenBack), see(only(streams), standby("n2"), standby("n3", told)), policy); len(s.Absent) != 1 {
 		t.Error("a cancelled reclone has ended before the node said so")
 	}
-	s, _ := failover.Step(steadyWith(durable(1, "n2"), anew), see(only(streams), standby("n2"), standby("n3", made)), policy)
+	s, _ := failover.Decide(steadyWith(durable(1, "n2"), anew), see(only(streams), standby("n2"), standby("n3", made)), policy)
 	if len(s.Absent) != 0 {
 		t.Errorf("absent %v, want nobody", s.Absent)
 	}
-	next, _ := failover.Step(s, see(only(streams), standby("n2"), standby("n3", made)), policy)
+	next, _ := failover.Decide(s, see(only(streams), standby("n2"), standby("n3", made)), policy)
 	if !next.Sync.Durable.Has("n3") {
 		t.Errorf("sync set %s, want n3 in it", next.Sync.Durable)
 	}

@@ -1,7 +1,7 @@
 // Package failover decides which node is primary of a PostgreSQL cluster, which standbys
 // it waits for before it acknowledges a commit, and how the role moves.
 //
-// It is a pure state machine. Step reads the State that Raft agreed on and a View
+// It is a pure state machine. Decide reads the State that Raft agreed on and a View
 // of the nodes and returns the next State and the orders that follow from it. It
 // does no I/O, starts no goroutine and reads no clock, so that tests and a
 // simulator drive every path. The driver (failover/controller) saves a changed
@@ -9,12 +9,13 @@
 //
 // # Where things are
 //
-//	step.go        Step, and the phases that most operations share
+//	step.go        Decide, and the phases that most operations share
 //	layers.go      into which layers the rules are divided
 //	evidence.go    is the primary lost, and for how long does a failover wait (cooldown.go)?
 //	choose.go      which node takes its place?
 //	syncset.go     which standbys do commits wait for?
 //	rejoin.go      how do the others follow?
+//	trial*.go      AdvanceTrial: trials of settings, which are no part of Decide
 //	request_*.go   what people ask for, and why it is refused
 //	assess*.go     the facts that people are told; plan*.go what a change of primary would do
 //

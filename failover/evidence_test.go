@@ -162,7 +162,7 @@ func TestStep_evidence(t *testing.T) {
 
 func TestStep_keepsTheEvidence(t *testing.T) {
 	t.Parallel()
-	s, _ := failover.Step(steady(), silent(see(standby("n2", deaf), standby("n3", cut)), primary(), 2*time.Second), policy)
+	s, _ := failover.Decide(steady(), silent(see(standby("n2", deaf), standby("n3", cut)), primary(), 2*time.Second), policy)
 	want := []string{"n1: no report for 2s", "n2: heard n1 5s ago", "n3: running as standby, does not stream from n1"}
 	if diff := cmp.Diff(want, s.Op.Evidence); diff != "" {
 		t.Errorf("evidence (-want +got):\n%s", diff)
@@ -209,9 +209,9 @@ func TestStep_cooldown(t *testing.T) {
 			for _, s := range tt.ago {
 				v.Opened = append(v.Opened, v.Now-time.Duration(s)*time.Second)
 			}
-			s, _ := failover.Step(steady(), v, policy)
+			s, _ := failover.Decide(steady(), v, policy)
 			if waits := s.Op == nil; waits != tt.waits {
-				t.Errorf("Step() waits: %t, want %t", waits, tt.waits)
+				t.Errorf("Decide() waits: %t, want %t", waits, tt.waits)
 			}
 			if held := failover.Explain(steady(), v, policy).Held != ""; held != tt.waits {
 				t.Errorf("Explain() says that a failover is held back: %t, want %t", held, tt.waits)

@@ -95,7 +95,7 @@ func TestForceFailover_givesUpWhatOthersHave(t *testing.T) {
 		t.Fatalf("operation %+v, access %s", s.Op, s.Primary.Access)
 	}
 	v.Reports["n2"] = failover.Observation{Report: standby("n2", at(80), pledged(4), func(r *pgcluster.Report) { r.Followed = 2 }), At: v.Now}
-	s, _ = failover.Step(s, waited(v, 3*time.Second), policy)
+	s, _ = failover.Decide(s, waited(v, 3*time.Second), policy)
 	want := failover.DataLoss{
 		Has: pgcluster.Position{Timeline: 1, LSN: 80}, Known: pgcluster.Position{Timeline: 2, LSN: 120},
 		Bytes: 40, For: 4 * time.Second,
@@ -116,7 +116,7 @@ func TestForceFailover_givesUpWhatOthersHave(t *testing.T) {
 		r.Led, r.Pledged.Epoch, r.Barrier, r.Senders = 4, 4, 0, nil
 		r.Lineage = pgcluster.Lineage{{Parent: 1, At: 80, Child: 2}}
 	})
-	_, orders := failover.Step(s, see(led, standby("n1", pledged(4), onTimeline2(3))), policy)
+	_, orders := failover.Decide(s, see(led, standby("n1", pledged(4), onTimeline2(3))), policy)
 	recloned := false
 	for _, o := range orders {
 		recloned = recloned || o.Node == "n1" && o.Kind == pgcluster.OrderFollow && o.Reclone
@@ -135,11 +135,11 @@ func TestStep_forcedOpensAlone(t *testing.T) {
 	lonely := func(change ...change) failover.View {
 		return waited(see(promoted(append(change, func(r *pgcluster.Report) { r.Senders = nil })...)), 2*time.Second)
 	}
-	s, _ = failover.Step(s, lonely(func(r *pgcluster.Report) { r.SyncNames, r.Barrier = "ANY 1 (n1, n3)", 0 }), policy)
+	s, _ = failover.Decide(s, lonely(func(r *pgcluster.Report) { r.SyncNames, r.Barrier = "ANY 1 (n1, n3)", 0 }), policy)
 	if s.Op == nil || s.Op.Sync.K != 0 {
 		t.Fatalf("operation %+v, want k = 0, for nobody else is there", s.Op)
 	}
-	s, _ = failover.Step(s, lonely(func(r *pgcluster.Report) { r.SyncNames, r.Order.SyncSeq = "", s.Sync.Seq }), policy)
+	s, _ = failover.Decide(s, lonely(func(r *pgcluster.Report) { r.SyncNames, r.Order.SyncSeq = "", s.Sync.Seq }), policy)
 	if s.Op != nil || s.Primary.Node != "n2" || s.Primary.Access != failover.AccessOpen {
 		t.Fatalf("operation %+v of %s, want it open", s.Op, s.Primary.Node)
 	}
@@ -158,7 +158,7 @@ func TestStep_forcedLoss(t *testing.T) {
 	s.Op.Epoch, s.Op.Tried, s.Floor = 3, []pgcluster.NodeID{"n2"}, given.Has
 	s.Op.Forced.Loss = &given
 
-	back, _ := failover.Step(s, waited(see(primary(stopped, pledged(3))), time.Second), policy)
+	back, _ := failover.Decide(s, waited(see(primary(stopped, pledged(3))), time.Second), policy)
 	if back.Op.To != "n1" || back.Op.Forced != nil {
 		t.Errorf("%q is promoted with %+v, want n1, which has everything", back.Op.To, back.Op.Forced)
 	}
@@ -168,10 +168,10 @@ func TestStep_forcedLoss(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if enough, _ := failover.Step(other, see(standby("n3", pledged(3), at(60))), policy); enough.Op.To != "n3" || enough.Op.Forced.Loss == nil {
+	if enough, _ := failover.Decide(other, see(standby("n3", pledged(3), at(60))), policy); enough.Op.To != "n3" || enough.Op.Forced.Loss == nil {
 		t.Errorf("%q is promoted with %+v, want n3, and the loss that made it good enough", enough.Op.To, enough.Op.Forced)
 	}
-	next, _ := failover.Step(other, waited(v, 3*time.Second), policy)
+	next, _ := failover.Decide(other, waited(v, 3*time.Second), policy)
 	want := failover.DataLoss{Has: pgcluster.Position{Timeline: 1, LSN: 40}, Known: given.Known, Bytes: 60, For: -1}
 	if next.Op.To != "n3" || next.Op.Forced == nil {
 		t.Fatalf("operation %+v, want n3 promoted", next.Op)

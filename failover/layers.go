@@ -28,7 +28,7 @@ type draft struct {
 // upkeep has standbys follow an open primary, and commits wait for those that do.
 type upkeep struct{ draft }
 
-// decision is one run of Step: it begins operations, and takes them from phase to phase.
+// decision is one run of Decide: it begins operations, and takes them from phase to phase.
 type decision struct{ upkeep }
 
 // request is something that people ask for. Its methods say why it is refused.

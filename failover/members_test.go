@@ -223,7 +223,7 @@ func TestRemoveMember_dead(t *testing.T) {
 	}
 	var kinds []string
 	for range 20 {
-		next, orders := failover.Step(s, v, policy)
+		next, orders := failover.Decide(s, v, policy)
 		for _, o := range orders {
 			if o.Kind == pgcluster.OrderLead { // carried out at once
 				up.SyncNames, up.Order.SyncSeq = o.Sync.Names(), o.SyncSeq
@@ -248,16 +248,16 @@ func TestStep_leavingIsPromotedAtLast(t *testing.T) {
 	t.Parallel()
 	s := with(failing(failover.PhaseRecruit), tagged(map[int]pgcluster.Member{2: {Leaving: true}}))
 	v := see(standby("n2", pledged(2), at(101)), standby("n3", pledged(2)))
-	if next, _ := failover.Step(s, v, policy); next.Op.Phase != failover.PhaseRecruit {
+	if next, _ := failover.Decide(s, v, policy); next.Op.Phase != failover.PhaseRecruit {
 		t.Errorf("phase %s at once, want %s", next.Op.Phase, failover.PhaseRecruit)
 	}
-	next, _ := failover.Step(s, waited(v, time.Second), policy)
+	next, _ := failover.Decide(s, waited(v, time.Second), policy)
 	if next.Op.To != "n2" {
 		t.Fatalf("%q is promoted, want n2", next.Op.To)
 	}
 	next.Op.Phase = failover.PhaseBarrier
 	next.Sync.Seq = 1
-	opened, _ := failover.Step(next, see(promoted(func(r *pgcluster.Report) { r.SyncNames = next.Op.Sync.Names() })), policy)
+	opened, _ := failover.Decide(next, see(promoted(func(r *pgcluster.Report) { r.SyncNames = next.Op.Sync.Names() })), policy)
 	if m, _ := opened.Member("n2"); m.Leaving || opened.Primary.Node != "n2" || opened.Op != nil {
 		t.Errorf("%+v of %+v, want n2 open and staying", m, opened.Primary)
 	}

@@ -38,7 +38,7 @@ func TestStep_noLeader(t *testing.T) {
 			st.History = tt.past
 			v := see(tt.reports...)
 			v.Wall = noon
-			next, _ := failover.Step(st, v, policy)
+			next, _ := failover.Decide(st, v, policy)
 			got := ""
 			for _, e := range next.History[len(tt.past):] {
 				if e.Kind == "no leader" {
@@ -48,7 +48,7 @@ func TestStep_noLeader(t *testing.T) {
 			if (got == "") != (tt.want == "") || !strings.HasPrefix(got, tt.want) {
 				t.Errorf("recorded %q, want %q", got, tt.want)
 			}
-			again, _ := failover.Step(next, v, policy)
+			again, _ := failover.Decide(next, v, policy)
 			if len(again.History) != len(next.History) {
 				t.Errorf("recorded twice: %+v", again.History)
 			}

@@ -119,7 +119,7 @@ func TestSetPause(t *testing.T) {
 
 func TestStep_pauseEndsInTheHistory(t *testing.T) {
 	t.Parallel()
-	s, _ := failover.Step(until(noon, steady()), clock(see(primary(), standby("n2"), standby("n3"))), policy)
+	s, _ := failover.Decide(until(noon, steady()), clock(see(primary(), standby("n2"), standby("n3"))), policy)
 	if s.Paused != nil || eventKinds(s) != "resume" {
 		t.Errorf("paused %v, history %s", s.Paused, eventKinds(s))
 	}

@@ -108,7 +108,7 @@ func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
 	out.Epoch, out.From = d.s.Op.Epoch, d.s.Op.From
 	out.Quorum, out.Of = s.Sync.Durable.Quorum(), s.Sync.Durable.Members
 	// Those that pledged already may be enough: then the others are not waited for.
-	next, orders := Step(d.s, d.v, p)
+	next, orders := Decide(d.s, d.v, p)
 	d.orders = orders
 	done := plan(next, d.v, p)
 	if next.Op.To != "" {
@@ -173,7 +173,7 @@ func (d *planning) decided() planning {
 	for _, since := range []time.Duration{d.v.PhaseSince, d.v.Now - d.p.RecruitWait} {
 		v := d.v
 		v.PhaseSince = min(v.PhaseSince, since)
-		next, _ := Step(d.s, v, d.p)
+		next, _ := Decide(d.s, v, d.p)
 		if next.Op != nil && next.Op.Phase != PhaseRecruit {
 			d.v = v
 			return plan(next, v, d.p)
@@ -248,7 +248,7 @@ func (d *planning) planForced(s State, v View, to pgcluster.NodeID) *PlanForced 
 	}
 	later, unread := d.v.started(d.recruits())
 	later.PhaseSince = d.v.Now - max(d.p.Lease, d.p.RecruitWait)
-	if next, _ = Step(next, later, d.p); next.Op.To == "" {
+	if next, _ = Decide(next, later, d.p); next.Op.To == "" {
 		if out.Refused == "" {
 			out.Refused = "no node that is there could be promoted"
 		}

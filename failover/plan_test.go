@@ -216,20 +216,20 @@ func TestPlanFailover(t *testing.T) {
 	}
 }
 
-// The plan names whom Step itself chooses, once the orders are carried out.
+// The plan names whom Decide itself chooses, once the orders are carried out.
 func TestPlanFailover_isWhatStepDoes(t *testing.T) {
 	t.Parallel()
 	v := see(primary(crashed), standby("n2", at(100)), standby("n3", at(104)))
 	plan := failover.PlanFailover(steady(), v, policy, "")
-	s, orders := failover.Step(steady(), v, policy)
+	s, orders := failover.Decide(steady(), v, policy)
 	for _, o := range orders {
 		r := v.Reports[o.Node].Report
 		pledged(o.Stamp.Epoch)(&r)
 		v.Reports[o.Node] = failover.Observation{Report: r, At: v.Now}
 	}
-	s, _ = failover.Step(s, v, policy)
+	s, _ = failover.Decide(s, v, policy)
 	if s.Op.To != plan.To || s.Op.Epoch != plan.Epoch || s.Op.Sync.String() != plan.Sync {
-		t.Errorf("Step promotes %s in epoch %d with %s; the plan was %s in %d with %s",
+		t.Errorf("Decide promotes %s in epoch %d with %s; the plan was %s in %d with %s",
 			s.Op.To, s.Op.Epoch, s.Op.Sync, plan.To, plan.Epoch, plan.Sync)
 	}
 }

@@ -14,7 +14,7 @@ func TestState_Removed(t *testing.T) {
 	s, v := steady(), see(primary(), standby("n2"), standby("n3"))
 	s.Members[2].Leaving = true
 	s.Sync.Durable = anyOne("n2")
-	s, _ = failover.Step(s, v, policy)
+	s, _ = failover.Decide(s, v, policy)
 	for range 300 {
 		s.History = append(s.History, failover.Event{Kind: "grow"})[1:]
 	}

@@ -49,7 +49,7 @@ func AddMember(s State, v View, _ Policy, m pgcluster.Member) (State, error) {
 }
 
 // RemoveMember returns the state in which id is on its way out: commits cease to wait
-// for it, whether it is there or not, and Step drops it then. It returns a
+// for it, whether it is there or not, and Decide drops it then. It returns a
 // *RefusedError for the primary, in a pause, and where too few would be left, or stream or
 // vote in Raft at present.
 func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error) {

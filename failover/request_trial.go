@@ -18,9 +18,9 @@ type Wish struct {
 	Reason string
 }
 
-func tryWith(s State, v View, p Policy) trier {
+func tryWith(s State, v View, p Policy) trialRunner {
 	q := ask(s, v, p)
-	return trier{&q}
+	return trialRunner{&q}
 }
 
 // Try returns the state in which settings are tried, as Trial says. It returns a
@@ -60,7 +60,7 @@ func Try(s State, v View, p Policy, w Wish) (State, error) {
 }
 
 // beginTrial records what people had chosen before, and that it begins.
-func (d trier) beginTrial(t Trial) {
+func (d trialRunner) beginTrial(t Trial) {
 	t.ID, t.Began = d.number(), d.v.Wall.UTC().Round(0)
 	if t.Reason == "" {
 		t.Reason = "asked for"
@@ -83,7 +83,7 @@ func (d trier) beginTrial(t Trial) {
 }
 
 // usual returns what Trial.Usual is.
-func (d trier) usual() time.Duration {
+func (d trialRunner) usual() time.Duration {
 	var most time.Duration
 	for _, m := range d.s.Members {
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Requests != nil {
@@ -95,7 +95,7 @@ func (d trier) usual() time.Duration {
 
 // canary returns the standby that is to have settings first, "" in a cluster of one, or why
 // nothing can be tried now.
-func (d trier) canary() (pgcluster.NodeID, string) {
+func (d trialRunner) canary() (pgcluster.NodeID, string) {
 	primary := d.s.Primary.Node
 	switch {
 	case d.s.Trial != nil:

@@ -166,7 +166,7 @@ func (hs *trio) restartAll() {
 	hs.s = s
 	for quiet := 0; quiet < 3; quiet++ {
 		var orders []pgcluster.Order
-		hs.s, orders = failover.Step(hs.s, hs.look(), policy)
+		hs.s, orders = failover.Decide(hs.s, hs.look(), policy)
 		if hs.s.Op != nil || len(orders) > 0 {
 			quiet = -1
 		}

@@ -234,7 +234,7 @@ func TestStep_restartGoesOnAfterThePrimary(t *testing.T) {
 	s.Op.Phase, s.Op.Sync, s.Op.InPlace = failover.PhaseBarrier, anyOne("n2", "n3"), true
 	closed(&s)
 	led := primary(func(r *pgcluster.Report) { r.Led, r.Barrier, r.BarrierAt, r.Pledged.Epoch = 2, 2, 100, 2 })
-	s, _ = failover.Step(s, see(led, standby("n2"), standby("n3")), policy)
+	s, _ = failover.Decide(s, see(led, standby("n2"), standby("n3")), policy)
 	if op := s.Op; s.Primary.Epoch != 2 || op == nil || op.ID != 3 || op.Phase != failover.PhaseRestart || fmt.Sprint(op.Todo) != "[n2 n3]" {
 		t.Fatalf("epoch %d, operation %+v, want the standbys restarted", s.Primary.Epoch, s.Op)
 	}
@@ -243,7 +243,7 @@ func TestStep_restartGoesOnAfterThePrimary(t *testing.T) {
 	second := func(r *pgcluster.Report) {
 		r.Followed, r.Pledged.Epoch, r.Order.Stamp.Epoch, r.Restarted = 2, 2, 2, 3
 	}
-	s, _ = failover.Step(s, see(led, standby("n2", second), standby("n3", second)), policy)
+	s, _ = failover.Decide(s, see(led, standby("n2", second), standby("n3", second)), policy)
 	if s.Op != nil {
 		t.Errorf("operation %+v, want the end", s.Op)
 	}
@@ -314,7 +314,7 @@ func TestStep_restartIsNamed(t *testing.T) {
 	}{{false, "n3"}, {true, "n1"}} {
 		s := rolling("n3", "n3")
 		s.Op.All = tt.all
-		got, _ := failover.Step(s, see(primary(), standby("n2"), standby("n3", restarted)), policy)
+		got, _ := failover.Decide(s, see(primary(), standby("n2"), standby("n3", restarted)), policy)
 		if got.Op != nil || len(got.History) != 1 || got.History[0].Kind != "restart" || got.History[0].Node != tt.want {
 			t.Errorf("all %t: operation %+v, history %+v; want a restart of %s", tt.all, got.Op, got.History, tt.want)
 		}
@@ -341,7 +341,7 @@ func TestNumbers_afterARecovery(t *testing.T) {
 func TestStep_restartRepoints(t *testing.T) {
 	t.Parallel()
 	s := failing(failover.PhasePromote, chose("n2", "n3"), func(op *failover.Operation) { op.Kind = failover.KindRestart })
-	_, orders := failover.Step(s, see(primary(stopped, pledged(2)), standby("n2", leads), standby("n3")), policy)
+	_, orders := failover.Decide(s, see(primary(stopped, pledged(2)), standby("n2", leads), standby("n3")), policy)
 	for _, o := range orders {
 		if o.Node == "n3" && o.Kind == pgcluster.OrderFollow && o.Upstream == "n2" {
 			return

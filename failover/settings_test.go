@@ -119,13 +119,13 @@ func TestStep_versionsThatWereLost(t *testing.T) {
 	has := func(version uint64) change { return func(r *pgcluster.Report) { r.Config = version } }
 	s := steady()
 	s.Settings.Version = 10
-	same, _ := failover.Step(s, see(primary(has(10)), standby("n2", has(9)), standby("n3")), policy)
+	same, _ := failover.Decide(s, see(primary(has(10)), standby("n2", has(9)), standby("n3")), policy)
 	if same.Settings.Version != 10 || len(same.History) > 0 {
 		t.Errorf("version %d, history %v; want version 10 and nothing told", same.Settings.Version, same.History)
 	}
 	v := silent(see(primary(has(10)), standby("n2", has(10))), standby("n3", has(12)), time.Hour)
 	for name, changed := range map[string]func() (failover.State, error){
-		"nothing but time": func() (failover.State, error) { n, _ := failover.Step(s, v, policy); return n, nil },
+		"nothing but time": func() (failover.State, error) { n, _ := failover.Decide(s, v, policy); return n, nil },
 		"settings": func() (failover.State, error) {
 			return failover.Configure(s, v, policy, "", 0, map[string]string{"work_mem": "8MB"})
 		},

@@ -233,7 +233,7 @@ const (
 	maxEpochs  = 200
 )
 
-// clone returns a copy that Step may change: what is behind its pointers, and whole
+// clone returns a copy that the rules may change: what is behind its pointers, and whole
 // slices. To append to one copies it; nobody writes to elements that are there.
 func (s State) clone() State {
 	s.Epochs = slices.Clip(s.Epochs)

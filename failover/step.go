@@ -8,18 +8,18 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Step returns the state that follows s under v, and the orders to send once that
-// state is durable. Orders are goals: Step repeats them until a report shows that
+// Decide returns the state that follows s under v, and the orders to send once that
+// state is durable. Orders are goals: Decide repeats them until a report shows that
 // they took effect. Their stamps carry the epoch only; the sender adds the Raft
 // term and the index of the state.
-func Step(s State, v View, p Policy) (State, []pgcluster.Order) {
+func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	d := decide(s.clone(), v, p)
 	d.endPause()
 	d.endAbsences()
 	d.noteAside()
 	d.noteFolders()
 	d.noteOutage()
-	d.outnumber()
+	d.raiseSettingsVersion()
 	switch {
 	case s.Op == nil && s.SystemID == "":
 		d.beginBootstrap()
@@ -31,9 +31,14 @@ func Step(s State, v View, p Policy) (State, []pgcluster.Order) {
 	default:
 		d.operation()
 	}
-	q := request{d}
-	trier{&q}.try()
-	return q.s, q.orders
+	return d.s, d.orders
+}
+
+// Step is [Decide] followed by [AdvanceTrial], for drivers that were written when it was the
+// only call: without the second, their trials would never be undone.
+func Step(s State, v View, p Policy) (State, []pgcluster.Order) {
+	next, orders := Decide(s, v, p)
+	return AdvanceTrial(next, v, p), orders
 }
 
 func (d *decision) operation() {
@@ -98,9 +103,9 @@ func (d *situation) newest() uint64 {
 	return version
 }
 
-// outnumber sees that every node goes by what was agreed on, though it may have come back
+// raiseSettingsVersion sees that every node goes by what was agreed on, though it may have come back
 // with a higher version only now.
-func (d *draft) outnumber() {
+func (d *draft) raiseSettingsVersion() {
 	version := d.newest()
 	if version == d.s.Settings.Version {
 		return

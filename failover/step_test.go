@@ -193,7 +193,7 @@ func waited(v failover.View, ago time.Duration) failover.View {
 	return v
 }
 
-// outcome is what a Step came to, one line each, as a person would tell it.
+// outcome is what a decision came to, one line each, as a person would tell it.
 func outcome(s failover.State, orders []pgcluster.Order) []string {
 	first := fmt.Sprintf("%s %s e%d %s floor %s", s.Primary.Node, s.Primary.Access, s.Primary.Epoch, s.Sync.Durable, s.Floor)
 	if s.Sync.Pending != nil {
@@ -253,8 +253,8 @@ func runSteps(t *testing.T, tests []stepCase) {
 			for line := range strings.Lines(strings.TrimSpace(tt.want)) {
 				want = append(want, strings.TrimSpace(line))
 			}
-			if diff := cmp.Diff(want, outcome(failover.Step(tt.state, tt.view, policy))); diff != "" {
-				t.Errorf("Step() (-want +got):\n%s", diff)
+			if diff := cmp.Diff(want, outcome(failover.Decide(tt.state, tt.view, policy))); diff != "" {
+				t.Errorf("Decide() (-want +got):\n%s", diff)
 			}
 		})
 	}

@@ -16,10 +16,10 @@ import (
 //   - I3, for the rule in the postmaster and for the one that the walsenders apply;
 //   - every acknowledged commit is on K members of the recorded set, so that every
 //     quorum has it; or K = 0 is recorded, and there is no quorum;
-//   - once a quorum has pledged, whichever it is, the node that Step chooses has
+//   - once a quorum has pledged, whichever it is, the node that Decide chooses has
 //     every commit that the old primary ever acknowledges.
 //
-// The decisions are those of Step, on reports of any age. Orders arrive late and out
+// The decisions are those of Decide, on reports of any age. Orders arrive late and out
 // of order, or never. The end of a leader between two steps needs no move of its
 // own: what it would have done next just does not happen.
 //
@@ -444,7 +444,7 @@ func (x *search) broken(w world) string {
 	return ""
 }
 
-// brokenFailover lets Step choose among those that pledged.
+// brokenFailover lets Decide choose among those that pledged.
 func (x *search) brokenFailover(w world) string {
 	var flushed [maxStandbys]uint8
 	for i, m := range w.m[:x.n] {

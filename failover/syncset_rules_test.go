@@ -82,7 +82,7 @@ func (x *search) look(w world) seen {
 	return v
 }
 
-// rules asks Step, and remembers its answers.
+// rules asks Decide, and remembers its answers.
 type rules struct {
 	n         int
 	available bool
@@ -179,7 +179,7 @@ func (r *rules) decide(a agreed, v seen) agreed {
 	}
 	view.Reports[primaryName] = failover.Observation{Report: up, At: now}
 	view.Streamed = map[pgcluster.NodeID]time.Duration{} // whoever does not stream has been lost for long
-	s, _ := failover.Step(r.state(a), view, policy)
+	s, _ := failover.Decide(r.state(a), view, policy)
 	next := a
 	next.durable, next.k = r.mask(s.Sync.Durable), uint8(s.Sync.Durable.K)
 	next.past, next.mark, next.seq = uint8(s.Sync.Past), uint8(s.Sync.Mark), uint8(s.Sync.Seq)
@@ -194,7 +194,7 @@ func (r *rules) decide(a agreed, v seen) agreed {
 	return next
 }
 
-// recruit returns whom Step promotes once those that have flushed something pledged
+// recruit returns whom Decide promotes once those that have flushed something pledged
 // and nobody else was heard of, or -1.
 func (r *rules) recruit(a agreed, flushed [maxStandbys]uint8) int {
 	key := choiceKey{a, flushed}
@@ -217,7 +217,7 @@ func (r *rules) choose(a agreed, flushed [maxStandbys]uint8) int {
 			view.Reports[down.Node] = failover.Observation{Report: down, At: now}
 		}
 	}
-	s, _ = failover.Step(s, view, policy)
+	s, _ = failover.Decide(s, view, policy)
 	if s.Op.Phase != failover.PhasePromote {
 		return -1
 	}

@@ -384,11 +384,11 @@ func TestStep_raisesOnNobodyWhoLeaves(t *testing.T) {
 	raising := pgcluster.SyncSet{Members: s.Sync.Durable.Members, K: 1}
 	v := see(primary(), standby("n2"))
 
-	if next, _ := failover.Step(s, v, policy); next.Sync.Pending != nil && next.Sync.Pending.K > 0 {
+	if next, _ := failover.Decide(s, v, policy); next.Sync.Pending != nil && next.Sync.Pending.K > 0 {
 		t.Errorf("it begins to raise k to %d", next.Sync.Pending.K)
 	}
 	s.Sync.Pending = &raising
-	if next, _ := failover.Step(s, v, policy); next.Sync.Pending != nil {
+	if next, _ := failover.Decide(s, v, policy); next.Sync.Pending != nil {
 		t.Errorf("it goes on with %s", next.Sync.Pending)
 	}
 }
@@ -400,7 +400,7 @@ func TestStep_numbersAShrink(t *testing.T) {
 	v := see(primary(func(r *pgcluster.Report) { r.Senders = r.Senders[:1] }), standby("n2"))
 	v.Streamed["n3"] = v.Now - 2*time.Second
 	before := steady()
-	s, _ := failover.Step(before, v, policy)
+	s, _ := failover.Decide(before, v, policy)
 	if s.Sync.Pending == nil || s.Sync.Seq != before.Sync.Seq+1 {
 		t.Errorf("a shrink began as %+v; want the number after %d", s.Sync, before.Sync.Seq)
 	}

@@ -11,12 +11,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// trier takes the trial of settings further, or begins one.
-type trier struct{ *request }
+// trialRunner takes the trial of settings further, or begins one.
+type trialRunner struct{ *request }
 
-// try takes a trial further. It begins nothing while something else is under way, or in a
+// AdvanceTrial returns s with its trial of settings taken further, or undone. A driver calls it
+// on what [Decide] returned, with the same view. It gives no orders: a restart that it begins
+// is carried out by the next decisions.
+func AdvanceTrial(s State, v View, p Policy) State {
+	d := tryWith(s.clone(), v, p)
+	d.advance()
+	return d.s
+}
+
+// advance takes a trial further. It begins nothing while something else is under way, or in a
 // pause. But where no primary opens, what is tried may be the reason, and goes back.
-func (d trier) try() {
+func (d trialRunner) advance() {
 	d.regainTrial()
 	t := d.s.Trial
 	if t == nil || d.s.Paused != nil {
@@ -45,7 +54,7 @@ func (d trier) try() {
 }
 
 // closedFor returns for how long the operation under way has kept clients out.
-func (d trier) closedFor() time.Duration {
+func (d trialRunner) closedFor() time.Duration {
 	if d.s.Op == nil {
 		return 0
 	}
@@ -59,7 +68,7 @@ func (d trier) closedFor() time.Duration {
 
 // regainTrial takes back what was tried when a leader that knows no trials dropped it: the
 // history has it yet.
-func (d trier) regainTrial() {
+func (d trialRunner) regainTrial() {
 	if d.s.Trial != nil {
 		return
 	}
@@ -76,7 +85,7 @@ func (d trier) regainTrial() {
 }
 
 // enterTrial begins a phase.
-func (d trier) enterTrial(ph TrialPhase) {
+func (d trialRunner) enterTrial(ph TrialPhase) {
 	t := d.s.Trial
 	t.Phase, t.Since, t.Epoch = ph, d.v.Wall.UTC().Round(0), d.s.Primary.Epoch
 	t.Restart, t.Restarts = 0, 0
@@ -86,7 +95,7 @@ func (d trier) enterTrial(ph TrialPhase) {
 }
 
 // revert gives every node what it had. What people have changed since stays.
-func (d trier) revert(why string) {
+func (d trialRunner) revert(why string) {
 	t := d.s.Trial
 	all := with(d.s.Settings.Postgres, nil)
 	for name, value := range t.Set {
@@ -105,7 +114,7 @@ func (d trier) revert(why string) {
 	d.enterTrial(TrialBack)
 }
 
-func (d trier) tryCanary(r pgcluster.Report) {
+func (d trialRunner) tryCanary(r pgcluster.Report) {
 	t := d.s.Trial
 	f, runs := d.v.standby(t.Canary, d.p)
 	why, late := "", d.stillFor() >= t.Watch+trialPatience
@@ -147,7 +156,7 @@ func (d trier) tryCanary(r pgcluster.Report) {
 }
 
 // tryEverywhere makes what is tried the cluster's, unless somebody has changed it meanwhile.
-func (d trier) tryEverywhere() {
+func (d trialRunner) tryEverywhere() {
 	t, set := d.s.Trial, &d.s.Settings
 	for _, name := range slices.Sorted(maps.Keys(t.Set)) {
 		if quoted(set.Postgres, name) != quoted(t.Was, name) {
@@ -160,13 +169,13 @@ func (d trier) tryEverywhere() {
 }
 
 // mayTry reports whether a standby may be a canary.
-func (d trier) mayTry(id pgcluster.NodeID) bool {
+func (d trialRunner) mayTry(id pgcluster.NodeID) bool {
 	m, member := d.s.Member(id)
 	return member && m.Data() && !m.Leaving && !d.s.absent(id) && id != d.s.Primary.Node
 }
 
 // awayFor returns for how long a node has not streamed from the primary, whose report is r.
-func (d trier) awayFor(r pgcluster.Report, id pgcluster.NodeID) time.Duration {
+func (d trialRunner) awayFor(r pgcluster.Report, id pgcluster.NodeID) time.Duration {
 	if s, ok := r.Sender(id); ok && s.Streaming {
 		return 0
 	}
@@ -174,7 +183,7 @@ func (d trier) awayFor(r pgcluster.Report, id pgcluster.NodeID) time.Duration {
 }
 
 // restartTried begins to restart nodes, or says why that cannot be if it is late.
-func (d trier) restartTried(todo []pgcluster.NodeID, late bool) string {
+func (d trialRunner) restartTried(todo []pgcluster.NodeID, late bool) string {
 	if len(todo) == 0 {
 		return "nobody is there to be restarted"
 	}
@@ -197,7 +206,7 @@ func (d trier) restartTried(todo []pgcluster.NodeID, late bool) string {
 
 // needed says which standby commits cannot do without yet, or "". While a restart waits for
 // another one, that one could not become part of the sync set.
-func (d trier) needed(nodes []pgcluster.NodeID) string {
+func (d trialRunner) needed(nodes []pgcluster.NodeID) string {
 	r, _ := d.v.report(d.s.Primary.Node, d.p)
 	for _, id := range nodes {
 		if id != r.Node && !d.spare(r, id) {
@@ -215,7 +224,7 @@ type tried struct {
 	away    string
 }
 
-func (d trier) tried(r pgcluster.Report) tried {
+func (d trialRunner) tried(r pgcluster.Report) tried {
 	var out tried
 	for _, m := range d.s.dataMembers() {
 		if m.Leaving || d.s.absent(m.ID) {
@@ -238,7 +247,7 @@ func (d trier) tried(r pgcluster.Report) tried {
 	return out
 }
 
-func (d trier) tryAll(r pgcluster.Report) {
+func (d trialRunner) tryAll(r pgcluster.Report) {
 	t, now := d.s.Trial, d.tried(r)
 	late := d.stillFor() >= trialPatience
 	why := cmp.Or(now.refused, now.away, d.failedOver(t.Epoch))
@@ -263,7 +272,7 @@ func (d trier) tryAll(r pgcluster.Report) {
 
 // restartsNeeded returns the nodes that wait for a restart, in the order in which all would be
 // restarted; all nodes, if a setting gets lower: standbys do not show yet that they wait.
-func (d trier) restartsNeeded(r pgcluster.Report, waiting []pgcluster.NodeID) []pgcluster.NodeID {
+func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.NodeID) []pgcluster.NodeID {
 	order := d.restartOrder()
 	if len(r.Lower) > 0 {
 		return order
@@ -271,7 +280,7 @@ func (d trier) restartsNeeded(r pgcluster.Report, waiting []pgcluster.NodeID) []
 	return slices.DeleteFunc(order, func(id pgcluster.NodeID) bool { return !slices.Contains(waiting, id) })
 }
 
-func (d trier) awaitConfirmation(r pgcluster.Report) {
+func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
 	t, now := d.s.Trial, d.tried(r)
 	why := cmp.Or(now.refused, now.away, d.failedOver(t.Epoch), d.suffering(requestsWindow+requestsWindow/2))
 	if !d.v.Wall.Before(t.Until) || d.age(t.Since) >= t.Within {
@@ -283,7 +292,7 @@ func (d trier) awaitConfirmation(r pgcluster.Report) {
 }
 
 // failedOver says that a primary was lost since an epoch, or "".
-func (d trier) failedOver(epoch uint64) string {
+func (d trialRunner) failedOver(epoch uint64) string {
 	for _, e := range slices.Backward(d.s.History) {
 		if e.Epoch <= epoch {
 			break
@@ -296,7 +305,7 @@ func (d trier) failedOver(epoch uint64) string {
 }
 
 // stillFor returns for how long nothing has happened, neither to the trial nor else.
-func (d trier) stillFor() time.Duration {
+func (d trialRunner) stillFor() time.Duration {
 	last := d.s.Trial.Since
 	if n := len(d.s.History); n > 0 && d.s.History[n-1].At.After(last) {
 		last = d.s.History[n-1].At
@@ -306,7 +315,7 @@ func (d trier) stillFor() time.Duration {
 
 // age returns how long ago something was. Another leader may have noted it, whose clock is
 // not this one's: then it is at least as long as this node has led.
-func (d trier) age(at time.Time) time.Duration {
+func (d trialRunner) age(at time.Time) time.Duration {
 	led := d.v.Now - d.v.Since
 	if age := d.v.Wall.Sub(at); age >= 0 && age <= led {
 		return age
@@ -316,7 +325,7 @@ func (d trier) age(at time.Time) time.Duration {
 
 // suffering says how requests suffer since a while after the phase began, or "". Before, a
 // restart may be why.
-func (d trier) suffering(after time.Duration) string {
+func (d trialRunner) suffering(after time.Duration) string {
 	const much, few = 50 * time.Millisecond, 20
 	if d.age(d.s.Trial.Since) < after {
 		return ""
@@ -335,7 +344,7 @@ func (d trier) suffering(after time.Duration) string {
 }
 
 // goBack restarts nodes that have to be for what they had, and ends the trial.
-func (d trier) goBack(r pgcluster.Report) {
+func (d trialRunner) goBack(r pgcluster.Report) {
 	t, now := d.s.Trial, d.tried(r)
 	late := d.stillFor() >= trialPatience
 	switch {
@@ -353,7 +362,7 @@ func (d trier) goBack(r pgcluster.Report) {
 	d.endTrial(EventTakenBack, t.Why+left)
 }
 
-func (d trier) endTrial(kind, reason string) {
+func (d trialRunner) endTrial(kind, reason string) {
 	t := d.s.Trial
 	d.record(Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: kind, Node: t.Canary, Reason: reason, Trial: t.record(),

@@ -286,3 +286,18 @@ func TestUndoTrial(t *testing.T) {
 		t.Errorf("UndoTrial() again = %v with %+v, want it refused", err, s.Trial)
 	}
 }
+
+func TestDecide_leavesTrialsAlone(t *testing.T) {
+	t.Parallel()
+	s, err := failover.Try(steady(), all(0, 0, nil, nil, nil), policy, wanted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Trial.Canary = "gone"
+	v := all(0, 0, nil, nil, nil)
+	decided, _ := failover.Decide(s, v, policy)
+	advanced := failover.AdvanceTrial(decided, v, policy)
+	if decided.Trial.Phase != failover.TrialCanary || advanced.Trial.Phase != failover.TrialBack {
+		t.Errorf("the trial is in phase %s after Decide and %s after AdvanceTrial, want only the second to undo it", decided.Trial.Phase, advanced.Trial.Phase)
+	}
+}

@@ -34,7 +34,7 @@ func TestSwitchover_unready(t *testing.T) {
 func TestStep_prefersWhoIsReady(t *testing.T) {
 	t.Parallel()
 	v := see(standby("n2", pledged(2), unready), standby("n3", pledged(2)))
-	if next, _ := failover.Step(failing(failover.PhaseRecruit), v, policy); next.Op.To != "n3" {
+	if next, _ := failover.Decide(failing(failover.PhaseRecruit), v, policy); next.Op.To != "n3" {
 		t.Errorf("%q is promoted, want n3", next.Op.To)
 	}
 	plan := failover.PlanFailover(steady(), see(primary(), standby("n2", unready), standby("n3")), policy, "")

@@ -20,7 +20,7 @@ func TestStep_unwell(t *testing.T) {
 		"dead disk":    {see(primary(dead), standby("n2"), standby("n3")), 5 * time.Second},
 		"nobody in":    {see(primary(refuses), standby("n2"), standby("n3")), 2 * time.Second},
 	} {
-		next, _ := failover.Step(steady(), tt.view, policy)
+		next, _ := failover.Decide(steady(), tt.view, policy)
 		if next.Op == nil || next.Op.Unwell != tt.want {
 			t.Errorf("%s: %+v, want a failover from a primary unwell for %s", name, next.Op, tt.want)
 		}

@@ -202,7 +202,8 @@ func (c *Controller) next(prev failover.State, view failover.View) (failover.Sta
 		prev.Settings.Version = 1
 		return prev, nil
 	}
-	return failover.Step(prev, view, c.o.Policy)
+	next, orders := failover.Decide(prev, view, c.o.Policy)
+	return failover.AdvanceTrial(next, view, c.o.Policy), orders
 }
 
 // save replaces prev, which has index base, and tells about it.

@@ -1,5 +1,5 @@
 // Package controller drives the rules of package failover: it observes the nodes,
-// lets failover.Step decide, saves what was decided in the replicated log and
+// asks failover.Decide and failover.AdvanceTrial, saves what was decided in the replicated log and
 // only then sends the orders that rest on it.
 //
 // It observes on every node and all the time, so that a new leader has evidence

@@ -1,4 +1,4 @@
-// Package failovertest runs failover.Step against a model of a cluster: seeded,
+// Package failovertest runs failover.Decide against a model of a cluster: seeded,
 // single-threaded and in virtual time, so that a failing history replays.
 //
 // The model stands in for everything around the rules and none of it is kinder

@@ -146,7 +146,8 @@ func (n *node) tick() {
 		return
 	}
 	n.look()
-	next, orders := failover.Step(n.replica, n.view, n.c.policy)
+	next, orders := failover.Decide(n.replica, n.view, n.c.policy)
+	next = failover.AdvanceTrial(next, n.view, n.c.policy)
 	n.c.checkLeftAlone(next, orders)
 	if unchanged(&n.replica, &next) {
 		n.send(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})

@@ -28,7 +28,7 @@ var larger = map[string]int{
 	"failover.planning":               144,
 	"failover.request":                138,
 	"failover.succession":             62,
-	"failover.trier":                  162,
+	"failover.trialRunner":            162,
 	"failover.upkeep":                 97,
 	"failover/failovertest.cluster":   68,
 	"failover/failovertest.node":      95,
