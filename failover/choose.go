@@ -136,7 +136,7 @@ func (d *succession) comparePromotable(a, b pgcluster.Report) int {
 	from := d.s.Op.From
 	return cmp.Or(
 		boolsDiffer(!waitable(m), !waitable(o)),
-		boolsDiffer(cramped(a), cramped(b)),
+		boolsDiffer(lowOnDisk(a), lowOnDisk(b)),
 		boolsDiffer(len(a.Unready) > 0, len(b.Unready) > 0),
 		b.Position.Compare(a.Position),
 		boolsDiffer(d.s.sameZone(a.Node, from), d.s.sameZone(b.Node, from)),

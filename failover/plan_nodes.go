@@ -117,7 +117,7 @@ func (d *planning) preferred(a, b pgcluster.Report) explain.Fact {
 	switch {
 	case waitable(m) != waitable(o):
 		out.By = explain.BySync
-	case cramped(a) != cramped(b):
+	case lowOnDisk(a) != lowOnDisk(b):
 		out.By = explain.ByRoom
 	case len(a.Unready) != len(b.Unready):
 		out.By = explain.ByReadiness
@@ -189,7 +189,7 @@ func (d *planning) rather(r pgcluster.Report, a, b pgcluster.NodeID) explain.Fac
 	t, _ := r.Sender(b)
 	out := explain.Better{By: explain.ByName, Than: b, From: r.Node}
 	switch {
-	case d.cramped(a) != d.cramped(b):
+	case d.lowOnDisk(a) != d.lowOnDisk(b):
 		out.By = explain.ByRoom
 	case m.Priority != o.Priority:
 		out.By, out.Have, out.Other = explain.ByPriority, int64(m.Priority), int64(o.Priority)

@@ -113,7 +113,7 @@ func (d trialRunner) canary() (pgcluster.NodeID, string) {
 		case !ok:
 			return "", fmt.Sprintf("%s does not report, and settings are tried on a cluster that is well: bring it back or remove it first", m.ID)
 		case !f.Tries:
-			return "", fmt.Sprintf("the xpd of %s is of an older version, which would not take back what is tried: upgrade it first", m.ID)
+			return "", fmt.Sprintf("%s runs an older xpd that cannot undo a trial: upgrade it first", m.ID)
 		case m.Data() && m.ID != primary && !d.s.absent(m.ID) && !d.joinable(r, m.ID):
 			return "", fmt.Sprintf("%s does not stream from %s", m.ID, primary)
 		}

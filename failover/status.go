@@ -13,7 +13,7 @@ type Level string
 // Levels, from good to bad.
 const (
 	LevelOK       Level = "ok"        // writes are open and the loss of any one node is survived
-	LevelDegraded Level = "degraded"  // writes are open, but something is amiss
+	LevelDegraded Level = "degraded"  // writes are open, but something is wrong
 	LevelNoWrites Level = "no_writes" // writes wait
 )
 

@@ -61,7 +61,7 @@ func (d *succession) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (
 	flushed := func(id pgcluster.NodeID) pgcluster.LSN { s, _ := r.Sender(id); return s.Flushed }
 	return slices.MaxFunc(able, func(a, b pgcluster.Member) int {
 		return cmp.Or(
-			boolsDiffer(d.cramped(b.ID), d.cramped(a.ID)),
+			boolsDiffer(d.lowOnDisk(b.ID), d.lowOnDisk(a.ID)),
 			cmp.Compare(a.Priority, b.Priority),
 			boolsDiffer(d.s.sameZone(b.ID, r.Node), d.s.sameZone(a.ID, r.Node)),
 			cmp.Compare(flushed(a.ID), flushed(b.ID)),

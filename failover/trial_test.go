@@ -246,7 +246,7 @@ func TestTry_refused(t *testing.T) {
 	}{
 		{"a trial under way", begun(t), all(0, 1, nil, nil, nil), wanted, "being tried already"},
 		{"a pause", until(noon.Add(time.Hour), steady()), fine, wanted, "paused"},
-		{"an older xpd", steady(), all(0, 0, nil, nil, func(r *pgcluster.Report) { r.Tries = false }), wanted, "the xpd of n3 is of an older version"},
+		{"an older xpd", steady(), all(0, 0, nil, nil, func(r *pgcluster.Report) { r.Tries = false }), wanted, "n3 runs an older xpd"},
 		{"a silent node", steady(), see(primary(trying(0)), standby("n2", trying(0))), wanted, "n3 does not report"},
 		{"a standby that does not stream", steady(), all(0, 0, without("n3"), nil, nil), wanted, "n3 does not stream from n1"},
 		{"a setting of xpd's", steady(), fine, set("fsync", "off"), "fsync is set by xpd alone"},

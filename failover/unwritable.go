@@ -47,17 +47,17 @@ func (d *succession) relief(r pgcluster.Report) (pgcluster.NodeID, string) {
 	if to == "" {
 		return "", refusals(unable)
 	}
-	if d.cramped(to) {
+	if d.lowOnDisk(to) {
 		return "", "no standby has room either"
 	}
 	return to, ""
 }
 
-// cramped reports whether the node of r would refuse writes soon, if it does not do so now.
-func cramped(r pgcluster.Report) bool {
+// lowOnDisk reports whether the node of r would refuse writes soon, if it does not do so now.
+func lowOnDisk(r pgcluster.Report) bool {
 	return refusesForDisk(r) || slices.ContainsFunc(r.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Scarce() })
 }
 
-func (d *situation) cramped(id pgcluster.NodeID) bool { return cramped(d.v.Reports[id].Report) }
+func (d *situation) lowOnDisk(id pgcluster.NodeID) bool { return lowOnDisk(d.v.Reports[id].Report) }
 
 func refusesForDisk(r pgcluster.Report) bool { return r.WriteRefused != nil && r.WriteRefused.Disk }

@@ -29,9 +29,12 @@ func Timers() []string { return settingNames(Setting.timer) }
 
 func (s Setting) timer() bool { return s.Max > 0 }
 
-// Unbearable says why the promises cannot be kept with a setting, or "". What PostgreSQL
+// Unbearable is the former name of [OutOfBounds].
+func Unbearable(name, value string) string { return OutOfBounds(name, value) }
+
+// OutOfBounds says why the promises cannot be kept with a setting, or "". What PostgreSQL
 // itself makes of the value is not looked at.
-func Unbearable(name, value string) string {
+func OutOfBounds(name, value string) string {
 	s := SettingNamed(name)
 	if s.Bounded && strings.HasPrefix(strings.TrimSpace(value), "-") {
 		return "want a bound: " + s.Why

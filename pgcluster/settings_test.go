@@ -21,7 +21,7 @@ func TestValidSettingName(t *testing.T) {
 	}
 }
 
-func TestUnbearable(t *testing.T) {
+func TestOutOfBounds(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, value, want string }{
 		{"work_mem", "-1", ""},
@@ -47,9 +47,9 @@ func TestUnbearable(t *testing.T) {
 		{"max_slot_wal_keep_size", "64MB", ""},
 		{"max_slot_wal_keep_size", "-1", "fill the disk"},
 	} {
-		got := pgcluster.Unbearable(tt.name, tt.value)
+		got := pgcluster.OutOfBounds(tt.name, tt.value)
 		if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
-			t.Errorf("Unbearable(%s, %q) = %q, want %q", tt.name, tt.value, got, tt.want)
+			t.Errorf("OutOfBounds(%s, %q) = %q, want %q", tt.name, tt.value, got, tt.want)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestSettings(t *testing.T) {
 		if s.Receiver != nil {
 			value = *s.Receiver // which counts for the cluster's own sessions
 		}
-		if why := pgcluster.Unbearable(s.Name, value); why != "" {
+		if why := pgcluster.OutOfBounds(s.Name, value); why != "" {
 			t.Errorf("%s: %q by default: %s", s.Name, value, why)
 		}
 		if n, err := strconv.Atoi(s.Default); err == nil && n < s.Least {

@@ -42,7 +42,7 @@ func sized(n *node) {
 	n.change("n3", func(r *pgcluster.Report) {
 		r.DataBytes = 39 << 30
 		r.Disks = []pgcluster.Disk{{Use: "data", Path: "/var/lib/xpd", Free: 60 << 30, Total: 100 << 30}}
-		r.SetAside = []pgcluster.SetAside{{At: wall.Add(-time.Hour), Bytes: 16 << 20, Path: "/var/lib/xpd/pg/diverged/3-16_0"}}
+		r.SetAside = []pgcluster.SetAside{{At: wall.Add(-time.Hour), Bytes: 16 << 20, Path: "/var/lib/xpd/pg/diverged/3-16_0-20261121T021415Z-1"}}
 	})
 }
 

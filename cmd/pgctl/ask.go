@@ -27,7 +27,7 @@ const (
 
 // env is what a command may touch in the outside world.
 type env struct {
-	way     *clientflags.Way
+	conn    *clientflags.Connection
 	direct  *http.Client   // for questions to single nodes, see one
 	ask     *client.Client // asks the next node soon where one hangs
 	act     *client.Client // lets a node take its time
@@ -80,14 +80,14 @@ func (e *env) askOne(ctx context.Context, m client.ClusterMember) (client.Cluste
 
 // one returns a client of m and no other node, which sends by hc.
 func (e *env) one(m client.ClusterMember, hc *http.Client) (*client.Client, error) {
-	return e.way.Client([]string{e.way.URL(m.HTTP)}, hc)
+	return e.conn.Client([]string{e.conn.URL(m.HTTP)}, hc)
 }
 
 // unanswered says what to do where a question was not answered.
 func (e *env) unanswered(err error) error {
-	servers := strings.Join(e.way.Servers, ", ")
+	servers := strings.Join(e.conn.Servers, ", ")
 	p, answered := errors.AsType[*client.Problem](err)
-	why := e.way.Explain(err)
+	why := e.conn.Explain(err)
 	_, shut := errors.AsType[*clientflags.AccessError](why)
 	switch {
 	case shut:

@@ -15,14 +15,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// because is what every change of the cluster may be given.
-type because struct {
+// reasonFlag is what every change of the cluster may be given.
+type reasonFlag struct {
 	Reason string `help:"Kept in the history."`
 }
 
-// unasked is for changes that take nothing from anybody, and so ask nothing: scripts give
+// noConfirmFlag is for changes that take nothing from anybody, and so ask nothing: scripts give
 // -y to every change.
-type unasked struct {
+type noConfirmFlag struct {
 	Yes bool `short:"y" hidden:"" help:"Nothing is asked."`
 }
 

@@ -77,7 +77,7 @@ func TestDoctor(t *testing.T) {
 		"notice": {func(nodes map[pgcluster.NodeID]*node) {
 			each(nodes, func(n *node) {
 				n.change("n3", func(r *pgcluster.Report) {
-					r.SetAside = []pgcluster.SetAside{{At: wall, Bytes: 16 << 20, Path: "/var/lib/xpd/pg/aside/2"}}
+					r.SetAside = []pgcluster.SetAside{{At: wall, Bytes: 16 << 20, Path: "/var/lib/xpd/pg/diverged/2-16_0-20261121T031415Z-1"}}
 				})
 			})
 		}, nil, exitOK},

@@ -14,7 +14,7 @@ type failoverCmd struct {
 	AcceptDataLoss bool   `help:"Required: failovers that lose nothing happen by themselves."`
 	To             string `help:"Node that becomes primary; otherwise the one that has most."`
 	Yes            bool   `short:"y" help:"Do not ask."`
-	because
+	reasonFlag
 }
 
 // Run asks for the name of the primary that is given up, because acknowledged writes may

@@ -13,7 +13,7 @@ type fenceCmd struct {
 	Node   string `arg:"" help:"Name of the node. Of the primary, writes stop."`
 	Yes    bool   `short:"y" help:"Do not ask."`
 	NoWait bool   `help:"Do not wait until PostgreSQL is stopped."`
-	because
+	reasonFlag
 }
 
 // Run asks for the node's name if it is the primary: writes stop until people go on.
@@ -79,8 +79,8 @@ func (c *fenceCmd) confirm(ctx context.Context, env *env, primary bool) error {
 type unfenceCmd struct {
 	Node   string `arg:"" help:"Name of the node."`
 	NoWait bool   `help:"Do not wait until it is back in its place."`
-	unasked
-	because
+	noConfirmFlag
+	reasonFlag
 }
 
 // Run takes a node back. If it is the primary yet, a failover follows.

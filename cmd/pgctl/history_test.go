@@ -51,9 +51,9 @@ func eventful() []failover.Event {
 			At: at(109_000), Epoch: 5, Kind: "set aside", Node: "n2",
 			SetAside: &pgcluster.SetAside{
 				At: at(108_900), From: pgcluster.Position{Timeline: 4, LSN: 0x16_B374C048}, To: 0x16_B374D848, Bytes: 6144,
-				Path: "/var/lib/xpd/pg/diverged/4-16_B374C048-1795296723",
+				Path: "/var/lib/xpd/pg/diverged/4-16_B374C048-20261121T031604Z-1",
 			},
-			Reason: "6144 bytes of WAL from 4:16/B374C048 to 16/B374D848 that the cluster never had are kept in /var/lib/xpd/pg/diverged/4-16_B374C048-1795296723",
+			Reason: "6144 bytes of WAL from 4:16/B374C048 to 16/B374D848 that the cluster never had are kept in /var/lib/xpd/pg/diverged/4-16_B374C048-20261121T031604Z-1",
 		},
 		{
 			At: at(115_000), Epoch: 5, Kind: "no leader", Took: 14 * time.Second,

@@ -41,7 +41,7 @@ type cli struct {
 
 	Operator string `env:"PGCTL_OPERATOR" help:"Who asks for a change, for the history; otherwise the user of the operating system."`
 
-	Status      statusCmd       `cmd:"" help:"Show every node, its role and its lag. Exit code: 0 ok, 1 degraded, 2 no writes, 3 unknown. Whatever else pgctl fails to do gives 4."`
+	Status      statusCmd       `cmd:"" help:"Show every node, its role and its replication lag. Exit code: 0 ok, 1 degraded, 2 no writes, 3 unknown. Whatever else pgctl fails to do gives 4."`
 	Why         whyCmd          `cmd:"" help:"Say why writes wait or no failover happens, which node is missing and what to type next. Exit codes as of status."`
 	Plan        planCmd         `cmd:"" help:"Show what a failover or switchover would do, and do nothing. Exit code: 0 it can be done, 4 refused, 3 unknown."`
 	Doctor      doctorCmd       `cmd:"" help:"Look for what is wrong or soon will be, and say what to do. Exit code: 0 nothing, 1 warnings, 2 critical, 3 unknown."`
@@ -112,7 +112,7 @@ func exitCode(err error, w io.Writer) int {
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) error {
 	var c cli
 	parser, err := kong.New(&c, kong.Name("pgctl"), kong.Writers(out, errOut),
-		kong.Description("See and steer an xpd PostgreSQL cluster. Begin with pgctl status; where something is amiss, pgctl why says what to type next."), kong.Vars(clientflags.Vars(tokenEnv)))
+		kong.Description("See and steer an xpd PostgreSQL cluster. Begin with pgctl status; where something is wrong, pgctl why says what to type next."), kong.Vars(clientflags.Vars(tokenEnv)))
 	if err != nil {
 		return err
 	}
@@ -123,16 +123,16 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if err != nil {
 		return fmt.Errorf("%w\npgctl --help shows the commands", err)
 	}
-	way, err := c.Open(tokenEnv, errOut)
+	conn, err := c.Open(tokenEnv, errOut)
 	if err != nil {
 		return err
 	}
-	direct := &http.Client{Transport: way.Transport()}
-	ask, err := way.Client(way.Servers, &http.Client{Transport: direct.Transport, Timeout: patience})
+	direct := &http.Client{Transport: conn.Transport()}
+	ask, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: patience})
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
-	act, err := way.Client(way.Servers, direct)
+	act, err := conn.Client(conn.Servers, direct)
 	if err != nil {
 		return err
 	}
@@ -141,15 +141,15 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	}
 	act.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
-	return withHint(way, cmd.Run(&env{
-		way: way, direct: direct, ask: ask, act: act, timeout: c.Timeout, in: in, out: out, err: errOut, json: c.JSON,
+	return withHint(conn, cmd.Run(&env{
+		conn: conn, direct: direct, ask: ask, act: act, timeout: c.Timeout, in: in, out: out, err: errOut, json: c.JSON,
 	}))
 }
 
 // explain adds to err which flag lets pgctl in, and leaves its exit code.
-func withHint(way *clientflags.Way, err error) error {
+func withHint(conn *clientflags.Connection, err error) error {
 	if exit, ok := errors.AsType[exitError](err); ok {
-		return exitError{exit.code, way.Explain(exit.err)}
+		return exitError{exit.code, conn.Explain(exit.err)}
 	}
-	return way.Explain(err)
+	return conn.Explain(err)
 }

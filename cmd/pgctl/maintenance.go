@@ -17,7 +17,7 @@ type maintenanceCmd struct {
 	End    bool          `help:"End it now, and wait until the node is back in its place."`
 	Yes    bool          `short:"y" help:"Do not ask."`
 	NoWait bool          `help:"Do not wait."`
-	because
+	reasonFlag
 }
 
 // Run returns once the host may be worked on: until then commits may rest on it.

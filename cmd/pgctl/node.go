@@ -21,8 +21,8 @@ type nodeCmd struct {
 type nodeAddCmd struct {
 	Node   string `arg:"" complete:"" help:"NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…, as the node's own --cluster says. Tags: witness, zone=NAME, priority=NUMBER, nofailover, nosync."`
 	NoWait bool   `help:"Do not wait until it streams and votes."`
-	unasked
-	because
+	noConfirmFlag
+	reasonFlag
 }
 
 // Run adds the node and waits until it is as good as the others.
@@ -80,7 +80,7 @@ type nodeRemoveCmd struct {
 	Node   string `arg:"" help:"Name of the node."`
 	Yes    bool   `short:"y" help:"Do not ask."`
 	NoWait bool   `help:"Do not wait until it is gone."`
-	because
+	reasonFlag
 }
 
 // Run asks first, because a name is never used again.
@@ -119,7 +119,7 @@ type nodeReplaceCmd struct {
 	Old string `arg:"" help:"Name of the node that goes, there or dead."`
 	New string `arg:"" help:"Node that comes, as for add."`
 	Yes bool   `short:"y" help:"Do not ask."`
-	because
+	reasonFlag
 }
 
 // Run adds the one and removes the other. If it is ended in between, both are members.
@@ -164,8 +164,8 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 type nodeSetCmd struct {
 	Node string   `arg:"" help:"Name of the node."`
 	Tags []string `arg:"" complete:"zone= priority= nofailover nofailover=false nosync nosync=false" help:"zone=NAME, zone= (none), priority=NUMBER, nofailover, nofailover=false, nosync or nosync=false."`
-	unasked
-	because
+	noConfirmFlag
+	reasonFlag
 }
 
 // Run changes the tags.

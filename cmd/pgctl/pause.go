@@ -9,7 +9,7 @@ import (
 type pauseCmd struct {
 	For time.Duration `default:"1h" help:"When it ends by itself."`
 	Yes bool          `short:"y" help:"Do not ask."`
-	because
+	reasonFlag
 }
 
 // Run asks first: nobody takes over meanwhile.
@@ -32,8 +32,8 @@ func (c *pauseCmd) Run(ctx context.Context, env *env) error {
 const pauseEnd = "2006-01-02 15:04:05Z"
 
 type resumeCmd struct {
-	unasked
-	because
+	noConfirmFlag
+	reasonFlag
 }
 
 // Run ends a pause.

@@ -18,7 +18,7 @@ type recloneCmd struct {
 	Cancel  bool   `help:"Let it keep its data, if they are there yet."`
 	Yes     bool   `short:"y" help:"Do not ask."`
 	NoWait  bool   `help:"Do not wait until it is back in its place."`
-	because
+	reasonFlag
 }
 
 // Run shows what would be done, asks, and follows it until the copy streams.

@@ -13,7 +13,7 @@ type restartCmd struct {
 	Node string `arg:"" optional:"" help:"Name of the node."`
 	All  bool   `help:"All nodes, one after the other: standbys first, unless a lower setting needs the primary first."`
 	Yes  bool   `short:"y" help:"Do not ask."`
-	because
+	reasonFlag
 }
 
 // Run restarts PostgreSQL and follows that to its end.

@@ -57,7 +57,7 @@ type settingsSetCmd struct {
 	Settings []string `arg:"" optional:"" name:"NAME=VALUE" help:"Settings of every node's PostgreSQL; NAME= takes one back."`
 	Yes      bool     `short:"y" help:"Do not ask."`
 	NoWait   bool     `help:"Do not wait until every node has taken them."`
-	because
+	reasonFlag
 }
 
 // Run changes the settings and returns once they are in force as far as that goes without

@@ -104,7 +104,7 @@ func askSettings(ctx context.Context, env *env, members []client.ClusterMember) 
 	for i, a := range asked {
 		switch id := members[i].ID; {
 		case a.err != nil:
-			unanswered = append(unanswered, unansweredNode{id, cause(env.way.Explain(a.err), patience)})
+			unanswered = append(unanswered, unansweredNode{id, cause(env.conn.Explain(a.err), patience)})
 		case a.got.Node != id:
 			unanswered = append(unanswered, unansweredNode{id, fmt.Sprintf("%s answers at its address", a.got.Node)})
 		default:

@@ -15,7 +15,7 @@ import (
 type switchoverCmd struct {
 	To  string `help:"Node that becomes primary; otherwise the standby that is furthest."`
 	Yes bool   `short:"y" help:"Do not ask."`
-	because
+	reasonFlag
 }
 
 const (

@@ -17,8 +17,8 @@ import (
 type tuneCmd struct {
 	Show    tuneShowCmd    `cmd:"" default:"withargs" help:"Show what should be set otherwise, for the cluster and for each host, and why."`
 	Explain tuneExplainCmd `cmd:"" help:"Say all about one recommendation."`
-	Queries tuneQueriesCmd `cmd:"" help:"Show statements that miss an index they could use, and how to mend them."`
-	Checks  tuneChecksCmd  `cmd:"" help:"Look for what costs time or room, or will soon stop work, and say what mends it. Exit code: 0 nothing, 1 warnings, 2 critical, 3 unknown."`
+	Queries tuneQueriesCmd `cmd:"" help:"Show statements that miss an index they could use, and how to fix them."`
+	Checks  tuneChecksCmd  `cmd:"" help:"Look for what costs time or room, or will soon stop work, and say what fixes it. Exit code: 0 nothing, 1 warnings, 2 critical, 3 unknown."`
 	Facts   tuneFactsCmd   `cmd:"" help:"Print what the nodes have, from which it recommends; --facts takes it."`
 	Apply   tuneApplyCmd   `cmd:"" help:"Try what is recommended: on one standby first, then on all nodes. It goes back by itself unless you confirm it."`
 	Confirm tuneConfirmCmd `cmd:"" help:"Keep the settings that are being tried."`
@@ -88,7 +88,7 @@ func (t tuneSource) facts(ctx context.Context, env *env) ([]tuning.Facts, []unan
 	var unanswered []unansweredNode
 	for i, a := range asked {
 		if a.err != nil {
-			unanswered = append(unanswered, unansweredNode{members[i].ID, cause(env.way.Explain(a.err), patience)})
+			unanswered = append(unanswered, unansweredNode{members[i].ID, cause(env.conn.Explain(a.err), patience)})
 			continue
 		}
 		nodes = append(nodes, a.got)

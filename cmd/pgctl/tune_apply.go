@@ -21,7 +21,7 @@ type tuneApplyCmd struct {
 	Within  time.Duration   `name:"confirm-within" default:"5m" help:"They go back by themselves unless they are confirmed in this time."`
 	DryRun  bool            `help:"Show the steps, and do nothing."`
 	Confirm bool            `short:"y" name:"yes" help:"Do not ask; confirm them if all is well in the end."`
-	because
+	reasonFlag
 }
 
 // applyPlan is what would happen.
@@ -89,7 +89,7 @@ func (c *tuneApplyCmd) plan(ctx context.Context, env *env, a advice) (applyPlan,
 	defer cancel()
 	now, err := client.SettingsTrial(ctx, env.ask)
 	if p, answered := errors.AsType[*client.Problem](err); answered && p.Status == 404 {
-		return plan, errors.New("the xpd that answers is of an older version, which cannot try settings\nUpgrade every node first, or use pgctl settings set")
+		return plan, errors.New("the node that answers runs an older xpd that cannot try settings\nUpgrade every node first, or use pgctl settings set")
 	}
 	if err != nil {
 		return plan, env.unanswered(err)

@@ -101,7 +101,7 @@ func askStatistics(ctx context.Context, env *env) (statisticsOfAll, error) {
 			a.err = fmt.Errorf("%s answers at its address", a.got.Node)
 		}
 		if a.err != nil {
-			out.unanswered = append(out.unanswered, unansweredNode{id, cause(env.way.Explain(a.err), checkTime)})
+			out.unanswered = append(out.unanswered, unansweredNode{id, cause(env.conn.Explain(a.err), checkTime)})
 			out.cluster.Silent = append(out.cluster.Silent, id)
 			continue
 		}
@@ -118,7 +118,7 @@ func nobody(problem string, unanswered []unansweredNode) error {
 	if len(unanswered) > 0 {
 		problem += ": " + unanswered[0].Error
 	}
-	return exitError{exitUnknown, errors.New(problem + "\npgctl status shows what is amiss")}
+	return exitError{exitUnknown, errors.New(problem + "\npgctl status shows what is wrong")}
 }
 
 // text shows the findings, worst first, and of each kind a few unless all are asked for.

@@ -58,7 +58,7 @@ func (c *tuneQueriesCmd) Run(ctx context.Context, env *env) error {
 	var reports []queries.Report
 	for i, answer := range fromEach(ctx, env, queriesTime, members, client.NodeQueries) {
 		if answer.err != nil {
-			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, cause(env.way.Explain(answer.err), queriesTime)})
+			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, cause(env.conn.Explain(answer.err), queriesTime)})
 			continue
 		}
 		reports = append(reports, answer.got)

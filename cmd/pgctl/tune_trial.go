@@ -13,8 +13,8 @@ import (
 )
 
 type tuneConfirmCmd struct {
-	unasked
-	because
+	noConfirmFlag
+	reasonFlag
 }
 
 // Run lets the settings stay that are tried.
@@ -29,7 +29,7 @@ func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
 
 type tuneUndoCmd struct {
 	Yes bool `short:"y" help:"Do not ask."`
-	because
+	reasonFlag
 }
 
 // Run takes back what is tried, or was applied last.

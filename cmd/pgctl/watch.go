@@ -264,7 +264,7 @@ func (e *env) show(ctx context.Context, w *watch) (watched, error) {
 	}
 	w.keys, w.drawn = keys, resized
 	w.view = &screenView{
-		screen: screen{w: e.out, size: terminalSize(terminal)}, servers: e.way.Servers, every: w.every, keys: keys != nil, paint: emphasis(e.out),
+		screen: screen{w: e.out, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, keys: keys != nil, paint: emphasis(e.out),
 	}
 	last, err := w.run(ctx)
 	restore()

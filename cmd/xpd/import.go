@@ -184,7 +184,7 @@ func (f importFlags) load(
 const tokenEnv = "XPD_TOKEN"
 
 // openService returns a client of the service, and what explains its errors.
-func openService(f clientflags.Flags, s streams) (*clientflags.Way, *client.Client, error) {
+func openService(f clientflags.Flags, s streams) (*clientflags.Connection, *client.Client, error) {
 	way, err := f.Open(tokenEnv, s.err)
 	if err != nil {
 		return nil, nil, err

@@ -92,7 +92,7 @@ func start(ids []pgcluster.NodeID, between string) string {
 	for i, id := range ids {
 		names[i] = "on " + string(id)
 	}
-	return strings.Join(names, between) + ": systemctl start xpd, or mend the host or its network"
+	return strings.Join(names, between) + ": systemctl start xpd, or fix the host or its network"
 }
 
 // group looks at the votes in Raft, and at its leader.
@@ -104,7 +104,7 @@ func (x *examination) group() {
 		restart = start(g.Silent, " or ")
 	}
 	if !g.Confirmed {
-		do := "wait: enough voters are there, and elect a leader within seconds; if none is, mend the network between them: pgctl doctor shows which node reaches which"
+		do := "wait: enough voters are there, and elect a leader within seconds; if none is, fix the network between them: pgctl doctor shows which node reaches which"
 		if there < majority {
 			do = restart + "; the cluster then goes on by itself"
 		}
@@ -164,7 +164,7 @@ func (x *examination) begin() string {
 	case h.Wait > 0:
 		return "wait: it begins by itself"
 	}
-	return "mend what keeps the standbys from taking over, or the primary"
+	return "fix what keeps the standbys from taking over, or the primary"
 }
 
 // unblock says how writes go on.

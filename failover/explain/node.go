@@ -92,9 +92,9 @@ func (x *examination) mend(n Node) string {
 	case n.down():
 		return "read pg/log/postgres.log there; xpd starts PostgreSQL again by itself"
 	case n.State == StateCutOff && x.Open && x.Obstacle == nil:
-		return fmt.Sprintf("mend the network between %s and %s; if it is well, read pg/log/postgres.log there", n.ID, x.Primary)
+		return fmt.Sprintf("fix the network between %s and %s; if it is well, read pg/log/postgres.log there", n.ID, x.Primary)
 	}
-	return "wait: xpd mends what it can by itself; if it stays so, see the log of xpd there"
+	return "wait: xpd fixes what it can by itself; if it stays so, see the log of xpd there"
 }
 
 // report looks at what the node says of itself.
@@ -121,7 +121,7 @@ func (x *examination) report(n Node) {
 		{CodeWeak, r.Weak, "commits do not wait for a standby, and may be lost", "ALTER ROLE or ALTER DATABASE … RESET synchronous_commit, unless it is meant so"},
 		{CodeLogicalSlot, n.Feeds, "logical slots that the loss of this node would end", "have standbys copy them (pgctl settings set xpd.copy_logical_slots=on), or be ready to make them anew after a failover; drop them if nobody reads them"},
 		{CodeCrowd, r.Crowd, "all connections are taken, and applications are refused", "end sessions that are left open, or lower the pools of applications; pgctl settings set max_connections=NUMBER, then pgctl restart, allows more"},
-		{CodeUnready, r.Unready, "a change of primary would fail", "mend what it says, in PostgreSQL there; xpd looks again every few seconds"},
+		{CodeUnready, r.Unready, "a change of primary would fail", "fix what it says, in PostgreSQL there; xpd looks again every few seconds"},
 		{CodeUncopied, r.UncopiedSlots, "copies logical slots of the primary when it is restarted", restart},
 	} {
 		if len(l.items) > 0 {
@@ -142,7 +142,7 @@ func (x *examination) replication(n Node) {
 	}
 	if n.Gap > int64(x.Bounds.Gap) { //nolint:gosec // a few megabytes
 		x.add(CodeBehind, SeverityWarning, n.ID, fmt.Sprintf("is %d MB of WAL behind: too far for commits to wait for it, and its slot keeps them on the primary", n.Gap>>20),
-			"see whether the gap in pgctl status -w gets smaller; if not, look at the network and at the disk of the node")
+			"see whether the replication lag in pgctl status -w gets smaller; if not, look at the network and at the disk of the node")
 	}
 	if n.Lag > maxReplay {
 		x.add(CodeReplay, SeverityWarning, n.ID, "replays what it was sent "+Tenths(n.Lag).String()+" ago: reads there are old, and a promotion takes longer",
@@ -217,10 +217,10 @@ func (x *examination) slots(r pgcluster.Report) {
 		case ours:
 			do = fmt.Sprintf("bring back %[1]s, or remove it: pgctl node remove %[1]s; past max_slot_wal_keep_size it is let go, and copied when it is back", id)
 		case s.Lost:
-			problem = fmt.Sprintf("slot %s has lost the WAL that it held: its reader cannot go on", s.Slot)
-			do = fmt.Sprintf("begin anew there with another slot, and drop this one: SELECT pg_drop_replication_slot('%s')", s.Slot)
+			problem = fmt.Sprintf("slot %s has lost the WAL that it held: its consumer cannot go on", s.Slot)
+			do = fmt.Sprintf("start again there with another slot, and drop this one: SELECT pg_drop_replication_slot('%s')", s.Slot)
 		default:
-			do = fmt.Sprintf("start its reader; if there is none: SELECT pg_drop_replication_slot('%s')", s.Slot)
+			do = fmt.Sprintf("start its consumer; if there is none: SELECT pg_drop_replication_slot('%s')", s.Slot)
 		}
 		for _, use := range []string{"wal", "data"} {
 			if i := slices.IndexFunc(r.Disks, func(d pgcluster.Disk) bool { return d.Use == use }); i >= 0 && !s.Lost {

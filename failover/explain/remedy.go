@@ -28,7 +28,7 @@ func Remedy(r pgcluster.Report) string {
 			return fmt.Sprintf("on %s: %s", r.Node, known.do) + tryNow(r)
 		}
 	}
-	return fmt.Sprintf("on %s: read pg/log/postgres.log and mend what it names", r.Node) + tryNow(r)
+	return fmt.Sprintf("on %s: read pg/log/postgres.log and fix what it names", r.Node) + tryNow(r)
 }
 
 // tryNow says how to have what waits longer and longer tried at once.

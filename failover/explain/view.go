@@ -76,14 +76,14 @@ func Compare(members []pgcluster.NodeID, views []NodeView) []Finding {
 			add(CodeNoAnswer, id, "its xpd does not answer pgctl", "start xpd there, or run pgctl where every node can be reached")
 		}
 		if !nobody && len(deaf) > 0 {
-			add(CodeUnheard, id, "its xpd is not heard by "+List(deaf), "mend the network between them (HTTP port); other nodes hear it")
+			add(CodeUnheard, id, "its xpd is not heard by "+List(deaf), "fix the network between them (HTTP port); other nodes hear it")
 		}
 		cut, nobody := without(views, id, Peer.Reaches)
 		switch {
 		case nobody:
 			add(CodeUnreached, id, "no node that answers pgctl can connect to its PostgreSQL", "see pgctl status for its state, and PostgreSQL's log there")
 		case len(cut) > 0:
-			add(CodeUnreached, id, "its PostgreSQL cannot be connected to from "+List(cut), "mend the network between them (PostgreSQL's port); other nodes can connect")
+			add(CodeUnreached, id, "its PostgreSQL cannot be connected to from "+List(cut), "fix the network between them (PostgreSQL's port); other nodes can connect")
 		}
 	}
 	return out

@@ -257,12 +257,12 @@ func (n *node) makeSlots(epoch uint64, serve bool) {
 			return
 		}
 		p.slots, p.serving = epoch, serve
-		n.endStrangers()
+		n.endStrayWalsenders()
 	})
 }
 
-// endStrangers ends who streams through a slot that the node should not have.
-func (n *node) endStrangers() {
+// endStrayWalsenders ends walsenders that stream through a slot that the node should not have.
+func (n *node) endStrayWalsenders() {
 	for _, l := range slices.Clone(n.pg.senders) {
 		if l.slot != n.pg.slots || !n.knows(l.down) {
 			l.loseSender()
@@ -296,7 +296,7 @@ func (n *node) beLed(o pgcluster.Order) {
 		n.makeSlots(epoch, true)
 		return
 	}
-	n.endStrangers()
+	n.endStrayWalsenders()
 	if o.Open && o.Barrier && n.barrier == epoch {
 		n.letIn(epoch) // the rule that the barrier proved will do until the order's is loaded
 	}

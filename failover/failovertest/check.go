@@ -261,9 +261,9 @@ func (c *cluster) unserved(s failover.State) pgcluster.NodeID {
 	return ""
 }
 
-// complete reports whether everybody is in the sync set who may be, but of the primary's
-// own zone fewer than k, if others suffice. If commits wait for nobody, it does not
-// matter who of that zone has stayed from before.
+// complete reports whether the sync set has every eligible standby, but fewer than k from the
+// primary's zone if other zones suffice. With asynchronous commits, standbys from that zone that
+// are still in the set do not count against it.
 func (c *cluster) complete(s failover.State) bool {
 	p, _ := s.Member(s.Primary.Node)
 	near, far := 0, 0

@@ -46,7 +46,7 @@ func (c *cluster) write() {
 	if !s.serves(st, p) {
 		return
 	}
-	if p.standby || p.stopping > 0 || n.takesNoWAL() || n.cramped() {
+	if p.standby || p.stopping > 0 || n.takesNoWAL() || n.lowOnDisk() {
 		return
 	}
 	c.commits++

@@ -14,8 +14,8 @@ type ills struct {
 	stuck     time.Duration // its disk takes no WAL
 	filled    time.Duration // its disk is full: PostgreSQL panics when it writes WAL
 
-	cramped time.Duration // its disk has room for WAL and none for data: clients cannot write
-	refused bool          // one of them was told so, and it could not write since
+	lowOnDisk time.Duration // its disk has room for WAL and none for data: clients cannot write
+	refused   bool          // one of them was told so, and it could not write since
 
 	since time.Duration // when the last of these began
 }
@@ -37,8 +37,8 @@ func (n *node) takesNoWAL() bool { return n.silent() || n.c.now < n.ills.stuck }
 // full reports whether PostgreSQL dies of the next WAL that it writes.
 func (n *node) full() bool { return n.c.now < n.ills.filled }
 
-// cramped reports whether PostgreSQL refuses what clients write.
-func (n *node) cramped() bool { return n.c.now < n.ills.cramped }
+// lowOnDisk reports whether PostgreSQL refuses what clients write.
+func (n *node) lowOnDisk() bool { return n.c.now < n.ills.lowOnDisk }
 
 // awake is what a loop of xpd's asks first: whether anything on the host runs.
 func (n *node) awake() bool { return n.up && !n.suspended() }
@@ -68,7 +68,7 @@ func (n *node) fallIll() {
 		}
 	case 5:
 		what = "the disk has no room for data"
-		n.ills.cramped = n.c.now + d
+		n.ills.lowOnDisk = n.c.now + d
 	}
 	n.c.logf("%s: %s for %s", n.id, what, d.Round(time.Millisecond))
 }
@@ -100,11 +100,11 @@ func (n *node) evidence(r *pgcluster.Report) {
 		r.Process, r.Ending = pgcluster.ProcessStopped, true
 	}
 	ago := n.c.now - n.ills.since
-	n.ills.refused = n.cramped() && (n.ills.refused || n.pg.open != 0)
+	n.ills.refused = n.lowOnDisk() && (n.ills.refused || n.pg.open != 0)
 	if n.ills.refused {
 		r.WriteRefused = &pgcluster.Refusal{For: ago, Error: "no space left on device", Disk: true}
 	}
-	if n.cramped() {
+	if n.lowOnDisk() {
 		r.Disks = []pgcluster.Disk{{Use: "data", Total: 1 << 30}}
 	}
 	if !n.pg.running() {

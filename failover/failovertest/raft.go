@@ -235,7 +235,7 @@ func (n *node) orphan(base, term uint64, next failover.State) {
 	})
 }
 
-// commitState makes next what was agreed. Who can be told by the leader of now hears of it.
+// commitState makes next what was agreed. Nodes that the current leader reaches hear of it.
 func (c *cluster) commitState(by *node, next failover.State) {
 	prev := c.raft.state
 	c.raft.past = append(c.raft.past, prev)

@@ -56,7 +56,7 @@ func (q question) judge(answers []pgcluster.Identity) (verdict, error) {
 // judgeNew decides about an empty folder. It may be the first of its node, or what is
 // there while the disk with the right one is not.
 func (q question) judgeNew(answers []pgcluster.Identity) (verdict, error) {
-	first, untold := 1, false
+	first, leaderless := 1, false
 	for _, a := range answers {
 		known := a.Folders[q.Node]
 		switch {
@@ -65,7 +65,7 @@ func (q question) judgeNew(answers []pgcluster.Identity) (verdict, error) {
 		case known != "":
 			return "", q.refuse(known)
 		case a.Folder != "" && len(a.Members) == 0: // it has started, and hears no leader yet
-			untold = true
+			leaderless = true
 		case !q.join && a.Cluster != "" && !slices.Contains(a.Members, q.Node):
 			return "", fmt.Errorf("%s is no node of the cluster at these addresses: start it with --join and add it with pgctl node add", q.Node)
 		default:
@@ -73,7 +73,7 @@ func (q question) judgeNew(answers []pgcluster.Identity) (verdict, error) {
 		}
 	}
 	switch {
-	case untold:
+	case leaderless:
 		return verdictWait, nil
 	case q.join && len(answers) > 0:
 		return verdictKnown, nil

@@ -55,10 +55,10 @@ func (t *TLS) dial(ctx context.Context, k net.Conn, address string) (net.Conn, e
 type handshakes struct {
 	logger *slog.Logger
 
-	mu      sync.Mutex
-	waiting []*pendingConn // longest first
-	told    time.Time
-	untold  int
+	mu         sync.Mutex
+	waiting    []*pendingConn // longest first
+	logged     time.Time
+	suppressed int
 }
 
 // pendingConn is an accepted connection that makes its handshake when it is first read:
@@ -134,13 +134,13 @@ func (l *handshakes) leave(g *pendingConn) {
 func (l *handshakes) refused(from net.Addr, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.told) < refusalsTold {
-		l.untold++
+	if time.Since(l.logged) < refusalsTold {
+		l.suppressed++
 		return
 	}
 	l.logger.Warn("connection to the Raft port refused: it did not show that a node of this cluster opened it",
-		"from", from.String(), "error", err, "more", l.untold)
-	l.told, l.untold = time.Now(), 0
+		"from", from.String(), "error", err, "more", l.suppressed)
+	l.logged, l.suppressed = time.Now(), 0
 }
 
 func (g *pendingConn) handshake() error {

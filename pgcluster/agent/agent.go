@@ -102,7 +102,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	loops.Go(func() { a.observer.probe(ctx) })
 	loops.Go(func() { a.monitor.heartbeat(ctx) })
-	loops.Go(func() { a.monitor.knock(ctx) })
+	loops.Go(func() { a.monitor.tryConnections(ctx) })
 	loops.Go(func() { a.leader.commitBarriers(ctx) })
 	loops.Go(func() { a.slotKeeper.retain(ctx) })
 	loops.Go(func() { a.reconcile(ctx) })

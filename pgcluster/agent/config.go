@@ -29,7 +29,7 @@ type configuration struct {
 	room       func() uint64 // that WAL may take on its disk
 	state      *stateFile
 	initial    func(data string, chosen map[string]string) (map[string]string, error)
-	unprove    func() // the rule of synchronous commits changes
+	unprove    func() // synchronous_standby_names changes
 	log        *slog.Logger
 
 	again   chan struct{} // the files are to be written again

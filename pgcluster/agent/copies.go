@@ -37,7 +37,7 @@ func (l *leader) keepGoodCopies(ctx context.Context) error {
 	return l.slots.KeepCopies(ctx, conn, l.state.get().good())
 }
 
-// copyTimeout bounds one round. The first for a slot decodes all that its reader has
+// copyTimeout bounds one round. The first for a slot decodes all that its consumer has
 // not confirmed, and waits for transactions that were under way then.
 const copyTimeout = 30 * time.Second
 

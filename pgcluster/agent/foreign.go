@@ -212,7 +212,7 @@ func (t *takeover) takeOverData(ctx context.Context, o pgcluster.Order) error {
 	ad := theirs.Read(ctx, t.log)
 	ad.Roles = o.Kind == pgcluster.OrderFollow // they come from the primary
 	t.publisher.step("stopping the PostgreSQL to adopt")
-	if err := t.checkInhabitants(ctx); err != nil {
+	if err := t.checkOrphans(ctx); err != nil {
 		return err
 	}
 	if err := ad.LeaveForClones(t.owner); err != nil { // shows that there is room
@@ -244,9 +244,9 @@ func (t *takeover) takeOverData(ctx context.Context, o pgcluster.Order) error {
 	return t.choices.Validate(ctx)
 }
 
-// checkInhabitants refuses data on which PostgreSQL runs without a server that could be
+// checkOrphans refuses data on which PostgreSQL runs without a server that could be
 // stopped in order: it is not for us to kill.
-func (t *takeover) checkInhabitants(ctx context.Context) error {
+func (t *takeover) checkOrphans(ctx context.Context) error {
 	if found, err := t.server.findServer(ctx); found || err != nil {
 		return err
 	}

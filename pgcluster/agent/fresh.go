@@ -13,7 +13,7 @@ import (
 )
 
 // freshSession is a session whose process was forked after the postmaster had loaded a
-// rule of synchronous commits: confirmSync says what that proves. The barrier is committed
+// value of synchronous_standby_names: confirmSync says what that proves. The barrier is committed
 // on the same session, so clients do not wait for two to be opened.
 type freshSession struct {
 	conn   *pgx.Conn
@@ -31,7 +31,7 @@ type proof struct {
 	undone uint64
 }
 
-// ruleSessions are opened under a rule of synchronous commits, to prove that it is in force and
+// ruleSessions are opened under a value of synchronous_standby_names, to prove that it is in force and
 // to commit the barrier. But for openFresh and the proof, they are owned by the reconcile loop.
 type ruleSessions struct {
 	dialer     *dialer

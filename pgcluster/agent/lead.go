@@ -352,7 +352,7 @@ func (l *leader) gate(ctx context.Context, epoch uint64, open bool) error {
 	return err
 }
 
-// barrier asks for a commit on s that proves the rule of synchronous commits.
+// barrier asks for a commit on s that proves that synchronous_standby_names is in force.
 type barrier struct {
 	epoch   uint64
 	server  *postmaster.Server

@@ -43,11 +43,11 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}),
 		lag: f.NewGauge(prometheus.GaugeOpts{
 			Name: "xpd_postgres_replay_lag_seconds",
-			Help: "Lag of the standby that is furthest behind in replay; on a primary.",
+			Help: "Replication lag of the standby that is furthest behind in replay; on a primary.",
 		}),
 		free: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "xpd_postgres_disk_free_bytes",
-			Help: "Room on the filesystems that the node depends on.",
+			Help: "Free space on the filesystems that the node depends on.",
 		}, []string{"use"}),
 		size: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "xpd_postgres_disk_size_bytes",

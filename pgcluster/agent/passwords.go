@@ -58,17 +58,17 @@ func (l *leader) keepRoles(ctx context.Context) error {
 	return l.roles.mend(ctx, conn)
 }
 
-// unmendedError says that roles of the agent's cannot log in, and why they still cannot.
-type unmendedError struct {
+// roleRepairError says that roles of the agent's cannot log in, and why they still cannot.
+type roleRepairError struct {
 	roles []string
 	cause error
 }
 
-func (e *unmendedError) Error() string {
+func (e *roleRepairError) Error() string {
 	return fmt.Sprintf("%s cannot log in with the cluster's secret, and that cannot be set right: %v", strings.Join(e.roles, ", "), e.cause)
 }
 
-func (e *unmendedError) Unwrap() error { return e.cause }
+func (e *roleRepairError) Unwrap() error { return e.cause }
 
 // mend gives the roles of a primary back what they log in with: somebody may have
 // changed it by hand, or this node may have another secret than the primary before it. It
@@ -84,7 +84,7 @@ func (r *roles) mend(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	if err := r.write(ctx, conn); err != nil {
-		return &unmendedError{changed, err}
+		return &roleRepairError{changed, err}
 	}
 	cause := "changed by hand"
 	if !known {

@@ -121,19 +121,19 @@ func (m *monitor) openTry(ctx context.Context) (*pgx.Conn, error) {
 
 // noteTry notes how a write ended. That nobody could be asked is for others to find.
 func (m *monitor) noteTry(ctx context.Context, err error) {
-	before := m.publisher.vitals.balks.now()
+	before := m.publisher.vitals.refusals.now()
 	refusal, refused := refusalOf(err)
 	switch {
 	case refused:
-		m.publisher.vitals.balks.note(refusal)
+		m.publisher.vitals.refusals.note(refusal)
 		if before == nil {
 			m.log.WarnContext(ctx, "PostgreSQL refuses writes", "error", err)
 		}
 	case err == nil && before != nil:
-		m.publisher.vitals.balks.end()
+		m.publisher.vitals.refusals.end()
 		m.log.InfoContext(ctx, "PostgreSQL takes writes again", "refused_for", before.For)
 	}
-	m.publisher.metrics.refused.Set(gauge(m.publisher.vitals.balks.now() != nil))
+	m.publisher.metrics.refused.Set(gauge(m.publisher.vitals.refusals.now() != nil))
 }
 
 // refusalOf returns what err says that PostgreSQL would say to every write.

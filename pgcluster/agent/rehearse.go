@@ -57,8 +57,8 @@ func (ct *caretaker) lookAhead(ctx context.Context, l *lookout, role pgcluster.R
 	switch {
 	case ct.orders.leadsByOrder():
 		err := ct.roles.mend(ctx, l.conn)
-		if unmended, is := errors.AsType[*unmendedError](err); is {
-			unready = unmended.Error()
+		if failed, is := errors.AsType[*roleRepairError](err); is {
+			unready = failed.Error()
 		} else if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ type vitals struct {
 	beats    flushes   // of a primary's heartbeats to its disk
 	streamed flushes   // of what a standby receives to its disk
 	reads    diskReads // of the disk of the data
-	balks    refusals  // of writes
+	refusals refusals  // of writes
 }
 
 // publisher keeps the node's report, and tells of each change.
@@ -62,7 +62,7 @@ func (p *publisher) snapshot() pgcluster.Report {
 		r.WriteStalled = max(p.vitals.beats.lasts(), p.vitals.streamed.lasts())
 		r.DataStalled = p.vitals.reads.deadFor()
 	}
-	r.WriteRefused = p.vitals.balks.now()
+	r.WriteRefused = p.vitals.refusals.now()
 	return r
 }
 

@@ -42,7 +42,7 @@ func (sg *storage) freeReserve(ctx context.Context) {
 // makeRoomFor sees that o can be carried out where writes are refused: it takes room to stop
 // in order, and to follow.
 func (sg *storage) makeRoomFor(ctx context.Context, o pgcluster.Order) {
-	if no := sg.publisher.vitals.balks.now(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
+	if no := sg.publisher.vitals.refusals.now(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
 		sg.freeReserve(ctx)
 	}
 }
@@ -51,7 +51,7 @@ func (sg *storage) makeRoomFor(ctx context.Context, o pgcluster.Order) {
 // it can be made shows that the node could take them. A primary that is open finds that out
 // by itself.
 func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) error {
-	r, refused := sg.publisher.Report(), sg.publisher.vitals.balks.now() != nil
+	r, refused := sg.publisher.Report(), sg.publisher.vitals.refusals.now() != nil
 	disk, ok := dataDisk(disks)
 	if !ok || !r.Running() || refused && r.Role == pgcluster.RolePrimary || !refused && exists(sg.reserve()) {
 		return nil
@@ -66,7 +66,7 @@ func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) erro
 		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, os.Remove(sg.reserve())))
 	}
 	if refused {
-		sg.publisher.vitals.balks.end()
+		sg.publisher.vitals.refusals.end()
 		sg.publisher.metrics.refused.Set(0)
 		sg.log.InfoContext(ctx, "the disk takes writes again")
 	}

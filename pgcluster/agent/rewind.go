@@ -42,7 +42,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	}
 	m, _ := j.roster.member(o.Upstream) // checkOrder made sure
 	source := j.choices.Node().ToolSource(m, "xpd-rewind", AdminRole)
-	source["dbname"] = j.dialer.lobby() // where the checkpoint was
+	source["dbname"] = j.dialer.maintenanceDB() // where the checkpoint was
 	err := j.tools.runTool(ctx, j.secrets.Admin, "pg_rewind", "--target-pgdata="+j.paths.data,
 		"--source-server="+pgconf.Conninfo(source), "--config-file="+j.paths.conf.Config())
 	if ctx.Err() != nil {

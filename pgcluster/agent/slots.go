@@ -70,7 +70,7 @@ func (k *slotKeeper) retain(ctx context.Context) {
 		}
 		err := k.retainOnce(ctx)
 		if err == nil {
-			err = k.shedWAL(ctx)
+			err = k.recycleWAL(ctx)
 		}
 		if err == nil {
 			err = k.copyOnce(ctx)

@@ -30,7 +30,7 @@ type dialer struct {
 	password string // of AdminRole
 	tls      *certs.Store
 	known    func(pgcluster.NodeID) (pgcluster.Member, bool)
-	refused  atomic.Uint32 // lobbies that did not let the agent in
+	refused  atomic.Uint32 // maintenance databases that did not let the agent in
 }
 
 // config ignores the environment: PGHOST and its like are meant for people.
@@ -40,7 +40,7 @@ func (d *dialer) config(host string, port int) (*pgx.ConnConfig, error) {
 		return nil, err
 	}
 	c.Host, c.Port, c.Fallbacks = host, uint16(port), nil //nolint:gosec // a port
-	c.User, c.Password, c.Database = AdminRole, "", d.lobby()
+	c.User, c.Password, c.Database = AdminRole, "", d.maintenanceDB()
 	c.ConnectTimeout = connectTimeout
 	c.RuntimeParams = pgcluster.AdminSessionSettings("xpd_agent")
 	return c, nil

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	lookInterval  = 100 * time.Millisecond
-	knockInterval = 2 * time.Second // at least so often, whatever a look shows
-	knockTimeout  = 2 * time.Second
+	lookInterval    = 100 * time.Millisecond
+	connectInterval = 2 * time.Second // at least so often, whatever a look shows
+	knockTimeout    = 2 * time.Second
 	// What takes less long is no stall but a busy machine.
 	stallAfter = time.Second
 )
@@ -72,11 +72,11 @@ func (s *stall) lasts() time.Duration {
 	return lasts
 }
 
-// knock finds out, until ctx ends, whether new connections are possible. Sessions
+// tryConnections finds out, until ctx ends, whether new connections are possible. Sessions
 // that are there say nothing about it: they live on while the postmaster is stopped.
 // Each attempt costs the server a process, so a postmaster that runs, or waits for
 // connections, is asked seldom, and one that is stopped or stuck in the kernel at once.
-func (m *monitor) knock(ctx context.Context) {
+func (m *monitor) tryConnections(ctx context.Context) {
 	tick := time.NewTicker(lookInterval)
 	defer tick.Stop()
 	var of *postmaster.Server
@@ -95,10 +95,10 @@ func (m *monitor) knock(ctx context.Context) {
 		if s == nil || s.Foreign || s.Stopping() {
 			continue
 		}
-		ok := time.Since(let) < knockInterval && s.Lively()
+		ok := time.Since(let) < connectInterval && s.Responsive()
 		if !ok {
 			m.publisher.vitals.connects.try()
-			if ok = m.knockOnce(ctx); ok {
+			if ok = m.tryConnection(ctx); ok {
 				let = time.Now()
 			} else {
 				let = time.Time{}
@@ -110,9 +110,9 @@ func (m *monitor) knock(ctx context.Context) {
 	}
 }
 
-// knockOnce reports whether the server has let us in or said why not: one that is
+// tryConnection reports whether the server has let us in or said why not: one that is
 // full or still starting does its work.
-func (m *monitor) knockOnce(ctx context.Context) bool {
+func (m *monitor) tryConnection(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
 	defer cancel()
 	conn, err := m.dialer.connect(ctx)

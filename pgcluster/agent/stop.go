@@ -125,7 +125,7 @@ func (rc *recruiter) publishShut(s *postmaster.Server, end pgcluster.Position) {
 	})
 }
 
-// roleStopped returns what the data would start as. Who has just seen the server's clean
+// roleStopped returns what the data would start as. An agent that has just seen the server's clean
 // end need not read it all again: a switchover waits for this.
 func (rc *recruiter) roleStopped(ctx context.Context) (pgcluster.Role, error) {
 	if r := rc.publisher.Report(); r.Process == pgcluster.ProcessStopped && r.PositionKnown {

@@ -98,7 +98,7 @@ func (ct *caretaker) look(ctx context.Context, l *lookout) error {
 		}
 		l.conn, l.of = conn, s
 	}
-	if err := errors.Join(ct.lookAtCrowd(ctx, l.conn), ct.lookOver(ctx, l.conn)); err != nil {
+	if err := errors.Join(ct.checkConnections(ctx, l.conn), ct.lookOver(ctx, l.conn)); err != nil {
 		return err
 	}
 	if err := ct.lookAhead(ctx, l, r.Role); err != nil {
@@ -154,12 +154,12 @@ func (ct *caretaker) lookOver(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return err
 	}
-	archive, err := ct.archive.Look(ctx, conn)
+	archiver, err := ct.archive.Look(ctx, conn)
 	if err != nil {
 		return err
 	}
 	ct.publisher.publish(func(r *pgcluster.Report) {
-		r.LogicalSlots, r.Slots, r.Archive = logical, holding, archive
+		r.LogicalSlots, r.Slots, r.Archive = logical, holding, archiver
 		pending.Report(r)
 	})
 	return nil

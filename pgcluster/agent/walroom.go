@@ -40,9 +40,9 @@ func walRoom(disks []pgcluster.Disk) uint64 {
 	return d.Total / 2
 }
 
-// shedWAL has a standby let go of WAL at once when its disk could not hold as much again. It
+// recycleWAL has a standby let go of WAL at once when its disk could not hold as much again. It
 // would do so only after as much time as its primary takes between two checkpoints.
-func (k *slotKeeper) shedWAL(ctx context.Context) error {
+func (k *slotKeeper) recycleWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*fastStop)
 	defer cancel()
 	conn, err := k.dialer.connect(ctx)

@@ -54,7 +54,7 @@ func gone(data string, wait time.Duration, sig syscall.Signal) bool {
 	ticker := time.NewTicker(poll)
 	defer ticker.Stop()
 	for {
-		pids, err := inhabitants(data)
+		pids, err := processesIn(data)
 		if err == nil && len(pids) == 0 {
 			return true
 		}
@@ -62,7 +62,7 @@ func gone(data string, wait time.Duration, sig syscall.Signal) bool {
 			if sig == 0 {
 				break
 			}
-			if p, err := inhabitant(pid, data); err == nil {
+			if p, err := processIn(pid, data); err == nil {
 				_ = p.Signal(sig) // gone in the meantime is what is wanted
 				_ = p.Release()   // frees a handle
 			}
@@ -88,17 +88,17 @@ func postmaster(data string) (*os.Process, error) {
 	if err != nil {
 		return nil, errNoServer
 	}
-	return inhabitant(pid, data)
+	return processIn(pid, data)
 }
 
-// inhabitant returns a process that inhabits the data directory. The handle is taken
+// processIn returns a process that works in the data directory. The handle is taken
 // before the process is looked at, so that it is never another one's.
-func inhabitant(pid int, data string) (*os.Process, error) {
+func processIn(pid int, data string) (*os.Process, error) {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return nil, err
 	}
-	if !inhabits(pid, data) {
+	if !worksIn(pid, data) {
 		_ = p.Release() // frees a handle
 		return nil, errNoServer
 	}
@@ -115,28 +115,28 @@ func running(data string) bool {
 		_ = p.Release() // frees a handle
 		return true
 	}
-	pids, err := inhabitants(data)
+	pids, err := processesIn(data)
 	return err != nil || len(pids) > 0
 }
 
-// inhabitants returns the processes of PostgreSQL that work in the data directory.
-func inhabitants(data string) ([]int, error) {
+// processesIn returns the processes of PostgreSQL that work in the data directory.
+func processesIn(data string) ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	var pids []int
 	for _, e := range entries {
-		if pid, err := strconv.Atoi(e.Name()); err == nil && inhabits(pid, data) {
+		if pid, err := strconv.Atoi(e.Name()); err == nil && worksIn(pid, data) {
 			pids = append(pids, pid)
 		}
 	}
 	return pids, nil
 }
 
-// inhabits reports whether pid is a living PostgreSQL in the data directory. A zombie
+// worksIn reports whether pid is a living PostgreSQL in the data directory. A zombie
 // works nowhere.
-func inhabits(pid int, data string) bool {
+func worksIn(pid int, data string) bool {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	cwd, err := os.Readlink(filepath.Join(proc, "cwd"))
 	if err != nil || cwd != data {

@@ -31,24 +31,24 @@ var (
 type reason string
 
 const (
-	reasonNone        reason = "" // the error is the answer
-	reasonConnection  reason = "connection"
-	reasonShutdown    reason = "shutdown"
-	reasonReadOnly    reason = "read_only" // not promoted yet, or no longer a primary
-	reasonConflict    reason = "conflict"
-	reasonCrowded     reason = "crowded"   // the server has no connection left
-	reasonFull        reason = "disk_full" // until somebody makes room, or the server dies of it and another takes over
-	reasonClosed      reason = "closed"    // a primary that restarted in place lets nobody in until its agent has heard of the opening
-	reasonSecret      reason = "secret"    // it was replaced, and PostgreSQL has not heard of it yet
-	reasonUnconfirmed reason = "unconfirmed"
-	reasonRetargeted  reason = "retargeted"
-	reasonLease       reason = "lease" // it ended before the answer
+	reasonNone           reason = "" // the error is the answer
+	reasonConnection     reason = "connection"
+	reasonShutdown       reason = "shutdown"
+	reasonReadOnly       reason = "read_only" // not promoted yet, or no longer a primary
+	reasonConflict       reason = "conflict"
+	reasonTooManyClients reason = "crowded"   // the server has no connection left
+	reasonFull           reason = "disk_full" // until somebody makes room, or the server dies of it and another takes over
+	reasonClosed         reason = "closed"    // a primary that restarted in place lets nobody in until its agent has heard of the opening
+	reasonSecret         reason = "secret"    // it was replaced, and PostgreSQL has not heard of it yet
+	reasonUnconfirmed    reason = "unconfirmed"
+	reasonRetargeted     reason = "retargeted"
+	reasonLease          reason = "lease" // it ended before the answer
 )
 
 // certain reports whether a try that failed for this reason has written nothing.
 func (r reason) certain() bool {
 	switch r {
-	case reasonReadOnly, reasonConflict, reasonCrowded, reasonFull, reasonClosed, reasonSecret, reasonNone:
+	case reasonReadOnly, reasonConflict, reasonTooManyClients, reasonFull, reasonClosed, reasonSecret, reasonNone:
 		return true
 	case reasonConnection, reasonShutdown, reasonUnconfirmed, reasonRetargeted, reasonLease:
 		return false
@@ -85,7 +85,7 @@ func retryReason(err error, lost bool) reason {
 	case pgerrcode.SerializationFailure, pgerrcode.DeadlockDetected:
 		return reasonConflict
 	case pgerrcode.TooManyConnections:
-		return reasonCrowded
+		return reasonTooManyClients
 	case pgerrcode.DiskFull:
 		return reasonFull
 	case pgerrcode.InvalidAuthorizationSpecification:

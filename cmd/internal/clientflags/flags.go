@@ -36,8 +36,8 @@ func Vars(tokenEnv string) map[string]string {
 	return map[string]string{"token_env": tokenEnv}
 }
 
-// Way is how a tool reaches nodes.
-type Way struct {
+// Connection is how a tool reaches nodes.
+type Connection struct {
 	Servers []string // base URLs of those that were named
 
 	https    bool // where an address does not say
@@ -49,55 +49,55 @@ type Way struct {
 }
 
 // Open reads the files that f names. It tells on w what is unwise about them.
-func (f Flags) Open(tokenEnv string, w io.Writer) (*Way, error) {
+func (f Flags) Open(tokenEnv string, w io.Writer) (*Connection, error) {
 	if f.CA != "" { // not kong's type:"path", to which an empty variable is the working directory
 		f.CA = kong.ExpandPath(f.CA)
 	}
 	if f.TokenFile != "" {
 		f.TokenFile = kong.ExpandPath(f.TokenFile)
 	}
-	way := &Way{https: f.CA != "", ca: f.CA, tokenEnv: tokenEnv}
+	conn := &Connection{https: f.CA != "", ca: f.CA, tokenEnv: tokenEnv}
 	if f.CA != "" {
 		var err error
-		if way.trust, err = certs.LoadCA(f.CA); err != nil {
+		if conn.trust, err = certs.LoadCA(f.CA); err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
 	}
-	if err := way.findToken(f.TokenFile, w); err != nil {
+	if err := conn.findToken(f.TokenFile, w); err != nil {
 		return nil, err
 	}
 	for i, s := range f.Server {
-		way.Servers = append(way.Servers, way.URL(s))
+		conn.Servers = append(conn.Servers, conn.URL(s))
 		if i == 0 { // whoever writes https:// trusts the authorities of this host
-			way.https = strings.HasPrefix(way.Servers[0], "https:")
+			conn.https = strings.HasPrefix(conn.Servers[0], "https:")
 		}
 	}
-	return way, nil
+	return conn, nil
 }
 
 // URL completes what is left out of an address: host, host:port or a URL.
-func (w *Way) URL(addr string) string {
+func (c *Connection) URL(addr string) string {
 	if strings.Contains(addr, "://") {
 		return addr
 	}
 	if _, _, err := net.SplitHostPort(addr); err != nil {
 		addr = net.JoinHostPort(strings.Trim(addr, "[]"), strconv.Itoa(pgcluster.DefaultHTTPPort))
 	}
-	if w.https {
+	if c.https {
 		return "https://" + addr
 	}
 	return "http://" + addr
 }
 
 // Transport returns a new transport that trusts whom w trusts.
-func (w *Way) Transport() *http.Transport { return client.NewTransport(w.trust) }
+func (c *Connection) Transport() *http.Transport { return client.NewTransport(c.trust) }
 
 // Client returns a client of the nodes at urls, with a transport of hc that Transport
 // has returned; nil: one of its own.
-func (w *Way) Client(urls []string, hc *http.Client) (*client.Client, error) {
-	o := client.Options{HTTP: hc, Token: w.token}
+func (c *Connection) Client(urls []string, hc *http.Client) (*client.Client, error) {
+	o := client.Options{HTTP: hc, Token: c.token}
 	if hc == nil {
-		o.TLS = w.trust
+		o.TLS = c.trust
 	}
 	return client.NewWith(urls, o)
 }
@@ -106,9 +106,9 @@ func (w *Way) Client(urls []string, hc *http.Client) (*client.Client, error) {
 const maxToken = 4096
 
 // findToken takes the token from a file, or from the environment.
-func (w *Way) findToken(file string, warnings io.Writer) error {
+func (c *Connection) findToken(file string, warnings io.Writer) error {
 	if file == "" {
-		w.token, w.source = os.Getenv(w.tokenEnv), w.tokenEnv
+		c.token, c.source = os.Getenv(c.tokenEnv), c.tokenEnv
 		return nil
 	}
 	f, err := os.Open(file)
@@ -120,10 +120,10 @@ func (w *Way) findToken(file string, warnings io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("--token-file: %w", err)
 	}
-	if w.token, err = parseToken(string(text)); err != nil {
+	if c.token, err = parseToken(string(text)); err != nil {
 		return fmt.Errorf("--token-file %s: %w", file, err)
 	}
-	w.source = file
+	c.source = file
 	info, err := f.Stat()
 	if err != nil {
 		return fmt.Errorf("--token-file: %w", err)

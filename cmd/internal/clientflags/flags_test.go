@@ -89,15 +89,15 @@ func TestServers(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			way, err := parse(t, tt.args...).Open(tokenEnv, io.Discard)
+			conn, err := parse(t, tt.args...).Open(tokenEnv, io.Discard)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Join(way.Servers, " "); got != tt.want {
+			if got := strings.Join(conn.Servers, " "); got != tt.want {
 				t.Errorf("servers = %s, want %s", got, tt.want)
 			}
 			scheme, _, _ := strings.Cut(tt.want, "://")
-			if got, want := way.URL("n2:8301"), scheme+"://n2:8301"; got != want {
+			if got, want := conn.URL("n2:8301"), scheme+"://n2:8301"; got != want {
 				t.Errorf("URL of another node = %s, want %s", got, want)
 			}
 		})
@@ -111,11 +111,11 @@ func TestEnvironment_letsIn(t *testing.T) {
 	t.Setenv("XPDTEST_CA", ca)
 	t.Setenv("XPDTEST_TOKEN_FILE", "") // as if it were not set
 	call := func() error {
-		way, err := parse(t).Open(tokenEnv, io.Discard)
+		conn, err := parse(t).Open(tokenEnv, io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := way.Client(way.Servers, nil)
+		c, err := conn.Client(conn.Servers, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -211,19 +211,19 @@ func TestExplain(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			way, err := parse(t, tt.args...).Open(tokenEnv, io.Discard)
+			conn, err := parse(t, tt.args...).Open(tokenEnv, io.Discard)
 			if err != nil {
 				t.Fatal(err)
 			}
-			c, err := way.Client(way.Servers, &http.Client{Transport: way.Transport()})
+			c, err := conn.Client(conn.Servers, &http.Client{Transport: conn.Transport()})
 			if err == nil {
 				_, err = c.Layers(t.Context())
 			}
-			got := way.Explain(err)
+			got := conn.Explain(err)
 			if tt.want == "" && got != err || !strings.Contains(got.Error(), tt.want) || !strings.HasPrefix(got.Error(), err.Error()) { //nolint:errorlint // the same one
 				t.Errorf("Explain(%v)\n = %v\nwant %q", err, got, tt.want)
 			}
-			if again := way.Explain(got); again.Error() != got.Error() {
+			if again := conn.Explain(got); again.Error() != got.Error() {
 				t.Errorf("explained twice: %v", again)
 			}
 		})

@@ -285,7 +285,7 @@ func (c *Choices) Needs() Needs {
 func (c *Choices) ResetSystem() ([]string, error) {
 	guarded, needs := c.o.Node.Guarded(), c.Needs()
 	found, err := c.system.reset(func(s Assignment) bool {
-		return slices.Contains(guarded, s.Name) || pgcluster.Unbearable(s.Name, s.Value) != "" || needs.moreThan(s)
+		return slices.Contains(guarded, s.Name) || pgcluster.OutOfBounds(s.Name, s.Value) != "" || needs.moreThan(s)
 	})
 	var texts []string
 	for _, s := range found {

@@ -31,7 +31,7 @@ type Guard struct {
 	Changes *Changes
 	Log     *slog.Logger
 
-	// Reload has the server read its files again. Without the rule of synchronous commits,
+	// Reload has the server read its files again. Without synchronous_standby_names,
 	// nobody may wait by it until it was armed.
 	Reload func(withoutRule bool) error
 	// Detour is told that a standby was given another upstream.
@@ -63,7 +63,7 @@ func (g *Guard) Find(ctx context.Context, conn *pgx.Conn) ([]Assignment, error) 
 	return found, nil
 }
 
-// Undo takes it back. With the rule of synchronous commits overridden, PostgreSQL acknowledges
+// Undo takes it back. With synchronous_standby_names overridden, PostgreSQL acknowledges
 // commits that no standby has; a clone inherits such settings, too.
 //
 // The end of ctx does not end it, such as an order that comes meanwhile: what is taken back in

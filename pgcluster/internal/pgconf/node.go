@@ -15,7 +15,7 @@ const (
 	Database        = "xpd"
 )
 
-// Nobody is the rule of synchronous commits on a server that is not a primary: no commit can
+// Nobody is synchronous_standby_names on a server that is not a primary: no commit can
 // meet it, for no node can be called so. The package comment of pgcluster/agent says why.
 const Nobody = "ANY 1 (_nobody)"
 

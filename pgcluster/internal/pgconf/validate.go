@@ -19,7 +19,7 @@ const maxAnswers = 1000
 
 // Validate finds out which of the chosen settings PostgreSQL does not take. One that it
 // does not take would keep it from starting, and some keep a reload from changing
-// anything, the rule of synchronous commits included.
+// anything, synchronous_standby_names included.
 func (c *Choices) Validate(ctx context.Context) error {
 	all := c.assignments()
 	c.mu.Lock()
@@ -136,5 +136,5 @@ func (s Assignment) objection(tls bool) string {
 	case !pgcluster.ValidSettingValue(s.Value):
 		return "a configuration file cannot hold this value"
 	}
-	return pgcluster.Unbearable(s.Name, s.Value)
+	return pgcluster.OutOfBounds(s.Name, s.Value)
 }

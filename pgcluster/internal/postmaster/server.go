@@ -98,9 +98,9 @@ func (s *Server) WillEnd() { s.stopping.Store(true) }
 // Stopping reports whether this process wants the server to end.
 func (s *Server) Stopping() bool { return s.stopping.Load() }
 
-// Lively reports whether the postmaster runs, or waits for something that a signal would
+// Responsive reports whether the postmaster runs, or waits for something that a signal would
 // interrupt: it is neither stopped nor stuck in the kernel.
-func (s *Server) Lively() bool { return strings.Contains("RS", processState(s.PID)) }
+func (s *Server) Responsive() bool { return strings.Contains("RS", processState(s.PID)) }
 
 // CommandLine returns the program and the arguments that the server was started with.
 func (s *Server) CommandLine() ([]string, error) {

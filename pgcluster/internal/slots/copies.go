@@ -52,7 +52,7 @@ type logicalSlot struct {
 	Name, Database, Plugin string
 	Xmin                   uint32        // it needs all catalog rows of this transaction and later ones
 	Restart                pgcluster.LSN // where decoding begins
-	Confirmed              pgcluster.LSN // what its reader has
+	Confirmed              pgcluster.LSN // what its consumer has
 	Lost                   bool          // WAL that it needs is gone
 }
 
@@ -190,7 +190,7 @@ func (k *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(log
 	return k.dropLogical(ctx, conn, keep)
 }
 
-const droppedSlot = "dropped a logical slot from which its reader could not go on here; make it anew on the primary if it is gone there and still read"
+const droppedSlot = "dropped a logical slot from which its consumer could not go on here; make it anew on the primary if it is gone there and still read"
 
 func (k *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
 	have, err := listLogical(ctx, conn)

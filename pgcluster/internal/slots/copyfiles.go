@@ -43,11 +43,11 @@ func (k *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, most 
 		return fmt.Errorf("read logical slots: %w", err)
 	}
 	since := map[string]pgcluster.LSN{}
-	var stay, lack, crowd []string
+	var stay, lack, excess []string
 	for _, m := range images {
 		switch {
 		case len(since) == most:
-			crowd = append(crowd, m.name)
+			excess = append(excess, m.name)
 		case slices.Contains(had.Good, m.name):
 			stay = append(stay, m.name)
 			since[m.name] = had.Since[m.name]
@@ -75,8 +75,8 @@ func (k *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, most 
 	if len(lack) > 0 {
 		left = append(left, fmt.Errorf("WAL that %v would need is not here: they can be copied once their readers have got on", lack))
 	}
-	if len(crowd) > 0 {
-		left = append(left, fmt.Errorf("no room for %v: raise max_replication_slots, of which all but %d are xpd's", crowd, most))
+	if len(excess) > 0 {
+		left = append(left, fmt.Errorf("no room for %v: raise max_replication_slots, of which all but %d are xpd's", excess, most))
 	}
 	return errors.Join(left...)
 }

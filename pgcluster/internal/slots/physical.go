@@ -69,7 +69,7 @@ func (k *Slots) Prepare(ctx context.Context, conn *pgx.Conn, epoch uint64) error
 	if err := k.set(ctx, conn, epoch, func() bool { return true }); err != nil {
 		return fmt.Errorf("slots of epoch %d: %w", epoch, err)
 	}
-	return k.endStrangers(ctx, conn, epoch)
+	return k.endStrayWalsenders(ctx, conn, epoch)
 }
 
 // set makes the slots of epoch, one for each peer, the only ones of ours, if
@@ -199,16 +199,16 @@ func list(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) {
 
 // A walsender takes its slot before it leaves the state startup. Case does not matter
 // to PostgreSQL when it looks for the standbys that a commit waits for.
-const endStrangersSQL = `
+const endStrayWalsendersSQL = `
 SELECT pg_terminate_backend(r.pid)
 FROM pg_stat_replication r
 JOIN unnest($1::text[], $2::text[]) AS m (node, slot) ON m.node = lower(r.application_name)
 WHERE r.state IN ('catchup', 'streaming')
   AND NOT EXISTS (SELECT FROM pg_replication_slots s WHERE s.slot_name = m.slot AND s.active_pid = r.pid)`
 
-// endStrangers ends walsenders that call themselves a member and do not hold its
+// endStrayWalsenders ends walsenders that call themselves a member and do not hold its
 // slot. PostgreSQL would count them among those that a commit waits for.
-func (k *Slots) endStrangers(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
+func (k *Slots) endStrayWalsenders(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	names := map[string]string{}
@@ -220,7 +220,7 @@ func (k *Slots) endStrangers(ctx context.Context, conn *pgx.Conn, epoch uint64) 
 	for i, id := range ids {
 		slotNames[i] = names[id]
 	}
-	tag, err := conn.Exec(ctx, endStrangersSQL, ids, slotNames)
+	tag, err := conn.Exec(ctx, endStrayWalsendersSQL, ids, slotNames)
 	if err != nil {
 		return fmt.Errorf("look for walsenders without a slot: %w", err)
 	}
@@ -238,7 +238,7 @@ func Rehearse(ctx context.Context, conn *pgx.Conn) error {
 	if _, err := listLogical(ctx, conn); err != nil {
 		return err
 	}
-	if _, err := conn.Exec(ctx, endStrangersSQL, []string{}, []string{}); err != nil {
+	if _, err := conn.Exec(ctx, endStrayWalsendersSQL, []string{}, []string{}); err != nil {
 		return fmt.Errorf("look for walsenders without a slot: %w", err)
 	}
 	return nil

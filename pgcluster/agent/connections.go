@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Who has the connections, where nobody but a superuser would get another one.
-const crowdSQL = `
+// The holders of connections, once only superuser_reserved_connections are left.
+const connectionHoldersSQL = `
 WITH taken AS (
 	SELECT coalesce(usename, '?') AS who, coalesce(datname, '?') AS place, count(*) AS n, count(*) FILTER (WHERE state = 'idle') AS idle
 	FROM pg_stat_activity WHERE backend_type = 'client backend' GROUP BY 1, 2
@@ -19,12 +19,12 @@ SELECT format('%s by %s in %s (%s idle)', n, who, place, idle) FROM taken
 WHERE (SELECT sum(n) FROM taken) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
 ORDER BY n DESC, who, place LIMIT 5`
 
-// lookAtCrowd reports who holds all connections, if they are taken.
-func (ct *caretaker) lookAtCrowd(ctx context.Context, conn *pgx.Conn) error {
-	crowd, err := names(ctx, conn, crowdSQL)
+// checkConnections reports who holds all connections, if they are taken.
+func (ct *caretaker) checkConnections(ctx context.Context, conn *pgx.Conn) error {
+	holders, err := names(ctx, conn, connectionHoldersSQL)
 	if err != nil {
 		return fmt.Errorf("look at who is connected: %w", err)
 	}
-	ct.publisher.publish(func(r *pgcluster.Report) { r.Crowd = crowd })
+	ct.publisher.publish(func(r *pgcluster.Report) { r.Crowd = holders })
 	return nil
 }
