@@ -3,13 +3,10 @@ package docs
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -17,19 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-	"github.com/jackc/pgx/v5"
-	"github.com/prometheus/client_golang/prometheus"
-
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment/httpapi"
-	"github.com/xpd-platform/xpd/experiment/ofrep"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/experiment/targeting"
-	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
-	"github.com/xpd-platform/xpd/report"
-	reportapi "github.com/xpd-platform/xpd/report/httpapi"
 	"github.com/xpd-platform/xpd/simulation"
 )
 
@@ -59,7 +46,7 @@ func examples(t *testing.T, page string) []example {
 // get the answers that the pages show.
 func TestAPI_examples(t *testing.T) {
 	t.Parallel()
-	url := serve(t)
+	url := apitest.Serve(t, pgtest.New(t)).URL
 	c, err := client.New([]string{url}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -164,52 +151,4 @@ func plain(v any) any {
 		return "blue"
 	}
 	return v
-}
-
-// serve returns the URL of xpd's experiment side, on a database of its own.
-func serve(t *testing.T) string {
-	t.Helper()
-	pool := pgtest.New(t)
-	if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
-		t.Fatal(err)
-	}
-	logger, registry := slog.New(slog.DiscardHandler), prometheus.NewRegistry()
-	store, err := pgstore.New(pgstore.Options{
-		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: logger, Registry: registry, Compile: targeting.Rules(),
-		ListenConn: func(ctx context.Context) (*pgx.Conn, error) {
-			return pgx.ConnectConfig(ctx, pool.Config().ConnConfig)
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	reporter, err := report.New(report.Options{DB: pgtest.DB{Pool: pool}, Experiments: store, Past: pgstore.NewPast(store), Now: time.Now})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	ended := make(chan error, 1)
-	go func() { ended <- store.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Errorf("Run() = %v, want nil", err)
-		}
-	})
-	guard := access.New(access.Options{Logger: logger, Registry: registry}) // asks nobody for a token
-	flags := ofrep.New(ofrep.Options{Store: pgstore.Flags{Store: store}, Guard: guard, Now: time.Now, Logger: logger, Registry: registry})
-	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Assigner: store, Recorder: store, Layers: store, Experiments: store, Past: pgstore.NewPast(store), Guard: guard,
-		Ready: store.Ready, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry,
-		Extra: func(r chi.Router) {
-			r.Group(reportapi.Routes(reporter, guard, logger))
-			r.Group(httpapi.ImportRoutes(store, guard, time.Now, logger))
-			r.Group(flags.Routes)
-			r.Group(httpapi.TargetRoutes(store.Targets(), guard, logger))
-			r.Group(httpapi.AliasRoutes(pgstore.AliasesOf(store), guard, logger))
-		},
-		OpenAPI: []json.RawMessage{reportapi.OpenAPI(), httpapi.ImportOpenAPI(), httpapi.TargetOpenAPI(), httpapi.AliasOpenAPI(), ofrep.OpenAPI()},
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
 }

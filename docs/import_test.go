@@ -7,13 +7,16 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // The first example of the page for imports, pasted into a shell in its order, ends with a
 // report on what the file says.
 func TestImport_example(t *testing.T) {
 	t.Parallel()
-	url, dir := serve(t), t.TempDir()
+	url, dir := apitest.Serve(t, pgtest.New(t)).URL, t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "bin/xpd"), "../cmd/xpd")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build xpd: %v\n%s", err, out)

@@ -2,52 +2,20 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
-	"log/slog"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/xpd-platform/xpd/experiment/httpapi"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/experiment/targeting"
-	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // serveStore serves experiments that are kept in PostgreSQL.
 func serveStore(t *testing.T) (url string) {
 	t.Helper()
-	pool := pgtest.New(t)
-	if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
-		t.Fatal(err)
-	}
-	logger, registry := slog.New(slog.DiscardHandler), prometheus.NewRegistry()
-	store, err := pgstore.New(pgstore.Options{
-		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: logger, Registry: registry, Compile: targeting.Rules(),
-		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	guard := access.New(access.Options{Logger: logger, Registry: registry}) // asks nobody for a token
-	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Assigner: store, Recorder: store, Layers: store, Experiments: store, Guard: guard,
-		Ready: store.Ready, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry,
-		Extra: httpapi.TargetRoutes(store.Targets(), guard, logger), OpenAPI: []json.RawMessage{httpapi.TargetOpenAPI()},
-		Past: pgstore.NewPast(store),
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
+	return apitest.Serve(t, pgtest.New(t)).URL
 }
 
 const manifestText = `domains:

@@ -16,20 +16,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
-	reportapi "github.com/xpd-platform/xpd/report/httpapi"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
@@ -54,38 +51,14 @@ func ago(n int) time.Time {
 func newOldShop(t *testing.T) *oldShop {
 	t.Helper()
 	pool := pgtest.New(t)
-	if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
-		t.Fatal(err)
-	}
-	db, logger := pgtest.DB{Pool: pool}, slog.New(slog.DiscardHandler)
-	store, err := pgstore.New(pgstore.Options{
-		DB: db, Now: time.Now, Logger: logger, Registry: prometheus.NewRegistry(),
-		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	running := make(chan error, 1)
-	go func() { running <- store.Run(t.Context()) }()
-	t.Cleanup(func() {
-		if err := <-running; err != nil {
-			t.Errorf("Run() = %v", err)
-		}
-	})
-	reporter, err := report.New(report.Options{DB: db, Experiments: store, Past: pgstore.NewPast(store), Writer: db, Now: time.Now, Timeout: time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &oldShop{Store: store, Reporter: reporter, pool: pool, folder: filepath.Join(t.TempDir(), "events")}
-	r := chi.NewRouter()
-	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}) // asks nobody for a token
-	r.Group(reportapi.ArchiveRoutes(report.Archive{DB: db, Experiments: store, Now: time.Now}, guard, logger))
+	node := apitest.Serve(t, pool, func(o *api.Options) { o.ReportTimeout = time.Hour })
+	s := &oldShop{Store: node.Store, Reporter: node.Reporter, pool: pool, folder: filepath.Join(t.TempDir(), "events")}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if s.before != nil && !s.before(req) {
 			panic(http.ErrAbortHandler)
 		}
 		answer := httptest.NewRecorder()
-		r.ServeHTTP(answer, req)
+		node.Routes.ServeHTTP(answer, req)
 		if s.after != nil && !s.after(req) {
 			panic(http.ErrAbortHandler)
 		}
@@ -94,7 +67,7 @@ func newOldShop(t *testing.T) *oldShop {
 	}))
 	t.Cleanup(server.Close)
 	s.url = server.URL
-	if _, err := store.CreateLayer(t.Context(), experiment.Layer{Key: "shop", UnitType: "user"}); err != nil {
+	if _, err := s.CreateLayer(t.Context(), experiment.Layer{Key: "shop", UnitType: "user"}); err != nil {
 		t.Fatal(err)
 	}
 	return s

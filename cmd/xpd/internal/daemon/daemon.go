@@ -1,5 +1,9 @@
-// Package daemon assembles the daemon: it makes the parts, ties each to what it needs
-// and runs them. It holds no logic of its own.
+// Package daemon runs one node. It ties the parts of the cluster to package api and the
+// console, and starts and stops them in order.
+//
+// It also holds what only a whole node can decide: which connections get a place
+// (connlimiter.go), what may be served without TLS or tokens (protect.go), whether this node
+// was removed from the cluster (members.go), and where a query runs (database.go).
 package daemon
 
 import (
@@ -13,11 +17,9 @@ import (
 
 	"github.com/go-chi/chi/v5"
 
+	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment/httpapi"
-	"github.com/xpd-platform/xpd/experiment/ofrep"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/controller"
 	"github.com/xpd-platform/xpd/failover/folder"
@@ -27,8 +29,6 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
-	"github.com/xpd-platform/xpd/report"
-	reportapi "github.com/xpd-platform/xpd/report/httpapi"
 	tuningapi "github.com/xpd-platform/xpd/tuning/httpapi"
 )
 
@@ -47,9 +47,7 @@ type daemon struct {
 	lease      *lease.Keeper
 	pools      *pool.Pools
 	database   database
-	store      *pgstore.Store
-	flags      *ofrep.Server
-	reporter   *report.Reporter
+	service    *api.Service
 	membership membership
 	served     requests
 	protection
@@ -100,7 +98,6 @@ func Run(ctx context.Context, o Options) error {
 		{"members", d.follow},
 		{"removals", func(ctx context.Context) error { return d.remember(ctx, known.Gone) }},
 		{"store", d.runStore},
-		{"flags", d.flags.Run},
 		{"watch", primaryJobs{d}.watch},
 		{"sums", primaryJobs{d}.keepSums},
 	}, d.serving(listeners), []stage{
@@ -153,18 +150,9 @@ func (d *daemon) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 
 // experiments makes what answers for units and what reports on them.
 func (d *daemon) experiments() (err error) {
-	d.store, err = pgstore.New(pgstore.Options{
-		DB: d.database, ListenConn: d.database.connect, Now: time.Now, CacheUnits: d.CacheUnits, Compile: targeting.Rules(),
+	d.service, err = api.New(api.Options{
+		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry,
-	})
-	if err != nil {
-		return err
-	}
-	d.flags = ofrep.New(ofrep.Options{
-		Store: pgstore.Flags{Store: d.store}, Guard: d.guard, Now: time.Now, Timeout: d.Timeout, Logger: d.Logger, Registry: d.Registry,
-	})
-	d.reporter, err = report.New(report.Options{
-		DB: d.database, Experiments: d.store, Past: pgstore.NewPast(d.store), Domains: d.store.Targets(), Writer: d.database, Now: time.Now,
 	})
 	return err
 }
@@ -189,7 +177,7 @@ func (d *daemon) runStore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.store.Run(ctx)
+	return d.service.Run(ctx)
 }
 
 // ready says why this node cannot serve requests now, or nil.
@@ -203,7 +191,7 @@ func (d *daemon) ready() error {
 	if d.lease.Left() <= 0 {
 		return errNoLease
 	}
-	return d.store.Ready()
+	return d.service.Store.Ready()
 }
 
 // clusterOptions is what the routes of the cluster are made of.
@@ -219,28 +207,14 @@ func (d *daemon) clusterOptions() clusterapi.Options {
 
 // handler serves every route of the daemon.
 func (d *daemon) handler() http.Handler {
-	return httpapi.New(httpapi.Options{
-		Assigner: d.store, Recorder: d.store, Layers: d.store, Experiments: d.store, Past: pgstore.NewPast(d.store),
-		UnitTypes: d.store.UnitTypes, Guard: d.guard, Origins: d.Origins,
+	return d.service.Handler(api.Node{
 		Ready: d.ready, Metrics: d.metrics(), Served: d.served.observe,
-		Logger: d.Logger, Registry: d.Registry, Timeout: d.Timeout,
-		Extra: func(r chi.Router) {
-			r.Group(clusterapi.New(d.clusterOptions()))
-			r.Group(httpapi.ImportRoutes(d.store, d.guard, time.Now, d.Logger))
-			r.Group(httpapi.DataRoutes(d.store, d.guard, d.Logger))
-			r.Group(httpapi.TargetRoutes(d.store.Targets(), d.guard, d.Logger))
-			r.Group(httpapi.AliasRoutes(pgstore.AliasesOf(d.store), d.guard, d.Logger))
-			r.Group(d.flags.Routes)
-			r.Group(reportapi.Routes(d.reporter, d.guard, d.Logger))
-			r.Group(reportapi.ArchiveRoutes(report.Archive{DB: d.database, Experiments: d.store, Now: time.Now}, d.guard, d.Logger))
-			r.Group(tuningapi.Routes(d.facts, d.guard, d.Logger))
-			r.Group(tuningapi.QueriesRoutes(d.queries, d.guard, d.Logger))
-			r.Group(tuningapi.StatisticsRoutes(d.statistics, d.guard, d.Logger))
+		Routes: []func(chi.Router){
+			clusterapi.New(d.clusterOptions()),
+			tuningapi.Routes(d.facts, d.guard, d.Logger),
+			tuningapi.QueriesRoutes(d.queries, d.guard, d.Logger),
+			tuningapi.StatisticsRoutes(d.statistics, d.guard, d.Logger),
 		},
-		OpenAPI: []json.RawMessage{
-			clusterapi.OpenAPI(), httpapi.ImportOpenAPI(), httpapi.DataOpenAPI(), httpapi.TargetOpenAPI(), httpapi.AliasOpenAPI(),
-			ofrep.OpenAPI(), reportapi.OpenAPI(), reportapi.ArchiveOpenAPI(),
-			tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(),
-		},
+		OpenAPI: []json.RawMessage{clusterapi.OpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI()},
 	})
 }

@@ -24,11 +24,11 @@ func (c primaryJobs) here() bool {
 // watch pauses experiments that should not go on.
 func (c primaryJobs) watch(ctx context.Context) error {
 	return autopause.Run(ctx, autopause.Options{
-		Experiments: c.store, Report: c.reporter.Report, Every: watchEvery, Logger: c.Logger, Here: c.here,
+		Experiments: c.service.Store, Report: c.service.Reporter.Report, Every: watchEvery, Logger: c.Logger, Here: c.here,
 	})
 }
 
 // keepSums keeps up the sums of large reports.
 func (c primaryJobs) keepSums(ctx context.Context) error {
-	return report.Keeper{DB: c.database, Experiments: c.store, Here: c.here, Every: keepEvery, Logger: c.Logger}.Run(ctx)
+	return report.Keeper{DB: c.database, Experiments: c.service.Store, Here: c.here, Every: keepEvery, Logger: c.Logger}.Run(ctx)
 }
