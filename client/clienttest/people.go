@@ -2,11 +2,8 @@ package clienttest
 
 import (
 	"cmp"
-	"errors"
 	"math"
-	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -29,10 +26,10 @@ func keyOf(u client.Unit) experiment.UnitKey { return experiment.Unit{Type: u.Ty
 // ids returns all ids of the person with the id u: those that had a treatment of an experiment
 // first, by when, and then the one that speaks for the person.
 func (p people) ids(u client.Unit, experimentKey string) []client.Unit {
-	speaker := p.of.Of(keyOf(u))
+	canonical := p.of.Of(keyOf(u))
 	ids := []client.Unit{u}
 	for key, id := range p.units {
-		if id != u && p.of.Of(key) == speaker {
+		if id != u && p.of.Of(key) == canonical {
 			ids = append(ids, id)
 		}
 	}
@@ -40,7 +37,7 @@ func (p people) ids(u client.Unit, experimentKey string) []client.Unit {
 		if at, ok := p.had[exposure{id, experimentKey}]; ok {
 			return at
 		}
-		if keyOf(id) == speaker {
+		if keyOf(id) == canonical {
 			return math.MaxInt - 1
 		}
 		return math.MaxInt
@@ -58,50 +55,4 @@ func (s *Service) exposedAt(x exposure) time.Time {
 		}
 	}
 	return first
-}
-
-func (s *Service) alias(w http.ResponseWriter, r *http.Request) {
-	var req struct {
-		From client.Unit `json:"from"`
-		To   client.Unit `json:"to"`
-	}
-	if !read(w, r, &req) {
-		return
-	}
-	from, err := experiment.ParseUnit(req.From.Type, req.From.ID)
-	if err != nil {
-		refuseField(w, "from.", err)
-		return
-	}
-	to, err := experiment.ParseUnit(req.To.Type, req.To.ID)
-	if err != nil {
-		refuseField(w, "to.", err)
-		return
-	}
-	if err := experiment.CheckJoin(from, to); err != nil {
-		refuseField(w, "", err)
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, err := s.people.of.Join(from.Key(), to.Key()); err != nil {
-		reason := err.Error()
-		if errors.Is(err, experiment.ErrOtherPerson) {
-			reason = "it belongs to another person, who signed in with it before"
-		}
-		refuse(w, http.StatusConflict, client.Problem{
-			Type: client.ProblemNotJoined, Title: "The two ids stay two people", Field: "from", Detail: reason,
-		})
-		return
-	}
-	s.people.units[from.Key()], s.people.units[to.Key()] = req.From, req.To
-	write(w, req)
-}
-
-// refuseField says what an xpd would not take of a unit.
-func refuseField(w http.ResponseWriter, within string, err error) {
-	field, reason := why(err)
-	refuse(w, http.StatusUnprocessableEntity, client.Problem{
-		Type: client.ProblemInvalid, Title: "A field has a value that cannot be accepted", Field: within + strings.TrimPrefix(field, "unit."), Detail: reason,
-	})
 }

@@ -2,21 +2,21 @@
 // without network and database. It gives the treatments that a test names, and shows what
 // the shop has reported.
 //
-// It serves treatments, exposures, events and aliases only, and draws nothing: who has no
-// treatment gets none.
+// It serves treatments, exposures, events and aliases only, by xpd's own routes, so it refuses
+// what xpd refuses. It draws nothing: a unit that the test gave no treatment gets none.
 package clienttest
 
 import (
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -24,15 +24,15 @@ import (
 // Service is an http.Handler, too: for programs that ask over a network. It is safe for
 // concurrent use.
 type Service struct {
-	mux *http.ServeMux
+	routes http.Handler
 
 	mu       sync.Mutex
 	down     bool
-	given    map[string]map[client.Unit]client.Treatment // by experiment; the zero unit is every other
+	given    map[string]map[client.Unit]experiment.Decision // by experiment; the zero unit is every other
 	exposed  map[exposure]time.Time
 	people   people
 	events   []client.Event
-	recorded map[string]bool // by the event's id
+	recorded map[experiment.EventID]bool
 }
 
 type exposure struct {
@@ -43,14 +43,10 @@ type exposure struct {
 // New returns a Service without any experiment.
 func New() *Service {
 	s := &Service{
-		mux: http.NewServeMux(), given: map[string]map[client.Unit]client.Treatment{},
-		exposed: map[exposure]time.Time{}, people: newPeople(), recorded: map[string]bool{},
+		given:   map[string]map[client.Unit]experiment.Decision{},
+		exposed: map[exposure]time.Time{}, people: newPeople(), recorded: map[experiment.EventID]bool{},
 	}
-	s.mux.HandleFunc("POST /v1/treatments", s.treatments)
-	s.mux.HandleFunc("POST /v1/exposures", s.exposures)
-	s.mux.HandleFunc("POST /v1/events", s.record)
-	s.mux.HandleFunc("POST /v1/aliases", s.alias)
-	s.mux.HandleFunc("GET /healthz", func(http.ResponseWriter, *http.Request) {})
+	s.routes = api.UnitHandler(store{s})
 	return s
 }
 
@@ -68,7 +64,7 @@ func (s *Service) Client(o client.Options) *client.Client {
 // ints or floats; without units, it gives it to every one that has none of its own. It
 // panics if a value is anything else.
 func (s *Service) Assign(experimentKey, treatment string, values map[string]any, units ...client.Unit) {
-	t := client.Treatment{
+	t := experiment.Decision{
 		Experiment: experimentKey, Treatment: treatment, Reason: experiment.ReasonAssigned, Run: 1, Version: 1,
 		Values: make(map[string]experiment.Value, len(values)),
 	}
@@ -81,7 +77,7 @@ func (s *Service) Assign(experimentKey, treatment string, values map[string]any,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.given[experimentKey] == nil {
-		s.given[experimentKey] = map[client.Unit]client.Treatment{}
+		s.given[experimentKey] = map[client.Unit]experiment.Decision{}
 	}
 	for _, u := range units {
 		s.given[experimentKey][u] = t
@@ -127,7 +123,9 @@ func (s *Service) Events() []client.Event {
 }
 
 // ServeHTTP answers as an xpd does.
-func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.routes.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), answeredKey{}, new(bool))))
+}
 
 // transport passes requests on without a network.
 type transport struct{ s *Service }
@@ -149,10 +147,10 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // treatmentOf returns what u gets from an experiment.
-func (s *Service) treatmentOf(u client.Unit, experimentKey string) client.Treatment {
+func (s *Service) treatmentOf(u client.Unit, experimentKey string) experiment.Decision {
 	units, known := s.given[experimentKey]
 	if !known {
-		return client.Treatment{Experiment: experimentKey, Reason: experiment.ReasonUnknownExperiment}
+		return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonUnknownExperiment}
 	}
 	every, some := units[client.Unit{}]
 	for _, id := range s.people.ids(u, experimentKey) {
@@ -167,27 +165,5 @@ func (s *Service) treatmentOf(u client.Unit, experimentKey string) client.Treatm
 	if some {
 		return every
 	}
-	return client.Treatment{Experiment: experimentKey, Reason: experiment.ReasonTraffic}
-}
-
-// all returns the keys of the experiments, sorted.
-func (s *Service) all() []string { return slices.Sorted(maps.Keys(s.given)) }
-
-func read(w http.ResponseWriter, r *http.Request, v any) bool {
-	if err := json.NewDecoder(r.Body).Decode(v); err != nil {
-		refuse(w, http.StatusBadRequest, client.Problem{Type: client.ProblemBadJSON, Title: "The body is not JSON as it is wanted", Detail: err.Error()})
-		return false
-	}
-	return true
-}
-
-func refuse(w http.ResponseWriter, status int, p client.Problem) {
-	p.Status = status
-	w.Header().Set("Content-Type", "application/problem+json")
-	w.WriteHeader(status)
-	write(w, p)
-}
-
-func write(w http.ResponseWriter, v any) {
-	_ = json.NewEncoder(w).Encode(v) // the client has gone
+	return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonTraffic}
 }

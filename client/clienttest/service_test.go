@@ -2,8 +2,12 @@ package clienttest_test
 
 import (
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
+
+	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/clienttest"
@@ -45,4 +49,25 @@ func TestService_refuses(t *testing.T) {
 func isProblem(err error, kind string) bool {
 	p, ok := errors.AsType[*client.Problem](err)
 	return ok && p.Type == kind
+}
+
+// The shop has a chi router of its own, and knows its visitor by two ids.
+func TestService_askedByAHandler(t *testing.T) {
+	t.Parallel()
+	s := clienttest.New()
+	s.Assign("button", "green", nil)
+	var got client.Answer
+	var err error
+	shop := chi.NewRouter()
+	shop.Route("/cart", func(r chi.Router) {
+		r.Get("/items", func(_ http.ResponseWriter, r *http.Request) {
+			got, err = client.Ask(r.Context(), s.Client(client.Options{}), client.Question{
+				Unit: client.Unit{Type: "user", ID: "ann"}, Units: []client.Unit{{Type: "company", ID: "acme"}},
+			})
+		})
+	})
+	shop.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/cart/items", nil))
+	if err != nil || len(got.Treatments) != 1 || got.Treatments[0].Treatment != "green" {
+		t.Errorf("Ask() = %+v, %v, want green once", got, err)
+	}
 }

@@ -1,0 +1,99 @@
+package clienttest
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// store is a Service as the routes see it. They have checked all that it is given.
+type store struct{ *Service }
+
+// answeredKey marks a *bool in the context of a request: its first unit has been answered.
+// Experiments have no unit type here, so further ids would get each of them once more.
+type answeredKey struct{}
+
+func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
+	if answered, ok := ctx.Value(answeredKey{}).(*bool); ok {
+		if *answered {
+			return nil, nil
+		}
+		*answered = true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if keys == nil {
+		keys = slices.Sorted(maps.Keys(s.given))
+	}
+	out := make([]experiment.Decision, len(keys))
+	for i, key := range keys {
+		out[i] = s.treatmentOf(client.Unit(u), key)
+		if x := (exposure{client.Unit(u), key}); out[i].Treatment != "" && s.people.had[x] == 0 {
+			s.people.had[x] = len(s.people.had) + 1
+		}
+	}
+	return out, nil
+}
+
+func (s store) Expose(_ context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]experiment.ExposureResult, len(reqs))
+	for i, req := range reqs {
+		out[i].Experiment = req.Experiment
+		out[i].Outcome, out[i].At = s.confirm(exposure{client.Unit(u), req.Experiment}, req.At)
+	}
+	return out, nil
+}
+
+func (s store) confirm(x exposure, at time.Time) (experiment.ExposureOutcome, time.Time) {
+	reason, first := s.treatmentOf(x.unit, x.experiment).Reason, s.exposedAt(x)
+	switch {
+	case reason == experiment.ReasonUnknownExperiment:
+		return experiment.ExposureUnknownExperiment, time.Time{}
+	case reason != experiment.ReasonAssigned:
+		return experiment.ExposureNotAssigned, time.Time{}
+	case !first.IsZero():
+		return experiment.ExposureAlready, first
+	}
+	s.exposed[x] = at
+	return experiment.ExposureConfirmed, at
+}
+
+func (s store) Record(_ context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]experiment.EventResult, len(events))
+	for i, e := range events {
+		out[i] = experiment.EventResult{ID: e.ID, Outcome: experiment.EventDuplicate}
+		if s.recorded[e.ID] {
+			continue
+		}
+		s.recorded[e.ID], out[i].Outcome = true, experiment.EventAccepted
+		s.events = append(s.events, client.Event{
+			ID: e.ID.String(), Unit: client.Unit(e.Unit), Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
+			ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order, Properties: e.Properties,
+		})
+	}
+	return out, nil
+}
+
+func (s store) Alias(_ context.Context, from, to experiment.Unit) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, err := s.people.of.Join(from.Key(), to.Key()); err != nil {
+		return err
+	}
+	s.people.units[from.Key()], s.people.units[to.Key()] = client.Unit(from), client.Unit(to)
+	return nil
+}
+
+// UnitHistory belongs to the interface, but its route is not served.
+func (store) UnitHistory(context.Context, experiment.Unit) (experiment.History, error) {
+	return experiment.History{}, errors.ErrUnsupported
+}
