@@ -53,15 +53,16 @@ func (s *Store) ImportAssignments(ctx context.Context, in experiment.AssignmentI
 	return result, nil
 }
 
-// importAssignments is ImportAssignments for who may begin at once.
+// importAssignments is ImportAssignments for a caller whose turn it is.
 func (s *Store) importAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
 	var (
 		result  experiment.ImportResult
 		matters bool
 	)
+	rows := sortByUnit(in)
 	start := time.Now()
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		im := assignmentImport{AssignmentImport: in}
+		im := assignmentImport{AssignmentImport: in, rows: rows}
 		if err := im.run(ctx, tx); err != nil {
 			return false, err
 		}
@@ -112,11 +113,13 @@ func (b *cooldown) wait(ctx context.Context) error {
 	}
 }
 
-// assignmentImport is one try to import a batch.
+// assignmentImport is one try to store a batch or a part.
 type assignmentImport struct {
 	experiment.AssignmentImport
 
+	rows     []loadRow // still to be stored, sorted by unit
 	target   importTarget
+	numbers  map[string]int16 // of the treatments, by key
 	inserted int64
 	rejected []experiment.Rejection
 }
@@ -141,6 +144,7 @@ func (im *assignmentImport) result() experiment.ImportResult {
 	}
 }
 
+// run stores the rows while the definitions are locked exclusively.
 func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	// The rows of a batch are looked up by their keys, however large the tables are.
 	if _, err := tx.Exec(ctx, byKeySQL); err != nil {
@@ -149,18 +153,17 @@ func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
 	if err := im.readTarget(ctx, tx); err != nil {
 		return err
 	}
-	if err := im.load(ctx, tx); err != nil {
+	u := im.unitsOfRows()
+	if _, err := tx.Exec(ctx, insertUnitsSQL, u.keys, u.types, u.ids); err != nil {
+		return fmt.Errorf("insert units: %w", err)
+	}
+	if err := im.stage(ctx, tx); err != nil {
 		return err
 	}
 	if err := im.rejectJoined(ctx, tx); err != nil {
 		return err
 	}
-	if im.target.State.Live() {
-		if err := im.rejectClaimed(ctx, tx); err != nil {
-			return err
-		}
-	}
-	return im.insert(ctx, tx)
+	return im.insert(ctx, tx, im.target.State.Live())
 }
 
 const importTargetSQL = `
@@ -170,6 +173,7 @@ JOIN layer l ON l.id = e.layer_id
 LEFT JOIN run r ON r.id = e.run_id
 WHERE e.key = $1`
 
+// readTarget reads the experiment, and rejects the rows that do not fit it.
 func (im *assignmentImport) readTarget(ctx context.Context, q querier) error {
 	rows, err := q.Query(ctx, importTargetSQL, im.Experiment)
 	if err != nil {
@@ -182,7 +186,14 @@ func (im *assignmentImport) readTarget(ctx context.Context, q querier) error {
 	if err != nil {
 		return fmt.Errorf("read experiment: %w", err)
 	}
-	return im.target.check(im.UnitType)
+	if err := im.target.check(im.UnitType); err != nil {
+		return err
+	}
+	if im.numbers, err = treatmentNumbers(ctx, q, im.target.ID); err != nil {
+		return err
+	}
+	im.rejectUnknown()
+	return nil
 }
 
 func (t importTarget) check(unitType string) error {
@@ -202,42 +213,69 @@ func (t importTarget) check(unitType string) error {
 	return nil
 }
 
+// rejectUnknown leaves out the rows whose treatment the experiment does not have.
+func (im *assignmentImport) rejectUnknown() {
+	known := make([]loadRow, 0, len(im.rows))
+	for _, r := range im.rows {
+		treatment := im.Rows[r.row].Treatment
+		if _, ok := im.numbers[treatment]; !ok {
+			im.reject(int(r.row), "unknown treatment "+treatment)
+			continue
+		}
+		known = append(known, r)
+	}
+	im.rows = known
+}
+
+func (im *assignmentImport) timeOf(a *experiment.ImportedAssignment) time.Time {
+	if a.At.IsZero() {
+		return *im.target.StartedAt
+	}
+	return a.At
+}
+
 const importAssignmentTableSQL = `
 CREATE TEMPORARY TABLE import_assignment (
     row         integer     NOT NULL,
     unit_key    uuid        NOT NULL,
-    unit_id     text        NOT NULL,
     treatment   smallint    NOT NULL,
     assigned_at timestamptz NOT NULL
 ) ON COMMIT DROP`
 
-// load copies the rows of known treatments into a table of the transaction.
-func (im *assignmentImport) load(ctx context.Context, tx pgx.Tx) error {
-	numbers, err := treatmentNumbers(ctx, tx, im.target.ID)
-	if err != nil {
+// stage copies the rows, by unit, into a table of the transaction.
+func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, importAssignmentTableSQL); err != nil {
+		return fmt.Errorf("make a table for the rows: %w", err)
+	}
+	out := newCopyText(len(im.rows) * 48)
+	for _, r := range im.rows {
+		a := &im.Rows[r.row]
+		out.begin(4)
+		out.int32(r.row)
+		out.bytes(r.key[:])
+		out.int16(im.numbers[a.Treatment])
+		out.time(im.timeOf(a))
+	}
+	if err := out.copyTo(ctx, tx.Conn(), "import_assignment (row, unit_key, treatment, assigned_at)"); err != nil {
 		return err
 	}
-	if _, err := tx.Exec(ctx, importAssignmentTableSQL); err != nil {
-		return fmt.Errorf("make a table for the batch: %w", err)
-	}
-	known := make([][]any, 0, len(im.Rows))
-	for i, r := range im.Rows {
-		no, ok := numbers[r.Treatment]
-		if !ok {
-			im.reject(i, "unknown treatment "+r.Treatment)
-			continue
-		}
-		at := r.At
-		if at.IsZero() {
-			at = *im.target.StartedAt
-		}
-		known = append(known, []any{int32(i), [16]byte(r.Unit.Key()), r.Unit.ID, no, at})
-	}
-	columns := []string{"row", "unit_key", "unit_id", "treatment", "assigned_at"}
-	if _, err := tx.CopyFrom(ctx, pgx.Identifier{"import_assignment"}, columns, pgx.CopyFromRows(known)); err != nil {
-		return fmt.Errorf("copy the batch: %w", err)
-	}
 	return im.analyse(ctx, tx)
+}
+
+// The rows were copied in the order in which they have to be written, so of two for one
+// unit the first counts.
+const importAssignmentsSQL = `
+INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
+SELECT unit_key, $1::integer, treatment, $2::bigint, assigned_at
+FROM import_assignment
+ON CONFLICT DO NOTHING`
+
+// unitsOfRows returns the units of the rows that are left.
+func (im *assignmentImport) unitsOfRows() (u unitColumns) {
+	for _, r := range im.rows {
+		u.keys, u.types, u.ids = append(u.keys, r.key), append(u.types, im.UnitType), append(u.ids, im.Rows[r.row].Unit.ID)
+	}
+	return u
 }
 
 // analyse keeps the planner from taking the batch for a handful of rows.
@@ -298,21 +336,6 @@ func (im *assignmentImport) rejectClaimed(ctx context.Context, tx pgx.Tx) error 
 }
 
 const (
-	importAssignedUnitsSQL = `
-INSERT INTO unit (key, type, id)
-SELECT DISTINCT ON (unit_key) unit_key, $1::text, unit_id
-FROM import_assignment
-ORDER BY unit_key
-ON CONFLICT DO NOTHING`
-
-	// Of two rows for one unit the first counts.
-	importAssignmentsSQL = `
-INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
-SELECT DISTINCT ON (unit_key) unit_key, $1::integer, treatment, $2::bigint, assigned_at
-FROM import_assignment
-ORDER BY unit_key, row
-ON CONFLICT DO NOTHING`
-
 	importExposuresSQL = `
 INSERT INTO exposure (unit_key, run_id, exposed_at)
 SELECT a.unit_key, a.run_id, a.assigned_at
@@ -331,16 +354,18 @@ JOIN treatment t ON t.experiment_id = $2 AND t.no = a.treatment
 WHERE a.treatment <> i.treatment`
 )
 
-func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx) error {
-	runID := *im.target.RunID
-	if _, err := tx.Exec(ctx, importAssignedUnitsSQL, im.UnitType); err != nil {
-		return fmt.Errorf("insert units: %w", err)
+// insert stores the staged rows. claims: other experiments of the layer may have the units.
+func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx, claims bool) error {
+	if claims {
+		if err := im.rejectClaimed(ctx, tx); err != nil {
+			return err
+		}
 	}
-	tag, err := tx.Exec(ctx, importAssignmentsSQL, runID, im.target.Version)
+	tag, err := tx.Exec(ctx, importAssignmentsSQL, *im.target.RunID, im.target.Version)
 	if err != nil {
 		return fmt.Errorf("insert assignments: %w", err)
 	}
-	im.inserted = tag.RowsAffected()
+	im.inserted += tag.RowsAffected()
 	return im.compare(ctx, tx)
 }
 

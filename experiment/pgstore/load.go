@@ -41,7 +41,9 @@ func (s *Store) loadAssignments(
 		return experiment.ImportResult{}, experiment.ErrOverloaded
 	}
 	rows := sortByUnit(in)
-	load := func() *assignmentLoad { return &assignmentLoad{assignmentImport{AssignmentImport: in}, s, part, rows} }
+	load := func() *assignmentLoad {
+		return &assignmentLoad{assignmentImport{AssignmentImport: in, rows: rows}, s, part}
+	}
 	units, err := s.storeUnits(ctx, part, func(ctx context.Context, c *pgx.Conn) (unitColumns, error) { return load().units(ctx, c) })
 	if err != nil {
 		return experiment.ImportResult{}, err
@@ -265,33 +267,20 @@ func sortByUnit(in experiment.AssignmentImport) []loadRow {
 	return rows
 }
 
-// assignmentLoad is one try to load a part.
+// assignmentLoad is an assignmentImport that shares the definitions, and copies new rows
+// straight into the tables.
 type assignmentLoad struct {
 	assignmentImport
 
 	store *Store
 	part  experiment.ImportPart
-	rows  []loadRow
 }
 
 // units returns those of rows with a known treatment. One that the part rejects for another
 // reason is stored before.
 func (l *assignmentLoad) units(ctx context.Context, c *pgx.Conn) (unitColumns, error) {
-	var u unitColumns
-	if err := l.readTarget(ctx, c); err != nil {
-		return u, err
-	}
-	numbers, err := treatmentNumbers(ctx, c, l.target.ID)
-	if err != nil {
-		return u, err
-	}
-	for _, r := range l.rows {
-		a := &l.Rows[r.row]
-		if _, known := numbers[a.Treatment]; known {
-			u.keys, u.types, u.ids = append(u.keys, r.key), append(u.types, l.UnitType), append(u.ids, a.Unit.ID)
-		}
-	}
-	return u, nil
+	err := l.readTarget(ctx, c)
+	return l.unitsOfRows(), err
 }
 
 // errOthersEnrol says that a part has to hold the definitions alone.
@@ -328,30 +317,15 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 	if enrol {
 		return errOthersEnrol
 	}
-	numbers, err := treatmentNumbers(ctx, tx, l.target.ID)
-	if err != nil {
-		return err
-	}
-	l.rejectUnknown(numbers)
 	if others == 0 { // nobody has a claim on one of the units
-		if err := l.copyNew(ctx, tx, numbers); err != nil || len(l.rows) == 0 {
+		if err := l.copyNew(ctx, tx); err != nil || len(l.rows) == 0 {
 			return err
 		}
 	}
-	if err := l.stage(ctx, tx, numbers); err != nil {
+	if err := l.stage(ctx, tx); err != nil {
 		return err
 	}
-	if others > 0 {
-		if err := l.rejectClaimed(ctx, tx); err != nil {
-			return err
-		}
-	}
-	tag, err := tx.Exec(ctx, loadAssignmentsSQL, *l.target.RunID, l.target.Version)
-	if err != nil {
-		return fmt.Errorf("insert assignments: %w", err)
-	}
-	l.inserted += tag.RowsAffected()
-	return l.compare(ctx, tx)
+	return l.insert(ctx, tx, others > 0)
 }
 
 func (l *assignmentLoad) keys() [][16]byte {
@@ -362,29 +336,15 @@ func (l *assignmentLoad) keys() [][16]byte {
 	return keys
 }
 
-// rejectUnknown leaves out the rows whose treatment the experiment does not have.
-func (l *assignmentLoad) rejectUnknown(numbers map[string]int16) {
-	known := make([]loadRow, 0, len(l.rows))
-	for _, r := range l.rows {
-		treatment := l.Rows[r.row].Treatment
-		if _, ok := numbers[treatment]; !ok {
-			l.reject(int(r.row), "unknown treatment "+treatment)
-			continue
-		}
-		known = append(known, r)
-	}
-	l.rows = known
-}
-
 // copyNew stores the rows of units that the run does not have yet, and leaves the others.
-func (l *assignmentLoad) copyNew(ctx context.Context, tx pgx.Tx, numbers map[string]int16) error {
+func (l *assignmentLoad) copyNew(ctx context.Context, tx pgx.Tx) error {
 	var rest []loadRow
 	look := func() (map[[16]byte]bool, error) {
 		return found(ctx, tx, `SELECT unit_key FROM assignment WHERE unit_key = ANY ($1::uuid[]) AND run_id = $2`, l.keys(), *l.target.RunID)
 	}
 	write := func(stored map[[16]byte]bool) func(conn *pgx.Conn) error {
 		var assignments, exposures *copyText
-		assignments, exposures, rest = l.divide(stored, numbers)
+		assignments, exposures, rest = l.divide(stored)
 		return func(conn *pgx.Conn) error {
 			err := assignments.copyTo(ctx, conn, "assignment (unit_key, run_id, treatment, version, assigned_at)")
 			if err != nil || !l.Exposed {
@@ -401,7 +361,7 @@ func (l *assignmentLoad) copyNew(ctx context.Context, tx pgx.Tx, numbers map[str
 }
 
 // divide returns the assignments and exposures of units that are not stored, and the other rows.
-func (l *assignmentLoad) divide(stored map[[16]byte]bool, numbers map[string]int16) (assignments, exposures *copyText, rest []loadRow) {
+func (l *assignmentLoad) divide(stored map[[16]byte]bool) (assignments, exposures *copyText, rest []loadRow) {
 	assignments, exposures = newCopyText(len(l.rows)*62), newCopyText(len(l.rows)*46)
 	for i, r := range l.rows {
 		if stored[r.key] || i > 0 && l.rows[i-1].key == r.key {
@@ -412,7 +372,7 @@ func (l *assignmentLoad) divide(stored map[[16]byte]bool, numbers map[string]int
 		assignments.begin(5)
 		assignments.bytes(r.key[:])
 		assignments.int32(*l.target.RunID)
-		assignments.int16(numbers[a.Treatment])
+		assignments.int16(l.numbers[a.Treatment])
 		assignments.int64(l.target.Version)
 		assignments.time(l.timeOf(a))
 		exposures.begin(3)
@@ -422,45 +382,3 @@ func (l *assignmentLoad) divide(stored map[[16]byte]bool, numbers map[string]int
 	}
 	return assignments, exposures, rest
 }
-
-func (l *assignmentLoad) timeOf(a *experiment.ImportedAssignment) time.Time {
-	if a.At.IsZero() {
-		return *l.target.StartedAt
-	}
-	return a.At
-}
-
-const loadAssignmentTableSQL = `
-CREATE TEMPORARY TABLE import_assignment (
-    row         integer     NOT NULL,
-    unit_key    uuid        NOT NULL,
-    treatment   smallint    NOT NULL,
-    assigned_at timestamptz NOT NULL
-) ON COMMIT DROP`
-
-// stage copies the rows, by unit, into a table of the transaction.
-func (l *assignmentLoad) stage(ctx context.Context, tx pgx.Tx, numbers map[string]int16) error {
-	if _, err := tx.Exec(ctx, loadAssignmentTableSQL); err != nil {
-		return fmt.Errorf("make a table for the part: %w", err)
-	}
-	out := newCopyText(len(l.rows) * 48)
-	for _, r := range l.rows {
-		a := &l.Rows[r.row]
-		out.begin(4)
-		out.int32(r.row)
-		out.bytes(r.key[:])
-		out.int16(numbers[a.Treatment])
-		out.time(l.timeOf(a))
-	}
-	if err := out.copyTo(ctx, tx.Conn(), "import_assignment (row, unit_key, treatment, assigned_at)"); err != nil {
-		return err
-	}
-	return l.analyse(ctx, tx)
-}
-
-// The rows were copied in the order in which they have to be written.
-const loadAssignmentsSQL = `
-INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at)
-SELECT unit_key, $1::integer, treatment, $2::bigint, assigned_at
-FROM import_assignment
-ON CONFLICT DO NOTHING`

@@ -14,6 +14,31 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
+// ImportEvents stores a batch of valid events in one transaction, by COPY instead
+// of the group commit, which is made for many small requests. Events whose id is
+// already stored, or occurs before in the batch, are Present; none is rejected.
+func (s *Store) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
+	rows, units := sortEvents(events)
+	var inserted int64
+	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
+			var b pgx.Batch
+			b.Queue(byKeySQL)
+			b.Queue(insertUnitsSQL, units.keys, units.types, units.ids)
+			b.Queue(proveSQL) // all of the events may be there already
+			err := tx.SendBatch(ctx, &b).Close()
+			if err == nil {
+				inserted, err = loadEvents(ctx, tx, new(allNewGuess), experiment.ImportPart{}, rows, s.now())
+			}
+			return err
+		})
+	})
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("import events: %w", err)
+	}
+	return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, nil
+}
+
 // LoadEvents stores a part of a large import of valid events, as ImportEvents does a batch.
 func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error) {
 	select {
@@ -22,6 +47,24 @@ func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, even
 	default:
 		return experiment.ImportResult{}, fmt.Errorf("load events: %w", experiment.ErrOverloaded)
 	}
+	rows, columns := sortEvents(events)
+	units, err := s.storeUnits(ctx, part, func(context.Context, *pgx.Conn) (unitColumns, error) { return columns, nil })
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
+	}
+	result, err := s.storeOnce(ctx, part, units, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+		inserted, err := loadEvents(ctx, tx, &s.newEvents, part, rows, s.now())
+		return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, err
+	})
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
+	}
+	return result, nil
+}
+
+// sortEvents returns each event and each unit once, in the order in which every transaction
+// writes them.
+func sortEvents(events []experiment.Event) ([]eventRow, unitColumns) {
 	rows := make([]eventRow, len(events))
 	for i := range events {
 		rows[i] = eventRow{events[i].ID, events[i].Unit.Key(), &events[i], i}
@@ -30,18 +73,7 @@ func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, even
 	columns := unitsOf(rows)
 	slices.SortFunc(rows, func(a, b eventRow) int { return cmp.Or(bytes.Compare(a.id[:], b.id[:]), cmp.Compare(a.row, b.row)) })
 	rows = slices.CompactFunc(rows, func(a, b eventRow) bool { return a.id == b.id }) // the first counts
-	units, err := s.storeUnits(ctx, part, func(context.Context, *pgx.Conn) (unitColumns, error) { return columns, nil })
-	if err != nil {
-		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
-	}
-	result, err := s.storeOnce(ctx, part, units, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
-		inserted, err := s.loadEvents(ctx, tx, part, rows)
-		return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, err
-	})
-	if err != nil {
-		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
-	}
-	return result, nil
+	return rows, columns
 }
 
 // eventRow is an event with what it is sorted by.
@@ -76,8 +108,8 @@ ON CONFLICT DO NOTHING`
 )
 
 // loadEvents returns how many of rows were not stored before.
-func (s *Store) loadEvents(ctx context.Context, tx pgx.Tx, part experiment.ImportPart, rows []eventRow) (int64, error) {
-	fresh, now := rows, s.now()
+func loadEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
+	fresh := rows
 	look := func() (map[[16]byte]bool, error) {
 		ids := make([][16]byte, len(rows))
 		for i, r := range rows {
@@ -93,7 +125,7 @@ func (s *Store) loadEvents(ctx context.Context, tx pgx.Tx, part experiment.Impor
 			return copyEvents(fresh, now).copyTo(ctx, conn, "event ("+loadedColumns+")")
 		}
 	}
-	done, err := s.newEvents.copyNew(ctx, tx, part, look, write)
+	done, err := guess.copyNew(ctx, tx, part, look, write)
 	if done || err != nil {
 		return int64(len(fresh)), err
 	}
