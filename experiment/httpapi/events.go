@@ -178,7 +178,7 @@ func (in eventJSON) domain(now time.Time) (experiment.Event, error) {
 	}
 	at := now
 	if in.OccurredAt != nil {
-		if at, err = parseTime("occurred_at", *in.OccurredAt); err != nil {
+		if at, err = experiment.ParseTime("occurred_at", *in.OccurredAt); err != nil {
 			return experiment.Event{}, err
 		}
 	}

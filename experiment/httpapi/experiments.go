@@ -52,11 +52,11 @@ func (s *server) getExperiment(w http.ResponseWriter, r *http.Request) error {
 // createExperiment answers 201, or 200 if the key has this very definition
 // already: the answer to the first try may have been lost.
 func (s *server) createExperiment(w http.ResponseWriter, r *http.Request) error {
-	var req definitionRequest
+	var req experiment.DefinitionInput
 	if err := problem.Decode(w, r, maxBody, &req); err != nil {
 		return err
 	}
-	d, err := req.domain()
+	d, err := req.Parse()
 	if err != nil {
 		return err
 	}

@@ -116,7 +116,7 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 	for name, at := range map[string]*time.Time{"from": &f.From, "to": &f.To} {
 		if text := q.Get(name); text != "" {
 			var err error
-			if *at, err = parseTime(name, text); err != nil {
+			if *at, err = experiment.ParseTime(name, text); err != nil {
 				return err
 			}
 		}

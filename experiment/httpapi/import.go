@@ -76,7 +76,7 @@ func (r importAssignmentRow) domain(unitType string, now time.Time) (experiment.
 	}
 	a := experiment.ImportedAssignment{Unit: unit, Treatment: r.Treatment}
 	if r.AssignedAt != "" {
-		if a.At, err = parseTime("assigned_at", r.AssignedAt); err != nil {
+		if a.At, err = experiment.ParseTime("assigned_at", r.AssignedAt); err != nil {
 			return a, err
 		}
 	}

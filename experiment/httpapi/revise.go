@@ -13,7 +13,7 @@ import (
 
 // revisionRequest is a definition as people send it back: with all that they were given.
 type revisionRequest struct {
-	definitionRequest
+	experiment.DefinitionInput
 
 	State     experiment.State `json:"state"`
 	Version   int64            `json:"version"`
@@ -66,7 +66,7 @@ func (s *server) reviseExperiment(w http.ResponseWriter, r *http.Request) error 
 	if req.Key != key {
 		return invalid("key", "must be %q as in the path", key)
 	}
-	d, err := req.domain()
+	d, err := req.Parse()
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func patched(e experiment.Experiment, patch map[string]json.RawMessage) (experim
 	if out.Key != e.Key {
 		return experiment.Definition{}, invalid("key", "cannot be changed from %q", e.Key)
 	}
-	return out.domain()
+	return out.Parse()
 }
 
 // merge puts patch over target: null removes, an object goes on inside, all else replaces.

@@ -84,7 +84,7 @@ func (req exposuresRequest) exposures(now time.Time) ([]experiment.ExposureReque
 	at := now
 	if req.ExposedAt != nil {
 		var err error
-		if at, err = parseTime("exposed_at", *req.ExposedAt); err != nil {
+		if at, err = experiment.ParseTime("exposed_at", *req.ExposedAt); err != nil {
 			return nil, err
 		}
 		if at.After(now.Add(maxAhead)) {
@@ -205,20 +205,6 @@ func KeyParam(r *http.Request) (string, error) {
 		return "", experiment.ErrNotFound
 	}
 	return key, nil
-}
-
-// parseTime reads a time with its offset. Other years than these have no place
-// in an experiment, and some no JSON form.
-func parseTime(field, text string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil {
-		return time.Time{}, invalid(field, "must be a time such as 2026-01-31T15:04:05Z")
-	}
-	t = t.UTC()
-	if t.Year() < 1970 || t.Year() > 9999 {
-		return time.Time{}, invalid(field, "must be in the years 1970 to 9999")
-	}
-	return t, nil
 }
 
 func utcOrNil(t time.Time) *time.Time {

@@ -21,7 +21,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -168,12 +167,16 @@ func (r *reader) declare(kind, key string, node *yaml.Node) bool {
 
 func (r *reader) experiment(node *yaml.Node) {
 	var e Experiment
+	var in experiment.DefinitionInput
 	text, err := toJSON(node, 0)
 	if err == nil {
 		text, e.State, err = takeState(text)
 	}
 	if err == nil {
-		e.Definition, err = httpapi.ParseDefinition(text)
+		err = problem.Unmarshal(text, &in)
+	}
+	if err == nil {
+		e.Definition, err = in.Parse()
 	}
 	if err == nil {
 		err = r.rule("eligible", e.Eligible)

@@ -1,0 +1,112 @@
+package experiment
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// DefinitionInput is a Definition as people write it. What it has itself is
+// read with more care than encoding/json takes, so that a mistake is reported with its
+// field; all other fields are read as they are.
+type DefinitionInput struct {
+	Definition
+
+	Treatments []TreatmentInput `json:"treatments"`
+	Start      string           `json:"start"`
+	End        string           `json:"end"`
+	Ramp       []RampInput      `json:"ramp"`
+}
+
+// RampInput is a RampStep as people write it.
+type RampInput struct {
+	At    string `json:"at"`
+	Slots int    `json:"slots"`
+}
+
+// TreatmentInput is a Treatment as people write it.
+type TreatmentInput struct {
+	Treatment
+
+	Weight *int                       `json:"weight"` // nil is a mistake, 0 closes the treatment
+	Values map[string]json.RawMessage `json:"values"`
+}
+
+// Parse returns a valid definition or an *InvalidError.
+func (in DefinitionInput) Parse() (Definition, error) {
+	d := in.Definition
+	if strings.ContainsRune(d.Description, 0) {
+		return d, invalid("description", "must not hold the character NUL, which PostgreSQL cannot store")
+	}
+	d.Treatments = make([]Treatment, len(in.Treatments))
+	for i, t := range in.Treatments {
+		var err error
+		if d.Treatments[i], err = t.parse(fmt.Sprintf("treatments[%d]", i)); err != nil {
+			return Definition{}, err
+		}
+	}
+	var err error
+	if len(in.Treatments) == 0 && len(in.Factors) > 0 {
+		if d.Treatments, err = Cross(in.Factors); err != nil {
+			return Definition{}, err
+		}
+	}
+	for i, step := range in.Ramp {
+		at, err := ParseTime(fmt.Sprintf("ramp[%d].at", i), step.At)
+		if err != nil {
+			return Definition{}, err
+		}
+		d.Ramp = append(d.Ramp, RampStep{At: at, Slots: step.Slots})
+	}
+	if d.Start, err = optionalTime("start", in.Start); err != nil {
+		return Definition{}, err
+	}
+	if d.End, err = optionalTime("end", in.End); err != nil {
+		return Definition{}, err
+	}
+	return d, d.Validate()
+}
+
+func (in TreatmentInput) parse(field string) (Treatment, error) {
+	if in.Weight == nil {
+		return Treatment{}, invalid(field+".weight", "is required")
+	}
+	t := in.Treatment
+	t.Weight = *in.Weight
+	for _, name := range slices.Sorted(maps.Keys(in.Values)) { // sorted, so that errors are the same each time
+		var v Value
+		if err := v.UnmarshalJSON(in.Values[name]); err != nil {
+			return Treatment{}, invalid(field+".values."+name, "%s", err)
+		}
+		if t.Values == nil {
+			t.Values = make(map[string]Value, len(in.Values))
+		}
+		t.Values[name] = v
+	}
+	return t, nil
+}
+
+func optionalTime(field, text string) (*time.Time, error) {
+	if text == "" {
+		return nil, nil //nolint:nilnil // no time is a valid answer
+	}
+	t, err := ParseTime(field, text)
+	return &t, err
+}
+
+// ParseTime reads a time with its offset. Other years than these have no place
+// in an experiment, and some no JSON form.
+func ParseTime(field, text string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		return time.Time{}, invalid(field, "must be a time such as 2026-01-31T15:04:05Z")
+	}
+	t = t.UTC()
+	if t.Year() < 1970 || t.Year() > 9999 {
+		return time.Time{}, invalid(field, "must be in the years 1970 to 9999")
+	}
+	return t, nil
+}
