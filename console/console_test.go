@@ -39,6 +39,7 @@ var inline = regexp.MustCompile(`(?i)<script>|<script [^>]*>[^<]|<style|\sstyle=
 // Every page is there, holds no markup that users wrote, and keeps to its own policy.
 func TestPages(t *testing.T) {
 	t.Parallel()
+	api := newService(t)
 	for path, want := range map[string][]string{
 		"/console/experiments":                     {"button", "running", "for 2 days", "50 % of users", "Owner: Team <script>"},
 		"/console/experiments?q=team+green":        {"50 % of users"},
@@ -63,7 +64,7 @@ func TestPages(t *testing.T) {
 	} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
-			w := newBrowser(t, newFakeAPI()).get(path)
+			w := newBrowser(t, api).get(path)
 			body := w.Body.String()
 			keep(t, path, body)
 			if w.Code != http.StatusOK {
@@ -107,7 +108,7 @@ func keep(t *testing.T, path, body string) {
 
 func TestFailures(t *testing.T) {
 	t.Parallel()
-	b := newBrowser(t, newFakeAPI())
+	b := newBrowser(t, newService(t))
 	for path, want := range map[string]int{
 		"/console/experiments/nope":                http.StatusNotFound,
 		"/console/nope":                            http.StatusNotFound,
@@ -124,15 +125,14 @@ func TestFailures(t *testing.T) {
 
 func TestSignIn(t *testing.T) {
 	t.Parallel()
-	api := newFakeAPI()
-	api.tokens = true
+	api := newService(t, withTokens(t))
 	b := newBrowser(t, api)
 	w := b.get("/console/experiments?q=a")
 	if to := w.Header().Get("Location"); to != "/console/sign-in?next=%2Fconsole%2Fexperiments%3Fq%3Da" {
 		t.Fatalf("sent to %q", to)
 	}
 	b.get("/console/sign-in")
-	if w := b.send("/console/sign-in", url.Values{"token": {"xpd_bad"}}); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "This token is not known here.") {
+	if w := b.send("/console/sign-in", url.Values{"token": {"xpd_bad"}}); w.Code != http.StatusUnprocessableEntity || !strings.Contains(w.Body.String(), "This token is not known here") {
 		t.Errorf("a wrong token: %d %s", w.Code, w.Body)
 	}
 	if w := b.send("/console/sign-in", url.Values{"token": {"two words"}}); w.Code != http.StatusUnprocessableEntity {
@@ -174,8 +174,7 @@ func TestSignIn_byProxy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	api := newFakeAPI()
-	api.tokens = true
+	api := newService(t, withTokens(t))
 	b := newBrowser(t, api)
 	b.h = console.Beside(api, console.Options{SignIn: true, Proxy: proxy, Logger: testLogger(t)})
 	ask := func(peer string, users ...string) *httptest.ResponseRecorder {
@@ -206,7 +205,7 @@ func TestSignIn_byProxy(t *testing.T) {
 // A person who follows a link in a mail comes without cookies, and must not lose them.
 func TestLinksFromElsewhere(t *testing.T) {
 	t.Parallel()
-	b := newBrowser(t, newFakeAPI())
+	b := newBrowser(t, newService(t))
 	b.header.Set("Sec-Fetch-Site", "cross-site")
 	w := b.get("/console/figures?by=week")
 	if got := w.Header().Get("Refresh"); got != "0; url=/console/figures?by=week&followed=1" || len(w.Result().Cookies()) > 0 {
@@ -220,7 +219,7 @@ func TestLinksFromElsewhere(t *testing.T) {
 // A form from elsewhere changes nothing.
 func TestForeignForms(t *testing.T) {
 	t.Parallel()
-	api := newFakeAPI()
+	api := newService(t)
 	b := newBrowser(t, api)
 	const path = "/console/experiments/button/steps/stop"
 	b.get(path)

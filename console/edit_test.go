@@ -28,6 +28,7 @@ func filled(more url.Values) url.Values {
 // What is wrong is said at the field that it is about, in the words of the API.
 func TestCreate_problems(t *testing.T) {
 	t.Parallel()
+	api := newService(t)
 	for name, tt := range map[string]struct {
 		change url.Values
 		field  string
@@ -42,7 +43,7 @@ func TestCreate_problems(t *testing.T) {
 		"no window":        {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
 		"too much":         {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free: other experiments have the rest."},
 		"no share":         {url.Values{"slots": {"0"}}, "slots", "Must be between 0.01 and 100."},
-		"by the API":       {url.Values{"eligible": {"wrong"}}, "eligible", "There is no attribute &lt;script&gt;"},
+		"by the API":       {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: &#34;&lt;script&gt;&#34; does not belong here"},
 		"two lines":        {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
 		"a long step":      {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the share"},
 		"no time of it":    {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
@@ -53,7 +54,7 @@ func TestCreate_problems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBrowser(t, newFakeAPI())
+			b := newBrowser(t, api)
 			b.get("/console/new-experiment")
 			w := b.send("/console/new-experiment", filled(tt.change))
 			body := strings.ReplaceAll(w.Body.String(), "\u00a0", " ")
@@ -73,7 +74,7 @@ func TestCreate_problems(t *testing.T) {
 
 func TestCreate(t *testing.T) {
 	t.Parallel()
-	api := newFakeAPI()
+	api := newService(t)
 	b := newBrowser(t, api)
 	b.get("/console/new-experiment")
 	w := b.send("/console/new-experiment", filled(url.Values{"do": {"preview"}}))
@@ -103,11 +104,11 @@ func TestCreate(t *testing.T) {
 // What the API refuses because of its bias can be insisted on.
 func TestChange_bias(t *testing.T) {
 	t.Parallel()
-	api := newFakeAPI()
+	api := newService(t)
 	b := newBrowser(t, api)
 	const path = "/console/experiments/button/edit"
-	b.get(path)
-	form := filled(url.Values{"version": {"2"}, "slots": {"50"}, "reason": {"more"}})
+	form := controls(t, b.get(path).Body.String())
+	maps.Copy(form, url.Values{"do": {"save"}, "eligible": {"age > 7"}, "reason": {"more"}})
 	w := b.send(path, form)
 	shows(t, w.Body.String(), `name="accept_bias"`, "7 units are enrolled")
 	form.Set("accept_bias", "on")
@@ -129,14 +130,24 @@ func TestChange_nothing(t *testing.T) {
 			t.Errorf("wholeDefinition lacks %s", whole.Type().Field(i).Name)
 		}
 	}
-	api := newFakeAPI()
+	api := newService(t)
 	b := newBrowser(t, api)
 	for _, key := range []string{"whole", "same"} {
+		_, err := api.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user"})
+		check(t, err)
+		api.start(t, wholeDefinition(key))
+		was, err := api.store.Experiment(t.Context(), key)
+		check(t, err)
 		path := "/console/experiments/" + key + "/edit"
 		form := controls(t, b.get(path).Body.String())
-		form.Set("do", "preview")
+		form.Set("do", "save")
 		w := b.send(path, form)
-		if diff := cmp.Diff(wholeDefinition(key), api.revised, cmp.Comparer(experiment.Value.Equal)); diff != "" {
+		if w.Code != http.StatusSeeOther {
+			t.Fatalf("%s, %d: %s", key, w.Code, w.Body)
+		}
+		is, err := api.store.Experiment(t.Context(), key)
+		check(t, err)
+		if diff := cmp.Diff(was.Definition, is.Definition, cmp.Comparer(experiment.Value.Equal)); diff != "" {
 			t.Errorf("%s, %d: the form changes (-was +is):\n%s", key, w.Code, diff)
 		}
 	}
@@ -186,13 +197,15 @@ func textOf(n *html.Node) string {
 // The slower of two editors sees what the form would do to the experiment as it is now, and may go on.
 func TestChange_meanwhile(t *testing.T) {
 	t.Parallel()
-	api := newFakeAPI()
-	api.stale = 1
+	api := newService(t)
 	b := newBrowser(t, api)
 	const path = "/console/experiments/button/edit"
-	b.get(path)
-	w := b.send(path, filled(url.Values{"version": {"1"}, "slots": {"50"}, "accept_bias": {"on"}}))
-	shows(t, w.Body.String(), "Somebody else has changed the experiment meanwhile.", "What this does", `name="version" value="2"`)
+	form := controls(t, b.get(path).Body.String())
+	_, err := api.store.MoveExperiment(t.Context(), "button", experiment.StatePaused, 0)
+	check(t, err)
+	maps.Copy(form, url.Values{"do": {"save"}, "slots": {"60"}, "accept_bias": {"on"}})
+	w := b.send(path, form)
+	shows(t, w.Body.String(), "Somebody else has changed the experiment meanwhile.", "What this does", `name="version" value="3"`)
 	want := []string{"PUT /v1/experiments/button?accept_bias=1", "PUT /v1/experiments/button?accept_bias=1&dry_run=1"}
 	if diff := cmp.Diff(want, api.changed()); diff != "" {
 		t.Errorf("asked of the API (-want +got):\n%s", diff)

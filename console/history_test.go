@@ -36,7 +36,7 @@ func samplePast() content.History {
 
 func TestHistory(t *testing.T) {
 	t.Parallel()
-	b := newBrowser(t, newFakeAPI())
+	b := newBrowser(t, newService(t))
 	for path, want := range map[string]string{
 		"/console/experiments/button/history":                      `<h1>How the result came about</h1>`,
 		"/console/experiments/button/history?part=1&metric=buyers": "above 0 since 16 May 2026",

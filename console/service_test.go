@@ -1,19 +1,27 @@
 package console_test
 
 import (
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
@@ -25,17 +33,17 @@ const (
 
 var began = time.Date(2026, 5, 4, 8, 0, 0, 0, time.UTC)
 
-// fakeAPI answers as the API does, and remembers what it was asked to change.
-type fakeAPI struct {
+// service is the real API for experiments and units, and remembers what it was asked to change.
+// Reports and the cluster are samples, as pages are checked for particular figures and faults.
+type service struct {
 	http.ServeMux
 
 	tokens bool
+	store  *pgstore.Store
 
 	mu      sync.Mutex
 	changes []string // method, path and query
 	viewers []string // whom a proxy has named
-	revised experiment.Definition
-	stale   int // so many changes are refused, as somebody was faster
 }
 
 func answer(v any) http.HandlerFunc {
@@ -53,51 +61,52 @@ func refuse(w http.ResponseWriter, status int, kind, field, detail string) {
 	writeJSON(w, status, map[string]any{"type": "/problems/" + kind, "title": "No", "status": status, "field": field, "detail": detail})
 }
 
-func (f *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	who, vouched := access.Vouched(r.Context())
-	if vouched && r.Header.Get("Authorization") == "" {
-		f.mu.Lock()
+func (f *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	if who, vouched := access.Vouched(r.Context()); vouched && r.Header.Get("Authorization") == "" {
 		f.viewers = append(f.viewers, who.Name)
-		f.mu.Unlock()
-	} else if f.tokens && r.Header.Get("Authorization") != "Bearer "+goodToken {
-		refuse(w, http.StatusUnauthorized, "unauthorized", "", "this token is not known here")
-		return
 	}
 	if r.Method != http.MethodGet {
-		f.mu.Lock()
 		f.changes = append(f.changes, r.Method+" "+r.URL.RequestURI())
-		f.mu.Unlock()
 	}
+	f.mu.Unlock()
 	f.ServeMux.ServeHTTP(w, r)
 }
 
-func (f *fakeAPI) changed() []string {
+func (f *service) changed() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return append([]string(nil), f.changes...)
 }
 
-func newFakeAPI() *fakeAPI {
-	f := &fakeAPI{}
-	button := sampleExperiment()
-	f.HandleFunc("GET /v1/layers", answer(map[string]any{"layers": []client.Layer{{Key: "page", UnitType: "user"}, {Key: "staff", UnitType: "company"}}}))
-	f.HandleFunc("GET /v1/layers/{key}", answer(client.Layer{Key: "page", UnitType: "user"}))
-	f.HandleFunc("POST /v1/layers", answer(client.Layer{Key: "fresh", UnitType: "user"}))
-	f.HandleFunc("GET /v1/experiments", answer(map[string]any{"experiments": []client.Experiment{button}}))
-	f.HandleFunc("GET /v1/experiments/{key}", func(w http.ResponseWriter, r *http.Request) {
-		switch r.PathValue("key") {
-		case button.Key:
-			writeJSON(w, http.StatusOK, button)
-		case "whole", "same":
-			writeJSON(w, http.StatusOK, client.Experiment{Definition: wholeDefinition(r.PathValue("key")), State: experiment.StateRunning, Version: 2, Run: &client.Run{No: 1}})
-		default:
-			refuse(w, http.StatusNotFound, "not-found", "", "")
-		}
-	})
-	f.HandleFunc("GET /v1/experiments/{key}/versions", answer(map[string]any{"versions": []client.Version{
-		{Version: 2, At: began, Author: nasty, Reason: nasty, Changes: []experiment.Change{{Field: "state", From: "draft", To: "running", Effect: experiment.EffectNewUnits}}},
-		{Version: 1, At: began.Add(-time.Hour)},
-	}}))
+// withTokens makes a service ask for goodToken.
+func withTokens(t *testing.T) func(*api.Options) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "tokens")
+	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter,dba sha256:%x\n", sha256.Sum256([]byte(goodToken))), 0o600))
+	tokens, err := access.Open(file, testLogger(t))
+	check(t, err)
+	return func(o *api.Options) {
+		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newService(t *testing.T, change ...func(*api.Options)) *service {
+	t.Helper()
+	f := &service{}
+	node := apitest.Serve(t, pgtest.New(t), append(change, func(o *api.Options) {
+		o.Now, f.tokens = func() time.Time { return began }, o.Guard.Tokens != nil
+	})...)
+	f.store = node.Store
+	f.fill(t)
+	f.Handle("/", node.Routes)
 	f.HandleFunc("GET /v1/experiments/{key}/report", answer(sampleReport()))
 	f.HandleFunc("GET /v1/experiments/{key}/report/history", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("metric") == "none" {
@@ -106,36 +115,6 @@ func newFakeAPI() *fakeAPI {
 		}
 		writeJSON(w, http.StatusOK, samplePast())
 	})
-	f.HandleFunc("POST /v1/experiments", func(w http.ResponseWriter, r *http.Request) {
-		var d experiment.Definition
-		if err := json.NewDecoder(r.Body).Decode(&d); err != nil {
-			panic(err)
-		}
-		if d.Eligible == "wrong" {
-			refuse(w, http.StatusUnprocessableEntity, "invalid", "eligible", "there is no attribute "+nasty)
-			return
-		}
-		writeJSON(w, http.StatusOK, client.Experiment{Definition: d, State: experiment.StateDraft, Version: 1})
-	})
-	f.HandleFunc("PUT /v1/experiments/{key}", func(w http.ResponseWriter, r *http.Request) {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.revised = experiment.Definition{}
-		if err := json.NewDecoder(r.Body).Decode(&f.revised); err != nil {
-			panic(err)
-		}
-		if f.stale--; f.stale >= 0 {
-			refuse(w, http.StatusPreconditionFailed, "stale-etag", "", "")
-			return
-		}
-		if r.URL.Query().Get("accept_bias") == "" {
-			refuse(w, http.StatusConflict, "bias", "eligible", "7 units are enrolled; who is enrolled stays")
-			return
-		}
-		writeJSON(w, http.StatusOK, button)
-	})
-	f.HandleFunc("POST /v1/experiments/{key}/{step}", answer(button))
-	f.HandleFunc("GET /v1/units/{type}/{id}", answer(sampleHistory()))
 	f.HandleFunc("GET /v1/series", answer(sampleSeries()))
 	f.HandleFunc("GET /v1/cluster", answer(sampleCluster()))
 	f.HandleFunc("GET /v1/node-view", answer(failover.NodeView{Node: "n1", Confirmed: true, Peers: []failover.Peer{{Node: "n2", Lost: time.Minute}}}))
@@ -147,20 +126,56 @@ func newFakeAPI() *fakeAPI {
 	return f
 }
 
-func sampleExperiment() client.Experiment {
-	return client.Experiment{
-		State: experiment.StateRunning, Version: 2, CreatedAt: began, UpdatedAt: began, Run: &client.Run{No: 1, StartedAt: began},
-		Definition: experiment.Definition{
-			Key: "button", Layer: "page", Description: nasty, Owner: "Team " + nasty, Slots: []experiment.SlotRange{{From: 0, To: 5000}}, Eligible: `country == "DE"`,
-			Treatments: []experiment.Treatment{
-				{Key: "blue", Control: true, Weight: 1, Values: map[string]experiment.Value{"button": experiment.StringValue(nasty)}},
-				{Key: "green", Weight: 1, Values: map[string]experiment.Value{"button": experiment.StringValue("7"), "columns": experiment.IntValue(4)}},
-			},
-			Metrics: []experiment.Metric{
-				{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"},
-				{Key: "returns", Kind: experiment.MetricCount, Event: "return", LowerIsBetter: true, Guardrail: true, Margin: 0.07},
-				{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view", "cart"}, Observed: true},
-			},
+// start creates an experiment and starts it.
+func (f *service) start(t *testing.T, d experiment.Definition) {
+	t.Helper()
+	_, err := f.store.CreateExperiment(t.Context(), d)
+	check(t, err)
+	ctx := experiment.WithNote(t.Context(), experiment.Note{Author: nasty, Reason: nasty})
+	_, err = f.store.MoveExperiment(ctx, d.Key, experiment.StateRunning, 0)
+	check(t, err)
+}
+
+// fill stores the experiment button with seven units, one of whom signs in as ann and buys.
+func (f *service) fill(t *testing.T) {
+	t.Helper()
+	ctx := t.Context()
+	for _, l := range []experiment.Layer{{Key: "page", UnitType: "user"}, {Key: "staff", UnitType: "company"}} {
+		_, err := f.store.CreateLayer(ctx, l)
+		check(t, err)
+	}
+	f.start(t, sampleDefinition())
+	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
+	for i := range 7 {
+		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: experiment.Unit{Type: "user", ID: fmt.Sprint("anon-", i+1)}, Treatment: "green"})
+	}
+	_, err := f.store.ImportAssignments(ctx, in)
+	check(t, err)
+	ann := experiment.Unit{Type: "user", ID: "ann"}
+	check(t, pgstore.AliasesOf(f.store).Alias(ctx, in.Rows[0].Unit, ann))
+	events := []experiment.Event{
+		{Type: "purchase", ItemsTotal: new(int64(1999)), Discounts: new(int64(200)), Currency: "EUR", Order: "A1"},
+		{Type: "purchase", ItemsTotal: new(int64(-500)), Currency: "EUR", Order: "A1"},
+		{Type: "view", Properties: map[string]experiment.Value{"page": experiment.StringValue(nasty)}},
+	}
+	for i := range events {
+		events[i].ID, events[i].Unit, events[i].OccurredAt = experiment.EventID{byte(i + 1)}, ann, began.Add(time.Duration(i+1)*time.Hour)
+	}
+	_, err = f.store.Record(ctx, events)
+	check(t, err)
+}
+
+func sampleDefinition() experiment.Definition {
+	return experiment.Definition{
+		Key: "button", Layer: "page", Description: nasty, Owner: "Team " + nasty, Slots: []experiment.SlotRange{{From: 0, To: 5000}}, Eligible: `country == "DE"`,
+		Treatments: []experiment.Treatment{
+			{Key: "blue", Control: true, Weight: 1, Values: map[string]experiment.Value{"button": experiment.StringValue(nasty)}},
+			{Key: "green", Weight: 1, Values: map[string]experiment.Value{"button": experiment.StringValue("7"), "columns": experiment.IntValue(4)}},
+		},
+		Metrics: []experiment.Metric{
+			{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"},
+			{Key: "returns", Kind: experiment.MetricCount, Event: "return", LowerIsBetter: true, Guardrail: true, Margin: 0.07},
+			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view", "cart"}, Observed: true},
 		},
 	}
 }
@@ -171,7 +186,7 @@ func wholeDefinition(key string) experiment.Definition {
 	text, number, most := experiment.StringValue("7"), experiment.IntValue(7), 5000.5
 	end, coverage := began.Add(900*time.Hour), 0.5
 	d := experiment.Definition{
-		Key: key, Layer: "staff", Description: nasty, Owner: "R&D", Slots: []experiment.SlotRange{{From: 100, To: 1100}, {From: 2000, To: 2001}},
+		Key: key, Layer: key, Description: nasty, Owner: "R&D", Slots: []experiment.SlotRange{{From: 100, To: 1100}, {From: 2000, To: 2001}},
 		Treatments: []experiment.Treatment{
 			{Key: "old", Control: true, Weight: 3, Values: map[string]experiment.Value{"n": text}}, {Key: "new", Emptied: true, Values: map[string]experiment.Value{"n": number}},
 		},
@@ -224,19 +239,6 @@ func sampleReport() content.Report {
 	}
 }
 
-func sampleHistory() client.History {
-	u, other := client.Unit{Type: "user", ID: "ann"}, client.Unit{Type: "user", ID: "anon-1"}
-	amount := func(n int64) *int64 { return &n }
-	return client.History{
-		Unit: u, IDs: []client.Unit{u, other}, Assignments: []client.Assignment{{Experiment: "button", Treatment: "green", AssignedAt: began, ExposedAt: &began, Unit: other}},
-		Events: []client.Event{ // the newest first
-			{Type: "view", OccurredAt: began.Add(3 * time.Hour), Properties: map[string]experiment.Value{"page": experiment.StringValue(nasty)}},
-			{Type: "purchase", OccurredAt: began.Add(2 * time.Hour), ItemsTotal: amount(-500), Currency: "EUR", OrderID: "A1"},
-			{Type: "purchase", OccurredAt: began.Add(time.Hour), ItemsTotal: amount(1999), Discounts: amount(200), Currency: "EUR", OrderID: "A1"},
-		},
-	}
-}
-
 func sampleSeries() content.Series {
 	s := content.Series{By: content.ByDay, TimeZone: "UTC", From: "2026-05-04", To: "2026-05-06", Experiment: "button"}
 	for i, date := range []string{"2026-05-04", "2026-05-05", "2026-05-06"} {
@@ -277,7 +279,7 @@ type browser struct {
 	header  http.Header
 }
 
-func newBrowser(t *testing.T, api *fakeAPI) *browser {
+func newBrowser(t *testing.T, api *service) *browser {
 	t.Helper()
 	h := console.Beside(api, console.Options{SignIn: api.tokens, Transport: silent{}, Now: func() time.Time { return began.Add(50 * time.Hour) }, Logger: testLogger(t)})
 	return &browser{t: t, h: h, cookies: map[string]string{}, header: http.Header{}}
