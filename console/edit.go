@@ -21,7 +21,7 @@ type formPage struct {
 	Was      *client.Experiment // that is changed; nil: a new one is made
 	Places   []place
 	Types    []string // of units that are known
-	Kinds    []kindChoice
+	Kinds    []experiment.MetricTraits
 	Problems problems
 	General  []string // problems of no field
 	Bias     bool     // what is refused may be insisted on
@@ -42,30 +42,12 @@ func (p *formPage) HasProblems(fields ...string) bool {
 // place is a layer that an experiment may share with others.
 type place struct{ Key, Text string }
 
-type kindChoice struct {
-	Kind experiment.MetricKind
-	Text string
-}
-
 // preview is what saving a form would do.
 type preview struct {
 	Text     string
 	Changes  []change
 	Units    *int64
 	Warnings []string
-}
-
-func kinds() []kindChoice {
-	return []kindChoice{
-		{experiment.MetricConversion, "how many do it"},
-		{experiment.MetricCount, "how often they do it"},
-		{experiment.MetricSales, "sales"},
-		{experiment.MetricDiscounts, "discounts"},
-		{experiment.MetricMean, "sum of its values"},
-		{experiment.MetricRetention, "how many come back"},
-		{experiment.MetricFunnel, "how many take all steps"},
-		{experiment.MetricQuantile, "a quantile of its values"},
-	}
 }
 
 // surroundings are what there is beside the experiment of a form.
@@ -111,7 +93,7 @@ func (c *console) edit(v *visit) error {
 }
 
 func newFormPage(d draft, was *client.Experiment, s surroundings) *formPage {
-	p := &formPage{draft: d, Was: was, Problems: problems{}, Kinds: kinds()}
+	p := &formPage{draft: d, Was: was, Problems: problems{}, Kinds: experiment.MetricKinds()}
 	for _, l := range s.layers {
 		if !slices.Contains(p.Types, l.UnitType) {
 			p.Types = append(p.Types, l.UnitType)

@@ -275,25 +275,9 @@ func whatIs(m content.Metric, currency, unit string) string {
 	if currency != "" {
 		in = ", in " + currency
 	}
-	switch m.Kind {
-	case experiment.MetricConversion:
-		return "Share of " + words.Plural(unit) + " with a " + m.Event + where
-	case experiment.MetricRetention:
-		return "Share of " + words.Plural(unit) + " that came back, with a " + m.Event + where
-	case experiment.MetricFunnel:
-		return "Share of " + words.Plural(unit) + " that took all steps up to " + m.Event + where
-	case experiment.MetricMean:
-		return "Value of " + words.Plural(m.Event) + where + " per " + per
-	case experiment.MetricCount:
-		return "Number of " + words.Plural(m.Event) + where + " per " + per
-	case experiment.MetricSales:
-		return "Sales per " + per + where + in
-	case experiment.MetricDiscounts:
-		return "Discounts per " + per + where + in
-	case experiment.MetricQuantile:
-		return "Quantile of the values of " + words.Plural(m.Event) + where
-	}
-	return string(m.Kind) + " of " + m.Event + where
+	return strings.NewReplacer(
+		"{units}", words.Plural(unit), "{event}", m.Event, "{events}", words.Plural(m.Event), "{per}", per, "{where}", where,
+	).Replace(m.Kind.Traits().Caption) + in
 }
 
 func conditions(all experiment.Conditions) string {
@@ -312,7 +296,7 @@ func valueOfMetric(m content.Metric, n figure.Number, currency string) string {
 		return undefined
 	case currency != "":
 		return amount(n.Value, currency)
-	case m.Kind == experiment.MetricConversion || m.Kind == experiment.MetricRetention || m.Kind == experiment.MetricFunnel:
+	case m.Kind.Traits().Share:
 		return percent(math.Round(n.Value*1e6) / 1e6)
 	}
 	return significant(n.Value, 4)

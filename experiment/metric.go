@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"slices"
 )
 
 // Bounds of a metric.
@@ -13,21 +12,6 @@ const (
 	maxConditions   = 8
 	maxWindowHours  = 366 * 24
 	maxBaselineDays = 90
-)
-
-// MetricKind is how a metric is computed from the events of a unit.
-type MetricKind string
-
-// Kinds of metric.
-const (
-	MetricConversion MetricKind = "conversion" // whether the unit has such an event
-	MetricMean       MetricKind = "mean"       // sum of the values of such events
-	MetricSales      MetricKind = "sales"      // sum of items total − discounts of such events
-	MetricCount      MetricKind = "count"      // number of such events; of purchases, the orders
-	MetricDiscounts  MetricKind = "discounts"  // sum of the discounts of such events
-	MetricRetention  MetricKind = "retention"  // whether the unit has such an event in a later window
-	MetricFunnel     MetricKind = "funnel"     // whether the unit took all steps in their order
-	MetricQuantile   MetricKind = "quantile"   // of the values of such events, whosever they are
 )
 
 // Metric is what a report computes per unit from the events of type Event. What is a list or a
@@ -68,15 +52,6 @@ type Window struct {
 // IsGoal reports whether the metric takes part in the decision which treatment is best.
 func (m Metric) IsGoal() bool { return !m.Guardrail && !m.Observed }
 
-// additive kinds add something for each event of a unit.
-func (k MetricKind) additive() bool {
-	return slices.Contains([]MetricKind{MetricMean, MetricSales, MetricCount, MetricDiscounts}, k)
-}
-
-func (k MetricKind) known() bool {
-	return k.additive() || slices.Contains([]MetricKind{MetricConversion, MetricRetention, MetricFunnel, MetricQuantile}, k)
-}
-
 func validateMetrics(ms []Metric) error {
 	if len(ms) > maxMetrics {
 		return invalid("metrics", "must be at most %d", maxMetrics)
@@ -107,13 +82,13 @@ func validateMetrics(ms []Metric) error {
 
 func (m Metric) validateKind(field string) error {
 	switch {
-	case !m.Kind.known():
+	case !m.Kind.Traits().Known():
 		return invalid(field+".kind", "unknown value %q", m.Kind)
-	case (m.Kind == MetricSales || m.Kind == MetricDiscounts) && m.Event != EventPurchase:
+	case m.Kind.Traits().Money && m.Event != EventPurchase:
 		return invalid(field+".event", "must be %s: no other event has %s", EventPurchase, m.Kind)
-	case m.Kind == MetricQuantile && !(m.Quantile > 0 && m.Quantile < 1):
+	case m.Kind.Traits().Quantile && !(m.Quantile > 0 && m.Quantile < 1):
 		return invalid(field+".quantile", "must be between 0 and 1, such as 0.95")
-	case m.Kind != MetricQuantile && m.Quantile != 0:
+	case !m.Kind.Traits().Quantile && m.Quantile != 0:
 		return invalid(field+".quantile", "belongs to the kind %s only", MetricQuantile)
 	}
 	return nil
@@ -134,7 +109,7 @@ func (m Metric) validateRole(field string) error {
 func (m Metric) validateCap(field string) error {
 	if m.Cap != nil {
 		switch {
-		case !m.Kind.additive():
+		case !m.Kind.Traits().Additive:
 			return invalid(field+".cap", "is for money and numbers: a unit has converted or not")
 		case !(*m.Cap > 0) || math.IsInf(*m.Cap, 0):
 			return invalid(field+".cap", "must be a number above 0")
@@ -143,7 +118,7 @@ func (m Metric) validateCap(field string) error {
 	switch {
 	case m.CapQuantile == 0:
 		return nil
-	case !m.Kind.additive():
+	case !m.Kind.Traits().Additive:
 		return invalid(field+".cap_quantile", "is for money and numbers: a unit has converted or not")
 	case m.Cap != nil:
 		return invalid(field+".cap_quantile", "contradicts cap: choose one")
@@ -167,7 +142,7 @@ func (m Metric) validatePer(field string) error {
 	if m.Per == "" {
 		return nil
 	}
-	if !m.Kind.additive() {
+	if !m.Kind.Traits().Additive {
 		return invalid(field+".per", "is for kinds that add something up, not for %s", m.Kind)
 	}
 	if reason := checkKey(m.Per); reason != "" {
@@ -177,7 +152,7 @@ func (m Metric) validatePer(field string) error {
 }
 
 func (m Metric) validateSteps(field string) error {
-	if m.Kind != MetricFunnel {
+	if !m.Kind.Traits().Steps {
 		if m.Steps != nil {
 			return invalid(field+".steps", "belong to the kind %s only", MetricFunnel)
 		}
@@ -196,22 +171,22 @@ func (m Metric) validateSteps(field string) error {
 
 func (m Metric) validateWindow(field string) error {
 	if m.Window == nil {
-		if m.Kind == MetricRetention {
+		if m.Kind.Traits().LaterWindow {
 			return invalid(field+".window", "is required: when units should have come back, such as from_hours 168 to_hours 192")
 		}
 		return nil
 	}
 	w := *m.Window
 	switch {
-	case m.Kind == MetricQuantile:
+	case m.Kind.Traits().Quantile:
 		return invalid(field+".window", "is not for the kind %s", m.Kind)
 	case !(w.ToHours > 0 && w.ToHours <= maxWindowHours):
 		return invalid(field+".window.to_hours", "must be above 0 and at most %d", maxWindowHours)
 	case !(w.FromHours >= 0 && w.FromHours < w.ToHours):
 		return invalid(field+".window.from_hours", "must be from 0 to below to_hours")
-	case m.Kind == MetricRetention && w.FromHours == 0:
+	case m.Kind.Traits().LaterWindow && w.FromHours == 0:
 		return invalid(field+".window.from_hours", "must be above 0: a unit is there at its exposure")
-	case m.Kind == MetricFunnel && w.FromHours != 0:
+	case m.Kind.Traits().Steps && w.FromHours != 0:
 		return invalid(field+".window.from_hours", "must be 0: a funnel's window begins with its first step")
 	}
 	return nil
@@ -221,7 +196,7 @@ func (m Metric) validateBaseline(field string) error {
 	switch {
 	case m.BaselineDays == 0:
 		return nil
-	case !m.Kind.additive():
+	case !m.Kind.Traits().Additive:
 		return invalid(field+".baseline_days", "is for kinds that add something up, not for %s", m.Kind)
 	case m.Per != "":
 		return invalid(field+".baseline_days", "cannot be combined with per")

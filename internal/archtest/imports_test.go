@@ -30,7 +30,7 @@ var floors = []string{
 var pure = []string{
 	"experiment", "experiment/internal/bucketing", "failover", "failover/explain", "internal/words", "pgcluster", "stats", "stats/figure",
 	"tuning", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
-	"report/content", "report/internal/metric", "report/internal/analysis", "report/internal/power", "internal/sheet",
+	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet",
 }
 
 // effects are the parts of the standard library that reach outside the process,

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -145,7 +144,7 @@ func (c contest) wins(name string, first, second Result) string {
 
 func (c contest) value(r Result) string {
 	switch {
-	case metric.Of(c.metric.Kind).Percent:
+	case c.metric.Kind.Traits().Share:
 		return percent(r.Value)
 	case c.metric.Currency != "" && r.Value.Defined:
 		return words.Money(int64(math.Round(r.Value.Value)), c.metric.Currency)

@@ -10,12 +10,11 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 )
 
 // describe says what the values of a metric are.
 func (m Metric) describe() string {
-	kind := metric.Of(m.Kind)
+	kind := m.Kind.Traits()
 	text := kind.What
 	d := m.DefinedAs
 	if d != nil && d.Per != "" {
@@ -52,7 +51,7 @@ func windowText(d experiment.Metric) string {
 		if w.FromHours > 0 {
 			text = fmt.Sprintf(", from %s to %s h", exact(w.FromHours), exact(w.ToHours))
 		}
-		if d.Kind == experiment.MetricFunnel {
+		if d.Kind.Traits().Steps {
 			text += " of the first step"
 		} else {
 			text += " after the exposure"

@@ -8,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -142,7 +141,7 @@ func (m Metric) write(b *strings.Builder, by Method, confidence float64) {
 }
 
 func (m Metric) writeResults(b *strings.Builder, results []Result, by Method, confidence float64) {
-	fmt.Fprintf(b, "%-*s %9s %9s %10s %-23s %7s\n", nameWidth, "treatment", "units", strings.TrimSpace(metric.Of(m.Kind).Heading+" "+m.Currency),
+	fmt.Fprintf(b, "%-*s %9s %9s %10s %-23s %7s\n", nameWidth, "treatment", "units", strings.TrimSpace(m.Kind.Traits().Heading+" "+m.Currency),
 		"difference", fmt.Sprintf("%g %% interval", confidence), "p")
 	for _, r := range results {
 		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(r.Treatment, nameWidth), words.Count(r.Units), m.figure(r.Value, 6))

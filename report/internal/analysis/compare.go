@@ -8,7 +8,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -132,7 +131,7 @@ func adjusted(compare test, arms []arm, found map[int16]sums, of arm) test {
 	}
 }
 
-// method is how statistics answer a metric.Comparison.
+// method is how statistics compare treatments by a kind of metric.
 type method struct {
 	units   func(sums) int64
 	value   func(sums) (value, variance stats.Number)
@@ -141,15 +140,15 @@ type method struct {
 
 // methodOf returns false for a kind of which nothing is known.
 func methodOf(m experiment.Metric) (method, bool) {
-	switch metric.Of(m.Kind).Comparison {
-	case metric.Shares:
+	switch kind := m.Kind.Traits(); {
+	case kind.Share:
 		return method{allUnits, shareOf, compareShares}, true
-	case metric.Means:
+	case kind.Additive:
 		if m.Per != "" {
 			return method{func(s sums) int64 { return s.joint.N }, ratioOf, compareRatios}, true
 		}
 		return method{allUnits, meanOf, compareMeans}, true
-	case metric.Quantiles:
+	case kind.Quantile:
 		return method{func(s sums) int64 { return s.converted }, quantileOf, compareQuantiles}, true
 	}
 	return method{}, false

@@ -109,7 +109,7 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 	switch {
 	case !known:
 		out.Problem = unknownKind(m)
-	case m.Kind == experiment.MetricQuantile:
+	case m.Kind.Traits().Quantile:
 		out.Problem = "a quantile is told as it is now, in the report, and not for past days"
 	}
 	if out.Problem != "" {

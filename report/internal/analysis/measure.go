@@ -11,7 +11,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 )
 
 // Fill works out all figures of a report. It may run again.
@@ -66,7 +65,7 @@ func Measure(ctx context.Context, s Source, m experiment.Metric, arms []arm) (co
 	if err != nil {
 		return out, err
 	}
-	if m.Kind == experiment.MetricQuantile {
+	if m.Kind.Traits().Quantile {
 		return measureQuantile(ctx, s, m, arms, out)
 	}
 	caps, err := s.Caps(ctx, m, ExposedOf(arms))
@@ -84,7 +83,7 @@ func Measure(ctx context.Context, s Source, m experiment.Metric, arms []arm) (co
 	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 }) {
 		out.Problem = cutsAll(m)
 	}
-	out.LeftOut = eventsLeftOut(metric.Of(m.Kind), rows)
+	out.LeftOut = eventsLeftOut(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = open
 	err = fill(&out, by, m, rows, caps, arms)
 	return out, err
@@ -134,7 +133,7 @@ func matureArms(ctx context.Context, s Source, m experiment.Metric, arms []arm) 
 	return mature, ExposedOf(arms) - ExposedOf(mature), nil
 }
 
-func eventsLeftOut(kind metric.Kind, rows []SumsRow) (out content.LeftOutEvents) {
+func eventsLeftOut(kind experiment.MetricTraits, rows []SumsRow) (out content.LeftOutEvents) {
 	for _, r := range rows {
 		out.BeforeExposure += r.BeforeExposure
 		out.AfterStop += r.AfterStop
@@ -171,7 +170,7 @@ func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []arm) (m
 		}
 		found[a.No] = sum
 	}
-	if m.Kind == experiment.MetricFunnel {
+	if m.Kind.Traits().Steps {
 		addSteps(found, m, rows)
 	}
 	return found, true
@@ -202,7 +201,7 @@ func addSteps(found map[int16]sums, m experiment.Metric, rows []SumsRow) {
 func currencies(m experiment.Metric, rows []SumsRow) []string {
 	units := map[string]int64{}
 	for _, r := range rows {
-		if r.Counted > 0 && m.Kind != experiment.MetricFunnel {
+		if r.Counted > 0 && !m.Kind.Traits().Steps {
 			units[r.CurrencyCode()] += r.Converted
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 )
 
 // MetricsOf returns those of an experiment, or the usual ones if it names none.
@@ -29,7 +28,7 @@ func Tolerance(s content.Settings) time.Duration {
 
 // WaitsForWindow reports whether a unit only counts once some time after its exposure is over.
 func WaitsForWindow(m experiment.Metric) bool {
-	return m.Window != nil && m.Kind != experiment.MetricFunnel
+	return m.Window != nil && !m.Kind.Traits().Steps
 }
 
 // HasSecondAmount reports whether m has a second amount for each unit: what a ratio divides by, or what
@@ -38,12 +37,12 @@ func HasSecondAmount(m experiment.Metric) bool { return m.Per != "" || m.Baselin
 
 // IsMoneyPerCount reports whether a metric is money for each of something that has no currency.
 func IsMoneyPerCount(m experiment.Metric) bool {
-	return metric.Of(m.Kind).Money && m.Per != "" && m.Per != experiment.EventPurchase
+	return m.Kind.Traits().Money && m.Per != "" && m.Per != experiment.EventPurchase
 }
 
 // HasDailySums reports whether m can be told apart by days since the exposure.
 func HasDailySums(m experiment.Metric) bool {
-	return m.Window == nil && m.Kind != experiment.MetricFunnel && m.Kind != experiment.MetricQuantile
+	return m.Window == nil && !m.Kind.Traits().Steps && !m.Kind.Traits().Quantile
 }
 
 // OnDays is m of what units did on so many days, from the one on that begins day days after their exposure.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 )
 
 // choice is the events that something is computed from.
@@ -86,7 +85,7 @@ func counted(q *Query, s Scope, of population) string {
 }
 
 // judgedEventsSQL returns each event of exposed units with its fate, what it adds, and since when.
-func judgedEventsSQL(q *Query, s Scope, c choice, kind metric.Kind) string {
+func judgedEventsSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) string {
 	if c.event == experiment.EventPurchase {
 		return purchasesSQL(q, s, c, kind)
 	}
@@ -110,7 +109,7 @@ const orderSQL = `count(*) OVER placed AS purchases,
 
 // purchasesSQL is judgedEventsSQL of purchases, which count by their orders: the latest total stands, with
 // the refunds, if the order was placed in time. One that comes to nothing in the end was none.
-func purchasesSQL(q *Query, s Scope, c choice, kind metric.Kind) string {
+func purchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) string {
 	currency := "NULL::text"
 	if kind.Money {
 		currency = "currency::text"

@@ -24,7 +24,7 @@ func (m moments) period(at string) string { return `width_bucket(` + at + `, ` +
 func totalsSoFarSQL(q *Query, s Scope, m experiment.Metric, by moments) string {
 	const nothingElse = `0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
 		0::bigint AS cancelled, 0::bigint AS without_order, period AS begins, lead(period) OVER past AS ends`
-	if m.Kind == experiment.MetricFunnel {
+	if m.Kind.Traits().Steps {
 		return `
 	SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + nothingElse + `
 	FROM (SELECT *, ` + by.period(`entered`) + ` AS period FROM (` + stepsSQL(q, s, m) + `) taken) taken

@@ -7,13 +7,12 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats"
 )
 
 // valuesSQL returns the values that count of one treatment.
 func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
-	return `SELECT unit_key, value FROM (` + judgedEventsSQL(q, s, s.chosen(m), metric.Of(m.Kind)) + `) act
+	return `SELECT unit_key, value FROM (` + judgedEventsSQL(q, s, s.chosen(m), m.Kind.Traits()) + `) act
 	WHERE fate = 'counts' AND value IS NOT NULL AND treatment = ` + q.Arg(treatment, "smallint")
 }
 

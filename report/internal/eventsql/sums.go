@@ -6,7 +6,6 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 )
 
 // Sums implements analysis.Source: events become units, and units become sums.
@@ -23,7 +22,7 @@ func (Scope) Lacks(experiment.Metric) bool { return false }
 // no plan can be quadratic, whatever the planner believes about the tables. Numeric keeps the sums
 // exact; it takes a float8 by its text, as the direct way drops digits.
 func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
-	if m.Kind == experiment.MetricFunnel {
+	if m.Kind.Traits().Steps {
 		return funnelSQL(q, s, m)
 	}
 	acts, other := amountsSQL(q, s, m)
@@ -57,7 +56,7 @@ func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 
 // amountsSQL returns what m counts and, if it has one, the second amount of a unit.
 func amountsSQL(q *Query, s Scope, m experiment.Metric) (acts, other string) {
-	acts = judgedEventsSQL(q, s, s.chosen(m), metric.Of(m.Kind))
+	acts = judgedEventsSQL(q, s, s.chosen(m), m.Kind.Traits())
 	switch {
 	case m.Per == m.Event: // the same events
 		other = `count(*) FILTER (WHERE acted)::numeric`
@@ -71,10 +70,10 @@ func amountsSQL(q *Query, s Scope, m experiment.Metric) (acts, other string) {
 // otherSQL adds the second amount. Of a ratio it is the number of orders, or of events of any
 // other type.
 func otherSQL(q *Query, s Scope, m experiment.Metric) string {
-	c, kind := s.chosen(m), metric.Of(m.Kind)
+	c, kind := s.chosen(m), m.Kind.Traits()
 	if m.Per != "" {
 		money := kind.Money
-		kind = metric.Of(experiment.MetricCount)
+		kind = experiment.MetricCount.Traits()
 		kind.Money = money
 		c.event, c.where = m.Per, nil
 	} else {

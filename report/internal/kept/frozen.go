@@ -119,7 +119,7 @@ func freezeNow(ctx context.Context, tx pgx.Tx, u upkeep, e experiment.Experiment
 	if err := u.addAll(ctx); err != nil {
 		return err
 	}
-	s := u.Scope
+	s := u.events
 	s.Open, s.Horizon = false, e.Run.StoppedAt
 	scope := newScope(e, breakdown{})
 	scope.Problems = map[string]string{}

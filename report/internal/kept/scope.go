@@ -8,7 +8,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -57,7 +56,7 @@ func parseScope(text string) (s scope, err error) {
 
 // keepable reports whether the sums of m only change with events, and not with each other.
 func keepable(m experiment.Metric) bool {
-	return metric.Of(m.Kind).Comparison != 0 && m.Kind != experiment.MetricQuantile && (!analysis.WaitsForWindow(m) || analysis.Hours(m.Window.ToHours)%time.Hour == 0)
+	return m.Kind.Traits().Known() && !m.Kind.Traits().Quantile && (!analysis.WaitsForWindow(m) || analysis.Hours(m.Window.ToHours)%time.Hour == 0)
 }
 
 // readsEvents names the setting that no sums are kept for, or returns "".

@@ -75,7 +75,7 @@ func (u upkeep) update(ctx context.Context, touched unitsOf) error {
 	}
 	touched = maps.Clone(touched)
 	touched[""] = append(moved, touched[""]...)
-	if u.Only = touched.once(""); len(u.Only) > 0 {
+	if u.events.Only = touched.once(""); len(u.events.Only) > 0 {
 		if err := u.takeMembers(ctx); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func (u upkeep) update(ctx context.Context, touched unitsOf) error {
 		}
 	}
 	for no, m := range u.metrics {
-		if u.Only = touched.by(m); len(u.Only) == 0 || !keepable(m) {
+		if u.events.Only = touched.by(m); len(u.events.Only) == 0 || !keepable(m) {
 			continue
 		}
 		if err := u.takeUnits(ctx, no, m); err != nil {
@@ -99,13 +99,13 @@ func (u upkeep) update(ctx context.Context, touched unitsOf) error {
 
 // moved returns the units that are in other segments now, because of any event.
 func (u upkeep) moved(ctx context.Context, touched unitsOf) ([][16]byte, error) {
-	u.Only = touched.once(slices.Collect(maps.Keys(touched))...)
-	if len(u.By) == 0 || len(u.Only) == 0 {
+	u.events.Only = touched.once(slices.Collect(maps.Keys(touched))...)
+	if len(u.By) == 0 || len(u.events.Only) == 0 {
 		return nil, nil
 	}
-	q := u.Query()
+	q := u.events.Query()
 	members := u.segmentedSQL(q)
-	rows, err := u.Tx.Query(ctx, `
+	rows, err := u.events.Tx.Query(ctx, `
 SELECT unit_key FROM (`+members+`) now JOIN kept_unit was USING (unit_key)
 WHERE was.run_id = $1::integer AND was.segments IS DISTINCT FROM now.segments`, q.Args...)
 	if err != nil {

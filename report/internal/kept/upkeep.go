@@ -14,9 +14,9 @@ import (
 
 // upkeep is what sums are kept of.
 type upkeep struct {
-	eventsql.Scope
 	breakdown
 
+	events  eventsql.Scope
 	metrics []experiment.Metric
 }
 
@@ -24,7 +24,7 @@ const keptUnitColumns = `unit_key, treatment, version, exposed_at, excluded, con
 
 // segmentedSQL is eventsql.MembersSQL, with the segment that a unit is in by each property.
 func (u upkeep) segmentedSQL(q *eventsql.Query) string {
-	members := eventsql.MembersSQL(q, u.Scope)
+	members := eventsql.MembersSQL(q, u.events)
 	if len(u.By) == 0 {
 		return `SELECT *, NULL::jsonb AS segments FROM (` + members + `) member`
 	}
@@ -32,13 +32,13 @@ func (u upkeep) segmentedSQL(q *eventsql.Query) string {
 	SELECT member.*, segments
 	FROM (` + members + `) member
 	LEFT JOIN (
-		SELECT unit_key, jsonb_object_agg(property, value) AS segments FROM (` + eventsql.SegmentsSQL(q, u.Scope, u.By) + `) found GROUP BY unit_key
+		SELECT unit_key, jsonb_object_agg(property, value) AS segments FROM (` + eventsql.SegmentsSQL(q, u.events, u.By) + `) found GROUP BY unit_key
 	) told USING (unit_key)`
 }
 
 // addMembers adds units to those of a run, and to their number.
 func (u upkeep) addMembers(ctx context.Context) error {
-	q := u.Query()
+	q := u.events.Query()
 	members := u.segmentedSQL(q)
 	sql := `
 WITH changed AS (
@@ -51,10 +51,10 @@ WITH changed AS (
 
 // takeMembers undoes addMembers.
 func (u upkeep) takeMembers(ctx context.Context) error {
-	q := u.Query()
+	q := u.events.Query()
 	sql := `
 WITH changed AS (
-	DELETE FROM kept_unit WHERE run_id = $1::integer AND unit_key = ANY (` + q.Arg(u.Only, "uuid[]") + `) RETURNING *
+	DELETE FROM kept_unit WHERE run_id = $1::integer AND unit_key = ANY (` + q.Arg(u.events.Only, "uuid[]") + `) RETURNING *
 )` + u.keepCountsSQL(q, "-")
 	return q.Exec(ctx, sql)
 }
@@ -73,11 +73,11 @@ func (u upkeep) partsSQL() string {
 func (u upkeep) keepCountsSQL(q *eventsql.Query, sign string) string {
 	const by = "property, segment, hour, "
 	columns := []string{"assigned", "exposed", "late", "conflicting", "excluded"}
-	parts := `SELECT changed.*, part.*, coalesce(` + u.HourSQL(q, "exposed_at") + `, '-infinity') AS hour FROM changed, ` + u.partsSQL()
+	parts := `SELECT changed.*, part.*, coalesce(` + u.events.HourSQL(q, "exposed_at") + `, '-infinity') AS hour FROM changed, ` + u.partsSQL()
 	return `
 INSERT INTO kept_count AS k (run_id, ` + by + `treatment, version, ` + strings.Join(columns, ", ") + `)
 SELECT $1::integer, ` + by + `treatment, version, ` + signed(sign, columns) + `
-FROM (` + eventsql.CountsSQL(q, u.Scope, parts, by) + `) difference
+FROM (` + eventsql.CountsSQL(q, u.events, parts, by) + `) difference
 ON CONFLICT (run_id, ` + by + `treatment, version) DO UPDATE SET ` + grown(columns)
 }
 
@@ -109,14 +109,14 @@ func totalColumns(m experiment.Metric) string {
 // totalsSQL returns what each unit came to by metric no, and by those that it is on single days.
 func (u upkeep) totalsSQL(q *eventsql.Query, no int, m experiment.Metric) string {
 	columns := totalColumns(m)
-	sql := `SELECT ` + q.Arg(no, "integer") + ` AS metric, ` + columns + ` FROM (` + eventsql.UnitsSQL(q, u.Scope, m) + `) unit`
+	sql := `SELECT ` + q.Arg(no, "integer") + ` AS metric, ` + columns + ` FROM (` + eventsql.UnitsSQL(q, u.events, m) + `) unit`
 	if u.Days == 0 || !analysis.HasDailySums(m) {
 		return sql
 	}
 	if m.BaselineDays != 0 {
 		columns = strings.TrimSuffix(columns, "other") + "0"
 	}
-	days := u.Scope
+	days := u.events
 	days.Daily = true
 	return sql + `
 	UNION ALL
@@ -127,14 +127,14 @@ func (u upkeep) totalsSQL(q *eventsql.Query, no int, m experiment.Metric) string
 // addUnits adds what units did to what is kept of metric no of a run. Where they only count once a
 // window is over, it matters in which hour they were exposed.
 func (u upkeep) addUnits(ctx context.Context, no int, m experiment.Metric) error {
-	q := u.Query()
+	q := u.events.Query()
 	totals := u.totalsSQL(q, no, m)
 	single := `total.metric <> ` + q.Arg(no, "integer")
 	sql := `
 WITH changed AS (
 	INSERT INTO kept_total (run_id, segments, hour, metric, ` + totalColumns(m) + `)
 	SELECT $1::integer, CASE WHEN NOT ` + single + ` THEN segments END,
-		CASE WHEN ` + single + ` OR ` + q.Arg(analysis.WaitsForWindow(m), "boolean") + ` THEN ` + u.HourSQL(q, "exposed_at") + ` ELSE '-infinity' END, total.*
+		CASE WHEN ` + single + ` OR ` + q.Arg(analysis.WaitsForWindow(m), "boolean") + ` THEN ` + u.events.HourSQL(q, "exposed_at") + ` ELSE '-infinity' END, total.*
 	FROM (` + totals + `) total
 	JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
 	RETURNING *
@@ -144,7 +144,7 @@ WITH changed AS (
 
 // takeUnits undoes addUnits.
 func (u upkeep) takeUnits(ctx context.Context, no int, m experiment.Metric) error {
-	q := u.Query()
+	q := u.events.Query()
 	numbers := []int{no}
 	for day := range u.Days {
 		numbers = append(numbers, no+(day+1)*len(u.metrics))
@@ -152,7 +152,7 @@ func (u upkeep) takeUnits(ctx context.Context, no int, m experiment.Metric) erro
 	sql := `
 WITH changed AS (
 	DELETE FROM kept_total
-	WHERE run_id = $1::integer AND metric = ANY (` + q.Arg(numbers, "smallint[]") + `) AND unit_key = ANY (` + q.Arg(u.Only, "uuid[]") + `)
+	WHERE run_id = $1::integer AND metric = ANY (` + q.Arg(numbers, "smallint[]") + `) AND unit_key = ANY (` + q.Arg(u.events.Only, "uuid[]") + `)
 	RETURNING *
 )` + u.keepSumsSQL(q, m, "-")
 	return q.Exec(ctx, sql)
@@ -183,16 +183,16 @@ ON CONFLICT (run_id, ` + by + `treatment, currency) DO UPDATE SET ` + grown(all)
 func keeping(e experiment.Experiment, by breakdown, v eventsql.View) upkeep {
 	s := eventsql.NewScope(v, *e.Run, content.Settings{}, time.Time{})
 	s.Open = true
-	return upkeep{s, by, analysis.MetricsOf(e)}
+	return upkeep{by, s, analysis.MetricsOf(e)}
 }
 
 // addAll puts what the events of a run say in the place of what is kept.
 func (u upkeep) addAll(ctx context.Context) error {
-	if err := empty(ctx, u.Tx, u.Run); err != nil {
+	if err := empty(ctx, u.events.Tx, u.events.Run); err != nil {
 		return err
 	}
 	// PostgreSQL knows nothing yet of the tables that are filled here, and might compare all with all.
-	if _, err := u.Tx.Exec(ctx, `SET LOCAL enable_nestloop = off`); err != nil {
+	if _, err := u.events.Tx.Exec(ctx, `SET LOCAL enable_nestloop = off`); err != nil {
 		return err
 	}
 	if err := u.addMembers(ctx); err != nil {

@@ -9,7 +9,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
-	"github.com/xpd-platform/xpd/report/internal/metric"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -147,7 +146,7 @@ func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 	case value == 0:
 		return stats.Baseline{}, analysis.Invalid("metric", "%s is 0 on average, and no lift is relative to nothing: %s", m.Metric, remedy)
 	}
-	if metric.Of(m.Kind).Comparison == metric.Shares {
+	if m.Kind.Traits().Share {
 		q.Rate = &value
 		if value*(1+q.Lift) > 1 {
 			return stats.Baseline{}, analysis.Invalid("lift", "would make more than all units convert: %s is %.3g already", m.Metric, value)

@@ -48,7 +48,7 @@ func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Me
 		}
 		return nil, &experiment.InvalidError{Field: "metric", Reason: fmt.Sprintf("the experiment has no %q, but %s", q.Metric, strings.Join(keys, ", "))}
 	}
-	if all[i].Kind == experiment.MetricQuantile {
+	if all[i].Kind.Traits().Quantile {
 		return nil, &experiment.InvalidError{Field: "metric", Reason: fmt.Sprintf("%s is a quantile, for which nothing can be planned: name another one, or say mean and sd", all[i].Key)}
 	}
 	return &all[i], nil

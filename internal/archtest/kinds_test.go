@@ -1,0 +1,32 @@
+package archtest
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Code that asks for a kind of metric by its name treats the next kind wrongly, and fails no test.
+func TestMetricKindsAreAskedByTraits(t *testing.T) {
+	t.Parallel()
+	var names []string
+	for _, k := range experiment.MetricKinds() {
+		names = append(names, strings.ReplaceAll(string(k.Kind), "_", ""))
+	}
+	byName := regexp.MustCompile(`(?:[=!]=|case) (?:experiment\.)?Metric(?i:` + strings.Join(names, "|") + `)\b`)
+	for _, p := range list(t) {
+		for _, file := range p.GoFiles {
+			text, err := os.ReadFile(filepath.Join(p.Dir, file))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if found := byName.Find(text); found != nil {
+				t.Errorf("%s/%s has %q: ask the kind's Traits", p.ImportPath, file, found)
+			}
+		}
+	}
+}
