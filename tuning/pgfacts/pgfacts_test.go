@@ -251,3 +251,37 @@ func (b bed) mend(found []checks.Finding) {
 }
 
 var _ pgcluster.NodeID
+
+// PostgreSQL keeps utility statements with their constants.
+func TestRead_showsNoPasswords(t *testing.T) {
+	t.Parallel()
+	b := bed{pgtest.NewCluster(t, 2), t}
+	b.restart("shared_preload_libraries = 'pg_stat_statements'")
+	queries := []string{"select now()", "/* app */ (SELECT version())", "-- app\nWITH a AS (TABLE pg_am) TABLE a"}
+	c := b.connect(0, "")
+	for _, sql := range append([]string{
+		"CREATE EXTENSION pg_stat_statements",
+		"CREATE ROLE app PASSWORD 'sesame'",
+		"/* select */ ALTER ROLE app /* again */ WITH PASSWORD 'sesame'",
+		"-- update\nALTER ROLE app PASSWORD 'sesame'",
+		"DO $$ BEGIN ALTER ROLE app PASSWORD 'sesame'; END $$",
+		"SET app.key = 'sesame'",
+	}, queries...) {
+		b.exec(c, sql)
+	}
+	f, err := reader(c.Config()).Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	var texts []string
+	for _, s := range f.Statements {
+		if texts = append(texts, s.Text); strings.Contains(s.Text, "sesame") {
+			t.Errorf("it shows %q", s.Text)
+		}
+	}
+	for _, sql := range queries {
+		if !slices.Contains(texts, strings.ReplaceAll(sql, "\n", " ")) {
+			t.Errorf("%q is not among %q", sql, texts)
+		}
+	}
+}

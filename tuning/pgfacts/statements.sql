@@ -1,8 +1,12 @@
 -- The statements that took the most time together. Older versions of the extension do not count
 -- compiling. $1: how many, $2: the agent's own user, whose statements nobody can change.
+-- Only queries are read, whose constants PostgreSQL leaves out. It keeps utility statements as
+-- they were typed, such as ALTER ROLE with its password.
 WITH most AS (
 	SELECT * FROM {schema}.pg_stat_statements
-	WHERE userid IS DISTINCT FROM (SELECT oid FROM pg_roles WHERE rolname = $2) ORDER BY total_exec_time + total_plan_time DESC LIMIT $1
+	WHERE userid IS DISTINCT FROM (SELECT oid FROM pg_roles WHERE rolname = $2)
+		AND query ~* $re$^([\s(]|--[^\n]*\n|/\*([^*]|\*+[^*/])*\*+/)*(select|insert|update|delete|merge|with|table|values)\M$re$
+	ORDER BY total_exec_time + total_plan_time DESC LIMIT $1
 )
 SELECT coalesce(json_agg(s), '[]') FROM (
 SELECT coalesce(d.datname, '') AS database, left(regexp_replace(s.query, '\s+', ' ', 'g'), 500) AS text, s.calls, s.total_exec_time AS total,
