@@ -92,11 +92,27 @@ func (p *Proxy) Person(r *http.Request) (who Principal, named bool, err error) {
 	if len(names) > 1 || name == "" || len(name) > maxPerson || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
 		return Principal{}, false, ErrPerson
 	}
-	roles, apart := p.people[name]
-	if !apart {
-		roles = p.roles
+	return Principal{Name: name, Roles: p.rolesOf(name)}, true, nil
+}
+
+// rolesOf ignores case, as the services do at which people sign in. Where a name is configured in
+// several spellings, any other spelling has the roles that they all have.
+func (p *Proxy) rolesOf(name string) []Role {
+	if roles, ok := p.people[name]; ok {
+		return roles
 	}
-	return Principal{Name: name, Roles: roles}, true, nil
+	roles, found := p.roles, false
+	for other, theirs := range p.people {
+		// Stricter than EqualFold, to which the Kelvin sign is a K: that is somebody else's name.
+		if strings.ToLower(other)+strings.ToUpper(other) != strings.ToLower(name)+strings.ToUpper(name) {
+			continue
+		}
+		if !found {
+			roles, found = slices.Clone(theirs), true
+		}
+		roles = slices.DeleteFunc(roles, func(r Role) bool { return !slices.Contains(theirs, r) })
+	}
+	return roles
 }
 
 type vouchedKey struct{}

@@ -1,6 +1,7 @@
 package access_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
@@ -60,6 +61,27 @@ func TestProxy_Person(t *testing.T) {
 		got, named, err := p.Person(r)
 		if !reflect.DeepEqual(got, tt.want) || named != (got.Name != "") || (err != nil) != tt.wrong {
 			t.Errorf("%s: %v, %v, %v, want %v", name, got, named, err, tt.want)
+		}
+	}
+}
+
+func TestProxy_Person_ignoresCase(t *testing.T) {
+	t.Parallel()
+	p, err := access.ParseProxy([]string{"10.0.0.9"}, "X-User", []string{
+		"experimenter", "intern@shop.example=assign", "Émile=assign", "kim=dba", "ann=assign,dba", "Ann=assign,ingest",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{
+		"Intern@Shop.example": "[assign]", "émile": "[assign]", "KIM": "[dba]",
+		"\u212aim": "[experimenter]", // the Kelvin sign is no K
+		"ann":      "[assign dba]", "Ann": "[assign ingest]", "ANN": "[assign]",
+	} {
+		r := httptest.NewRequest(http.MethodGet, "/console/", nil)
+		r.RemoteAddr, r.Header = "10.0.0.9:1", http.Header{"X-User": {name}}
+		if got, _, err := p.Person(r); err != nil || fmt.Sprint(got.Roles) != want {
+			t.Errorf("%s has %v, %v, want %s", name, got.Roles, err, want)
 		}
 	}
 }
