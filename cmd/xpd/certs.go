@@ -118,8 +118,11 @@ func (c *certsCmd) next(r certs.Result) string {
 			fmt.Fprintf(&b, "  %s\n", dir)
 		}
 		b.WriteString("An xpd that runs takes them within seconds.\n")
-	} else {
+	} else if r.BrowserCA == "" {
 		b.WriteString("Nothing changed.\n")
+	}
+	if r.BrowserCA != "" {
+		fmt.Fprintf(&b, "For the console, import %s into browsers: unlike ca.crt it is valid for these hosts only.\n", r.BrowserCA)
 	}
 	switch {
 	case r.CAs > 1 && len(r.OldCA) > 0:
@@ -130,7 +133,7 @@ func (c *certsCmd) next(r certs.Result) string {
 		fmt.Fprintf(&b, "The CA ends within the life of a new certificate: replace it with xpd certs --dir %s --rotate-ca.\n", c.Dir)
 	}
 	if r.CA == certs.DidMake || r.CA == certs.DidRotate {
-		fmt.Fprintf(&b, "Keep %s off the hosts, and a copy of it safe: who has it can make nodes of this cluster.\n", filepath.Join(c.Dir, certs.CAKeyFile))
+		fmt.Fprintf(&b, "Keep %s off the hosts, and a copy of it safe: anyone who has it can make nodes of this cluster.\n", filepath.Join(c.Dir, certs.CAKeyFile))
 	}
 	return b.String()
 }

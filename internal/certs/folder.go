@@ -40,6 +40,8 @@ type Result struct {
 	NotAfter time.Time    `json:"not_after"` // of the CA that issues
 	Nodes    []NodeResult `json:"nodes"`
 	OldCA    []string     `json:"old_ca,omitempty"` // nodes whose certificate is from another CA than the one that issues
+
+	BrowserCA string `json:"browser_ca,omitempty"` // path of BrowserCAFile, if that has changed
 }
 
 // NodeResult is what became of one node's folder.
@@ -100,7 +102,10 @@ func Make(o Order) (Result, error) {
 		}
 		r.Nodes = append(r.Nodes, done)
 	}
-	return r, nil
+	if ca != nil && len(r.OldCA) == 0 { // until then browsers need the old CA
+		r.BrowserCA, err = o.browserCA(ca, r.Nodes)
+	}
+	return r, err
 }
 
 // known returns the certificates of the nodes whose folders are there. One that
