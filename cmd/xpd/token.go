@@ -31,7 +31,7 @@ type tokenNewCmd struct {
 
 	Name    string   `arg:"" help:"Whose token it is: a service or a person. Logs and the audit say it."`
 	Roles   []string `required:"" placeholder:"ROLE" help:"What it may do: assign, ingest, experimenter, dba, page."`
-	Expires lifetime `placeholder:"90d" help:"When it ends: in so many days (90d) or hours (12h), or a time like 2027-01-31T12:00:00Z; never without this."`
+	Expires lifetime `placeholder:"90d" help:"When it ends: in so many days (90d) or hours (12h), at a time like 2027-01-31T12:00:00Z, or never, which is the default."`
 }
 
 // tokenJSON is a token as scripts see it.
@@ -85,6 +85,9 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	}
 	fmt.Fprintf(s.err, "%s may %s, %s. Only the hash is kept, in %s: copy that file to every node; they follow by themselves.\n",
 		c.Name, joinRoles(roles), validUntil(e, now), c.File)
+	if c.Expires == "" {
+		fmt.Fprintln(s.err, "Warning: this token never expires, nor does a stolen copy. Prefer --expires 90d, or say --expires never.")
+	}
 	return nil
 }
 
@@ -164,7 +167,7 @@ func validUntil(e access.Entry, now time.Time) string {
 	return "until " + e.Expires.Format(time.RFC3339)
 }
 
-// lifetime is 90d, 12h, a time, or nothing for one that does not end.
+// lifetime is 90d, 12h, a time, or never; empty is never, too.
 type lifetime string
 
 // maxLifetime catches slips: a token for longer needs no end.
@@ -172,7 +175,7 @@ const maxLifetime = 10 * 366 * 24 * time.Hour
 
 // from returns when a lifetime that begins now ends, or the zero time.
 func (l lifetime) from(now time.Time) (time.Time, error) {
-	if l == "" {
+	if l == "" || l == "never" {
 		return time.Time{}, nil
 	}
 	end, err := l.end(now)

@@ -137,3 +137,13 @@ func TestToken_couldNotBeShown(t *testing.T) {
 		t.Errorf("new without a stdout = %v, want what to do", err)
 	}
 }
+
+func TestToken_warnsOfNoExpiry(t *testing.T) {
+	t.Parallel()
+	for flag, want := range map[string]bool{"--json": true, "--expires=never": false, "--expires=90d": false} {
+		_, said, err := runToken(t, "new", "shop", "--roles=assign", flag, "--file", filepath.Join(t.TempDir(), "tokens"))
+		if err != nil || strings.Contains(said, "never expires") != want {
+			t.Errorf("%s: %q, %v, want a warning: %v", flag, said, err, want)
+		}
+	}
+}

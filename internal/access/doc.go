@@ -8,6 +8,5 @@
 // nothing of how near a guess came, or which tokens exist.
 //
 // Wrong tokens are counted by the address that they come from. A source that sent
-// too many is refused before anything is compared, but for tokens that it has used
-// with success: a stranger behind the same address cannot lock others out.
+// too many gets 429 for further wrong ones; a valid token always gets in.
 package access

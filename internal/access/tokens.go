@@ -11,7 +11,9 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -61,6 +63,18 @@ func (s *set) find(d digest) (Entry, bool) {
 		return Entry{}, false
 	}
 	return s.entries[at-1], true
+}
+
+// nextExpiry returns the Unix time at which the next token expires that a shop may depend on.
+func (s *set) nextExpiry(now time.Time) float64 {
+	ofShops := func(r Role) bool { return r == RoleAssign || r == RoleIngest || r == RolePage }
+	next := math.Inf(1)
+	for _, e := range s.entries {
+		if e.Expires.After(now) && slices.ContainsFunc(e.Roles, ofShops) {
+			next = min(next, float64(e.Expires.Unix()))
+		}
+	}
+	return next
 }
 
 // Tokens is a token file that is followed. It is safe for concurrent use.

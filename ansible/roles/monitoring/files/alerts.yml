@@ -58,6 +58,9 @@ groups:
         expr: xpd_definitions_age_seconds > 10 or xpd_definitions_age_seconds < 0
         for: 10s
         annotations: {summary: "Old definitions are served at {{ $labels.instance }}"}
+      - alert: XpdTokenExpires
+        expr: xpd_access_token_expiry_timestamp_seconds - time() < 14 * 86400
+        annotations: {summary: A token of a shop expires soon. xpd token list}
       - alert: XpdCertificateEnds
         expr: xpd_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         annotations: {summary: "The certificate of {{ $labels.instance }} ends soon. Run rotate-certificates.yml"}
