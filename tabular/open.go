@@ -218,6 +218,9 @@ func (t *Table) openSeparated(text *bufio.Reader, head string, o Options) error 
 		return errors.New("the header " + first.Bad)
 	}
 	t.Header, t.firstLine = first.Fields, first.Line
+	if IsExport(t.Header) {
+		t.rows = unescaping{rows}
+	}
 	if separator != ',' && !slices.Contains([]string{string(separator), nameOf(separator)}, o.Separator) {
 		t.remarks = append(t.remarks, "fields are separated by "+nameOf(separator)+"s")
 	}

@@ -66,6 +66,7 @@ func (t *Table) beginSheet(book *excelize.File, name string, h header) error {
 		return err
 	}
 	t.Header, t.firstLine, sheet.width = first.Fields, first.Line, len(first.Fields)
+	sheet.exact = IsExport(t.Header)
 	t.remarks = append(t.remarks, fmt.Sprintf("the sheet is %q", name))
 	return nil
 }
@@ -76,6 +77,7 @@ type sheetReader struct {
 	line    int64
 	width   int // of the header; 0 while that is looked for
 	inexact *regexp.Regexp
+	exact   bool // no spreadsheet has written it: what looks like a long number may be an id
 }
 
 func openSheet(book *excelize.File, name string) (*sheetReader, error) {
@@ -111,7 +113,7 @@ func (s *sheetReader) next() (Row, error) {
 // seen returns a number as people see it: with 15 digits, where the file has 17 of its
 // binary form, such as 19.989999999999998 for 19.99.
 func (s *sheetReader) seen(cell string) string {
-	if len(cell) < 17 || !s.inexact.MatchString(cell) {
+	if s.exact || len(cell) < 17 || !s.inexact.MatchString(cell) {
 		return cell
 	}
 	v, err := strconv.ParseFloat(cell, 64)

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/xpd-platform/xpd/internal/sheet"
 	"github.com/xpd-platform/xpd/tabular"
 )
 
@@ -121,7 +122,11 @@ func (r *rejectsFile) add(rejects []reject) error {
 		if len(fields) != len(r.header) {
 			fields = make([]string, len(r.header)) // nobody knows which is which
 		}
-		_ = w.Write(slices.Concat([]string{strconv.FormatInt(j.Line, 10), j.reason, j.Raw}, fields[skip:]))
+		line := slices.Concat([]string{strconv.FormatInt(j.Line, 10), j.reason, j.Raw}, fields[skip:])
+		if tabular.IsExport(r.header) { // and so this file is read as one
+			sheet.EscapeFormulas(line)
+		}
+		_ = w.Write(line)
 	}
 	w.Flush()
 	n, err := r.file.WriteAt(text.Bytes(), r.size)

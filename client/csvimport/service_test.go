@@ -18,6 +18,7 @@ type service struct {
 
 	store *pgstore.Store
 	pool  *pgxpool.Pool
+	url   string
 }
 
 func serve(tb testing.TB) service {
@@ -28,7 +29,7 @@ func serve(tb testing.TB) service {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return service{c, server.Store, pool}
+	return service{c, server.Store, pool, server.URL}
 }
 
 // experiment creates one that only takes imports, and starts it.

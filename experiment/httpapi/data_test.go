@@ -105,7 +105,7 @@ func TestExport(t *testing.T) {
 			t.Errorf("GET /v1/export/%s: %d, %v (-want +got):\n%s", path, status, err, diff)
 		}
 	}
-	if got := a.send(t, "GET", "/v1/export/events?format=xlsx", ""); got.StatusCode != http.StatusUnprocessableEntity {
+	if got := a.send(t, "GET", "/v1/export/events?format=pdf", ""); got.StatusCode != http.StatusUnprocessableEntity {
 		t.Errorf("an unknown format: %d %s", got.StatusCode, got.body)
 	}
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -149,7 +150,7 @@ func (s *dataServer) run(r *http.Request, out *file, do func() error) error {
 		return experiment.ErrOverloaded
 	}
 	out.extend()
-	err := do()
+	err := out.write(do)
 	if err != nil && out.begun {
 		s.logger.WarnContext(r.Context(), "export broken off", "what", out.name, "error", err)
 		panic(http.ErrAbortHandler)
@@ -159,18 +160,43 @@ func (s *dataServer) run(r *http.Request, out *file, do func() error) error {
 
 // file is the answer that an export is written to.
 type file struct {
-	w     http.ResponseWriter
-	name  string
-	csv   bool
-	begun bool
+	w      http.ResponseWriter
+	name   string
+	format string
+	book   *workbook // of xlsx
+	begun  bool
 }
 
 func newFile(w http.ResponseWriter, r *http.Request, name string) (*file, error) {
-	format := r.URL.Query().Get("format")
-	if format != "" && format != "ndjson" && format != "csv" {
-		return nil, invalid("format", "must be ndjson or csv")
+	format := cmp.Or(r.URL.Query().Get("format"), "ndjson")
+	if exportMediaType(format) == "" {
+		return nil, invalid("format", "must be ndjson, csv or xlsx")
 	}
-	return &file{w: w, name: name, csv: format == "csv"}, nil
+	return &file{w: w, name: name, format: format}, nil
+}
+
+func exportMediaType(format string) string {
+	return map[string]string{
+		"ndjson": "application/x-ndjson",
+		"csv":    "text/csv; charset=utf-8; header=present",
+		"xlsx":   "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet",
+	}[format]
+}
+
+// write calls pages, which calls writePage. A workbook is sent when it is complete.
+func (f *file) write(pages func() error) (err error) {
+	if f.format != "xlsx" {
+		return pages()
+	}
+	if f.book, err = newWorkbook(); err != nil {
+		return err
+	}
+	defer f.book.file.Close()
+	if err := pages(); err != nil {
+		return err
+	}
+	f.begin()
+	return f.book.write(f.w)
 }
 
 // extend gives the next page its time: the server's own bounds are for whole answers.
@@ -180,12 +206,8 @@ func (f *file) extend() {
 
 func (f *file) begin() {
 	f.begun = true
-	media, ending := "application/x-ndjson", "ndjson"
-	if f.csv {
-		media, ending = "text/csv; charset=utf-8; header=present", "csv"
-	}
-	f.w.Header().Set("Content-Type", media)
-	f.w.Header().Set("Content-Disposition", `attachment; filename="`+f.name+"."+ending+`"`)
+	f.w.Header().Set("Content-Type", exportMediaType(f.format))
+	f.w.Header().Set("Content-Disposition", `attachment; filename="`+f.name+"."+f.format+`"`)
 }
 
 // line is one of an export.
@@ -194,14 +216,17 @@ type line interface {
 	cells() []string
 }
 
-// writePage writes lines as CSV or as JSON, and before the first of them what comes first.
+// writePage writes lines in the format of f, and before the first of them what comes first.
 func writePage[L line](f *file, lines []L) error {
 	f.extend()
+	if f.book != nil {
+		return addPage(f.book, lines)
+	}
 	first := !f.begun
 	if first {
 		f.begin()
 	}
-	if !f.csv {
+	if f.format == "ndjson" {
 		enc := json.NewEncoder(f.w)
 		for _, l := range lines {
 			if err := enc.Encode(l); err != nil {
