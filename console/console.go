@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
@@ -33,8 +34,10 @@ var staticFiles embed.FS
 
 // Options is what a console is made of. API and Logger are required.
 type Options struct {
-	API    http.Handler // of the same process
-	SignIn bool         // the API asks for tokens
+	API http.Handler // of the same process
+	// Tokens are those that the API asks for; nil: nobody has to sign in.
+	Tokens   *access.Tokens
+	Sessions *session.Store // required with Tokens
 	// Proxy has people sign in before they come here; nil: there is none.
 	Proxy *access.Proxy
 	// Transport reaches the other nodes, of which each knows alone what it sees; nil: any.

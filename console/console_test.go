@@ -141,12 +141,14 @@ func TestSignIn(t *testing.T) {
 	for next, want := range map[string]string{
 		"/console/figures?by=week": "/console/figures?by=week", "https://evil.example/console/": "/console/experiments", "//evil.example": "/console/experiments",
 		"/console//evil.example": "/console/experiments", `/console/\evil`: "/console/experiments", "": "/console/experiments",
+		"/console/../../x": "/console/experiments", "/console/%2e%2E/v1/layers": "/console/experiments", "/console/..": "/console/experiments",
+		"/console/a#/../../x": "/console/a", "/console/.. ": "/console/..%20", "/console%2Fx": "/console/experiments",
 	} {
 		w := b.send("/console/sign-in", url.Values{"token": {" " + goodToken + "\n"}, "next": {next}})
 		if got := w.Header().Get("Location"); got != want {
 			t.Errorf("next %q leads to %q, want %q", next, got, want)
 		}
-		i := slices.IndexFunc(w.Result().Cookies(), func(c *http.Cookie) bool { return c.Name == "xpd_token" })
+		i := slices.IndexFunc(w.Result().Cookies(), func(c *http.Cookie) bool { return c.Name == "xpd_session" })
 		if i < 0 {
 			t.Fatal("no cookie")
 		}
@@ -175,8 +177,7 @@ func TestSignIn_byProxy(t *testing.T) {
 		t.Fatal(err)
 	}
 	api := newService(t, withTokens(t))
-	b := newBrowser(t, api)
-	b.h = console.Beside(api, console.Options{SignIn: true, Proxy: proxy, Logger: testLogger(t)})
+	b := newBrowser(t, api, func(o *console.Options) { o.Proxy = proxy })
 	ask := func(peer string, users ...string) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/console/experiments", nil)
 		r.RemoteAddr = peer + ":1234"
@@ -192,7 +193,7 @@ func TestSignIn_byProxy(t *testing.T) {
 	if w := ask("10.0.0.9", "ann", "eva"); w.Code != http.StatusUnauthorized {
 		t.Errorf("with two names: %d %s", w.Code, w.Body)
 	}
-	b.cookies["xpd_token"] = goodToken // somebody else's, on a shared computer
+	b.signIn(goodToken) // somebody else, on a shared computer
 	w := ask("10.0.0.9", "ann")
 	if shows(t, w.Body.String(), "ann", "button"); strings.Contains(w.Body.String(), "Sign out") {
 		t.Error("she could sign out of what she has not signed in to")

@@ -64,7 +64,7 @@ func (v *visit) fragment(name string, data any) error {
 func (v *visit) write(status int, name, part, title string, data any) error {
 	f := frame{
 		Title: title, Section: section(v.r.URL.Path), Done: doneText(v.r.URL.Query().Get("done")), Form: v.form,
-		SignIn: v.c.SignIn && valueOf(v.r, tokenCookie) != "" && name != "sign-in" && v.who == "", Who: v.who,
+		SignIn: v.token != "" && name != "sign-in", Who: v.who,
 		Zone: v.zone.String(), Wanted: wantedZone(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone,
 	}
 	var b bytes.Buffer

@@ -9,7 +9,6 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -66,7 +65,7 @@ func (c *console) nodeViews(ctx context.Context, v *visit, now client.Cluster) [
 		api := v.api
 		if m.ID != now.SeenBy {
 			var err error
-			if api, err = c.peer(v.r, m); err != nil {
+			if api, err = c.peer(v, m); err != nil {
 				continue
 			}
 		}
@@ -82,18 +81,16 @@ func (c *console) nodeViews(ctx context.Context, v *visit, now client.Cluster) [
 }
 
 // peer returns a client of another node, which judges the viewer's token itself.
-func (c *console) peer(r *http.Request, m client.ClusterMember) (*client.Client, error) {
-	scheme, token := "http://", ""
+func (c *console) peer(v *visit, m client.ClusterMember) (*client.Client, error) {
+	scheme := "http://"
 	if c.Secure {
 		scheme = "https://"
 	}
 	way := c.Transport
-	if _, named := access.Vouched(r.Context()); named {
-		way = onBehalf{c, r}
-	} else if c.SignIn {
-		token = valueOf(r, tokenCookie)
+	if v.who != "" {
+		way = onBehalf{c, v.r}
 	}
-	return client.NewWith([]string{scheme + m.HTTP}, client.Options{HTTP: &http.Client{Transport: way}, Token: token, HedgeAfter: -1})
+	return client.NewWith([]string{scheme + m.HTTP}, client.Options{HTTP: &http.Client{Transport: way}, Token: v.token, HedgeAfter: -1})
 }
 
 // onBehalf asks another node for a viewer who has no token that it could judge.

@@ -17,18 +17,22 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/console"
+	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 const (
-	goodToken = "xpd_good"
-	nasty     = `<script>alert("x")</script>`
+	goodToken    = "xpd_good"
+	pageToken    = "xpd_page"
+	expiredToken = "xpd_expired"
+	nasty        = `<script>alert("x")</script>`
 )
 
 var began = time.Date(2026, 5, 4, 8, 0, 0, 0, time.UTC)
@@ -38,7 +42,7 @@ var began = time.Date(2026, 5, 4, 8, 0, 0, 0, time.UTC)
 type service struct {
 	http.ServeMux
 
-	tokens bool
+	tokens *access.Tokens
 	store  *pgstore.Store
 
 	mu      sync.Mutex
@@ -83,7 +87,8 @@ func (f *service) changed() []string {
 func withTokens(t *testing.T) func(*api.Options) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tokens")
-	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter,dba sha256:%x\n", sha256.Sum256([]byte(goodToken))), 0o600))
+	check(t, os.WriteFile(file, fmt.Appendf(nil, "eva experimenter,dba sha256:%x\nweb page sha256:%x\nold dba sha256:%x expires=2020-01-01T00:00:00Z\n",
+		sha256.Sum256([]byte(goodToken)), sha256.Sum256([]byte(pageToken)), sha256.Sum256([]byte(expiredToken))), 0o600))
 	tokens, err := access.Open(file, testLogger(t))
 	check(t, err)
 	return func(o *api.Options) {
@@ -102,7 +107,7 @@ func newService(t *testing.T, change ...func(*api.Options)) *service {
 	t.Helper()
 	f := &service{}
 	node := apitest.Serve(t, pgtest.New(t), append(change, func(o *api.Options) {
-		o.Now, f.tokens = func() time.Time { return began }, o.Guard.Tokens != nil
+		o.Now, f.tokens = func() time.Time { return began }, o.Guard.Tokens
 	})...)
 	f.store = node.Store
 	f.fill(t)
@@ -279,9 +284,20 @@ type browser struct {
 	header  http.Header
 }
 
-func newBrowser(t *testing.T, api *service) *browser {
+func newBrowser(t *testing.T, api *service, change ...func(*console.Options)) *browser {
 	t.Helper()
-	h := console.Beside(api, console.Options{SignIn: api.tokens, Transport: silent{}, Now: func() time.Time { return began.Add(50 * time.Hour) }, Logger: testLogger(t)})
+	sessions, err := session.Open(t.Context(), session.Options{
+		Secret: []byte("secret"), File: filepath.Join(t.TempDir(), "sign-outs"), Peers: func() []pgcluster.Member { return nil }, Now: time.Now, Logger: testLogger(t),
+	})
+	check(t, err)
+	ended := make(chan error)
+	go func() { ended <- sessions.Run(t.Context()) }()
+	t.Cleanup(func() { check(t, <-ended) })
+	o := console.Options{Tokens: api.tokens, Sessions: sessions, Transport: silent{}, Now: func() time.Time { return began.Add(50 * time.Hour) }, Logger: testLogger(t)}
+	for _, f := range change {
+		f(&o)
+	}
+	h := console.Beside(api, o)
 	return &browser{t: t, h: h, cookies: map[string]string{}, header: http.Header{}}
 }
 

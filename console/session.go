@@ -1,27 +1,27 @@
 package console
 
 import (
-	"context"
 	"crypto/rand"
 	"crypto/subtle"
 	"errors"
 	"net/http"
 	"net/url"
+	"path"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/console/session"
+	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// Cookies. The first two are for this server alone; the script sets the third.
+// Cookies. All but that of the zone, which the script sets, are for this server alone.
 const (
-	tokenCookie = "xpd_token"
-	formCookie  = "xpd_form"
-	zoneCookie  = "xpd_zone"
+	sessionCookie = "xpd_session"
+	tokenCookie   = "xpd_token" // of older versions, with the token itself: only ever deleted
+	formCookie    = "xpd_form"
+	zoneCookie    = "xpd_zone"
 )
-
-// sessionTime is for how long a browser keeps a token.
-const sessionTime = 12 * time.Hour
 
 // errForeign is a form that none of these pages has sent.
 var errForeign = errors.New("this form has not come from the console, or is from before you signed in: go back, load the page again, and send it once more")
@@ -73,63 +73,78 @@ type signInPage struct {
 }
 
 func (c *console) signInForm(v *visit) error {
-	if !c.SignIn || v.who != "" {
+	if c.Tokens == nil || v.who != "" {
 		return v.goTo(Root)
 	}
 	return v.show(http.StatusOK, "sign-in", "Sign in", signInPage{Next: here(v.r.FormValue("next"))})
 }
 
-// signIn keeps a token that the API knows. What it may do shows on each page.
+// signIn begins a session. It asks no database: a DBA must get in while there is none.
 func (c *console) signIn(v *visit) error {
+	if c.Tokens == nil || v.who != "" {
+		return v.goTo(Root)
+	}
 	token, next := strings.TrimSpace(v.r.PostFormValue("token")), here(v.r.PostFormValue("next"))
-	again := func(problem string) error {
-		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: problem})
-	}
-	if token == "" {
-		return again("Paste the token that you were given.")
-	}
-	api, err := c.ask(v.r, token)
-	if err != nil {
-		return again("This is no token: one begins with xpd_ and has no blanks in it.")
-	}
-	start, err := firstPage(v.ctx, api)
-	if p, ok := refused(err); ok && (p.Status == http.StatusUnauthorized || p.Status == http.StatusTooManyRequests) {
-		return again(sentence(p.Detail))
-	}
-	if err != nil {
-		return err
+	roles := c.Tokens.Roles(token, c.Now())
+	if !slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage }) {
+		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: v.whyRefused(token)})
 	}
 	if next == Root {
-		next = start
+		next = firstPage(roles)
 	}
-	http.SetCookie(v.w, cookie(v.r, tokenCookie, token, sessionTime))
+	v.replaceSession(c.Sessions.Begin(token))
 	http.SetCookie(v.w, cookie(v.r, formCookie, rand.Text(), 30*24*time.Hour))
 	return v.goTo(next)
 }
 
-// firstPage returns the first page that whoever api speaks for may see.
-func firstPage(ctx context.Context, api *client.Client) (string, error) {
-	_, err := api.Layers(ctx)
-	if p, ok := refused(err); !ok || p.Status != http.StatusForbidden {
-		return Root + "experiments", err
+// whyRefused asks the API, which also counts and logs wrong tokens.
+func (v *visit) whyRefused(token string) string {
+	if token == "" {
+		return "Paste the token that you were given."
 	}
-	_, err = api.Cluster(ctx)
-	if p, ok := refused(err); !ok || p.Status != http.StatusForbidden {
-		return Root + "cluster", err
+	api, err := v.c.ask(v.r, token)
+	if err != nil {
+		return "This is no token: one begins with xpd_ and has no blanks in it."
 	}
-	return Root + "customers", nil
+	_, err = api.Layers(v.ctx)
+	if p, ok := refused(err); ok && p.Status != http.StatusForbidden {
+		return sentence(p.Detail)
+	}
+	return "This token is not for the console: ask for one with the role experimenter, assign or dba."
+}
+
+// firstPage returns the first page that roles allow.
+func firstPage(roles []access.Role) string {
+	switch {
+	case slices.Contains(roles, access.RoleExperimenter):
+		return Root + "experiments"
+	case slices.Contains(roles, access.RoleDBA):
+		return Root + "cluster"
+	}
+	return Root + "customers"
 }
 
 func (c *console) signOut(v *visit) error {
-	http.SetCookie(v.w, cookie(v.r, tokenCookie, "", 0))
+	if c.Tokens != nil {
+		v.replaceSession("")
+	}
 	return v.goTo(Root + "sign-in")
+}
+
+// replaceSession ends the browser's session on all nodes, and gives it the next one, if any.
+func (v *visit) replaceSession(next string) {
+	v.c.Sessions.End(v.ctx, valueOf(v.r, sessionCookie))
+	http.SetCookie(v.w, cookie(v.r, sessionCookie, next, session.Lifetime))
+	if valueOf(v.r, tokenCookie) != "" {
+		http.SetCookie(v.w, cookie(v.r, tokenCookie, "", 0))
+	}
 }
 
 // here returns a path of the console, whatever a link says.
 func here(next string) string {
 	u, err := url.Parse(next)
-	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(u.Path, Root) || strings.Contains(next, `\`) || strings.Contains(u.Path, "//") {
+	if err != nil || !strings.HasPrefix(next, Root) || strings.Contains(next, `\`) || path.Clean(u.Path) != strings.TrimSuffix(u.Path, "/") {
 		return Root
 	}
-	return next
+	return u.RequestURI() // without the fragment, in which http.Redirect would resolve dots too
 }

@@ -21,6 +21,9 @@ type visit struct {
 	zone *time.Location
 	form string // what forms carry: see formToken
 	who  string // whom a proxy has had sign in; "": the token of the viewer counts
+
+	token string // behind the session; "": there is none
+	roles []access.Role
 }
 
 // handler answers a visit. It returns an error only if it has written nothing.
@@ -38,7 +41,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), reportTime)
 		defer cancel()
-		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), who: who.Name}
+		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), who: who.Name, roles: who.Roles}
 		if problem != nil {
 			v.fail(problem)
 			return
@@ -86,17 +89,16 @@ func (v *visit) enter() (err error) {
 		}
 	}
 	v.form = formToken(v.w, v.r)
-	token := valueOf(v.r, tokenCookie)
-	if !v.c.SignIn || v.who != "" { // also where somebody else has left a token in this browser
-		token = ""
-	} else if open := v.r.URL.Path == Root+"sign-in" || v.r.URL.Path == Root+"sign-out"; token == "" && !open {
-		return nil
+	if v.c.Tokens != nil && v.who == "" { // beside a proxy's name, a session may be somebody else's
+		token := v.c.Sessions.Token(v.ctx, valueOf(v.r, sessionCookie))
+		if v.roles = v.c.Tokens.Roles(token, v.c.Now()); len(v.roles) > 0 {
+			v.token = token
+		} else if v.r.URL.Path != Root+"sign-in" && v.r.URL.Path != Root+"sign-out" {
+			return nil
+		}
 	}
-	if v.api, err = v.c.ask(v.r, token); err != nil {
-		http.SetCookie(v.w, cookie(v.r, tokenCookie, "", 0)) // no token at all
-		return nil                                           //nolint:nilerr // whoever shows it has to sign in
-	}
-	return nil
+	v.api, err = v.c.ask(v.r, v.token)
+	return err
 }
 
 // soon returns a context for what is answered at once.
@@ -112,13 +114,10 @@ func (v *visit) goTo(path string) error {
 
 // home leads to the first page that the viewer may see.
 func (c *console) home(v *visit) error {
-	ctx, cancel := v.soon()
-	defer cancel()
-	first, err := firstPage(ctx, v.api)
-	if err != nil {
-		return err
+	if c.Tokens == nil {
+		return v.goTo(Root + "experiments")
 	}
-	return v.goTo(first)
+	return v.goTo(firstPage(v.roles))
 }
 
 // failure is a page that could not be made.
@@ -139,11 +138,10 @@ func (v *visit) fail(err error) {
 		status, f = http.StatusUnauthorized, failure{Text: "You are not signed in", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoPage):
 		status, f = http.StatusNotFound, failure{Text: "There is no such page"}
-	case answered && p.Status == http.StatusUnauthorized && v.c.SignIn:
-		http.SetCookie(v.w, cookie(v.r, tokenCookie, "", 0))
+	case answered && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:
 		status, f = p.Status, failure{"Please sign in again", sentence(p.Detail), true}
 	case answered && p.Status == http.StatusForbidden:
-		status, f = p.Status, failure{"You may not see or do this", sentence(p.Detail), v.c.SignIn && v.who == ""}
+		status, f = p.Status, failure{"You may not see or do this", sentence(p.Detail), v.token != ""}
 	case answered && p.Status == http.StatusNotFound:
 		status, f = p.Status, failure{Text: "There is nothing of that name", Detail: sentence(p.Detail)}
 	case answered:

@@ -99,6 +99,14 @@ func Open(path string, logger *slog.Logger) (*Tokens, error) {
 	return t, nil
 }
 
+// Roles returns those of a token of the file, and none if it is unknown or has expired.
+func (t *Tokens) Roles(token string, now time.Time) []Role {
+	if e, ok := t.cur.Load().find(digestOf(token)); ok && !e.Expired(now) {
+		return e.Roles
+	}
+	return nil
+}
+
 // Run follows changes of the file until ctx ends. Content that Open would refuse, and a file
 // without any, change nothing: the tokens of before go on to count.
 func (t *Tokens) Run(ctx context.Context) error {

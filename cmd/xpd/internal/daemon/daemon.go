@@ -19,6 +19,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/controller"
@@ -96,6 +97,7 @@ func Run(ctx context.Context, o Options) error {
 		{"lease", d.lease.Run},
 		{"pools", d.pools.Run},
 		{"members", d.follow},
+		{"sessions", d.sessions.Run},
 		{"removals", func(ctx context.Context) error { return d.remember(ctx, known.Gone) }},
 		{"store", d.runStore},
 		{"watch", primaryJobs{d}.watch},
@@ -214,7 +216,8 @@ func (d *daemon) handler() http.Handler {
 			tuningapi.Routes(d.facts, d.guard, d.Logger),
 			tuningapi.QueriesRoutes(d.queries, d.guard, d.Logger),
 			tuningapi.StatisticsRoutes(d.statistics, d.guard, d.Logger),
+			func(r chi.Router) { r.With(d.guard.Nodes).Post(session.Path, d.sessions.ServeHTTP) },
 		},
-		OpenAPI: []json.RawMessage{clusterapi.OpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI()},
+		OpenAPI: []json.RawMessage{clusterapi.OpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(), session.OpenAPI()},
 	})
 }

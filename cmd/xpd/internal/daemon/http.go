@@ -102,7 +102,8 @@ func (d *daemon) serving(ds listeners) []stage {
 // site serves the API and, beside it, the console for people, which asks nothing else.
 func (d *daemon) site() http.Handler {
 	return console.Beside(d.unlessRemoved(d.afterFolderCheck(d.handler())), console.Options{
-		SignIn: d.tokens != nil, Proxy: d.Proxy, Forward: d.guard.Forward, Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil, Logger: d.Logger,
+		Tokens: d.tokens, Sessions: d.sessions, Proxy: d.Proxy, Forward: d.guard.Forward,
+		Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil, Logger: d.Logger,
 	})
 }
 

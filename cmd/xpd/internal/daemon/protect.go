@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"github.com/xpd-platform/xpd/console/session"
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
@@ -52,6 +53,8 @@ type protection struct {
 	certs  *certs.Store   // nil: nothing is encrypted
 	tokens *access.Tokens // nil: nobody is asked for a token
 	guard  *access.Guard
+
+	sessions *session.Store // of the console
 }
 
 // protect reads this node's certificate and the tokens that it accepts.
@@ -89,7 +92,8 @@ func (d *daemon) protect(ctx context.Context) (err error) {
 		Tokens: d.tokens, NodeToken: d.Secret.Password(pgcluster.PasswordNode), RequireNodeCert: d.certs != nil,
 		Banned: d.membership.banned, Called: d.called, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
 	})
-	return nil
+	d.sessions, err = openSessions(ctx, d)
+	return err
 }
 
 // called reports whether the nodes of the cluster are asked by name: a node that joins

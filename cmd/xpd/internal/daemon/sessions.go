@@ -1,0 +1,30 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/console/session"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// openSessions makes what keeps people signed in to the console.
+func openSessions(ctx context.Context, d *daemon) (*session.Store, error) {
+	nodes := session.Client{Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil, NodeToken: d.Secret.Password(pgcluster.PasswordNode)}
+	return session.Open(ctx, session.Options{
+		Secret: d.Secret, File: filepath.Join(d.Dir, "sign-outs.json"), Exchange: nodes.Exchange, Now: time.Now, Logger: d.Logger,
+		Peers: func() []pgcluster.Member {
+			if d.tokens == nil || d.membership.removed.Load() {
+				return nil
+			}
+			members := d.Members
+			if agreed, _ := d.raft.State(); len(agreed.Members) > 0 {
+				members = agreed.Members
+			}
+			return slices.DeleteFunc(slices.Clone(members), func(m pgcluster.Member) bool { return m.ID == d.Node })
+		},
+	})
+}
