@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"encoding/hex"
 	"maps"
 	"math"
@@ -122,6 +123,9 @@ func (e Event) Validate(now time.Time) error {
 	if e.Value != nil && (math.IsNaN(*e.Value) || math.IsInf(*e.Value, 0)) {
 		return invalid("value", "must be a finite number")
 	}
+	if e.Value != nil && math.Abs(*e.Value) > MaxValue {
+		return invalid("value", "must be between -%[1]g and %[1]g", MaxValue)
+	}
 	if len(e.Properties) > MaxProperties {
 		return invalid("properties", "must be at most %d", MaxProperties)
 	}
@@ -176,6 +180,13 @@ func (e Event) validateMoney() error {
 	}
 	if reason := checkText(e.Order, maxOrderBytes); reason != "" {
 		return invalid("order_id", "%s", reason)
+	}
+	return cmp.Or(validateAmount("items_total", e.ItemsTotal), validateAmount("discounts", e.Discounts))
+}
+
+func validateAmount(field string, n *int64) error {
+	if n != nil && (*n < -MaxAmount || *n > MaxAmount) {
+		return invalid(field, "must be between -%[1]d and %[1]d minor units", int64(MaxAmount))
 	}
 	return nil
 }
