@@ -61,6 +61,9 @@ type exportedEvent struct {
 	OrderID    string    `json:"order_id,omitempty"`
 
 	Properties map[string]experiment.Value `json:"properties,omitempty"`
+
+	// Not in CSV, where one more column would break those who load it into a table.
+	Sender string `json:"sender,omitempty"`
 }
 
 func (e exportedEvent) names() []string {
@@ -132,7 +135,7 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 			for i, e := range page {
 				lines[i] = exportedEvent{
 					e.ID.String(), e.Unit.Type, e.Unit.ID, e.Type, e.OccurredAt.UTC(), e.ReceivedAt.UTC(),
-					e.Value, e.ItemsTotal, e.Discounts, e.Currency, e.Order, e.Properties,
+					e.Value, e.ItemsTotal, e.Discounts, e.Currency, e.Order, e.Properties, e.Sender.String(),
 				}
 			}
 			return writePage(out, lines)

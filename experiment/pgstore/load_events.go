@@ -104,18 +104,32 @@ SELECT ` + loadedColumns + `
 FROM import_event
 ON CONFLICT DO NOTHING`
 
-	loadedColumns = `id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties`
+	loadedColumns = `id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender`
 )
 
-// loadEvents returns how many of rows were not stored before.
+func idsOfEvents(rows []eventRow) [][16]byte {
+	ids := make([][16]byte, len(rows))
+	for i, r := range rows {
+		ids[i] = r.id
+	}
+	return ids
+}
+
+// loadEvents returns how many of rows it stored. As in Record, they replace what pages sent.
 func loadEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
+	inserted, err := insertNewEvents(ctx, tx, guess, part, rows, now)
+	if err != nil || int(inserted) == len(rows) {
+		return inserted, err
+	}
+	replaced, err := replaceImported(ctx, tx, rows, now)
+	return inserted + replaced, err
+}
+
+// insertNewEvents returns how many of rows were not stored before.
+func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
 	fresh := rows
 	look := func() (map[[16]byte]bool, error) {
-		ids := make([][16]byte, len(rows))
-		for i, r := range rows {
-			ids[i] = r.id
-		}
-		return found(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, ids)
+		return found(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
 	}
 	write := func(stored map[[16]byte]bool) func(conn *pgx.Conn) error {
 		if len(stored) > 0 {
@@ -146,7 +160,7 @@ func copyEvents(rows []eventRow, now time.Time) *copyText {
 	out := newCopyText(len(rows) * 128)
 	for _, r := range rows {
 		e := r.event
-		out.begin(11)
+		out.begin(12)
 		out.bytes(e.ID[:])
 		out.bytes(r.unit[:])
 		out.text(e.Type)
@@ -158,6 +172,7 @@ func copyEvents(rows []eventRow, now time.Time) *copyText {
 		out.optionalText(e.Currency)
 		out.optionalText(e.Order)
 		out.optionalJSON(propertiesText(e.Properties))
+		out.int16(int16(senderOf(e)))
 	}
 	return out
 }

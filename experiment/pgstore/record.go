@@ -2,6 +2,7 @@ package pgstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -20,7 +21,8 @@ type recording struct {
 }
 
 // Record stores events, which must be valid, and returns one result per event, in
-// their order. Of events with one id the first is kept, whatever else they hold.
+// their order. Of events with one id the first is kept, whatever else they hold, unless a
+// later one has a more trusted sender: a page must not use up the id of a server's event.
 func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error) {
 	if len(events) == 0 {
 		return []experiment.EventResult{}, nil
@@ -32,12 +34,15 @@ func (s *Store) Record(ctx context.Context, events []experiment.Event) ([]experi
 	return results, nil
 }
 
+// unnestEventsSQL takes eventColumns.args.
+const unnestEventsSQL = `unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
+		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[])
+	AS e (` + loadedColumns + `)`
+
 const insertEventsSQL = `
-INSERT INTO event (id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties)
-SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb
-FROM unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
-		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[])
-	AS e (id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties)
+INSERT INTO event (` + loadedColumns + `)
+SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender
+FROM ` + unnestEventsSQL + `
 ON CONFLICT DO NOTHING
 RETURNING id`
 
@@ -47,7 +52,8 @@ SELECT id
 FROM event
 WHERE id = ANY ($1::uuid[]) AND received_at = ANY ($2::timestamptz[])`
 
-// record stores the events and their units in one transaction and one round trip.
+// record stores the events and their units in one transaction and one round trip. Only
+// duplicates take a second.
 func (s *Store) record(ctx context.Context, rs []recording) ([][]experiment.EventResult, error) {
 	columns, units := newEventColumns(rs)
 	var accepted map[experiment.EventID]bool
@@ -65,12 +71,17 @@ func (s *Store) record(ctx context.Context, rs []recording) ([][]experiment.Even
 		var b pgx.Batch
 		b.Queue(byKeySQL)
 		b.Queue(insertUnitsSQL, units.keys, units.types, units.ids)
-		b.Queue(insertEventsSQL, columns.ids, columns.units, columns.types, columns.occurred, columns.received,
-			columns.values, columns.items, columns.discounts, columns.currencies, columns.orders, columns.properties).Query(accept)
+		b.Queue(insertEventsSQL, columns.args()...).Query(accept)
 		b.Queue(proveUnwrittenSQL)
 		if tries++; tries > 1 {
 			b.Queue(readOwnEventsSQL, columns.ids, columns.received).Query(accept)
 		}
+		if err := c.SendBatch(ctx, &b).Close(); err != nil || len(accepted) == len(columns.ids) {
+			return err
+		}
+		b = pgx.Batch{}
+		b.Queue(byKeySQL)
+		b.Queue(replaceEventsSQL, columns.args()...).Query(accept)
 		return c.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
@@ -80,7 +91,7 @@ func (s *Store) record(ctx context.Context, rs []recording) ([][]experiment.Even
 	for i, r := range rs {
 		for _, e := range r.events {
 			outcome := experiment.EventDuplicate
-			if accepted[e.ID] {
+			if accepted[e.ID] && columns.sender(e.ID) == senderOf(&e) {
 				outcome = experiment.EventAccepted
 				delete(accepted, e.ID) // the next one with this id is a duplicate
 			}
@@ -99,9 +110,20 @@ type eventColumns struct {
 	items, discounts   []*int64
 	currencies, orders []*string
 	properties         []*string
+	senders            []int16
 }
 
-// newEventColumns keeps, of events with one id, the first.
+func (c eventColumns) args() []any {
+	return []any{c.ids, c.units, c.types, c.occurred, c.received, c.values, c.items, c.discounts, c.currencies, c.orders, c.properties, c.senders}
+}
+
+// sender returns that of the event that c has kept of those with an id.
+func (c eventColumns) sender(id [16]byte) experiment.Sender {
+	i, _ := slices.BinarySearchFunc(c.ids, id, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	return experiment.Sender(c.senders[i])
+}
+
+// newEventColumns keeps, of events with one id, the first of the most trusted sender.
 func newEventColumns(rs []recording) (eventColumns, unitColumns) {
 	type received struct {
 		experiment.Event
@@ -114,12 +136,15 @@ func newEventColumns(rs []recording) (eventColumns, unitColumns) {
 			all = append(all, received{e, r.receivedAt})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b received) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	slices.SortStableFunc(all, func(a, b received) int {
+		return cmp.Or(bytes.Compare(a.ID[:], b.ID[:]), cmp.Compare(senderOf(&a.Event), senderOf(&b.Event)))
+	})
 	all = slices.CompactFunc(all, func(a, b received) bool { return a.ID == b.ID })
 	var c eventColumns
 	for _, e := range all {
 		key := e.Unit.Key()
 		units[key] = e.Unit
+		c.senders = append(c.senders, int16(senderOf(&e.Event)))
 		c.ids = append(c.ids, e.ID)
 		c.units = append(c.units, key)
 		c.types = append(c.types, e.Type)
