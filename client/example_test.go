@@ -62,6 +62,20 @@ func ExampleRecorder() {
 	// <nil>
 }
 
+// The shop's server lets a page ask and report for its visitor, and for nobody else.
+func ExampleSignUnit() {
+	const key = "shop:5f0c"             // from xpd token signing-key
+	expires := time.Unix(1767225600, 0) // in a shop: time.Now().Add(12 * time.Hour)
+
+	token, err := client.SignUnit(key, expires, client.Unit{Type: "user", ID: "ann"})
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return
+	}
+	fmt.Println("Authorization: Bearer", token)
+	// Output: Authorization: Bearer shop:1767225600:user:616e6e:c6c393b5fd33192c7a645652df6e14bf031d6472b00b1aec5a210fb588a364f3
+}
+
 // shop returns a client of an xpd in memory, so that the examples run.
 func shop() *client.Client {
 	xpd := clienttest.New()

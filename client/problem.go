@@ -29,6 +29,7 @@ const (
 	ProblemInvalid            = "/problems/invalid"
 	ProblemIfMatchMissing     = "/problems/if-match-missing"
 	ProblemTooManyFailures    = "/problems/too-many-failures"
+	ProblemTooManyRequests    = "/problems/too-many-requests"
 	ProblemInternal           = "/problems/internal"
 	ProblemTooManyConnections = "/problems/too-many-connections"
 	ProblemOverloaded         = "/problems/overloaded"

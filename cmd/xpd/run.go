@@ -47,6 +47,8 @@ type runCmd struct {
 	Unprotected  bool              `env:"XPD_UNPROTECTED" help:"Serve addresses other than loopback without --tls-dir or --tokens. Anyone who can reach them controls the cluster."`
 	HostName     []string          `env:"XPD_HOST_NAME" placeholder:"NAME" help:"Without --tokens a request must name this node by an address, as localhost, or by a host of the members or of its certificate; this name will do as well, such as a load balancer's. Repeat for more."`
 	AllowOrigin  []string          `env:"XPD_ALLOW_ORIGIN" placeholder:"ORIGIN" help:"Pages in browsers that may ask for treatments and report, such as https://shop.example; with --tokens they send one with the role page. Repeat for more."`
+	PageProxy    []string          `env:"XPD_PAGE_PROXY" placeholder:"ADDR" help:"Address or network of a proxy that passes requests of pages on and appends the visitor's address to X-Forwarded-For. Unsigned pages are then limited by that address, too. Repeat for more."`
+	PageRate     int               `default:"1000" env:"XPD_PAGE_RATE" placeholder:"EVENTS" help:"Events a second that this node takes from all unsigned pages together, and as many from signed ones; five times as many requests."`
 	SignInProxy  []string          `env:"XPD_SIGN_IN_PROXY" placeholder:"ADDR" help:"Address or network of a proxy that has people sign in before they come to the console, which then believes whom --sign-in-header names. Needs --tokens. Repeat for more."`
 	SignInHeader string            `default:"X-Forwarded-User" env:"XPD_SIGN_IN_HEADER" placeholder:"NAME" help:"Header by which that proxy says who has signed in. It must remove one that a browser sends."`
 	SignInRole   []string          `sep:";" default:"experimenter" env:"XPD_SIGN_IN_ROLE" placeholder:"ROLES" help:"What people may do who have signed in there: roles for everybody, such as assign,experimenter, and NAME=ROLES for one of them. Repeat, or put a ; between them."`
@@ -69,16 +71,15 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return fmt.Errorf("--node: %w", err)
 	}
+	if c.PageRate < 1 || c.PageRate > 1_000_000 {
+		return fmt.Errorf("--page-rate %d: want 1 to 1000000 events a second", c.PageRate)
+	}
 	if c.HostShare < 1 {
 		return fmt.Errorf("--host-share %d: want 1 or more nodes", c.HostShare)
 	}
-	text, err := os.ReadFile(c.SecretFile)
+	secret, err := readSecret(c.SecretFile)
 	if err != nil {
-		return fmt.Errorf("--secret-file: %w", err)
-	}
-	secret, err := pgcluster.ParseSecret(text)
-	if err != nil {
-		return fmt.Errorf("--secret-file %s: %w", c.SecretFile, err)
+		return err
 	}
 	logger := slog.New(slog.NewJSONHandler(s.err, &slog.HandlerOptions{Level: c.LogLevel})).With("self", c.Node)
 	c.checkSecretFile(ctx, logger)
@@ -103,6 +104,10 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	pageProxy, err := c.pageProxy()
+	if err != nil {
+		return err
+	}
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
@@ -118,7 +123,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret,
 		PGBin: c.PGBin, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare, PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
 		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload, Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy,
-		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits,
+		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits, PageProxy: pageProxy, PageRate: c.PageRate,
 		Logger:   logger,
 		Registry: reg,
 	})
@@ -132,6 +137,30 @@ func (c *runCmd) proxy() (*access.Proxy, error) {
 	p, err := access.ParseProxy(c.SignInProxy, c.SignInHeader, c.SignInRole)
 	if err != nil {
 		return nil, fmt.Errorf("--sign-in-proxy, --sign-in-header, --sign-in-role: %w", err)
+	}
+	return p, nil
+}
+
+func readSecret(file string) (pgcluster.Secret, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("--secret-file: %w", err)
+	}
+	secret, err := pgcluster.ParseSecret(text)
+	if err != nil {
+		return nil, fmt.Errorf("--secret-file %s: %w", file, err)
+	}
+	return secret, nil
+}
+
+// pageProxy returns nil if none tells the addresses of visitors.
+func (c *runCmd) pageProxy() (*access.Proxy, error) {
+	if len(c.PageProxy) == 0 {
+		return nil, nil //nolint:nilnil // see above
+	}
+	p, err := access.ParseProxy(c.PageProxy, "X-Forwarded-For", nil)
+	if err != nil {
+		return nil, fmt.Errorf("--page-proxy: %w", err)
 	}
 	return p, nil
 }

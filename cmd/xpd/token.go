@@ -18,6 +18,8 @@ type tokenCmd struct {
 	New    tokenNewCmd    `cmd:"" help:"Make a token, and print it: this is the only time that it is shown."`
 	List   tokenListCmd   `cmd:"" help:"List the tokens of a file by name."`
 	Revoke tokenRevokeCmd `cmd:"" help:"Take a token out of a file."`
+
+	SigningKey tokenSigningKeyCmd `cmd:"" help:"Print the key with which a shop's server signs unit ids for its pages."`
 }
 
 // tokenFile is what every command on tokens wants.

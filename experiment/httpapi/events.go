@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -101,12 +103,15 @@ func (s *server) record(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if !s.Guard.AllowEvents(w, r, weightOf(req.Events)) {
+		return nil
+	}
 	resp := eventsResponse{Results: make([]eventResultJSON, len(req.Events))}
 	valid := make([]experiment.Event, 0, len(req.Events))
 	places := make([]int, 0, len(req.Events)) // of the valid ones in the request
 	now := s.Now()
 	for i, raw := range req.Events {
-		e, id, err := parseEvent(raw, now)
+		e, id, err := parseEvent(r.Context(), raw, now)
 		if err != nil {
 			resp.Results[i] = rejection(i, id, err)
 			if strict {
@@ -152,7 +157,7 @@ func (s *server) eventWarnings(events []experiment.Event) []string {
 
 // parseEvent also returns the id as it was sent, if there is one, to name an
 // event that cannot be accepted.
-func parseEvent(raw json.RawMessage, now time.Time) (e experiment.Event, id string, err error) {
+func parseEvent(ctx context.Context, raw json.RawMessage, now time.Time) (e experiment.Event, id string, err error) {
 	var in eventJSON
 	if err := problem.Unmarshal(raw, &in); err != nil {
 		return e, in.ID, err
@@ -161,7 +166,8 @@ func parseEvent(raw json.RawMessage, now time.Time) (e experiment.Event, id stri
 	if err != nil {
 		return e, in.ID, err
 	}
-	return e, in.ID, e.Validate(now)
+	e.Sender = senderOf(ctx)
+	return e, in.ID, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))
 }
 
 func (in eventJSON) domain(now time.Time) (experiment.Event, error) {

@@ -334,7 +334,7 @@ func TestTrouble(t *testing.T) {
 			if strings.Contains(got.body, "secret") {
 				t.Errorf("the answer shows the cause: %s", got.body)
 			}
-			if n := strings.Count(a.log.String(), "path=/v1/treatments"); n != tt.logged {
+			if n := strings.Count(a.log.String(), "route=/v1/treatments"); n != tt.logged {
 				t.Errorf("logged %d times, want %d:\n%s", n, tt.logged, a.log)
 			}
 		})

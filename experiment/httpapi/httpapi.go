@@ -134,6 +134,7 @@ func New(o Options) http.Handler {
 	s := &server{Options: o, openAPI: doc, parameters: known}
 
 	r := chi.NewRouter()
+	r.Use(middleware.SetHeader("X-Content-Type-Options", "nosniff"))
 	r.Use(newMetrics(o.Registry, o.Served).observe, recoverPanics(o.Logger), trimSlash, middleware.GetHead, pages(o.Origins), limitBodies)
 	r.NotFound(s.handle(s.noRoute))
 	r.MethodNotAllowed(s.handle(methodNotAllowed(r)))

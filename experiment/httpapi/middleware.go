@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/go-chi/chi/v5/middleware"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -45,21 +44,12 @@ func (m *metrics) observe(next http.Handler) http.Handler {
 		if code == 0 {
 			code = http.StatusOK
 		}
-		took, route := time.Since(start), routeOf(r)
+		took, route := time.Since(start), problem.Route(r)
 		m.duration.WithLabelValues(route, methodOf(r), strconv.Itoa(code)).Observe(took.Seconds())
 		if m.served != nil {
 			m.served(route, code, start.Add(took), took)
 		}
 	})
-}
-
-// routeOf returns the pattern that matched, which unlike the path is one of few.
-func routeOf(r *http.Request) string {
-	pattern := chi.RouteContext(r.Context()).RoutePattern()
-	if pattern == "" {
-		return "none"
-	}
-	return pattern
 }
 
 func methodOf(r *http.Request) string {

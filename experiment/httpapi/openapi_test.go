@@ -269,7 +269,7 @@ func TestOpenAPI_matchesWords(t *testing.T) {
 	problems := []string{
 		problem.BadJSON().URI(), problem.UnknownField().URI(), problem.UnknownParameter().URI(), problem.TooLarge().URI(),
 		problem.MediaType().URI(), problem.Invalid().URI(), problem.Internal().URI(),
-		access.Unauthorized().URI(), access.Forbidden().URI(), access.TooManyFailures().URI(),
+		access.Unauthorized().URI(), access.Forbidden().URI(), access.TooManyFailures().URI(), access.TooManyRequests().URI(),
 	}
 	for k := kindBadIfMatch; k < kindEnd; k++ {
 		problems = append(problems, k.describe().URI())

@@ -1,11 +1,18 @@
 package httpapi
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/go-chi/cors"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/problem"
 )
 
 // pageMaxAge is for how many seconds a browser need not ask again whether it may.
@@ -34,4 +41,39 @@ func pages(origins []string) func(http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		})
 	}
+}
+
+// checkSigned refuses a signed page that names other units than its own.
+func checkSigned(ctx context.Context, units ...experiment.Unit) error {
+	page := access.PageOf(ctx)
+	for i, u := range units {
+		if page.SpeaksFor(u.Type, u.ID) {
+			continue
+		}
+		field := "unit"
+		if i > 0 {
+			field = fmt.Sprintf("units[%d]", i-1)
+		}
+		return &problem.Problem{Kind: access.Forbidden(), Field: field, Detail: "is not signed for this page: have the shop's server sign it"}
+	}
+	return nil
+}
+
+func senderOf(ctx context.Context) experiment.Sender {
+	switch page := access.PageOf(ctx); {
+	case page == nil:
+		return experiment.SenderServer
+	case page.Signed():
+		return experiment.SenderSignedPage
+	}
+	return experiment.SenderUnsignedPage
+}
+
+// weightOf counts each event once, and again for each full kilobyte: the limits of pages are
+// there for the disk.
+func weightOf(events []json.RawMessage) (n int) {
+	for _, e := range events {
+		n += 1 + len(e)/1024
+	}
+	return n
 }

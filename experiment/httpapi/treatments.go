@@ -69,6 +69,9 @@ func (s *server) answer(ctx context.Context, req treatmentsRequest, strict bool)
 	if err != nil {
 		return nil, err
 	}
+	if err := checkSigned(ctx, units...); err != nil {
+		return nil, err
+	}
 	answer, err := s.decide(ctx, units, q)
 	if err != nil {
 		return nil, err

@@ -59,6 +59,9 @@ func (s *server) expose(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if err := checkSigned(r.Context(), unit); err != nil {
+		return err
+	}
 	exposures, err := req.exposures(s.Now())
 	if err != nil {
 		return err

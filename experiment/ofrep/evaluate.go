@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
 )
 
 // Reasons of the protocol. It has more in OpenFeature, but these alone may be sent.
@@ -59,7 +60,7 @@ func (s *Server) decide(ctx context.Context, p person, domainUnits string, flags
 		}
 		keys := append([]string{}, questions[unitType]...) // not nil, which would ask for all
 		slices.Sort(keys)
-		a, err := s.Store.Decide(ctx, experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
+		a, err := s.ask(ctx, experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
 		if err != nil {
 			return out, err
 		}
@@ -73,6 +74,21 @@ func (s *Server) decide(ctx context.Context, p person, domainUnits string, flags
 	}
 	slices.SortFunc(out.decisions, func(a, b experiment.Decision) int { return cmp.Compare(a.Experiment, b.Experiment) })
 	return out, nil
+}
+
+// ask gives a signed page nothing for a unit that is not its own. That is no error: SDKs ask for
+// all flags at once, also those of unit types that the page has no id of.
+func (s *Server) ask(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
+	if access.PageOf(ctx).SpeaksFor(q.Unit.Type, q.Unit.ID) {
+		return s.Store.Decide(ctx, q)
+	}
+	var a experiment.Answer
+	for _, key := range q.Experiments {
+		a.Decisions = append(a.Decisions, experiment.Decision{
+			Experiment: key, Reason: experiment.ReasonWrongUnitType, Detail: "the " + q.Unit.Type + " " + notSigned,
+		})
+	}
+	return a, nil
 }
 
 // evaluate returns what f is for the person.

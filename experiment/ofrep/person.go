@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/attribute"
+	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -25,6 +26,8 @@ const (
 	targetingKey = "targetingKey"
 	exposureKey  = "xpd.exposure" // false: being asked is not being seen
 )
+
+const notSigned = "is not signed for this page: have the shop's server sign it"
 
 // person is whom a request is about.
 type person struct {
@@ -51,6 +54,9 @@ func readPerson(w http.ResponseWriter, r *http.Request) (person, error) {
 	var err error
 	if p.id, err = targetOf(p.context[targetingKey]); err != nil {
 		return person{}, err
+	}
+	if !access.PageOf(r.Context()).SpeaksForID(p.id) {
+		return person{}, &failure{status: http.StatusForbidden, Code: codeContext, Details: targetingKey + " " + notSigned}
 	}
 	if raw, ok := p.context[exposureKey]; ok && json.Unmarshal(raw, &p.exposes) != nil {
 		return person{}, invalid(exposureKey, "must be true or false")

@@ -89,7 +89,7 @@ func TestExport(t *testing.T) {
 	}
 
 	sent := view(1, user(1))
-	sent.Properties = details()
+	sent.Properties, sent.Sender = details(), experiment.SenderSignedPage
 	if _, err := s.Record(t.Context(), []experiment.Event{sent}); err != nil {
 		t.Fatal(err)
 	}

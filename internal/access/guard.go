@@ -39,6 +39,12 @@ type Options struct {
 	// Origins are those of pages in browsers that may do what RolePage may, without Tokens
 	// too: https://shop.example.
 	Origins []string
+	// SigningSecret is what signing keys are derived from. Without it no signed id is valid.
+	SigningSecret pgcluster.Secret
+	// PageProxy passes requests of pages on and tells their visitors' addresses. May be nil.
+	PageProxy *Proxy
+	// PageRate is how many events a second all signed pages may send, and all unsigned ones; 0: 1,000.
+	PageRate int
 	// Admit is told who makes the request of a context before it is served, and reports
 	// whether there is room for its connection. May be nil.
 	Admit func(context.Context, Principal) bool
@@ -53,6 +59,7 @@ type Principal struct {
 	Name  string // of the token, or of the node; "" if no tokens are asked for
 	Roles []Role
 	From  netip.Addr // of the client, also if a node has passed its request on
+	Page  *Page      // nil unless it is one
 }
 
 // Guard lets requests through or refuses them. It is safe for concurrent use.
@@ -66,6 +73,8 @@ type Guard struct {
 	pages    *http.CrossOriginProtection // of routes for RolePage
 	node     digest                      // of the token that gives orders
 	identity digest                      // of a node that asks for another's name
+
+	pageLimiter *pageLimiter
 }
 
 // New returns a Guard.
@@ -80,7 +89,7 @@ func New(o Options) *Guard {
 		}
 	}
 	return &Guard{
-		Options: o, pages: pages, limiter: newLimiter(), metrics: newMetrics(o.Registry, o.Tokens),
+		Options: o, pages: pages, limiter: newLimiter(), pageLimiter: newPageLimiter(o.PageRate), metrics: newMetrics(o.Registry, o.Tokens),
 		refusals: &refusalLog{logger: o.Logger}, origins: http.NewCrossOriginProtection(),
 		node: digestOf(o.NodeToken), identity: digestOf(pgcluster.IdentityToken(o.NodeToken)),
 	}
@@ -110,9 +119,22 @@ func (g *Guard) Require(roles ...Role) func(http.Handler) http.Handler {
 	}
 	return func(next http.Handler) http.Handler {
 		return g.guarded(roles, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
-			return g.judge(r, from, roles)
+			p, why := g.judge(r, from, roles)
+			if why == nil && p.Page == nil && g.isPage(r, p, roles) {
+				p.Page = &Page{visitor: g.PageProxy.visitor(r, from)}
+			}
+			return p, why
 		})
 	}
+}
+
+// isPage reports whether a route for roles lets p in only as a page. Without tokens a page is
+// known by the Origin that browsers send.
+func (g *Guard) isPage(r *http.Request, p Principal, roles []Role) bool {
+	if g.Tokens == nil {
+		return slices.Contains(roles, RolePage) && r.Header.Get("Origin") != ""
+	}
+	return !slices.ContainsFunc(roles, func(role Role) bool { return role != RolePage && slices.Contains(p.Roles, role) })
 }
 
 // Nodes lets the cluster's nodes through.
@@ -143,19 +165,28 @@ func (g *Guard) guarded(roles []Role, next http.Handler, judge func(*http.Reques
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from := g.source(r)
 		p, why := judge(r, from)
+		if why == nil && p.Page != nil {
+			if why = g.pageLimiter.enter(p.Page, g.Now()); why == nil {
+				defer g.pageLimiter.leave(p.Page)
+			}
+		}
 		if why == nil && g.Admit != nil && !g.Admit(r.Context(), p) {
 			why = crowded(p.Name)
 		}
 		if why != nil {
-			g.metrics.requests.WithLabelValues(string(why.result), string(roles[0])).Inc()
-			g.refusals.write(r, from, why, g.Now())
-			why.answer(w, g.Logger, r)
+			g.refuse(w, r, roles[0], why)
 			return
 		}
 		g.metrics.requests.WithLabelValues(string(resultAllowed), string(roles[0])).Inc()
 		p.From = from
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), principalKey{}, p)))
 	})
+}
+
+func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, role Role, why *refusal) {
+	g.metrics.requests.WithLabelValues(string(why.result), string(role)).Inc()
+	g.refusals.write(r, g.source(r), why, g.Now())
+	why.answer(w, g.Logger, r)
 }
 
 // judge decides about a request for a route that roles may use.
@@ -227,6 +258,8 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 	// and another caller behind the same address must not keep out one with a right token.
 	e, ok := g.Tokens.cur.Load().find(d)
 	switch {
+	case !ok && isSigned(token):
+		return g.asSignedPage(token, from)
 	case !ok:
 		return Principal{}, g.wrong(from, "this token is not known here: it is mistyped, or was revoked")
 	case e.Expired(g.Now()):

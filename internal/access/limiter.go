@@ -75,9 +75,14 @@ func (b *bucket) take(now time.Time, burst int, period time.Duration) time.Durat
 	if wait := b.wait(now, burst, period); wait > 0 {
 		return wait
 	}
+	b.add(now, period)
+	return 0
+}
+
+// add takes what is forgotten after d.
+func (b *bucket) add(now time.Time, d time.Duration) {
 	if b.empty.Before(now) {
 		b.empty = now
 	}
-	b.empty = b.empty.Add(period)
-	return 0
+	b.empty = b.empty.Add(d)
 }

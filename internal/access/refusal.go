@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
@@ -28,6 +27,7 @@ const (
 	resultForbidden     result = "forbidden"      // a right one without the role
 	resultLimited       result = "limited"        // a wrong one from a source that sent too many
 	resultCrowded       result = "crowded"        // a right one on a connection that there is no room for
+	resultThrottled     result = "throttled"      // a page that is over a limit
 )
 
 // Unauthorized is a request that does not show who makes it.
@@ -82,7 +82,7 @@ func (f *refusal) answer(w http.ResponseWriter, logger *slog.Logger, r *http.Req
 		w.Header().Set("WWW-Authenticate", `Bearer realm="xpd", error="invalid_token"`)
 	case resultForbidden:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="xpd", error="insufficient_scope"`)
-	case resultLimited:
+	case resultLimited, resultThrottled:
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(f.wait.Seconds()))))
 	case resultCrowded:
 		w.Header().Set("Connection", "close")
@@ -121,15 +121,7 @@ func (l *refusalLog) write(r *http.Request, from netip.Addr, why *refusal, now t
 	l.skipped = 0
 	l.mu.Unlock()
 	l.logger.WarnContext(r.Context(), "request refused", "result", string(why.result), "source", from.String(),
-		"method", r.Method[:min(len(r.Method), 16)], "route", routeOf(r), "token_name", why.name, "reason", why.problem.Detail, "not_logged", skipped)
-}
-
-// routeOf returns the pattern of the route: the path may name a unit.
-func routeOf(r *http.Request) string {
-	if c := chi.RouteContext(r.Context()); c != nil && c.RoutePattern() != "" {
-		return c.RoutePattern()
-	}
-	return "none"
+		"method", r.Method[:min(len(r.Method), 16)], "route", problem.Route(r), "token_name", why.name, "reason", why.problem.Detail, "not_logged", skipped)
 }
 
 type metrics struct {

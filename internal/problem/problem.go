@@ -13,6 +13,8 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
+
+	"github.com/go-chi/chi/v5"
 )
 
 // Kind is one sort of trouble. Its slug, which is the last part of the type URI,
@@ -130,10 +132,18 @@ func report(logger *slog.Logger, r *http.Request, status int, err error) {
 	case status == http.StatusServiceUnavailable:
 		// The client is told to come again and the metrics count it; under overload
 		// there are thousands in a second.
-		logger.DebugContext(r.Context(), "request refused", "method", r.Method, "path", r.URL.Path, "error", err)
+		logger.DebugContext(r.Context(), "request refused", "method", r.Method, "route", Route(r), "error", err)
 	default:
-		logger.ErrorContext(r.Context(), "request failed", "method", r.Method, "path", r.URL.Path, "error", err)
+		logger.ErrorContext(r.Context(), "request failed", "method", r.Method, "route", Route(r), "error", err)
 	}
+}
+
+// Route returns the pattern of the route, for logs and metrics: the path may name a customer.
+func Route(r *http.Request) string {
+	if c := chi.RouteContext(r.Context()); c != nil && c.RoutePattern() != "" {
+		return c.RoutePattern()
+	}
+	return "none"
 }
 
 // WriteJSON answers v with one write that carries its Content-Length. It writes
@@ -150,6 +160,7 @@ func write(w http.ResponseWriter, status int, media string, v any) error {
 	body = append(body, '\n')
 	h := w.Header()
 	h.Set("Content-Type", media)
+	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // the client has gone: nobody is left to tell

@@ -68,7 +68,7 @@ func TestHandle(t *testing.T) {
 			if diff := cmp.Diff(tt.body+"\n", w.Body.String()); diff != "" {
 				t.Errorf("body (-want +got):\n%s", diff)
 			}
-			want := http.Header{"Content-Type": {"application/problem+json"}, "Content-Length": {fmt.Sprint(len(tt.body) + 1)}}
+			want := http.Header{"X-Content-Type-Options": {"nosniff"}, "Content-Type": {"application/problem+json"}, "Content-Length": {fmt.Sprint(len(tt.body) + 1)}}
 			if tt.status == http.StatusServiceUnavailable {
 				want.Set("Retry-After", "1")
 			}

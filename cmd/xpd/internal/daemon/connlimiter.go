@@ -32,7 +32,8 @@ type connLimiter struct {
 	all             map[net.Conn]*clientConn
 	unauthenticated list.List // of *clientConn, oldest first
 	idle            list.List // of *clientConn, authenticated and without a request under way, longest first
-	services        int
+	services        int       // pages among them
+	pages           int
 	sources         map[netip.Prefix]*source
 }
 
@@ -52,7 +53,8 @@ type rank uint8
 // Ranks of connections. One keeps its highest until a request is refused.
 const (
 	rankUnauthenticated rank = iota + 1
-	rankService              // some token was right
+	rankPage                 // a token that every visitor can read
+	rankService              // some other token was right
 	rankOperator             // a node or a DBA
 )
 
@@ -94,6 +96,10 @@ func admit(ctx context.Context, p access.Principal) bool {
 	to := rankService
 	if slices.Contains(p.Roles, access.RoleNode) || slices.Contains(p.Roles, access.RoleDBA) {
 		to = rankOperator
+	}
+	if p.Page != nil {
+		to = rankPage
+		_ = at.conn.SetReadDeadline(time.Now().Add(pageTimeout)) // the server lifts it at the end of the body
 	}
 	gone, ok := at.limiter.promote(at.conn, to)
 	if gone != nil {
@@ -195,8 +201,8 @@ func (c *connLimiter) promote(conn net.Conn, to rank) (gone net.Conn, ok bool) {
 		v.shown = true
 		return nil, true
 	}
-	if to == rankService && c.services >= c.maxServices {
-		leaves := c.idlest(rankService)
+	if c.isFull(v.rank, to) {
+		leaves := c.idlest(to)
 		if leaves == nil {
 			return nil, false
 		}
@@ -210,6 +216,15 @@ func (c *connLimiter) promote(conn net.Conn, to rank) (gone net.Conn, ok bool) {
 	v.rank, v.shown = to, true
 	c.count(v.rank, 1)
 	return gone, true
+}
+
+// isFull reports whether a connection that rises in rank needs the place of another. Pages
+// get half of all places at most.
+func (c *connLimiter) isFull(from, to rank) bool {
+	if from != rankUnauthenticated || to == rankOperator {
+		return false
+	}
+	return c.services >= c.maxServices || to == rankPage && c.pages >= c.most/2
 }
 
 // known takes v, which has a request under way, from the unauthenticated.
@@ -242,7 +257,10 @@ func (c *connLimiter) remove(v *clientConn) {
 }
 
 func (c *connLimiter) count(of rank, by int) {
-	if of == rankService {
+	if of == rankPage {
+		c.pages += by
+	}
+	if of == rankService || of == rankPage {
 		c.services += by
 	}
 }
@@ -267,14 +285,18 @@ func (c *connLimiter) before(a, b *clientConn) bool {
 	return c.open && b.busy && !a.busy
 }
 
-// idlest returns the connection that has waited longest of those up to rank most.
-func (c *connLimiter) idlest(most rank) *clientConn {
+// idlest returns the connection that has waited longest of those up to rank most; a page's,
+// if there is one.
+func (c *connLimiter) idlest(most rank) (first *clientConn) {
 	for e := c.idle.Front(); e != nil; e = e.Next() {
-		if v := e.Value.(*clientConn); v.rank <= most { // nothing else is in it
+		switch v := e.Value.(*clientConn); { // nothing else is in it
+		case v.rank == rankPage:
 			return v
+		case v.rank <= most && first == nil:
+			first = v
 		}
 	}
-	return nil
+	return first
 }
 
 // source returns where conn comes from.

@@ -35,6 +35,7 @@ const (
 const (
 	headerTimeout = 5 * time.Second // also for the handshake
 	readTimeout   = 30 * time.Second
+	pageTimeout   = 5 * time.Second  // for the body of a page, which anybody can send slowly
 	writeTimeout  = 90 * time.Second // once a request was authorised
 	openTimeout   = 5 * time.Second  // until then
 	idleTimeout   = 2 * time.Minute

@@ -45,6 +45,9 @@ type Options struct {
 	HostNames []string
 	// Origins are those of pages in browsers that may ask for treatments and report.
 	Origins []string
+	// PageProxy and PageRate are those of access.Options.
+	PageProxy *access.Proxy
+	PageRate  int
 	// Proxy has people sign in before they come to the console; nil: tokens do for them, too.
 	Proxy *access.Proxy
 	// HealthListen is an address for load balancers and Prometheus alone, without tokens;

@@ -90,6 +90,7 @@ func (d *daemon) protect(ctx context.Context) (err error) {
 	}
 	d.guard = access.New(access.Options{
 		Tokens: d.tokens, NodeToken: d.Secret.Password(pgcluster.PasswordNode), RequireNodeCert: d.certs != nil,
+		SigningSecret: d.Secret, PageProxy: d.PageProxy, PageRate: d.PageRate,
 		Banned: d.membership.banned, Called: d.called, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
 	})
 	d.sessions, err = openSessions(ctx, d)

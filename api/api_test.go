@@ -1,0 +1,207 @@
+package api_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// Tokens of a shop.
+const (
+	server = "xpd_server"
+	public = "xpd_public"
+)
+
+var secret = pgcluster.Secret(strings.Repeat("s", 32))
+
+// shop is a node that asks for tokens. The clock of its limits stands still.
+type shop struct {
+	apitest.Server
+
+	t      *testing.T
+	pool   *pgxpool.Pool
+	tokens string // the file
+}
+
+func newShop(t *testing.T, change ...func(*api.Options)) shop {
+	t.Helper()
+	s := shop{t: t, pool: pgtest.New(t), tokens: filepath.Join(t.TempDir(), "tokens")}
+	check(t, os.WriteFile(s.tokens, fmt.Appendf(nil, "shop assign,ingest,experimenter,page sha256:%x\nweb page sha256:%x\n",
+		sha256.Sum256([]byte(server)), sha256.Sum256([]byte(public))), 0o600))
+	now := time.Now()
+	s.Server = apitest.Serve(t, s.pool, append(change, func(o *api.Options) {
+		tokens, err := access.Open(s.tokens, o.Logger)
+		check(t, err)
+		o.Guard = access.New(access.Options{Tokens: tokens, SigningSecret: secret, Logger: o.Logger, Registry: o.Registry, Now: func() time.Time { return now }})
+	})...)
+	return s
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ask posts body, or gets path if there is none.
+func (s shop) ask(token, path, body string) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(s.t.Context(), http.MethodPost, path, strings.NewReader(body))
+	if body == "" {
+		r.Method = http.MethodGet
+	}
+	r.Header.Set("Authorization", "Bearer "+token)
+	r.Header.Set("Content-Type", "application/json")
+	w := httptest.NewRecorder()
+	s.Routes.ServeHTTP(w, r)
+	return w
+}
+
+// want asks, and checks the status and a part of the answer.
+func (s shop) want(token, path, body string, status int, text string) {
+	s.t.Helper()
+	if w := s.ask(token, path, body); w.Code != status || !strings.Contains(w.Body.String(), text) {
+		s.t.Errorf("%s %.200s = %d %.600s, want %d with %s", path, body, w.Code, w.Body, status, text)
+	}
+}
+
+func (s shop) wantStored(sql, want string) {
+	s.t.Helper()
+	var got string
+	check(s.t, s.pool.QueryRow(s.t.Context(), `SELECT coalesce(string_agg(r::text, ' '), '') FROM (`+sql+`) r`).Scan(&got))
+	if got != want {
+		s.t.Errorf("%s = %s, want %s", sql, got, want)
+	}
+}
+
+func eventID(n int) string { return fmt.Sprintf("00000000-0000-4000-8000-%012d", n) }
+
+const view = `"type":"view"`
+
+func event(n int, user, rest string) string {
+	return fmt.Sprintf(`{"id":%q,"unit":{"type":"user","id":%q},%s}`, eventID(n), user, rest)
+}
+
+func events(each ...string) string { return `{"events":[` + strings.Join(each, ",") + `]}` }
+
+// purchase returns the paths and bodies of all ways in, with a purchase of ann each, whose
+// ids count from n.
+func purchase(n int, value, total, discounts string) map[string]string {
+	rest := fmt.Sprintf(`"type":"purchase","currency":"IDR","value":%s,"items_total":%s,"discounts":%s`, value, total, discounts)
+	part := "/v1/import/events/part?unit_type=user&part=1&import=" + eventID(n)
+	return map[string]string{
+		"/v1/events":        events(event(n, "ann", rest)),
+		"/v1/import/events": fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"ann",%s}]}`, eventID(n+1), rest),
+		part:                strings.Join([]string{"ann", eventID(n + 2), "purchase", "", value, total, discounts, "IDR", ""}, "\t"),
+	}
+}
+
+func TestEvents_bounds(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for i, n := range [][3]string{
+		{"1e200", "1", "0"}, {"-1.1e15", "1", "0"}, {"1", "100000000000001", "0"}, {"1", "-9223372036854775808", "0"},
+		{"1", "1", "9223372036854775807"}, {"1", "-1", "-100000000000001"},
+	} {
+		for path, body := range purchase(10*i+10, n[0], n[1], n[2]) {
+			s.want(server, path, body, 200, "must be between")
+		}
+	}
+	for path, body := range purchase(1, "1e15", "100000000000000", "100000000000000") {
+		s.want(server, path, body, 200, "")
+	}
+	s.wantStored(`SELECT count(*) FROM event`, "(3)")
+}
+
+func TestEvents_sender(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for path, body := range purchase(1, "1", "1", "0") {
+		s.want(server, path, body, 200, "")
+	}
+	s.want(public, "/v1/events", events(event(4, "ann", view)), 200, `"accepted":1`)
+	s.want(public, "/v1/events", events(event(5, "ann", view+`,"sender":"server"`)), 200, `"rejected":1`)
+	s.wantStored(`SELECT sender FROM event ORDER BY id`, "(1) (1) (1) (3)")
+	s.want(server, "/v1/export/events?type=view", "", 200, `"sender":"unsigned_page"`)
+}
+
+// Shops derive ids from order numbers, so a visitor can know them in advance.
+func TestEvents_pageCannotUseUpAnID(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	early := events(event(1, "eve", view), event(2, "eve", view), event(3, "eve", view))
+	s.want(public, "/v1/events", early, 200, `"accepted":3`)
+	for path, body := range purchase(1, "1", "500", "0") {
+		s.want(server, path, body, 200, `ted":1`) // accepted, or inserted
+	}
+	s.want(public, "/v1/events", early, 200, `"duplicate":3`)
+	s.want(server, "/v1/events", early, 200, `"duplicate":3`)
+	s.wantStored(`SELECT u.id, e.type, items_total, sender, count(*) FROM event e JOIN unit u ON key = unit_key GROUP BY 1, 2, 3, 4`, "(ann,purchase,500,1,3)")
+
+	// What was taken back stays so.
+	s.want(public, "/v1/events", events(event(4, "eve", view)), 200, `"accepted":1`)
+	id, err := experiment.ParseEventID(eventID(4))
+	check(t, err)
+	check(t, s.Store.VoidEvent(t.Context(), id))
+	s.want(server, "/v1/events", events(event(4, "eve", view)), 200, `"duplicate":1`)
+}
+
+func TestEvents_pagesLeaveRoomForServers(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	batch := func(n int) string {
+		each := make([]string, 1000)
+		for i := range each {
+			each[i] = event(1000*n+i+1, "eve", view)
+		}
+		return events(each...)
+	}
+	for n := range 5 {
+		s.want(public, "/v1/events", batch(n), 200, `"accepted":1000`)
+	}
+	if w := s.ask(public, "/v1/events", batch(5)); w.Code != http.StatusTooManyRequests || w.Header().Get("Retry-After") != "1" {
+		t.Errorf("beyond the share: %d, %v", w.Code, w.Header())
+	}
+	s.want(server, "/v1/events", batch(5), 200, `"accepted":1000`)
+}
+
+func TestAnswers_nosniff(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for _, path := range []string{"/v1/layers", "/v1/export/events?format=csv", "/metrics", "/nothing"} {
+		if got := s.ask(server, path, "").Header().Get("X-Content-Type-Options"); got != "nosniff" {
+			t.Errorf("%s: X-Content-Type-Options = %q", path, got)
+		}
+	}
+}
+
+func TestLog_namesNoCustomer(t *testing.T) {
+	t.Parallel()
+	var log bytes.Buffer
+	t.Cleanup(func() { // after the node has stopped writing
+		if got := log.String(); strings.Contains(got, "ann@") || !strings.Contains(got, "/v1/units/{type}/{id}") {
+			t.Errorf("log = %s, want the route without the id", got)
+		}
+	})
+	s := newShop(t, func(o *api.Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	_, err := s.pool.Exec(t.Context(), `ALTER TABLE event RENAME TO gone`)
+	check(t, err)
+	s.want(server, "/v1/units/user/ann@shop.example", "", 500, "")
+}

@@ -1,0 +1,86 @@
+package daemon
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+// Pages get half of the places, and give way to servers but never the other way round.
+func TestConnLimiter_pages(t *testing.T) {
+	t.Parallel()
+	c := newLimited(t, 8)
+	for _, name := range []string{"s1", "s2"} {
+		c.comes(name, addrOne, "")
+		c.was(name, rankService)
+	}
+	for _, name := range []string{"p1", "p2", "p3", "p4"} {
+		c.comes(name, addrOne, "")
+		c.shows(name, rankPage, "", true)
+	}
+	c.comes("p5", addrOne, "")
+	c.shows("p5", rankPage, "", false)
+	c.ends("p1", http.StateIdle)
+	c.shows("p5", rankPage, "p1", true)
+	c.ends("p5", http.StateIdle)
+	c.comes("s3", addrOne, "")
+	c.was("s3", rankService)
+	c.comes("s4", addrOne, "")
+	c.shows("s4", rankService, "p5", true)
+}
+
+// pipes is a listener without a network, so that time can be simulated.
+type pipes chan net.Conn
+
+func (p pipes) Accept() (net.Conn, error) {
+	if c, ok := <-p; ok {
+		return c, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (p pipes) Close() error { close(p); return nil }
+func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
+
+// A page has little time for its body, but as much as others to wait for a failover.
+func TestListener_slowBodies(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		page *access.Page
+		body string
+		want time.Duration
+	}{{&access.Page{}, "{", pageTimeout}, {nil, "{", readTimeout}, {&access.Page{}, "{}", 15 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			ln, start, took := make(pipes), time.Now(), make(chan time.Duration)
+			l := listener{ln: ln, most: 8, handler: func() http.Handler {
+				return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+					admit(r.Context(), access.Principal{Page: tt.page})
+					if _, err := io.ReadAll(r.Body); err == nil {
+						select {
+						case <-r.Context().Done():
+						case <-time.After(15 * time.Second):
+						}
+					}
+					took <- time.Since(start)
+				})
+			}}
+			ended := make(chan error)
+			go func() { ended <- l.serve(t.Context(), time.Minute, slog.New(slog.DiscardHandler)) }()
+			t.Cleanup(func() { <-ended })
+			browser, server := net.Pipe()
+			defer browser.Close()
+			ln <- server
+			fmt.Fprint(browser, "POST / HTTP/1.1\r\nHost: xpd\r\nContent-Length: 2\r\n\r\n"+tt.body)
+			if got := <-took; got != tt.want {
+				t.Errorf("page %v with the body %s: ended after %v, want %v", tt.page != nil, tt.body, got, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+type tokenSigningKeyCmd struct {
+	tokenFile
+
+	Name       string `arg:"" help:"Token of the shop's server, with the roles assign and ingest. The key ends with it."`
+	SecretFile string `required:"" env:"XPD_SECRET_FILE" type:"path" help:"File with the cluster's secret."`
+}
+
+// Run prints the same key each time, and changes nothing.
+func (c *tokenSigningKeyCmd) Run(s streams) error {
+	entries, err := access.ReadFile(c.File)
+	if err != nil {
+		return explainMissing(err)
+	}
+	i := slices.IndexFunc(entries, func(e access.Entry) bool { return e.Name == c.Name && !e.Expired(time.Now()) })
+	if i < 0 {
+		return fmt.Errorf("%s has no valid token called %s: xpd token list shows the names", c.File, c.Name)
+	}
+	secret, err := readSecret(c.SecretFile)
+	if err != nil {
+		return err
+	}
+	key, err := access.SigningKey(secret, entries[i])
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		return printJSON(s.out, map[string]string{"name": c.Name, "signing_key": key})
+	}
+	_, err = fmt.Fprintln(s.out, key)
+	return err
+}

@@ -1,0 +1,184 @@
+package access_test
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+var signingSecret = pgcluster.Secret(strings.Repeat("s", 32))
+
+// signed returns text with the signature of the token called name, whatever its roles.
+func signed(name string, by token, text string) string {
+	mac := hmac.New(sha256.New, []byte(name+":"+signingSecret.Password("signing key "+by.hash)))
+	mac.Write([]byte(name + ":" + text))
+	return fmt.Sprintf("%s:%s:%x", name, text, mac.Sum(nil))
+}
+
+func until(d time.Duration, units string) string { return fmt.Sprint(epoch.Add(d).Unix(), ":", units) }
+
+// pageDoor is a door that also knows a public token, and a proxy for pages in 10.0.0.0/24.
+type pageDoor struct {
+	*door
+
+	public token
+}
+
+func newPageDoor(t *testing.T, rate int) pageDoor {
+	t.Helper()
+	d := pageDoor{newDoor(t, access.Options{}), newToken(t)}
+	write(t, d.path, "shop assign,ingest "+d.shop.hash+"\nweb page "+d.public.hash+"\nold assign,ingest "+d.old.hash+" expires=2020-01-01T00:00:00Z\n")
+	tokens, err := access.Open(d.path, slog.New(slog.DiscardHandler))
+	proxy, errProxy := access.ParseProxy([]string{"10.0.0.0/24"}, "X-Forwarded-For", nil)
+	if err := errors.Join(err, errProxy); err != nil {
+		t.Fatal(err)
+	}
+	d.registry = prometheus.NewRegistry()
+	d.open(access.Options{Tokens: tokens, SigningSecret: signingSecret, PageProxy: proxy, PageRate: rate})
+	return d
+}
+
+type visit struct {
+	token, peer, forwarded string
+	events                 int
+	meanwhile              func() // while the request is under way
+}
+
+func (d pageDoor) status(v visit) int {
+	r := httptest.NewRequest(http.MethodPost, "/", nil)
+	r.RemoteAddr = v.peer + ":1"
+	r.Header.Set("Authorization", "Bearer "+v.token)
+	r.Header.Set("X-Forwarded-For", v.forwarded)
+	w := httptest.NewRecorder()
+	d.guard.Require(access.RoleIngest, access.RolePage)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if d.guard.AllowEvents(w, r, v.events) && v.meanwhile != nil {
+			v.meanwhile()
+		}
+	})).ServeHTTP(w, r)
+	return w.Code
+}
+
+func (d pageDoor) user(id string) string {
+	return signed("shop", d.shop, until(time.Hour, fmt.Sprintf("user:%x", id)))
+}
+
+func TestSignedID(t *testing.T) {
+	t.Parallel()
+	d := newPageDoor(t, 0)
+	good, claims := d.user("a"), until(time.Hour, "user:61")
+	for name, token := range map[string]string{
+		"another id":                   strings.Replace(good, ":61:", ":62:", 1),
+		"a further id":                 strings.Replace(good, ":61:", ":61:company:62:", 1),
+		"a later end":                  strings.Replace(good, claims, until(2*time.Hour, "user:61"), 1),
+		"no signature":                 "shop:" + claims + ":",
+		"nothing":                      "::::",
+		"a revoked signer":             signed("eva", d.eva, claims),
+		"an earlier token of the name": signed("shop", d.eva, claims),
+		"an expired signer":            signed("old", d.old, claims),
+		"the public token":             signed("web", d.public, claims),
+		"too long a life":              signed("shop", d.shop, until(32*24*time.Hour, "user:61")),
+		"no hexadecimal":               signed("shop", d.shop, until(time.Hour, "user:ann")),
+		"a type without id":            signed("shop", d.shop, claims+":ab"),
+		"a type given twice":           signed("shop", d.shop, claims+":user:62"),
+	} {
+		if got := d.status(visit{token: token}); got != http.StatusUnauthorized {
+			t.Errorf("%s: %d, want 401", name, got)
+		}
+	}
+	for _, want := range []int{200, 401} {
+		if got := d.status(visit{token: good}); got != want {
+			t.Errorf("at %v: %d, want %d", d.now, got, want)
+		}
+		d.advance(time.Hour)
+	}
+}
+
+func TestPages_eventsByVisitor(t *testing.T) {
+	t.Parallel()
+	d := newPageDoor(t, 2000) // 10,000 at once
+	web := d.public.text
+	for _, step := range []struct {
+		name, token, peer, forwarded string
+		want                         int
+	}{
+		{"a visitor", web, "10.0.0.9", "192.0.2.1", 200},
+		{"who claims another address", web, "10.0.0.9", "192.0.2.7, 192.0.2.1", 429},
+		{"and comes by two proxies", web, "10.0.0.9", "192.0.2.1:4711, 10.0.0.8", 429},
+		{"another visitor", web, "10.0.0.9", "192.0.2.2", 200},
+		{"a proxy that is not named", web, "192.0.2.9", "192.0.2.1", 200},
+		{"whose own address does not count", web, "192.0.2.9", "", 200},
+		{"the common share is used up", web, "192.0.2.10", "", 429},
+		{"but not that of signed pages", d.user("ann"), "10.0.0.9", "192.0.2.1", 200},
+		{"the same unit elsewhere", d.user("ann"), "192.0.2.3", "", 429},
+		{"another unit", d.user("bob"), "10.0.0.9", "192.0.2.1", 200},
+		{"a server", d.shop.text, "10.0.0.9", "192.0.2.1", 200},
+	} {
+		if got := d.status(visit{token: step.token, peer: step.peer, forwarded: step.forwarded, events: 2500}); got != step.want {
+			t.Errorf("%s: %d, want %d", step.name, got, step.want)
+		}
+	}
+	d.advance(time.Second)
+	for _, want := range []int{200, 429} {
+		if got := d.status(visit{token: d.user("ann"), events: 10}); got != want {
+			t.Errorf("a second later: %d, want %d", got, want)
+		}
+	}
+}
+
+func TestPages_requests(t *testing.T) {
+	t.Parallel()
+	d := newPageDoor(t, 20)
+	for token, want := range map[string]int{d.user("ann"): 250, d.public.text: 500, d.shop.text: 1000} {
+		got := 0
+		for got < 1000 && d.status(visit{token: token}) == http.StatusOK {
+			got++
+		}
+		if got != want {
+			t.Errorf("%d requests at once, want %d", got, want)
+		}
+	}
+}
+
+func TestPages_places(t *testing.T) {
+	t.Parallel()
+	d := newPageDoor(t, 0)
+	for token, want := range map[string]int{d.user("ann"): 32, d.public.text: 768, d.shop.text: 1000} {
+		got, v := 0, visit{token: token}
+		v.meanwhile = func() {
+			if got++; got < 1000 {
+				d.status(v)
+			}
+		}
+		d.status(v)
+		if after := d.status(visit{token: token}); got != want || after != http.StatusOK {
+			t.Errorf("%d requests under way, and %d after them; want %d and 200", got, after, want)
+		}
+	}
+}
+
+func TestPages_withoutTokens(t *testing.T) {
+	t.Parallel()
+	d := (&door{registry: prometheus.NewRegistry()}).open(access.Options{Origins: []string{"https://shop.example"}})
+	for origin, want := range map[string]string{"": "false", "https://shop.example": "true"} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil)
+		r.Header.Set("Origin", origin)
+		d.guard.Require(access.RolePage)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprint(w, access.PageOf(r.Context()) != nil)
+		})).ServeHTTP(w, r)
+		if w.Body.String() != want {
+			t.Errorf("from %q it is a page: %s, want %s", origin, w.Body, want)
+		}
+	}
+}
