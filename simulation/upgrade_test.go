@@ -33,11 +33,17 @@ type upgrade struct {
 	xpd    string // a link to what nodes are started with
 }
 
-// eachRelease runs a test for one release after the other.
+// eachRelease runs a test for one release after the other; make test takes the latest only.
 func eachRelease(t *testing.T, test func(*testing.T, released.Release)) {
 	t.Helper()
-	for _, r := range released.All() {
-		t.Run(r.String(), func(t *testing.T) { test(t, r) })
+	all := released.All()
+	for _, r := range all {
+		t.Run(r.String(), func(t *testing.T) {
+			if r != all[len(all)-1] {
+				slow(t)
+			}
+			test(t, r)
+		})
 	}
 }
 
@@ -108,7 +114,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 			return err
 		}
 		for i, id := range append(standbys, primary) {
-			t.Run(fmt.Sprintf("node %d of 3 is upgraded", i+1), func(t *testing.T) { //nolint:paralleltest // one story
+			t.Run(fmt.Sprintf("node %d of 3 is upgraded", i+1), func(t *testing.T) {
 				if err := s.Disturb(ctx, "upgrade of "+string(id), func(ctx context.Context) error { return upgradeXPD(ctx, s, id) }); err != nil {
 					t.Fatal(err)
 				}
@@ -117,7 +123,7 @@ func upgradeUnderLoad(t *testing.T, r released.Release) {
 				return errors.New("the upgrade ends here")
 			}
 			if i == 0 {
-				t.Run("an old node knows what a new one stored", func(t *testing.T) { //nolint:paralleltest // one story
+				t.Run("an old node knows what a new one stored", func(t *testing.T) {
 					storeByNew(ctx, t, s.Cluster, id, primary)
 					if r.Format >= 2 {
 						newer, older := format2{t, s.Cluster, id}, format2{t, s.Cluster, primary}

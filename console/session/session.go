@@ -70,7 +70,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 // Begin returns a new session for a token, which the caller has found in the token file.
 func (s *Store) Begin(token string) string {
 	plain := binary.AppendVarint(nil, s.o.Now().UnixNano())
-	return base64.RawURLEncoding.EncodeToString(s.aead.Seal(nil, nil, append(plain, token...), nil))
+	return base64.RawURLEncoding.EncodeToString(s.aead.Seal(nil, nil, append(plain, token...), nil)) //nolint:gosec // it draws the nonce itself
 }
 
 // Token returns the token of a session, or "" if that is none or has ended.
