@@ -52,7 +52,7 @@ type Service struct {
 // New returns a Service without touching the database.
 func New(o Options) (*Service, error) {
 	store, err := pgstore.New(pgstore.Options{
-		DB: o.DB, ListenConn: o.ListenConn, Now: o.Now, CacheUnits: o.CacheUnits, Compile: targeting.Rules(),
+		DB: o.DB, ListenConn: o.ListenConn, Now: o.Now, CacheUnits: o.CacheUnits, Compile: targeting.Rules(), LimitRule: targeting.CheckLimits,
 		Logger: o.Logger, Registry: o.Registry,
 	})
 	if err != nil {
@@ -98,7 +98,7 @@ type Node struct {
 func (s *Service) Handler(n Node) http.Handler {
 	o, store := s.o, s.Store
 	return httpapi.New(httpapi.Options{
-		Assigner: store, Recorder: store, Layers: store, Experiments: store, Past: pgstore.NewPast(store),
+		Assigner: store, Recorder: store, Layers: store, Experiments: store, Drafts: pgstore.Drafts{Store: store}, Past: pgstore.NewPast(store),
 		UnitTypes: store.UnitTypes, Guard: o.Guard, Origins: o.Guard.Origins,
 		Ready: n.Ready, Metrics: n.Metrics, Served: n.Served,
 		Logger: o.Logger, Registry: o.Registry, Now: o.Now, Timeout: o.Timeout,

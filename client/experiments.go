@@ -151,3 +151,8 @@ func (c *Client) StopExperiment(ctx context.Context, key string, o experiment.Ou
 func experimentPath(key string) string { return "/v1/experiments/" + url.PathEscape(key) }
 
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }
+
+// DeleteExperiment deletes an experiment that never ran, with its versions.
+func DeleteExperiment(ctx context.Context, c *Client, key string) error {
+	return c.do(ctx, call{method: http.MethodDelete, path: "/v1/experiments/" + url.PathEscape(key)}, nil)
+}

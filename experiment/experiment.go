@@ -174,3 +174,16 @@ func (e *Experiment) CheckSlots(others []Experiment) error {
 func (r SlotRange) intersect(o SlotRange) SlotRange {
 	return SlotRange{From: max(r.From, o.From), To: min(r.To, o.To)}
 }
+
+// CheckDelete returns an *InvalidError unless e never ran and none of others requires it.
+func (e Experiment) CheckDelete(others []Experiment) error {
+	if e.Run != nil {
+		return invalid("key", "%s has run, and what units were given is never lost: stop and archive it instead", e.Key)
+	}
+	for _, o := range others {
+		if slices.ContainsFunc(o.Requires, func(r Requirement) bool { return r.Experiment == e.Key }) {
+			return invalid("key", "experiment %s requires %s: change or delete that first", o.Key, e.Key)
+		}
+	}
+	return nil
+}

@@ -49,9 +49,15 @@ type segmentTable struct {
 	rule Rule // nil if it has only a list
 }
 
+type segmentAnswer struct {
+	in  bool
+	err error
+}
+
 // inSegment returns how a rule finds out about segments. Those in whose rules it stands are
-// named by within, so that none asks for itself for ever.
-func (a *assigning) inSegment(all map[string]*segmentTable, within []string) func(key string) (bool, error) {
+// named by within, so that none asks for itself for ever. Below the outermost of them each is asked
+// once, or segments that name others twice would double the work with every level.
+func (a *assigning) inSegment(all map[string]*segmentTable, within []string, answers map[string]segmentAnswer) func(key string) (bool, error) {
 	return func(key string) (bool, error) {
 		s, ok := all[key]
 		switch {
@@ -64,15 +70,25 @@ func (a *assigning) inSegment(all map[string]*segmentTable, within []string) fun
 		case slices.Contains(within, key):
 			return false, fmt.Errorf("segment %q asks for itself", key)
 		}
+		if known, ok := answers[key]; ok {
+			return known.in, known.err
+		}
+		below := answers
+		if below == nil {
+			below = map[string]segmentAnswer{}
+		}
 		in, err := s.rule.Match(Facts{
 			Unit:       a.question.Unit,
 			Attributes: a.question.Attributes,
-			InSegment:  a.inSegment(all, append(slices.Clip(within), key)),
+			InSegment:  a.inSegment(all, append(slices.Clip(within), key), below),
 		})
 		if err != nil {
-			return false, fmt.Errorf("segment %q: %w", key, err)
+			in, err = false, fmt.Errorf("segment %q: %w", key, err)
 		}
-		return in, nil
+		if answers != nil {
+			answers[key] = segmentAnswer{in, err}
+		}
+		return in, err
 	}
 }
 

@@ -128,7 +128,10 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 func (s *Snapshot) add(e Experiment, layer *layerTable, compile func(string) (Rule, error)) error {
 	en := &entry{
 		Experiment: e, layer: layer, byNo: make(map[int16]*Treatment, len(e.Treatments)),
-		rule: compileWith(compile, e.Eligible), compile: compile, segments: s.segments, weights: weights(e.Treatments),
+		compile: compile, segments: s.segments, weights: weights(e.Treatments),
+	}
+	if e.State != StateArchived { // which enrols nobody ever again
+		en.rule = compileWith(compile, e.Eligible)
 	}
 	for i := range en.Treatments {
 		t := &en.Treatments[i]

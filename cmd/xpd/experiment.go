@@ -29,6 +29,8 @@ type experimentCmd struct {
 	SwitchOff stepCmd `cmd:"" help:"Give nobody a treatment, at once."`
 	SwitchOn  stepCmd `cmd:"" help:"Give units their treatments again."`
 	NewRun    stepCmd `cmd:"" help:"Draw all units anew; the run before stays as it is."`
+
+	Delete deleteExperimentCmd `cmd:"" help:"Delete one that never ran, with its versions."`
 }
 
 // service is how each of these commands reaches the cluster.
@@ -174,4 +176,28 @@ func (c *stopCmd) Run(ctx context.Context, s streams) error {
 		}
 		return cl.StopExperiment(ctx, c.Key, experiment.Outcome{Ship: c.Ship, Keep: c.Keep}, 0)
 	})
+}
+
+type deleteExperimentCmd struct {
+	Key string `arg:"" help:"Key of the experiment."`
+
+	service
+}
+
+// Run deletes the experiment.
+func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	way, cl, err := openService(c.Flags, s)
+	if err != nil {
+		return err
+	}
+	if err := client.DeleteExperiment(ctx, cl, c.Key); err != nil {
+		return way.Explain(err)
+	}
+	if c.JSON {
+		return printJSON(s.out, map[string]string{"deleted": c.Key})
+	}
+	fmt.Fprintln(s.out, c.Key, "is deleted")
+	return nil
 }

@@ -70,7 +70,8 @@ type Options struct {
 	Recorder    Recorder
 	Layers      Layers
 	Experiments Experiments
-	Past        Past // nil: nobody can ask for it
+	Drafts      Drafts // nil: nothing can be deleted
+	Past        Past   // nil: nobody can ask for it
 	Guard       *access.Guard
 
 	// UnitTypes returns the types of units that layers divide, as far as this node knows.
@@ -182,6 +183,7 @@ func (s *server) definitions(r chi.Router) {
 	r.Get("/v1/experiments/{key}/explain", s.handle(s.explain))
 	r.Post("/v1/experiments/{key}/explain", s.handle(s.explain))
 	r.Put("/v1/experiments/{key}", s.handle(s.reviseExperiment))
+	r.Delete("/v1/experiments/{key}", s.handle(deleteDraft(s.Drafts)))
 	r.Patch("/v1/experiments/{key}", s.handle(s.patchExperiment))
 	r.Post("/v1/experiments/{key}/start", s.handle(s.move(start)))
 	r.Post("/v1/experiments/{key}/pause", s.handle(s.move(pause)))

@@ -94,6 +94,9 @@ func (s *Store) Experiment(ctx context.Context, key string) (experiment.Experime
 // an *experiment.InvalidError, also for a layer that does not exist, an
 // *experiment.SlotsError, or experiment.ErrExists if the key is taken.
 func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (experiment.Experiment, error) {
+	if err := checkEligible(ctx, s, d); err != nil {
+		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
+	}
 	return s.changeExperiment(ctx, "create", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
 		e, err := experiment.New(d, s.stamp())
 		if err != nil {
@@ -119,6 +122,9 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 // experiment.Experiment.Revise does, an *experiment.SlotsError, an *experiment.BiasError,
 // experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, version int64) (experiment.Experiment, error) {
+	if err := checkEligible(ctx, s, d); err != nil {
+		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
+	}
 	ctx, err := checkBias(ctx, s, d, version)
 	if err != nil {
 		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
@@ -186,7 +192,7 @@ func (s *Store) changeExperiment(
 		if err := e.CheckSlots(others); err != nil {
 			return false, err
 		}
-		if err := s.compile.checkRules(ctx, tx, e, others); err != nil {
+		if err := checkRequires(ctx, tx, e, others); err != nil {
 			return false, err
 		}
 		changed = e

@@ -82,7 +82,7 @@ func (s *Store) snapshotAge() float64 {
 
 // load reads the definitions as they are at one moment.
 func (s *Store) load(ctx context.Context) (*experiment.Snapshot, error) {
-	var snap *experiment.Snapshot
+	var d experiment.Definitions
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		oneMoment := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 		return pgx.BeginTxFunc(ctx, c, oneMoment, func(tx pgx.Tx) error {
@@ -90,15 +90,16 @@ func (s *Store) load(ctx context.Context) (*experiment.Snapshot, error) {
 			if err := tx.QueryRow(ctx, versionSQL).Scan(&version); err != nil {
 				return err
 			}
-			d, err := readDefinitions(ctx, tx)
-			if err != nil {
-				return err
-			}
-			d.Version, d.Compile = version, s.compile
-			snap, err = d.Snapshot()
+			var err error
+			d, err = readDefinitions(ctx, tx)
+			d.Version = version
 			return err
 		})
 	})
+	var snap *experiment.Snapshot
+	if err == nil {
+		snap, err = s.compiler.snapshot(d)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("load definitions: %w", err)
 	}

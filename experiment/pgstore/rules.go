@@ -43,15 +43,16 @@ func everyNodeKnows(ctx context.Context, tx pgx.Tx, field, known string) error {
 	}
 }
 
-// compiler makes rules of their texts.
-type compiler func(text string) (experiment.Rule, error)
+// checkEligible is compiler.check of a definition.
+func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error {
+	return s.compiler.check("eligible", d.Eligible, func() (string, error) {
+		stored, err := s.Experiment(ctx, d.Key)
+		return stored.Eligible, err
+	})
+}
 
-// checkRules returns an *experiment.InvalidError for rules that cannot be, and for
-// requirements that no unit can meet.
-func (c compiler) checkRules(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
-	if err := c.check("eligible", e.Eligible); err != nil {
-		return err
-	}
+// checkRequires returns an *experiment.InvalidError for requirements that no unit can meet.
+func checkRequires(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
 	if len(e.Requires) == 0 {
 		return nil
 	}
@@ -60,17 +61,4 @@ func (c compiler) checkRules(ctx context.Context, tx pgx.Tx, e experiment.Experi
 		return err
 	}
 	return e.CheckRequires(others, layers)
-}
-
-func (c compiler) check(field, text string) error {
-	if text == "" {
-		return nil
-	}
-	if c == nil {
-		return &experiment.InvalidError{Field: field, Reason: "this program has no rules"}
-	}
-	if _, err := c(text); err != nil {
-		return &experiment.InvalidError{Field: field, Reason: err.Error()}
-	}
-	return nil
 }

@@ -89,7 +89,15 @@ func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version i
 	if err := g.Validate(); err != nil {
 		return experiment.Segment{}, err
 	}
-	if err := t.s.compile.check("rule", g.Rule); err != nil {
+	storedRule := func() (rule string, err error) {
+		err = t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+			old, err := readSegment(ctx, c, g.Key)
+			rule = old.Rule
+			return err
+		})
+		return rule, err
+	}
+	if err := t.s.compiler.check("rule", g.Rule, storedRule); err != nil {
 		return experiment.Segment{}, err
 	}
 	definition, err := json.Marshal(segmentRecord{Description: g.Description, Rule: g.Rule})

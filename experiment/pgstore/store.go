@@ -36,6 +36,8 @@ type Options struct {
 
 	// Compile makes rules of their texts. Without it, no experiment can have any.
 	Compile func(text string) (experiment.Rule, error)
+	// LimitRule refuses a new rule that would cost too much. It may be nil.
+	LimitRule func(text string) error
 
 	CacheUnits int // units kept in memory; 0: 200,000
 	MaxQueue   int // units or events that may wait in each queue; 0: 20,000
@@ -59,13 +61,13 @@ func (o *Options) validate() error {
 
 // Store answers for units and keeps definitions. Requests are served while Run runs.
 type Store struct {
-	db      DB
-	listen  func(ctx context.Context) (*pgx.Conn, error)
-	now     func() time.Time
-	log     *slog.Logger
-	metrics *metrics
-	cache   cache
-	compile compiler
+	db       DB
+	listen   func(ctx context.Context) (*pgx.Conn, error)
+	now      func() time.Time
+	log      *slog.Logger
+	metrics  *metrics
+	cache    cache
+	compiler compiler
 
 	snapshot atomic.Pointer[experiment.Snapshot]
 	checked  atomic.Pointer[time.Time] // when snapshot was last known to be current
@@ -103,8 +105,12 @@ func New(o Options) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the cache of units: %w", err)
 	}
+	rules, err := newCompiler(o)
+	if err != nil {
+		return nil, fmt.Errorf("make the cache of rules: %w", err)
+	}
 	s := &Store{
-		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compile: o.Compile,
+		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: newSemaphore(), changing: newSemaphore(), importing: newSemaphore(), imports: make(chan struct{}, maxImports),
 		loads: make(chan struct{}, maxLoads), people: peopleFollower{db: o.DB, cache: units},
 	}

@@ -57,7 +57,7 @@ func (p Past) Targets(ctx context.Context, e experiment.Experiment) ([]experimen
 }
 
 func (p Past) readAsked(ctx context.Context, c *pgx.Conn, e experiment.Experiment) ([]targetRow, error) {
-	d := experiment.Definitions{Compile: p.s.compile}
+	d := experiment.Definitions{Compile: p.s.compiler.rule}
 	var err error
 	if d.Layers, err = readLayers(ctx, c); err != nil {
 		return nil, err

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+// realShop is the real service with a layer, as people use it: by HTTP, commands and SQL.
+type realShop struct {
+	apitest.Server
+
+	t    *testing.T
+	pool *pgxpool.Pool
+}
+
+func newRealShop(t *testing.T) realShop {
+	t.Helper()
+	pool := pgtest.New(t)
+	s := realShop{apitest.Serve(t, pool), t, pool}
+	s.send("POST /v1/layers", `{"key": "page", "unit_type": "user"}`, http.StatusCreated)
+	return s
+}
+
+// twoTreatments is a definition with more fields, which end with a comma.
+func twoTreatments(key, more string) string {
+	return `{"key": "` + key + `", "layer": "page", ` + more + `
+		"treatments": [{"key": "blue", "control": true, "weight": 1}, {"key": "green", "weight": 1}]}`
+}
+
+func (s realShop) send(route, body string, status int, want ...string) {
+	s.t.Helper()
+	method, path, _ := strings.Cut(route, " ")
+	req, err := http.NewRequestWithContext(s.t.Context(), method, s.URL+path, strings.NewReader(body))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Close = true
+	resp, err := (&http.Client{Transport: &http.Transport{}}).Do(req)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	got, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != status {
+		s.t.Errorf("%s = %d %.300s, %v, want %d", route, resp.StatusCode, got, err, status)
+	}
+	s.says(route, string(got), want)
+}
+
+// xpd runs a command, which must succeed, and returns all that it printed on one line.
+func (s realShop) xpd(command string, want ...string) string {
+	s.t.Helper()
+	var out strings.Builder
+	if err := run(s.t.Context(), append(strings.Fields(command), "--server", s.URL), streams{strings.NewReader(""), &out, &out}); err != nil {
+		s.t.Errorf("xpd %s: %v", command, err)
+	}
+	got := strings.Join(strings.Fields(out.String()), " ")
+	s.says("xpd "+command, got, want)
+	return got
+}
+
+func (s realShop) says(who, got string, want []string) {
+	s.t.Helper()
+	for _, text := range want {
+		if !strings.Contains(got, text) {
+			s.t.Errorf("%s lacks %q: %.1500s", who, text, got)
+		}
+	}
+}
+
+func (s realShop) sql(sql string) {
+	s.t.Helper()
+	if _, err := s.pool.Exec(s.t.Context(), sql); err != nil {
+		s.t.Fatal(err)
+	}
+}

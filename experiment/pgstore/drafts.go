@@ -1,0 +1,54 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Drafts deletes experiments that never ran.
+type Drafts struct{ Store *Store }
+
+const deleteDraftSQL = `
+WITH versions AS (DELETE FROM experiment_version WHERE experiment_id = $1 RETURNING change_id),
+	notes AS (DELETE FROM change_note WHERE change_id IN (SELECT change_id FROM versions)),
+	treatments AS (DELETE FROM treatment WHERE experiment_id = $1),
+	testers AS (DELETE FROM forced WHERE experiment_id = $1)
+DELETE FROM experiment WHERE id = $1`
+
+// Delete removes an experiment with its versions and testers. Its version must be the given one;
+// 0 stands for any. It returns an *experiment.InvalidError, experiment.ErrNotFound or
+// experiment.ErrConflict.
+func (d Drafts) Delete(ctx context.Context, key string, version int64) error {
+	var tried int32 // by an earlier try, whose answer was lost
+	err := d.Store.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		e, err := readVersion(ctx, tx, key, version)
+		if tried != 0 && (errors.Is(err, experiment.ErrNotFound) || err == nil && e.ID != tried) {
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		others, err := readExperiments(ctx, tx, "")
+		if err != nil {
+			return false, err
+		}
+		if err := e.CheckDelete(others); err != nil {
+			return false, err
+		}
+		tried = e.ID
+		_, err = tx.Exec(ctx, deleteDraftSQL, e.ID)
+		return false, err
+	})
+	if err != nil {
+		return fmt.Errorf("delete experiment %q: %w", key, err)
+	}
+	if note := experiment.NoteOf(ctx); !note.DryRun { // its history is gone with it
+		d.Store.log.InfoContext(ctx, "a draft was deleted", "experiment", key, "by", note.Author, "reason", note.Reason)
+	}
+	return nil
+}
