@@ -30,3 +30,30 @@ func ReportHistory(ctx context.Context, c *Client, experimentKey string, q conte
 	}
 	return fetch[content.History](ctx, c, call{method: http.MethodGet, path: path, slow: true})
 }
+
+// RebuildSums has the kept sums of an experiment's reports worked out anew.
+func RebuildSums(ctx context.Context, c *Client, experimentKey string) error {
+	return c.do(ctx, call{method: http.MethodDelete, path: "/v1/experiments/" + url.PathEscape(experimentKey) + "/report/sums"}, nil)
+}
+
+// Outliers lists the first thousand events that have too large a number.
+func Outliers(ctx context.Context, c *Client, q content.OutlierQuery) (content.Outliers, error) {
+	return fetch[content.Outliers](ctx, c, call{method: http.MethodGet, path: "/v1/outliers?" + q.Query().Encode(), slow: true})
+}
+
+// VoidOutliers takes back all such events for good. It returns those that it did, also with an error.
+func VoidOutliers(ctx context.Context, c *Client, q content.OutlierQuery) (content.Outliers, error) {
+	voided := content.Outliers{Events: []content.Outlier{}}
+	for {
+		found, err := Outliers(ctx, c, q)
+		for _, e := range found.Events {
+			if err := c.do(ctx, call{method: http.MethodDelete, path: "/v1/events/" + url.PathEscape(e.ID)}, nil); err != nil {
+				return voided, err
+			}
+			voided.Events = append(voided.Events, e)
+		}
+		if err != nil || !found.More {
+			return voided, err
+		}
+	}
+}

@@ -62,7 +62,8 @@ func (d *draft) ramp(bad problems, was []experiment.RampStep, zone *time.Locatio
 func (m metricDraft) metric(bad problems, field string) experiment.Metric {
 	out := experiment.Metric{
 		Key: m.Key, Kind: experiment.MetricKind(m.Kind), Event: m.Event, LowerIsBetter: m.LowerIsBetter, Guardrail: m.Role == roleGuardrail, Observed: m.Role == roleObserved,
-		Margin: bad.number(field+"margin", m.Margin) / 100, Per: m.Per, Quantile: bad.number(field+"quantile", m.Quantile),
+		SkipUnsigned: m.SkipUnsigned,
+		Margin:       bad.number(field+"margin", m.Margin) / 100, Per: m.Per, Quantile: bad.number(field+"quantile", m.Quantile),
 		CapQuantile: bad.number(field+"cap_quantile", m.CapQuantile), BaselineDays: int(bad.whole(field+"baseline_days", m.BaselineDays)),
 	}
 	if steps := splitList(m.Steps); len(steps) > 0 {

@@ -52,7 +52,7 @@ type stepDraft struct{ At, Share string }
 // metricDraft has as text what a metric has in several forms.
 type metricDraft struct {
 	Key, Kind, Event, Role, Margin                                           string
-	LowerIsBetter                                                            bool
+	LowerIsBetter, SkipUnsigned                                              bool
 	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
 	Where                                                                    string
 }
@@ -109,7 +109,7 @@ func armDraftOf(t experiment.Treatment) armDraft {
 
 func metricDraftOf(m experiment.Metric) metricDraft {
 	d := metricDraft{
-		Key: m.Key, Kind: string(m.Kind), Event: m.Event, Role: roleGoal, LowerIsBetter: m.LowerIsBetter, Per: m.Per,
+		Key: m.Key, Kind: string(m.Kind), Event: m.Event, Role: roleGoal, LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
 		Margin: numberText(math.Round(1e8*m.Margin) / 1e6), Quantile: numberText(m.Quantile), CapQuantile: numberText(m.CapQuantile), BaselineDays: numberText(float64(m.BaselineDays)),
 	}
 	switch {
@@ -158,7 +158,8 @@ func readDraft(q url.Values) draft {
 	rows(q, "metrics", "key", func(at string) {
 		d.Metrics = append(d.Metrics, metricDraft{
 			Key: get(at + "key"), Kind: get(at + "kind"), Event: get(at + "event"), Role: get(at + "role"), LowerIsBetter: q.Has(at + "lower_is_better"),
-			Margin: get(at + "margin"), Steps: get(at + "steps"), Per: get(at + "per"), FromHours: get(at + "window.from_hours"), ToHours: get(at + "window.to_hours"),
+			SkipUnsigned: q.Has(at + "skip_unsigned"),
+			Margin:       get(at + "margin"), Steps: get(at + "steps"), Per: get(at + "per"), FromHours: get(at + "window.from_hours"), ToHours: get(at + "window.to_hours"),
 			Quantile: get(at + "quantile"), BaselineDays: get(at + "baseline_days"), Cap: get(at + "cap"), CapQuantile: get(at + "cap_quantile"), Where: get(at + "where"),
 		})
 	})

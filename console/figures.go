@@ -49,6 +49,7 @@ func (c *console) figures(v *visit) error {
 	if err != nil {
 		return err
 	}
+	s = s.Shown()
 	page.Series, page.Charts = &s, charts(s)
 	table := s.Table(words.PlainAmount)
 	page.Head, page.Lines = table[0], table[1:]

@@ -102,7 +102,11 @@ func (p *historyPage) fill(h content.History, units string) {
 		p.Lines = append(p.Lines, []string{dateText(day.Date)})
 	}
 	p.countUnits(units)
-	for _, m := range h.Metrics {
+	shown, rest := h.ShownMetrics()
+	if rest != "" {
+		p.Notes = append(p.Notes, rest)
+	}
+	for _, m := range shown {
 		if m.Metric != p.Metric {
 			continue
 		}

@@ -83,7 +83,11 @@ func newResult(r content.Report, units string) *result {
 	out.countUnits(units)
 	for _, m := range r.Metrics {
 		out.Metrics = append(out.Metrics, newMetricView(r, m, m.Results, m.Currency, units))
-		for _, other := range m.Others {
+		shown, rest := m.ShownCurrencies()
+		if rest != "" {
+			out.Notes = append(out.Notes, rest)
+		}
+		for _, other := range shown {
 			out.Metrics = append(out.Metrics, newMetricView(r, m, other.Results, other.Currency, units))
 		}
 	}
@@ -266,6 +270,9 @@ func whatIs(m content.Metric, currency, unit string) string {
 		}
 		if d.Where != nil {
 			where = " with " + conditions(*d.Where)
+		}
+		if d.SkipUnsigned {
+			where += " (without unsigned pages)"
 		}
 		if w := d.Window; w != nil {
 			where += fmt.Sprintf(", %s to %s hours after they saw it", significant(w.FromHours, 4), significant(w.ToHours, 4))

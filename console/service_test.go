@@ -200,7 +200,7 @@ func wholeDefinition(key string) experiment.Definition {
 		Eligible: `country == "DE"`, Requires: []experiment.Requirement{{Experiment: "button", Treatments: []string{"blue", "green"}}}, MaxUnits: 99,
 		Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "whole", Coverage: &coverage}, FixedHorizon: true,
 		Metrics: []experiment.Metric{
-			{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, Guardrail: true, Margin: 0.02, Cap: &most},
+			{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: &most},
 			{
 				Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Observed: true, CapQuantile: 0.99, BaselineDays: 14,
 				Where: &experiment.Conditions{"device": experiment.StringValue("mobile")}, Window: &experiment.Window{FromHours: 24, ToHours: 48},

@@ -34,6 +34,7 @@ type Metric struct {
 	Window       *Window     `json:"window,omitempty"`        // only events in it
 	BaselineDays int         `json:"baseline_days,omitempty"` // take account of what units did in these days before their exposure
 	Quantile     float64     `json:"quantile,omitempty"`      // which one
+	SkipUnsigned bool        `json:"skip_unsigned,omitempty"` // leave out the events of SenderUnsignedPage
 }
 
 // Conditions are properties that an event must have, with these values.

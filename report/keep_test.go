@@ -63,7 +63,7 @@ func everyKeptMetric() []experiment.Metric {
 		{Key: "soon", Kind: experiment.MetricConversion, Event: "purchase", Window: &experiment.Window{ToHours: 1.5}}, // is not kept
 		{Key: "later", Kind: experiment.MetricSales, Event: "purchase", BaselineDays: 14, Window: &experiment.Window{FromHours: 1, ToHours: 30}},
 		{Key: "back", Kind: experiment.MetricRetention, Event: "visit", Window: &experiment.Window{FromHours: 12, ToHours: 36}},
-		{Key: "capped", Kind: experiment.MetricSales, Event: "purchase", CapQuantile: 0.9},
+		{Key: "capped", Kind: experiment.MetricSales, Event: "purchase", CapQuantile: 0.9, SkipUnsigned: true},
 		{Key: "rounds_per_visit", Kind: experiment.MetricCount, Event: "rounds", Per: "visit", Guardrail: true, Margin: 0.1},
 		{Key: "median", Kind: experiment.MetricQuantile, Event: "rounds", Quantile: 0.5}, // is not kept
 	}
@@ -186,6 +186,7 @@ func (l *life) act(t *testing.T, id string, at time.Time) {
 	if l.random.IntN(3) == 0 {
 		e.Properties = map[string]experiment.Value{"page": experiment.IntValue(l.random.Int64N(4))}
 	}
+	e.Sender = experiment.Sender(1 + key[0]%3)
 	l.events = append(l.events, e.ID)
 	if _, err := l.ImportEvents(t.Context(), []experiment.Event{e}); err != nil {
 		t.Fatal(err)

@@ -108,11 +108,6 @@ func (r *Reporter) withRun(ctx context.Context, key string) (experiment.Experime
 
 // fill reads the figures, from kept sums or from the events, and judges them.
 func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Settings, out *Report) error {
-	if by.Afresh {
-		if err := kept.Rebuild(ctx, r.o.Writer, e.Run.ID); err != nil {
-			return err
-		}
-	}
 	var lost []stats.Number
 	err := r.read(ctx, func(ctx context.Context, v eventsql.View) error {
 		weights, err := v.Weights(ctx, e.ID)

@@ -257,8 +257,8 @@ func TestReport_problems(t *testing.T) {
 		got.Results[0].Value.Value != 50 || got.Results[1].Value.Value != 0 || got.Others[0].Results[1].Value.Value != 50 {
 		t.Errorf("sales in two currencies = %+v, want figures for each", got)
 	}
-	if got := r.Metrics[1].Problem; !strings.Contains(got, "too large") {
-		t.Errorf("problem of rounds = %q", got)
+	if got := r.Metrics[1]; got.LeftOut.OutOfRange != 1 || got.Results[0].Value.Value != 0 || got.Results[1].Value.Value != 0.5 {
+		t.Errorf("rounds = %+v, want results without the absurd value", got)
 	}
 	if got := r.Metrics[2]; got.Problem != "" || got.Results[1].Converted != 1 {
 		t.Errorf("the other metric = %+v, want results", got)

@@ -8,11 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgerrcode"
-	"github.com/jackc/pgx/v5/pgconn"
-
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
@@ -47,11 +46,6 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 		}
 		return account{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
 	})
-	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == pgerrcode.NumericValueOutOfRange {
-		return content.Series{}, &experiment.InvalidError{
-			Field: "from", Reason: "some purchases are too large to be added up: ask for other days, or take them back with DELETE /v1/events/{id}",
-		}
-	}
 	if err != nil {
 		return content.Series{}, fmt.Errorf("make a series: %w", err)
 	}
@@ -92,6 +86,7 @@ func (a account) fill(ctx context.Context, out *content.Series) (err error) {
 	if out.Problems, err = a.missing(ctx, visits); err != nil {
 		return err
 	}
+	out.Problems = append(out.Problems, tooLarge(orders)...)
 	gone, err := a.scope.MovedMonths(ctx, begins[0], begins[len(begins)-1])
 	if gone != "" {
 		out.Problems = append(out.Problems, "events of "+gone+" were moved out of the database, and count nowhere")
@@ -188,4 +183,23 @@ func (a account) missing(ctx context.Context, rows []eventsql.VisitsRow) ([]stri
 		}
 	}
 	return slices.Compact(out), nil
+}
+
+// tooLarge names purchases that are left out, and sums that are cut off.
+func tooLarge(rows []eventsql.OrdersRow) (problems []string) {
+	var purchases int64
+	cut := false
+	for _, r := range rows {
+		if !r.Every {
+			purchases += r.OutOfRange
+			cut = cut || max(r.ItemsTotal, r.Discounts, r.Sales, -r.ItemsTotal, -r.Discounts, -r.Sales) == analysis.MaxSum
+		}
+	}
+	if purchases > 0 {
+		problems = append(problems, "the figures leave out "+words.Counted(purchases, "purchase")+" with absurd amounts: "+content.OutlierAdvice)
+	}
+	if cut {
+		problems = append(problems, "some sums are too large to be told, and are cut off: find the purchases with xpd outliers --amount")
+	}
+	return problems
 }

@@ -203,8 +203,15 @@ func TestSeries_problems(t *testing.T) {
 	if len(got.Points) != 30 || units != 1 {
 		t.Errorf("%d days with %d units, want 30 with 1: an event that was taken back is none", len(got.Points), units)
 	}
-	f.record(t, purchase("ann", at, math.MaxInt64, "EUR"), purchase("ann", at, math.MaxInt64, "EUR"))
-	refused(content.SeriesQuery{}, "from", "too large")
+	if _, err := f.pool.Exec(t.Context(), `
+INSERT INTO event (id, unit_key, occurred_at, received_at, type, currency, items_total)
+SELECT gen_random_uuid(), gen_random_uuid(), $1, $1, 'purchase', 'EUR', $2 FROM generate_series(0, $3::integer)`,
+		at, experiment.MaxAmount, math.MaxInt64/experiment.MaxAmount); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := f.Series(t.Context(), content.SeriesQuery{}); err != nil || !strings.Contains(strings.Join(got.Problems, ""), "cut off") {
+		t.Errorf("more sales than an int64 holds: %q, %v", got.Problems, err)
+	}
 }
 
 // shopDays is what expected.json says of days, at one moment.

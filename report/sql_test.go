@@ -86,7 +86,7 @@ func (s sqlStory) keep(file string) {
 func shapes() []experiment.Metric {
 	mobile := &experiment.Conditions{"device": experiment.StringValue("mobile")}
 	return []experiment.Metric{
-		{Key: "conversion", Kind: experiment.MetricConversion, Event: "visit", Where: mobile},
+		{Key: "conversion", Kind: experiment.MetricConversion, Event: "visit", Where: mobile, SkipUnsigned: true},
 		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"},
 		{Key: "discounts_per_order", Kind: experiment.MetricDiscounts, Event: "purchase", Per: "purchase", Cap: new(900.0)},
 		{Key: "sales_per_visit", Kind: experiment.MetricSales, Event: "purchase", Per: "visit"},
@@ -117,6 +117,8 @@ func (s sqlStory) fromEvents() {
 	s.log.golden(s.t, "series")
 	s.must(s.reporter.Power(ctx, content.PowerQuery{Experiment: "button", Lift: 0.1, Rate: new(0.1)}))
 	s.log.golden(s.t, "power")
+	s.must(s.reporter.Outliers(ctx, content.OutlierQuery{}))
+	s.log.golden(s.t, "outliers")
 }
 
 func (s sqlStory) fromKeptSums() {
@@ -126,7 +128,8 @@ func (s sqlStory) fromKeptSums() {
 		return now
 	}})
 	s.must(nil, err)
-	s.must(slow.ReportWith(ctx, "button", report.Settings{Afresh: true}))
+	s.must(nil, slow.RebuildSums(ctx, "button"))
+	s.must(slow.Report(ctx, "button"))
 	s.keep("keeper")
 	for _, m := range shapes() {
 		s.e.Metrics = []experiment.Metric{m}

@@ -52,12 +52,12 @@ func (*sqlLog) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) 
 func (l *sqlLog) forget() { l.sent = nil }
 
 var (
-	salted    = regexp.MustCompile(`sha256\('\\x\w+'`)
-	plainName = regexp.MustCompile(`^[a-z_]+$`)
-	quoted    = regexp.MustCompile(`'[^']*'`)
-	keyword   = regexp.MustCompile(`\b(SELECT|FROM|WHERE|AND|JOIN|UPDATE|INSERT|AS)\b`)
-	clause    = regexp.MustCompile(`^(\)|(SELECT|FROM|WHERE|GROUP|ORDER|WINDOW|UNION|WITH|INSERT|UPDATE|DELETE|RETURNING|ON|JOIN|LEFT|CROSS|SET|ANALYZE)\b)`)
-	verb      = regexp.MustCompile(`%[a-z]`)
+	salted      = regexp.MustCompile(`sha256\('\\x\w+'`)
+	plainName   = regexp.MustCompile(`^[a-z_]+$`)
+	quoted      = regexp.MustCompile(`'[^']*'`)
+	keyword     = regexp.MustCompile(`\b(SELECT|FROM|WHERE|AND|JOIN|UPDATE|INSERT|AS)\b`)
+	clause      = regexp.MustCompile(`^(\)|(SELECT|FROM|WHERE|GROUP|ORDER|WINDOW|UNION|WITH|INSERT|UPDATE|DELETE|RETURNING|ON|JOIN|LEFT|CROSS|SET|ANALYZE)\b)`)
+	placeholder = regexp.MustCompile(`%(\[\d])?[a-z]|@`)
 )
 
 // golden compares what was sent since the last call with a file.
@@ -162,7 +162,7 @@ func piecesOfSQL(t *testing.T, file string) (pieces []string) {
 			return pieces
 		}
 		if kind == token.STRING && keyword.MatchString(literal) {
-			pieces = append(pieces, verb.Split(oneLine(literal[1:len(literal)-1]), -1)...)
+			pieces = append(pieces, placeholder.Split(oneLine(literal[1:len(literal)-1]), -1)...)
 		}
 	}
 }

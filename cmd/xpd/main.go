@@ -38,6 +38,7 @@ type cli struct {
 	Archive       archiveCmd       `cmd:"" help:"Move old events out of the database into files, month by month."`
 	Report        reportCmd        `cmd:"" help:"Print which treatment of an experiment won."`
 	Series        seriesCmd        `cmd:"" help:"Print sessions, orders and sales by day, week or month."`
+	Outliers      outliersCmd      `cmd:"" help:"List events with absurd amounts or values, and take them back."`
 	Holdout       holdoutCmd       `cmd:"" help:"Print what all experiments have brought together."`
 	Power         powerCmd         `cmd:"" help:"Say how long an experiment must run, or which effect it can show."`
 	Experiment    experimentCmd    `cmd:"" help:"Show experiments, and start, pause, stop and switch them off."`

@@ -22,7 +22,7 @@ type reportCmd struct {
 	By          string        `help:"Tell units apart by this property of their events, such as device."`
 	Days        int           `help:"Show apart what units did on each of so many days after their exposure: does an effect last?"`
 	AsOf        *time.Time    `placeholder:"2026-03-13T00:00:00Z" help:"Count only what had been received by then."`
-	Afresh      bool          `help:"Read all events again, also where sums of them are kept."`
+	Afresh      bool          `help:"Read all events again, and have the sums that are kept of them worked out anew."`
 
 	History bool     `help:"Show how the results came about, day by day."`
 	TZ      string   `name:"tz" placeholder:"ZONE" help:"With --history: time zone of the days, such as Europe/Berlin (default: UTC)."`
@@ -55,6 +55,13 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 			return way.Explain(err)
 		}
 		return c.printHistory(s, found)
+	}
+	if c.Afresh {
+		err := client.RebuildSums(ctx, service, c.Experiment)
+		// An older node has no such route, and does it with the report.
+		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {
+			return way.Explain(err)
+		}
 	}
 	found, err := service.ReportWith(ctx, c.Experiment, settings)
 	if err != nil {

@@ -54,6 +54,9 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	if c.JSON {
 		return printJSON(s.out, found)
 	}
+	if !c.CSV {
+		found = found.Shown()
+	}
 	for _, problem := range found.Problems {
 		fmt.Fprintln(s.err, "warning:", problem)
 	}

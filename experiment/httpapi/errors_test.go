@@ -118,7 +118,7 @@ func TestErrors(t *testing.T) {
 		{"an unknown field in a patch", "PATCH", "/v1/experiments/button", `{"colour":1}`, nil, 400, "unknown-field", "colour"},
 		{"a patch of an old version", "PATCH", "/v1/experiments/button", `{"slots":[]}`, []string{"If-Match", `"1"`}, 412, "stale-etag", ""},
 		{"no such route", "GET", "/v2/experiments", "", nil, 404, "no-route", ""},
-		{"no such method", "DELETE", "/v1/experiments/button", "", nil, 405, "method-not-allowed", ""},
+		{"no such method", "POST", "/v1/experiments/button", "", nil, 405, "method-not-allowed", ""},
 	}
 	for _, tt := range tests {
 		got := a.send(t, tt.method, tt.path, tt.body, tt.header...)
@@ -138,9 +138,9 @@ func TestErrors(t *testing.T) {
 
 func TestMethodNotAllowed_saysWhatIs(t *testing.T) {
 	t.Parallel()
-	got := newAPI(t).send(t, "DELETE", "/v1/experiments/button", "")
-	if allow := got.Header.Get("Allow"); allow != "GET, HEAD, PATCH, PUT" {
-		t.Errorf("Allow = %q, want GET, HEAD, PATCH, PUT", allow)
+	got := newAPI(t).send(t, "POST", "/v1/experiments/button", "")
+	if allow := got.Header.Get("Allow"); allow != "DELETE, GET, HEAD, PATCH, PUT" {
+		t.Errorf("Allow = %q, want DELETE, GET, HEAD, PATCH, PUT", allow)
 	}
 }
 

@@ -388,7 +388,7 @@ func TestMetrics(t *testing.T) {
 	a.send(t, "GET", "/v1/units/user/somebody", "")
 	a.send(t, "GET", "/nowhere/"+strconv.Itoa(12345), "")
 	a.send(t, "BREW", "/v1/layers", "")
-	a.send(t, "DELETE", "/v1/experiments/button", "")
+	a.send(t, "DELETE", "/v1/layers/page", "")
 	a.send(t, "DELETE", "/v1/extra/x", "")
 	a.send(t, "GET", "/v1/extra/x", "")
 	text := a.must(t, 200, "GET", "/metrics", "").body

@@ -33,7 +33,7 @@ func everything() client.Definition {
 		Ramp:     []experiment.RampStep{{At: clock(), Slots: 100}},
 		Eligible: "premium", Requires: []experiment.Requirement{{Experiment: "same", Treatments: []string{"b"}}},
 		Metrics: []client.Metric{
-			{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, Guardrail: true, Margin: 0.02, Cap: new(5000.5)},
+			{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: new(5000.5)},
 			{
 				Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Observed: true, CapQuantile: 0.99, BaselineDays: 14,
 				Where: &experiment.Conditions{"device": experiment.StringValue("mobile")}, Window: &experiment.Window{FromHours: 24, ToHours: 48},

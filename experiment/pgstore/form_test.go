@@ -25,7 +25,7 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 	d := half("button", "page", 0, 5000)
 	d.Metrics = []experiment.Metric{
 		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Cap: new(99.5)},
-		{Key: "returned", Kind: experiment.MetricConversion, Event: "returned", LowerIsBetter: true},
+		{Key: "returned", Kind: experiment.MetricConversion, Event: "returned", LowerIsBetter: true, SkipUnsigned: true},
 		{Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Cap: new(60.0)},
 	}
 	d.Owner = "Checkout"
@@ -56,7 +56,7 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 	before(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}, {"key": "minutes", "kind": "mean", "event": "play"}]}`)
 	metrics(d.Metrics[1], experiment.Metric{Key: "minutes", Kind: experiment.MetricMean, Event: "play"})
 	before(strings.Replace(begin, "{", `{"form": 4, "fixed_horizon": true, `, 1) + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
-	metrics(experiment.Metric{Key: "returned", Kind: experiment.MetricConversion, Event: "returned"})
+	metrics(experiment.Metric{Key: "returned", Kind: experiment.MetricConversion, Event: "returned", SkipUnsigned: true})
 
 	// What a node that knows the fields leaves out is gone.
 	d.Metrics = []experiment.Metric{{Key: "returned", Kind: experiment.MetricConversion, Event: "returned"}}

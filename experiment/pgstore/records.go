@@ -12,7 +12,7 @@ import (
 // recordForm grows by one with every field that definitionRecord gets. While an upgrade goes
 // from node to node, those of an earlier version write definitions without the fields that
 // they do not know; inherit puts them back.
-const recordForm = 5
+const recordForm = 6
 
 // definitionRecord is how a definition is stored. It is apart from the domain types, so
 // that a rename there cannot change what is stored.
@@ -85,6 +85,7 @@ type metricRecord struct {
 	Window       *experiment.Window     `json:"window,omitempty"`
 	BaselineDays int                    `json:"baseline_days,omitempty"`
 	Quantile     float64                `json:"quantile,omitempty"`
+	SkipUnsigned bool                   `json:"skip_unsigned,omitempty"` // from form 6 on
 }
 
 // inherit takes the fields that the writer of r did not know from the last definition of the
@@ -93,24 +94,33 @@ func (r *definitionRecord) inherit(fuller definitionRecord) {
 	if r.Form < 5 {
 		r.Owner = fuller.Owner
 	}
-	if r.Form >= 4 {
-		return
+	if r.Form < 4 {
+		r.FixedHorizon = fuller.FixedHorizon
 	}
-	r.FixedHorizon = fuller.FixedHorizon
 	for i, m := range r.Metrics {
 		for _, old := range fuller.Metrics {
-			if old.Key != m.Key || old.Kind != m.Kind || old.Event != m.Event {
-				continue
+			if old.Key == m.Key && old.Kind == m.Kind && old.Event == m.Event {
+				r.Metrics[i] = m.inherit(r.Form, old)
 			}
-			if r.Form >= 2 {
-				old.LowerIsBetter, old.Cap = m.LowerIsBetter, m.Cap
-			}
-			if r.Form >= 3 {
-				old.Guardrail = m.Guardrail
-			}
-			r.Metrics[i] = old
 		}
 	}
+}
+
+// inherit returns m, which was written in a form, with the fields of old that came later.
+func (m metricRecord) inherit(form int, old metricRecord) metricRecord {
+	if form < 6 {
+		m.SkipUnsigned = old.SkipUnsigned
+	}
+	if form >= 4 {
+		return m
+	}
+	if form >= 2 {
+		old.LowerIsBetter, old.Cap = m.LowerIsBetter, m.Cap
+	}
+	if form >= 3 {
+		old.Guardrail = m.Guardrail
+	}
+	return old
 }
 
 // targets reports whether r asks for what nodes of form 2 do not know, which would give people

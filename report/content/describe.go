@@ -29,6 +29,9 @@ func (m Metric) describe() string {
 	text += kind.From + m.Event
 	if d != nil {
 		text += conditionsText(d.Where) + windowText(*d)
+		if d.SkipUnsigned {
+			text += ", without unsigned pages"
+		}
 	}
 	return text
 }

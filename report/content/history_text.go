@@ -50,9 +50,11 @@ func (h History) WriteText(w io.Writer) error {
 		fmt.Fprintln(table)
 	}
 	_ = table.Flush() // a Builder takes all
-	for _, m := range h.Metrics {
+	shown, rest := h.ShownMetrics()
+	for _, m := range shown {
 		m.write(&b)
 	}
+	writeParagraph(&b, "", rest)
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -12,8 +12,9 @@ import (
 
 // Report is what an experiment's current run has shown at one moment.
 type Report struct {
-	Answer      string           `json:"answer"`           // which treatment won, in plain words
-	Winner      string           `json:"winner,omitempty"` // its key, once the run is over and if one did
+	Answer      string           `json:"answer"`             // which treatment won, in plain words
+	Winner      string           `json:"winner,omitempty"`   // its key, once the run is over and if one did
+	Warnings    []string         `json:"warnings,omitempty"` // about the events that the answer rests on
 	Experiment  string           `json:"experiment"`
 	Domain      string           `json:"domain,omitempty"` // whose holdout is compared, in the place of an experiment
 	State       experiment.State `json:"state"`
@@ -125,6 +126,7 @@ type Metric struct {
 	Results  []Result      `json:"results"`
 	Others   []InCurrency  `json:"other_currencies,omitempty"`
 	LeftOut  LeftOutEvents `json:"left_out"`
+	Unsigned *Unsigned     `json:"unsigned,omitempty"`
 
 	Factors []FactorEffect `json:"factors,omitempty"` // of a factorial experiment
 }
@@ -146,9 +148,16 @@ type LevelContrast struct {
 
 // InCurrency are the results of sales in one more currency. Currencies are never added up.
 type InCurrency struct {
-	Currency string   `json:"currency"`
-	Cap      *float64 `json:"cap,omitempty"`
-	Results  []Result `json:"results"`
+	Currency string    `json:"currency"`
+	Cap      *float64  `json:"cap,omitempty"`
+	Results  []Result  `json:"results"`
+	Unsigned *Unsigned `json:"unsigned,omitempty"`
+}
+
+// Unsigned is how much of a metric comes from pages without a signed unit, which anybody can speak for.
+type Unsigned struct {
+	Share  float64 `json:"share"`            // of what it adds up, regardless of sign; else of its events, or of a funnel's units
+	Amount int64   `json:"amount,omitempty"` // of money, in minor units: purchases plus refunds
 }
 
 // LeftOutEvents counts the events of exposed units that a metric does not use.
@@ -159,6 +168,7 @@ type LeftOutEvents struct {
 	Corrected      int64 `json:"corrected"`     // totals of orders that have a later one
 	Cancelled      int64 `json:"cancelled"`     // orders that came to nothing
 	WithoutOrder   int64 `json:"without_order"` // refunds of orders that nobody reported
+	OutOfRange     int64 `json:"out_of_range"`  // with a number above experiment.MaxAmount or MaxValue
 	OpenWindow     int64 `json:"open_window"`   // units, not events: they may yet act within the metric's window
 }
 

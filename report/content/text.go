@@ -21,6 +21,9 @@ func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", cmp.Or(r.Experiment, "all experiments in "+r.Domain))
 	writeParagraph(&b, "", r.Answer)
+	for _, warning := range r.Warnings {
+		writeParagraph(&b, "", warning)
+	}
 	for _, m := range r.Metrics {
 		if m.Answer != "" {
 			writeParagraph(&b, "  ", m.Metric+": "+m.Answer)
@@ -133,11 +136,13 @@ func (m Metric) write(b *strings.Builder, by Method, confidence float64) {
 	}
 	m.writeResults(b, m.Results, by, confidence)
 	m.writeFactors(b)
-	for _, other := range m.Others {
+	shown, rest := m.ShownCurrencies()
+	for _, other := range shown {
 		fmt.Fprintf(b, "  the same in %s\n", other.Currency)
 		m.Currency, m.Cap = other.Currency, other.Cap
 		m.writeResults(b, other.Results, by, confidence)
 	}
+	writeParagraph(b, "  ", rest)
 }
 
 func (m Metric) writeResults(b *strings.Builder, results []Result, by Method, confidence float64) {

@@ -15,12 +15,12 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// chronicler is a Reporter that knows how results came about.
-type chronicler interface {
+// historyReporter is a Reporter that knows how results came about.
+type historyReporter interface {
 	History(ctx context.Context, experimentKey string, q content.HistoryQuery) (content.History, error)
 }
 
-func historyRoute(r chi.Router, c chronicler, guard *access.Guard, logger *slog.Logger) {
+func historyRoute(r chi.Router, c historyReporter, guard *access.Guard, logger *slog.Logger) {
 	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/experiments/{key}/report/history", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		key, err := httpapi.KeyParam(req)
 		if err != nil {

@@ -14,12 +14,12 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// summer is a Reporter that knows what all experiments brought together.
-type summer interface {
+// holdoutReporter is a Reporter that knows what all experiments brought together.
+type holdoutReporter interface {
 	Holdout(ctx context.Context, q content.HoldoutQuery) (report.Report, error)
 }
 
-func holdoutRoute(r chi.Router, s summer, guard *access.Guard, logger *slog.Logger) {
+func holdoutRoute(r chi.Router, s holdoutReporter, guard *access.Guard, logger *slog.Logger) {
 	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/domains/{key}/report", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		key, err := httpapi.KeyParam(req)
 		if err != nil {

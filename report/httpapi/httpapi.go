@@ -39,14 +39,17 @@ const timeout = report.DefaultTimeout + 10*time.Second
 // Routes returns the routes of reports and, if reporter has them, of histories, series, holdouts and plans, for the Extra of experiment/httpapi.Options.
 func Routes(reporter Reporter, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
 	return func(r chi.Router) {
-		if h, ok := reporter.(historian); ok {
+		if h, ok := reporter.(seriesReporter); ok {
 			seriesRoute(r, h, guard, logger)
 		}
-		if c, ok := reporter.(chronicler); ok {
+		if c, ok := reporter.(historyReporter); ok {
 			historyRoute(r, c, guard, logger)
 		}
-		if s, ok := reporter.(summer); ok {
+		if s, ok := reporter.(holdoutReporter); ok {
 			holdoutRoute(r, s, guard, logger)
+		}
+		if m, ok := reporter.(maintainer); ok {
+			upkeepRoutes(r, m, guard, logger)
 		}
 		if p, ok := reporter.(planner); ok {
 			powerRoute(r, p, guard, logger)

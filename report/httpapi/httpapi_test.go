@@ -47,6 +47,12 @@ func (r reports) Holdout(ctx context.Context, q content.HoldoutQuery) (report.Re
 	return r.Report(ctx, q.Domain)
 }
 
+func (reports) RebuildSums(context.Context, string) error { return nil }
+
+func (reports) Outliers(context.Context, content.OutlierQuery) (content.Outliers, error) {
+	return content.Outliers{Events: []content.Outlier{{Value: new(1.5), ItemsTotal: new(int64), Discounts: new(int64), Currency: "EUR"}}}, nil
+}
+
 // Series returns one that has everything, whatever it is asked for.
 func (r reports) Series(_ context.Context, q content.SeriesQuery) (content.Series, error) {
 	if q.TimeZone == "Mars" {
@@ -111,7 +117,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	t.Helper()
 	effect := stats.Effect{Estimate: stats.Number{Value: 1, Defined: true}, Interval: stats.Interval{High: 2, Defined: true}}
 	full := report.Report{
-		Answer: "blue won", Winner: "blue", Experiment: "button", Domain: "everyone", State: experiment.StateRunning, StartedAt: time.Unix(1, 0), GeneratedAt: time.Unix(2, 0),
+		Answer: "blue won", Warnings: []string{"w"}, Winner: "blue", Experiment: "button", Domain: "everyone", State: experiment.StateRunning, StartedAt: time.Unix(1, 0), GeneratedAt: time.Unix(2, 0),
 		StoppedAt:  new(time.Unix(3, 0)),
 		Treatments: []report.Treatment{{Treatment: "blue"}},
 		Edits:      []report.Edit{{Version: 2, At: time.Unix(2, 0), Author: "anna", Field: "slots", Why: "w", Accepted: true}},
@@ -121,8 +127,8 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Watched: &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
 	}}}
 	full.Metrics = []report.Metric{{
-		Metric: "m", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, DefinedAs: &experiment.Metric{},
-		Others: []report.InCurrency{{Currency: "JPY", Cap: new(1.5), Results: results}},
+		Metric: "m", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
+		Others: []report.InCurrency{{Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, Currency: "JPY", Cap: new(1.5), Results: results}},
 		Factors: []report.FactorEffect{{Factors: []string{"size"}, Contrasts: []report.LevelContrast{{
 			Levels: []experiment.Value{experiment.StringValue("l")}, Difference: effect,
 		}}}},
@@ -173,6 +179,8 @@ func TestOpenAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	answers := map[string]string{"/v1/experiments/{key}/report": "Report", "/v1/experiments/{key}/report/history": "ReportHistory", "/v1/domains/{key}/report": "Report", "/v1/series": "Series", "/v1/power": "Power"}
+	answers["/v1/outliers"] = "Outliers"
+	delete(doc.Paths, "/v1/experiments/{key}/report/sums") // answers without a body
 	if !maps.EqualFunc(answers, doc.Paths, func(string, any) bool { return true }) {
 		t.Errorf("paths = %v, want those of reports, series and power", slices.Collect(maps.Keys(doc.Paths)))
 	}

@@ -19,12 +19,12 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// historian is a Reporter that knows figures over time.
-type historian interface {
+// seriesReporter is a Reporter that knows figures over time.
+type seriesReporter interface {
 	Series(ctx context.Context, q content.SeriesQuery) (content.Series, error)
 }
 
-func seriesRoute(r chi.Router, h historian, guard *access.Guard, logger *slog.Logger) {
+func seriesRoute(r chi.Router, h seriesReporter, guard *access.Guard, logger *slog.Logger) {
 	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/series", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		q, err := content.ParseSeriesQuery(req.URL.Query())
 		if err != nil {

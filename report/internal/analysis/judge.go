@@ -39,6 +39,7 @@ func Judge(r *content.Report, e experiment.Experiment, lost []stats.Number) (err
 		}
 	}
 	judgeSegments(r)
+	r.Warnings = content.Warn(*r)
 	r.Answer, r.Winner = content.Decide(*r)
 	if e.AA {
 		r.Answer, r.Winner = sameAnswer(*r), ""

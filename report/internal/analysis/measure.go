@@ -111,13 +111,32 @@ func fill(out *content.Metric, by method, m experiment.Metric, rows []SumsRow, c
 		if err != nil {
 			return err
 		}
+		unsigned := unsignedIn(currency, rows)
 		if i == 0 {
-			out.Currency, out.Results, out.Cap = currency, results, caps.of(currency)
+			out.Currency, out.Results, out.Cap, out.Unsigned = currency, results, caps.of(currency), unsigned
 		} else {
-			out.Others = append(out.Others, content.InCurrency{Currency: currency, Cap: caps.of(currency), Results: results})
+			out.Others = append(out.Others, content.InCurrency{Currency: currency, Cap: caps.of(currency), Results: results, Unsigned: unsigned})
 		}
 	}
 	return nil
+}
+
+// unsignedIn returns nil if nothing came from unsigned pages. Without a currency all rows count.
+func unsignedIn(currency string, rows []SumsRow) *content.Unsigned {
+	var unsigned, all float64
+	for _, r := range rows {
+		if currency == "" || r.CurrencyCode() == currency {
+			unsigned, all = unsigned+r.Unsigned, all+r.Volume
+		}
+	}
+	if unsigned == 0 {
+		return nil
+	}
+	out := &content.Unsigned{Share: unsigned / all}
+	if currency != "" {
+		out.Amount = int64(min(unsigned, MaxSum))
+	}
+	return out
 }
 
 // matureArms leaves out units whose window is still open, and returns how many those are.
@@ -140,6 +159,7 @@ func eventsLeftOut(kind experiment.MetricTraits, rows []SumsRow) (out content.Le
 		out.Corrected += r.Corrected
 		out.Cancelled += r.Cancelled
 		out.WithoutOrder += r.WithoutOrder
+		out.OutOfRange += r.OutOfRange
 		if kind.NeedsValue {
 			out.WithoutValue += r.WithoutValue
 		}

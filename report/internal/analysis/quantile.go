@@ -15,6 +15,11 @@ import (
 // quantile are those of as many events as would have the same error if each had its own unit
 // (Deng, Knoblich and Lu 2018, KDD, section 4).
 func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []arm, out content.Metric) (content.Metric, error) {
+	rows, err := s.Sums(ctx, m, nil)
+	if err != nil {
+		return out, err
+	}
+	out.LeftOut.OutOfRange, out.Unsigned = eventsLeftOut(m.Kind.Traits(), rows).OutOfRange, unsignedIn("", rows)
 	found := make(map[int16]sums, len(arms))
 	values := int64(0)
 	for _, a := range arms {
@@ -26,7 +31,6 @@ func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []
 		found[a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: capable}
 	}
 	if values == 0 {
-		var err error
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
 			return out, err
 		}

@@ -45,6 +45,9 @@ type metricSource interface {
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
 }
 
+// MaxSum is where sums of money that are told as int64 end.
+const MaxSum = 9_000_000_000_000_000_000
+
 // SumsRow is what the units of one treatment did, by one metric and in one currency, or up to
 // one step of a funnel. The sums are exact, and may be larger than any float64. An empty one is 0.
 type SumsRow struct {
@@ -69,6 +72,10 @@ type SumsRow struct {
 	Corrected      int64
 	Cancelled      int64
 	WithoutOrder   int64
+	OutOfRange     int64
+
+	// How much counts, regardless of sign, and how much of that came from unsigned pages.
+	Volume, Unsigned float64
 }
 
 // CurrencyCode is empty for what is no money.
@@ -81,7 +88,7 @@ func (r SumsRow) CurrencyCode() string {
 
 // Found reports whether there was any event that the metric asks for.
 func (r SumsRow) Found() bool {
-	return r.Counted+r.BeforeExposure+r.AfterStop+r.Corrected+r.WithoutOrder > 0
+	return r.Counted+r.BeforeExposure+r.AfterStop+r.Corrected+r.WithoutOrder+r.OutOfRange > 0
 }
 
 // sums returns false if they are too large for float64. The second amounts come from other.

@@ -28,11 +28,15 @@ const (
 	// inPartSQL keeps to a part, whose first block is $1, and the one of the next $2.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
+	// propertiesSQL adds which kind of page sent an event (experiment.Sender), under a name that no
+	// property can have: so files, checksums and the programs of earlier releases keep their form.
+	propertiesSQL = `CASE WHEN e.sender > 1 THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END`
+
 	// factsSQL are the columns of months.Row but for the id and the unit, which come first.
 	factsSQL = `e.type,
 		to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
 		coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-		coalesce(e.order_id, ''), coalesce(e.properties::text, ''), e.unit_key::text`
+		coalesce(e.order_id, ''), coalesce(` + propertiesSQL + `::text, ''), e.unit_key::text`
 
 	// hashSQL is the checksum that months.Of has.
 	hashSQL = `('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, ` + factsSQL + `], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint`
@@ -200,9 +204,10 @@ ON CONFLICT DO NOTHING`
 
 	restoreEventsSQL = `
 WITH back AS (
-	INSERT INTO event AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, unit_key)
+	INSERT INTO event AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
 	SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
-		nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''), nullif(r ->> 11, '')::jsonb, (r ->> 12)::uuid ` + cameSQL + `
+		nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
+		nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid ` + cameSQL + `
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
 	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash

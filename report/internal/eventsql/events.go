@@ -17,6 +17,8 @@ type choice struct {
 	ends    bool
 	early   string        // fate of what comes before from
 	settled time.Duration // after the exposure: until then a unit is left out
+
+	skipUnsigned bool
 }
 
 // enters is when something that happened at a time became a part of the result.
@@ -29,7 +31,7 @@ func (c choice) enters(q *Query, at string) string {
 
 // chosen returns what m counts.
 func (s Scope) chosen(m experiment.Metric) choice {
-	c := choice{event: m.Event, where: m.Where, from: -s.tolerance, early: "before"}
+	c := choice{event: m.Event, where: m.Where, from: -s.tolerance, early: "before", skipUnsigned: m.SkipUnsigned}
 	if w := m.Window; analysis.WaitsForWindow(m) {
 		c.to, c.ends = analysis.Hours(w.ToHours), true
 		if !s.Open {
@@ -55,13 +57,17 @@ func exposedEventsSQL(q *Query, s Scope, c choice, columns string) string {
 	}
 	sql := `
 		SELECT a.unit_key, a.treatment, ` + exposedSQL + ` AS exposed, ` + exposedSQL + ` + ` + q.Arg(c.from, "interval") + ` AS since,
-			` + till + ` AS till, e.occurred_at, e.occurred_at > coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity') AS late` + columns + `
+			` + till + ` AS till, e.occurred_at, e.occurred_at > coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity') AS late,
+			` + unsignedSQL() + ` AS unsigned` + columns + `
 		FROM ` + of.exposed + counted(q, s, of)
 	if c.event != "" {
 		sql += ` AND e.type = ` + q.Arg(c.event, "text")
 	}
 	if c.settled > 0 {
 		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(s.Closed(c.settled), "timestamptz")
+	}
+	if c.skipUnsigned {
+		sql += ` AND NOT ` + unsignedSQL()
 	}
 	if c.where != nil {
 		sql += ` AND e.properties @> ` + q.Arg(*c.where, "jsonb")
@@ -91,21 +97,23 @@ func judgedEventsSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) 
 	}
 	return `
 	SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, ` + kind.Adds + ` AS value,
-		exposed, ` + c.enters(q, "occurred_at") + ` AS entered
+		exposed, ` + c.enters(q, "occurred_at") + ` AS entered, unsigned
 	FROM (
-		SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN '` + c.early + `'
+		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+			WHEN occurred_at < since THEN '` + c.early + `'
 			WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
-		FROM (` + exposedEventsSQL(q, s, c, `, e.value`) + `) seen
+		FROM (` + exposedEventsSQL(q, s, c, `, e.value, `+outOfRangeSQL(kind)+` AS out_of_range`) + `) seen
 	) judged`
 }
 
 // orderSQL tells of each purchase what its order is, over the window placed: when it was placed,
-// what was refunded, and whether this is the latest total, which stands.
+// what was refunded, and whether this is the latest total, which stands. That of an unsigned page
+// never replaces another sender's: anybody could cancel orders so.
 const orderSQL = `count(*) OVER placed AS purchases,
 	coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
 	coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
 	items_total >= 0 AND 1 = row_number() OVER (
-		placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands`
+		placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands`
 
 // purchasesSQL is judgedEventsSQL of purchases, which count by their orders: the latest total stands, with
 // the refunds, if the order was placed in time. One that comes to nothing in the end was none.
@@ -116,15 +124,17 @@ func purchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) str
 	}
 	return `
 	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, ` + cmp.Or(kind.AddsOrder, kind.Adds) + ` AS value,
-		exposed, ` + c.enters(q, "placed_at") + ` AS entered
+		exposed, ` + c.enters(q, "placed_at") + ` AS entered, unsigned
 	FROM (
-		SELECT *, CASE WHEN late THEN 'after' WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.early + `'
+		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.early + `'
 			WHEN placed_at >= till THEN 'outside' WHEN items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
 		FROM (
 			SELECT *, ` + orderSQL + `
-			FROM (` + exposedEventsSQL(q, s, c, `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id`) + `) seen
-			WINDOW placed AS (PARTITION BY unit_key, late, order_id, CASE WHEN order_id IS NULL THEN id END)
+			FROM (` + exposedEventsSQL(q, s, c, `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id,
+				`+outOfRangeSQL(kind)+` AS out_of_range`) + `) seen
+			WINDOW placed AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
 		) purchase
 	) judged`
 }

@@ -14,7 +14,7 @@ func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 	return `
 	SELECT unit_key, treatment, max(step)::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value,
 		0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
-		0::bigint AS cancelled, 0::bigint AS without_order
+		0::bigint AS cancelled, 0::bigint AS without_order, 0::bigint AS out_of_range, 1 AS volume, bool_or(unsigned)::int AS unsigned
 	FROM (` + stepsSQL(q, s, m) + `) taken
 	GROUP BY unit_key, treatment`
 }
@@ -29,7 +29,7 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	var with, taken []string
 	steps := analysis.StepsOf(m)
 	for i, event := range steps {
-		c := choice{event: event, from: -s.tolerance}
+		c := choice{event: event, from: -s.tolerance, skipUnsigned: m.SkipUnsigned}
 		if i == len(steps)-1 {
 			c.where = m.Where
 		}
@@ -37,17 +37,17 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 		const happened = ` NOT e.late AND e.occurred_at >= e.since AND coalesce(e.items_total, 0) >= 0`
 		if i == 0 {
 			with = append(with, `step1 AS (
-		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began
+		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned
 		FROM (`+seen+`) e WHERE`+happened+`
 		GROUP BY unit_key, treatment)`)
 		} else {
 			with = append(with, fmt.Sprintf(`step%d AS (
-		SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began
+		SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned
 		FROM step%d s JOIN (%s) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
 		WHERE%s AND e.occurred_at >= s.at%s
 		GROUP BY s.unit_key, s.treatment, s.exposed, s.began)`, i+1, i, seen, happened, window))
 		}
-		taken = append(taken, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, at) AS entered FROM step%d`, i+1, i+1))
+		taken = append(taken, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, at) AS entered, unsigned FROM step%d`, i+1, i+1))
 	}
 	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(taken, " UNION ALL ")
 }

@@ -22,8 +22,7 @@ func (m moments) period(at string) string { return `width_bucket(` + at + `, ` +
 // totalsSoFarSQL has a row for each unit, currency and period in which something about the unit
 // changed, with what it has come to by then, and until before which period that stands.
 func totalsSoFarSQL(q *Query, s Scope, m experiment.Metric, by moments) string {
-	const nothingElse = `0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
-		0::bigint AS cancelled, 0::bigint AS without_order, period AS begins, lead(period) OVER past AS ends`
+	nothingElse := EachTally(`0 AS @`) + `, period AS begins, lead(period) OVER past AS ends`
 	if m.Kind.Traits().Steps {
 		return `
 	SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, ` + nothingElse + `
@@ -41,7 +40,7 @@ func totalsSoFarSQL(q *Query, s Scope, m experiment.Metric, by moments) string {
 		WITH act AS (` + acts + `)
 		SELECT * FROM act
 		UNION ALL
-		SELECT o.unit_key, o.treatment, c.currency, 'pair', false, false, o.value, o.exposed, o.entered
+		SELECT o.unit_key, o.treatment, c.currency, 'pair', false, false, o.value, o.exposed, o.entered, o.unsigned
 		FROM act o
 		JOIN (SELECT DISTINCT unit_key, treatment, currency FROM act WHERE currency IS NOT NULL) c USING (unit_key, treatment)
 		WHERE o.fate = 'other'`

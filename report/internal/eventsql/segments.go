@@ -3,6 +3,7 @@ package eventsql
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
@@ -52,14 +53,16 @@ func (s Scope) OfSegment(_ string, of analysis.Segment) analysis.Source {
 func (s Scope) OnDay(int) analysis.Source { return s }
 
 // checkValues refuses a property that is another one for nearly every unit, such as a session:
-// nobody could read the report, and its sums would be as many as the events.
+// nobody could read the report, and its sums would be as many as the events. One value that a
+// hundredth of the units share is enough, so that made-up values of some visitors refuse nobody.
 func (s Scope) checkValues(ctx context.Context, property string) error {
 	if err := s.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2)`, s.Run, sampledUnits).Scan(&s.Only); err != nil {
 		return err
 	}
 	found, err := s.readUnits(ctx, property)
-	if err == nil && len(found) > maxValues {
-		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("the property %q has more than %d values", property, maxValues)}
+	common := func(of analysis.Segment) bool { return of.Values[0] != "" && 100*of.Count >= len(s.Only) }
+	if err == nil && len(found) > maxValues && !slices.ContainsFunc(found, common) {
+		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("the property %q has more than %d values, and none that 1 %% of the units share", property, maxValues)}
 	}
 	return err
 }

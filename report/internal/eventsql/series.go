@@ -2,15 +2,18 @@ package eventsql
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
 // seriesEventsSQL has what the units of a run did, or all units where it is 0, and since when it counts. It
 // ends with a condition, to which others can be added.
 func seriesEventsSQL(q *Query, s Scope) string {
-	const columns = `e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id`
+	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range, ` + unsignedSQL() + ` AS unsigned,
+			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id`
 	of := populationOf(s.Aliased)
 	var sql string
 	if s.Run != 0 {
@@ -61,6 +64,11 @@ FROM (
 GROUP BY treatment, period`
 }
 
+// moneySQL adds up amounts as far as a bigint goes.
+func moneySQL(amount string) string {
+	return fmt.Sprintf(`greatest(-%d, least(%[1]d, coalesce(sum(%s) FILTER (WHERE NOT out_of_range), 0)))::bigint`, int64(analysis.MaxSum), amount)
+}
+
 // ordersSQL sums up orders by when they were placed, as reports do: the latest total stands,
 // with the refunds, and one that comes to nothing in the end was none. Of each period there is
 // a row for every currency, and one for all of them, whose amounts mean nothing. A purchase that
@@ -70,16 +78,19 @@ func ordersSQL(q *Query, s Scope, begins []time.Time) string {
 	return `
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
 	count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
-	sum(items_total)::bigint AS items_total, sum(discounts)::bigint AS discounts, sum(items_total::numeric - discounts)::bigint AS sales
+	count(*) FILTER (WHERE out_of_range) AS out_of_range,
+	` + moneySQL(`items_total`) + ` AS items_total,
+	` + moneySQL(`discounts`) + ` AS discounts,
+	` + moneySQL(`items_total::numeric - discounts`) + ` AS sales
 FROM (
 	SELECT treatment, unit_key, ` + b.period(`placed_at`) + ` AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
-		stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
+		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
 	FROM (
 		SELECT *, ` + orderSQL + `
 		FROM (` + seriesEventsSQL(q, s) + `
 			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.within(`e.occurred_at`) + `)
 		) did
-		WINDOW placed AS (PARTITION BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END)
+		WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
 	) purchase
 	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR items_total < 0)
 ) counted
@@ -107,6 +118,7 @@ type OrdersRow struct {
 	ItemsTotal int64
 	Discounts  int64
 	Sales      int64
+	OutOfRange int64 // purchases, which are in no other figure
 }
 
 // Visits counts units and events in the periods between some times.

@@ -38,13 +38,7 @@ func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
 		count(*) FILTER (WHERE fate = 'counts') AS counted,
 		coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
-		` + other + `
-		count(*) FILTER (WHERE fate = 'before') AS before_exposure,
-		count(*) FILTER (WHERE fate = 'after') AS after_stop,
-		count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
-		count(*) FILTER (WHERE fate = 'corrected') AS corrected,
-		count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-		count(*) FILTER (WHERE fate = 'stray') AS without_order
+		` + other + talliesSQL(m.Kind.Traits()) + `
 	FROM (` + acts + `) act
 	GROUP BY ` + unit + `, currency`
 	if analysis.IsMoneyPerCount(m) {
@@ -81,7 +75,7 @@ func otherSQL(q *Query, s Scope, m experiment.Metric) string {
 	}
 	return `
 	UNION ALL
-	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered FROM (` + judgedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
+	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + judgedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
 }
 
 // SumsSQL reduces units to one row for each treatment and currency, and for the further columns
@@ -106,12 +100,10 @@ func SumsSQL(units, ceiling string, m experiment.Metric, by string) string {
 SELECT ` + by + `treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
 	coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
 	count(*) FILTER (WHERE capped) AS capped,
-	sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-	sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-	sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order` + sums + `
+	` + EachTally(`sum(@) AS @`) + sums + `
 FROM (
 	SELECT ` + by + `treatment, currency, counted, acted, ` + value + ` AS value, ` + capped + ` AS capped,
-		before_exposure, after_stop, without_value, corrected, cancelled, without_order` + columns + `
+		` + EachTally(`@`) + columns + `
 	FROM (` + units + `) unit
 ) unit
 GROUP BY ` + by + `treatment, currency`

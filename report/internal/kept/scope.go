@@ -29,8 +29,9 @@ type scope struct {
 	Lost     []stats.Number    `json:"lost,omitempty"`     // p-values of the goals that have no sums, by all treatments
 }
 
-// form is 1 where there are no sums for metrics with a window.
-const form = 2
+// form is 1 where there are no sums for metrics with a window, and 2 where numbers out of
+// range count and senders are not told apart.
+const form = 3
 
 func newScope(e experiment.Experiment, by breakdown) scope {
 	return scope{Form: form, Metrics: analysis.MetricsOf(e), Stopped: e.Run.StoppedAt.UTC(), breakdown: by}

@@ -170,11 +170,10 @@ SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS coun
 	sum(capped)::bigint AS capped, sum(sum)::text AS sum, sum(squares)::text AS squares,
 	sum(others)::bigint AS others, sum(alone)::bigint AS alone, sum(other)::text AS other,
 	sum(other_squares)::text AS other_squares, sum(products)::text AS products,
-	sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop, sum(without_value)::bigint AS without_value,
-	sum(corrected)::bigint AS corrected, sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+	`+eventsql.EachTally(`sum(@) AS @`)+`
 FROM (
 	SELECT treatment, currency, counted, converted, capped, sum, squares, others, alone, other, other_squares, products,
-		before_exposure, after_stop, without_value, corrected, cancelled, without_order
+		`+eventsql.EachTally(`@`)+`
 	FROM kept_sum
 	WHERE `+k.partSQL(q)+` AND metric = `+k.no(q, m)+` AND hour < coalesce(`+q.Arg(before, "timestamptz")+`, 'infinity')`+
 		k.cutSQL(q, m, caps)+`
@@ -194,7 +193,7 @@ func (k *Sums) cutSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps
 	return `
 	UNION ALL
 	SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * ` + pair + `,
-		0, 0, 0, 0, 0, 0
+		` + eventsql.EachTally(`0`) + `
 	FROM (SELECT *, ` + eventsql.CapSQL(q, caps) + ` AS cap FROM (` + k.totalsSQL(q, m) + `) unit) unit
 	WHERE value > cap`
 }

@@ -96,7 +96,7 @@ func grown(columns []string) string {
 // totalColumns are those of UnitsSQL, of which some metrics have more.
 func totalColumns(m experiment.Metric) string {
 	columns := `unit_key, treatment, currency, acted, counted, value,
-	before_exposure, after_stop, without_value, corrected, cancelled, without_order`
+	` + eventsql.EachTally(`@`)
 	if analysis.HasSecondAmount(m) {
 		columns += `, other`
 	}
@@ -161,9 +161,7 @@ WITH changed AS (
 // keepSumsSQL adds the units of changed to the sums that are kept, or takes them off these.
 func (u upkeep) keepSumsSQL(q *eventsql.Query, m experiment.Metric, sign string) string {
 	const by = "metric, property, segment, hour, "
-	counts := []string{
-		"counted", "converted", "capped", "before_exposure", "after_stop", "without_value", "corrected", "cancelled", "without_order",
-	}
+	counts := append([]string{"counted", "converted", "capped"}, eventsql.Tallies()...)
 	numbers := []string{"sum", "squares"}
 	columns := []string{"others", "alone", "other", "other_squares", "products"}
 	second := "0, 0, 0, 0, 0"

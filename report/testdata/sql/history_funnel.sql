@@ -4,36 +4,41 @@ FROM (
   SELECT period, sign, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
     coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
     count(*) FILTER (WHERE capped) AS capped,
-    sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-    sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-    sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+    sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+    sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+    sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
   FROM (
     SELECT period, sign, treatment, currency, counted, acted, value AS value, false AS capped,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned
     FROM (
       SELECT did.*, change.* FROM (
-        SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, 0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
-          0::bigint AS cancelled, 0::bigint AS without_order, period AS begins, lead(period) OVER past AS ends
+        SELECT treatment, step::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value, 0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
+          0 AS corrected, 0 AS cancelled, 0 AS without_order,
+          0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (SELECT *, width_bucket(entered, $2::timestamptz[]) AS period FROM (WITH step1 AS (
-              SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began
+              SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned
               FROM (
                 SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
-                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late, e.items_total
+                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
+                  (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.items_total
                 FROM assignment a
                 JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
                 JOIN event e ON e.unit_key = a.unit_key
                 WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $6::text) e WHERE NOT e.late AND e.occurred_at >= e.since AND coalesce(e.items_total, 0) >= 0
               GROUP BY unit_key, treatment), step2 AS (
-              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began
+              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned
               FROM step1 s JOIN (
                 SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $7::interval AS since,
-                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late, e.items_total
+                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late,
+                  (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.items_total
                 FROM assignment a
                 JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
                 JOIN event e ON e.unit_key = a.unit_key
                 WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $9::text) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
               WHERE NOT e.late AND e.occurred_at >= e.since AND coalesce(e.items_total, 0) >= 0 AND e.occurred_at >= s.at AND e.occurred_at < s.began + $3::interval
-              GROUP BY s.unit_key, s.treatment, s.exposed, s.began) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered FROM step2) taken) taken
+              GROUP BY s.unit_key, s.treatment, s.exposed, s.began) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered, unsigned FROM step2) taken) taken
         WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)) did
       CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
       WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends) unit

@@ -4,25 +4,29 @@ FROM (
   SELECT period, sign, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
     coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
     count(*) FILTER (WHERE capped) AS capped,
-    sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-    sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-    sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+    sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+    sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+    sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
   FROM (
     SELECT period, sign, treatment, currency, counted, acted, value AS value, false AS capped,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned
     FROM (
       SELECT did.*, change.* FROM (
         SELECT treatment, currency, bool_or(acted) OVER past AS acted, sum(counted) OVER past AS counted, sum(value) OVER past AS value,
-          0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
-          0::bigint AS cancelled, 0::bigint AS without_order, period AS begins, lead(period) OVER past AS ends
+          0 AS before_exposure, 0 AS after_stop, 0 AS without_value,
+          0 AS corrected, 0 AS cancelled, 0 AS without_order,
+          0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (
           SELECT unit_key, treatment, currency, width_bucket(entered, $2::timestamptz[]) AS period, bool_or(acted) AS acted,
             count(*) FILTER (WHERE fate = 'counts') AS counted, coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value
           FROM (
             SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, items_total::numeric - coalesce(discounts, 0) AS value,
-              exposed, greatest(exposed, placed_at) AS entered
+              exposed, greatest(exposed, placed_at) AS entered, unsigned
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
+              SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
                 WHEN placed_at >= till THEN 'outside' WHEN items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
                 stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
               FROM (
@@ -30,15 +34,17 @@ FROM (
                   coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
                   coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
                   items_total >= 0 AND 1 = row_number() OVER (
-                    placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+                    placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
                 FROM (
                   SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id
+                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
+                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id,
+                    (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range
                   FROM assignment a
                   JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
                   JOIN event e ON e.unit_key = a.unit_key
                   WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $5::text) seen
-                WINDOW placed AS (PARTITION BY unit_key, late, order_id, CASE WHEN order_id IS NULL THEN id END)
+                WINDOW placed AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
               ) purchase
             ) judged) act
           WHERE fate IN ('counts', 'other', 'pair')

@@ -29,12 +29,14 @@ GROUP BY treatment, version;
 SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
   count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-  sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-  sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
 FROM (
   SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value, corrected, cancelled, without_order
+    before_exposure, after_stop, without_value,
+    corrected, cancelled, without_order,
+    out_of_range, volume, unsigned
   FROM (
     SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
       count(*) FILTER (WHERE fate = 'counts') AS counted,
@@ -44,16 +46,21 @@ FROM (
       count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
       count(*) FILTER (WHERE fate = 'corrected') AS corrected,
       count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order
+      count(*) FILTER (WHERE fate = 'stray') AS without_order,
+      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
+      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
+      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
     FROM (
       SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered
+        exposed, greatest(exposed, occurred_at) AS entered, unsigned
       FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN occurred_at < since THEN 'before'
           WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
         FROM (
           SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
-            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late, e.value
+            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
+            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
           FROM (
             SELECT seen.unit_key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
             FROM (
@@ -67,7 +74,7 @@ FROM (
             WHERE u.type = 'user' AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) a
           CROSS JOIN LATERAL (SELECT a.exposed_at) x
           LEFT JOIN alias m ON m.person = a.unit_key
-          JOIN event e ON e.unit_key = coalesce(m.unit_key, a.unit_key) WHERE $1::integer IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND a.unit_key NOT IN (SELECT NULL::uuid WHERE false) AND greatest(x.exposed_at, a.assigned_at) <= $4::timestamptz AND e.type = $5::text AND e.properties @> $6::jsonb) seen
+          JOIN event e ON e.unit_key = coalesce(m.unit_key, a.unit_key) WHERE $1::integer IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND a.unit_key NOT IN (SELECT NULL::uuid WHERE false) AND greatest(x.exposed_at, a.assigned_at) <= $4::timestamptz AND e.type = $5::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $6::jsonb) seen
       ) judged) act
     GROUP BY unit_key, treatment, currency) unit
 ) unit

@@ -1,52 +1,60 @@
 -- $3 = 1h0m0s, $4 = -1m0s, $6 = rounds, $7 = -1m0s, $9 = purchase
 WITH changed AS (
   INSERT INTO kept_total (run_id, segments, hour, metric, unit_key, treatment, currency, acted, counted, value,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order)
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned)
   SELECT $1::integer, CASE WHEN NOT total.metric <> $10::integer THEN segments END,
     CASE WHEN total.metric <> $10::integer OR $11::boolean THEN date_bin('1 hour', exposed_at, $12::timestamptz) ELSE '-infinity' END, total.*
   FROM (SELECT $2::integer AS metric, unit_key, treatment, currency, acted, counted, value,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order FROM (
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned FROM (
       SELECT unit_key, treatment, max(step)::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value,
         0::bigint AS before_exposure, 0::bigint AS after_stop, 0::bigint AS without_value, 0::bigint AS corrected,
-        0::bigint AS cancelled, 0::bigint AS without_order
+        0::bigint AS cancelled, 0::bigint AS without_order, 0::bigint AS out_of_range, 1 AS volume, bool_or(unsigned)::int AS unsigned
       FROM (WITH step1 AS (
-          SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began
+          SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned
           FROM (
             SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
-              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late, e.items_total
+              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
+              (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.items_total
             FROM assignment a
             JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
             JOIN event e ON e.unit_key = a.unit_key
             WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $6::text) e WHERE NOT e.late AND e.occurred_at >= e.since AND coalesce(e.items_total, 0) >= 0
           GROUP BY unit_key, treatment), step2 AS (
-          SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began
+          SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned
           FROM step1 s JOIN (
             SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $7::interval AS since,
-              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late, e.items_total
+              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late,
+              (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.items_total
             FROM assignment a
             JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
             JOIN event e ON e.unit_key = a.unit_key
             WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $9::text) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
           WHERE NOT e.late AND e.occurred_at >= e.since AND coalesce(e.items_total, 0) >= 0 AND e.occurred_at >= s.at AND e.occurred_at < s.began + $3::interval
-          GROUP BY s.unit_key, s.treatment, s.exposed, s.began) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered FROM step2) taken
+          GROUP BY s.unit_key, s.treatment, s.exposed, s.began) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered, unsigned FROM step2) taken
       GROUP BY unit_key, treatment) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
   RETURNING *
 )
-INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, sum, squares, others, alone, other, other_squares, products)
-SELECT $1::integer, metric, property, segment, hour, treatment, coalesce(currency, ''), counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order,
+INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products)
+SELECT $1::integer, metric, property, segment, hour, treatment, coalesce(currency, ''), counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned,
   sum::numeric, squares::numeric, 0, 0, 0, 0, 0
 FROM (
   SELECT metric, property, segment, hour, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
     coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
     count(*) FILTER (WHERE capped) AS capped,
-    sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-    sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-    sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+    sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+    sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+    sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
   FROM (
     SELECT metric, property, segment, hour, treatment, currency, counted, acted, value AS value, false AS capped,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned
     FROM (SELECT * FROM changed, LATERAL (SELECT '' AS property, '' AS segment) part) unit
   ) unit
   GROUP BY metric, property, segment, hour, treatment, currency) difference
-ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;
+ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, out_of_range = k.out_of_range + excluded.out_of_range, volume = k.volume + excluded.volume, unsigned = k.unsigned + excluded.unsigned, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;

@@ -1,11 +1,15 @@
 -- $3 = -1m0s, $5 = purchase, $6 = -1m0s, $8 = visit
 WITH changed AS (
   INSERT INTO kept_total (run_id, segments, hour, metric, unit_key, treatment, currency, acted, counted, value,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order, other, pair)
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned, other, pair)
   SELECT $1::integer, CASE WHEN NOT total.metric <> $9::integer THEN segments END,
     CASE WHEN total.metric <> $9::integer OR $10::boolean THEN date_bin('1 hour', exposed_at, $11::timestamptz) ELSE '-infinity' END, total.*
   FROM (SELECT $2::integer AS metric, unit_key, treatment, currency, acted, counted, value,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order, other, pair FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment) AS pair FROM (
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned, other, pair FROM (SELECT *, max(other) OVER (PARTITION BY unit_key, treatment) AS pair FROM (
         SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
           count(*) FILTER (WHERE fate = 'counts') AS counted,
           coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
@@ -15,12 +19,16 @@ WITH changed AS (
           count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
           count(*) FILTER (WHERE fate = 'corrected') AS corrected,
           count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-          count(*) FILTER (WHERE fate = 'stray') AS without_order
+          count(*) FILTER (WHERE fate = 'stray') AS without_order,
+          count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
+          coalesce(sum(abs(value)) FILTER (WHERE fate = 'counts'), 0) AS volume,
+          coalesce(sum(abs(value)) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
         FROM (
           SELECT unit_key, treatment, currency::text AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, items_total::numeric - coalesce(discounts, 0) AS value,
-            exposed, greatest(exposed, placed_at) AS entered
+            exposed, greatest(exposed, placed_at) AS entered, unsigned
           FROM (
-            SELECT *, CASE WHEN late THEN 'after' WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
+            SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+              WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
               WHEN placed_at >= till THEN 'outside' WHEN items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
               stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
             FROM (
@@ -28,27 +36,31 @@ WITH changed AS (
                 coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
                 coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
                 items_total >= 0 AND 1 = row_number() OVER (
-                  placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+                  placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
               FROM (
                 SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id
+                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
+                  (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id,
+                  (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range
                 FROM assignment a
                 JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
                 JOIN event e ON e.unit_key = a.unit_key
                 WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $5::text) seen
-              WINDOW placed AS (PARTITION BY unit_key, late, order_id, CASE WHEN order_id IS NULL THEN id END)
+              WINDOW placed AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
             ) purchase
           ) judged
           UNION ALL
-          SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered FROM (
+          SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (
             SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 1::numeric AS value,
-              exposed, greatest(exposed, occurred_at) AS entered
+              exposed, greatest(exposed, occurred_at) AS entered, unsigned
             FROM (
-              SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+              SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+                WHEN occurred_at < since THEN 'before'
                 WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
               FROM (
                 SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $6::interval AS since,
-                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($7::timestamptz, 'infinity') AS late, e.value
+                  'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($7::timestamptz, 'infinity') AS late,
+                  (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range
                 FROM assignment a
                 JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
                 JOIN event e ON e.unit_key = a.unit_key
@@ -58,22 +70,24 @@ WITH changed AS (
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
   RETURNING *
 )
-INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, sum, squares, others, alone, other, other_squares, products)
-SELECT $1::integer, metric, property, segment, hour, treatment, coalesce(currency, ''), counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order,
+INSERT INTO kept_sum AS k (run_id, metric, property, segment, hour, treatment, currency, counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned, sum, squares, others, alone, other, other_squares, products)
+SELECT $1::integer, metric, property, segment, hour, treatment, coalesce(currency, ''), counted, converted, capped, before_exposure, after_stop, without_value, corrected, cancelled, without_order, out_of_range, volume, unsigned,
   sum::numeric, squares::numeric, others, alone, other::numeric, other_squares::numeric, products::numeric
 FROM (
   SELECT metric, property, segment, hour, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
     coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
     count(*) FILTER (WHERE capped) AS capped,
-    sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-    sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-    sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order,
+    sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+    sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+    sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned,
     count(*) FILTER (WHERE other > 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
     coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products
   FROM (
     SELECT metric, property, segment, hour, treatment, currency, counted, acted, value AS value, false AS capped,
-      before_exposure, after_stop, without_value, corrected, cancelled, without_order, other, pair AS pair
+      before_exposure, after_stop, without_value,
+      corrected, cancelled, without_order,
+      out_of_range, volume, unsigned, other, pair AS pair
     FROM (SELECT * FROM changed, LATERAL (SELECT '' AS property, '' AS segment) part) unit
   ) unit
   GROUP BY metric, property, segment, hour, treatment, currency) difference
-ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;
+ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, out_of_range = k.out_of_range + excluded.out_of_range, volume = k.volume + excluded.volume, unsigned = k.unsigned + excluded.unsigned, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;

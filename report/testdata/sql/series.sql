@@ -4,7 +4,8 @@ FROM (
     count(*) FILTER (WHERE type = 'session') AS sessions,
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
-    SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+    SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
     FROM event e
     WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
   WHERE occurred_at >= since
@@ -14,23 +15,27 @@ GROUP BY treatment, period;
 
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
   count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
-  sum(items_total)::bigint AS items_total, sum(discounts)::bigint AS discounts, sum(items_total::numeric - discounts)::bigint AS sales
+  count(*) FILTER (WHERE out_of_range) AS out_of_range,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total) FILTER (WHERE NOT out_of_range), 0)))::bigint AS items_total,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS discounts,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total::numeric - discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS sales
 FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
-    stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
+    out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
     SELECT *, count(*) OVER placed AS purchases,
       coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
       coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+        e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
       FROM event e
       WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
         AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
     ) did
-    WINDOW placed AS (PARTITION BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END)
+    WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
   WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
 ) counted
@@ -45,7 +50,8 @@ FROM (
     count(*) FILTER (WHERE type = 'session') AS sessions,
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
-    SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $4::interval AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+    SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $4::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
     FROM assignment a
     JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
     JOIN event e ON e.unit_key = a.unit_key
@@ -58,25 +64,29 @@ GROUP BY treatment, period;
 -- $3 = 1m0s
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
   count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
-  sum(items_total)::bigint AS items_total, sum(discounts)::bigint AS discounts, sum(items_total::numeric - discounts)::bigint AS sales
+  count(*) FILTER (WHERE out_of_range) AS out_of_range,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total) FILTER (WHERE NOT out_of_range), 0)))::bigint AS items_total,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS discounts,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total::numeric - discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS sales
 FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
-    stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
+    out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
     SELECT *, count(*) OVER placed AS purchases,
       coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
       coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+        e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
       FROM assignment a
       JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
       JOIN event e ON e.unit_key = a.unit_key
       WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
         AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
     ) did
-    WINDOW placed AS (PARTITION BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END)
+    WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
   WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
 ) counted

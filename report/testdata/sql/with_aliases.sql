@@ -4,7 +4,8 @@ FROM (
     count(*) FILTER (WHERE type = 'session') AS sessions,
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
-    SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+    SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
     FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
     WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
   WHERE occurred_at >= since
@@ -14,23 +15,27 @@ GROUP BY treatment, period;
 
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
   count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
-  sum(items_total)::bigint AS items_total, sum(discounts)::bigint AS discounts, sum(items_total::numeric - discounts)::bigint AS sales
+  count(*) FILTER (WHERE out_of_range) AS out_of_range,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total) FILTER (WHERE NOT out_of_range), 0)))::bigint AS items_total,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS discounts,
+  greatest(-9000000000000000000, least(9000000000000000000, coalesce(sum(items_total::numeric - discounts) FILTER (WHERE NOT out_of_range), 0)))::bigint AS sales
 FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
-    stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
+    out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
     SELECT *, count(*) OVER placed AS purchases,
       coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
       coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      SELECT $1::integer AS treatment, coalesce(m.person, e.unit_key) AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+        e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
       FROM event e LEFT JOIN alias m ON m.unit_key = e.unit_key
       WHERE coalesce(m.person, e.unit_key) NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key)
         AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
     ) did
-    WINDOW placed AS (PARTITION BY unit_key, order_id, CASE WHEN order_id IS NULL THEN id END)
+    WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
   WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
 ) counted
@@ -77,12 +82,14 @@ GROUP BY treatment, version;
 SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
   coalesce(sum(value), 0)::text AS sum, coalesce(sum(value * value), 0)::text AS squares,
   count(*) FILTER (WHERE capped) AS capped,
-  sum(before_exposure)::bigint AS before_exposure, sum(after_stop)::bigint AS after_stop,
-  sum(without_value)::bigint AS without_value, sum(corrected)::bigint AS corrected,
-  sum(cancelled)::bigint AS cancelled, sum(without_order)::bigint AS without_order
+  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
 FROM (
   SELECT treatment, currency, counted, acted, value AS value, false AS capped,
-    before_exposure, after_stop, without_value, corrected, cancelled, without_order
+    before_exposure, after_stop, without_value,
+    corrected, cancelled, without_order,
+    out_of_range, volume, unsigned
   FROM (
     SELECT unit_key, treatment, currency, bool_or(acted) AS acted,
       count(*) FILTER (WHERE fate = 'counts') AS counted,
@@ -92,16 +99,21 @@ FROM (
       count(*) FILTER (WHERE fate = 'counts' AND value IS NULL) AS without_value,
       count(*) FILTER (WHERE fate = 'corrected') AS corrected,
       count(*) FILTER (WHERE fate = 'counts' AND cancelled) AS cancelled,
-      count(*) FILTER (WHERE fate = 'stray') AS without_order
+      count(*) FILTER (WHERE fate = 'stray') AS without_order,
+      count(*) FILTER (WHERE fate = 'out of range') AS out_of_range,
+      coalesce(sum(1) FILTER (WHERE fate = 'counts'), 0) AS volume,
+      coalesce(sum(1) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned
     FROM (
       SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, 0::numeric AS value,
-        exposed, greatest(exposed, occurred_at) AS entered
+        exposed, greatest(exposed, occurred_at) AS entered, unsigned
       FROM (
-        SELECT *, CASE WHEN late THEN 'after' WHEN occurred_at < since THEN 'before'
+        SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
+          WHEN occurred_at < since THEN 'before'
           WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
         FROM (
           SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
-            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late, e.value
+            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
+            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, false AS out_of_range
           FROM (
             SELECT s.*, s.unit_key AS id FROM (
               SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
@@ -129,7 +141,7 @@ FROM (
           WHERE true AND a.unit_key NOT IN (SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key) AND a.unit_key NOT IN (
             SELECT unit_key FROM assignment_conflict WHERE run_id = $1
             UNION ALL
-            SELECT m.person FROM assignment_conflict c JOIN alias m ON m.unit_key = c.unit_key WHERE c.run_id = $1) AND e.type = $4::text AND e.properties @> $5::jsonb) seen
+            SELECT m.person FROM assignment_conflict c JOIN alias m ON m.unit_key = c.unit_key WHERE c.run_id = $1) AND e.type = $4::text AND NOT (e.sender IS NOT DISTINCT FROM 3) AND e.properties @> $5::jsonb) seen
       ) judged) act
     GROUP BY unit_key, treatment, currency) unit
 ) unit

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+)
+
+// newBuyers has so many units in an experiment, each of which bought for 10 EUR some months ago.
+func newBuyers(t *testing.T, units int, metrics string) realShop {
+	t.Helper()
+	s := newRealShop(t)
+	s.send("POST /v1/experiments", twoTreatments("button", `"metrics": [{"key": "sales", "kind": "sales", "event": "purchase"}`+metrics+`],`), http.StatusCreated)
+	s.xpd("experiment start button")
+	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Exposed: true}
+	for i := range units {
+		in.Rows = append(in.Rows, experiment.ImportedAssignment{Unit: person(i), Treatment: []string{"blue", "green"}[i%2], At: ago(2).Add(time.Hour)})
+	}
+	if _, err := s.Store.ImportAssignments(t.Context(), in); err != nil {
+		t.Fatal(err)
+	}
+	s.store(units, "items_total, currency, value, order_id, sender", "1000, 'EUR', 3, n, 1")
+	return s
+}
+
+// store writes a purchase for each of the first units, past all checks. Values may use the unit's number n.
+func (s realShop) store(units int, columns, values string) {
+	s.t.Helper()
+	s.sql(fmt.Sprintf(`INSERT INTO event (id, unit_key, occurred_at, received_at, type, %s)
+		SELECT gen_random_uuid(), unit_key, exposed_at, now(), 'purchase', %s
+		FROM (SELECT *, row_number() OVER (ORDER BY unit_key)::int AS n FROM exposure) unit WHERE n <= %d`, columns, values, units))
+}
+
+// bothRoads asks for the report from the events, and from kept sums.
+func (s realShop) bothRoads(want ...string) {
+	s.t.Helper()
+	s.xpd("report button", want...)
+	s.sql(`INSERT INTO kept_run SELECT id, '', now() FROM run ON CONFLICT DO NOTHING`)
+	keeper := report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Logger: slog.New(slog.DiscardHandler)}
+	if err := keeper.Step(s.t.Context()); err != nil {
+		s.t.Fatal(err)
+	}
+	s.xpd("report button", want...)
+}
+
+func TestReport_numbersOutOfRange(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 20, `, {"key": "stars", "kind": "mean", "event": "purchase"}, {"key": "top", "kind": "quantile", "quantile": 0.99, "event": "purchase"}`)
+	s.store(2, "items_total, currency, order_id", "9223372036854775807, 'EUR', n") // which would correct their orders
+	s.store(1, "items_total, currency", "-9223372036854775808, 'EUR'")
+	s.store(1, "items_total, currency, value", "0, 'EUR', 1e200")
+	s.bothRoads("blue 10 10.00", "green 10 10.00", "sales leaves out 3 events", "stars leaves out 1 event ", "top leaves out 1 event ", "xpd outliers")
+	s.xpd("series --by month", "200.00", "3 purchases")
+
+	s.xpd("outliers", "92,233,720,368,547,758.07 EUR", "1e+200", "4 events", "--void")
+	s.xpd("outliers --void", "took back 4 events")
+	s.xpd("outliers", "no event")
+	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "leaves out") {
+		t.Errorf("the events still count as left out: %s", got)
+	}
+
+	// What is within the limits may still be too much for this shop.
+	s.store(1, "items_total, currency", "500000, 'EUR'")
+	s.store(1, "items_total, currency", "500000, 'JPY'")
+	s.xpd("outliers --amount 4999.99 --currency eur --void", "5,000.00 EUR", "took back 1 event")
+	s.send("GET /v1/outliers?amount=5", "", http.StatusUnprocessableEntity, "currency")
+}
+
+func TestReport_unsignedPages(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 20, `, {"key": "orders", "kind": "count", "event": "purchase"}, {"key": "steps", "kind": "funnel", "steps": ["view"], "event": "purchase"}`)
+	if got := s.xpd("report button"); strings.Contains(got, "unsigned") {
+		t.Errorf("no page sent anything: %s", got)
+	}
+	s.store(20, "sender", "3")
+	s.sql(`UPDATE event SET type = 'view' WHERE sender = 3`)
+	s.store(20, "items_total, currency, sender", "500, 'EUR', 2")
+	s.store(20, "items_total, currency", "500, 'EUR'")
+	s.store(20, "items_total, currency, sender", "6000, 'EUR', 3")
+	s.store(20, "items_total, currency, sender, order_id", "0, 'EUR', 3, n") // cancels none of the server's orders
+	s.xpd("series --by month", "1,600.00")
+	s.bothRoads("blue 10 80.00", "75 % of sales (1,200.00 EUR), 25 % of orders, 100 % of steps")
+
+	s.xpd("experiment stop button")
+	dir, month := t.TempDir(), ago(2).Format("2006-01")
+	s.xpd("archive --yes --before " + ago(1).Format("2006-01") + " " + dir)
+	s.xpd("import archived " + dir + "/events-" + month + ".csv.gz")
+	s.sql(`DELETE FROM kept_run`)
+	s.send("PATCH /v1/experiments/button", `{"metrics": [{"key": "sales", "kind": "sales", "event": "purchase", "skip_unsigned": true}]}`, http.StatusOK)
+	s.bothRoads("blue 10 20.00", "green 10 20.00", "without unsigned pages")
+}
+
+func TestReport_manyCurrenciesAndValues(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 1100, "")
+	s.store(26, "items_total, currency", "1, 'XA' || chr(64 + n)")
+	for _, command := range []string{"report button", "report button --history", "series --by month"} {
+		if got := s.xpd(command, "EUR", "XAI", "17 more currencies"); strings.Contains(got, "XAJ") {
+			t.Errorf("xpd %s shows more than ten currencies", command)
+		}
+		s.xpd(command+" --json", "XAZ")
+	}
+	s.store(1100, "items_total, currency, properties", "0, 'EUR', jsonb_build_object('session', n, 'device', CASE WHEN n > 1005 THEN 'phone' ELSE n::text END)")
+	s.xpd("report button --by device", "== phone ==", "987 other values")
+	s.send("GET /v1/experiments/button/report?by=session", "", http.StatusUnprocessableEntity, "values")
+}
+
+func TestReport_readingKeepsTheSums(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 4, "")
+	s.bothRoads()
+	s.sql(`UPDATE kept_count SET assigned = 777`) // tells the two roads apart
+	s.send("GET /v1/experiments/button/report?afresh=1", "", http.StatusOK, `"assigned":2,`)
+	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":777,`)
+	s.xpd("report button --afresh")
+	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":2,`)
+}

@@ -1,0 +1,66 @@
+package content
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// shownCurrencies bounds texts and pages: one visitor can buy in every currency that there is.
+// JSON and CSV have all.
+const shownCurrencies = 10
+
+func moreCurrencies(n int) string {
+	if n == 1 {
+		return "1 more currency"
+	}
+	return fmt.Sprintf("%d more currencies", n)
+}
+
+// ShownCurrencies returns those of Others that people are shown, and what they are told of the rest.
+func (m Metric) ShownCurrencies() (shown []InCurrency, rest string) {
+	if len(m.Others) < shownCurrencies {
+		return m.Others, ""
+	}
+	hidden, buyers := m.Others[shownCurrencies-1:], int64(0)
+	for _, in := range hidden {
+		for _, r := range in.Results {
+			buyers += r.Converted
+		}
+	}
+	return m.Others[:shownCurrencies-1], fmt.Sprintf("%s has %s in %s, which only JSON shows.", m.Metric, words.Counted(buyers, "buyer"), moreCurrencies(len(hidden)))
+}
+
+// ShownMetrics returns Metrics in the currencies that people are shown, and what they are told of the rest.
+func (h History) ShownMetrics() (shown []MetricHistory, rest string) {
+	seen, hidden := map[string]int{}, map[string]bool{}
+	for _, m := range h.Metrics {
+		if seen[m.Metric]++; seen[m.Metric] > shownCurrencies {
+			hidden[m.Currency] = true
+		} else {
+			shown = append(shown, m)
+		}
+	}
+	if len(hidden) > 0 {
+		rest = "CSV and JSON have " + moreCurrencies(len(hidden)) + "."
+	}
+	return shown, rest
+}
+
+// Shown returns s in the currencies that people are shown, with the rest among its Problems.
+func (s Series) Shown() Series {
+	if len(s.Points) == 0 || len(s.Points[0].Money) <= shownCurrencies {
+		return s
+	}
+	hidden, orders := len(s.Points[0].Money)-shownCurrencies, int64(0)
+	s.Points = slices.Clone(s.Points)
+	for i, p := range s.Points {
+		for _, m := range p.Money[shownCurrencies:] {
+			orders += m.Orders
+		}
+		s.Points[i].Money = p.Money[:shownCurrencies]
+	}
+	s.Problems = append(slices.Clip(s.Problems), fmt.Sprintf("only CSV and JSON show %s in %s", words.Counted(orders, "order"), moreCurrencies(hidden)))
+	return s
+}
