@@ -100,8 +100,8 @@ func Run(ctx context.Context, o Options) error {
 		{"sessions", d.sessions.Run},
 		{"removals", func(ctx context.Context) error { return d.remember(ctx, known.Gone) }},
 		{"store", d.runStore},
-		{"watch", primaryJobs{d}.watch},
-		{"sums", primaryJobs{d}.keepSums},
+		{"watch", chores{d}.watch},
+		{"sums", chores{d}.keepSums},
 	}, d.serving(listeners), []stage{
 		{"controller", d.controller.Run},
 	}))

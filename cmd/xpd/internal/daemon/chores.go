@@ -13,22 +13,22 @@ const (
 	keepEvery  = 5 * time.Second // and a report from kept sums is as old
 )
 
-// primaryJobs are what one node does for all: the one that has the primary.
-type primaryJobs struct{ *daemon }
+// chores are what one node does for all: the one that has the primary.
+type chores struct{ *daemon }
 
-func (c primaryJobs) here() bool {
+func (c chores) here() bool {
 	t := c.pools.Target()
 	return t.Open && t.Node == c.Node && c.ready() == nil
 }
 
 // watch pauses experiments that should not go on.
-func (c primaryJobs) watch(ctx context.Context) error {
+func (c chores) watch(ctx context.Context) error {
 	return autopause.Run(ctx, autopause.Options{
 		Experiments: c.service.Store, Report: c.service.Reporter.Report, Every: watchEvery, Logger: c.Logger, Here: c.here,
 	})
 }
 
 // keepSums keeps up the sums of large reports.
-func (c primaryJobs) keepSums(ctx context.Context) error {
+func (c chores) keepSums(ctx context.Context) error {
 	return report.Keeper{DB: c.database, Experiments: c.service.Store, Here: c.here, Every: keepEvery, Logger: c.Logger}.Run(ctx)
 }
