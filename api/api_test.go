@@ -117,14 +117,14 @@ func TestEvents_bounds(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	for i, n := range [][3]string{
-		{"1e200", "1", "0"}, {"-1.1e15", "1", "0"}, {"1", "100000000000001", "0"}, {"1", "-9223372036854775808", "0"},
+		{"1e200", "1", "0"}, {"-1.1e19", "1", "0"}, {"1", "100000000000001", "0"}, {"1", "-9223372036854775808", "0"},
 		{"1", "1", "9223372036854775807"}, {"1", "-1", "-100000000000001"},
 	} {
 		for path, body := range purchase(10*i+10, n[0], n[1], n[2]) {
 			s.want(server, path, body, 200, "must be between")
 		}
 	}
-	for path, body := range purchase(1, "1e15", "100000000000000", "100000000000000") {
+	for path, body := range purchase(1, "1e19", "100000000000000", "100000000000000") {
 		s.want(server, path, body, 200, "")
 	}
 	s.wantStored(`SELECT count(*) FROM event`, "(3)")

@@ -53,7 +53,7 @@ const (
 // finite, and are far above any real order: MaxAmount is a trillion rupiah.
 const (
 	MaxAmount = 100_000_000_000_000 // of ItemsTotal and Discounts, in minor units
-	MaxValue  = 1e15
+	MaxValue  = 1e19                // any int64, such as a time in nanoseconds
 )
 
 // Sender is the kind of token that sent an event, and so how far it can be trusted. Its
