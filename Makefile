@@ -69,6 +69,9 @@ PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./stats/...
 # change makes their last result void.
 ALWAYS := ./ansible ./docs ./internal/archtest ./internal/mutants ./internal/released ./terraform
 
+# Tests that need another program's server or another Debian.
+SERVERS := ./simulation/hosts
+
 .PHONY: test
 test: deps apidiff ## vet, then every test whose code changed since it passed, with the race detector where things run at once, on real PostgreSQL
 	go vet -tags=e2e ./...
@@ -76,7 +79,12 @@ test: deps apidiff ## vet, then every test whose code changed since it passed, w
 	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -timeout 25m ./pgcluster/agent \
 		$$(go list -tags=e2e ./... | grep -vxF "$$(go list -tags=e2e $(PURE) $(ALWAYS) ./pgcluster/agent)" | grep -v /simulation) # the longest first
 	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -count=1 -timeout 25m $(ALWAYS)
-	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -count=1 -timeout 25m -p $(if $(CI),1,2) ./simulation/... # where others take the processors as well, shoppers give up
+	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -count=1 -timeout 25m -p $(if $(CI),1,2) \
+		$$(go list -tags=e2e ./simulation/... | grep -vxF "$$(go list -tags=e2e $(SERVERS))") # where others take the processors as well, shoppers give up
+
+.PHONY: test-servers
+test-servers: deps ## as root, with Docker and debootstrap: install the package on hosts of its own; their image is kept
+	$(REACHABLE) go test -vet=off -tags=e2e -count=1 -v -timeout 25m $(SERVERS)
 
 .PHONY: test-short
 test-short: deps ## the tests that are quick, without the race detector
