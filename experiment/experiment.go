@@ -176,7 +176,7 @@ func (r SlotRange) intersect(o SlotRange) SlotRange {
 }
 
 // CheckDelete returns an *InvalidError unless e never ran and none of others requires it.
-func (e Experiment) CheckDelete(others []Experiment) error {
+func (e *Experiment) CheckDelete(others []Experiment) error {
 	if e.Run != nil {
 		return invalid("key", "%s has run, and what units were given is never lost: stop and archive it instead", e.Key)
 	}

@@ -30,7 +30,7 @@ func (s sums) proportion() stats.Proportion {
 
 // compare returns the results of all treatments, each but the control compared
 // with it.
-func compare(by method, m experiment.Metric, arms []arm, found map[int16]sums) ([]content.Result, error) {
+func compare(by method, m experiment.Metric, arms []Arm, found map[int16]sums) ([]content.Result, error) {
 	var control sums
 	for _, t := range arms {
 		if t.Control {
@@ -103,7 +103,7 @@ func deviate(p float64) float64 {
 
 // adjusted adds to what compare finds of a treatment what it comes to without what units did
 // before their exposure.
-func adjusted(compare test, arms []arm, found map[int16]sums, of arm) test {
+func adjusted(compare test, arms []Arm, found map[int16]sums, of Arm) test {
 	joints, place := make([]stats.Joint, 1, len(arms)), 0
 	for _, t := range arms {
 		switch {

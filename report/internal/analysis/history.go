@@ -34,7 +34,7 @@ const maxPoints = 100
 // point is a day that is told.
 type point struct {
 	date string
-	arms []arm // with the units that were exposed by its end
+	arms []Arm // with the units that were exposed by its end
 }
 
 // Fill works out what out says of some days, which begin at these times. It may run again.
@@ -171,7 +171,7 @@ func (p History) mature(ctx context.Context, m experiment.Metric, points []point
 }
 
 // compare returns errTooLarge where a report has a problem.
-func (p History) compare(by method, m experiment.Metric, currency string, rows []SumsRow, arms []arm) ([]content.HistoryResult, error) {
+func (p History) compare(by method, m experiment.Metric, currency string, rows []SumsRow, arms []Arm) ([]content.HistoryResult, error) {
 	found, ok := sumsIn(currency, m, rows, arms)
 	if !ok {
 		return nil, errTooLarge

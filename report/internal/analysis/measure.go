@@ -48,7 +48,7 @@ func measureAll(ctx context.Context, s Source, e experiment.Experiment, counted 
 
 // Measure reads a metric and compares the treatments by it. What the events
 // themselves make impossible is a Problem of the metric, not an error.
-func Measure(ctx context.Context, s Source, m experiment.Metric, arms []arm) (content.Metric, error) {
+func Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
 	out := content.Metric{
 		Metric: m.Key, Kind: m.Kind, Event: m.Event, LowerIsBetter: m.LowerIsBetter, Cap: m.Cap, DefinedAs: &m, Results: []content.Result{},
 	}
@@ -100,7 +100,7 @@ func cutsAll(m experiment.Metric) string {
 var errTooLarge = errors.New("the values are too large to be added up")
 
 // fill adds the results in each currency.
-func fill(out *content.Metric, by method, m experiment.Metric, rows []SumsRow, caps Caps, arms []arm) error {
+func fill(out *content.Metric, by method, m experiment.Metric, rows []SumsRow, caps Caps, arms []Arm) error {
 	for i, currency := range currencies(m, rows) {
 		found, ok := sumsIn(currency, m, rows, arms)
 		if !ok {
@@ -140,7 +140,7 @@ func unsignedIn(currency string, rows []SumsRow) *content.Unsigned {
 }
 
 // matureArms leaves out units whose window is still open, and returns how many those are.
-func matureArms(ctx context.Context, s Source, m experiment.Metric, arms []arm) (mature []arm, open int64, err error) {
+func matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, open int64, err error) {
 	if !WaitsForWindow(m) {
 		return arms, 0, nil
 	}
@@ -169,7 +169,7 @@ func eventsLeftOut(kind experiment.MetricTraits, rows []SumsRow) (out content.Le
 
 // sumsIn returns the sums of each treatment, with the units that did nothing. It returns
 // false if one is too large for float64.
-func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []arm) (map[int16]sums, bool) {
+func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (map[int16]sums, bool) {
 	found := make(map[int16]sums, len(arms))
 	for _, a := range arms {
 		var own, other SumsRow

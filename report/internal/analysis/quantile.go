@@ -14,7 +14,7 @@ import (
 // may have many. They are alike, and so worth fewer than they are: the ranks that bound the
 // quantile are those of as many events as would have the same error if each had its own unit
 // (Deng, Knoblich and Lu 2018, KDD, section 4).
-func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []arm, out content.Metric) (content.Metric, error) {
+func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []Arm, out content.Metric) (content.Metric, error) {
 	rows, err := s.Sums(ctx, m, nil)
 	if err != nil {
 		return out, err

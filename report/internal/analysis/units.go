@@ -121,8 +121,8 @@ func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight
 	return once, once.P, nil // units where there should be none, or nothing to check
 }
 
-// arm is a treatment with the number of its exposed units.
-type arm struct {
+// Arm is a treatment with the number of its exposed units.
+type Arm struct {
 	experiment.Treatment
 
 	exposed int64
@@ -130,17 +130,17 @@ type arm struct {
 
 // newArms takes the treatments as they are defined and as they were counted, in the
 // same order.
-func newArms(defined []experiment.Treatment, counted []content.Treatment) []arm {
-	arms := make([]arm, len(defined))
+func newArms(defined []experiment.Treatment, counted []content.Treatment) []Arm {
+	arms := make([]Arm, len(defined))
 	for i, t := range defined {
-		arms[i] = arm{t, counted[i].Exposed}
+		arms[i] = Arm{t, counted[i].Exposed}
 	}
 	return arms
 }
 
 // recounted returns arms with the exposed units that counts have.
-func recounted(arms []arm, counts []Count) []arm {
-	out := make([]arm, len(arms))
+func recounted(arms []Arm, counts []Count) []Arm {
+	out := make([]Arm, len(arms))
 	for i, a := range arms {
 		out[i].Treatment = a.Treatment
 		for _, c := range counts {
@@ -153,7 +153,7 @@ func recounted(arms []arm, counts []Count) []arm {
 }
 
 // ExposedOf counts the units of all arms.
-func ExposedOf(arms []arm) (units int64) {
+func ExposedOf(arms []Arm) (units int64) {
 	for _, a := range arms {
 		units += a.exposed
 	}
@@ -161,7 +161,7 @@ func ExposedOf(arms []arm) (units int64) {
 }
 
 // ReadArms returns the treatments of e with their exposed units.
-func ReadArms(ctx context.Context, s Source, e experiment.Experiment) ([]arm, error) {
+func ReadArms(ctx context.Context, s Source, e experiment.Experiment) ([]Arm, error) {
 	counts, err := s.Counts(ctx)
 	return newArms(e.Treatments, countTreatments(e.Treatments, counts)), err
 }
