@@ -6,7 +6,6 @@
 package atomicfile
 
 import (
-	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -16,86 +15,48 @@ import (
 
 // Replace writes the file at path. It survives a power cut once Replace has returned.
 func Replace(path string, content []byte, mode fs.FileMode) error {
-	return Owner{}.replace(path, content, making{mode: mode, sync: true})
+	return replace(path, content, making{mode: mode, sync: true})
 }
 
 // ReplaceUnsynced is Replace that does not wait for the disk: a power cut may leave the old
 // file, or an empty one.
 func ReplaceUnsynced(path string, content []byte, mode fs.FileMode) error {
-	return Owner{}.replace(path, content, making{mode: mode})
+	return replace(path, content, making{mode: mode})
 }
 
 // Rewrite is Replace that keeps the mode and the owner of the file that is there. Only a new
 // file gets mode, whatever the umask is.
 func Rewrite(path string, content []byte, mode fs.FileMode) error {
-	var w Owner
+	var owner *syscall.Stat_t
 	old, err := os.Stat(path)
 	switch {
 	case err == nil:
 		mode = old.Mode().Perm()
 		if is, ok := old.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 {
-			w.Credential = &syscall.Credential{Uid: is.Uid, Gid: is.Gid}
+			owner = is
 		}
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	return w.replace(path, content, making{mode: mode, exactly: true, sync: true})
+	return replace(path, content, making{mode: mode, owner: owner, exactly: true, sync: true})
 }
 
-// Owner is the user whom files are made for. The zero value is the user of this process.
-type Owner struct {
-	Credential *syscall.Credential
-}
-
-// Replace is the function Replace for a file that only the owner may read.
-func (w Owner) Replace(path string, content []byte) error {
-	return w.replace(path, content, making{mode: private, sync: true})
-}
-
-// ReplaceUnsynced is the function ReplaceUnsynced for a file that only the owner may read.
-// It does nothing if the file has this content.
-func (w Owner) ReplaceUnsynced(path string, content []byte) error {
-	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
-		return nil
-	}
-	return w.replace(path, content, making{mode: private})
-}
-
-// Create makes a file that only the owner may read, in the place of what is there. The folder
-// may belong to the owner too, so a link there is not followed: it could lead to what only
-// root may write.
-func (w Owner) Create(path string, content []byte) error {
-	return w.create(path, content, making{mode: private})
-}
-
-// Take gives a file or folder to the owner.
-func (w Owner) Take(path string) error {
-	if w.Credential == nil {
-		return nil
-	}
-	return os.Lchown(path, int(w.Credential.Uid), int(w.Credential.Gid))
-}
-
-// Mkdir makes a folder that only the owner may enter. One that exists is fine.
-func (w Owner) Mkdir(path string) error {
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return w.Take(path)
+// Create makes a file in the place of what is there, not in one step. It follows no link there.
+func Create(path string, content []byte, mode fs.FileMode) error {
+	return create(path, content, making{mode: mode})
 }
 
 // making is how a file is made.
 type making struct {
 	mode    fs.FileMode
-	exactly bool // whatever the umask is
+	owner   *syscall.Stat_t // nil: this process
+	exactly bool            // whatever the umask is
 	sync    bool
 }
 
-const private fs.FileMode = 0o600
-
-func (w Owner) replace(path string, content []byte, how making) error {
+func replace(path string, content []byte, how making) error {
 	next := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".new")
-	if err := w.create(next, content, how); err != nil {
+	if err := create(next, content, how); err != nil {
 		return err
 	}
 	if !how.sync {
@@ -104,7 +65,7 @@ func (w Owner) replace(path string, content []byte, how making) error {
 	return Rename(next, path)
 }
 
-func (w Owner) create(path string, content []byte, how making) error {
+func create(path string, content []byte, how making) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -113,8 +74,8 @@ func (w Owner) create(path string, content []byte, how making) error {
 		return err
 	}
 	_, err = f.Write(content)
-	if err == nil && w.Credential != nil {
-		err = f.Chown(int(w.Credential.Uid), int(w.Credential.Gid))
+	if err == nil && how.owner != nil {
+		err = f.Chown(int(how.owner.Uid), int(how.owner.Gid))
 	}
 	if err == nil && how.exactly {
 		err = f.Chmod(how.mode)

@@ -52,13 +52,12 @@ func TestReplace(t *testing.T) {
 }
 
 // The owner of a folder must not choose what is written through a link that is there.
-func TestOwner_followsNoLink(t *testing.T) {
+func TestReplace_followsNoLink(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	other, path := filepath.Join(dir, "other"), filepath.Join(dir, "conf")
-	var w atomicfile.Owner
-	for name, write := range map[string]func(string, []byte) error{
-		"Replace": w.Replace, "ReplaceUnsynced": w.ReplaceUnsynced, "Create": w.Create,
+	for name, write := range map[string]func(string, []byte, os.FileMode) error{
+		"Replace": atomicfile.Replace, "ReplaceUnsynced": atomicfile.ReplaceUnsynced, "Create": atomicfile.Create,
 	} {
 		if err := os.WriteFile(other, []byte("theirs"), 0o600); err != nil {
 			t.Fatal(err)
@@ -71,7 +70,7 @@ func TestOwner_followsNoLink(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := write(path, []byte(name)); err != nil {
+		if err := write(path, []byte(name), 0o600); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if got, err := os.ReadFile(other); err != nil || string(got) != "theirs" {

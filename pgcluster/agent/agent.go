@@ -5,16 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"reflect"
 	"sync"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/internal/osuser"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
@@ -28,7 +29,7 @@ type Agent struct {
 	binDir     string
 	stopOnExit bool
 	paths      paths
-	owner      atomicfile.Owner
+	owner      userfs.Owner
 	state      *stateFile
 	publisher  *publisher
 	orders     *orders
@@ -83,7 +84,7 @@ func New(o Options) (*Agent, error) {
 	if o.limits == (limits{}) {
 		o.limits = usualLimits()
 	}
-	all := &parts{paths: p, owner: atomicfile.Owner{Credential: cred}, state: state}
+	all := &parts{paths: p, owner: userfs.Owner{Credential: cred}, state: state}
 	return all.assemble(o), nil
 }
 
@@ -110,7 +111,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.conf.keepCerts(ctx) })
 	loops.Go(func() { a.caretaker.lookAfter(ctx) })
 	loops.Go(func() { a.storage.watchDisks(ctx) })
-	loops.Go(func() { a.publisher.vitals.reads.watch(ctx, a.paths.data) })
+	loops.Go(func() { a.publisher.vitals.reads.watch(ctx, a.owner, a.paths.data) })
 	loops.Go(func() { a.monitor.tryWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })
 	<-ctx.Done()
@@ -129,9 +130,12 @@ func (a *Agent) begin(ctx context.Context) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	for _, dir := range []string{a.paths.pg, string(a.paths.conf), a.paths.run, a.paths.log, a.paths.diverged} {
-		if err := a.owner.Mkdir(dir); err != nil {
+		if err := a.owner.Provide(dir); err != nil {
 			return fmt.Errorf("agent: make folder: %w", err)
 		}
+	}
+	if dir := filepath.Dir(a.paths.pg); a.owner.Credential != nil && a.owner.MayWrite(dir) {
+		a.log.WarnContext(ctx, "PostgreSQL's user can replace the files that xpd writes as root: give the folder to root, or run xpd as that user", "folder", dir)
 	}
 	if err := a.takeover.checkDataDir(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -166,7 +170,7 @@ func (a *Agent) begin(ctx context.Context) error {
 	if err := a.conf.apply(func(*settings) {}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	c, err := wal.ReadControl(ctx, a.binDir, a.paths.data)
+	c, err := wal.ReadControl(ctx, a.owner, a.binDir, a.paths.data)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}

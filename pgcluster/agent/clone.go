@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"github.com/xpd-platform/xpd/pgcluster"
-	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
@@ -48,7 +47,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	}
 	if err := j.tools.runTool(ctx, j.secrets.Replication, "pg_basebackup", args...); err != nil {
 		// A part of a copy is worth nothing, and its room may be needed.
-		return j.copyFailed(ctx, o, errors.Join(err, removeAll(temp), datadir.DropCopies(spaces)))
+		return j.copyFailed(ctx, o, errors.Join(err, j.owner.RemoveAll(temp), j.data.DropCopies(spaces)))
 	}
 	if err := j.conf.keepInitial(ctx, temp); err != nil {
 		return err
@@ -69,7 +68,7 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 
 // install puts a finished clone where the data directory is.
 func (j *joiner) install(ctx context.Context, o pgcluster.Order, temp string) error {
-	c, err := wal.ReadControl(ctx, j.binDir, temp)
+	c, err := wal.ReadControl(ctx, j.owner, j.binDir, temp)
 	if err != nil {
 		return err
 	}

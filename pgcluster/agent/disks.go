@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
@@ -20,8 +20,9 @@ import (
 type storage struct {
 	binDir     string
 	paths      paths
-	owner      atomicfile.Owner
+	owner      userfs.Owner
 	data       datadir.Dir
+	wal        wal.Dir
 	diverged   wal.Diverged
 	publisher  *publisher
 	postmaster *postmaster.Postmaster
@@ -66,7 +67,7 @@ func (sg *storage) disks() []pgcluster.Disk {
 	}
 	uses := []pgcluster.Disk{{Use: "data", Path: data}, {Use: "state", Path: filepath.Dir(sg.paths.state)}}
 	// Follows a link, which is how initdb puts the WAL elsewhere.
-	if dir, err := filepath.EvalSymlinks(string(sg.paths.wal())); err == nil && device(dir) != device(data) {
+	if dir, err := filepath.EvalSymlinks(sg.wal.Path); err == nil && device(dir) != device(data) {
 		uses = append(uses, pgcluster.Disk{Use: "wal", Path: dir})
 	}
 	var all []pgcluster.Disk

@@ -1,17 +1,6 @@
 package agent
 
-import (
-	"fmt"
-	"os"
-)
-
-// removeAll deletes a folder that a former attempt left behind.
-func removeAll(path string) error {
-	if err := os.RemoveAll(path); err != nil {
-		return fmt.Errorf("remove leftovers: %w", err)
-	}
-	return nil
-}
+import "os"
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)

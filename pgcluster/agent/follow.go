@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
@@ -27,8 +27,9 @@ type joiner struct {
 	binDir     string
 	secrets    Secrets
 	paths      paths
-	owner      atomicfile.Owner
+	owner      userfs.Owner
 	data       datadir.Dir
+	wal        wal.Dir
 	state      *stateFile
 	publisher  *publisher
 	roster     *roster
@@ -133,7 +134,7 @@ func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d
 		return err
 	}
 	if !d.known { // it crashed, or was frozen and killed
-		d.position.LSN, d.known = j.paths.wal().FindEnd(d.control, d.lineage)
+		d.position.LSN, d.known = j.wal.FindEnd(d.control, d.lineage)
 	}
 	end := d.position
 	way := wal.WayTo(o.Lineage, d.lineage, end)

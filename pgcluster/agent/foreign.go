@@ -12,12 +12,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
@@ -29,7 +29,7 @@ type takeover struct {
 	binDir     string
 	adopt      bool
 	paths      paths
-	owner      atomicfile.Owner
+	owner      userfs.Owner
 	data       datadir.Dir
 	state      *stateFile
 	publisher  *publisher
@@ -64,12 +64,7 @@ func (t *takeover) checkDataDir(ctx context.Context) error {
 	if t.paths.data == filepath.Join(t.paths.pg, "data") {
 		return nil
 	}
-	// Clones are made beside it, and renamed.
-	trial := t.data.Beside("trial")
-	if err := t.owner.Mkdir(trial); err != nil {
-		return fmt.Errorf("no room for clones beside %s: %w", t.paths.data, err)
-	}
-	if err := os.Remove(trial); err != nil {
+	if err := t.checkBeside(ctx); err != nil {
 		return fmt.Errorf("no room for clones beside %s: %w", t.paths.data, err)
 	}
 	if !t.data.Exists() {
@@ -86,7 +81,7 @@ func (t *takeover) checkDataDir(ctx context.Context) error {
 	if got, ok := info.Sys().(*syscall.Stat_t); ok && got.Uid != want {
 		return fmt.Errorf("%s belongs to the OS user with id %d, PostgreSQL would run as %d", t.paths.data, got.Uid, want)
 	}
-	version, err := os.ReadFile(filepath.Join(t.paths.data, "PG_VERSION"))
+	version, err := t.owner.ReadFile(filepath.Join(t.paths.data, "PG_VERSION"))
 	if err != nil {
 		return fmt.Errorf("%s is no data directory: %w", t.paths.data, err)
 	}
@@ -104,9 +99,25 @@ func (t *takeover) checkDataDir(ctx context.Context) error {
 	return nil
 }
 
+// checkBeside tries the place where clones are made before they are renamed. Root starts without
+// it: a disk that is mounted as the data is handed over later, and other data can be served as it is.
+func (t *takeover) checkBeside(ctx context.Context) error {
+	trial := t.data.Beside("trial")
+	err := t.owner.Mkdir(trial)
+	switch {
+	case err == nil:
+		return t.owner.Remove(trial)
+	case t.owner.Credential == nil || !errors.Is(err, os.ErrPermission):
+		return err
+	case t.data.Above() != t.paths.data:
+		t.log.WarnContext(ctx, "no clone can be made beside the data: give the folder to PostgreSQL's user", "folder", t.data.Above())
+	}
+	return nil
+}
+
 // warnOfData tells what makes an adopted database less than one that xpd made.
 func (t *takeover) warnOfData(ctx context.Context) {
-	out, err := wal.ControlData(ctx, t.binDir, t.paths.data)
+	out, err := wal.ControlData(ctx, t.owner, t.binDir, t.paths.data)
 	if err != nil {
 		t.log.WarnContext(ctx, "data directory not readable", "error", err)
 		return
@@ -117,7 +128,7 @@ func (t *takeover) warnOfData(ctx context.Context) {
 	if out["wal_level setting"] == "minimal" {
 		t.log.WarnContext(ctx, "the data to adopt was written with wal_level minimal; xpd starts it with replica, and its standbys are cloned")
 	}
-	if spaces, err := os.ReadDir(filepath.Join(t.paths.data, "pg_tblspc")); err == nil && len(spaces) > 0 {
+	if spaces, err := t.owner.ReadDir(filepath.Join(t.paths.data, "pg_tblspc")); err == nil && len(spaces) > 0 {
 		t.log.WarnContext(ctx, "the data to adopt has tablespaces: copies go into folders of their own in the same paths on the other hosts")
 	}
 }
@@ -204,7 +215,7 @@ func (t *takeover) takeOverData(ctx context.Context, o pgcluster.Order) error {
 	case o.SystemID != "" && d.control.SystemID != o.SystemID:
 		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, d.control.SystemID, o.SystemID)
 	}
-	theirs := pgconf.Foreign{Data: t.paths.data}
+	theirs := pgconf.Foreign{Data: t.paths.data, Owner: t.owner}
 	if s := t.postmaster.Server(); s != nil {
 		theirs.PID = s.PID
 		theirs.Command, _ = s.CommandLine() // if that cannot be read, its files tell

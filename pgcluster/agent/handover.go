@@ -70,7 +70,7 @@ func (rc *recruiter) tryHandOver(ctx context.Context, s *postmaster.Server, o pg
 		return false, err
 	}
 	err = rc.freeze(ctx, s)
-	if err == nil && rc.paths.wal().EndsAt(start, end) {
+	if err == nil && rc.wal.EndsAt(start, end) {
 		if _, err = rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err == nil {
 			rc.server.handedOver.Store(&handover{server: s, end: end})
 			s.WillEnd()

@@ -43,7 +43,7 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	if err := l.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(removeAll(temp), removeAll(l.data.Half()), l.data.OwnMount()); err != nil {
+	if err := errors.Join(l.owner.RemoveAll(temp), l.owner.RemoveAll(l.data.Half()), l.data.OwnMount()); err != nil {
 		return err
 	}
 	// Applications want lower('Ä') to be 'ä', and an order that no upgrade of the host changes.
@@ -71,7 +71,7 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.data.Install(temp, l.data.Half()), removeAll(l.data.Half())); err != nil {
+	if err := errors.Join(l.data.Install(temp, l.data.Half()), l.owner.RemoveAll(l.data.Half())); err != nil {
 		return err
 	}
 	l.server.refreshStopped(ctx, false, "")

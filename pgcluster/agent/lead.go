@@ -11,12 +11,12 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // errLedBefore protects against a primary that crashed and comes back in the same
@@ -25,7 +25,7 @@ var errLedBefore = errors.New("this node's primary has ended in this epoch: lead
 
 // leader makes the node the primary, and opens it to clients.
 type leader struct {
-	owner      atomicfile.Owner
+	owner      userfs.Owner
 	data       datadir.Dir
 	state      *stateFile
 	publisher  *publisher

@@ -16,7 +16,6 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
-	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
 // Roles and the database that init creates.
@@ -199,7 +198,6 @@ func resolve(dir string) (string, error) {
 	return filepath.Join(parent, filepath.Base(abs)), nil
 }
 
-func (p paths) wal() wal.Dir          { return wal.Dir(filepath.Join(p.data, "pg_wal")) }
 func (p paths) standbySignal() string { return filepath.Join(p.data, "standby.signal") }
 func (p paths) trial() string         { return filepath.Join(p.pg, "try") } // no longer than run, for its socket
 func (p paths) serverLog() string     { return filepath.Join(p.log, "postgres.log") }

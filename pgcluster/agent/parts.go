@@ -4,21 +4,22 @@ import (
 	"context"
 	"path/filepath"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
 // parts is everything that an agent is made of, while it is put together. No part gets all of it.
 type parts struct {
 	paths      paths
-	owner      atomicfile.Owner
+	owner      userfs.Owner
 	data       datadir.Dir
+	wal        wal.Dir
 	diverged   wal.Diverged
 	state      *stateFile
 	publisher  *publisher
@@ -58,11 +59,11 @@ func (p *parts) assemble(o Options) *Agent {
 		storage: p.storage, slots: p.slots, observer: p.observer, server: p.server, log: o.Logger, barriers: make(chan barrier, 1),
 	}
 	p.recruiter = &recruiter{
-		limits: o.limits, paths: p.paths, data: p.data, state: p.state, publisher: p.publisher, work: p.work, conf: p.conf,
+		limits: o.limits, paths: p.paths, data: p.data, wal: p.wal, state: p.state, publisher: p.publisher, work: p.work, conf: p.conf,
 		postmaster: p.postmaster, storage: p.storage, observer: p.observer, server: p.server, log: o.Logger,
 	}
 	p.joiner = &joiner{
-		self: o.Node, binDir: o.BinDir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, state: p.state,
+		self: o.Node, binDir: o.BinDir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, state: p.state,
 		publisher: p.publisher, roster: p.roster, dialer: p.dialer, work: p.work, choices: p.choices, conf: p.conf,
 		postmaster: p.postmaster, tools: p.tools, storage: p.storage, archive: p.archive, slotKeeper: p.slotKeeper,
 		observer: p.observer, server: p.server, log: o.Logger,
@@ -94,9 +95,10 @@ func (p *parts) makeBase(o Options) {
 	p.orders = &orders{state: p.state, publisher: p.publisher, wake: make(chan struct{}, 1)}
 	p.postmaster = postmaster.New(p.paths.place(o, p.owner.Credential), o.Logger)
 	p.data = datadir.Dir{Path: p.paths.data, Mark: filepath.Join(p.paths.pg, "rewind.in-progress"), Node: o.Node, Owner: p.owner}
+	p.wal = wal.In(p.paths.data, p.owner)
 	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
 	p.storage = &storage{
-		binDir: o.BinDir, paths: p.paths, owner: p.owner, data: p.data, diverged: p.diverged, publisher: p.publisher,
+		binDir: o.BinDir, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, diverged: p.diverged, publisher: p.publisher,
 		postmaster: p.postmaster, log: o.Logger,
 	}
 }
@@ -151,11 +153,11 @@ func (p *parts) makeServer(o Options) {
 		Local:   p.dialer.askLocal, Primary: p.slotKeeper.askPrimary, Log: o.Logger,
 	}
 	p.observer = &observer{
-		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work,
+		wal: p.wal, state: p.state, publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work,
 		rules: p.rules, postmaster: p.postmaster,
 	}
 	p.server = &server{
-		binDir: o.BinDir, limits: o.limits, paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
+		binDir: o.BinDir, limits: o.limits, paths: p.paths, owner: p.owner, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
 		rules: p.rules, choices: p.choices, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster,
 		storage: p.storage, slotKeeper: p.slotKeeper, observer: p.observer, log: o.Logger,
 	}

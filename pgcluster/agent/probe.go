@@ -35,7 +35,7 @@ type observation struct {
 
 // observer asks the server what it is and how far it got.
 type observer struct {
-	paths      paths
+	wal        wal.Dir
 	state      *stateFile
 	publisher  *publisher
 	orders     *orders
@@ -244,7 +244,7 @@ func (ob *observer) locateStandby(o *observation, received, replay string) error
 	o.position.LSN = max(r, o.replayed)
 	// Without a timeline, as when the file is just being replaced, the position is
 	// not known this time.
-	if o.position.Timeline, err = ob.paths.wal().TimelineAt(o.position.LSN); err != nil {
+	if o.position.Timeline, err = ob.wal.TimelineAt(o.position.LSN); err != nil {
 		o.known = false
 	}
 	return nil
@@ -259,7 +259,7 @@ func (ob *observer) lineageOf(t pgcluster.Timeline) (pgcluster.Lineage, error) {
 	if len(last) > 0 && last.Current() == t {
 		return last, nil
 	}
-	return ob.paths.wal().Lineage(t)
+	return ob.wal.Lineage(t)
 }
 
 const sendersSQL = `

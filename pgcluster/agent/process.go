@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // server starts PostgreSQL with what is saved, learns of its end, and stops it.
@@ -21,6 +22,7 @@ type server struct {
 	binDir     string
 	limits     limits
 	paths      paths
+	owner      userfs.Owner
 	state      *stateFile
 	publisher  *publisher
 	orders     *orders

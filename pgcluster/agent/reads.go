@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 const readInterval = 500 * time.Millisecond
@@ -24,7 +26,7 @@ type diskReads struct{ dead atomic.Int64 }
 // has, it is busy, as it is at a checkpoint.
 //
 // Time is counted in looks: what the node sleeps through is none.
-func (r *diskReads) watch(ctx context.Context, data string) {
+func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) {
 	tick := time.NewTicker(readInterval)
 	defer tick.Stop()
 	answers := make(chan uint64, 1)
@@ -50,7 +52,7 @@ func (r *diskReads) watch(ctx context.Context, data string) {
 		switch {
 		case !asked:
 			asked = true
-			go func() { answers <- readBlock(filepath.Join(data, "PG_VERSION")) }()
+			go func() { answers <- readBlock(owner, filepath.Join(data, "PG_VERSION")) }()
 		case !counts || now != before:
 			r.dead.Store(0)
 		default:
@@ -70,15 +72,15 @@ func (r *diskReads) deadFor() time.Duration {
 
 // readBlock reads the beginning of a file from its disk, and returns which that is. An
 // error is an answer, too.
-func readBlock(path string) uint64 {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECT|unix.O_NOATIME|unix.O_CLOEXEC, 0)
+func readBlock(owner userfs.Owner, path string) uint64 {
+	f, err := owner.OpenFile(path, unix.O_RDONLY|unix.O_DIRECT|unix.O_NOATIME, 0)
 	if err != nil {
 		return device(path)
 	}
-	defer unix.Close(fd)
+	defer f.Close()
 	block, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err == nil { // and aligned, as the disk wants it
-		_, _ = unix.Pread(fd, block, 0)
+		_, _ = unix.Pread(int(f.Fd()), block, 0)
 		_ = unix.Munmap(block)
 	}
 	return device(path)

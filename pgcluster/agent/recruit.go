@@ -16,6 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
 // recruiter takes the node out of an epoch: what it acknowledged by then is all.
@@ -23,6 +24,7 @@ type recruiter struct {
 	limits     limits
 	paths      paths
 	data       datadir.Dir
+	wal        wal.Dir
 	state      *stateFile
 	publisher  *publisher
 	work       *work

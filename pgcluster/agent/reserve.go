@@ -29,7 +29,7 @@ func (sg *storage) reserve() string {
 
 // freeReserve gives the room of the reserve to PostgreSQL.
 func (sg *storage) freeReserve(ctx context.Context) {
-	err := os.Remove(sg.reserve())
+	err := sg.owner.Remove(sg.reserve())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
@@ -63,7 +63,7 @@ func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) erro
 		return nil
 	}
 	if err := sg.makeReserve(int64(size)); err != nil {
-		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, os.Remove(sg.reserve())))
+		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, sg.owner.Remove(sg.reserve())))
 	}
 	if refused {
 		sg.publisher.vitals.refusals.end()
@@ -78,7 +78,7 @@ func (sg *storage) makeReserve(size int64) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(sg.reserve(), os.O_WRONLY|syscall.O_NOFOLLOW, 0)
+	f, err := sg.owner.OpenFile(sg.reserve(), os.O_WRONLY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return err // the marker stays: what was copied is good for nothing
 	}
 	if standby {
-		if err := j.paths.wal().DropTorn(o.Lineage); err != nil {
+		if err := j.wal.DropTorn(o.Lineage); err != nil {
 			return err
 		}
 	}

@@ -79,7 +79,7 @@ func (rc *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
 	if done, err := rc.handOver(ctx, s, o); done || err != nil {
 		return err
 	}
-	down, err := wal.IsShutDown(rc.paths.data)
+	down, err := wal.IsShutDown(rc.data.Owner, rc.paths.data)
 	if err != nil || down { // it has not written yet that it is in production
 		return err
 	}
@@ -95,7 +95,7 @@ func (rc *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
 			return false, postmaster.ErrGone
 		default:
 		}
-		return wal.IsShutDown(rc.paths.data)
+		return wal.IsShutDown(rc.data.Owner, rc.paths.data)
 	})
 	if err != nil {
 		return ctx.Err()

@@ -22,15 +22,15 @@ func (sg *storage) inspect(ctx context.Context) (stopped, error) {
 	if !sg.data.Whole() {
 		return stopped{role: pgcluster.RoleNone}, nil
 	}
-	c, err := wal.ReadControl(ctx, sg.binDir, sg.paths.data)
+	c, err := wal.ReadControl(ctx, sg.owner, sg.binDir, sg.paths.data)
 	if err != nil {
 		return stopped{}, err
 	}
 	d := stopped{role: sg.roleOf(c), control: c}
-	if d.lineage, err = sg.paths.wal().Lineage(c.Newest()); err != nil {
+	if d.lineage, err = sg.wal.Lineage(c.Newest()); err != nil {
 		return stopped{}, err
 	}
-	if d.position, d.known, err = sg.paths.wal().End(c); err != nil {
+	if d.position, d.known, err = sg.wal.End(c); err != nil {
 		return stopped{}, err
 	}
 	return d, nil
@@ -52,7 +52,7 @@ func (sg *storage) saveDiverged(ctx context.Context, upstream pgcluster.Lineage)
 	if err != nil {
 		return err
 	}
-	if err := sg.diverged.Save(ctx, sg.paths.wal(), d.control, upstream); err != nil {
+	if err := sg.diverged.Save(ctx, sg.wal, d.control, upstream); err != nil {
 		return err
 	}
 	sg.reportSetAside()

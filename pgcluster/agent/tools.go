@@ -8,15 +8,15 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // tools runs PostgreSQL's programs as its user.
 type tools struct {
 	binDir  string
 	paths   paths
-	owner   atomicfile.Owner
+	owner   userfs.Owner
 	choices *pgconf.Choices
 }
 

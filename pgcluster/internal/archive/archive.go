@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -18,9 +17,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 const (
@@ -38,7 +37,7 @@ type Query func(ctx context.Context, do func(context.Context, *pgx.Conn) error) 
 type Archive struct {
 	Data    string // the data directory
 	Left    string // the folder of what a former primary has not archived, made when it is needed
-	Owner   atomicfile.Owner
+	Owner   userfs.Owner
 	Environ func() []string // for archive_command
 	Running func() bool     // the local server answers
 	Local   Query           // of the local server
@@ -120,7 +119,7 @@ func (a *Archive) archiveAll(ctx context.Context, conn *pgx.Conn, l *leftovers, 
 			continue
 		}
 		delete(l.tries, name)
-		if err := os.Remove(path); err != nil {
+		if err := a.Owner.Remove(path); err != nil {
 			return err
 		}
 	}

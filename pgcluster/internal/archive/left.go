@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
@@ -23,12 +22,12 @@ const (
 	leastFree = 128 << 20 // bytes, for PostgreSQL to start with
 )
 
-func (a *Archive) wal() wal.Dir   { return wal.Dir(filepath.Join(a.Data, "pg_wal")) }
+func (a *Archive) wal() wal.Dir   { return wal.In(a.Data, a.Owner) }
 func (a *Archive) status() string { return filepath.Join(a.Data, "pg_wal", "archive_status") }
 
 // waiting lists the files that wait for PostgreSQL's archiver, oldest first.
 func (a *Archive) waiting() []string {
-	entries, err := os.ReadDir(a.status())
+	entries, err := a.Owner.ReadDir(a.status())
 	if err != nil {
 		return nil // there is no data
 	}
@@ -62,7 +61,7 @@ func (a *Archive) Save(ctx context.Context, lineage pgcluster.Lineage) {
 		err := a.saveFile(name)
 		if err == nil { // its own archiver, when it leads again, is not to meet it once more
 			mark := filepath.Join(a.status(), name)
-			err = os.Rename(mark+readySuffix, mark+".done")
+			err = a.Owner.Rename(mark+readySuffix, mark+".done")
 		}
 		if err != nil {
 			a.Log.ErrorContext(ctx, "WAL that is not archived was not saved: the archive may lack it", "file", name, "error", err)
@@ -73,7 +72,7 @@ func (a *Archive) Save(ctx context.Context, lineage pgcluster.Lineage) {
 }
 
 func (a *Archive) saveFile(name string) error {
-	from, err := os.Open(filepath.Join(a.Data, "pg_wal", name))
+	from, err := a.Owner.Open(filepath.Join(a.Data, "pg_wal", name))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -91,20 +90,20 @@ func (a *Archive) saveFile(name string) error {
 	if err := a.Owner.Create(path+halfSuffix, nil); err != nil {
 		return err
 	}
-	to, err := os.OpenFile(path+halfSuffix, os.O_WRONLY|syscall.O_NOFOLLOW, 0)
+	to, err := a.Owner.OpenFile(path+halfSuffix, os.O_WRONLY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
 	_, err = io.Copy(to, from)
 	if err = errors.Join(err, to.Sync(), to.Close()); err != nil {
-		return errors.Join(err, os.Remove(path+halfSuffix))
+		return errors.Join(err, a.Owner.Remove(path+halfSuffix))
 	}
-	return atomicfile.Rename(path+halfSuffix, path)
+	return a.Owner.RenameDurably(path+halfSuffix, path)
 }
 
 // left lists what was saved and is to be archived, oldest first.
 func (a *Archive) left() []string {
-	entries, err := os.ReadDir(a.Left)
+	entries, err := a.Owner.ReadDir(a.Left)
 	if err != nil {
 		return nil
 	}

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // Dir is where a node has its data.
@@ -23,7 +23,7 @@ type Dir struct {
 	// Mark is a file that is there while Path holds half of one thing and half of another.
 	Mark  string
 	Node  pgcluster.NodeID
-	Owner atomicfile.Owner
+	Owner userfs.Owner
 }
 
 // kept begins the names of what the agent keeps in the data directory itself, where a disk
@@ -57,7 +57,7 @@ func (d Dir) Above() string {
 // Exists reports whether there is data: an empty folder has none, nor has a disk that was just
 // made.
 func (d Dir) Exists() bool {
-	entries, err := os.ReadDir(d.Path)
+	entries, err := os.ReadDir(d.Path) // as root: a new disk is not the owner's yet
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist) // what cannot be read is not replaced
 	}
@@ -79,7 +79,7 @@ func (d Dir) Tear() error { return d.Owner.Replace(d.Mark, nil) }
 
 // Mend notes that the data is whole.
 func (d Dir) Mend() error {
-	if err := atomicfile.Remove(d.Mark); err != nil {
+	if err := d.Owner.RemoveDurably(d.Mark); err != nil {
 		return fmt.Errorf("end rewind: %w", err)
 	}
 	return nil
@@ -103,11 +103,11 @@ func (d Dir) MarkStandby() error {
 func (d Dir) Install(fresh, old string) error {
 	if !d.fixed() {
 		if exists(d.Path) {
-			if err := atomicfile.Rename(d.Path, old); err != nil {
+			if err := d.Owner.RenameDurably(d.Path, old); err != nil {
 				return fmt.Errorf("move old data directory aside: %w", err)
 			}
 		}
-		if err := atomicfile.Rename(fresh, d.Path); err != nil {
+		if err := d.Owner.RenameDurably(fresh, d.Path); err != nil {
 			return fmt.Errorf("install data directory: %w", err)
 		}
 		return d.Mend()
@@ -116,9 +116,9 @@ func (d Dir) Install(fresh, old string) error {
 	if err := d.Tear(); err != nil {
 		return fmt.Errorf("install data directory: %w", err)
 	}
-	err := errors.Join(d.Owner.Mkdir(old), moveData(d.Path, old))
+	err := errors.Join(d.Owner.Mkdir(old), d.moveData(d.Path, old))
 	if err == nil {
-		err = errors.Join(moveData(fresh, d.Path), os.RemoveAll(fresh))
+		err = errors.Join(d.moveData(fresh, d.Path), d.Owner.RemoveAll(fresh))
 	}
 	if err != nil {
 		return fmt.Errorf("install data directory on the disk that is mounted there: %w", err)
@@ -130,9 +130,9 @@ func (d Dir) Install(fresh, old string) error {
 func (d Dir) TakeAway(to string) error {
 	var err error
 	if d.fixed() {
-		err = errors.Join(d.Owner.Mkdir(to), moveData(d.Path, to))
+		err = errors.Join(d.Owner.Mkdir(to), d.moveData(d.Path, to))
 	} else {
-		err = atomicfile.Rename(d.Path, to)
+		err = d.Owner.RenameDurably(d.Path, to)
 	}
 	if err != nil {
 		return fmt.Errorf("move data directory aside: %w", err)
@@ -141,8 +141,8 @@ func (d Dir) TakeAway(to string) error {
 }
 
 // moveData moves the files of a data directory into another folder of the same disk.
-func moveData(from, to string) error {
-	entries, err := os.ReadDir(from)
+func (d Dir) moveData(from, to string) error {
+	entries, err := d.Owner.ReadDir(from)
 	if err != nil {
 		return err
 	}
@@ -150,11 +150,11 @@ func moveData(from, to string) error {
 		if !isData(e) {
 			continue
 		}
-		if err := os.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
+		if err := d.Owner.Rename(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())); err != nil {
 			return err
 		}
 	}
-	return errors.Join(atomicfile.SyncDir(from), atomicfile.SyncDir(to))
+	return errors.Join(d.Owner.SyncDir(from), d.Owner.SyncDir(to))
 }
 
 // OwnMount lets PostgreSQL use the top folder of a disk that is mounted in the place of the
@@ -163,9 +163,9 @@ func (d Dir) OwnMount() error {
 	if d.Owner.Credential == nil || !d.fixed() {
 		return nil
 	}
-	err := errors.Join(d.Owner.Take(d.Path), os.Chmod(d.Path, 0o700)) //nolint:gosec // a folder
+	err := errors.Join(d.Owner.Provide(d.Path), d.Owner.Chmod(d.Path, 0o700))
 	if found := filepath.Join(d.Path, "lost+found"); exists(found) {
-		err = errors.Join(err, d.Owner.Take(found))
+		err = errors.Join(err, d.Owner.Provide(found))
 	}
 	return err
 }
@@ -178,7 +178,7 @@ func (d Dir) Half() string { return d.Beside("half") }
 
 // listOld returns the data directories that were moved aside, the oldest first.
 func (d Dir) listOld() ([]string, error) {
-	old, err := filepath.Glob(d.Beside("old-*")) // sorted
+	old, err := d.Owner.Glob(d.Beside("old-*")) // sorted
 	if err != nil {
 		return nil, fmt.Errorf("find old data: %w", err)
 	}

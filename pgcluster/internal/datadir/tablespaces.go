@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -72,16 +71,16 @@ func (d Dir) MakeCopies(spaces []Tablespace) error {
 	}
 	for _, t := range spaces {
 		above := filepath.Dir(t.To)
-		if err := os.MkdirAll(above, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user passes through it
-			return fmt.Errorf("make a folder for a tablespace: %w", err)
+		if err := d.prepare(above); err != nil {
+			return err
 		}
-		before, err := os.ReadDir(above)
+		before, err := d.Owner.ReadDir(above)
 		if err != nil {
-			return fmt.Errorf("make a folder for a tablespace: %w", err)
+			return spaceError(above, err)
 		}
 		for _, e := range before {
 			if path := filepath.Join(above, e.Name()); d.ownSpace(path) && !used[path] {
-				if err := removeAll(path); err != nil {
+				if err := d.removeAll(path); err != nil {
 					return err
 				}
 			}
@@ -89,10 +88,35 @@ func (d Dir) MakeCopies(spaces []Tablespace) error {
 	}
 	for _, t := range spaces {
 		if err := d.Owner.Mkdir(t.To); err != nil {
-			return fmt.Errorf("make a folder for a tablespace: %w", err)
+			return spaceError(filepath.Dir(t.To), err)
 		}
 	}
 	return nil
+}
+
+// prepare sees that the owner can make copies in the path of a tablespace. Root does not make it:
+// a superuser of PostgreSQL chose the path, and it may be anywhere. But an older xpd made it as
+// root, so one that holds nothing but this node's copies is handed over.
+func (d Dir) prepare(path string) error {
+	err := d.Owner.MkdirAll(path)
+	if err == nil && !d.Owner.MayWrite(path) {
+		entries, _ := d.Owner.ReadDir(path)
+		entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !isData(e) })
+		if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !d.ownSpace(e.Name()) }) {
+			err = d.Owner.Provide(path)
+		}
+	}
+	return spaceError(path, err)
+}
+
+func spaceError(path string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fs.ErrPermission):
+		return fmt.Errorf("make a folder for a tablespace: %w: make %s on this host and give it to PostgreSQL's user", err, path)
+	}
+	return fmt.Errorf("make a folder for a tablespace: %w", err)
 }
 
 // ownSpace reports whether a folder was made for a copy on this node.
@@ -102,10 +126,10 @@ func (d Dir) ownSpace(path string) bool {
 }
 
 // DropCopies deletes the folders of a copy that failed.
-func DropCopies(spaces []Tablespace) error {
+func (d Dir) DropCopies(spaces []Tablespace) error {
 	var errs []error
 	for _, t := range spaces {
-		errs = append(errs, removeAll(t.To))
+		errs = append(errs, d.removeAll(t.To))
 	}
 	return errors.Join(errs...)
 }
@@ -119,7 +143,7 @@ func (d Dir) usedSpaces() (map[string]bool, error) {
 	}
 	used := map[string]bool{}
 	for _, dir := range append(dirs, d.Path) {
-		for _, path := range spacesIn(dir) {
+		for _, path := range d.spacesIn(dir) {
 			used[path] = true
 		}
 	}
@@ -127,14 +151,14 @@ func (d Dir) usedSpaces() (map[string]bool, error) {
 }
 
 // spacesIn returns where the tablespaces of a data directory are.
-func spacesIn(dir string) []string {
-	links, err := os.ReadDir(filepath.Join(dir, "pg_tblspc"))
+func (d Dir) spacesIn(dir string) []string {
+	links, err := d.Owner.ReadDir(filepath.Join(dir, "pg_tblspc"))
 	if err != nil {
 		return nil // half a data directory
 	}
 	var all []string
 	for _, l := range links {
-		if target, err := os.Readlink(filepath.Join(dir, "pg_tblspc", l.Name())); err == nil && filepath.IsAbs(target) {
+		if target, err := d.Owner.Readlink(filepath.Join(dir, "pg_tblspc", l.Name())); err == nil && filepath.IsAbs(target) {
 			all = append(all, target)
 		}
 	}
@@ -143,34 +167,34 @@ func spacesIn(dir string) []string {
 
 // Remove deletes a data directory that is not in place, with its tablespaces.
 func (d Dir) Remove(dir string) error {
-	inPlace := spacesIn(d.Path)
-	for _, space := range spacesIn(dir) {
+	inPlace := d.spacesIn(d.Path)
+	for _, space := range d.spacesIn(dir) {
 		if slices.Contains(inPlace, space) {
 			continue
 		}
 		if d.ownSpace(space) {
-			if err := removeAll(space); err != nil {
+			if err := d.removeAll(space); err != nil {
 				return err
 			}
 			continue
 		}
 		// People's folder stays, and what is not of this version of PostgreSQL.
-		parts, err := filepath.Glob(filepath.Join(space, "PG_15_*"))
+		parts, err := d.Owner.Glob(filepath.Join(space, "PG_15_*"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("find old tablespaces: %w", err)
 		}
 		for _, part := range parts {
-			if err := removeAll(part); err != nil {
+			if err := d.removeAll(part); err != nil {
 				return err
 			}
 		}
 	}
-	return removeAll(dir)
+	return d.removeAll(dir)
 }
 
 // removeAll deletes a folder that a former attempt left behind.
-func removeAll(path string) error {
-	if err := os.RemoveAll(path); err != nil {
+func (d Dir) removeAll(path string) error {
+	if err := d.Owner.RemoveAll(path); err != nil {
 		return fmt.Errorf("remove leftovers: %w", err)
 	}
 	return nil

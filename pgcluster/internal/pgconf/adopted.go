@@ -5,12 +5,11 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // Adopted is what the agent keeps of a server that others had set up before.
@@ -29,7 +28,7 @@ type Adopted struct {
 const adoptedFile = "xpd.adopted.json"
 
 // LeaveForClones writes ad into the data directory.
-func (ad *Adopted) LeaveForClones(files atomicfile.Owner) error {
+func (ad *Adopted) LeaveForClones(files userfs.Owner) error {
 	b, err := json.MarshalIndent(ad, "", "  ")
 	if err != nil {
 		return err
@@ -39,8 +38,8 @@ func (ad *Adopted) LeaveForClones(files atomicfile.Owner) error {
 
 // readAdopted returns what came with a clone into a data directory, or nil if that is
 // nothing. Rules that cannot be read let nobody in.
-func readAdopted(data string) *Adopted {
-	b, err := os.ReadFile(filepath.Join(data, adoptedFile))
+func readAdopted(files userfs.Owner, data string) *Adopted {
+	b, err := files.ReadFile(filepath.Join(data, adoptedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

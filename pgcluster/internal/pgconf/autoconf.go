@@ -2,27 +2,26 @@ package pgconf
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // autoConf is the file that ALTER SYSTEM writes. It is changed here only while no server runs.
 type autoConf struct {
 	path  string
-	files atomicfile.Owner
+	files userfs.Owner
 }
 
-func newAutoConf(data string, files atomicfile.Owner) autoConf {
+func newAutoConf(data string, files userfs.Owner) autoConf {
 	return autoConf{filepath.Join(data, "postgresql.auto.conf"), files}
 }
 
 // read returns what ALTER SYSTEM has set. A file that cannot be read keeps
 // PostgreSQL from starting, too.
 func (f autoConf) read() []Assignment {
-	text, _ := os.ReadFile(f.path)
+	text, _ := f.files.ReadFile(f.path)
 	var all []Assignment
 	for line := range strings.Lines(string(text)) {
 		if name, value, ok := parseSetting(line); ok {
@@ -51,7 +50,7 @@ func (f autoConf) reset(drop func(Assignment) bool) ([]Assignment, error) {
 
 // keepCopy leaves the file as it is beside it.
 func (f autoConf) keepCopy() error {
-	before, err := os.ReadFile(f.path)
+	before, err := f.files.ReadFile(f.path)
 	if err != nil {
 		return err
 	}

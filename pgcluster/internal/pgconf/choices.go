@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // Assignment is a setting and its value.
@@ -44,7 +44,7 @@ type Options struct {
 	Saved  func() Saved
 	// Program runs one of PostgreSQL's to its end. Its error tells what it said last.
 	Program func(ctx context.Context, name string, args ...string) error
-	Files   atomicfile.Owner
+	Files   userfs.Owner
 	Log     *slog.Logger
 }
 
@@ -115,7 +115,7 @@ func (c *Choices) Adopted() *Adopted {
 	if ad := c.o.Saved().Adopted; ad != nil {
 		return ad
 	}
-	return readAdopted(c.o.Data)
+	return readAdopted(c.o.Files, c.o.Data)
 }
 
 // Rules returns Adopted without the rules that PostgreSQL does not take.

@@ -21,7 +21,7 @@ func (f Foreign) environment(config string) (map[string]string, error) {
 		}
 		return parseEnvironment(strings.SplitSeq(string(b), "\x00"), func(s string) (string, string, bool) { return strings.Cut(s, "=") }), nil
 	}
-	b, err := os.ReadFile(filepath.Join(filepath.Dir(config), "environment"))
+	b, err := f.Owner.ReadFile(filepath.Join(filepath.Dir(config), "environment"))
 	if os.IsNotExist(err) {
 		return nil, nil
 	}

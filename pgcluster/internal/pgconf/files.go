@@ -8,20 +8,20 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // Files writes the files of a configuration. Only GiveKey and TakeKeyAway may be called beside
 // another method.
 type Files struct {
 	dir     Folder
-	owner   atomicfile.Owner
+	owner   userfs.Owner
 	log     *slog.Logger
 	written map[string]string // by path
 }
 
 // NewFiles returns the writer of the files in dir, which belong to owner.
-func NewFiles(dir Folder, owner atomicfile.Owner, log *slog.Logger) *Files {
+func NewFiles(dir Folder, owner userfs.Owner, log *slog.Logger) *Files {
 	return &Files{dir, owner, log, map[string]string{}}
 }
 
@@ -54,7 +54,7 @@ func (f *Files) WriteCerts(ca, own []byte) error {
 // Edited reports whether a file is not as it was written.
 func (f *Files) Edited() bool {
 	for path, before := range f.written {
-		if now, err := os.ReadFile(path); err == nil && string(now) != before {
+		if now, err := f.owner.ReadFile(path); err == nil && string(now) != before {
 			return true
 		}
 	}
@@ -66,7 +66,7 @@ func (f *Files) Edited() bool {
 func (f *Files) noteEdit(path, next string, settings bool) {
 	before, known := f.written[path]
 	f.written[path] = next
-	now, err := os.ReadFile(path)
+	now, err := f.owner.ReadFile(path)
 	if !known || err != nil || string(now) == before || string(now) == next {
 		return
 	}
@@ -97,7 +97,7 @@ func (f *Files) GiveKey(password string) error {
 
 // TakeKeyAway keeps it from logging in anew.
 func (f *Files) TakeKeyAway() error {
-	if err := os.Remove(f.dir.passfile()); err != nil && !os.IsNotExist(err) {
+	if err := f.owner.Remove(f.dir.passfile()); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove upstream password: %w", err)
 	}
 	return nil

@@ -5,17 +5,18 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // Foreign is a PostgreSQL that others have set up, to be adopted.
 type Foreign struct {
-	Data    string   // PGDATA
+	Data    string // PGDATA
+	Owner   userfs.Owner
 	PID     int      // of its server; 0: none runs
 	Command []string // with which that was started, if it is known
 }
@@ -31,7 +32,7 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 		file = filepath.Join(cmp.Or(given["data_directory"], f.Data), "postgresql.conf")
 	}
 	found := map[string]string{}
-	if err := readConfFile(file, found, 0); err != nil {
+	if err := f.readConfFile(file, found, 0); err != nil {
 		log.WarnContext(ctx, "configuration to adopt not read", "error", err)
 	}
 	maps.Copy(found, given)
@@ -59,7 +60,7 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(f.Data, path)
 		}
-		b, err := os.ReadFile(path)
+		b, err := f.Owner.ReadFile(path)
 		if err != nil {
 			log.WarnContext(ctx, "configuration to adopt not read", "error", err)
 			continue
@@ -95,7 +96,7 @@ func (f Foreign) commandLine() map[string]string {
 		return settingsOf(f.Command)
 	}
 	var words []string
-	if b, err := os.ReadFile(filepath.Join(f.Data, "postmaster.opts")); err == nil {
+	if b, err := f.Owner.ReadFile(filepath.Join(f.Data, "postmaster.opts")); err == nil {
 		// Each argument is in double quotes.
 		for word := range strings.SplitSeq(strings.TrimSpace(string(b)), `" "`) {
 			if i := strings.Index(word, ` "`); i >= 0 {

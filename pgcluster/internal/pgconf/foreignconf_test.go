@@ -37,7 +37,7 @@ include = 'last.conf'
 		}
 	}
 	got := map[string]string{}
-	if err := readConfFile(filepath.Join(dir, "last.conf"), got, maxIncludes-1); err != nil {
+	if err := (Foreign{}).readConfFile(filepath.Join(dir, "last.conf"), got, maxIncludes-1); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]string{
@@ -47,7 +47,7 @@ include = 'last.conf'
 		t.Errorf("at the last level of includes (-want +got):\n%s", diff)
 	}
 	got = map[string]string{}
-	if err := readConfFile(filepath.Join(dir, "postgresql.conf"), got, maxIncludes-1); err != nil {
+	if err := (Foreign{}).readConfFile(filepath.Join(dir, "postgresql.conf"), got, maxIncludes-1); err != nil {
 		t.Fatal(err)
 	}
 	want["work_mem"], want["max_connections"] = "9MB", "123"

@@ -9,8 +9,8 @@ import (
 const maxIncludes = 10
 
 // readConfFile reads a configuration file, and what it includes, into found.
-func readConfFile(path string, found map[string]string, depth int) error {
-	b, err := os.ReadFile(path)
+func (f Foreign) readConfFile(path string, found map[string]string, depth int) error {
+	b, err := f.Owner.ReadFile(path)
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func readConfFile(path string, found map[string]string, depth int) error {
 		}
 		switch name {
 		case "include", "include_if_exists", "include_dir":
-			err = readIncluded(name, target, found, depth+1)
+			err = f.readIncluded(name, target, found, depth+1)
 		default:
 			found[name] = value
 		}
@@ -37,11 +37,11 @@ func readConfFile(path string, found map[string]string, depth int) error {
 }
 
 // readIncluded reads what a configuration file includes, unless that goes in circles.
-func readIncluded(directive, target string, found map[string]string, depth int) error {
+func (f Foreign) readIncluded(directive, target string, found map[string]string, depth int) error {
 	files := []string{target}
 	if directive == "include_dir" {
 		var err error
-		if files, err = filepath.Glob(filepath.Join(target, "[^.]*.conf")); err != nil {
+		if files, err = f.Owner.Glob(filepath.Join(target, "[^.]*.conf")); err != nil {
 			return err
 		}
 	}
@@ -49,7 +49,7 @@ func readIncluded(directive, target string, found map[string]string, depth int) 
 		if depth > maxIncludes || (directive == "include_if_exists" && !exists(file)) {
 			continue
 		}
-		if err := readConfFile(file, found, depth); err != nil {
+		if err := f.readConfFile(file, found, depth); err != nil {
 			return err
 		}
 	}

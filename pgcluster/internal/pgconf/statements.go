@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // StatementsLibrary counts statements and their times, for pgctl tune.
@@ -16,7 +16,7 @@ const StatementsLibrary = "pg_stat_statements"
 const statementsFile = "xpd.statements"
 
 // MarkStatements marks a new data directory.
-func MarkStatements(files atomicfile.Owner, data string) error {
+func MarkStatements(files userfs.Owner, data string) error {
 	return files.Replace(filepath.Join(data, statementsFile), nil)
 }
 

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // PostgreSQL does not start with a library that the host lacks.
@@ -25,7 +25,7 @@ func TestChoices_loadOnlyWhatIsThere(t *testing.T) {
 	c := New(Options{Data: filepath.Join(dir, "data"), BinDir: filepath.Join(dir, "bin"), Saved: func() Saved { return Saved{} }})
 	loads := func() string { return c.Wanted()["shared_preload_libraries"] }
 	write("bin/postgres")
-	if err := MarkStatements(atomicfile.Owner{}, filepath.Join(dir, "data")); err != nil {
+	if err := MarkStatements(userfs.Owner{}, filepath.Join(dir, "data")); err != nil {
 		t.Fatal(err)
 	}
 	if got := loads(); got != "" {

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // trialTimeout is generous: it is a program that starts and ends.
@@ -19,7 +18,7 @@ const trialTimeout = 10 * time.Second
 // trials ask PostgreSQL itself about a configuration, away from the data.
 type trials struct {
 	dir, data string
-	files     atomicfile.Owner
+	files     userfs.Owner
 	program   func(ctx context.Context, name string, args ...string) error
 
 	mu sync.Mutex // one start at a time
@@ -66,7 +65,7 @@ func (t *trials) start(ctx context.Context, n Node, ad *Adopted) (string, error)
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	err := t.program(ctx, "postgres", "-D", t.dir, "-c", "listen_addresses=", "-c", "log_min_messages=fatal", "-c", "log_line_prefix=")
-	left := os.RemoveAll(t.dir)
+	left := t.files.RemoveAll(t.dir)
 	if err == nil || left != nil || ctx.Err() != nil {
 		return "", fmt.Errorf("try settings: %w", errors.Join(err, left, ctx.Err()))
 	}
@@ -84,7 +83,7 @@ func (t *trials) start(ctx context.Context, n Node, ad *Adopted) (string, error)
 
 // prepare makes the folder of a start: what PostgreSQL looks at before its WAL.
 func (t *trials) prepare(files map[string]string) error {
-	if err := os.RemoveAll(t.dir); err != nil {
+	if err := t.files.RemoveAll(t.dir); err != nil {
 		return err
 	}
 	for _, sub := range []string{"", "global", "pg_notify", "pg_subtrans"} {
@@ -93,7 +92,7 @@ func (t *trials) prepare(files map[string]string) error {
 		}
 	}
 	for _, name := range []string{"PG_VERSION", "global/pg_control"} {
-		b, err := os.ReadFile(filepath.Join(t.data, name))
+		b, err := t.files.ReadFile(filepath.Join(t.data, name))
 		if err != nil {
 			return err
 		}

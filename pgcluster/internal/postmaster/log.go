@@ -8,37 +8,32 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // maxLog is the size at which the server's log is set aside. There are two at most.
 const maxLog = 64 << 20
 
+// logMode lets the group read logs.
+const logMode = 0o640
+
 func (p *Postmaster) openLog() (*os.File, error) {
 	path := p.at.Log
 	if info, err := os.Stat(path); err == nil && info.Size() > maxLog {
-		if err := os.Rename(path, path+".1"); err != nil {
+		if err := p.owner().Rename(path, path+".1"); err != nil {
 			return nil, err
 		}
 	}
-	// Not through a link: the folder is PostgreSQL's, and we may be root.
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND|unix.O_NOFOLLOW, 0o640) //nolint:gosec // the group reads logs
-	if err != nil {
-		return nil, err
+	const flags = os.O_WRONLY | os.O_CREATE | os.O_APPEND | unix.O_NOFOLLOW
+	f, err := p.owner().OpenFile(path, flags, logMode)
+	if errors.Is(err, os.ErrPermission) && p.owner().Rename(path, path+".1") == nil { // root has made it, as logrotate may
+		return p.owner().OpenFile(path, flags, logMode)
 	}
-	if err := p.own(path); err != nil {
-		_ = f.Close()
-		return nil, err
-	}
-	return f, nil
+	return f, err
 }
 
-// own gives a file to the user that PostgreSQL runs as.
-func (p *Postmaster) own(path string) error {
-	if p.at.Credential == nil {
-		return nil
-	}
-	return os.Lchown(path, int(p.at.Credential.Uid), int(p.at.Credential.Gid))
-}
+func (p *Postmaster) owner() userfs.Owner { return userfs.Owner{Credential: p.at.Credential} }
 
 // TrimLog sets the log of a running server aside once it has grown long. The
 // server goes on with the file that it has, at its end, so that is copied and emptied;
@@ -52,7 +47,7 @@ func (p *Postmaster) trimLog(most int64) error {
 	if err != nil || info.Size() <= most {
 		return nil // or there is none yet
 	}
-	log, err := os.OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
+	log, err := p.owner().OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return fmt.Errorf("set log aside: %w", err)
 	}
@@ -63,29 +58,30 @@ func (p *Postmaster) trimLog(most int64) error {
 }
 
 func (p *Postmaster) copyLog(log io.Reader, to string) error {
-	if err := os.Remove(to); err != nil && !os.IsNotExist(err) {
+	if err := p.owner().Remove(to); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove old log: %w", err)
 	}
-	aside, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640) //nolint:gosec // the group reads logs
+	aside, err := p.owner().OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, logMode)
 	if err != nil {
 		return fmt.Errorf("set log aside: %w", err)
 	}
 	_, err = io.Copy(aside, log)
-	if err = errors.Join(err, aside.Close(), p.own(to)); err != nil {
-		return errors.Join(fmt.Errorf("set log aside: %w", err), os.Remove(to))
+	if err = errors.Join(err, aside.Close()); err != nil {
+		return errors.Join(fmt.Errorf("set log aside: %w", err), p.owner().Remove(to))
 	}
 	return nil
 }
 
 // Mark is a place in the server's log.
 type Mark struct {
-	path string
-	at   int64
+	owner userfs.Owner
+	path  string
+	at    int64
 }
 
 // MarkLog returns the end of the log as it is now.
 func (p *Postmaster) MarkLog() Mark {
-	m := Mark{path: p.at.Log}
+	m := Mark{owner: p.owner(), path: p.at.Log}
 	if info, err := os.Stat(m.path); err == nil {
 		m.at = info.Size()
 	}
@@ -125,7 +121,7 @@ func (m Mark) lastError() string {
 // read returns what was logged since the mark, of a long log the newest part.
 func (m Mark) read() []byte {
 	const most = 1 << 20
-	f, err := os.Open(m.path)
+	f, err := m.owner.Open(m.path)
 	if err != nil {
 		return nil
 	}

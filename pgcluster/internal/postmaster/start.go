@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -15,7 +14,7 @@ import (
 // Find returns the server that runs on the data directory, or nil if there is none. It is to
 // be watched.
 func (p *Postmaster) Find() (*Server, error) {
-	pid, err := readPID(p.pidFile())
+	pid, err := p.readPID(p.pidFile())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoPID) {
 		return nil, nil
 	}
@@ -51,8 +50,8 @@ func (p *Postmaster) Find() (*Server, error) {
 // is an orphan.
 var errNoPID = errors.New("names no process")
 
-func readPID(path string) (int, error) {
-	content, err := os.ReadFile(path)
+func (p *Postmaster) readPID(path string) (int, error) {
+	content, err := p.owner().ReadFile(path)
 	if err != nil {
 		return 0, err
 	}
@@ -97,7 +96,7 @@ func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 // zombie keeps it valid in PostgreSQL's eyes; we know better.
 func (p *Postmaster) RemoveLocks() error {
 	for _, stale := range []string{p.pidFile(), p.socket(), p.socket() + ".lock"} {
-		if err := os.Remove(stale); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := p.owner().Remove(stale); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
@@ -136,7 +134,7 @@ ORDER BY slot_name`)
 
 // holds reports whether the WAL that holds at is here.
 func (k *Slots) holds(at pgcluster.LSN) bool {
-	_, err := wal.Dir(filepath.Join(k.Data, "pg_wal")).TimelineAt(at + 1)
+	_, err := wal.In(k.Data, k.Owner).TimelineAt(at + 1)
 	return err == nil
 }
 
@@ -146,7 +144,7 @@ func (k *Slots) RemoveCopies(ctx context.Context) error { return k.removeCopies(
 // removeCopies deletes the logical slots of a server that is down, except those that stay,
 // and tells people of those that are not made anew.
 func (k *Slots) removeCopies(ctx context.Context, stay []string, anew map[string]pgcluster.LSN) error {
-	entries, err := os.ReadDir(k.dir())
+	entries, err := k.Owner.ReadDir(k.dir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -156,11 +154,11 @@ func (k *Slots) removeCopies(ctx context.Context, stay []string, anew map[string
 	removed := false
 	for _, e := range entries {
 		dir := filepath.Join(k.dir(), e.Name())
-		state, err := os.ReadFile(filepath.Join(dir, "state"))
+		state, err := k.Owner.ReadFile(filepath.Join(dir, "state"))
 		if slices.Contains(stay, e.Name()) || err != nil || !logicalState(state) {
 			continue
 		}
-		if err := os.RemoveAll(dir); err != nil {
+		if err := k.Owner.RemoveAll(dir); err != nil {
 			return fmt.Errorf("remove logical slot: %w", err)
 		}
 		removed = true
@@ -171,14 +169,14 @@ func (k *Slots) removeCopies(ctx context.Context, stay []string, anew map[string
 	if !removed {
 		return nil
 	}
-	return atomicfile.SyncDir(k.dir())
+	return k.Owner.SyncDir(k.dir())
 }
 
 // writeCopy writes a slot that is not there.
 func (k *Slots) writeCopy(m slotImage) error {
 	// PostgreSQL deletes a folder with this end that it finds.
 	temp := filepath.Join(k.dir(), m.name+".tmp")
-	if err := os.RemoveAll(temp); err != nil {
+	if err := k.Owner.RemoveAll(temp); err != nil {
 		return fmt.Errorf("copy logical slot %s: %w", m.name, err)
 	}
 	err := k.Owner.Mkdir(temp)
@@ -186,7 +184,7 @@ func (k *Slots) writeCopy(m slotImage) error {
 		err = k.Owner.Replace(filepath.Join(temp, "state"), m.state)
 	}
 	if err == nil {
-		err = atomicfile.Rename(temp, filepath.Join(k.dir(), m.name))
+		err = k.Owner.RenameDurably(temp, filepath.Join(k.dir(), m.name))
 	}
 	if err != nil {
 		return fmt.Errorf("copy logical slot %s: %w", m.name, err)

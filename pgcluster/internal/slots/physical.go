@@ -16,9 +16,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // Slots are those of one node's server.
@@ -32,7 +32,7 @@ type Slots struct {
 	Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
 	Data  string // the server's directory
-	Owner atomicfile.Owner
+	Owner userfs.Owner
 	Log   *slog.Logger
 
 	changing sync.Mutex // held while slots are looked at and changed

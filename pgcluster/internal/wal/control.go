@@ -5,13 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // States of a data directory as pg_controldata prints them.
@@ -45,8 +46,9 @@ func (c Control) Newest() pgcluster.Timeline { return max(c.Timeline, c.MinRecov
 
 // ControlData returns what pg_controldata, one of PostgreSQL's programs in binDir, prints
 // about a data directory.
-func ControlData(ctx context.Context, binDir, data string) (map[string]string, error) {
+func ControlData(ctx context.Context, owner userfs.Owner, binDir, data string) (map[string]string, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(binDir, "pg_controldata"), data)
+	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Credential: owner.Credential}
 	cmd.Env = []string{"LC_ALL=C"}
 	out, err := cmd.Output()
 	if err != nil {
@@ -65,8 +67,8 @@ func ControlData(ctx context.Context, binDir, data string) (map[string]string, e
 }
 
 // ReadControl reads the control file of a data directory, see ControlData.
-func ReadControl(ctx context.Context, binDir, data string) (Control, error) {
-	fields, err := ControlData(ctx, binDir, data)
+func ReadControl(ctx context.Context, owner userfs.Owner, binDir, data string) (Control, error) {
+	fields, err := ControlData(ctx, owner, binDir, data)
 	if err != nil {
 		return Control{}, err
 	}
@@ -114,8 +116,8 @@ const dbShutdowned = 1
 // IsShutDown reports whether a primary has written its shutdown checkpoint. It reads DBState
 // in the control file, which follows 64 bits of system identifier and two versions of 32 bits,
 // and so can be asked often: pg_controldata is a process.
-func IsShutDown(data string) (bool, error) {
-	f, err := os.Open(filepath.Join(data, "global", "pg_control"))
+func IsShutDown(owner userfs.Owner, data string) (bool, error) {
+	f, err := owner.Open(filepath.Join(data, "global", "pg_control"))
 	if err != nil {
 		return false, fmt.Errorf("read control file: %w", err)
 	}

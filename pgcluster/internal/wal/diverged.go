@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 const (
@@ -30,7 +30,7 @@ const (
 // own.
 type Diverged struct {
 	Dir   string
-	Owner atomicfile.Owner
+	Owner userfs.Owner
 	Log   *slog.Logger
 }
 
@@ -89,7 +89,7 @@ func (k Diverged) copySegments(ctx context.Context, from Dir, all []Segment, f a
 	for _, s := range all {
 		n, err := k.copyDurably(ctx, from.file(s.Name()), filepath.Join(f.Path, s.Name()))
 		if err != nil {
-			return errors.Join(err, os.RemoveAll(f.Path))
+			return errors.Join(err, k.Owner.RemoveAll(f.Path))
 		}
 		f.Bytes += n
 	}
@@ -138,7 +138,7 @@ func (f about) whole() bool { return !f.At.IsZero() }
 // folders describes the folders of diverged WAL, oldest first. Half a folder
 // is the oldest of all, because it is the first to go.
 func (k Diverged) folders() []about {
-	entries, err := os.ReadDir(k.Dir)
+	entries, err := k.Owner.ReadDir(k.Dir)
 	if err != nil {
 		return nil // it is made when the agent begins
 	}
@@ -146,7 +146,7 @@ func (k Diverged) folders() []about {
 	for _, e := range entries {
 		path := filepath.Join(k.Dir, e.Name())
 		var f about
-		b, err := os.ReadFile(filepath.Join(path, aboutFile))
+		b, err := k.Owner.ReadFile(filepath.Join(path, aboutFile))
 		if err == nil {
 			err = json.Unmarshal(b, &f)
 		}
@@ -185,7 +185,7 @@ func (k Diverged) Kept() []pgcluster.SetAside {
 func (k Diverged) prune() error {
 	all := k.folders()
 	for _, f := range all[:max(0, len(all)-keepDiverged)] {
-		if err := os.RemoveAll(f.Path); err != nil {
+		if err := k.Owner.RemoveAll(f.Path); err != nil {
 			return fmt.Errorf("remove old diverged WAL: %w", err)
 		}
 	}
@@ -201,7 +201,7 @@ func (k Diverged) makeRoom(ctx context.Context, need uint64) error {
 	}
 	all := k.folders()
 	for len(all) > 0 && !all[0].whole() {
-		if err := os.RemoveAll(all[0].Path); err != nil {
+		if err := k.Owner.RemoveAll(all[0].Path); err != nil {
 			return fmt.Errorf("remove half-saved WAL: %w", err)
 		}
 		all = all[1:]
@@ -218,7 +218,7 @@ func (k Diverged) makeRoom(ctx context.Context, need uint64) error {
 	}
 	for _, f := range all[:n] {
 		k.Log.WarnContext(ctx, "no room to save diverged WAL, deleting what was saved before it", "folder", f.Path, "saved", f.At)
-		if err := os.RemoveAll(f.Path); err != nil {
+		if err := k.Owner.RemoveAll(f.Path); err != nil {
 			return fmt.Errorf("remove old diverged WAL: %w", err)
 		}
 	}
@@ -242,15 +242,15 @@ func (k Diverged) copyDurably(ctx context.Context, from, to string) (int64, erro
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	src, err := os.Open(from)
+	src, err := k.Owner.Open(from)
 	if err != nil {
 		return 0, err
 	}
 	defer src.Close()
-	dst, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	dst, err := k.Owner.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return 0, err
 	}
 	n, err := io.Copy(dst, src)
-	return n, errors.Join(err, dst.Sync(), dst.Close(), k.Owner.Take(to))
+	return n, errors.Join(err, dst.Sync(), dst.Close())
 }

@@ -39,7 +39,7 @@ func (w *walPages) load(page uint64) bool {
 	w.valid = false
 	if n := page / w.size; w.file == nil || w.of != n {
 		w.close()
-		f, err := os.Open(w.dir.file(Segment{Timeline: w.t, Number: n, Size: w.size}.Name()))
+		f, err := w.dir.Owner.Open(w.dir.file(Segment{Timeline: w.t, Number: n, Size: w.size}.Name()))
 		if err != nil {
 			return false
 		}

@@ -73,7 +73,7 @@ func (w *written) save(t *testing.T) Dir {
 			t.Fatal(err)
 		}
 	}
-	return Dir(dir)
+	return Dir{Path: dir}
 }
 
 func TestDir_endAfter(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 
@@ -17,7 +16,7 @@ func (d Dir) Lineage(t pgcluster.Timeline) (pgcluster.Lineage, error) {
 	if t <= 1 {
 		return nil, nil
 	}
-	b, err := os.ReadFile(d.file(fmt.Sprintf("%08X.history", t)))
+	b, err := d.Owner.ReadFile(d.file(fmt.Sprintf("%08X.history", t)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

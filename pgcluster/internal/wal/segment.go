@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 const (
@@ -38,9 +38,15 @@ const (
 )
 
 // Dir is a folder of WAL, such as pg_wal of a data directory.
-type Dir string
+type Dir struct {
+	Path  string
+	Owner userfs.Owner
+}
 
-func (d Dir) file(name string) string { return filepath.Join(string(d), name) }
+// In returns the WAL of a data directory.
+func In(data string, owner userfs.Owner) Dir { return Dir{filepath.Join(data, "pg_wal"), owner} }
+
+func (d Dir) file(name string) string { return filepath.Join(d.Path, name) }
 
 // Segment is one file of WAL.
 type Segment struct {
@@ -89,14 +95,14 @@ func ParseSegment(name string, size uint64) (Segment, bool) {
 // Segments lists the segments in d, in no useful order. There are none as long as none has a
 // header.
 func (d Dir) Segments() ([]Segment, error) {
-	entries, err := os.ReadDir(string(d))
+	entries, err := d.Owner.ReadDir(d.Path)
 	if err != nil {
 		return nil, fmt.Errorf("list WAL: %w", err)
 	}
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return !isSegment(e.Name()) })
 	var size uint64
 	for _, e := range entries {
-		if size = segmentSize(d.file(e.Name())); size > 0 {
+		if size = d.segmentSize(d.file(e.Name())); size > 0 {
 			break
 		}
 	}
@@ -113,8 +119,8 @@ func (d Dir) Segments() ([]Segment, error) {
 }
 
 // segmentSize returns what a segment's header says, or 0 if it was never written.
-func segmentSize(path string) uint64 {
-	f, err := os.Open(path)
+func (d Dir) segmentSize(path string) uint64 {
+	f, err := d.Owner.Open(path)
 	if err != nil {
 		return 0
 	}
@@ -133,7 +139,7 @@ func segmentSize(path string) uint64 {
 // written reports whether the page that holds at has been written in s. PostgreSQL
 // renames old segments for later use, so that a file's name alone proves nothing.
 func (s Segment) written(d Dir, at pgcluster.LSN) bool {
-	f, err := os.Open(d.file(s.Name()))
+	f, err := d.Owner.Open(d.file(s.Name()))
 	if err != nil {
 		return false
 	}
@@ -188,7 +194,7 @@ func (d Dir) endOfRecord(t pgcluster.Timeline, start pgcluster.LSN) (pgcluster.L
 		return 0, fmt.Errorf("read WAL record %s: no WAL", start)
 	}
 	size := all[0].Size
-	f, err := os.Open(d.file(segmentOf(t, start, size).Name()))
+	f, err := d.Owner.Open(d.file(segmentOf(t, start, size).Name()))
 	if err != nil {
 		return 0, fmt.Errorf("read WAL record %s: %w", start, err)
 	}
@@ -232,7 +238,7 @@ func (d Dir) DropTorn(upstream pgcluster.Lineage) error {
 	for _, s := range all {
 		at, left := upstream.Left(s.Timeline)
 		if left && s.Number >= segmentOf(s.Timeline, at, s.Size).Number {
-			if err := atomicfile.Remove(d.file(s.Name())); err != nil {
+			if err := d.Owner.RemoveDurably(d.file(s.Name())); err != nil {
 				return fmt.Errorf("drop torn WAL: %w", err)
 			}
 		}

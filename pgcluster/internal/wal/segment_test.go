@@ -82,13 +82,13 @@ func TestTimelineAt(t *testing.T) {
 	page(3, 3, 0x1000000) // recycled
 
 	for at, want := range map[pgcluster.LSN]pgcluster.Timeline{0x3001000: 2, 0x3002100: 1, 0x3002000: 2, 0x4000000: 2} {
-		got, err := Dir(dir).TimelineAt(at)
+		got, err := (Dir{Path: dir}).TimelineAt(at)
 		if err != nil || got != want {
 			t.Errorf("TimelineAt(%v) = %d, %v, want %d", at, got, err, want)
 		}
 	}
 	for _, at := range []pgcluster.LSN{0, 0x3004001, 0x4000001} {
-		if got, err := Dir(dir).TimelineAt(at); err == nil {
+		if got, err := (Dir{Path: dir}).TimelineAt(at); err == nil {
 			t.Errorf("TimelineAt(%v) = %d, want an error", at, got)
 		}
 	}
