@@ -51,3 +51,10 @@ func StartOptions(settings map[string]string) string {
 	}
 	return strings.Join(parts, " ")
 }
+
+// SaysUnreplicated reports whether a warning of PostgreSQL, by its routine and message, is one of
+// those that a commit's wait for replication was cancelled, by a cancel or by a terminate. No other
+// warning says anything about a commit. The routine's name, unlike the text, is not translated.
+func SaysUnreplicated(routine, message string) bool {
+	return routine == "SyncRepWaitForLSN" || strings.Contains(message, "wait for synchronous replication")
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
@@ -69,7 +70,7 @@ func (r *ruleSessions) openFresh(ctx context.Context, names string) (*freshSessi
 	c.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		// "canceling wait for synchronous replication": committed here, and who knows
 		// where else.
-		if n.Severity == "WARNING" {
+		if pgcluster.SaysUnreplicated(n.Routine, n.Message) {
 			f.warned.Store(true)
 		}
 	}

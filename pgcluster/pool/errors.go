@@ -2,7 +2,6 @@ package pool
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -97,11 +96,4 @@ func retryReason(err error, lost bool) reason {
 		return reasonConnection
 	}
 	return reasonNone
-}
-
-// saysUnconfirmed recognises the warnings that a commit's wait for replication
-// was cancelled, by a cancel or by a terminate. The routine's name, unlike the
-// text, is not translated.
-func saysUnconfirmed(n *pgconn.Notice) bool {
-	return n.Routine == "SyncRepWaitForLSN" || strings.Contains(n.Message, "wait for synchronous replication")
 }

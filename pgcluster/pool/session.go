@@ -69,7 +69,7 @@ func openSession(ctx context.Context, template *pgx.ConnConfig, secure func() *t
 	}
 	config.DialFunc = s.dial
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if saysUnconfirmed(n) {
+		if pgcluster.SaysUnreplicated(n.Routine, n.Message) {
 			s.unconfirmed.Store(true)
 		}
 	}

@@ -131,7 +131,7 @@ func (w *writer) connect(ctx context.Context) error {
 		return err
 	}
 	c.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
-		if n.Severity == "WARNING" {
+		if pgcluster.SaysUnreplicated(n.Routine, n.Message) {
 			w.doubtful.Store(true)
 		}
 	}
