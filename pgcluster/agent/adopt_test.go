@@ -245,6 +245,9 @@ func TestAgent_leavesOutWhatIsUnusableOfAnAdoptedServer(t *testing.T) {
 	n2.awaitShow("shared_preload_libraries", "")
 	n2.awaitShow("work_mem", "7MB")
 	n2.await("replay", caughtUp(n1)) // also without the adopted PGSSLMODE
+	if n1.backsUpKey() || n2.backsUpKey() {
+		t.Error("the adopted environment is in a data directory, and so in every base backup")
+	}
 	if got := n2.archiveKey(); got != "secret" {
 		t.Errorf("an archive_command of the clone finds the key %q", got)
 	}

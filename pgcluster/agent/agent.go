@@ -51,6 +51,7 @@ type Agent struct {
 	takeover   *takeover
 	caretaker  *caretaker
 	monitor    *monitor
+	mover      *environmentMover
 	log        *slog.Logger
 
 	// Of the reconcile loop alone.
@@ -114,6 +115,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.publisher.vitals.reads.watch(ctx, a.owner, a.paths.data) })
 	loops.Go(func() { a.monitor.tryWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })
+	loops.Go(func() { a.mover.run(ctx) })
 	<-ctx.Done()
 	if !a.stopOnExit {
 		loops.Wait()

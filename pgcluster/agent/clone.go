@@ -32,6 +32,9 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	}
 	spaces, err := j.tablespacesOf(ctx, o.Upstream)
 	if err == nil {
+		err = j.fetchEnvironment(ctx, o.Upstream)
+	}
+	if err == nil {
 		err = j.data.MakeCopies(spaces)
 	}
 	if err != nil {

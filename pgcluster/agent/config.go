@@ -167,6 +167,11 @@ func (c *configuration) write() error {
 			return err
 		}
 	}
+	if ad := c.choices.Adopted(); ad != nil {
+		if err := errors.Join(c.state.keepEnvironment(ad.Environment), c.files.OfferEnvironment(ad.Environment)); err != nil {
+			return err
+		}
+	}
 	if err := c.files.Write(n, st.Settings, c.choices.Rules()); err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@
 // runs PostgreSQL:
 //
 //	data/      PGDATA
-//	conf/      postgresql.conf, pg_hba.conf, pg_ident.conf, upstream.pgpass, and
+//	conf/      postgresql.conf, pg_hba.conf, pg_ident.conf, upstream.pgpass, environment.json,
 //	           ca.crt and node.pem, copies of what [Options].TLS holds;
 //	           outside PGDATA, so that pg_rewind and pg_basebackup leave them alone
 //	run/       the local socket; who can enter this folder is trusted

@@ -46,6 +46,7 @@ type parts struct {
 	takeover   *takeover
 	caretaker  *caretaker
 	monitor    *monitor
+	mover      *environmentMover
 }
 
 // assemble makes the parts from the bottom up. One that needs a later part gets a function.
@@ -78,12 +79,15 @@ func (p *parts) assemble(o Options) *Agent {
 		takeover: p.takeover, log: o.Logger,
 	}
 	p.monitor = &monitor{publisher: p.publisher, dialer: p.dialer, postmaster: p.postmaster, log: o.Logger}
+	p.mover = &environmentMover{
+		owner: p.owner, state: p.state, publisher: p.publisher, roster: p.roster, dialer: p.dialer, choices: p.choices, log: o.Logger,
+	}
 	return &Agent{
 		self: o.Node, binDir: o.BinDir, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
 		publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work, rules: p.rules,
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotKeeper: p.slotKeeper, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
-		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, log: o.Logger,
+		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, mover: p.mover, log: o.Logger,
 	}
 }
 

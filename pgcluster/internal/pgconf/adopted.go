@@ -27,9 +27,12 @@ type Adopted struct {
 // applications of the adopted server find the same settings, and may log in.
 const adoptedFile = "xpd.adopted.json"
 
-// LeaveForClones writes ad into the data directory.
+// LeaveForClones writes ad into the data directory, without the environment: it may hold keys,
+// and every base backup would have them.
 func (ad *Adopted) LeaveForClones(files userfs.Owner) error {
-	b, err := json.MarshalIndent(ad, "", "  ")
+	public := *ad
+	public.Environment = nil
+	b, err := json.MarshalIndent(public, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,8 @@ type Saved struct {
 	Proven   *map[string]string `json:"proven,omitempty"`  // chosen settings with which a server has served
 	Adopted  *Adopted           `json:"adopted,omitempty"` // what was taken over from a server that others had set up
 	Initial  *map[string]string `json:"initial,omitempty"` // what the node's data began with, where people choose nothing
+
+	Environment *map[string]string `json:"environment,omitempty"` // of the adopted server, on a clone of it
 }
 
 // Options are where Choices come from.
@@ -115,7 +117,11 @@ func (c *Choices) Adopted() *Adopted {
 	if ad := c.o.Saved().Adopted; ad != nil {
 		return ad
 	}
-	return readAdopted(c.o.Files, c.o.Data)
+	ad := readAdopted(c.o.Files, c.o.Data)
+	if kept := c.o.Saved().Environment; ad != nil && len(ad.Environment) == 0 && kept != nil {
+		ad.Environment = *kept
+	}
+	return ad
 }
 
 // Rules returns Adopted without the rules that PostgreSQL does not take.

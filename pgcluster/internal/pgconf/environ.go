@@ -1,6 +1,8 @@
 package pgconf
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -8,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // environment returns the variables that an archive_command, say, may find its key in:
@@ -70,4 +74,47 @@ func (ad *Adopted) Variables() []string {
 		lines = append(lines, name+"="+all[name])
 	}
 	return lines
+}
+
+// environmentFile is beside the configuration, outside of PGDATA. A node that is about to be cloned
+// reads it over its superuser's connection, which could see the server's environment anyway.
+const environmentFile = "environment.json"
+
+// OfferEnvironment writes the adopted environment where FetchEnvironment finds it.
+func (f *Files) OfferEnvironment(variables map[string]string) error {
+	b, err := json.Marshal(variables)
+	if err == nil {
+		err = f.owner.ReplaceUnsynced(f.dir.file(environmentFile), b)
+	}
+	if err != nil {
+		return fmt.Errorf("write the adopted environment: %w", err)
+	}
+	return nil
+}
+
+const environmentSQL = `SELECT pg_read_binary_file(regexp_replace(current_setting('config_file'), '[^/]+$', $1::text), 0, 16 << 20, true)`
+
+// FetchEnvironment returns the adopted environment of another node. None is offered where nothing
+// was adopted, or by an older xpd, which has it in the data directory.
+func FetchEnvironment(ctx context.Context, conn *pgx.Conn) (variables map[string]string, offered bool, err error) {
+	var b []byte
+	if err = conn.QueryRow(ctx, environmentSQL, environmentFile).Scan(&b); err == nil && b != nil {
+		err = json.Unmarshal(b, &variables)
+	}
+	if err != nil {
+		return nil, false, fmt.Errorf("read the adopted environment: %w", err)
+	}
+	maps.DeleteFunc(variables, func(name, _ string) bool { return !adoptableVariable(name) })
+	return variables, b != nil, nil
+}
+
+// EnvironmentInData returns what is adopted if an older xpd has left the environment with it in
+// the data directory, or else nil. LeaveForClones takes it out.
+func (c *Choices) EnvironmentInData() *Adopted {
+	ad := readAdopted(c.o.Files, c.o.Data)
+	if ad == nil || len(ad.Environment) == 0 {
+		return nil
+	}
+	ad.DataDir = c.o.Data
+	return ad
 }
