@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,7 +33,7 @@ func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]
 	case mode == ModeProtect && s.Settings.Mode == ModeAvailable && most < 1:
 		return s, &RefusedError{"no standby is there that a commit could wait for: add a node, or take nosync from one, first"}
 	}
-	if refusal := refuseSettings(postgres); refusal != "" {
+	if refusal := cmp.Or(refuseSettings(postgres), refusePrograms(s, v, postgres)); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
 	changes := s.Settings.changes(mode, k, postgres)
@@ -75,6 +76,21 @@ func refuseSettings(postgres map[string]string) string {
 			return fmt.Sprintf("%s: want a value of one line and up to 1024 bytes", name)
 		case pgcluster.OutOfBounds(name, value) != "":
 			return fmt.Sprintf("%s: %s", name, pgcluster.OutOfBounds(name, value))
+		}
+	}
+	return ""
+}
+
+// refusePrograms says which new setting a host forbids, or "". The host itself has the last word:
+// it leaves out what gets past here, such as while it is away.
+func refusePrograms(s State, v View, postgres map[string]string) string {
+	i := slices.IndexFunc(s.Members, func(m pgcluster.Member) bool { return v.Reports[m.ID].Report.ForbidsPrograms })
+	if i < 0 {
+		return ""
+	}
+	for _, name := range slices.Sorted(maps.Keys(postgres)) {
+		if value := postgres[name]; value != s.Settings.Postgres[name] && pgcluster.RunsCode(name, value) {
+			return fmt.Sprintf("%s can run code on the hosts, and %s forbids setting it by the API: %s", name, s.Members[i].ID, pgcluster.ProgramsRemedy)
 		}
 	}
 	return ""

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,7 +45,7 @@ func Try(s State, v View, p Policy, w Wish) (State, error) {
 	case len(set) == 0:
 		refusal = "all of it is set so already"
 	default:
-		refusal = refuseSettings(all)
+		refusal = cmp.Or(refuseSettings(all), refusePrograms(s, v, all))
 	}
 	if refusal != "" {
 		return s, &RefusedError{refusal}

@@ -158,6 +158,8 @@ type Report struct {
 	DataBytes     uint64    `json:"data_bytes,omitempty"`      // size of all databases, looked at now and then; 0 unknown
 	Wall          time.Time `json:"wall"`                      // this node's clock, to compare clocks by
 
+	ForbidsPrograms bool `json:"forbids_programs,omitempty"` // its host takes no settings from the cluster for which RunsCode is true
+
 	Tries    bool      `json:"tries,omitempty"`    // this node's xpd knows trials of settings
 	Requests *Requests `json:"requests,omitempty"` // that this node's xpd answered lately; nil: none
 

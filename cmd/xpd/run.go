@@ -35,6 +35,8 @@ type runCmd struct {
 	PGBin        string            `name:"pg-bin" default:"/usr/lib/postgresql/15/bin" env:"XPD_PG_BIN" help:"Folder of PostgreSQL's programs."`
 	PGUser       string            `name:"pg-user" default:"postgres" env:"XPD_PG_USER" help:"Run PostgreSQL as this user when xpd runs as root."`
 	PGSetting    map[string]string `name:"pg-setting" help:"A PostgreSQL setting, NAME=VALUE; repeat for more."`
+	Programs     string            `name:"program-settings" default:"auto" enum:"auto,allow,forbid" env:"XPD_PROGRAM_SETTINGS" help:"Whether this host takes PostgreSQL settings by the API that name programs or libraries, such as archive_command: allow, forbid, or as the cluster began (auto)."`
+	NewPrograms  string            `name:"init-program-settings" default:"allow" enum:"allow,forbid" env:"XPD_INIT_PROGRAM_SETTINGS" help:"What auto means in a cluster that begins on this host; later it changes nothing."`
 	HostShare    int               `default:"1" env:"XPD_HOST_SHARE" placeholder:"NODES" help:"How many nodes of the cluster run on this host: PostgreSQL begins with settings for its share of the memory and the processors."`
 	PGData       string            `name:"pg-data" env:"XPD_PG_DATA" type:"path" xor:"data" help:"PostgreSQL's data directory (default: pg/data in --dir)."`
 	Adopt        string            `env:"XPD_ADOPT" type:"path" xor:"data" help:"Take over the data directory of a PostgreSQL 15 that was set up without xpd, running or not; later it changes nothing."`
@@ -122,6 +124,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 		Fence: c.Fence, FenceCommand: command,
 		Node: node, Members: members, Join: c.Join, Dir: dir, Replaced: c.Replaced, Secret: secret,
 		PGBin: c.PGBin, PGUser: c.PGUser, PGSettings: c.PGSetting, HostShare: c.HostShare, PGData: cmp.Or(c.Adopt, c.PGData), Adopt: c.Adopt != "", StopPostgres: c.StopPostgres,
+		ForbidPrograms: map[string]*bool{"allow": new(false), "forbid": new(true)}[c.Programs], BeginForbidding: c.NewPrograms == "forbid",
 		TLSDir: c.TLSDir, TokenFile: c.Tokens, HealthListen: c.HealthListen, Reload: reload, Unprotected: c.Unprotected, HostNames: c.HostName, Origins: c.AllowOrigin, Proxy: proxy,
 		Drain: c.Drain, Timeout: c.Timeout, CacheUnits: c.CacheUnits, PageProxy: pageProxy, PageRate: c.PageRate,
 		Logger:   logger,

@@ -175,9 +175,9 @@ func (c *configuration) write() error {
 	if err := c.files.Write(n, st.Settings, c.choices.Rules()); err != nil {
 		return err
 	}
-	idle := c.server() == nil
+	idle, forbids := c.server() == nil, c.choices.ForbidsPrograms()
 	c.publisher.publish(func(r *pgcluster.Report) {
-		r.Refused = complaints
+		r.Refused, r.ForbidsPrograms = complaints, forbids
 		if idle { // else confirm sets it, once it is known what waits for a restart
 			r.Config = version
 		}

@@ -229,6 +229,11 @@ func (t *takeover) takeOverData(ctx context.Context, o pgcluster.Order) error {
 	if err := ad.LeaveForClones(t.owner); err != nil { // shows that there is room
 		return err
 	}
+	if len(t.choices.ClusterPrograms()) == 0 { // else it joins a cluster that relies on them
+		if err := t.choices.MarkPrograms(t.paths.data); err != nil {
+			return err
+		}
+	}
 	if s := t.postmaster.Server(); s != nil {
 		if unit := s.Unit(); unit != "" {
 			t.log.WarnContext(ctx, "a unit manager may start PostgreSQL again, unless told not to", "unit", unit, "how", keepFromStarting(unit))

@@ -56,7 +56,7 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 		err = l.tools.runTool(ctx, "", "initdb", args...)
 	}
 	if err == nil {
-		err = pgconf.MarkStatements(l.owner, temp)
+		err = errors.Join(pgconf.MarkStatements(l.owner, temp), l.choices.MarkPrograms(temp))
 	}
 	if err == nil {
 		err = l.conf.keepInitial(ctx, temp)

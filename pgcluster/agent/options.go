@@ -33,7 +33,7 @@ type Secrets struct {
 	Service     string
 }
 
-// Options configures an Agent. Settings, DataDir, Adopt, StopOnExit, TLS and Initial are optional;
+// Options configures an Agent. Settings, DataDir, Adopt, StopOnExit, TLS and all from Initial on are optional;
 // OSUser is required only when running as root.
 type Options struct {
 	Node       pgcluster.NodeID
@@ -53,6 +53,11 @@ type Options struct {
 	// Initial returns what suits this host, given what people chose. It is asked once, when the
 	// node's first data directory is made, and counts where people choose nothing.
 	Initial func(data string, chosen map[string]string) (map[string]string, error)
+
+	// ForbidPrograms leaves out the cluster's settings for which [pgcluster.RunsCode] is true. If it
+	// is nil, that depends on BeginForbidding of the node on which the cluster began.
+	ForbidPrograms  *bool
+	BeginForbidding bool
 
 	limits limits // zero: the usual ones
 }

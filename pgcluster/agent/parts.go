@@ -111,6 +111,7 @@ func (p *parts) makeConfiguration(o Options) {
 	n := o.node(p.paths)
 	p.choices = pgconf.New(pgconf.Options{
 		Node: n, Data: p.paths.data, BinDir: o.BinDir, Trial: p.paths.trial(), Files: p.owner, Log: o.Logger,
+		ForbidPrograms: o.ForbidPrograms, BeginForbidding: o.BeginForbidding,
 		Saved: func() pgconf.Saved { return p.state.get().Saved },
 		Program: func(ctx context.Context, name string, args ...string) error {
 			return p.tools.runTool(ctx, "", name, args...)

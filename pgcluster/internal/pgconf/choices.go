@@ -48,6 +48,9 @@ type Options struct {
 	Program func(ctx context.Context, name string, args ...string) error
 	Files   userfs.Owner
 	Log     *slog.Logger
+
+	ForbidPrograms  *bool // among the cluster's settings; nil: as the cluster began
+	BeginForbidding bool  // a cluster that begins on this host forbids them
 }
 
 // Choices are the settings that people chose for a node, and what PostgreSQL makes of them.
@@ -151,7 +154,7 @@ func (c *Choices) Node() Node {
 // an adopted server had, this host's own, the cluster's. Below them is what a cluster that
 // began with xpd has: its libraries, and what suits the host.
 func (c *Choices) layers() []map[string]string {
-	all := []map[string]string{c.libraries(), c.initial(), c.o.Node.Settings, c.Agreed().Settings}
+	all := []map[string]string{c.libraries(), c.initial(), c.o.Node.Settings, c.allowed(c.Agreed().Settings)}
 	if ad := c.Adopted(); ad != nil {
 		settings := maps.Clone(ad.Settings)
 		for name := range c.o.Node.tlsSettings() {
@@ -183,7 +186,7 @@ func (c *Choices) Wanted() map[string]string {
 // may be why the last one failed.
 func (c *Choices) forStart() map[string]string {
 	if c.LastGood() {
-		return c.proven()
+		return c.allowed(c.proven())
 	}
 	return c.Wanted()
 }
@@ -206,7 +209,7 @@ func (c *Choices) proven() map[string]string {
 
 // Complaints tells people which settings are left out, and why.
 func (c *Choices) Complaints() []string {
-	var all []string
+	all := c.forbidden()
 	if c.LastGood() {
 		_, unproven := c.candidates()
 		for _, s := range unproven {

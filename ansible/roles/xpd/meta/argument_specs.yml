@@ -16,7 +16,9 @@ argument_specs:
         type: dict
         default: {}
       xpd_settings:
-        description: PostgreSQL's settings for the whole cluster, as pgctl settings set takes them.
+        description: >-
+          PostgreSQL's settings for the whole cluster, as pgctl settings set takes them. A new cluster refuses programs and
+          libraries here, such as archive_command; give those to pg-setting in xpd_flags.
         type: dict
         default: {}
   restart:

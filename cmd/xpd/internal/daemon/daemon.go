@@ -135,6 +135,7 @@ func (d *daemon) newAgent() error {
 		Secrets: agent.Secrets{
 			Admin: d.Secret.Password(pgcluster.PasswordAdmin), Replication: d.Secret.Password(pgcluster.PasswordReplication), Service: d.Secret.Password(pgcluster.PasswordService),
 		},
+		ForbidPrograms: d.ForbidPrograms, BeginForbidding: d.BeginForbidding,
 		Settings: d.PGSettings, Initial: d.initialSettings, DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, TLS: d.certs, Logger: d.Logger, Registry: d.Registry,
 	})
 	if err != nil {

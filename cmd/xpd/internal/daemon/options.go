@@ -34,6 +34,9 @@ type Options struct {
 	Adopt        bool   // take PGData over: it was set up without xpd
 	StopPostgres bool   // on exit; otherwise PostgreSQL runs on, to be adopted
 
+	ForbidPrograms  *bool // see agent.Options
+	BeginForbidding bool
+
 	Fence        FenceMode
 	FenceCommand []string // runs "xpd fence"; none: there is no fence
 
