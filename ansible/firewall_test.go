@@ -1,0 +1,38 @@
+package ansible_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The chain accepts by default, so a port that is opened for some and not closed is open to all.
+func TestFirewall_closesWhatItOpens(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("ansible"); err != nil {
+		t.Skip("Ansible is not here: apt-get install ansible")
+	}
+	const vars = `{"cluster_http_port": 8300, "cluster_raft_port": 8400, "cluster_postgres_port": 5433,
+		"firewall_found": {"stdout_lines": ["10.0.0.1 STREAM"]}, "firewall_health": ["10.0.0.9"]}`
+	rules := filepath.Join(t.TempDir(), "xpd.nft")
+	cmd := exec.CommandContext(t.Context(), "ansible", "localhost", "-i", "localhost,", "-c", "local", "-m", "template",
+		"-a", "src=roles/firewall/templates/xpd.nft.j2 dest="+rules, "-e", "@roles/firewall/defaults/main.yml", "-e", vars)
+	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	text, err := os.ReadFile(rules)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"    tcp dport { 8301, 9100 } ip saddr { 10.0.0.9 } accept\n",
+		"    tcp dport { 8300, 8400, 5433, 8301, 9100 } drop\n",
+	} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("the rules lack %q:\n%s", want, text)
+		}
+	}
+}
