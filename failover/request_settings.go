@@ -74,6 +74,8 @@ func refuseSettings(postgres map[string]string) string {
 			return fmt.Sprintf("%s is set by xpd alone", name)
 		case !pgcluster.ValidSettingValue(value):
 			return fmt.Sprintf("%s: want a value of one line and up to 1024 bytes", name)
+		case pgcluster.NamesCommand(name) && strings.Contains(value, pgcluster.Hidden):
+			return fmt.Sprintf("%s: write the key itself in the place of %s", name, pgcluster.Hidden)
 		case pgcluster.OutOfBounds(name, value) != "":
 			return fmt.Sprintf("%s: %s", name, pgcluster.OutOfBounds(name, value))
 		}

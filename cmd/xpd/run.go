@@ -83,7 +83,7 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	logger := slog.New(slog.NewJSONHandler(s.err, &slog.HandlerOptions{Level: c.LogLevel})).With("self", c.Node)
+	logger := daemonLogger(s.err, c.LogLevel).With("self", c.Node)
 	c.checkSecretFile(ctx, logger)
 	if err := c.checkPort(ctx, node, members); err != nil {
 		return err

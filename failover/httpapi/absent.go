@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -115,7 +114,7 @@ func (s *server) planReclone(w http.ResponseWriter, r *http.Request) error {
 	}
 	st, _ := s.State()
 	v := s.View()
-	return problem.WriteJSON(w, http.StatusOK, reclonePlanJSON{
+	return writeForPeople(w, http.StatusOK, reclonePlanJSON{
 		failover.PlanReclone(st, v, s.Policy, memberID(r), discard), s.Self, s.group(v).Confirmed,
 	})
 }

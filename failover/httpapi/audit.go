@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -91,7 +90,7 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request) error {
 	if all == nil {
 		all = []failover.AuditEntry{}
 	}
-	return problem.WriteJSON(w, http.StatusOK, auditJSON{all, s.Self})
+	return writeForPeople(w, http.StatusOK, auditJSON{all, s.Self})
 }
 
 // named is an action with the node that it is about, if it is about one.

@@ -82,7 +82,7 @@ func changes[T any](s *server, do func(asked[T]) (status int, body any, err erro
 		if err != nil {
 			return err
 		}
-		return problem.WriteJSON(w, status, body)
+		return writeForPeople(w, status, body)
 	}
 }
 

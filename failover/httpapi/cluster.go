@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -52,7 +51,7 @@ func (s *server) cluster(w http.ResponseWriter, _ *http.Request) error {
 	for _, m := range s.members(st) {
 		body.Members = append(body.Members, describe(m, g.Servers))
 	}
-	return problem.WriteJSON(w, http.StatusOK, body)
+	return writeForPeople(w, http.StatusOK, body)
 }
 
 // members returns the agreed members or, before there are any, the first ones.
@@ -109,7 +108,7 @@ func (s *server) history(w http.ResponseWriter, r *http.Request) error {
 	if events == nil {
 		events = []failover.Event{}
 	}
-	return problem.WriteJSON(w, http.StatusOK, struct {
+	return writeForPeople(w, http.StatusOK, struct {
 		Events []failover.Event `json:"events"` // oldest first
 	}{events})
 }

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"net/http"
 
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -24,10 +23,11 @@ func (s *server) nodeSettings(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return kindUnavailable.problem("PostgreSQL on " + string(s.Self) + " does not answer: " + err.Error())
 	}
-	if settings == nil {
-		settings = []pgcluster.RunningSetting{}
+	settings = append([]pgcluster.RunningSetting{}, settings...)
+	for i, s := range settings {
+		settings[i].Value, settings[i].Written = shown(s.Name, s.Value), shown(s.Name, s.Written)
 	}
-	return problem.WriteJSON(w, http.StatusOK, nodeSettingsJSON{
+	return writeForPeople(w, http.StatusOK, nodeSettingsJSON{
 		Node: s.Self, Version: report.Config, Refused: report.Refused, Overrides: report.Overrides, Settings: settings,
 	})
 }

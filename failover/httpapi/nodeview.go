@@ -4,7 +4,6 @@ import (
 	"net/http"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 )
 
 // nodeView answers from memory what this node sees, and what it finds wrong.
@@ -12,5 +11,5 @@ func (s *server) nodeView(w http.ResponseWriter, _ *http.Request) error {
 	st, _ := s.State()
 	st.Members = s.members(st)
 	v := s.View()
-	return problem.WriteJSON(w, http.StatusOK, failover.Look(s.Self, st, v, s.Policy, s.group(v), s.Lost()))
+	return writeForPeople(w, http.StatusOK, failover.Look(s.Self, st, v, s.Policy, s.group(v), s.Lost()))
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -36,5 +35,5 @@ func (s *server) plan(w http.ResponseWriter, r *http.Request) error {
 	default:
 		return invalid("kind", "want failover or switchover")
 	}
-	return problem.WriteJSON(w, http.StatusOK, body)
+	return writeForPeople(w, http.StatusOK, body)
 }

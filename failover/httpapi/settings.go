@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -60,7 +59,7 @@ func (s *server) settingsOf(st failover.State) settingsJSON {
 
 func (s *server) settings(w http.ResponseWriter, _ *http.Request) error {
 	st, _ := s.State()
-	return problem.WriteJSON(w, http.StatusOK, s.settingsOf(st))
+	return writeForPeople(w, http.StatusOK, s.settingsOf(st))
 }
 
 // settingsChange changes what it names and leaves the rest.
@@ -102,7 +101,7 @@ func (c settingsChange) String() string {
 		if v := c.Postgres[name]; v != nil {
 			value = *v
 		}
-		out = append(out, fmt.Sprintf("%s=%q", name, value))
+		out = append(out, fmt.Sprintf("%s=%q", name, shown(name, value)))
 	}
 	return strings.Join(out, " ")
 }
@@ -119,6 +118,7 @@ func (c settingsChange) applied(to failover.Settings) failover.Settings {
 		switch {
 		case value == nil:
 			delete(to.Postgres, name)
+		case *value != "" && *value == shown(name, to.Postgres[name]): // what was read is written back: its key stays
 		case to.Postgres == nil:
 			to.Postgres = map[string]string{name: *value}
 		default:

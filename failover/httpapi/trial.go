@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -26,7 +25,7 @@ type trialPlanJSON struct {
 // planTrial says what is being tried, and what a trial would do now. Nothing is done.
 func (s trials) planTrial(w http.ResponseWriter, _ *http.Request) error {
 	st, _ := s.State()
-	return problem.WriteJSON(w, http.StatusOK, trialPlanJSON{failover.PlanTrial(st, s.View(), s.Policy), s.Self})
+	return writeForPeople(w, http.StatusOK, trialPlanJSON{failover.PlanTrial(st, s.View(), s.Policy), s.Self})
 }
 
 type trialJSON struct {
@@ -40,7 +39,7 @@ type trialJSON struct {
 func (t trialJSON) String() string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(t.Postgres)) {
-		out = append(out, fmt.Sprintf("%s=%q", name, t.Postgres[name]))
+		out = append(out, fmt.Sprintf("%s=%q", name, shown(name, t.Postgres[name])))
 	}
 	return strings.Join(out, " ")
 }

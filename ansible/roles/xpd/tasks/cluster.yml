@@ -27,9 +27,11 @@
 
 - name: Change PostgreSQL's settings
   ansible.builtin.command:
-    argv: "{{ ['pgctl', 'settings', 'set', '--yes', '--reason', 'Ansible'] + xpd_differ }}"
+    argv: "{{ ['pgctl', '--json', 'settings', 'set', '--yes', '--reason', 'Ansible'] + xpd_differ }}"
   environment: "{{ xpd_pgctl }}"
-  changed_when: true
+  register: xpd_set
+  # A command with a key always seems to differ, because the key is not shown.
+  changed_when: xpd_set.rc != 0 or (xpd_set.stdout | from_json).version != (xpd_now.stdout | from_json).version
   vars:
     xpd_wanted: "{{ xpd_settings | dictsort | map('join', '=') | list }}"
     xpd_have: "{{ (xpd_now.stdout | from_json).postgres | dictsort | map('join', '=') | list }}"
