@@ -104,7 +104,7 @@ func exitCode(err error, w io.Writer) int {
 		for line := range strings.Lines("pgctl: " + exit.err.Error()) {
 			sentence(&b, "  ", "%s", line)
 		}
-		fmt.Fprint(w, b.String())
+		fmt.Fprint(escaping{w}, b.String())
 	}
 	return exit.code
 }
@@ -142,7 +142,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	act.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return withHint(conn, cmd.Run(&env{
-		conn: conn, direct: direct, ask: ask, act: act, timeout: c.Timeout, in: in, out: out, err: errOut, json: c.JSON,
+		conn: conn, direct: direct, ask: ask, act: act, timeout: c.Timeout, in: in, out: escaping{out}, err: escaping{errOut}, json: c.JSON,
 	}))
 }
 

@@ -12,8 +12,9 @@ import (
 // progress tells what a change is at: a line for each step when it begins. In a
 // terminal that line goes on counting until the step has ended.
 type progress struct {
-	w    io.Writer
-	size func() (columns, lines int) // nil: no terminal
+	w        io.Writer
+	terminal io.Writer                   // behind w
+	size     func() (columns, lines int) // nil: no terminal
 
 	at    time.Duration // when the step shown last began, since the change began
 	text  string        // of that step; "" before the first
@@ -24,7 +25,7 @@ type progress struct {
 func newProgress(w io.Writer) *progress {
 	p := &progress{w: w}
 	if f, ok := terminalOf(w); ok {
-		p.size = terminalSize(f)
+		p.terminal, p.size = f, terminalSize(f)
 	}
 	return p
 }
@@ -108,6 +109,6 @@ func (p *progress) end() {
 func (p *progress) line(took string) {
 	columns, _ := p.size()
 	head := elapsed(p.at) + "  "
-	text := cut(p.text, max(8, columns-len(head)-len("  … ")-len("999999 ms")-1))
-	fmt.Fprint(p.w, "\r"+strings.TrimRight(fmt.Sprintf("%s%-24s  %s", head, text, took), " ")+escClearLine)
+	text := cut(escapeControls(p.text), max(8, columns-len(head)-len("  … ")-len("999999 ms")-1))
+	fmt.Fprint(p.terminal, "\r"+strings.TrimRight(fmt.Sprintf("%s%-24s  %s", head, text, took), " ")+escClearLine)
 }

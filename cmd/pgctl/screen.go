@@ -25,6 +25,9 @@ const (
 
 // terminalOf returns the terminal behind w, if there is one whose cursor can be moved.
 func terminalOf(w any) (*os.File, bool) {
+	if e, ok := w.(escaping); ok {
+		w = e.w
+	}
 	f, ok := w.(*os.File)
 	if kind := os.Getenv("TERM"); !ok || kind == "" || kind == "dumb" || !term.IsTerminal(int(f.Fd())) {
 		return nil, false
@@ -70,7 +73,7 @@ func (s screen) draw(lines []string, paint func(i int, line string) string) erro
 		if i > 0 {
 			b.WriteString("\r\n") // the terminal is raw
 		}
-		b.WriteString(paint(i, cut(line, columns)) + escClearLine)
+		b.WriteString(paint(i, cut(escapeControls(line), columns)) + escClearLine)
 	}
 	b.WriteString(escClearBelow)
 	_, err := io.WriteString(s.w, b.String())

@@ -28,7 +28,12 @@ func (c *statusCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	code := statusCode(cluster)
-	if err := env.print(cluster, emphasis(env.out)(statusText(cluster), code)); err != nil {
+	if terminal, ok := terminalOf(env.out); ok && !env.json {
+		_, err = fmt.Fprint(terminal, emphasis(terminal)(escapeControls(statusText(cluster)), code))
+	} else {
+		err = env.print(cluster, statusText(cluster))
+	}
+	if err != nil {
 		return err
 	}
 	if code != exitOK {

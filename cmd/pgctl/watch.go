@@ -259,12 +259,12 @@ func (e *env) show(ctx context.Context, w *watch) (watched, error) {
 	resized := make(chan os.Signal, 1)
 	signal.Notify(resized, syscall.SIGWINCH)
 	defer signal.Stop(resized)
-	if _, err := fmt.Fprint(e.out, escEnter); err != nil {
+	if _, err := fmt.Fprint(terminal, escEnter); err != nil {
 		return watched{}, err
 	}
 	w.keys, w.drawn = keys, resized
 	w.view = &screenView{
-		screen: screen{w: e.out, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, keys: keys != nil, paint: emphasis(e.out),
+		screen: screen{w: terminal, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, keys: keys != nil, paint: emphasis(e.out),
 	}
 	last, err := w.run(ctx)
 	restore()
@@ -272,6 +272,6 @@ func (e *env) show(ctx context.Context, w *watch) (watched, error) {
 	if last.answered { // what was on the screen last stays to be read
 		text = statusText(last.cluster)
 	}
-	_, printErr := fmt.Fprint(e.out, escLeave+text)
+	_, printErr := fmt.Fprint(terminal, escLeave+escapeControls(text))
 	return last, errors.Join(err, printErr)
 }
