@@ -57,6 +57,7 @@ contents:
     dst: /usr/share/doc/xpd
     type: tree
 scripts:
+  preinstall: packaging/deb/preinst
   postinstall: packaging/deb/postinst
   preremove: packaging/deb/prerm
   postremove: packaging/deb/postrm
