@@ -61,6 +61,11 @@ func keepFromStarting(unit string) string {
 // checkDataDir refuses a data directory elsewhere that the agent could not work with,
 // before anything depends on it.
 func (t *takeover) checkDataDir(ctx context.Context) error {
+	if !t.data.Exists() {
+		if err := t.data.OwnMount(); err != nil {
+			return fmt.Errorf("use the disk of the data: %w", err)
+		}
+	}
 	if t.paths.data == filepath.Join(t.paths.pg, "data") {
 		return nil
 	}
@@ -100,7 +105,7 @@ func (t *takeover) checkDataDir(ctx context.Context) error {
 }
 
 // checkBeside tries the place where clones are made before they are renamed. Root starts without
-// it: a disk that is mounted as the data is handed over later, and other data can be served as it is.
+// it: the data that is there can be served as it is.
 func (t *takeover) checkBeside(ctx context.Context) error {
 	trial := t.data.Beside("trial")
 	err := t.owner.Mkdir(trial)
@@ -109,9 +114,8 @@ func (t *takeover) checkBeside(ctx context.Context) error {
 		return t.owner.Remove(trial)
 	case t.owner.Credential == nil || !errors.Is(err, os.ErrPermission):
 		return err
-	case t.data.Above() != t.paths.data:
-		t.log.WarnContext(ctx, "no clone can be made beside the data: give the folder to PostgreSQL's user", "folder", t.data.Above())
 	}
+	t.log.WarnContext(ctx, "no clone can be made beside the data: give the folder to PostgreSQL's user", "folder", t.data.Above())
 	return nil
 }
 

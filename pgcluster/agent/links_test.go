@@ -1,13 +1,16 @@
 package agent_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
 // PostgreSQL's user may put a link in the place of anything in its folders.
@@ -52,4 +55,26 @@ func TestAgent_asRootFollowsNoLinkToWhatIsRoots(t *testing.T) {
 	if !strings.Contains(r.Order.Error, "permission denied") {
 		t.Errorf("the order failed with %q, want permission denied", r.Order.Error)
 	}
+}
+
+func TestAgent_handsOverADiskButNotThroughALink(t *testing.T) {
+	t.Parallel()
+	dir := pgtest.Dir(t)
+	mount, link := filepath.Join(dir, "disk"), filepath.Join(dir, "link")
+	if err := errors.Join(os.Mkdir(mount, 0o700), os.Symlink(mount, link)); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, "mode=0700"); err != nil {
+		t.Skipf("no disk can be mounted here: %v", err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(mount, syscall.MNT_DETACH) })
+	n := newNodes(t, 1)[0]
+	n.end(false)
+	n.o.DataDir = link
+	if _, err := agent.New(n.o); err == nil || !strings.Contains(err.Error(), "by a link") {
+		t.Errorf("New() with a link to root's disk = %v, want a refusal", err)
+	}
+	n.o.DataDir, n.o.StopOnExit = mount, true
+	n.start()
+	n.do(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
@@ -184,7 +185,17 @@ func (o Options) dataDir(usual string, st saved) (string, error) {
 	if st.Adopted != nil && st.Adopted.DataDir != dir {
 		return "", fmt.Errorf("agent: this node's data is in %s, not in %s", st.Adopted.DataDir, dir)
 	}
+	if named, _ := filepath.Abs(o.DataDir); named != dir && rootsDisk(dir) { // PostgreSQL's user may have made the link
+		return "", fmt.Errorf("agent: %s leads by a link to the disk %s: name that itself, or give it to PostgreSQL's user", o.DataDir, dir)
+	}
 	return dir, nil
+}
+
+// rootsDisk reports whether dir is the top of a disk that would have to be handed over.
+func rootsDisk(dir string) bool {
+	var is syscall.Stat_t
+	mounted, err := disk.Mounted(dir)
+	return err == nil && mounted && syscall.Stat(dir, &is) == nil && is.Uid == 0
 }
 
 // resolve returns where a folder is, or would be.

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
 // TestAgent_switchover stops the primary in order, promotes its standby and lets
@@ -78,8 +80,12 @@ func TestAgent_clonesOnlyWhatItMay(t *testing.T) { //nolint:tparallel // the ste
 
 	// What a clone that was interrupted leaves behind, and the deletion of half a rewind.
 	halves := []string{filepath.Join(n2.o.Dir, "pg", "data.clone"), filepath.Join(n2.o.Dir, "pg", "data.half")}
+	cred, err := pgtest.Credential()
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, half := range halves {
-		if err := os.MkdirAll(filepath.Join(half, "base"), 0o700); err != nil {
+		if err := (userfs.Owner{Credential: cred}).MkdirAll(filepath.Join(half, "base")); err != nil {
 			t.Fatal(err)
 		}
 	}
