@@ -59,6 +59,7 @@ const (
 	CodeTLS          = explain.CodeTLS
 	CodeArchive      = explain.CodeArchive
 	CodeCrowd        = explain.CodeCrowd
+	CodeCollation    = explain.CodeCollation
 )
 
 // SortFindings puts the worst first.

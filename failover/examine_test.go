@@ -109,6 +109,7 @@ func TestExamine(t *testing.T) {
 			[]string{"XPD-D001 critical", "XPD-D014 critical n1"},
 		},
 		{"a former primary could not write, and has no room yet", steady(), n3(refusing(time.Hour)), threeVote(), []string{"XPD-D014 critical n3"}},
+		{"another collation version", steady(), n3(func(r *pgcluster.Report) { r.Collations = []string{"shop"} }), threeVote(), []string{"XPD-D035 warning n3"}},
 		{"no lease", steady(), n3(func(r *pgcluster.Report) { r.LeaseLeft = 0 }), threeVote(), []string{"XPD-D015 warning n3"}},
 		{
 			"configuration", steady(), n1(func(r *pgcluster.Report) {

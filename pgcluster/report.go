@@ -140,23 +140,24 @@ type Report struct {
 	Disks    []Disk     `json:"disks,omitempty"`
 	SetAside []SetAside `json:"set_aside,omitempty"` // diverged WAL that is kept, oldest first
 
-	Config        uint64    `json:"config"`                    // version of the Config that the configuration files have
-	Pending       []string  `json:"pending_restart,omitempty"` // settings that wait for a restart of PostgreSQL
-	Higher        []string  `json:"pending_higher,omitempty"`  // of Pending, what a standby may not have less of than its primary, and gets higher
-	Lower         []string  `json:"pending_lower,omitempty"`   // the same, and gets lower
-	Refused       []string  `json:"refused,omitempty"`         // settings that PostgreSQL does not take, with the reason; it runs without them
-	Overrides     []string  `json:"overrides,omitempty"`       // settings and roles of the agent's own that were changed by hand, and taken back
-	Weak          []string  `json:"weak,omitempty"`            // roles and databases whose commits do not wait for a standby; a session that says so itself shows nowhere
-	Unready       []string  `json:"unready,omitempty"`         // why a change of primary would fail at this node, though all seems well
-	Crowd         []string  `json:"crowd,omitempty"`           // who holds all connections, where others get none
-	LogicalSlots  []string  `json:"logical_slots,omitempty"`   // of a primary; without copies they would not survive the loss of this node
-	CopiedSlots   []string  `json:"copied_slots,omitempty"`    // of those, the ones that a promotion of this standby would keep
-	UncopiedSlots []string  `json:"uncopied_slots,omitempty"`  // of those, the ones that this standby copies when it is restarted
-	UnusedTLS     string    `json:"unused_tls,omitempty"`      // why the files in the TLS folder are not in use, but those of before
-	Restarted     uint64    `json:"restarted,omitempty"`       // number of the last restart order that was carried out
-	Cloned        uint64    `json:"cloned,omitempty"`          // number of the last clone that was asked for, and made or taken back
-	DataBytes     uint64    `json:"data_bytes,omitempty"`      // size of all databases, looked at now and then; 0 unknown
-	Wall          time.Time `json:"wall"`                      // this node's clock, to compare clocks by
+	Config        uint64    `json:"config"`                       // version of the Config that the configuration files have
+	Pending       []string  `json:"pending_restart,omitempty"`    // settings that wait for a restart of PostgreSQL
+	Higher        []string  `json:"pending_higher,omitempty"`     // of Pending, what a standby may not have less of than its primary, and gets higher
+	Lower         []string  `json:"pending_lower,omitempty"`      // the same, and gets lower
+	Refused       []string  `json:"refused,omitempty"`            // settings that PostgreSQL does not take, with the reason; it runs without them
+	Overrides     []string  `json:"overrides,omitempty"`          // settings and roles of the agent's own that were changed by hand, and taken back
+	Weak          []string  `json:"weak,omitempty"`               // roles and databases whose commits do not wait for a standby; a session that says so itself shows nowhere
+	Unready       []string  `json:"unready,omitempty"`            // why a change of primary would fail at this node, though all seems well
+	Collations    []string  `json:"changed_collations,omitempty"` // databases whose indexes were built with another collation version than this host has
+	Crowd         []string  `json:"crowd,omitempty"`              // who holds all connections, where others get none
+	LogicalSlots  []string  `json:"logical_slots,omitempty"`      // of a primary; without copies they would not survive the loss of this node
+	CopiedSlots   []string  `json:"copied_slots,omitempty"`       // of those, the ones that a promotion of this standby would keep
+	UncopiedSlots []string  `json:"uncopied_slots,omitempty"`     // of those, the ones that this standby copies when it is restarted
+	UnusedTLS     string    `json:"unused_tls,omitempty"`         // why the files in the TLS folder are not in use, but those of before
+	Restarted     uint64    `json:"restarted,omitempty"`          // number of the last restart order that was carried out
+	Cloned        uint64    `json:"cloned,omitempty"`             // number of the last clone that was asked for, and made or taken back
+	DataBytes     uint64    `json:"data_bytes,omitempty"`         // size of all databases, looked at now and then; 0 unknown
+	Wall          time.Time `json:"wall"`                         // this node's clock, to compare clocks by
 
 	ForbidsPrograms bool `json:"forbids_programs,omitempty"` // its host takes no settings from the cluster for which RunsCode is true
 

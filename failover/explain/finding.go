@@ -46,6 +46,7 @@ const (
 	CodeTLS          Code = "XPD-D032"
 	CodeArchive      Code = "XPD-D033"
 	CodeCrowd        Code = "XPD-D034"
+	CodeCollation    Code = "XPD-D035"
 )
 
 // causes are the codes of what leads to other findings. They come first among findings of

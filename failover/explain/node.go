@@ -121,6 +121,7 @@ func (x *examination) report(n Node) {
 		{CodeWeak, r.Weak, "commits do not wait for a standby, and may be lost", "ALTER ROLE or ALTER DATABASE … RESET synchronous_commit, unless it is meant so"},
 		{CodeLogicalSlot, n.Feeds, "logical slots that the loss of this node would end", "have standbys copy them (pgctl settings set xpd.copy_logical_slots=on), or be ready to make them anew after a failover; drop them if nobody reads them"},
 		{CodeCrowd, r.Crowd, "all connections are taken, and applications are refused", "end sessions that are left open, or lower the pools of applications; pgctl settings set max_connections=NUMBER, then pgctl restart, allows more"},
+		{CodeCollation, r.Collations, "the collation version has changed, and indexes on text may miss rows in these databases", "once all hosts have the same system libraries, in each on the primary: REINDEX DATABASE CONCURRENTLY name; ALTER DATABASE name REFRESH COLLATION VERSION"},
 		{CodeUnready, r.Unready, "a change of primary would fail", "fix what it says, in PostgreSQL there; xpd looks again every few seconds"},
 		{CodeUncopied, r.UncopiedSlots, "copies logical slots of the primary when it is restarted", restart},
 	} {

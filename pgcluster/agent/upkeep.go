@@ -101,6 +101,7 @@ func (ct *caretaker) look(ctx context.Context, l *lookout) error {
 	if err := errors.Join(ct.checkConnections(ctx, l.conn), ct.lookOver(ctx, l.conn)); err != nil {
 		return err
 	}
+	ct.checkCollations(ctx, l.conn)
 	if err := ct.lookAhead(ctx, l, r.Role); err != nil {
 		return err
 	}
@@ -163,6 +164,22 @@ func (ct *caretaker) lookOver(ctx context.Context, conn *pgx.Conn) error {
 		pending.Report(r)
 	})
 	return nil
+}
+
+const collationsSQL = `
+SELECT datname::text FROM pg_database
+WHERE datallowconn AND datcollversion IS NOT NULL AND datcollversion IS DISTINCT FROM pg_database_collation_actual_version(oid)
+ORDER BY datname`
+
+// checkCollations reports the databases whose collation version is not the host's. A locale that
+// the host lacks is an error, which must not hold up the other checks.
+func (ct *caretaker) checkCollations(ctx context.Context, conn *pgx.Conn) {
+	changed, err := names(ctx, conn, collationsSQL)
+	if err != nil {
+		ct.log.DebugContext(ctx, "collation versions not checked, will retry", "error", err)
+		return
+	}
+	ct.publisher.publish(func(r *pgcluster.Report) { r.Collations = changed })
 }
 
 const sizeSQL = "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"

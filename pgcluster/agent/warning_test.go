@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -15,4 +16,5 @@ func TestAgent_opensDespiteAWarningAtLogin(t *testing.T) {
 	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 1)})
 	n.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 2), Barrier: true, Open: true})
 	exec(t, n.service(), "CREATE TABLE t (v int)")
+	n.await("the changed collation", func(r pgcluster.Report) bool { return slices.Contains(r.Collations, "postgres") })
 }
