@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/schollz/progressbar/v3"
-
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/report/months"
 )
@@ -233,16 +231,13 @@ type meter struct {
 	w     io.Writer
 	what  string
 	total int
-	bar   *progressbar.ProgressBar
+	bar   bar
 	last  time.Time
 }
 
 func (m *meter) show(done int) {
 	if isTerminal(m.w) {
-		if m.bar == nil {
-			m.bar = progressbar.NewOptions(m.total, progressbar.OptionSetWriter(m.w), progressbar.OptionSetDescription(m.what), progressbar.OptionClearOnFinish())
-		}
-		_ = m.bar.Set(done) // it is only for show
+		m.bar.draw(m.w, m.what, int64(done), int64(m.total))
 		return
 	}
 	if time.Since(m.last) >= progressEvery {
@@ -252,7 +247,5 @@ func (m *meter) show(done int) {
 }
 
 func (m *meter) end() {
-	if m.bar != nil {
-		_ = m.bar.Finish()
-	}
+	m.bar.erase(m.w)
 }

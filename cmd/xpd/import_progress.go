@@ -7,9 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/schollz/progressbar/v3"
-
 	"github.com/xpd-platform/xpd/client/csvimport"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // progressEvery is the time between two lines of progress in a log.
@@ -21,8 +20,8 @@ type progress struct {
 	w        io.Writer
 	what     string
 	terminal bool
-	bar      *progressbar.ProgressBar // nil until the size is known
-	last     time.Time                // when a line was printed
+	bar      bar
+	last     time.Time // when a line was printed
 }
 
 func newProgress(w io.Writer, what string) *progress {
@@ -40,7 +39,7 @@ func isTerminal(w io.Writer) bool {
 
 func (p *progress) show(now csvimport.Progress) {
 	if p.terminal {
-		p.showBar(now)
+		p.bar.draw(p.w, p.what+": "+words.Size(now.Bytes), now.Bytes, now.Size)
 		return
 	}
 	if time.Since(p.last) < progressEvery {
@@ -54,23 +53,9 @@ func (p *progress) show(now csvimport.Progress) {
 	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.what, grouped(now.Lines), share, grouped(now.Rejected))
 }
 
-func (p *progress) showBar(now csvimport.Progress) {
-	if p.bar == nil {
-		size := now.Size
-		if size == 0 {
-			size = -1 // unknown: a spinner
-		}
-		p.bar = progressbar.NewOptions64(size, progressbar.OptionSetWriter(p.w), progressbar.OptionShowBytes(true),
-			progressbar.OptionSetDescription(p.what), progressbar.OptionClearOnFinish())
-	}
-	_ = p.bar.Set64(now.Bytes) // it is only for show
-}
-
 // end clears the bar.
 func (p *progress) end() {
-	if p.bar != nil {
-		_ = p.bar.Finish()
-	}
+	p.bar.erase(p.w)
 }
 
 // grouped separates the digits of n by three.

@@ -188,7 +188,7 @@ func TestProgress(t *testing.T) {
 		now.Size = size
 		bar.show(now)
 		bar.end()
-		if !strings.Contains(screen.String(), "events") {
+		if got := screen.String(); !strings.Contains(got, "events") || strings.Contains(got, "50 %") != (size > 0) || !strings.HasSuffix(got, clearLine) {
 			t.Errorf("the bar shows %q", screen.String())
 		}
 	}
