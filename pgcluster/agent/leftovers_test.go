@@ -51,7 +51,7 @@ func TestAgent_unreadablePIDFile(t *testing.T) {
 	n1 := initialized(t, 1, false)[0]
 	n1.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(2, 20)})
 	n1.end(false)
-	if err := os.WriteFile(filepath.Join(n1.o.Dir, "pg", "data", "postmaster.pid"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(n1.o.Dir, "pg", "data", "postmaster.pid"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	n1.start()
