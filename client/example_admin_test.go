@@ -52,7 +52,7 @@ func ExampleClient_Cluster() {
 		fmt.Println(err)
 		return
 	}
-	for _, node := range cluster.Status.Nodes {
+	for _, node := range cluster.Nodes {
 		fmt.Println(node.ID, node.Role, node.State)
 	}
 	for _, finding := range cluster.Findings {

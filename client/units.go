@@ -74,6 +74,9 @@ type History struct {
 	MoreEvents  bool         `json:"more_events"` // there are older ones
 	Excluded    string       `json:"excluded"`    // why no report counts the unit; empty: they do
 	IDs         []Unit       `json:"ids"`         // all of the person's, if there are several
+
+	// PageEvents has signed_page or unsigned_page for the ID of each event that a page sent.
+	PageEvents map[string]string `json:"page_events"`
 }
 
 // Assignment is one treatment that a unit got.

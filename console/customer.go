@@ -82,7 +82,8 @@ func (c *console) customer(v *visit) error {
 }
 
 func newPerson(h client.History, zone *time.Location) *person {
-	p := &person{History: h, Orders: orders(h.Events)}
+	overruled := overruledIn(h)
+	p := &person{History: h, Orders: orders(slices.DeleteFunc(slices.Clone(h.Events), overruled))}
 	for _, id := range h.IDs {
 		if id != h.Unit {
 			p.Others = append(p.Others, id)
@@ -100,6 +101,9 @@ func newPerson(h client.History, zone *time.Location) *person {
 	}
 	for _, e := range h.Events {
 		happened := tell(e)
+		if overruled(e) {
+			happened.Text += " (says a page; it does not count, as a more trusted sender reported the order)"
+		}
 		happened.Unit = otherID(h, e.Unit)
 		all = append(all, happened)
 	}
@@ -114,6 +118,23 @@ func newPerson(h client.History, zone *time.Location) *person {
 		last.Moments = append(last.Moments, one)
 	}
 	return p
+}
+
+// overruledIn tells the purchases whose order has a total from a more trusted sender.
+func overruledIn(h client.History) func(client.Event) bool {
+	pages := []string{experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
+	rank := func(e client.Event) int { return slices.Index(pages, h.PageEvents[e.ID]) } // -1 for a server
+	owners := map[string]int{}
+	for _, e := range h.Events {
+		isTotal := e.Type == experiment.EventPurchase && e.OrderID != "" && e.ItemsTotal != nil && *e.ItemsTotal >= 0
+		if owner, ok := owners[e.OrderID]; isTotal && (!ok || rank(e) < owner) {
+			owners[e.OrderID] = rank(e)
+		}
+	}
+	return func(e client.Event) bool {
+		owner, ok := owners[e.OrderID]
+		return ok && rank(e) > owner
+	}
 }
 
 // otherID names an id that is not the one that was looked for.

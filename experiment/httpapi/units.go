@@ -112,6 +112,8 @@ type historyJSON struct {
 	MoreEvents  bool             `json:"more_events"`
 	Excluded    string           `json:"excluded,omitempty"`
 	IDs         []unitJSON       `json:"ids,omitempty"`
+
+	PageEvents map[string]string `json:"page_events,omitempty"` // the sender, by the event's id
 }
 
 type assignmentJSON struct {
@@ -138,7 +140,7 @@ func (s *server) history(w http.ResponseWriter, r *http.Request) error {
 
 func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 	resp := historyJSON{
-		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded,
+		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded, PageEvents: map[string]string{},
 		Assignments: make([]assignmentJSON, len(h.Assignments)),
 		Events:      make([]pastEventJSON, len(h.Events)),
 	}
@@ -164,6 +166,9 @@ func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 	for i, e := range h.Events {
 		resp.Events[i] = newPastEvent(e)
 		resp.Events[i].Unit = named(e.Unit)
+		if e.Sender > experiment.SenderServer {
+			resp.PageEvents[e.ID.String()] = e.Sender.String()
+		}
 	}
 	return resp
 }

@@ -29,7 +29,7 @@ WHERE a.unit_key = $1
 ORDER BY a.assigned_at DESC, x.key, r.no`
 
 const eventsOfSQL = `
-SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties
+SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0)
 FROM event
 WHERE unit_key = $1
 ORDER BY occurred_at DESC, id
@@ -127,7 +127,7 @@ func pastAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAss
 func pastEvent(r pgx.CollectableRow, u experiment.Unit) (experiment.Event, error) {
 	e := experiment.Event{Unit: u}
 	var id [16]byte
-	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties)
+	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender)
 	e.ID, e.OccurredAt = id, e.OccurredAt.UTC()
 	return e, err
 }

@@ -258,6 +258,7 @@ func TestImportEvents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	purchase.Sender = experiment.SenderServer
 	if diff := cmp.Diff([]experiment.Event{purchase}, h.Events); diff != "" {
 		t.Errorf("stored event (-want +got):\n%s", diff)
 	}

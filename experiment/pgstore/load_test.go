@@ -168,6 +168,7 @@ func TestLoadEvents(t *testing.T) {
 		t.Errorf("%d events replaced others with their ids", got)
 	}
 	h, err := s.UnitHistory(t.Context(), user(1))
+	purchase.Sender = experiment.SenderServer
 	if diff := cmp.Diff([]experiment.Event{purchase}, h.Events); err != nil || diff != "" {
 		t.Errorf("history of unit 1: %v (-want +got):\n%s", err, diff)
 	}

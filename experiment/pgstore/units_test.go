@@ -17,7 +17,7 @@ var noon = time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
 
 // view returns event number i, a page view of u.
 func view(i int, u experiment.Unit) experiment.Event {
-	e := experiment.Event{Unit: u, Type: "page_view", OccurredAt: noon.Add(time.Duration(i) * time.Second)}
+	e := experiment.Event{Unit: u, Type: "page_view", Sender: experiment.SenderServer, OccurredAt: noon.Add(time.Duration(i) * time.Second)}
 	binary.BigEndian.PutUint64(e.ID[8:], uint64(i+1))
 	return e
 }
@@ -182,5 +182,20 @@ func TestUnitHistory(t *testing.T) {
 	}
 	if len(got.Events) != 1000 || !got.MoreEvents || !cmp.Equal(got.Events[0], events[1000]) {
 		t.Errorf("%d events, more %t, newest %+v; want 1000, true, %+v", len(got.Events), got.MoreEvents, got.Events[0], events[1000])
+	}
+}
+
+// Requests of a page and of a server may share a commit.
+func TestRecord_mostTrustedSenderInOneCommit(t *testing.T) {
+	t.Parallel()
+	s := start(t, options(newDB(t)))
+	page, server := view(1, user(1)), view(1, user(2))
+	page.Sender = experiment.SenderSignedPage
+	got, err := s.Record(t.Context(), []experiment.Event{page, server})
+	if err != nil || got[0].Outcome != experiment.EventDuplicate || got[1].Outcome != experiment.EventAccepted {
+		t.Errorf("Record() = %+v, %v, want the server's accepted", got, err)
+	}
+	if h, err := s.UnitHistory(t.Context(), user(2)); err != nil || len(h.Events) != 1 {
+		t.Errorf("UnitHistory() = %+v, %v, want the server's event", h, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // ends with a condition, to which others can be added.
 func seriesEventsSQL(q *Query, s Scope) string {
 	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range, ` + unsignedSQL() + ` AS unsigned,
-			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id`
+			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 	of := populationOf(s.Aliased)
 	var sql string
 	if s.Run != 0 {
@@ -75,6 +75,9 @@ func moneySQL(amount string) string {
 // names no order needs no other, and can be left out early.
 func ordersSQL(q *Query, s Scope, begins []time.Time) string {
 	b := borders(q.Arg(begins, "timestamptz[]"))
+	const order = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
+	purchases := seriesEventsSQL(q, s) + `
+			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.within(`e.occurred_at`) + `)`
 	return `
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
 	count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
@@ -87,12 +90,11 @@ FROM (
 		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
 	FROM (
 		SELECT *, ` + orderSQL + `
-		FROM (` + seriesEventsSQL(q, s) + `
-			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.within(`e.occurred_at`) + `)
+		FROM (` + overruledSQL(purchases, order) + `
 		) did
-		WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+		WINDOW placed AS (PARTITION BY ` + order + `)
 	) purchase
-	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR items_total < 0)
+	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR items_total < 0 AND NOT overruled)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period))`
 }

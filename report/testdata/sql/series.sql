@@ -5,7 +5,7 @@ FROM (
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
     SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
-      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e
     WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
   WHERE occurred_at >= since
@@ -23,21 +23,24 @@ FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
-    SELECT *, count(*) OVER placed AS purchases,
-      coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
-      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+    SELECT *, count(*) FILTER (WHERE NOT overruled) OVER placed AS purchases,
+      coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
+      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY overruled, items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
-        e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
-      FROM event e
-      WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
-        AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
+      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER (
+            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) IS TRUE AS overruled
+      FROM (
+        SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+          e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+        FROM event e
+        WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
+          AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
     ) did
     WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
-  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
+  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0 AND NOT overruled)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 
@@ -51,7 +54,7 @@ FROM (
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
     SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $4::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
-      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
+      e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM assignment a
     JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
     JOIN event e ON e.unit_key = a.unit_key
@@ -72,22 +75,25 @@ FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
-    SELECT *, count(*) OVER placed AS purchases,
-      coalesce(sum(items_total) FILTER (WHERE items_total < 0) OVER placed, 0) AS refunds,
-      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+    SELECT *, count(*) FILTER (WHERE NOT overruled) OVER placed AS purchases,
+      coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
+      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY overruled, items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
-        e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id
-      FROM assignment a
-      JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-      JOIN event e ON e.unit_key = a.unit_key
-      WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
-        AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])
+      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER (
+            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) IS TRUE AS overruled
+      FROM (
+        SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+          e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+        FROM assignment a
+        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+        JOIN event e ON e.unit_key = a.unit_key
+        WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
+          AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
     ) did
     WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
-  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0)
+  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0 AND NOT overruled)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));

@@ -1,15 +1,20 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
@@ -73,7 +78,11 @@ func TestListener_slowBodies(t *testing.T) {
 			}}
 			ended := make(chan error)
 			go func() { ended <- l.serve(t.Context(), time.Minute, slog.New(slog.DiscardHandler)) }()
-			t.Cleanup(func() { <-ended })
+			t.Cleanup(func() {
+				if err := <-ended; err != nil {
+					t.Error(err)
+				}
+			})
 			browser, server := net.Pipe()
 			defer browser.Close()
 			ln <- server
@@ -82,5 +91,32 @@ func TestListener_slowBodies(t *testing.T) {
 				t.Errorf("page %v with the body %s: ended after %v, want %v", tt.page != nil, tt.body, got, tt.want)
 			}
 		})
+	}
+}
+
+// The daemon takes ids that are signed with the key of its secret, at the rate that it is given.
+func TestHandler_signedPages(t *testing.T) {
+	t.Parallel()
+	shop := access.Entry{Name: "shop", Roles: []access.Role{access.RoleAssign, access.RoleIngest}, Hash: "sha256:" + strings.Repeat("0", 64)}
+	file := filepath.Join(t.TempDir(), "tokens")
+	if err := access.Add(t.Context(), file, shop); err != nil {
+		t.Fatal(err)
+	}
+	d, now := newDaemon(t, func(o *Options) { o.TokenFile, o.PageRate = file, 1 }), time.Now()
+	d.guard.Now = func() time.Time { return now }
+	key, errKey := access.SigningKey(d.Secret, shop)
+	token, err := client.SignUnit(key, now.Add(time.Hour), client.Unit{Type: "user", ID: "ann"})
+	if err := errors.Join(errKey, err); err != nil {
+		t.Fatal(err)
+	}
+	h, got := d.handler(), map[int]int{}
+	for range 26 {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/v1/treatments", strings.NewReader(`{"unit":{"type":"user","id":"bob"}}`))
+		r.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
+		h.ServeHTTP(w, r)
+		got[w.Code]++
+	}
+	if got[http.StatusForbidden] != 25 || got[http.StatusTooManyRequests] != 1 {
+		t.Errorf("answers about another unit, by status: %v", got)
 	}
 }
