@@ -46,7 +46,7 @@ To see a lift of 10 %, let it run for up to 31 days: you may look at any time,
 and stop as soon as there is an answer. If you judge it once, when the run is
 over (fixed_horizon), 14 days are enough.
 
-For 6000 new units a day, 4 % of the control convert, weights 1:1, 100 % of the
+For 6,000 new units a day, 4 % of the control convert, weights 1:1, 100 % of the
 layer's traffic. An effect that is there is seen with a chance of 80 %.
 
 smallest lift                     units       any time    judged once

@@ -32,7 +32,7 @@ WITH changed AS (
           FROM (
             SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
               'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-              (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+15) AS out_of_range
+              (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
             FROM assignment a
             JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
             JOIN event e ON e.unit_key = a.unit_key

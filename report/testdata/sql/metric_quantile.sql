@@ -33,7 +33,7 @@ FROM (
         FROM (
           SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
             'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+15) AS out_of_range
+            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
           FROM assignment a
           JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
           JOIN event e ON e.unit_key = a.unit_key
@@ -54,7 +54,7 @@ SELECT count(*), percentile_cont($2::float8) WITHIN GROUP (ORDER BY value::float
       FROM (
         SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
           'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+15) AS out_of_range
+          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
         FROM assignment a
         JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
         JOIN event e ON e.unit_key = a.unit_key
@@ -75,7 +75,7 @@ SELECT count(*), sum(below), sum(below * below), sum(below * of), sum(of), sum(o
         FROM (
           SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
             'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+15) AS out_of_range
+            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
           FROM assignment a
           JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
           JOIN event e ON e.unit_key = a.unit_key
@@ -96,7 +96,7 @@ SELECT percentile_disc($2::float8) WITHIN GROUP (ORDER BY value::float8),
       FROM (
         SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
           'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
-          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+15) AS out_of_range
+          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.value, (abs(coalesce(value, 0)) > 1e+19) AS out_of_range
         FROM assignment a
         JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
         JOIN event e ON e.unit_key = a.unit_key
