@@ -28,9 +28,9 @@ const (
 	// inPartSQL keeps to a part, whose first block is $1, and the one of the next $2.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
-	// propertiesSQL adds which kind of page sent an event (experiment.Sender), under a name that no
+	// propertiesSQL adds what kind of token sent an event (experiment.Sender), under a name that no
 	// property can have: so files, checksums and the programs of earlier releases keep their form.
-	propertiesSQL = `CASE WHEN e.sender > 1 THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END`
+	propertiesSQL = `CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END`
 
 	// factsSQL are the columns of months.Row but for the id and the unit, which come first.
 	factsSQL = `e.type,

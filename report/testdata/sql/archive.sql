@@ -157,14 +157,14 @@ SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint
 FROM (SELECT to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender > 1 THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
+                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND e.occurred_at < $3) event
 GROUP BY month
 ORDER BY month;
 
 SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), e.type,
   to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
   coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-  coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender > 1 THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text]
+  coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text]
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]);
@@ -176,7 +176,7 @@ WITH event AS (
   DELETE FROM event e WHERE e.ctid >= $1::text::tid AND e.ctid < $2::text::tid AND to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') = ANY ($3::text[]) RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender > 1 THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
+                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
 )
 SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM event GROUP BY month ORDER BY month;
 
@@ -200,7 +200,7 @@ WITH back AS (
   RETURNING to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM') AS month, ('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, e.type,
                 to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
                 coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
-                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender > 1 THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
+                coalesce(e.order_id, ''), coalesce(CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END::text, ''), e.unit_key::text], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint AS hash
 )
 SELECT month, count(*), mod(sum(hash), 1152921504606846976)::bigint FROM back GROUP BY month ORDER BY month;
 
