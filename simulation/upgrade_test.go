@@ -33,17 +33,11 @@ type upgrade struct {
 	xpd    string // a link to what nodes are started with
 }
 
-// eachRelease runs a test for one release after the other; make test takes the latest only.
+// eachRelease runs a test for one release after the other.
 func eachRelease(t *testing.T, test func(*testing.T, released.Release)) {
 	t.Helper()
-	all := released.All()
-	for _, r := range all {
-		t.Run(r.String(), func(t *testing.T) {
-			if r != all[len(all)-1] {
-				slow(t)
-			}
-			test(t, r)
-		})
+	for _, r := range released.All() {
+		t.Run(r.String(), func(t *testing.T) { test(t, r) })
 	}
 }
 
