@@ -29,9 +29,10 @@ func TestReport_pagesCannotChangeOrdersOfOthers(t *testing.T) {
 		by(server, "corrected", at, 1), by(signed, "corrected", later, 7),
 		by(server, "cancelled", at, 10), by(unsigned, "cancelled", later, 0),
 		by(signed, "refunded", at, 100), by(unsigned, "refunded", later, -100),
-		by(unsigned, "backdated", at.Add(-time.Hour), 7), by(server, "backdated", at, 1000),
+		by(server, "backdated", at, 1000),
 		by(unsigned, "its own", at, 7), by(unsigned, "its own", later, 30_000), by(server, "its own", later, -20_000),
 	)
+	f.record(t, by(unsigned, "backdated", at.Add(-time.Hour), 7))
 	sales := f.report(t).Metrics[1]
 	if got := sales.Results[0].Value.Value; got != 11_111 || sales.LeftOut != (report.LeftOutEvents{Corrected: 5}) {
 		t.Errorf("sales = %v, left out %+v; want 11111 and 5 corrected", got, sales.LeftOut)
@@ -48,5 +49,26 @@ func TestReport_pagesCannotChangeOrdersOfOthers(t *testing.T) {
 	}
 	if orders != 5 || total != 11_111 {
 		t.Errorf("the series has %d orders of %d, want 5 of 11111", orders, total)
+	}
+}
+
+// Many shops report an order from the page, and what becomes of it from the server.
+func TestReport_serverCorrectsOrdersOfPages(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.follow(t)
+	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.start(t)
+	at := time.Now().Add(-48 * time.Hour)
+	f.assign(t, "blue", at, "cancelled", "earlier", "corrected")
+	for id, placed := range map[string]time.Time{"cancelled": at, "earlier": at.Add(-time.Hour), "corrected": at} {
+		e := order(id, "a", placed, 1000)
+		e.Sender = experiment.SenderUnsignedPage
+		f.record(t, e)
+	}
+	later := at.Add(time.Hour)
+	f.record(t, order("cancelled", "a", later, 0), order("earlier", "a", later, 600), order("corrected", "a", later, 900))
+	if got := f.report(t).Metrics[1].Results[0]; got.Converted != 1 || got.Value.Value != 300 {
+		t.Errorf("%d buyers and sales of %v for each unit, want 1 and 300", got.Converted, got.Value.Value)
 	}
 }

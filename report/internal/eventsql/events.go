@@ -109,23 +109,25 @@ func judgedEventsSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) 
 
 // overruledSQL marks the purchases whose order, which is told by the columns of order, has a total
 // from a more trusted sender. So a page cannot correct, cancel, refund or backdate what the shop's
-// server reported. Unknown senders count as servers.
+// server reported. Unknown senders count as servers. The total that came first still places the
+// order: pages report many that the server only corrects or cancels.
 func overruledSQL(purchases, order string) string {
 	sender := fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer)
 	return `
-		SELECT *, (sender > min(` + sender + `) FILTER (WHERE items_total >= 0) OVER (
-			PARTITION BY ` + order + `)) IS TRUE AS overruled
-		FROM (` + purchases + `) sent`
+		SELECT *, (sender > min(` + sender + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+			received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+		FROM (` + purchases + `) sent
+		WINDOW whole AS (PARTITION BY ` + order + `)`
 }
 
 // orderSQL tells of each purchase what its order is, over the window placed: when it was placed,
-// what was refunded, and whether this is the latest total, which stands. That of an unsigned page
-// never replaces another sender's: anybody could cancel orders so.
-const orderSQL = `count(*) FILTER (WHERE NOT overruled) OVER placed AS purchases,
+// what was refunded, and whether this is the latest total, which stands.
+const orderSQL = `count(*) FILTER (WHERE came_first OR NOT overruled) OVER placed AS purchases,
 	coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
-	coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+	coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER placed,
+		CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
 	items_total >= 0 AND 1 = row_number() OVER (
-		placed ORDER BY overruled, items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands`
+		placed ORDER BY overruled, items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands`
 
 // purchasesSQL is judgedEventsSQL of purchases, which count by their orders: the latest total stands, with
 // the refunds, if the order was placed in time. One that comes to nothing in the end was none.

@@ -12,7 +12,7 @@ import (
 // seriesEventsSQL has what the units of a run did, or all units where it is 0, and since when it counts. It
 // ends with a condition, to which others can be added.
 func seriesEventsSQL(q *Query, s Scope) string {
-	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range, ` + unsignedSQL() + ` AS unsigned,
+	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
 			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
 	of := populationOf(s.Aliased)
 	var sql string

@@ -32,14 +32,15 @@ FROM (
           WHEN placed_at >= till THEN 'outside' WHEN overruled OR items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
           stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
         FROM (
-          SELECT *, count(*) FILTER (WHERE NOT overruled) OVER placed AS purchases,
+          SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER placed AS purchases,
             coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
-            coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+            coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER placed,
+              CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
             items_total >= 0 AND 1 = row_number() OVER (
-              placed ORDER BY overruled, items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
+              placed ORDER BY overruled, items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
           FROM (
-            SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER (
-                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) IS TRUE AS overruled
+            SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+              received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
             FROM (
               SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $2::interval AS since,
                 'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($3::timestamptz, 'infinity') AS late,
@@ -48,7 +49,8 @@ FROM (
               FROM assignment a
               JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
               JOIN event e ON e.unit_key = a.unit_key
-              WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $4::text) sent) seen
+              WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $4::text) sent
+            WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
           WINDOW placed AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
         ) purchase
       ) judged) act

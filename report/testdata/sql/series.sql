@@ -4,7 +4,7 @@ FROM (
     count(*) FILTER (WHERE type = 'session') AS sessions,
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
-    SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+    SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
       e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM event e
     WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion) AND e.type NOT LIKE '(%' AND e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))]) did
@@ -23,20 +23,22 @@ FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
-    SELECT *, count(*) FILTER (WHERE NOT overruled) OVER placed AS purchases,
+    SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER placed AS purchases,
       coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
-      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER placed,
+        CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY overruled, items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY overruled, items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER (
-            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) IS TRUE AS overruled
+      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+        received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
       FROM (
-        SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+        SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
           e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
         FROM event e
         WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
           AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
+      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
     ) did
     WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
@@ -53,7 +55,7 @@ FROM (
     count(*) FILTER (WHERE type = 'session') AS sessions,
     count(*) FILTER (WHERE type = $3::text) AS events
   FROM (
-    SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $4::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+    SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $4::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
       e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
     FROM assignment a
     JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
@@ -75,22 +77,24 @@ FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
-    SELECT *, count(*) FILTER (WHERE NOT overruled) OVER placed AS purchases,
+    SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER placed AS purchases,
       coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
-      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER placed, CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
+      coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER placed,
+        CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
       items_total >= 0 AND 1 = row_number() OVER (
-        placed ORDER BY overruled, items_total >= 0 DESC, unsigned, occurred_at DESC, received_at DESC, id) AS stands
+        placed ORDER BY overruled, items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands
     FROM (
-      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER (
-            PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) IS TRUE AS overruled
+      SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+        received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
       FROM (
-        SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range, (e.sender IS NOT DISTINCT FROM 3) AS unsigned,
+        SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
           e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
         FROM assignment a
         JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
         JOIN event e ON e.unit_key = a.unit_key
         WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
           AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
+      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
     ) did
     WINDOW placed AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
   ) purchase
