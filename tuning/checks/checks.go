@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/words"
@@ -158,7 +159,12 @@ func (f *found) databases(p Facts) {
 // ready reports whether a node has counted what the check needs.
 func (f *found) ready(n Facts) bool {
 	if f.check.statements && !n.Counted {
-		f.cannot("statements are not counted: pgctl settings set shared_preload_libraries=pg_stat_statements, pgctl restart --all, and in a database: CREATE EXTENSION pg_stat_statements")
+		libraries := strings.Fields(strings.ReplaceAll(n.Server.Settings["shared_preload_libraries"], ",", " "))
+		if !slices.Contains(libraries, "pg_stat_statements") {
+			libraries = append(libraries, "pg_stat_statements")
+		}
+		f.cannot("statements are not counted: pgctl settings set shared_preload_libraries=" + strings.Join(libraries, ",") +
+			", pgctl restart --all, and in a database: CREATE EXTENSION pg_stat_statements")
 		return false
 	}
 	return f.oldEnough(n.Server.At, n.Server.Writer.Since)

@@ -165,7 +165,7 @@ func unequalSettings(f *found, c Cluster) {
 func hugePages(f *found, n Facts) {
 	if h := n.Host; h.HugePages > 0 && h.HugePages == h.HugePagesFree {
 		f.add(Warning, fmt.Sprintf("%s huge pages are reserved, and PostgreSQL uses none (huge_pages=%s): that memory is lost", words.Count(h.HugePages), n.Server.Settings["huge_pages"]),
-			"reserve as many as postgres -C shared_memory_size_in_huge_pages says, and pgctl restart "+string(n.Node)+"; or none: sysctl vm.nr_hugepages=0")
+			"reserve as many as SHOW shared_memory_size_in_huge_pages says, and pgctl restart "+string(n.Node)+"; or none: sysctl vm.nr_hugepages=0")
 	}
 }
 

@@ -3,8 +3,10 @@ package checks
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 func ofTransactions() []Check {
@@ -32,12 +34,12 @@ func wraparound(f *found, _ Facts, d Database) {
 		case used >= 0.75:
 			s = Critical
 		}
-		sql := []string{"VACUUM (FREEZE)"}
+		sql := []string{"VACUUM"} // FREEZE would do more than is needed, and take longer
 		if oldest := slices.MaxFunc(append(d.Tables, Table{}), func(a, b Table) int { return int(a.XIDAge - b.XIDAge) }); oldest.XIDAge > 0 {
-			sql = []string{"VACUUM (FREEZE) " + oldest.Name, sql[0]}
+			sql = []string{"VACUUM " + oldest.Name, sql[0]}
 		}
 		f.add(s, fmt.Sprintf("%s of the %s are used; at 100 %% the database takes no more writes", words.Percent(used), n.what),
-			"freeze its rows; if that frees none, pgctl tune checks vacuum-blocked says why", sql...)
+			"vacuum it; if that frees none, pgctl tune checks vacuum-blocked says why", sql...)
 	}
 }
 
@@ -80,9 +82,25 @@ func lockQueue(f *found, p Facts) {
 	for _, pid := range pids {
 		q := queues[pid]
 		f.place = q.oldest.Database
+		if pid == 0 { // what pg_blocking_pids has for any prepared transaction
+			f.add(Warning, fmt.Sprintf("%s in line behind a prepared transaction, for up to %s (%s)", words.Counted(q.n, "session"), seconds(q.oldest.Age), q.oldest.Mode),
+				"check with the transaction manager, then COMMIT PREPARED or ROLLBACK PREPARED; there are: "+p.preparedIn(f.place))
+			continue
+		}
 		f.add(Warning, fmt.Sprintf("%s in line behind the session %d, for up to %s (%s)%s", words.Counted(q.n, "session"), pid, seconds(q.oldest.Age), q.oldest.Mode, p.doing(pid)),
 			"have it end its transaction, or end it", fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
 	}
+}
+
+// preparedIn names the prepared transactions of a database, or of all if it is empty.
+func (n Facts) preparedIn(database string) string {
+	var names []string
+	for _, t := range n.Server.Prepared {
+		if database == "" || t.Database == database {
+			names = append(names, t.Name)
+		}
+	}
+	return strings.Join(names, ", ")
 }
 
 // heads returns who stands at the head of the queues in which a session waits.
@@ -175,12 +193,15 @@ func vacuumBlocked(f *found, p Facts) {
 			worst = holder{"the prepared transaction " + t.Name, "in " + t.Database + ", end it", t.Horizon, []string{"ROLLBACK PREPARED " + t.Name}}
 		}
 	}
+	standbys := slices.Clone(p.Server.Receivers)
 	for _, s := range p.Server.Slots {
-		if s.Horizon > worst.horizon {
+		if _, node, own := pgcluster.ParseSlotName(s.Name); own { // with a slot, a standby's feedback is kept there
+			standbys = append(standbys, Receiver{Name: string(node), Horizon: s.Horizon})
+		} else if s.Horizon > worst.horizon {
 			worst = holder{"the replication slot " + s.Name, "resume its consumer or, if it has none any more, drop it", s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)}}
 		}
 	}
-	for _, r := range p.Server.Receivers {
+	for _, r := range standbys {
 		if r.Horizon > worst.horizon {
 			worst = holder{"a statement on the standby " + r.Name, "look for it there: pgctl tune checks long-transaction; or pgctl settings set hot_standby_feedback=off", r.Horizon, nil}
 		}

@@ -35,7 +35,7 @@ func archiving(f *found, p Facts) {
 		s = Critical // they are kept until the disk is full
 	}
 	f.add(s, fmt.Sprintf("archiving %s fails; %s, and nothing that is not archived is ever deleted: %s", a.File, a.since(), words.Counted(a.Ready, "file")+" so far"),
-		"PostgreSQL's log says what archive_command answers; fix that; or give the archive up, pgctl settings set archive_command=/bin/true, and nothing can be restored from then on")
+		"PostgreSQL's log says what archive_command answers; fix that; or give the archive up, pgctl settings set archive_command=/bin/true (or in xpd.yaml, if it is set there), and nothing can be restored from then on")
 }
 
 // since says when something was archived last.
