@@ -1,0 +1,21 @@
+package pgstore_test
+
+import "testing"
+
+// Under a publication for all tables, which tools for change data capture make, PostgreSQL refuses
+// to update or delete in a table without a replica identity.
+func TestSchema_canBePublished(t *testing.T) {
+	t.Parallel()
+	_, err := newDB(t).Exec(t.Context(), `
+CREATE PUBLICATION everything FOR ALL TABLES;
+DO $$
+DECLARE name text;
+BEGIN
+	FOR name IN SELECT tablename FROM pg_publication_tables LOOP
+		EXECUTE format('DELETE FROM %I WHERE false', name);
+	END LOOP;
+END $$`)
+	if err != nil {
+		t.Error(err)
+	}
+}
