@@ -27,7 +27,7 @@ func (o Options) ownRoles() []ownRole {
 	return []ownRole{
 		{AdminRole, "LOGIN SUPERUSER", o.Secrets.Admin},
 		{ReplicationRole, "LOGIN REPLICATION CONNECTION LIMIT -1", o.Secrets.Replication},
-		{ServiceRole, "LOGIN", o.Secrets.Service},
+		{ServiceRole, "LOGIN CONNECTION LIMIT -1", o.Secrets.Service},
 	}
 }
 
@@ -94,7 +94,7 @@ func (r *roles) mend(ctx context.Context, conn *pgx.Conn) error {
 		"roles", strings.Join(changed, ","), "cause", cause)
 	if known {
 		for _, role := range changed {
-			r.changes.Note(time.Now(), "role "+role+": password or rights")
+			r.changes.Note(time.Now(), "role "+role+": password, rights or connection limit")
 		}
 	}
 	return nil
@@ -109,7 +109,7 @@ type foundRole struct {
 const rolesSQL = `
 SELECT rolname::text, coalesce(rolpassword, ''),
        rolcanlogin AND coalesce(rolvaliduntil > now(), true) AND (rolsuper OR rolname <> $2) AND
-       (rolreplication AND rolconnlimit < 0 OR rolname <> $3)
+       (rolreplication OR rolname <> $3) AND (rolconnlimit < 0 OR rolsuper)
 FROM pg_authid WHERE rolname = ANY ($1)`
 
 // changed lists the roles that do not log in with the passwords that we know, or may

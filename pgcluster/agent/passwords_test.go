@@ -100,3 +100,12 @@ func TestAgent_rolesChangedByHand(t *testing.T) {
 	lineage := n2.await("promotion", func(r pgcluster.Report) bool { return r.Role == pgcluster.RolePrimary && r.Running() }).Lineage
 	n1.do(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 22), Upstream: "n2", Lineage: lineage})
 }
+
+// A limit would leave some node without connections for good.
+func TestAgent_connectionLimitIsSetBack(t *testing.T) {
+	t.Parallel()
+	n1 := initialized(t, 2, true)[0]
+	exec(t, n1.admin(), "ALTER ROLE xpd CONNECTION LIMIT 0")
+	n1.await("a role without a limit", func(r pgcluster.Report) bool { return mentions(r.Overrides, "role xpd: ") })
+	exec(t, n1.service(), "SELECT 1")
+}
