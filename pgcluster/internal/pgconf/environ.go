@@ -69,6 +69,12 @@ func (ad *Adopted) Variables() []string {
 		maps.Copy(all, ad.Environment)
 	}
 	all["LC_ALL"], all["PGTZ"] = "C", "UTC"
+	// Without these, sessions are as safe from the OOM killer as the systemd unit makes xpd.
+	for _, name := range []string{"PG_OOM_ADJUST_FILE", "PG_OOM_ADJUST_VALUE"} {
+		if value, ok := os.LookupEnv(name); ok {
+			all[name] = value
+		}
+	}
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		lines = append(lines, name+"="+all[name])
