@@ -2,14 +2,22 @@
 groups:
   - name: xpd
     rules:
+      - alert: XpdNodeDown
+        expr: up{job="xpd"} == 0
+        for: 30s
+        annotations: {summary: "xpd or its host is down at {{ $labels.instance }}. pgctl status"}
+      - alert: XpdClusterDown
+        expr: absent(xpd_raft_leader)
+        for: 30s
+        annotations: {summary: No node answers Prometheus. pgctl status}
       - alert: XpdNobodyLeads
         expr: sum(xpd_raft_leader) < 1
         for: 10s
-        annotations: {summary: Nobody leads, so no failover can happen. pgctl why}
+        annotations: {summary: "Nobody leads, so no failover can happen. pgctl why"}
       - alert: XpdNotOnePrimary
         expr: sum(xpd_postgres_primary) != 1
         for: 10s
-        annotations: {summary: No primary, or two that say so. pgctl status}
+        annotations: {summary: "No primary, or two that say so. pgctl status"}
       - alert: XpdPostgresDown
         expr: xpd_postgres_up == 0
         for: 1m
