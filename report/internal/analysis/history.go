@@ -62,6 +62,7 @@ func (p History) count(ctx context.Context, days, begins []time.Time, out *conte
 		return nil, nil, err
 	}
 	out.EveryDays, out.SplitBroke, out.Days = every(len(days)), "", nil
+	told = []time.Time{} // nil would be NULL to PostgreSQL, and a single day no period at all
 	before := make([]int64, len(p.Experiment.Treatments))
 	for i, day := range days {
 		split, err := checkSplits(p.Experiment.Treatments, counts[i], p.Weights)
