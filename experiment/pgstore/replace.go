@@ -17,13 +17,17 @@ func senderOf(e *experiment.Event) experiment.Sender {
 }
 
 // Events of unknown senders, and voided ones, stay.
-const replaceEventsSQL = `
+const replaceSQL = `
 UPDATE event old
 SET (unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender) =
 	(e.unit_key, e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.sender)
 FROM ` + unnestEventsSQL + `
-WHERE old.id = e.id AND old.sender > e.sender AND old.type NOT LIKE '(%'
-RETURNING old.id`
+WHERE old.id = e.id AND old.sender > e.sender AND old.type NOT LIKE '(%'`
+
+const replaceEventsSQL = replaceSQL + ` RETURNING old.id`
+
+// A copy of a page's event, as an export has it, is no more to be trusted than the page.
+const replaceImportedSQL = replaceSQL + ` AND (old.type <> e.type OR abs(extract(epoch FROM old.occurred_at - e.occurred_at)) >= 1)`
 
 // replaceImported is replaceEventsSQL for an import, and returns how many it replaced. It
 // looks first, since a file that is imported again seldom has any.
@@ -39,7 +43,7 @@ func replaceImported(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.T
 		}
 	}
 	columns, _ := newEventColumns([]recording{r})
-	tag, err := tx.Exec(ctx, replaceEventsSQL, columns.args()...)
+	tag, err := tx.Exec(ctx, replaceImportedSQL, columns.args()...)
 	if err != nil {
 		return 0, fmt.Errorf("replace events of pages: %w", err)
 	}
