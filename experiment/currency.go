@@ -15,8 +15,8 @@ UAH UGX USD UYU UZS VED VES VND VUV WST XAF XCD XCG XOF XPF YER ZAR ZMW ZWG`
 LTL LUF LVL MGF MRO MTL MZM NLG PTE ROL RUR SDD SIT SKK SLL SRG STD TMM TRL VEB VEF YUM ZMK ZWD ZWL ZWN ZWR`
 )
 
-// isCurrency needs no words: three letters in a row are always one code of the lists.
-func isCurrency(s string) bool {
+// IsCurrency reports whether s is a code of ISO 4217. Three letters in a row are always one code of the lists.
+func IsCurrency(s string) bool {
 	if len(s) != 3 || strings.ContainsAny(s, " \n") {
 		return false
 	}

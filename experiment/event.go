@@ -175,7 +175,7 @@ func (e Event) validateMoney() error {
 		return invalid("discounts", "must not be negative, but for a refund")
 	case e.Discounts != nil && *e.ItemsTotal < 0 && *e.Discounts > 0:
 		return invalid("discounts", "must not be positive in a refund, which takes them back")
-	case !isCurrency(e.Currency):
+	case !IsCurrency(e.Currency):
 		return invalid("currency", "must be a currency of ISO 4217, such as EUR")
 	}
 	if reason := checkText(e.Order, maxOrderBytes); reason != "" {

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -22,7 +24,8 @@ type outliersCmd struct {
 	Currency string   `placeholder:"EUR" help:"Only purchases in this currency."`
 	Value    *float64 `placeholder:"1000" help:"Events of the type --event with a value above this (default: what xpd accepts)."`
 	Event    string   `placeholder:"TYPE" help:"Only events of this type."`
-	Void     bool     `help:"Take them back for good, so that they count nowhere. Look at the list first."`
+	Void     bool     `help:"Take them back for good, so that they count nowhere."`
+	Yes      bool     `short:"y" help:"Do not ask before they are taken back."`
 
 	Timeout time.Duration `default:"10m" help:"Give up after this long; run it again to go on."`
 	JSON    bool          `help:"Print JSON for scripts."`
@@ -32,6 +35,9 @@ type outliersCmd struct {
 
 func (c *outliersCmd) query() (content.OutlierQuery, error) {
 	q := content.OutlierQuery{Currency: strings.ToUpper(c.Currency), Event: c.Event}
+	if c.Void && c.JSON && !c.Yes {
+		return q, errors.New("--void with --json cannot ask: say --yes")
+	}
 	if c.Amount != nil {
 		minor := math.Round(*c.Amount * math.Pow10(words.CurrencyDigits(q.Currency)))
 		if !(minor > 0) || q.Currency == "" {
@@ -48,7 +54,7 @@ func (c *outliersCmd) query() (content.OutlierQuery, error) {
 	return q, nil
 }
 
-// Run prints the events, after it has taken them back if it is to.
+// Run lists the events and then, if people agree, takes them back.
 func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 	q, err := c.query()
 	if err != nil {
@@ -60,21 +66,25 @@ func (c *outliersCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	find := client.Outliers
-	if c.Void {
-		find = client.VoidOutliers
+	found, err := client.Outliers(ctx, service, q)
+	if err == nil && !c.JSON {
+		err = c.print(s, found)
 	}
-	found, err := find(ctx, service, q)
-	if err != nil {
-		if len(found.Events) > 0 {
-			fmt.Fprintf(s.err, "took back %s; run it again for the rest\n", words.Counted(len(found.Events), "event"))
+	if err == nil && c.Void && len(found.Events) > 0 {
+		if !c.Yes && !agreed(s, "Take them back for good?") {
+			fmt.Fprintln(s.out, "nothing was taken back")
+			return nil
 		}
+		found, err = client.VoidOutliers(ctx, service, q)
+		fmt.Fprintln(s.err, "took back", words.Counted(len(found.Events), "event"))
+	}
+	if err != nil {
 		return way.Explain(err)
 	}
 	if c.JSON {
 		return printJSON(s.out, found)
 	}
-	return c.print(s, found)
+	return nil
 }
 
 func (c *outliersCmd) print(s streams, found content.Outliers) error {
@@ -83,9 +93,9 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 		return nil
 	}
 	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "EVENT\tTYPE\tOCCURRED\tVALUE\tITEMS TOTAL\tDISCOUNTS")
+	fmt.Fprintln(w, "EVENT\tTYPE\tOCCURRED\tVALUE\tITEMS TOTAL\tDISCOUNTS\tSENDER\tORDER")
 	for _, e := range found.Events {
-		cells := []string{"-", "-", "-"}
+		cells := []string{"-", "-", "-", cmp.Or(e.Sender, "-"), strconv.Quote(e.OrderID)}
 		if e.Value != nil {
 			cells[0] = fmt.Sprint(*e.Value)
 		}
@@ -96,13 +106,13 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.ID, e.Type, e.OccurredAt.UTC().Format(time.RFC3339), strings.Join(cells, "\t"))
 	}
-	switch events := words.Counted(len(found.Events), "event"); {
-	case c.Void:
-		fmt.Fprintln(w, "took back", events)
-	case found.More:
-		fmt.Fprintf(w, "the first %s of more; --void takes back all\n", events)
-	default:
-		fmt.Fprintf(w, "%s; take them back with --void\n", events)
+	summary := words.Counted(len(found.Events), "event")
+	if found.More {
+		summary = "more than these " + summary
 	}
+	if !c.Void {
+		summary += "; take them back with --void"
+	}
+	fmt.Fprintln(w, summary)
 	return w.Flush()
 }

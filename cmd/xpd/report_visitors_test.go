@@ -1,9 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,17 +62,19 @@ func TestReport_numbersOutOfRange(t *testing.T) {
 	s.xpd("series --by month", "200.00", "3 purchases")
 
 	s.xpd("outliers", "92,233,720,368,547,758.07 EUR", "1e+200", "4 events", "--void")
-	s.xpd("outliers --void", "took back 4 events")
+	s.xpd("outliers --void", "[y/N]", "nothing was taken back")
+	s.xpd("outliers --void --yes", "took back 4 events")
 	s.xpd("outliers", "no event")
 	if got := s.xpd("report button --afresh", "blue 10 3", "green 10 3"); strings.Contains(got, "leaves out") {
 		t.Errorf("the events still count as left out: %s", got)
 	}
 
 	// What is within the limits may still be too much for this shop.
-	s.store(1, "items_total, currency", "500000, 'EUR'")
+	s.store(1, "items_total, currency, sender", "500000, 'EUR', 3")
 	s.store(1, "items_total, currency", "500000, 'JPY'")
-	s.xpd("outliers --amount 4999.99 --currency eur --void", "5,000.00 EUR", "took back 1 event")
+	s.xpd("outliers --amount 4999.99 --currency eur --void --yes", "unsigned_page", "5,000.00 EUR", "took back 1 event")
 	s.send("GET /v1/outliers?amount=5", "", http.StatusUnprocessableEntity, "currency")
+	s.send("GET /v1/outliers?currency=EUT", "", http.StatusUnprocessableEntity, "ISO 4217")
 }
 
 func TestReport_unsignedPages(t *testing.T) {
@@ -86,7 +90,7 @@ func TestReport_unsignedPages(t *testing.T) {
 	s.store(20, "items_total, currency, sender", "6000, 'EUR', 3")
 	s.store(20, "items_total, currency, sender, order_id", "0, 'EUR', 3, n") // cancels none of the server's orders
 	s.xpd("series --by month", "1,600.00")
-	s.bothRoads("blue 10 80.00", "75 % of sales (1,200.00 EUR), 25 % of orders, 100 % of steps")
+	s.bothRoads("blue 10 80.00", "75 % of sales in EUR (1,200.00 EUR), 25 % of orders, 100 % of steps")
 
 	s.xpd("experiment stop button")
 	dir, month := t.TempDir(), ago(2).Format("2006-01")
@@ -100,7 +104,8 @@ func TestReport_unsignedPages(t *testing.T) {
 func TestReport_manyCurrenciesAndValues(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 1100, "")
-	s.store(26, "items_total, currency", "1, 'XA' || chr(64 + n)")
+	s.store(26, "items_total, currency, sender", "1, 'XA' || chr(64 + n), 3")
+	s.xpd("report button", "sent some of sales in 26 more currencies. Have")
 	for _, command := range []string{"report button", "report button --history", "series --by month"} {
 		if got := s.xpd(command, "EUR", "XAI", "17 more currencies"); strings.Contains(got, "XAJ") {
 			t.Errorf("xpd %s shows more than ten currencies", command)
@@ -121,4 +126,31 @@ func TestReport_readingKeepsTheSums(t *testing.T) {
 	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":777,`)
 	s.xpd("report button --afresh")
 	s.send("GET /v1/experiments/button/report", "", http.StatusOK, `"assigned":2,`)
+}
+
+// An export that is imported again does not turn what pages said into the server's word.
+func TestImport_leavesCopiesToTheirPages(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 2, "")
+	s.store(1, "items_total, currency, sender", "2000, 'EUR', 3")
+	h, err := s.Store.UnitHistory(t.Context(), person(0))
+	other, otherErr := s.Store.UnitHistory(t.Context(), person(1))
+	if err := errors.Join(err, otherErr); err != nil {
+		t.Fatal(err)
+	}
+	copies := slices.Concat(h.Events, other.Events)
+	for i := range copies {
+		copies[i].Sender = experiment.SenderServer
+	}
+	if got, err := s.Store.ImportEvents(t.Context(), copies); err != nil || got.Present != 3 {
+		t.Errorf("import = %+v, %v, want 3 that were there", got, err)
+	}
+	s.xpd("report button", "50 % of sales")
+}
+
+func TestReport_historyOfTheFirstDay(t *testing.T) {
+	t.Parallel()
+	s := newBuyers(t, 4, "")
+	s.sql(`UPDATE event SET received_at = occurred_at`)
+	s.xpd("report button --history --csv --as-of "+ago(2).Add(2*time.Hour).Format(time.RFC3339), "sales,EUR,2,1000")
 }

@@ -27,7 +27,7 @@ const (
 	exposureKey  = "xpd.exposure" // false: being asked is not being seen
 )
 
-const notSigned = "is not signed for this page: have the shop's server sign it"
+const notSigned = "is not signed for this page: have the shop's server sign it, and name the same id in the context"
 
 // person is whom a request is about.
 type person struct {

@@ -32,7 +32,7 @@ func CheckLimits(text string) error {
 	}
 	root := ast.NavigateAST(tree.NativeRep())
 	if n := nesting(root); n > maxNesting {
-		return &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("lists and loops nest at most %d deep, and here %d", maxNesting, n), Hint: "write one flat list"}
+		return &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("lists and loops nest at most %d deep, a loop counted with its list, and here %d", maxNesting, n), Hint: "write one flat list"}
 	}
 	ranges := 0
 	for _, e := range ast.MatchDescendants(root, ast.KindMatcher(ast.LiteralKind)) {

@@ -20,6 +20,9 @@ type OutlierQuery struct {
 // ParseOutlierQuery reads the query of a request. It returns an *experiment.InvalidError.
 func ParseOutlierQuery(q url.Values) (out OutlierQuery, err error) {
 	out.Currency, out.Event = q.Get("currency"), q.Get(eventParam)
+	if out.Currency != "" && !experiment.IsCurrency(out.Currency) {
+		return out, &experiment.InvalidError{Field: "currency", Reason: "must be a currency of ISO 4217, such as EUR"}
+	}
 	if q.Has("amount") {
 		if out.Amount, err = strconv.ParseInt(q.Get("amount"), 10, 64); err != nil || out.Amount <= 0 || out.Currency == "" {
 			return out, &experiment.InvalidError{Field: "amount", Reason: "must be above 0, in minor units, and needs a currency"}
@@ -60,4 +63,6 @@ type Outlier struct {
 	ItemsTotal *int64    `json:"items_total,omitempty"`
 	Discounts  *int64    `json:"discounts,omitempty"`
 	Currency   string    `json:"currency,omitempty"`
+	OrderID    string    `json:"order_id"`
+	Sender     string    `json:"sender"` // an experiment.Sender
 }

@@ -14,17 +14,7 @@ const OutlierAdvice = "xpd outliers lists them, and takes them back with --void"
 func Warn(r Report) []string {
 	var unsigned, outOfRange, out []string
 	for _, m := range r.Metrics {
-		shown, _ := m.ShownCurrencies()
-		for _, in := range append([]InCurrency{{Currency: m.Currency, Unsigned: m.Unsigned}}, shown...) {
-			if in.Unsigned == nil {
-				continue
-			}
-			text := words.Percent(in.Unsigned.Share) + " of " + m.Metric
-			if in.Currency != "" {
-				text += " (" + words.Money(in.Unsigned.Amount, in.Currency) + ")"
-			}
-			unsigned = append(unsigned, text)
-		}
+		unsigned = append(unsigned, m.unsignedParts()...)
 		if n := m.LeftOut.OutOfRange; n > 0 {
 			outOfRange = append(outOfRange, m.Metric+" leaves out "+words.Counted(n, "event")+" with absurd numbers")
 		}
@@ -37,4 +27,26 @@ func Warn(r Report) []string {
 		out = append(out, strings.Join(outOfRange, ", ")+": "+OutlierAdvice+".")
 	}
 	return out
+}
+
+// unsignedParts words how much of m unsigned pages sent: exactly for the currency that the answer
+// rests on, and in one phrase for all others.
+func (m Metric) unsignedParts() (parts []string) {
+	if u := m.Unsigned; u != nil {
+		text := words.Percent(u.Share) + " of " + m.Metric
+		if m.Currency != "" {
+			text += " in " + m.Currency + " (" + words.Money(u.Amount, m.Currency) + ")"
+		}
+		parts = append(parts, text)
+	}
+	others := 0
+	for _, in := range m.Others {
+		if in.Unsigned != nil {
+			others++
+		}
+	}
+	if others > 0 {
+		parts = append(parts, "some of "+m.Metric+" in "+moreCurrencies(others))
+	}
+	return parts
 }

@@ -33,8 +33,10 @@ func outOfRangeSQL(kind experiment.MetricTraits) string {
 func (v View) Outliers(ctx context.Context, of content.OutlierQuery, limit int) ([]content.Outlier, error) {
 	q := &Query{tx: v.Tx}
 	event, currency := q.Arg(of.Event, "text"), q.Arg(of.Currency, "text")
+	senders := []string{experiment.SenderServer.String(), experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
 	return Collect[content.Outlier](ctx, q, "look for outliers", `
-SELECT id::text, type, occurred_at, value, items_total, discounts, coalesce(currency::text, '') AS currency
+SELECT id::text, type, occurred_at, value, items_total, discounts, coalesce(currency::text, '') AS currency,
+	coalesce(order_id, '') AS order_id, coalesce((`+q.Arg(senders, "text[]")+`)[sender], '') AS sender
 FROM event
 WHERE type NOT LIKE '(%' AND `+event+` IN ('', type) AND `+currency+` IN ('', currency::text)
 	AND (`+amountAboveSQL(cmp.Or(of.Amount, experiment.MaxAmount))+` OR `+valueAboveSQL(cmp.Or(of.Value, experiment.MaxValue))+`)
