@@ -201,7 +201,7 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 		return []access.Role{access.RoleIngest, access.RolePage}
 	case at("/v1/import"), at("/v1/events"):
 		return []access.Role{access.RoleIngest}
-	case at("/v1/experiments"), at("/v1/layers"), at("/v1/domains"), at("/v1/segments"), at("/v1/units"), at("/v1/export"), at("/v1/series"), at("/v1/power"):
+	case at("/v1/experiments"), at("/v1/layers"), at("/v1/domains"), at("/v1/segments"), at("/v1/units"), at("/v1/export"), at("/v1/series"), at("/v1/outliers"), at("/v1/power"):
 		return []access.Role{access.RoleExperimenter}
 	case at("/v1/node"):
 		return []access.Role{access.RoleNode}

@@ -90,6 +90,7 @@ func (f format2) store(ctx context.Context) {
 	}
 	f.shop(ctx, 0, giftMembers)
 	f.send(ctx, `POST /v1/aliases {"from": `+member(3)+`, "to": `+member(giftMembers)+`}`)
+	f.send(ctx, giftQuestion(3)) // if it was held out, its new id may enrol it: now, not between two answers that are compared
 	f.send(ctx, `PUT /v1/units/member/m4/exclusion {"reason": "robot"}`)
 	f.keepSums(ctx)
 }
