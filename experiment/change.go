@@ -209,7 +209,7 @@ func weightChange(old, next *Experiment) verdict {
 			continue
 		}
 		if was != 0 && t.Weight*is != n.Weight*was {
-			return verdict{effect: EffectBias, why: "units before and after it are split otherwise, so that a good day looks like a good treatment: begin a new run"}
+			return verdict{effect: EffectBias, why: "units before and after it are split differently, so that a good day looks like a good treatment: begin a new run"}
 		}
 		was, is = t.Weight, n.Weight
 	}

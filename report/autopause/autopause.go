@@ -1,5 +1,5 @@
 // Package autopause pauses experiments that should not take more units by themselves: while
-// traffic grows by a ramp, if the units are split otherwise than the weights say or if a
+// traffic grows by a ramp, if the split does not match the weights or if a
 // guardrail is hurt, and in any case once an experiment has all the units that it wants.
 //
 // Paused, an experiment takes nobody new and units keep their treatments, so that a false
@@ -96,7 +96,7 @@ func Why(e experiment.Experiment, r content.Report) string {
 		return ""
 	}
 	if s := r.SRM; s.Statistic.Defined && stats.Watched(s.Statistic.Value, s.DF, assigned) < splitAlpha {
-		return "its units are split otherwise than the weights say"
+		return "its split does not match the weights (sample ratio mismatch)"
 	}
 	for _, m := range e.Metrics {
 		if m.Guardrail {

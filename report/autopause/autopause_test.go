@@ -53,7 +53,7 @@ func TestWhy(t *testing.T) {
 	}{
 		"all is well":               {ramped(), found(3, 1), ""},
 		"a split by chance":         {ramped(), found(9, 0), ""},
-		"a broken split":            {ramped(), found(40, 0), "split otherwise"},
+		"a broken split":            {ramped(), found(40, 0), "sample ratio mismatch"},
 		"more returns":              {ramped(), found(0, 6), "returns is worse in green"},
 		"fewer returns, less sales": {ramped(), found(0, -6), ""},
 		"without a ramp":            {free, found(40, 6), ""},
