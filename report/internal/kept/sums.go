@@ -47,7 +47,11 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, by cont
 	if k.Frozen {
 		return &k, needsNoEvents(by)
 	}
-	want, err := newScope(e, k.scope.breakdown).text()
+	wanted := newScope(e, k.scope.breakdown)
+	if k.scope.Form == 2 { // they serve until the keeper's node is upgraded too, and has worked them out anew
+		wanted.Form = 2
+	}
+	want, err := wanted.text()
 	if err != nil {
 		return nil, err
 	}
