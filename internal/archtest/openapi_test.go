@@ -6,6 +6,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -48,6 +49,7 @@ func TestOpenAPI_style(t *testing.T) {
 }
 
 // A node puts all OpenAPI files into one, and does not start if two describe one name.
+// Generators make a type of each component, so a schema and a parameter may not share one either.
 func TestOpenAPI_names(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../*/*/*openapi.json")
@@ -66,12 +68,35 @@ func TestOpenAPI_names(t *testing.T) {
 		if err := json.Unmarshal(text, &doc); err != nil {
 			t.Errorf("%s: %v", file, err)
 		}
-		for part, names := range doc.Components {
+		for _, names := range doc.Components {
 			for name := range names {
-				if other := described[part+" "+name]; other != "" {
+				if other := described[name]; other != "" {
 					t.Errorf("both %s and %s describe %s", other, file, name)
 				}
-				described[part+" "+name] = file
+				described[name] = file
+			}
+		}
+	}
+}
+
+// What make test-servers would find out with generators, and what would be said in every route.
+func TestOpenAPI_plain(t *testing.T) {
+	t.Parallel()
+	files, err := filepath.Glob("../../*/*/*openapi.json")
+	if err != nil || len(files) < 5 {
+		t.Fatalf("OpenAPI files %v, %v", files, err)
+	}
+	for pattern, advice := range map[string]string{
+		`"type": \[\s*"\w+",\s*"(string|number|integer|boolean|array|object)"`: "ogen takes one type, and null after it: use oneOf",
+		`"(401|403|429)":`: "the default answer says that for every route: #/components/responses/Refusal",
+	} {
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if found := regexp.MustCompile(pattern).Find(text); found != nil {
+				t.Errorf("%s has %s: %s", file, found, advice)
 			}
 		}
 	}

@@ -34,6 +34,15 @@ func TestHandler_openAPINamesNothingTwice(t *testing.T) {
 			types[name] = kind
 		}
 	}
+	text, err := json.Marshal(doc)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, ref := range regexp.MustCompile(`"#/components/(\w+)/(\w+)"`).FindAllStringSubmatch(string(text), -1) {
+		if types[ref[2]] != ref[1] {
+			t.Errorf("%s is used and not described", ref[0])
+		}
+	}
 	word := regexp.MustCompile(`[A-Za-z0-9]+`)
 	for _, value := range enumValues(doc) {
 		var name strings.Builder
