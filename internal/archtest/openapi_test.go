@@ -88,6 +88,7 @@ func TestOpenAPI_plain(t *testing.T) {
 	}
 	for pattern, advice := range map[string]string{
 		`"type": \[\s*"\w+",\s*"(string|number|integer|boolean|array|object)"`: "ogen takes one type, and null after it: use oneOf",
+		`"exclusiveM\w+"`:  "ogen cannot read that: use minimum or maximum, and say the rest in words",
 		`"(401|403|429)":`: "the default answer says that for every route: #/components/responses/Refusal",
 	} {
 		for _, file := range files {
