@@ -123,6 +123,11 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if err != nil {
 		return fmt.Errorf("%w\npgctl --help shows the commands", err)
 	}
+	if !namesServer(cmd) {
+		if c.Flags, err = withHostFile(c.Flags, hostFile); err != nil {
+			return err
+		}
+	}
 	conn, err := c.Open(tokenEnv, errOut)
 	if err != nil {
 		return err
