@@ -39,6 +39,8 @@ func TestChangesOfMembers(t *testing.T) {
 		}
 	}
 	n4 := pgcluster.Member{ID: "n4", Host: "n4", HTTPPort: 1, RaftPort: 2, PGPort: 3}
+	hyphen, upgraded := pgcluster.Member{ID: "o-4", Host: "o-4", HTTPPort: 1, RaftPort: 2, PGPort: 3}, primary()
+	upgraded.AnyName = true
 	pair := func(s *failover.State) { s.Members = s.Members[:2] }
 	witnessed := steadyWith(pair, durable(1, "n2"), func(s *failover.State) {
 		s.Members = append(s.Members, pgcluster.Member{ID: "n3", Witness: true})
@@ -68,7 +70,19 @@ func TestChangesOfMembers(t *testing.T) {
 		},
 		{
 			name: "add what is no name", state: steady(), request: add(pgcluster.Member{ID: "N 4"}),
-			refused: `refused: node name "N 4": want a lower-case letter, then up to 30 lower-case letters, digits or underscores`,
+			refused: `refused: node name "N 4": want a letter, then up to 30 letters, digits, hyphens or underscores`,
+		},
+		{
+			name: "add a name that PostgreSQL cannot tell from another", state: steady(), request: add(pgcluster.Member{ID: "N2", Host: "x"}),
+			view: see(upgraded), refused: "refused: there is a node n2 already",
+		},
+		{
+			name: "add a hyphen", state: steady(), view: see(upgraded), request: add(hyphen),
+			want: []pgcluster.Member{{ID: "n2"}, {ID: "n3"}, {ID: "o-4"}},
+		},
+		{
+			name: "add a hyphen during an upgrade", state: steady(), view: see(upgraded, standby("n2")), request: add(hyphen),
+			refused: "refused: the xpd of n2 knows no names with capitals or hyphens: upgrade it first, or take another name",
 		},
 		{
 			name: "add an eighth", request: add(pgcluster.Member{ID: "n9", Host: "n9"}),

@@ -16,21 +16,24 @@ const maxDataMembers = 7
 // AddMember returns the state in which m belongs to the cluster. A node with a
 // PostgreSQL becomes a standby; once it streams, commits may wait for it. It returns
 // a *RefusedError for a name that is or was taken, or an address that is, while the primary changes, and in a pause.
-func AddMember(s State, v View, _ Policy, m pgcluster.Member) (State, error) {
+func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 	if err := s.requireActive(); err != nil {
 		return s, err
 	}
 	if _, err := pgcluster.ParseNodeID(string(m.ID)); err != nil {
 		return s, &RefusedError{err.Error()}
 	}
-	if slices.Contains(s.Gone, m.ID) {
+	if slices.ContainsFunc(s.Gone, m.ID.Like) {
 		return s, &RefusedError{fmt.Sprintf("%s was removed before: what it pledged and voted is forgotten, and may still be "+
 			"counted on, so take a name that is new", m.ID)}
 	}
 	data := 0
 	for _, o := range s.Members {
-		if o.ID == m.ID {
-			return s, &RefusedError{fmt.Sprintf("there is a node %s already", m.ID)}
+		if o.ID.Like(m.ID) {
+			return s, &RefusedError{fmt.Sprintf("there is a node %s already", o.ID)}
+		}
+		if r, ok := v.report(o.ID, p); ok && !r.AnyName && !m.ID.Plain() { // as primary it could not make the slot, and never open
+			return s, &RefusedError{fmt.Sprintf("the xpd of %s knows no names with capitals or hyphens: upgrade it first, or take another name", o.ID)}
 		}
 		if addr, taken := shared(o, m); taken {
 			return s, &RefusedError{fmt.Sprintf("%s uses address %s already", o.ID, addr)}

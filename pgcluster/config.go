@@ -27,7 +27,7 @@ const slotPrefix = "xpd_"
 // streams from it on the orders of another one; and a slot serves one walsender at a
 // time, so that a standby which reconnects is never two of K.
 func SlotName(epoch uint64, node NodeID) string {
-	return fmt.Sprintf("%s%d_%s", slotPrefix, epoch, node)
+	return fmt.Sprintf("%s%d_%s", slotPrefix, epoch, node.inSlot())
 }
 
 // ParseSlotName takes a name apart that SlotName made.
@@ -37,8 +37,9 @@ func ParseSlotName(name string) (epoch uint64, node NodeID, ok bool) {
 	if !found || !cut {
 		return 0, "", false
 	}
-	if _, err := fmt.Sscanf(number, "%d", &epoch); err != nil || SlotName(epoch, NodeID(id)) != name {
+	node = nodeInSlot(id)
+	if _, err := fmt.Sscanf(number, "%d", &epoch); err != nil || SlotName(epoch, node) != name {
 		return 0, "", false
 	}
-	return epoch, NodeID(id), true
+	return epoch, node, true
 }

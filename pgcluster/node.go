@@ -3,25 +3,9 @@ package pgcluster
 import (
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 )
-
-// NodeID names a host of the cluster for good; a name is never used again for
-// another host. It is also the node's application_name in PostgreSQL.
-type NodeID string
-
-var nodeID = regexp.MustCompile(`^[a-z][a-z0-9_]{0,30}$`)
-
-// ParseNodeID accepts lower-case letters, digits and underscores, starting with
-// a letter, at most 31 characters: what needs no quoting in PostgreSQL.
-func ParseNodeID(s string) (NodeID, error) {
-	if !nodeID.MatchString(s) {
-		return "", fmt.Errorf("node name %q: want a lower-case letter, then up to 30 lower-case letters, digits or underscores", s)
-	}
-	return NodeID(s), nil
-}
 
 // Member is one host as every other host reaches it.
 type Member struct {
@@ -95,7 +79,7 @@ func ParseMembers(s string) ([]Member, error) {
 			}
 			addrs[a] = m.ID
 		}
-		if slices.ContainsFunc(members, func(o Member) bool { return o.ID == m.ID }) {
+		if slices.ContainsFunc(members, func(o Member) bool { return o.ID.Like(m.ID) }) {
 			return nil, fmt.Errorf("cluster: node %s is named twice", m.ID)
 		}
 		members = append(members, m)

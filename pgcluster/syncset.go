@@ -23,7 +23,7 @@ func (s SyncSet) Names() string {
 	names := make([]string, len(s.Members))
 	for i, m := range s.Members {
 		names[i] = string(m)
-		if m == "any" || m == "first" { // keywords there; other NodeIDs need no quotes
+		if !m.Plain() || m == "any" || m == "first" { // the two are keywords there
 			names[i] = `"` + names[i] + `"`
 		}
 	}

@@ -32,6 +32,7 @@ func TestParseSyncSet(t *testing.T) {
 		{Members: []pgcluster.NodeID{"n2"}, K: 1},
 		{Members: []pgcluster.NodeID{"n1", "n2", "n3", "n4"}, K: 2},
 		{Members: []pgcluster.NodeID{"any", "first", "firsts"}, K: 2},
+		{Members: []pgcluster.NodeID{"Any", "DB-1"}, K: 1},
 	} {
 		got, ok := pgcluster.ParseSyncSet(want.Names())
 		if !ok || !got.Equal(want) {

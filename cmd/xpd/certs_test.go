@@ -138,7 +138,7 @@ func TestCerts_refuses(t *testing.T) {
 		want   string
 	}{
 		{name: "no nodes", before: remove("ca.crt", "ca.key", "n1"), want: "name the nodes with --cluster"},
-		{name: "a bad member", args: []string{"--cluster", "N1=h"}, want: "--cluster: node name"},
+		{name: "a bad member", args: []string{"--cluster", "1n=h"}, want: "--cluster: node name"},
 		{name: "a name of nobody", args: []string{"--cluster", "n1=h", "--san", "n7=x"}, want: "want HOST, or NAME=HOST"},
 		{name: "a life of no days", args: []string{"--days", "0"}, want: "at least 1"},
 		{name: "the CA's certificate is gone", before: remove("ca.crt"), args: []string{"--cluster", "n1=h"}, want: "any node's TLS folder has a copy"},

@@ -202,7 +202,7 @@ func list(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) {
 const endStrayWalsendersSQL = `
 SELECT pg_terminate_backend(r.pid)
 FROM pg_stat_replication r
-JOIN unnest($1::text[], $2::text[]) AS m (node, slot) ON m.node = lower(r.application_name)
+JOIN unnest($1::text[], $2::text[]) AS m (node, slot) ON lower(m.node COLLATE "C") = lower(r.application_name COLLATE "C")
 WHERE r.state IN ('catchup', 'streaming')
   AND NOT EXISTS (SELECT FROM pg_replication_slots s WHERE s.slot_name = m.slot AND s.active_pid = r.pid)`
 

@@ -52,7 +52,7 @@ func (a leased) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r := a.nodeAgent.Changed(ctx, after)
 	r.LeaseLeft = a.lease.Left()
 	r.LeaderFor, r.Leaderless = a.touch()
-	r.Folder = a.folder()
+	r.Folder, r.AnyName = a.folder(), true
 	r.Tries, r.Requests = true, a.served.recent(time.Now())
 	if a.certs != nil {
 		r.UnusedTLS = a.certs.Unused()
