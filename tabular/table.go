@@ -31,7 +31,7 @@ type Row struct {
 // Table is an open file past its header.
 type Table struct {
 	Header   []string
-	Workbook bool // cells with a time hold its serial number
+	Workbook bool // cells may hold the serial number of a time, if they lack its format
 	Date1904 bool // which counts from 1904
 
 	rows      rowReader

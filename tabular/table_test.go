@@ -175,3 +175,46 @@ func TestOpen_given(t *testing.T) {
 		}
 	}
 }
+
+// A sheet says what it would as CSV, where the workbook stores a number.
+func TestOpen_booleansAndDatesOfWorkbooks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		value    any
+		format   any // the number of one that is built in, or its code
+		from1904 bool
+		want     string
+	}{
+		{true, 0, false, "TRUE"},
+		{false, 14, false, "FALSE"},
+		{1, 0, false, "1"},
+		{46053, 14, false, "2026-01-31"},
+		{44591, 14, true, "2026-01-31"},
+		{46053.333333333336, 22, false, "2026-01-31 08:00:00"},
+		{46053.5 + 0.25/86400, `[$-407]DD\.MM\.YYYY`, false, "2026-01-31 12:00:00.25"},
+		{0.75, 20, false, "18:00:00"},
+		{1.5, "[h]:mm", false, "1.5"},
+		{46053, `0 "days";[Red]-0\d`, false, "46053"},
+		{0.125, 9, false, "0.125"},
+		{"46053", 14, false, "46053"},
+	} {
+		f, style := excelize.NewFile(), excelize.Style{}
+		if code, ok := c.format.(string); ok {
+			style.CustomNumFmt = &code
+		} else {
+			style.NumFmt, _ = c.format.(int)
+		}
+		id, err := f.NewStyle(&style)
+		if err := errors.Join(err, f.SetWorkbookProps(&excelize.WorkbookPropsOptions{Date1904: &c.from1904}),
+			f.SetSheetRow("Sheet1", "A1", &[]any{"id", "is"}), f.SetSheetRow("Sheet1", "A3", &[]any{1, c.value}), f.SetCellStyle("Sheet1", "B3", "B3", id)); err != nil {
+			t.Fatal(err)
+		}
+		file, err := f.WriteToBuffer()
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := read(t, file, tabular.Options{Columns: []string{"is"}}); got != "3 "+c.want+"\n" || err != nil {
+			t.Errorf("%v as %v = %q, %v; want %s", c.value, c.format, got, err, c.want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ func (t *Table) openWorkbook(in io.Reader, o Options) error {
 		return fmt.Errorf("read the workbook: %w", err)
 	}
 	t.Workbook, t.Date1904 = true, props.Date1904 != nil && *props.Date1904
+	if err := markDates(book); err != nil {
+		return fmt.Errorf("read the workbook: %w", err)
+	}
 	names := book.GetSheetList()
 	if o.Sheet != "" {
 		names = []string{o.Sheet}
@@ -36,7 +40,7 @@ func (t *Table) openWorkbook(in io.Reader, o Options) error {
 			return err
 		}
 		h, err := findHeader(sheet.next, o.Columns)
-		if err := errors.Join(err, sheet.rows.Close()); err != nil {
+		if err := errors.Join(err, sheet.close()); err != nil {
 			return err
 		}
 		if h.width > 0 && h.found > best.found {
@@ -54,7 +58,7 @@ func (t *Table) beginSheet(book *excelize.File, name string, h header) error {
 	if err != nil {
 		return err
 	}
-	t.closeAll = append(t.closeAll, sheet.rows.Close)
+	t.closeAll = append(t.closeAll, sheet.close)
 	t.rows = sheet
 	for range h.row {
 		if _, err := sheet.next(); err != nil {
@@ -66,18 +70,20 @@ func (t *Table) beginSheet(book *excelize.File, name string, h header) error {
 		return err
 	}
 	t.Header, t.firstLine, sheet.width = first.Fields, first.Line, len(first.Fields)
-	sheet.exact = IsExport(t.Header)
+	sheet.exact, sheet.from1904 = IsExport(t.Header), t.Date1904
 	t.remarks = append(t.remarks, fmt.Sprintf("the sheet is %q", name))
 	return nil
 }
 
 // sheetReader reads a sheet row by row.
 type sheetReader struct {
-	rows    *excelize.Rows
-	line    int64
-	width   int // of the header; 0 while that is looked for
-	inexact *regexp.Regexp
-	exact   bool // no spreadsheet has written it: what looks like a long number may be an id
+	rows     *excelize.Rows
+	shown    *excelize.Rows // the same, for what kind of cell each is: stored values do not tell
+	from1904 bool
+	line     int64
+	width    int // of the header; 0 while that is looked for
+	inexact  *regexp.Regexp
+	exact    bool // no spreadsheet has written it: what looks like a long number may be an id
 }
 
 func openSheet(book *excelize.File, name string) (*sheetReader, error) {
@@ -85,12 +91,18 @@ func openSheet(book *excelize.File, name string) (*sheetReader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the workbook: %w; its sheets are %s", err, strings.Join(book.GetSheetList(), ", "))
 	}
-	return &sheetReader{rows: rows, inexact: regexp.MustCompile(`^-?\d*\.\d+(E-?\d+)?$`)}, nil
+	shown, err := book.Rows(name)
+	if err != nil {
+		return nil, fmt.Errorf("read the workbook: %w", errors.Join(err, rows.Close()))
+	}
+	return &sheetReader{rows: rows, shown: shown, inexact: regexp.MustCompile(`^-?\d*\.\d+(E-?\d+)?$`)}, nil
 }
 
+func (s *sheetReader) close() error { return errors.Join(s.rows.Close(), s.shown.Close()) }
+
 func (s *sheetReader) next() (Row, error) {
-	if !s.rows.Next() {
-		if err := s.rows.Error(); err != nil {
+	if !s.rows.Next() || !s.shown.Next() {
+		if err := errors.Join(s.rows.Error(), s.shown.Error()); err != nil {
 			return Row{}, fmt.Errorf("read the workbook: %w", err)
 		}
 		return Row{}, io.EOF
@@ -98,11 +110,15 @@ func (s *sheetReader) next() (Row, error) {
 	s.line++
 	// Cells as they are stored: their formats would cut digits off.
 	fields, err := s.rows.Columns(excelize.Options{RawCellValue: true})
-	if err != nil {
+	shown, errShown := s.shown.Columns()
+	if err := errors.Join(err, errShown); err != nil {
 		return Row{}, fmt.Errorf("read row %d of the workbook: %w", s.line, err)
 	}
 	for i, f := range fields {
 		fields[i] = s.seen(f)
+		if i < len(shown) && shown[i] != f {
+			fields[i] = cmp.Or(typed(f, shown[i], s.from1904), fields[i])
+		}
 	}
 	if s.width > 0 { // rows end at their last cell, and notes may stand beside the table
 		fields = append(fields, make([]string, max(0, s.width-len(fields)))...)[:s.width]
