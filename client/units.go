@@ -77,6 +77,8 @@ type History struct {
 
 	// PageEvents has signed_page or unsigned_page for the ID of each event that a page sent.
 	PageEvents map[string]string `json:"page_events"`
+	// Received has for the ID of each purchase that names an order when it arrived.
+	Received map[string]time.Time `json:"received"`
 }
 
 // Assignment is one treatment that a unit got.

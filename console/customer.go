@@ -83,7 +83,7 @@ func (c *console) customer(v *visit) error {
 
 func newPerson(h client.History, zone *time.Location) *person {
 	overruled := overruledIn(h)
-	p := &person{History: h, Orders: orders(slices.DeleteFunc(slices.Clone(h.Events), overruled))}
+	p := &person{History: h, Orders: orders(slices.DeleteFunc(slices.Clone(h.Events), overruled), h.Received)}
 	for _, id := range h.IDs {
 		if id != h.Unit {
 			p.Others = append(p.Others, id)
@@ -192,47 +192,57 @@ func properties(e client.Event) string {
 	return strings.Join(parts, ", ")
 }
 
-// orders sums up purchases by their order, the newest first. Each without an id is one.
-func orders(events []client.Event) []order {
-	type sum struct {
-		id, currency     string
-		at               time.Time
-		total, discounts int64
-		refunded         bool
-	}
-	var all []*sum
-	for _, e := range slices.Backward(events) { // the oldest first
+// orders sums up purchases by their order as reports do, the newest first. Each without an id is one.
+func orders(events []client.Event, received map[string]time.Time) []order {
+	var all []*purchases
+	for _, e := range events {
 		if e.Type != experiment.EventPurchase || e.ItemsTotal == nil {
 			continue
 		}
-		i := slices.IndexFunc(all, func(s *sum) bool { return e.OrderID != "" && s.id == e.OrderID && s.currency == e.Currency })
+		i := slices.IndexFunc(all, func(p *purchases) bool { return e.OrderID != "" && p.id == e.OrderID && p.currency == e.Currency })
 		if i < 0 {
-			all = append(all, &sum{id: e.OrderID, currency: e.Currency, at: e.OccurredAt})
-			i = len(all) - 1
+			i, all = len(all), append(all, &purchases{id: e.OrderID, currency: e.Currency})
 		}
-		off := int64(0)
-		if e.Discounts != nil {
-			off = *e.Discounts
-		}
-		s := all[i]
-		if *e.ItemsTotal < 0 {
-			s.total, s.discounts, s.refunded = s.total+*e.ItemsTotal, s.discounts+off, true
+		t := experiment.OrderTotal{ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt, ReceivedAt: received[e.ID]}
+		if t.ItemsTotal < 0 {
+			all[i].refunds = append(all[i].refunds, t)
 		} else {
-			s.total, s.discounts = *e.ItemsTotal, off
+			all[i].totals = append(all[i].totals, t)
 		}
 	}
-	var out []order
-	for _, s := range slices.Backward(all) {
-		o := order{ID: s.id, At: s.at, Total: amount(float64(s.total-s.discounts), s.currency), Discounts: amount(float64(s.discounts), s.currency)}
-		switch {
-		case s.total <= 0 && s.refunded:
-			o.State = "paid back"
-		case s.total == 0:
-			o.State = "cancelled"
-		case s.refunded:
-			o.State = "partly paid back"
-		}
-		out = append(out, o)
+	out := make([]order, len(all))
+	for i, p := range all {
+		out[i] = p.order()
 	}
+	slices.SortStableFunc(out, func(a, b order) int { return b.At.Compare(a.At) })
 	return out
+}
+
+// purchases are those of one order.
+type purchases struct {
+	id, currency    string
+	totals, refunds []experiment.OrderTotal
+}
+
+func (p purchases) order() order {
+	o := order{ID: p.id}
+	var sum experiment.OrderTotal
+	if len(p.totals) > 0 {
+		sum, o.At = experiment.Standing(p.totals), experiment.Placed(p.totals)
+	} else {
+		o.At = experiment.Placed(p.refunds)
+	}
+	for _, r := range p.refunds {
+		sum.ItemsTotal, sum.Discounts = sum.ItemsTotal+r.ItemsTotal, sum.Discounts+r.Discounts
+	}
+	o.Total, o.Discounts = amount(float64(sum.ItemsTotal-sum.Discounts), p.currency), amount(float64(sum.Discounts), p.currency)
+	switch refunded := len(p.refunds) > 0; {
+	case sum.ItemsTotal <= 0 && refunded:
+		o.State = "paid back"
+	case sum.ItemsTotal == 0:
+		o.State = "cancelled"
+	case refunded:
+		o.State = "partly paid back"
+	}
+	return o
 }

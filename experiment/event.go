@@ -84,8 +84,8 @@ func (s Sender) String() string {
 
 // Event is something that a unit did. Money is in minor units of Currency.
 //
-// The purchases of a unit that name one Order are one order. The latest of them says what
-// it comes to, but for those with a negative total: they are refunds, and come off it.
+// The purchases of a unit that name one Order are one order. One of them says what it comes
+// to (see Standing), but for those with a negative total: they are refunds, and come off it.
 type Event struct {
 	ID         EventID
 	Unit       Unit

@@ -38,6 +38,9 @@ type History struct {
 	// IDs are all of the person's whose id Unit is, if there are several; the first one speaks
 	// for the person. What is here is then of all of them.
 	IDs []Unit
+
+	// Received has when each of the Events arrived that names an order; nil if none does.
+	Received map[EventID]time.Time
 }
 
 // PastAssignment is one assignment of a unit, of whatever state its experiment is in.

@@ -113,7 +113,8 @@ type historyJSON struct {
 	Excluded    string           `json:"excluded,omitempty"`
 	IDs         []unitJSON       `json:"ids,omitempty"`
 
-	PageEvents map[string]string `json:"page_events,omitempty"` // the sender, by the event's id
+	PageEvents map[string]string    `json:"page_events,omitempty"` // the sender, by the event's id
+	Received   map[string]time.Time `json:"received,omitempty"`    // of purchases that name an order, likewise
 }
 
 type assignmentJSON struct {
@@ -140,7 +141,7 @@ func (s *server) history(w http.ResponseWriter, r *http.Request) error {
 
 func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 	resp := historyJSON{
-		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded, PageEvents: map[string]string{},
+		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded, PageEvents: map[string]string{}, Received: map[string]time.Time{},
 		Assignments: make([]assignmentJSON, len(h.Assignments)),
 		Events:      make([]pastEventJSON, len(h.Events)),
 	}
@@ -168,6 +169,9 @@ func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 		resp.Events[i].Unit = named(e.Unit)
 		if e.Sender > experiment.SenderServer {
 			resp.PageEvents[e.ID.String()] = e.Sender.String()
+		}
+		if at, ok := h.Received[e.ID]; ok {
+			resp.Received[e.ID.String()] = at
 		}
 	}
 	return resp

@@ -29,7 +29,7 @@ WHERE a.unit_key = $1
 ORDER BY a.assigned_at DESC, x.key, r.no`
 
 const eventsOfSQL = `
-SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0)
+SELECT id, type, occurred_at, value, items_total, discounts, coalesce(currency, ''), coalesce(order_id, ''), properties, coalesce(sender, 0), received_at
 FROM event
 WHERE unit_key = $1
 ORDER BY occurred_at DESC, id
@@ -88,6 +88,9 @@ func historyOf(ctx context.Context, db DB, u experiment.Unit, events int) (exper
 		slices.SortStableFunc(h.Events, func(a, b experiment.Event) int { return b.OccurredAt.Compare(a.OccurredAt) })
 	}
 	if len(h.Events) > events {
+		for _, e := range h.Events[events:] {
+			delete(h.Received, e.ID)
+		}
 		h.Events, h.MoreEvents = h.Events[:events], true
 	}
 	return h, nil
@@ -102,7 +105,7 @@ func queueHistory(b *pgx.Batch, u experiment.Unit, events int, h *experiment.His
 		return err
 	})
 	b.Queue(eventsOfSQL, key, events+1).Query(func(r pgx.Rows) error {
-		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.Event, error) { return pastEvent(r, u) })
+		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.Event, error) { return pastEvent(r, u, h) })
 		h.Events = append(h.Events, found...)
 		return err
 	})
@@ -124,10 +127,18 @@ func pastAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAss
 	return p, err
 }
 
-func pastEvent(r pgx.CollectableRow, u experiment.Unit) (experiment.Event, error) {
+// pastEvent notes in h when a purchase of an order was received.
+func pastEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (experiment.Event, error) {
 	e := experiment.Event{Unit: u}
 	var id [16]byte
-	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender)
+	var received time.Time
+	err := r.Scan(&id, &e.Type, &e.OccurredAt, &e.Value, &e.ItemsTotal, &e.Discounts, &e.Currency, &e.Order, &e.Properties, &e.Sender, &received)
 	e.ID, e.OccurredAt = id, e.OccurredAt.UTC()
+	if e.Order != "" {
+		if h.Received == nil {
+			h.Received = map[experiment.EventID]time.Time{}
+		}
+		h.Received[e.ID] = received.UTC()
+	}
 	return e, err
 }

@@ -67,8 +67,9 @@ func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, even
 func sortEvents(events []experiment.Event) ([]eventRow, unitColumns) {
 	rows := make([]eventRow, len(events))
 	for i := range events {
-		rows[i] = eventRow{events[i].ID, events[i].Unit.Key(), &events[i], i}
+		rows[i] = eventRow{events[i].ID, events[i].Unit.Key(), &events[i], i, 0}
 	}
+	delayImported(rows)
 	slices.SortFunc(rows, func(a, b eventRow) int { return bytes.Compare(a.unit[:], b.unit[:]) })
 	columns := unitsOf(rows)
 	slices.SortFunc(rows, func(a, b eventRow) int { return cmp.Or(bytes.Compare(a.id[:], b.id[:]), cmp.Compare(a.row, b.row)) })
@@ -82,6 +83,7 @@ type eventRow struct {
 	unit  experiment.UnitKey
 	event *experiment.Event
 	row   int
+	delay time.Duration // see arrivals
 }
 
 // unitsOf returns each unit of rows, which are sorted by them, once.
@@ -165,7 +167,7 @@ func copyEvents(rows []eventRow, now time.Time) *copyText {
 		out.bytes(r.unit[:])
 		out.text(e.Type)
 		out.time(e.OccurredAt)
-		out.time(now)
+		out.time(now.Add(r.delay))
 		out.optionalFloat(e.Value)
 		out.optionalInt(e.ItemsTotal)
 		out.optionalInt(e.Discounts)

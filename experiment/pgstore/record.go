@@ -132,8 +132,9 @@ func newEventColumns(rs []recording) (eventColumns, unitColumns) {
 	var all []received
 	units := map[experiment.UnitKey]experiment.Unit{}
 	for _, r := range rs {
+		came := arrivals{}
 		for _, e := range r.events {
-			all = append(all, received{e, r.receivedAt})
+			all = append(all, received{e, r.receivedAt.Add(came.delay(&e))})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b received) int {

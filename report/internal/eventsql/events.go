@@ -1,8 +1,6 @@
 package eventsql
 
 import (
-	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -104,54 +102,6 @@ func judgedEventsSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) 
 			WHEN occurred_at < since THEN '` + c.early + `'
 			WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
 		FROM (` + exposedEventsSQL(q, s, c, `, e.value, `+outOfRangeSQL(kind)+` AS out_of_range`) + `) seen
-	) judged`
-}
-
-// overruledSQL marks the purchases whose order, which is told by the columns of order, has a total
-// from a more trusted sender. So a page cannot correct, cancel, refund or backdate what the shop's
-// server reported. Unknown senders count as servers. The total that came first still places the
-// order: pages report many that the server only corrects or cancels.
-func overruledSQL(purchases, order string) string {
-	sender := fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer)
-	return `
-		SELECT *, (sender > min(` + sender + `) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-			received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
-		FROM (` + purchases + `) sent
-		WINDOW whole AS (PARTITION BY ` + order + `)`
-}
-
-// orderSQL tells of each purchase what its order is, over the window placed: when it was placed,
-// what was refunded, and whether this is the latest total, which stands.
-const orderSQL = `count(*) FILTER (WHERE came_first OR NOT overruled) OVER placed AS purchases,
-	coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER placed, 0) AS refunds,
-	coalesce(min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER placed,
-		CASE WHEN order_id IS NULL THEN occurred_at END) AS placed_at,
-	items_total >= 0 AND 1 = row_number() OVER (
-		placed ORDER BY overruled, items_total >= 0 DESC, occurred_at DESC, received_at DESC, id) AS stands`
-
-// purchasesSQL is judgedEventsSQL of purchases, which count by their orders: the latest total stands, with
-// the refunds, if the order was placed in time. One that comes to nothing in the end was none.
-func purchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) string {
-	currency := "NULL::text"
-	if kind.Money {
-		currency = "currency::text"
-	}
-	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
-	purchases := exposedEventsSQL(q, s, c, `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-				`+outOfRangeSQL(kind)+` AS out_of_range`)
-	return `
-	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, ` + cmp.Or(kind.AddsOrder, kind.Adds) + ` AS value,
-		exposed, ` + c.enters(q, "placed_at") + ` AS entered, unsigned
-	FROM (
-		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.early + `'
-			WHEN placed_at >= till THEN 'outside' WHEN overruled OR items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
-			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
-		FROM (
-			SELECT *, ` + orderSQL + `
-			FROM (` + overruledSQL(purchases, order) + `) seen
-			WINDOW placed AS (PARTITION BY ` + order + `)
-		) purchase
 	) judged`
 }
 

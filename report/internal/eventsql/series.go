@@ -69,7 +69,7 @@ func moneySQL(amount string) string {
 	return fmt.Sprintf(`greatest(-%d, least(%[1]d, coalesce(sum(%s) FILTER (WHERE NOT out_of_range), 0)))::bigint`, int64(analysis.MaxSum), amount)
 }
 
-// ordersSQL sums up orders by when they were placed, as reports do: the latest total stands,
+// ordersSQL sums up orders by when they were placed, as reports do: one total stands,
 // with the refunds, and one that comes to nothing in the end was none. Of each period there is
 // a row for every currency, and one for all of them, whose amounts mean nothing. A purchase that
 // names no order needs no other, and can be left out early.
@@ -88,11 +88,7 @@ SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS 
 FROM (
 	SELECT treatment, unit_key, ` + b.period(`placed_at`) + ` AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
 		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
-	FROM (
-		SELECT *, ` + orderSQL + `
-		FROM (` + overruledSQL(purchases, order) + `
-		) did
-		WINDOW placed AS (PARTITION BY ` + order + `)
+	FROM (` + orderedSQL(purchases, order) + `
 	) purchase
 	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR items_total < 0 AND NOT overruled)
 ) counted

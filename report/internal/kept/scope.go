@@ -29,9 +29,9 @@ type scope struct {
 	Lost     []stats.Number    `json:"lost,omitempty"`     // p-values of the goals that have no sums, by all treatments
 }
 
-// form is 1 where there are no sums for metrics with a window, and 2 where numbers out of
-// range count and senders are not told apart.
-const form = 3
+// form is 1 where there are no sums for metrics with a window, 2 where numbers out of
+// range count and senders are not told apart, and 3 where clocks alone decide what an order comes to.
+const form = 4
 
 func newScope(e experiment.Experiment, by breakdown) scope {
 	return scope{Form: form, Metrics: analysis.MetricsOf(e), Stopped: e.Run.StoppedAt.UTC(), breakdown: by}

@@ -48,8 +48,8 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, by cont
 		return &k, needsNoEvents(by)
 	}
 	wanted := newScope(e, k.scope.breakdown)
-	if k.scope.Form == 2 { // they serve until the keeper's node is upgraded too, and has worked them out anew
-		wanted.Form = 2
+	if k.scope.Form == 2 || k.scope.Form == 3 { // they serve until the keeper's node is upgraded too, and has worked them out anew
+		wanted.Form = k.scope.Form
 	}
 	want, err := wanted.text()
 	if err != nil {
