@@ -5,7 +5,7 @@
 // first time.
 //
 // It does not choose nodes by their role: any node answers any call. Of what the service
-// knows it remembers only exposures, which never change.
+// knows it remembers exposures, for as long as their run lasts, and treatments if it is told to.
 package client
 
 import (
@@ -36,7 +36,9 @@ type Client struct {
 	giveUp     time.Duration
 	keep       time.Duration // treatments
 	treatments *recent[treatmentsKey, keptTreatments]
-	exposures  *recent[exposureKey, time.Time] // when each was first confirmed
+	exposures  *recent[exposureKey, knownExposure]
+
+	dropped atomic.Int64 // when idle connections were last closed, in Unix nanoseconds
 
 	calls   atomic.Uint64
 	retries atomic.Uint64
@@ -63,7 +65,7 @@ func NewWith(urls []string, o Options) (*Client, error) {
 		http: o.HTTP, hedgeAfter: cmp.Or(o.HedgeAfter, hedgeAfter), hedges: make(places, maxHedges),
 		nodes: nodes{left: make([]time.Time, len(urls))}, strict: o.Strict, giveUp: o.GiveUp,
 		keep: o.KeepTreatments, treatments: newRecent[treatmentsKey, keptTreatments](keepUnits, max(o.KeepTreatments, keepAtWorst)),
-		exposures: newRecent[exposureKey, time.Time](cmp.Or(o.Exposures, rememberExposures), rememberFor),
+		exposures: newRecent[exposureKey, knownExposure](cmp.Or(o.Exposures, rememberExposures), rememberFor),
 	}
 	for _, raw := range urls {
 		base, err := parseURL(raw, o.Token != "")

@@ -21,6 +21,18 @@ type Answer struct {
 	Treatments []Treatment
 	Values     map[string]experiment.Value
 	Problem    *Problem
+	Warnings   []string // about ids that look wrong, and attributes that were left out
+}
+
+// Treatment returns what the unit gets from one experiment. Where that is nothing, as beside an
+// error, StringOr and the like return their defaults.
+func (a Answer) Treatment(experiment string) Treatment {
+	for _, t := range a.Treatments {
+		if t.Experiment == experiment {
+			return t
+		}
+	}
+	return Treatment{Experiment: experiment}
 }
 
 // TreatmentsOfMany answers up to 1,000 questions at once, each by itself and in their order.
@@ -33,6 +45,7 @@ func TreatmentsOfMany(ctx context.Context, c *Client, questions []Question) ([]A
 			Answer struct {
 				Treatments []Treatment                 `json:"treatments"`
 				Values     map[string]experiment.Value `json:"values"`
+				Warnings   []string                    `json:"warnings"`
 			} `json:"answer"`
 			Problem *Problem `json:"problem"`
 		} `json:"results"`
@@ -42,7 +55,10 @@ func TreatmentsOfMany(ctx context.Context, c *Client, questions []Question) ([]A
 	}
 	answers := make([]Answer, len(out.Results))
 	for i, r := range out.Results {
-		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Problem}
+		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Problem, r.Answer.Warnings}
+		if i < len(questions) {
+			noteRuns(c.exposures, questions[i].Unit, r.Answer.Treatments)
+		}
 	}
 	return answers, nil
 }

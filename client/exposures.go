@@ -27,19 +27,45 @@ type exposureKey struct {
 	experiment string
 }
 
+// knownExposure is what a Client has heard of a unit in an experiment.
+type knownExposure struct {
+	run   int
+	at    time.Time // when it was first exposed in that run; zero: not that this client knows
+	fresh bool      // the run was told since the latest Expose, so it is the one that the page shows
+}
+
+// sighting is what POST /v1/exposures takes.
+type sighting struct {
+	Unit        Unit      `json:"unit"`
+	Experiments []string  `json:"experiments"`
+	At          time.Time `json:"exposed_at,omitzero"`
+	SentAt      time.Time `json:"sent_at,omitzero"`
+}
+
+// noteRuns remembers of which runs the treatments of u are.
+func noteRuns(in *recent[exposureKey, knownExposure], u Unit, treatments []Treatment) {
+	for _, t := range treatments {
+		if t.Reason != experiment.ReasonAssigned {
+			continue
+		}
+		key, same := exposureKey{u, t.Experiment}, false
+		in.change(key, func(k *knownExposure) { same, k.fresh = k.run == t.Run, k.run == t.Run })
+		if !same {
+			in.put(key, knownExposure{run: t.Run, fresh: true})
+		}
+	}
+}
+
 // Expose confirms that the unit saw its treatments of the named experiments at
-// the given time, or now if at is zero. The first confirmation stands, so one that was
-// made a while ago is answered from memory: see Options.Exposures.
+// the given time, or now if at is zero. The first confirmation of a run stands, so one that was
+// made a while ago is answered from memory if this client has just been told of the same run: see
+// Options.Exposures. A page that must neither wait nor lose it uses Recorder.Expose.
 func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments ...string) ([]Exposure, error) {
-	known, ask := exposedBefore(c.exposures, u, experiments)
+	known, ask, runs := exposedBefore(c.exposures, u, experiments)
 	if len(ask) == 0 && len(known) > 0 {
 		return known, nil
 	}
-	in := struct {
-		Unit        Unit      `json:"unit"`
-		Experiments []string  `json:"experiments"`
-		ExposedAt   time.Time `json:"exposed_at,omitzero"`
-	}{u, ask, at}
+	in := sighting{Unit: u, Experiments: ask, At: at}
 	var out struct {
 		Exposures []Exposure `json:"exposures"`
 	}
@@ -47,9 +73,11 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 		return nil, err
 	}
 	for _, e := range out.Exposures {
-		if e.ExposedAt != nil {
-			c.exposures.put(exposureKey{u, e.Experiment}, *e.ExposedAt)
-		}
+		c.exposures.change(exposureKey{u, e.Experiment}, func(k *knownExposure) {
+			if e.ExposedAt != nil && k.run == runs[e.Experiment] { // no other was told meanwhile
+				k.at = *e.ExposedAt
+			}
+		})
 	}
 	all := append(known, out.Exposures...)
 	slices.SortStableFunc(all, func(a, b Exposure) int {
@@ -59,16 +87,20 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 }
 
 // exposedBefore returns the exposures that are known, each once, and the experiments of
-// the others.
-func exposedBefore(by *recent[exposureKey, time.Time], u Unit, experiments []string) (known []Exposure, ask []string) {
+// the others with their runs, as far as those are known.
+func exposedBefore(by *recent[exposureKey, knownExposure], u Unit, experiments []string) (known []Exposure, ask []string, runs map[string]int) {
+	runs = map[string]int{}
 	for i, key := range experiments {
-		at, ok := by.get(exposureKey{u, key})
-		switch {
-		case !ok:
-			ask = append(ask, key)
-		case !slices.Contains(experiments[:i], key):
-			known = append(known, Exposure{Experiment: key, Result: experiment.ExposureAlready, ExposedAt: &at})
+		if slices.Contains(experiments[:i], key) {
+			continue
 		}
+		var had knownExposure
+		by.change(exposureKey{u, key}, func(k *knownExposure) { had, k.fresh = *k, false })
+		if had.fresh && !had.at.IsZero() {
+			known = append(known, Exposure{Experiment: key, Result: experiment.ExposureAlready, ExposedAt: &had.at})
+			continue
+		}
+		ask, runs[key] = append(ask, key), had.run
 	}
-	return known, ask
+	return known, ask, runs
 }

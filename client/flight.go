@@ -21,6 +21,9 @@ const (
 	maxHedges   = 64                     // of a Client: what a cluster that is slow as a whole gets on top
 	hedgePerKiB = time.Millisecond       // of a request: large ones take longer
 
+	lanes     = 3           // attempts that a page's call may have under way at the only address
+	dropEvery = time.Second // at most, idle connections are closed
+
 	usualTime = 20 * time.Second // of an attempt: the service answers within its --timeout, of 15 s
 	slowTime  = 45 * time.Second // of a report or an import, to which the service gives 40 s
 
@@ -33,11 +36,15 @@ const (
 // A node that hangs looks like one that waits for a new primary. So no attempt is given up
 // because it takes long: another node is asked besides, if the call may be under way twice.
 // If not, the node is asked whether it is there at all.
+//
+// A single address may be a load balancer's, with another node behind another connection. So it
+// stands for several nodes: node n has the URL n modulo their number.
 type flight struct {
 	c          *Client
 	q          call
 	body       []byte
 	hedgeDelay time.Duration // before a second node is asked
+	width      int           // how many nodes there are
 
 	round    []int             // the nodes that this round has yet to ask
 	asked    map[int]time.Time // those that have not answered yet, and since when
@@ -62,9 +69,13 @@ type outcome struct {
 func (c *Client) try(ctx context.Context, q call, body []byte) ([]byte, error) {
 	attempts, cancel := context.WithCancel(ctx)
 	defer cancel() // those that are still under way
+	width := len(c.urls)
+	if width == 1 && q.races && c.races(q) {
+		width = lanes
+	}
 	f := &flight{
-		c: c, q: q, body: body, hedgeDelay: c.hedgeDelay(ctx, len(body)), wait: minWait,
-		asked: make(map[int]time.Time, 2), outcomes: make(chan outcome, len(c.urls)), next: time.NewTimer(0),
+		c: c, q: q, body: body, width: width, hedgeDelay: c.hedgeDelay(ctx, len(body)), wait: minWait,
+		asked: make(map[int]time.Time, 2), outcomes: make(chan outcome, width), next: time.NewTimer(0),
 	}
 	defer f.next.Stop()
 	f.ask(attempts)
@@ -100,7 +111,7 @@ func (c *Client) hedgeDelay(ctx context.Context, size int) time.Duration {
 // ask sends the call to the next node that does not have it, and sets when the one after is asked.
 func (f *flight) ask(ctx context.Context) {
 	if len(f.round) == 0 {
-		f.round = f.c.nodes.order(time.Now())
+		f.round = f.order()
 	}
 	f.round = slices.DeleteFunc(f.round, func(node int) bool { return !f.asked[node].IsZero() })
 	if len(f.round) == 0 {
@@ -113,19 +124,25 @@ func (f *flight) ask(ctx context.Context) {
 	}
 	node := f.round[0]
 	f.round = f.round[1:]
+	url := f.url(node)
+	for other := range f.asked {
+		if f.url(other) == url {
+			f.c.dropIdle()
+		}
+	}
 	f.asked[node] = time.Now()
 	if f.tries++; f.tries > 1 {
 		f.c.retries.Add(1)
 	}
 	go func() {
-		answer, err := f.c.attempt(ctx, f.c.urls[node], f.q, f.body)
+		answer, err := f.c.attempt(ctx, url, f.q, f.body)
 		if hedge {
 			f.c.hedges.release()
 		}
 		f.outcomes <- outcome{node, answer, err} // has room for every node
 	}()
 	switch {
-	case !f.c.races(f.q) || len(f.asked) == len(f.c.urls):
+	case !f.c.races(f.q) || len(f.asked) == f.width:
 		f.next.Stop()
 	case hedge:
 		f.next.Reset(max(f.hedgeDelay, hedgeMore))
@@ -134,16 +151,40 @@ func (f *flight) ask(ctx context.Context) {
 	}
 }
 
+// order returns the nodes of a new round.
+func (f *flight) order() []int {
+	if f.width == len(f.c.urls) {
+		return f.c.nodes.order(time.Now())
+	}
+	for node := range f.width {
+		if f.asked[node].IsZero() {
+			return []int{node}
+		}
+	}
+	return nil
+}
+
+func (f *flight) url(node int) string { return f.c.urls[node%len(f.c.urls)] }
+
+// dropIdle has the next request take a new connection: where one hangs, those beside it in the
+// pool are likely to lead to the same host.
+func (c *Client) dropIdle() {
+	now, last := time.Now().UnixNano(), c.dropped.Load()
+	if time.Duration(now-last).Abs() >= dropEvery && c.dropped.CompareAndSwap(last, now) {
+		c.http.CloseIdleConnections()
+	}
+}
+
 // over reports whether the call ends with o. It remembers how the nodes did.
 func (f *flight) over(o outcome) bool {
 	now := time.Now()
 	delete(f.asked, o.node)
-	if settled(o.err) {
+	if f.q.settled(o.err) {
 		f.markSlow(now)
-		f.c.nodes.answered(o.node, now)
+		f.c.nodes.answered(o.node%len(f.c.urls), now)
 		return true
 	}
-	f.c.nodes.markFailed(o.node, now)
+	f.c.nodes.markFailed(o.node%len(f.c.urls), now)
 	f.last = o.err
 	if p, refused := errors.AsType[*Problem](o.err); refused {
 		f.held = max(f.held, p.retryAfter)
@@ -159,9 +200,22 @@ func (f *flight) over(o outcome) bool {
 }
 
 // settled reports whether a call was carried out, or refused as every node would.
-func settled(err error) bool {
+func (q call) settled(err error) bool {
 	p, refused := errors.AsType[*Problem](err)
-	return err == nil || refused && p.Status != http.StatusBadGateway && p.Status != http.StatusServiceUnavailable
+	switch {
+	case !refused:
+		return err == nil
+	case q.patient: // even a token may be known to the next node, or in a moment
+		return aboutTheBody(p.Status)
+	case q.races && p.Type == "": // a load balancer speaks of one of its hosts
+		return p.Status < http.StatusInternalServerError && p.Status != http.StatusRequestTimeout && p.Status != http.StatusTooManyRequests
+	}
+	return p.Status != http.StatusBadGateway && p.Status != http.StatusServiceUnavailable
+}
+
+// aboutTheBody reports whether a request with another body might not get this status.
+func aboutTheBody(status int) bool {
+	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge || status == http.StatusUnprocessableEntity
 }
 
 // retry follows a failure: with the next node at once, or with all after a pause.
@@ -178,7 +232,7 @@ func (f *flight) retry(ctx context.Context) {
 func (f *flight) markSlow(now time.Time) {
 	for node, since := range f.asked {
 		if now.Sub(since) >= f.hedgeDelay {
-			f.c.nodes.markFailed(node, now)
+			f.c.nodes.markFailed(node%len(f.c.urls), now)
 		}
 	}
 }
@@ -189,18 +243,18 @@ func (f *flight) end(ctx context.Context) ([]byte, error) {
 	var silent []string
 	for range len(f.asked) {
 		o := <-f.outcomes
-		if settled(o.err) {
+		if f.q.settled(o.err) {
 			return o.answer, o.err
 		}
 		if errors.Is(o.err, ctx.Err()) {
-			silent = append(silent, f.c.urls[o.node])
+			silent = append(silent, f.url(o.node))
 		} else {
 			f.last = o.err
 		}
 	}
 	f.c.failed.Add(1)
 	slices.Sort(silent)
-	err := fmt.Errorf("%w before an answer of %s", ctx.Err(), strings.Join(silent, ", "))
+	err := fmt.Errorf("%w before an answer of %s", ctx.Err(), strings.Join(slices.Compact(silent), ", "))
 	if f.last != nil {
 		err = fmt.Errorf("%w; last: %w", ctx.Err(), f.last)
 	}
@@ -228,11 +282,14 @@ func (c *Client) attempt(ctx context.Context, base string, q call, body []byte) 
 	defer cancel()
 	// A service whose calls race has few that do not. From all of them, a question each second
 	// would be too much for nodes that let thousands wait.
-	if c.hedgeAfter > 0 && !c.races(q) && len(c.urls) > 1 {
+	if c.hedgeAfter > 0 && !c.races(q) {
 		go c.watch(ctx, base, end)
 	}
 	answer, err := c.send(ctx, base, q, body)
 	if silent, ok := errors.AsType[*silentError](context.Cause(ctx)); ok && err != nil {
+		if len(c.urls) == 1 {
+			c.dropIdle()
+		}
 		return nil, silent
 	}
 	return answer, err

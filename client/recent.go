@@ -48,6 +48,28 @@ func (r *recent[K, V]) forget(gone func(K) bool) {
 	}
 }
 
+func (r *recent[K, V]) drop(key K) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.young, key)
+	delete(r.old, key)
+}
+
+// change has f see and change what is remembered under key, if anything is.
+func (r *recent[K, V]) change(key K, f func(*V)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range []map[K]remembered[V]{r.young, r.old} {
+		if found, ok := m[key]; ok {
+			if time.Now().Before(found.until) {
+				f(&found.value)
+				m[key] = found
+			}
+			return
+		}
+	}
+}
+
 func (r *recent[K, V]) put(key K, value V) {
 	if r.size <= 0 || r.life <= 0 {
 		return

@@ -1,87 +1,197 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
 )
 
 const (
-	recorderRoom  = 10_000      // events that wait
-	recorderBatch = 400         // fit into a request, however long their units are called
-	recorderBytes = 200_000     // of properties, which fit beside these
+	recorderRoom  = 10_000      // events that wait, and as many exposures
 	recorderEvery = time.Second // at most between two batches
+	warnedNames   = 100         // of properties that are remembered, so that the log has each once in a while
 )
 
-// ErrFull says that a Recorder has no room for another event.
+// ErrFull says that a Recorder has no room for another event or exposure.
 var ErrFull = errors.New("client: too many events wait to be sent")
 
 // RecorderOptions may be left empty.
 type RecorderOptions struct {
-	Room  int           // how many events may wait; 0: 10,000
-	Every time.Duration // how long an event waits for others; 0: 1 s
-	// Lost, if set, is told of events that the service rejected, or that Close had no time
-	// for. It may send those again that are not to blame: they have their IDs. It is called
-	// by one goroutine at a time, and nothing is sent meanwhile.
+	Room  int           // how many events may wait, and as many exposures; 0: 10,000
+	Every time.Duration // how long one waits for others; 0: 1 s
+	// Lost, if set, is told of events that the service will never take, and of those that Close
+	// had no time for and no folder keeps. It is called by one goroutine at a time, and nothing
+	// is sent meanwhile.
 	Lost func(events []Event, why error)
+	// LostExposure is Lost for an exposure, such as one to a run that was replaced meanwhile.
+	LostExposure func(u Unit, experiment string, why error)
+	// Logger is told what is lost, and why nothing gets through; nil: slog.Default().
+	Logger *slog.Logger
 }
 
-// Recorder sends events in batches in the background, so that no page waits for them. It
-// keeps them in memory until the service has them: through a failover, but not through the
-// end of the process without Close. It is safe for concurrent use.
+// Recorder sends events and exposures in the background, so that no page waits for them. It
+// keeps what it took until the service has stored it, through failovers, missing tokens and
+// errors of load balancers, and gives up only what is refused for its own sake. It is safe for
+// concurrent use.
 type Recorder struct {
 	c    *Client
 	o    RecorderOptions
 	stop context.CancelFunc // sending
 	full chan struct{}      // a batch is
 	end  chan struct{}      // closed by Close
-	done chan struct{}      // closed once everything is sent or lost
+	done chan struct{}      // closed once nothing more is sent
 
-	mu      sync.Mutex
-	waiting []Event
-	closed  bool
-	lost    int
-	why     error // the latest event was lost
+	taken  *recent[exposureKey, int] // the run of each exposure
+	warned *recent[string, bool]     // properties that were left out
+	ahead  atomic.Bool               // this host's clock is, so requests say what it shows
+
+	mu        sync.Mutex
+	events    []entry
+	exposures []entry
+	folder    *folder // nil: there is none
+	closed    bool
+	lost      int
+	why       error // the latest was lost
 }
 
-// NewRecorder returns a Recorder that sends by c until it is closed.
+// entry is an event or a sighting that waits. It is in JSON already, so that nothing can change
+// it or fail for it later.
+type entry struct {
+	text json.RawMessage
+	file *segment // nil: it is in memory only
+}
+
+// NewRecorder returns a Recorder that sends by c until it is closed. What waits is in memory,
+// and is lost if the process ends without Close: see OpenRecorder.
 func NewRecorder(c *Client, o RecorderOptions) *Recorder {
+	r := newRecorder(c, o)
+	r.start()
+	return r
+}
+
+// OpenRecorder is NewRecorder with a folder, which it makes if need be. What was taken is there
+// until the service has it, however the process ends, and the next Recorder sends it. A power cut
+// costs what came within RecorderOptions.Every. Processes of one host may share the folder.
+func OpenRecorder(c *Client, dir string, o RecorderOptions) (*Recorder, error) {
+	r := newRecorder(c, o)
+	var err error
+	if r.folder, err = openFolder(dir, r.o.Logger); err != nil {
+		return nil, fmt.Errorf("client: the recorder's folder: %w", err)
+	}
+	r.adopt()
+	r.start()
+	return r, nil
+}
+
+func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	if o.Room <= 0 {
 		o.Room = recorderRoom
 	}
 	if o.Every <= 0 {
 		o.Every = recorderEvery
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	r := &Recorder{
-		c: c, o: o, stop: stop,
-		full: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{}),
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	return &Recorder{
+		c: c, o: o, full: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{}),
+		taken: newRecent[exposureKey, int](c.exposures.size, rememberFor), warned: newRecent[string, bool](warnedNames, time.Hour),
 	}
-	go r.run(ctx)
-	return r
 }
 
 // Record takes an event and returns at once. It gives the event an ID and a time, now, if it
-// has none. It returns ErrFull if the service has not kept up.
+// has none, and leaves out properties that no event may have. It returns an
+// *experiment.InvalidError for an event that the service would reject, and ErrFull if the service
+// has not kept up.
 func (r *Recorder) Record(e Event) error {
+	now := time.Now().UTC()
 	if e.ID == "" {
 		e.ID = newID()
 	}
 	if e.OccurredAt.IsZero() {
-		e.OccurredAt = time.Now().UTC()
+		e.OccurredAt = now
+	}
+	e.OccurredAt = e.OccurredAt.UTC()
+	var dropped []*experiment.InvalidError
+	e.Properties, dropped = experiment.AdmitProperties(e.Properties)
+	if err := checkEvent(e, now); err != nil {
+		return fmt.Errorf("client: record an event: %w", err)
+	}
+	for _, bad := range dropped {
+		if _, told := r.warned.get(bad.Field); !told {
+			r.warned.put(bad.Field, true)
+			r.o.Logger.Warn("xpd: events are sent without a property", "type", e.Type, "error", bad)
+		}
+	}
+	return r.take(&r.events, kindEvent, e)
+}
+
+func checkEvent(e Event, now time.Time) error {
+	id, err := experiment.ParseEventID(e.ID)
+	if err != nil {
+		return err
+	}
+	unit, err := experiment.AdmitUnit(e.Unit.Type, e.Unit.ID)
+	if err != nil {
+		return err
+	}
+	return experiment.Event{
+		ID: id, Unit: unit, Type: e.Type, OccurredAt: e.OccurredAt, Value: e.Value,
+		ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, Order: e.OrderID,
+	}.Validate(now)
+}
+
+// Expose notes that u sees treatments now, and returns at once. A page may pass whatever it was
+// answered, each time: what is no assignment, such as the Treatment beside an error, is left out,
+// and so is what was noted a while ago. Its errors are those of Record.
+func (r *Recorder) Expose(u Unit, seen ...Treatment) error {
+	s := sighting{Unit: u, At: time.Now().UTC()}
+	runs := map[string]int{}
+	for _, t := range seen {
+		if run, ok := r.taken.get(exposureKey{u, t.Experiment}); t.Reason == experiment.ReasonAssigned && (!ok || run != t.Run) {
+			s.Experiments, runs[t.Experiment] = append(s.Experiments, t.Experiment), t.Run
+		}
+	}
+	if len(runs) == 0 {
+		return nil
+	}
+	if _, err := experiment.AdmitUnit(u.Type, u.ID); err != nil {
+		return fmt.Errorf("client: record an exposure: %w", err)
+	}
+	if err := r.take(&r.exposures, kindExposure, s); err != nil {
+		return err
+	}
+	for key, run := range runs {
+		r.taken.put(exposureKey{u, key}, run)
+	}
+	return nil
+}
+
+func (r *Recorder) take(queue *[]entry, kind string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return fmt.Errorf("client: record an %s: %w", kind, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
 		return errors.New("client: the recorder is closed")
 	}
-	if len(r.waiting) >= r.o.Room {
+	if len(*queue) >= r.o.Room {
 		return ErrFull
 	}
-	if r.waiting = append(r.waiting, e); len(r.waiting) >= recorderBatch {
+	e := entry{text: text}
+	if r.folder != nil {
+		e.file = r.folder.write(kind, text)
+	}
+	if *queue = append(*queue, e); len(*queue) >= recorderBatch {
 		select {
 		case r.full <- struct{}{}:
 		default: // it is known already
@@ -90,8 +200,15 @@ func (r *Recorder) Record(e Event) error {
 	return nil
 }
 
-// Close sends what waits, until ctx ends. It returns an error if any event was lost since the
-// Recorder was made.
+// Waiting returns how many events and exposures the service does not have yet.
+func (r *Recorder) Waiting() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.events) + len(r.exposures)
+}
+
+// Close sends what waits, until ctx ends. It returns an error if anything was lost since the
+// Recorder was made; what stays in its folder is not.
 func (r *Recorder) Close(ctx context.Context) error {
 	r.mu.Lock()
 	if !r.closed {
@@ -110,79 +227,7 @@ func (r *Recorder) Close(ctx context.Context) error {
 	if r.lost == 0 {
 		return nil
 	}
-	return fmt.Errorf("client: %d events were not stored, the last because of: %w", r.lost, r.why)
-}
-
-func (r *Recorder) run(ctx context.Context) {
-	defer close(r.done)
-	defer r.stop()
-	tick := time.NewTicker(r.o.Every)
-	defer tick.Stop()
-	for last := false; !last; {
-		select {
-		case <-tick.C:
-		case <-r.full:
-		case <-r.end:
-			last = true
-		}
-		for batch := r.next(); len(batch) > 0; batch = r.next() {
-			r.send(ctx, batch)
-		}
-	}
-}
-
-// next returns the events of the next request. They keep their room until they are sent.
-func (r *Recorder) next() []Event {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	n, size := 0, 0
-	for ; n < min(recorderBatch, len(r.waiting)); n++ {
-		if size += propertyBytes(r.waiting[n]); n > 0 && size > recorderBytes {
-			break
-		}
-	}
-	return r.waiting[:n:n]
-}
-
-// propertyBytes returns how long the properties of e are in JSON at most.
-func propertyBytes(e Event) int {
-	const escaped, rest = 6, 32 // what becomes of one byte; a number with what stands between two
-	size := 0
-	for name, value := range e.Properties {
-		text, _ := value.Any().(string)
-		size += escaped*(len(name)+len(text)) + rest
-	}
-	return size
-}
-
-// send stores a batch, however long that takes.
-func (r *Recorder) send(ctx context.Context, batch []Event) {
-	results, err := r.c.record(ctx, batch, true)
-	lost := batch
-	if err == nil {
-		lost, err = rejected(batch, results)
-	}
-	r.mu.Lock()
-	r.waiting = r.waiting[len(batch):]
-	if len(lost) > 0 {
-		r.lost, r.why = r.lost+len(lost), err
-	}
-	r.mu.Unlock()
-	if len(lost) > 0 && r.o.Lost != nil {
-		r.o.Lost(lost, err)
-	}
-}
-
-// rejected returns the events that the service did not take, and why.
-func rejected(batch []Event, results []EventResult) ([]Event, error) {
-	var events []Event
-	var e RejectedError
-	for i, result := range results[:min(len(results), len(batch))] {
-		if result.Result == EventRejected {
-			events, e.Events = append(events, batch[i]), append(e.Events, result)
-		}
-	}
-	return events, &e
+	return fmt.Errorf("client: %d events or exposures were not stored, the last because of: %w", r.lost, r.why)
 }
 
 // newID returns a random UUID.

@@ -71,7 +71,7 @@ func TestRecorder_saysWhatIsLost(t *testing.T) {
 			e.Type = kind
 			return r.Record(e)
 		}
-		if err := errors.Join(add("page_view"), add("Page View")); err != nil {
+		if err := errors.Join(add("page_view"), add("cart")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(1100 * time.Millisecond)
@@ -87,8 +87,45 @@ func TestRecorder_saysWhatIsLost(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := r.Close(ctx)
-		if got := strings.Join(lost, ","); err == nil || got != "Page View,late,late,late,late,late" {
+		if got := strings.Join(lost, ","); err == nil || got != "late,late,late,late,late" {
 			t.Errorf("Close() = %v, lost %s", err, got)
+		}
+	})
+}
+
+// Exposures wait like events, with the time at which the treatment was seen.
+func TestRecorder_exposes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := clienttest.New()
+		s.Assign("button", "green", nil)
+		c := s.Client(client.Options{GiveUp: 100 * time.Millisecond})
+		var lost []string
+		r := client.NewRecorder(c, client.RecorderOptions{LostExposure: func(_ client.Unit, key string, _ error) { lost = append(lost, key) }})
+		button, err := c.Treatment(t.Context(), view.Unit, "button")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.SetDown(true)
+		unanswered, _ := c.Treatment(t.Context(), view.Unit, "banner")
+		again, gone, seen := button, button, time.Now()
+		again.Run, gone.Experiment = 2, "gone"
+		for i, tt := range []struct {
+			seen    client.Treatment
+			waiting int
+		}{{unanswered, 0}, {button, 1}, {button, 1}, {again, 2}, {gone, 3}} {
+			if err := r.Expose(view.Unit, tt.seen); err != nil || r.Waiting() != tt.waiting {
+				t.Errorf("Expose() %d = %v and %d wait, want %d", i, err, r.Waiting(), tt.waiting)
+			}
+		}
+		time.Sleep(time.Minute)
+		s.SetDown(false)
+		if err := r.Close(t.Context()); err == nil || strings.Join(lost, ",") != "gone" {
+			t.Errorf("Close() = %v, lost %v, want the experiment that is gone", err, lost)
+		}
+		got, err := c.Expose(t.Context(), view.Unit, time.Time{}, "button")
+		if err != nil || !got[0].ExposedAt.Equal(seen) {
+			t.Errorf("Expose() = %+v, %v, want it exposed since %s", got, err, seen)
 		}
 	})
 }

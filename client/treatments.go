@@ -26,7 +26,8 @@ type Treatment struct {
 
 // Treatments returns what the unit gets from the named experiments, or from all
 // that apply to it. The answer is durable.
-func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) ([]Treatment, error) {
+func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) (all []Treatment, _ error) {
+	defer func() { noteRuns(c.exposures, u, all) }()
 	key := treatmentsKey{u, strings.Join(experiments, "\x00")}
 	had, ok := c.treatments.get(key)
 	if ok && time.Since(had.at) < c.keep {

@@ -48,22 +48,16 @@ type EventResult struct {
 // What it accepts is durable. With Options.Strict it also returns a *RejectedError if it
 // did not accept all.
 func (c *Client) Record(ctx context.Context, events []Event) ([]EventResult, error) {
-	results, err := c.record(ctx, events, false)
-	if err != nil {
-		return nil, err
-	}
-	return results, c.strictError(results, nil)
-}
-
-func (c *Client) record(ctx context.Context, events []Event, patient bool) ([]EventResult, error) {
 	in := struct {
 		Events []Event `json:"events"`
 	}{events}
 	var out struct {
 		Results []EventResult `json:"results"`
 	}
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/events", in: in, races: true, patient: patient}, &out)
-	return out.Results, err
+	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/events", in: in, races: true}, &out); err != nil {
+		return nil, err
+	}
+	return out.Results, c.strictError(out.Results, nil)
 }
 
 // History is what a unit got and did, newest first.

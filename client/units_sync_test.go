@@ -45,7 +45,7 @@ func (a *answering) client(t *testing.T, o client.Options) *client.Client {
 	return c
 }
 
-// A shop confirms an exposure on every page; the service hears of the first.
+// A shop asks and confirms on every page; the service hears of the first exposure in each run.
 func TestExpose_remembers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -53,31 +53,45 @@ func TestExpose_remembers(t *testing.T) {
 		a := &answering{answers: map[string]string{"/v1/exposures": `{"exposures":[
 			{"experiment":"button","result":"confirmed","exposed_at":"2026-05-04T03:02:01Z"},{"experiment":"list","result":"not_assigned"}]}`}}
 		c, unit := a.client(t, client.Options{}), client.Unit{Type: "user", ID: "u1"}
-		expose := func(u client.Unit, experiments ...string) []client.Exposure {
+		// page asks, unless run is 0, and exposes. It returns what was sent for that.
+		page := func(u client.Unit, run int, experiments ...string) ([]client.Exposure, string) {
 			t.Helper()
+			if run > 0 {
+				a.answers["/v1/treatments"] = fmt.Sprintf(`{"treatments":[{"experiment":"button","reason":"assigned","run":%d}]}`, run)
+				if _, err := client.Ask(t.Context(), c, client.Question{Unit: u}); err != nil {
+					t.Error(err)
+				}
+			}
+			a.sent = nil
 			got, err := c.Expose(t.Context(), u, time.Time{}, experiments...)
 			if err != nil {
 				t.Error(err)
 			}
-			return got
+			return got, strings.Join(a.sent, "")
 		}
-		expose(unit, "button", "list")
+		page(unit, 1, "button", "list")
+		got, sent := page(unit, 1, "button", "button")
 		want := []client.Exposure{{Experiment: "button", Result: experiment.ExposureAlready, ExposedAt: &first}}
-		if diff := cmp.Diff(want, expose(unit, "button", "button")); diff != "" || len(a.sent) != 1 {
-			t.Errorf("the second time: (-want +got):\n%s\nafter %d requests, want 1", diff, len(a.sent))
+		if diff := cmp.Diff(want, got); diff != "" || sent != "" {
+			t.Errorf("the second time: (-want +got):\n%s\nafter sending %s", diff, sent)
+		}
+		if _, sent := page(unit, 2, "button"); sent == "" {
+			t.Error("the exposure to a new run was not sent")
+		}
+		if _, sent := page(unit, 0, "button"); sent == "" {
+			t.Error("an exposure was not sent, though another process has asked and this one cannot know the run")
 		}
 		a.answers["/v1/exposures"] = `{"exposures":[{"experiment":"list","result":"not_assigned"}]}`
-		if got := expose(unit, "list", "button"); len(got) != 2 || got[0].Experiment != "list" || got[1].Result != experiment.ExposureAlready {
-			t.Errorf("one that is known and one that is not = %+v, want both in their order", got)
+		got, sent = page(unit, 2, "list", "button")
+		if len(got) != 2 || got[0].Experiment != "list" || got[1].Result != experiment.ExposureAlready || !strings.Contains(sent, `["list"]`) {
+			t.Errorf("one that is known and one that is not = %+v after sending %s, want both in their order", got, sent)
 		}
-		if !strings.Contains(a.sent[1], `"experiments":["list"]`) {
-			t.Errorf("sent %s, want the one that is not known", a.sent[1])
+		if _, sent := page(client.Unit{Type: "user", ID: "u2"}, 2, "button"); sent == "" {
+			t.Error("the exposure of another unit was not sent")
 		}
-		expose(client.Unit{Type: "user", ID: "u2"}, "button")
 		time.Sleep(time.Hour)
-		expose(unit, "button")
-		if len(a.sent) != 4 {
-			t.Errorf("%d requests, want another for another unit, and for an old exposure", len(a.sent))
+		if _, sent := page(unit, 2, "button"); sent == "" {
+			t.Error("an exposure is remembered for an hour")
 		}
 	})
 }
@@ -143,6 +157,12 @@ func TestTreatment_values(t *testing.T) {
 		}
 		if b := tt.treatment.BoolOr("sticky", false); b != tt.sticky {
 			t.Errorf("%s: BoolOr() = %t", tt.name, b)
+		}
+	}
+	for text, want := range map[string]int64{"4.0": 4, "-4e2": -400, "4.5": 3, "1e19": 3} { // as Python writes numbers
+		var python client.Treatment
+		if err := json.Unmarshal([]byte(`{"values":{"columns":`+text+`}}`), &python); err != nil || python.IntOr("columns", 3) != want {
+			t.Errorf("IntOr() of %s = %d, %v, want %d", text, python.IntOr("columns", 3), err, want)
 		}
 	}
 	if s := got.StringOr("columns", "blue"); s != "blue" {

@@ -18,6 +18,7 @@ const maxEvents = 1000
 
 type eventsRequest struct {
 	Events []json.RawMessage `json:"events"`
+	SentAt *string           `json:"sent_at"`
 }
 
 // eventJSON is one event of a request. It is decoded on its own, so that one
@@ -103,15 +104,19 @@ func (s *server) record(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	now := s.Now()
+	behind, err := clockBehind(req.SentAt, now)
+	if err != nil {
+		return err
+	}
 	if !s.Guard.AllowEvents(w, r, weightOf(req.Events)) {
 		return nil
 	}
 	resp := eventsResponse{Results: make([]eventResultJSON, len(req.Events))}
 	valid := make([]experiment.Event, 0, len(req.Events))
 	places := make([]int, 0, len(req.Events)) // of the valid ones in the request
-	now := s.Now()
 	for i, raw := range req.Events {
-		e, id, err := parseEvent(r.Context(), raw, now)
+		e, id, err := parseEvent(r.Context(), raw, now, behind)
 		if err != nil {
 			resp.Results[i] = rejection(i, id, err)
 			if strict {
@@ -142,6 +147,15 @@ func (s *server) record(w http.ResponseWriter, r *http.Request) error {
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
+// clockBehind returns what to add to the times of a caller that says when it sent them.
+func clockBehind(sentAt *string, now time.Time) (time.Duration, error) {
+	if sentAt == nil {
+		return 0, nil
+	}
+	sent, err := experiment.ParseTime("sent_at", *sentAt)
+	return now.Sub(sent), err
+}
+
 // eventWarnings returns each warning about the events' units once.
 func (s *server) eventWarnings(events []experiment.Event) []string {
 	var out []string
@@ -157,7 +171,7 @@ func (s *server) eventWarnings(events []experiment.Event) []string {
 
 // parseEvent also returns the id as it was sent, if there is one, to name an
 // event that cannot be accepted.
-func parseEvent(ctx context.Context, raw json.RawMessage, now time.Time) (e experiment.Event, id string, err error) {
+func parseEvent(ctx context.Context, raw json.RawMessage, now time.Time, behind time.Duration) (e experiment.Event, id string, err error) {
 	var in eventJSON
 	if err := problem.Unmarshal(raw, &in); err != nil {
 		return e, in.ID, err
@@ -165,6 +179,9 @@ func parseEvent(ctx context.Context, raw json.RawMessage, now time.Time) (e expe
 	e, err = in.domain(now)
 	if err != nil {
 		return e, in.ID, err
+	}
+	if in.OccurredAt != nil {
+		e.OccurredAt = e.OccurredAt.Add(behind)
 	}
 	e.Sender = senderOf(ctx)
 	return e, in.ID, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))

@@ -38,6 +38,7 @@ type exposuresRequest struct {
 	Unit        unitJSON `json:"unit"`
 	Experiments []string `json:"experiments"`
 	ExposedAt   *string  `json:"exposed_at"` // absent: now
+	SentAt      *string  `json:"sent_at"`
 }
 
 type exposuresResponse struct {
@@ -84,13 +85,16 @@ func (req exposuresRequest) exposures(now time.Time) ([]experiment.ExposureReque
 	if n := len(req.Experiments); n == 0 || n > maxKeys {
 		return nil, invalid("experiments", "must be 1 to %d", maxKeys)
 	}
+	behind, err := clockBehind(req.SentAt, now)
+	if err != nil {
+		return nil, err
+	}
 	at := now
 	if req.ExposedAt != nil {
-		var err error
 		if at, err = experiment.ParseTime("exposed_at", *req.ExposedAt); err != nil {
 			return nil, err
 		}
-		if at.After(now.Add(maxAhead)) {
+		if at = at.Add(behind); at.After(now.Add(maxAhead)) {
 			return nil, invalid("exposed_at", "is more than %s in the future", maxAhead)
 		}
 	}

@@ -1,0 +1,194 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/clienttest"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// balancer stands before an xpd in memory, and itself answers with what status returns, unless
+// that is 0.
+type balancer struct {
+	*clienttest.Service
+
+	status func(host string, body []byte) int
+}
+
+func (b balancer) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	if status := b.status(r.URL.Host, body); status != 0 {
+		return answer(r, status, "<html>no</html>"), nil
+	}
+	w, passed := httptest.NewRecorder(), r.Clone(r.Context())
+	passed.Body = io.NopCloser(bytes.NewReader(body))
+	b.ServeHTTP(w, passed)
+	return w.Result(), nil
+}
+
+func (b balancer) client(t *testing.T, urls ...string) *client.Client {
+	t.Helper()
+	c, err := client.New(append([]string{"http://a"}, urls...), &http.Client{Transport: b})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func recordViews(t *testing.T, r *client.Recorder, n int) {
+	t.Helper()
+	for range n {
+		if err := r.Record(view); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func closeSoon(t *testing.T, r *client.Recorder) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	return r.Close(ctx)
+}
+
+// Whatever refuses all requests for a while says nothing about the events in them.
+func TestRecorder_waitsOutRefusals(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{200, 302, 400, 401, 403, 404, 408, 429, 500, 502, 504, 520} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				mended := time.Now().Add(2 * time.Minute)
+				b := balancer{clienttest.New(), func(string, []byte) int {
+					if time.Now().Before(mended) {
+						return status
+					}
+					return 0
+				}}
+				r := client.NewRecorder(b.client(t), client.RecorderOptions{})
+				recordViews(t, r, 100)
+				time.Sleep(time.Until(mended))
+				if err := closeSoon(t, r); err != nil || len(b.Events()) != 100 {
+					t.Errorf("Close() = %v with %d events stored, want 100", err, len(b.Events()))
+				}
+			})
+		})
+	}
+}
+
+// A new token has not reached every node yet.
+func TestRecorder_leavesANodeThatRefuses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := balancer{clienttest.New(), func(host string, _ []byte) int { return map[string]int{"a": 401}[host] }}
+		r := client.NewRecorder(b.client(t, "http://b"), client.RecorderOptions{})
+		recordViews(t, r, 3)
+		if err := closeSoon(t, r); err != nil || len(b.Events()) != 3 {
+			t.Errorf("Close() = %v with %d events stored, want 3", err, len(b.Events()))
+		}
+	})
+}
+
+// A proxy takes small bodies only, and none with a certain word.
+func TestRecorder_halvesWhatIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := balancer{clienttest.New(), func(_ string, body []byte) int {
+			switch {
+			case len(body) > 4000:
+				return http.StatusRequestEntityTooLarge
+			case bytes.Contains(body, []byte("select")):
+				return http.StatusBadRequest
+			}
+			return 0
+		}}
+		var lost []client.Event
+		r := client.NewRecorder(b.client(t), client.RecorderOptions{Lost: func(e []client.Event, _ error) { lost = append(lost, e...) }})
+		for i := range 100 {
+			e := view
+			if e.Value = new(float64(i)); i == 37 {
+				e.Type = "select"
+			}
+			if err := r.Record(e); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := closeSoon(t, r)
+		stored := b.Events()
+		if !strings.Contains(fmt.Sprint(err), "400") || len(stored) != 99 || len(lost) != 1 || lost[0].Type != "select" {
+			t.Fatalf("Close() = %v with %d events stored and %d lost, want all but one", err, len(stored), len(lost))
+		}
+		for i := range 98 {
+			if *stored[i].Value > *stored[i+1].Value {
+				t.Errorf("event %v was stored before %v", *stored[i].Value, *stored[i+1].Value)
+			}
+		}
+	})
+}
+
+// Who records an event that can never be stored hears of it at once, and no other suffers.
+func TestRecorder_checksWhatItTakes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := clienttest.New()
+		r := client.NewRecorder(s.Client(client.Options{}), client.RecorderOptions{})
+		huge := strings.Repeat("a", 1<<20)
+		for field, spoil := range map[string]func(*client.Event){
+			"value":       func(e *client.Event) { e.Value = new(math.NaN()) },
+			"occurred_at": func(e *client.Event) { e.OccurredAt = time.Date(12026, 1, 1, 0, 0, 0, 0, time.UTC) },
+			"id":          func(e *client.Event) { e.ID = huge },
+			"type":        func(e *client.Event) { e.Type = huge },
+			"unit.id":     func(e *client.Event) { e.Unit.ID = "undefined" },
+			"items_total": func(e *client.Event) { e.Type = "purchase" },
+		} {
+			e := view
+			spoil(&e)
+			recordViews(t, r, 10)
+			if bad, ok := errors.AsType[*experiment.InvalidError](r.Record(e)); !ok || bad.Field != field {
+				t.Errorf("Record() with a bad %s = %v", field, bad)
+			}
+		}
+		// The shop uses its map again, and one property is too long.
+		e := view
+		e.Properties = map[string]experiment.Value{"page": experiment.StringValue("cart"), "address": experiment.StringValue(huge)}
+		if err := r.Record(e); err != nil {
+			t.Error(err)
+		}
+		e.Properties["page"] = experiment.StringValue("home")
+		err := closeSoon(t, r)
+		stored := s.Events()
+		if err != nil || len(stored) != 61 || len(stored[60].Properties) != 1 || stored[60].Properties["page"].Any() != "cart" {
+			t.Errorf("Close() = %v with %d events stored, want 61, the last as it was recorded", err, len(stored))
+		}
+	})
+}
+
+// What a load balancer says of one of its hosts is no answer for a page.
+func TestCall_passesOverErrorsOfABalancer(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{408, 429, 500, 504, 520} {
+		synctest.Test(t, func(t *testing.T) {
+			var asked atomic.Int64
+			b := balancer{clienttest.New(), func(string, []byte) int { return map[int64]int{1: status}[asked.Add(1)] }}
+			if err := treatments(b.client(t))(t.Context()); err != nil {
+				t.Errorf("after one %d: %v", status, err)
+			}
+		})
+	}
+}
