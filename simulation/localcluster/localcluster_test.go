@@ -186,6 +186,26 @@ func TestStart_namesThePortInUse(t *testing.T) {
 	}
 }
 
+// Nobody is told to end a program that only has a connection from the port.
+func TestPortError_ofAnOutgoingConnection(t *testing.T) {
+	t.Parallel()
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for want, at := range map[string]net.Addr{"an outgoing connection": conn.LocalAddr(), "another program": ln.Addr()} {
+		if text := (&PortError{"n1", "HTTP", at.(*net.TCPAddr).Port}).Error(); !strings.Contains(text, want) {
+			t.Errorf("Error() = %s, want it to name %s", text, want)
+		}
+	}
+}
+
 func TestOpen_keepsWhatAUsedFolderHas(t *testing.T) {
 	t.Parallel()
 	bin := pgtest.BinDir(t)

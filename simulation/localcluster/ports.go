@@ -42,6 +42,10 @@ type PortError struct {
 }
 
 func (e *PortError) Error() string {
+	if low, high := outgoingPorts(); low <= e.Port && e.Port <= high && !listensAt(e.Port) {
+		return fmt.Sprintf("port %d, for %s of %s, is taken by an outgoing connection, for which this system uses %d to %d: try again in a minute, or make a new cluster with --base-port %d or less",
+			e.Port, e.Use, e.Node, low, high, (low-raftOffset-maxNodes)/1000*1000)
+	}
 	return fmt.Sprintf("port %d, for %s of %s, is in use by another program: end it, or take other ports for a new cluster with --base-port", e.Port, e.Use, e.Node)
 }
 
@@ -167,4 +171,27 @@ func takenPorts(m pgcluster.Member) []PortError {
 		_ = ln.Close() // nothing was accepted
 	}
 	return taken
+}
+
+// outgoingPorts returns the range from which the system gives ports to outgoing connections, 0 to
+// 0 if it does not say.
+func outgoingPorts() (low, high int) {
+	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range"); err == nil {
+		_, _ = fmt.Sscan(string(text), &low, &high) // what is not read stays 0
+	}
+	return low, high
+}
+
+// listensAt reports whether a program waits for connections at a port.
+func listensAt(port int) bool {
+	const listening = "0A"
+	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
+		text, _ := os.ReadFile(table) //nolint:gosec // one of two constants; a system may be without IPv6
+		for line := range strings.Lines(string(text)) {
+			if f := strings.Fields(line); len(f) > 3 && f[3] == listening && strings.HasSuffix(f[1], fmt.Sprintf(":%04X", port)) {
+				return true
+			}
+		}
+	}
+	return false
 }
