@@ -24,7 +24,7 @@ type simulateCmd struct {
 	Duration time.Duration `default:"10m" help:"How long people come."`
 	People   int           `help:"How many there are. Default: 30 for each second."`
 	Seed     uint64        `help:"Of people and edits, to repeat them. Default: a new one each time."`
-	Faults   bool          `default:"true" negatable:"" help:"Kill processes of the cluster meanwhile, and switch over."`
+	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes of the cluster meanwhile, and switch over."`
 	JSON     bool          `name:"json" help:"Print the report as JSON."`
 	Keep     bool          `help:"Keep the cluster's folder, with its logs."`
 

@@ -63,6 +63,33 @@ func (c *Cluster) KillNode(ctx context.Context, id pgcluster.NodeID) error {
 	return nil
 }
 
+// HangNode suspends everything on a node, like a host that stands still: its connections stay
+// open and are not answered. It returns what lets the node go on.
+func (c *Cluster) HangNode(id pgcluster.NodeID) (resume func(), err error) {
+	n, err := c.node(id)
+	if err != nil {
+		return nil, err
+	}
+	stopped := map[int]bool{}
+	for more := true; more; { // one may have started another meanwhile
+		more = false
+		for _, pid := range c.processes(n.dir) {
+			if !stopped[pid] {
+				stopped[pid], more = true, true
+				_ = syscall.Kill(pid, syscall.SIGSTOP) // gone is as good
+			}
+		}
+	}
+	if len(stopped) == 0 {
+		return nil, fmt.Errorf("hang %s: nothing runs there", id)
+	}
+	return func() {
+		for pid := range stopped {
+			_ = syscall.Kill(pid, syscall.SIGCONT) // one that was killed needs none
+		}
+	}, nil
+}
+
 // postmaster returns the running postmaster of the node. The handle is taken
 // before the process is examined, so that it cannot be another one later.
 func (n *node) postmaster() (*os.Process, error) {

@@ -71,6 +71,7 @@ type unit struct {
 	held   map[string]sight // by domain
 	claims []sight          // it was said to be in another experiment of the layer
 	seen   []exposure
+	saw    []sight // exposures that were left to a Recorder
 	events []Happened
 	absent string // why no report counts it
 }

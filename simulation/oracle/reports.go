@@ -147,8 +147,12 @@ func (s subject) did(m content.Metric, stopped *time.Time) (sums map[string]floa
 }
 
 // order returns when an order was placed, what it comes to and whether anything was bought in
-// the end. The world refunds only what it reports.
+// the end. The world refunds only what it reports. Events are in the order of their arrival, and
+// the first total places the order.
 func order(events []Happened) (placed time.Time, value float64, buys bool) {
+	if i := slices.IndexFunc(events, func(e Happened) bool { return *e.ItemsTotal >= 0 }); i >= 0 {
+		placed = events[i].At
+	}
 	slices.SortFunc(events, func(a, b Happened) int { return a.At.Compare(b.At) })
 	var last *Happened
 	refunds := int64(0)
@@ -157,9 +161,6 @@ func order(events []Happened) (placed time.Time, value float64, buys bool) {
 			refunds += *e.ItemsTotal
 			value += float64(*e.ItemsTotal - *e.Discounts)
 			continue
-		}
-		if last == nil {
-			placed = e.At
 		}
 		last = &events[i]
 	}

@@ -47,6 +47,7 @@ func (j *Judge) Finish() []Test {
 	for _, u := range units {
 		slices.SortFunc(u.rows, func(a, b *row) int { return a.AssignedAt.Compare(b.AssignedAt) })
 		j.kept(u)
+		j.exposed(u)
 		for i, r := range u.rows {
 			j.Checked[checkEnrolled]++
 			if wrong := j.enrolled(u, r); wrong != "" {

@@ -45,6 +45,7 @@ type life struct {
 	s     Service
 	w     world.World
 	admin *client.Client
+	shop  *shop
 	judge *oracle.Judge
 
 	mu       sync.Mutex
@@ -78,7 +79,10 @@ func Run(ctx context.Context, s Service, o Options) (Report, error) {
 	if err != nil {
 		return l.r, fmt.Errorf("prepare the world: %w", err)
 	}
-	if err := l.live(ctx, experimenter); err != nil {
+	if l.shop, err = l.openShop(); err != nil {
+		return l.r, fmt.Errorf("open the shop: %w", err)
+	}
+	if err := errors.Join(l.live(ctx, experimenter), l.shop.close(ctx)); err != nil {
 		return l.r, err
 	}
 	if err := l.reckon(ctx); err != nil {

@@ -40,7 +40,7 @@ func TestRun(t *testing.T) {
 	if err := r.Err(); err != nil {
 		t.Error(err)
 	}
-	if r.Visits != 2**people || r.Assignments < *people || len(r.Checked) < 12 {
+	if r.Visits != 2**people || r.Assignments < *people || len(r.Checked) < 14 {
 		t.Errorf("%d visits, %d assignments, checked %v: too little happened", r.Visits, r.Assignments, r.Checked)
 	}
 }

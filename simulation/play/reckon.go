@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/simulation/world"
@@ -36,6 +37,11 @@ func (l *life) reckon(ctx context.Context) error {
 		l.r.Assignments += len(rows)
 		l.judge.Stored(rows)
 	}
+	events, err := client.ExportEventIDs(ctx, l.admin, l.w.Start.Add(-time.Hour))
+	if err != nil {
+		return err
+	}
+	l.judge.StoredEvents(events)
 	l.r.Tests = l.judge.Finish()
 	for _, key := range keys {
 		if experiments[key].Run == nil || l.r.Failed > 0 { // what got no answer may be stored
@@ -49,6 +55,7 @@ func (l *life) reckon(ctx context.Context) error {
 	}
 	l.r.Experiments = len(keys)
 	l.r.Checked, l.r.Wrong, l.r.Latest = l.judge.Checked, l.judge.Wrong, l.judge.Latest.Seconds()
+	l.r.Taken, l.r.Lost = l.judge.Losses()
 	l.r.Violations = append(l.r.Violations, l.judge.Found...)
 	if l.o.Cluster == nil {
 		return l.leave(ctx)

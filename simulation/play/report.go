@@ -20,6 +20,8 @@ type Report struct {
 	Failed      int    `json:"failed"`  // without an answer
 	Experiments int    `json:"experiments"`
 	Assignments int    `json:"assignments"` // that are stored
+	Taken       int    `json:"taken"`       // assignments, exposures and events that the service or a Recorder took
+	Lost        int    `json:"lost"`        // of these
 
 	Edits  map[string]int `json:"edits"`  // made and refused
 	Faults map[string]int `json:"faults"` // by what was done
@@ -46,6 +48,7 @@ func (r Report) WriteText(w io.Writer) error {
 		r.People, r.Visits, r.Requests, r.Retried, r.Failed)
 	fmt.Fprintf(&b, "%d experiments with %d assignments were edited %d times; %d more edits were refused, as they must be.\n",
 		r.Experiments, r.Assignments, r.Edits["made"], r.Edits["refused"])
+	fmt.Fprintf(&b, "Of %d assignments, exposures and events that were taken, %d were lost.\n", r.Taken, r.Lost)
 	fmt.Fprintf(&b, "An edit was in force on every node after %.1f s at most.\n", r.Latest)
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		fmt.Fprintf(&b, "%d × %s\n", r.Faults[name], name)

@@ -34,10 +34,15 @@ func (l *life) visit(ctx context.Context, v world.Visit) {
 		}
 		got = append(got, l.ask(ctx, c, v, a)...)
 	}
-	if v.Person.Kind != world.Bot {
+	switch {
+	case v.Person.No%2 == 1:
+		l.leaveToShop(v, got)
+	case v.Person.Kind == world.Bot:
+		l.act(ctx, c, v)
+	default:
 		l.expose(ctx, c, v, got)
+		l.act(ctx, c, v)
 	}
-	l.act(ctx, c, v)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.r.Visits++
@@ -124,10 +129,7 @@ func (l *life) act(ctx context.Context, c *client.Client, v world.Visit) {
 	for _, batch := range v.Events {
 		events := make([]client.Event, len(batch))
 		for i, e := range batch {
-			events[i] = client.Event{
-				ID: e.ID, Unit: v.Person.User, Type: e.Type, OccurredAt: seen.Add(e.After),
-				Value: e.Value, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order,
-			}
+			events[i] = eventOf(v, e, seen)
 		}
 		results, err := l.record(ctx, c, events)
 		if err != nil {
@@ -145,6 +147,13 @@ func (l *life) act(ctx context.Context, c *client.Client, v world.Visit) {
 				l.note(func(j *oracle.Judge) { j.Acted(v.Person, oracle.Happened{Event: e, At: events[i].OccurredAt}) })
 			}
 		}
+	}
+}
+
+func eventOf(v world.Visit, e world.Event, seen time.Time) client.Event {
+	return client.Event{
+		ID: e.ID, Unit: v.Person.User, Type: e.Type, OccurredAt: seen.Add(e.After),
+		Value: e.Value, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order,
 	}
 }
 

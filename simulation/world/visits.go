@@ -98,7 +98,8 @@ func (v *Visit) ask(rng *rand.Rand) {
 }
 
 // act has the person browse and perhaps buy. Orders are corrected, cancelled and refunded, and
-// the events arrive in any order, some late and some twice.
+// the events arrive in any order, some late and some twice. Only a correction comes after what it
+// corrects: at nearly the same time, nothing else tells the two apart.
 func (v *Visit) act(rng *rand.Rand) {
 	var all []Event
 	add := func(e Event) {
@@ -123,6 +124,13 @@ func (v *Visit) act(rng *rand.Rand) {
 		}
 	}
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	for i := range all {
+		for j := range i {
+			if a, b := all[j], all[i]; a.Order != "" && a.Order == b.Order && min(*a.ItemsTotal, *b.ItemsTotal) > 0 && a.After > b.After {
+				all[i], all[j] = a, b
+			}
+		}
+	}
 	for batch := range slices.Chunk(all, 3) {
 		v.Events = append(v.Events, batch)
 		if rng.IntN(5) == 0 {

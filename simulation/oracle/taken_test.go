@@ -1,0 +1,29 @@
+package oracle_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/simulation/oracle"
+	"github.com/xpd-platform/xpd/simulation/world"
+)
+
+func TestJudge_Losses(t *testing.T) {
+	t.Parallel()
+	w := world.World{Seed: 1, People: 10, Start: time.Unix(1_800_000_000, 0), Duration: time.Hour}
+	j, p := oracle.New(w, world.Opening{}), w.Person(0)
+	for i, at := range []time.Time{w.Start, w.Start.Add(10 * time.Minute)} {
+		j.Edited(client.Experiment{Definition: client.Definition{Key: "button"}, Version: int64(i + 1), Run: &client.Run{No: i + 1}}, at, at)
+	}
+	seen := []client.Treatment{{Experiment: "button", Reason: "assigned", Run: 1}}
+	j.Saw(p, seen, w.Start.Add(time.Minute))
+	j.Saw(p, seen, w.Start.Add(10*time.Minute-time.Second)) // the new run may have overtaken it
+	j.Acted(p, oracle.Happened{Event: world.Event{ID: "stored"}})
+	j.Acted(p, oracle.Happened{Event: world.Event{ID: "lost"}})
+	j.StoredEvents(map[string]bool{"stored": true})
+	j.Finish()
+	if taken, lost := j.Losses(); taken != 3 || lost != 2 {
+		t.Errorf("Losses() = %d, %d, want an exposure and an event of 3", taken, lost)
+	}
+}
