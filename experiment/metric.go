@@ -25,7 +25,7 @@ type Metric struct {
 	Guardrail     bool     `json:"guardrail,omitempty"`       // must not get worse; a ramp stops if it does
 	Margin        float64  `json:"margin,omitempty"`          // share of the control's value by which a guardrail may be worse
 	Observed      bool     `json:"observed,omitempty"`        // is shown, and decides nothing
-	Cap           *float64 `json:"cap,omitempty"`             // a unit that comes to more counts as this; nil: as it is
+	Cap           *float64 `json:"cap,omitempty"`             // a unit that comes to more counts as this, for each of Per; nil: as it is
 	CapQuantile   float64  `json:"cap_quantile,omitempty"`    // the same, by the share of units below it
 
 	Where        *Conditions `json:"where,omitempty"`         // only events with these properties

@@ -72,3 +72,29 @@ func TestReport_openWindow(t *testing.T) {
 		t.Errorf("results with somebody whose window is open (-without +with):\n%s", diff)
 	}
 }
+
+// The cap of a ratio is for each of what it divides by: who orders often is no outlier.
+func TestReport_cappedRatios(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.define(t, []experiment.Metric{
+		{Key: "fixed", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", Cap: new(4000.0)},
+		{Key: "by_rank", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", CapQuantile: 0.6},
+		{Key: "per_round", Kind: experiment.MetricSales, Event: "purchase", Per: "rounds", Cap: new(4000.0)},
+	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.start(t)
+	at := time.Now().Add(-time.Hour)
+	f.assign(t, "blue", at, append(units("idle", 20), "often", "once")...)
+	f.assign(t, "green", at, "rich", "plain")
+	var events []experiment.Event
+	for _, id := range []string{"often", "often", "often", "often", "often", "once", "plain", "plain", "plain"} {
+		events = append(events, purchase(id, at, 2000, "EUR"), valued(id, at, 1))
+	}
+	f.record(t, append(events, purchase("rich", at, 1_000_000, "EUR"), valued("rich", at, 1))...)
+	for i, m := range f.report(t).Metrics {
+		blue, green, want := m.Results[0], m.Results[1], []float64{2500, 2000, 2500}[i]
+		if blue.Value.Value != 2000 || blue.Capped != 0 || green.Value.Value != want || green.Capped != 1 {
+			t.Errorf("%s = %+v, want 2000 as it is, and %v with one unit capped", m.Metric, m.Results, want)
+		}
+	}
+}

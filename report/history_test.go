@@ -66,7 +66,7 @@ func compareDay(t *testing.T, when string, r report.Report, h content.History, d
 	}
 	compared := 0
 	for _, m := range h.Metrics {
-		if m.Metric == "capped" && day < len(h.Days)-1 {
+		if (m.Metric == "capped" || m.Metric == "usual_order") && day < len(h.Days)-1 {
 			continue // by what the cap is now
 		}
 		if m.Problem != "" {

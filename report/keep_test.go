@@ -65,6 +65,7 @@ func everyKeptMetric() []experiment.Metric {
 		{Key: "back", Kind: experiment.MetricRetention, Event: "visit", Window: &experiment.Window{FromHours: 12, ToHours: 36}},
 		{Key: "capped", Kind: experiment.MetricSales, Event: "purchase", CapQuantile: 0.9, SkipUnsigned: true},
 		{Key: "rounds_per_visit", Kind: experiment.MetricCount, Event: "rounds", Per: "visit", Guardrail: true, Margin: 0.1},
+		{Key: "usual_order", Kind: experiment.MetricSales, Event: "purchase", Per: "visit", CapQuantile: 0.6, Observed: true},
 		{Key: "median", Kind: experiment.MetricQuantile, Event: "rounds", Quantile: 0.5}, // is not kept
 	}
 }

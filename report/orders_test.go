@@ -81,3 +81,64 @@ func TestReport_neverReceived(t *testing.T) {
 		t.Errorf("of an event that others had: %+v, want 0", got)
 	}
 }
+
+// A filter chooses orders, with all that becomes of them.
+func TestReport_filteredOrders(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	on := func(device string) *experiment.Conditions {
+		return &experiment.Conditions{"device": experiment.StringValue(device)}
+	}
+	f.define(t, []experiment.Metric{
+		{Key: "all", Kind: experiment.MetricSales, Event: "purchase"},
+		{Key: "mobile", Kind: experiment.MetricSales, Event: "purchase", Where: on("mobile")},
+		{Key: "desktop", Kind: experiment.MetricSales, Event: "purchase", Where: on("desktop")},
+		{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", Where: on("mobile")},
+	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.start(t)
+	at := time.Now().Add(-3 * time.Hour)
+	later := at.Add(time.Hour)
+	f.assign(t, "blue", at, "ann")
+	from := func(device, name string, at time.Time, total int64) experiment.Event {
+		e := order("ann", name, at, total)
+		e.Properties = *on(device)
+		return e
+	}
+	f.record(t,
+		from("mobile", "cancelled", at, 7), order("ann", "cancelled", later, 0),
+		from("mobile", "refunded", at, 5), order("ann", "refunded", later, -4),
+		from("mobile", "corrected at a desk", at, 7), from("desktop", "corrected at a desk", later, 10),
+		order("ann", "told later", at, 7), from("mobile", "told later", later, 100),
+		from("desktop", "another", at, 1000), order("ann", "unknown", at, 10_000),
+	)
+	for i, m := range f.report(t).Metrics {
+		if got, want := m.Results[0].Value.Value, []float64{11_111, 111, 1000, 3}[i]; got != want {
+			t.Errorf("%s = %v, want %v", m.Metric, got, want)
+		}
+	}
+}
+
+// An event takes one step of a funnel, and an order that came to nothing takes none.
+func TestReport_funnelSteps(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.define(t, []experiment.Metric{
+		{Key: "thrice", Kind: experiment.MetricFunnel, Steps: &experiment.Steps{"rounds", "rounds"}, Event: "rounds"},
+		{Key: "back", Kind: experiment.MetricFunnel, Steps: &experiment.Steps{"rounds", "purchase"}, Event: "rounds"},
+		{Key: "again", Kind: experiment.MetricFunnel, Steps: &experiment.Steps{"purchase"}, Event: "purchase"},
+	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.start(t)
+	at := time.Now().Add(-3 * time.Hour)
+	later := at.Add(time.Hour)
+	f.assign(t, "blue", at, "once", "twice", "thrice")
+	f.record(t,
+		valued("once", at, 1), order("once", "corrected", at, 5), order("once", "corrected", later, 4),
+		valued("twice", at, 1), valued("twice", later, 1), order("twice", "cancelled", at, 5), order("twice", "cancelled", later, 0),
+		valued("thrice", at, 1), valued("thrice", at, 1), valued("thrice", at, 1), purchase("thrice", at, 5, "EUR"), purchase("thrice", at, 5, "EUR"),
+	)
+	for i, m := range f.report(t).Metrics {
+		if diff := cmp.Diff([][]int64{{3, 2, 1}, {3, 2, 1}, {2, 1}}[i], m.Results[0].Steps); diff != "" {
+			t.Errorf("steps of %s (-want +got):\n%s", m.Metric, diff)
+		}
+	}
+}

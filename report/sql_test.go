@@ -89,11 +89,11 @@ func shapes() []experiment.Metric {
 		{Key: "conversion", Kind: experiment.MetricConversion, Event: "visit", Where: mobile, SkipUnsigned: true},
 		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"},
 		{Key: "discounts_per_order", Kind: experiment.MetricDiscounts, Event: "purchase", Per: "purchase", Cap: new(900.0)},
-		{Key: "sales_per_visit", Kind: experiment.MetricSales, Event: "purchase", Per: "visit"},
+		{Key: "sales_per_visit", Kind: experiment.MetricSales, Event: "purchase", Per: "visit", CapQuantile: 0.9},
 		{Key: "count_with_baseline", Kind: experiment.MetricCount, Event: "purchase", BaselineDays: 14},
 		{Key: "mean_capped", Kind: experiment.MetricMean, Event: "rounds", CapQuantile: 0.9},
 		{Key: "retention", Kind: experiment.MetricRetention, Event: "rounds", Window: &experiment.Window{FromHours: 12, ToHours: 36}},
-		{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"rounds"}, Window: &experiment.Window{ToHours: 1}},
+		{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"rounds", "rounds"}, Where: mobile, Window: &experiment.Window{ToHours: 1}},
 		{Key: "quantile", Kind: experiment.MetricQuantile, Event: "rounds", Quantile: 0.5},
 	}
 }

@@ -17,6 +17,19 @@ func CapSQL(q *Query, c analysis.Caps) string {
 	return "coalesce(" + place + " ->> currency, " + place + " ->> '')::numeric"
 }
 
+// CutSQL returns what a row of UnitsSQL counts as under a ceiling, and whether that is less than its
+// value. The ceiling of a ratio is for each of what it divides by.
+func CutSQL(m experiment.Metric, ceiling string) (value, capped string) {
+	if m.Per == "" {
+		return "least(value, " + ceiling + ")", "value > " + ceiling
+	}
+	capped = "value / " + timesSQL(m) + " > " + ceiling
+	return "CASE WHEN " + capped + " THEN " + ceiling + " * " + timesSQL(m) + " ELSE value END", capped
+}
+
+// timesSQL is what a ratio divides the value of a unit by. What it did without any counts as one.
+func timesSQL(m experiment.Metric) string { return "greatest(" + PairSQL(m) + ", 1)" }
+
 // Caps implements analysis.Source.
 func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
 	q := s.Query()
@@ -27,6 +40,14 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 func ReadCaps(ctx context.Context, q *Query, units string, m experiment.Metric, exposed int64) (analysis.Caps, error) {
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
+	}
+	if m.Per != "" { // units that did nothing have no ratio
+		return collectCaps(ctx, q, `
+SELECT coalesce(currency, '') AS currency,
+	(percentile_disc(`+q.Arg(m.CapQuantile, "float8")+`) WITHIN GROUP (ORDER BY value / `+timesSQL(m)+`))::text AS value
+FROM (`+units+`) unit
+WHERE value > 0
+GROUP BY currency`)
 	}
 	// Units that did nothing have no row, so that the places are counted from the greatest value on:
 	// the one of last, and the one before it. Many units come to the same.
@@ -48,6 +69,10 @@ FROM (
 ) placed
 WHERE part > 0
 GROUP BY currency`
+	return collectCaps(ctx, q, sql)
+}
+
+func collectCaps(ctx context.Context, q *Query, sql string) (analysis.Caps, error) {
 	all, err := Collect[struct{ Currency, Value string }](ctx, q, "find the cap", sql)
 	out := analysis.Caps{}
 	for _, f := range all {

@@ -3,6 +3,8 @@ package eventsql
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -60,11 +62,32 @@ func judgedPurchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTrait
 	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	columns := `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
 				` + outOfRangeSQL(kind) + ` AS out_of_range`
+	where := c.where
+	if c.where = nil; where != nil && len(*where) > 0 {
+		columns += `, e.properties ?| ` + q.Arg(slices.Sorted(maps.Keys(*where)), "text[]") + ` AS tells, e.properties @> ` + q.Arg(*where, "jsonb") + ` AS matches`
+	}
 	purchases := orderedSQL(exposedEventsSQL(q, s, c, columns), order)
+	if where != nil && len(*where) > 0 {
+		purchases = matchingSQL(purchases, order)
+	}
 	return `
 		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
 			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.early + `'
 			WHEN placed_at >= till THEN 'outside' WHEN overruled OR items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
 		FROM (` + purchases + `) purchase`
+}
+
+// matchingSQL keeps the orders that match a filter, with all their purchases: a cancellation or a
+// refund seldom says on which device the order was placed. Of the purchases that tell, the one
+// nearest to the placing decides, so that no order is on two devices.
+func matchingSQL(purchases, order string) string {
+	return `
+		SELECT * FROM (
+			SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
+				PARTITION BY ` + order + `
+				ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(extract(epoch FROM occurred_at - placed_at)), received_at, id) AS chosen
+			FROM (` + purchases + `) told
+		) told
+		WHERE chosen`
 }

@@ -78,20 +78,24 @@ func otherSQL(q *Query, s Scope, m experiment.Metric) string {
 	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + judgedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
 }
 
+// PairSQL names the column of UnitsSQL with the second amount that belongs to value.
+func PairSQL(m experiment.Metric) string {
+	if analysis.IsMoneyPerCount(m) {
+		return "pair"
+	}
+	return "other"
+}
+
 // SumsSQL reduces units to one row for each treatment and currency, and for the further columns
 // by, which end with a comma. What a unit comes to is cut at ceiling, if there is one.
 func SumsSQL(units, ceiling string, m experiment.Metric, by string) string {
 	value, capped := "value", "false"
 	if ceiling != "" {
-		value, capped = "least(value, "+ceiling+")", "value > "+ceiling
+		value, capped = CutSQL(m, ceiling)
 	}
 	columns, sums := "", ""
 	if analysis.HasSecondAmount(m) {
-		pair := "other"
-		if analysis.IsMoneyPerCount(m) {
-			pair = "pair"
-		}
-		columns = ", other, " + pair + " AS pair"
+		columns = ", other, " + PairSQL(m) + " AS pair"
 		sums = `,
 	count(*) FILTER (WHERE other > 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
 	coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products`

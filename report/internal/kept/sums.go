@@ -190,14 +190,11 @@ func (k *Sums) cutSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps
 	if m.CapQuantile == 0 || len(caps) == 0 {
 		return ""
 	}
-	pair := "coalesce(other, 0)"
-	if analysis.IsMoneyPerCount(m) {
-		pair = "pair"
-	}
+	cut, capped := eventsql.CutSQL(m, "cap")
 	return `
 	UNION ALL
-	SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * ` + pair + `,
+	SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(` + eventsql.PairSQL(m) + `, 0),
 		` + eventsql.EachTally(`0`) + `
-	FROM (SELECT *, ` + eventsql.CapSQL(q, caps) + ` AS cap FROM (` + k.totalsSQL(q, m) + `) unit) unit
-	WHERE value > cap`
+	FROM (SELECT *, ` + eventsql.CapSQL(q, caps) + ` AS cap FROM (` + k.totalsSQL(q, m) + `) unit) unit, LATERAL (SELECT ` + cut + ` AS cut) cut
+	WHERE ` + capped
 }

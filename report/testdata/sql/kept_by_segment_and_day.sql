@@ -41,11 +41,11 @@ FROM (
   FROM kept_sum
   WHERE run_id = $1::integer AND property = $2::text AND segment = ANY ($3::text[]) AND metric = $4::smallint AND hour < coalesce($5::timestamptz, 'infinity')
   UNION ALL
-  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * coalesce(other, 0),
+  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(other, 0),
     0, 0, 0,
     0, 0, 0,
     0, 0, 0
-  FROM (SELECT *, coalesce($6::jsonb ->> currency, $6::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $7::smallint AND segments ->> $8::text = ANY ($9::text[])) unit) unit
+  FROM (SELECT *, coalesce($6::jsonb ->> currency, $6::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $7::smallint AND segments ->> $8::text = ANY ($9::text[])) unit) unit, LATERAL (SELECT least(value, cap) AS cut) cut
   WHERE value > cap
 ) part
 GROUP BY treatment, currency;
@@ -186,11 +186,11 @@ FROM (
   FROM kept_sum
   WHERE run_id = $1::integer AND property = $2::text AND metric = $3::smallint AND hour < coalesce($4::timestamptz, 'infinity')
   UNION ALL
-  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * coalesce(other, 0),
+  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(other, 0),
     0, 0, 0,
     0, 0, 0,
     0, 0, 0
-  FROM (SELECT *, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $6::smallint AND hour < $7::timestamptz) unit) unit
+  FROM (SELECT *, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $6::smallint AND hour < $7::timestamptz) unit) unit, LATERAL (SELECT least(value, cap) AS cut) cut
   WHERE value > cap
 ) part
 GROUP BY treatment, currency;

@@ -92,11 +92,11 @@ FROM (
   FROM kept_sum
   WHERE run_id = $1::integer AND property = $2::text AND metric = $3::smallint AND hour < coalesce($4::timestamptz, 'infinity')
   UNION ALL
-  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cap - value, cap * cap - value * value, 0, 0, 0, 0, (cap - value) * coalesce(other, 0),
+  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(other, 0),
     0, 0, 0,
     0, 0, 0,
     0, 0, 0
-  FROM (SELECT *, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $6::smallint) unit) unit
+  FROM (SELECT *, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $6::smallint) unit) unit, LATERAL (SELECT least(value, cap) AS cut) cut
   WHERE value > cap
 ) part
 GROUP BY treatment, currency;

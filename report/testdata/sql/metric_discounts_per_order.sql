@@ -8,7 +8,7 @@ SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WH
   count(*) FILTER (WHERE other > 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
   coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products
 FROM (
-  SELECT treatment, currency, counted, acted, least(value, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric) AS value, value > coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS capped,
+  SELECT treatment, currency, counted, acted, CASE WHEN value / greatest(other, 1) > coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric THEN coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric * greatest(other, 1) ELSE value END AS value, value / greatest(other, 1) > coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS capped,
     before_exposure, after_stop, without_value,
     corrected, cancelled, without_order,
     out_of_range, volume, unsigned, other, other AS pair
