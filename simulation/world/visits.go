@@ -124,6 +124,7 @@ func (v *Visit) act(rng *rand.Rand) {
 		}
 	}
 	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	sendTotalsInTurn(all)
 	for i := range all {
 		for j := range i {
 			if a, b := all[j], all[i]; a.Order != "" && a.Order == b.Order && min(*a.ItemsTotal, *b.ItemsTotal) > 0 && a.After > b.After {
@@ -135,6 +136,18 @@ func (v *Visit) act(rng *rand.Rand) {
 		v.Events = append(v.Events, batch)
 		if rng.IntN(5) == 0 {
 			v.Events = append(v.Events, batch)
+		}
+	}
+}
+
+// sendTotalsInTurn has no correction overtake its order: nobody could tell that from a clock that is behind.
+func sendTotalsInTurn(all []Event) {
+	total := func(e Event) bool { return e.Order != "" && *e.ItemsTotal > 0 }
+	for i := range all {
+		for j := i + 1; j < len(all); j++ {
+			if total(all[i]) && total(all[j]) && all[i].Order == all[j].Order && all[j].After < all[i].After {
+				all[i], all[j] = all[j], all[i]
+			}
 		}
 	}
 }
