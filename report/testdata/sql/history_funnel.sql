@@ -1,4 +1,4 @@
--- $3 = 1h0m0s, $4 = -1m0s, $6 = rounds, $7 = -1m0s, $9 = purchase
+-- $3 = 1h0m0s, $4 = -1m0s, $6 = rounds, $7 = -1m0s, $9 = rounds, $12 = -1m0s, $14 = purchase
 SELECT period, treatment, currency, (sum(sum(sign * counted)) OVER past)::bigint AS counted, (sum(sum(sign * converted)) OVER past)::bigint AS converted, (sum(sum(sign * capped)) OVER past)::bigint AS capped, (sum(sum(sign * sum::numeric)) OVER past)::text AS sum, (sum(sum(sign * squares::numeric)) OVER past)::text AS squares
 FROM (
   SELECT period, sign, treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,
@@ -19,7 +19,7 @@ FROM (
           0 AS out_of_range, 0 AS volume, 0 AS unsigned, period AS begins, lead(period) OVER past AS ends
         FROM (SELECT *, width_bucket(entered, $2::timestamptz[]) AS period FROM (WITH step1 AS (
               SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
-                '{}'::uuid[] AS used
+                (array_agg(e.id ORDER BY e.occurred_at, e.id))[:1] AS used
               FROM (SELECT * FROM (
                   SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
                     'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
@@ -31,7 +31,19 @@ FROM (
               GROUP BY unit_key, treatment), step2 AS (
               SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned,
                 s.used || '{}'::uuid[] AS used
-              FROM step1 s JOIN (
+              FROM step1 s JOIN (SELECT * FROM (
+                  SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $7::interval AS since,
+                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late,
+                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id
+                  FROM assignment a
+                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+                  JOIN event e ON e.unit_key = a.unit_key
+                  WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $9::text) seen WHERE NOT late AND occurred_at >= since) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
+              WHERE e.occurred_at >= s.at AND e.occurred_at < s.began + $3::interval AND e.id <> ALL (s.used)
+              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used), step3 AS (
+              SELECT s.unit_key, s.treatment, s.exposed, min(e.occurred_at) AS at, s.began, bool_and(e.unsigned) AS unsigned,
+                s.used || '{}'::uuid[] AS used
+              FROM step2 s JOIN (
                 SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
                 FROM (
                   SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
@@ -39,37 +51,44 @@ FROM (
                     WHEN placed_at >= till THEN 'outside' WHEN overruled OR items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
                     stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
                   FROM (
-                    SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
-                      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-                      items_total >= 0 AND 1 = row_number() OVER (
-                        PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-                      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                        occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
-                    FROM (
-                      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                        coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
-                        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                        max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                    SELECT * FROM (
+                      SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (
+                          PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                        ORDER BY (tells AND (came_first OR NOT overruled)) IS NOT TRUE, abs(extract(epoch FROM occurred_at - placed_at)), received_at, id) AS chosen
                       FROM (
-                        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                          received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                        SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+                          ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                          items_total >= 0 AND 1 = row_number() OVER (
+                            PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                          ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                            occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
                         FROM (
-                          SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $7::interval AS since,
-                            'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late,
-                            (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                            false AS out_of_range
-                          FROM assignment a
-                          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                          JOIN event e ON e.unit_key = a.unit_key
-                          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $9::text) sent
-                        WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-                      WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-                    ) timed) purchase) judged
+                          SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                            coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                            min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                            min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                            max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                            max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+                          FROM (
+                            SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                              received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                            FROM (
+                              SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $12::interval AS since,
+                                'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($13::timestamptz, 'infinity') AS late,
+                                (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
+                                false AS out_of_range, e.properties ?| $10::text[] AS tells, e.properties @> $11::jsonb AS matches
+                              FROM assignment a
+                              JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+                              JOIN event e ON e.unit_key = a.unit_key
+                              WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $14::text) sent
+                            WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+                          WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+                        ) timed) told
+                    ) told
+                    WHERE chosen) purchase) judged
                 WHERE fate = 'counts' AND stands AND NOT cancelled) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
               WHERE e.occurred_at >= s.at AND e.occurred_at < s.began + $3::interval
-              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered, unsigned FROM step2) taken) taken
+              GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used) SELECT unit_key, treatment, 1 AS step, greatest(exposed, at) AS entered, unsigned FROM step1 UNION ALL SELECT unit_key, treatment, 2 AS step, greatest(exposed, at) AS entered, unsigned FROM step2 UNION ALL SELECT unit_key, treatment, 3 AS step, greatest(exposed, at) AS entered, unsigned FROM step3) taken) taken
         WINDOW past AS (PARTITION BY unit_key, treatment ORDER BY step)) did
       CROSS JOIN LATERAL (VALUES (begins, 1), (ends, -1)) change (period, sign)
       WHERE period IS NOT NULL AND begins IS DISTINCT FROM ends) unit

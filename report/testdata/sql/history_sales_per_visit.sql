@@ -10,7 +10,7 @@ FROM (
     count(*) FILTER (WHERE other > 0) AS others, count(*) FILTER (WHERE value <> 0 AND pair = 0) AS alone, coalesce(sum(other), 0)::text AS other,
     coalesce(sum(other * other), 0)::text AS other_squares, coalesce(sum(value * pair), 0)::text AS products
   FROM (
-    SELECT period, sign, treatment, currency, counted, acted, value AS value, false AS capped,
+    SELECT period, sign, treatment, currency, counted, acted, CASE WHEN value / greatest(pair, 1) > coalesce($9::jsonb ->> currency, $9::jsonb ->> '')::numeric THEN coalesce($9::jsonb ->> currency, $9::jsonb ->> '')::numeric * greatest(pair, 1) ELSE value END AS value, value / greatest(pair, 1) > coalesce($9::jsonb ->> currency, $9::jsonb ->> '')::numeric AS capped,
       before_exposure, after_stop, without_value,
       corrected, cancelled, without_order,
       out_of_range, volume, unsigned, other, pair AS pair

@@ -102,3 +102,33 @@ FROM (
   ) unit
   GROUP BY metric, property, segment, hour, treatment, currency) difference
 ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, out_of_range = k.out_of_range + excluded.out_of_range, volume = k.volume + excluded.volume, unsigned = k.unsigned + excluded.unsigned, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;
+
+SELECT coalesce(currency, '') AS currency,
+  (percentile_disc($3::float8) WITHIN GROUP (ORDER BY value / greatest(pair, 1)))::text AS value
+FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $2::smallint) unit
+WHERE value > 0
+GROUP BY currency;
+
+SELECT treatment, nullif(currency, '') AS currency, sum(counted)::bigint AS counted, sum(converted)::bigint AS converted,
+  sum(capped)::bigint AS capped, sum(sum)::text AS sum, sum(squares)::text AS squares,
+  sum(others)::bigint AS others, sum(alone)::bigint AS alone, sum(other)::text AS other,
+  sum(other_squares)::text AS other_squares, sum(products)::text AS products,
+  sum(before_exposure) AS before_exposure, sum(after_stop) AS after_stop, sum(without_value) AS without_value,
+  sum(corrected) AS corrected, sum(cancelled) AS cancelled, sum(without_order) AS without_order,
+  sum(out_of_range) AS out_of_range, sum(volume) AS volume, sum(unsigned) AS unsigned
+FROM (
+  SELECT treatment, currency, counted, converted, capped, sum, squares, others, alone, other, other_squares, products,
+    before_exposure, after_stop, without_value,
+    corrected, cancelled, without_order,
+    out_of_range, volume, unsigned
+  FROM kept_sum
+  WHERE run_id = $1::integer AND property = $2::text AND metric = $3::smallint AND hour < coalesce($4::timestamptz, 'infinity')
+  UNION ALL
+  SELECT treatment, coalesce(currency, ''), 0, 0, 1, cut - value, cut * cut - value * value, 0, 0, 0, 0, (cut - value) * coalesce(pair, 0),
+    0, 0, 0,
+    0, 0, 0,
+    0, 0, 0
+  FROM (SELECT *, coalesce($5::jsonb ->> currency, $5::jsonb ->> '')::numeric AS cap FROM (SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = $6::smallint) unit) unit, LATERAL (SELECT CASE WHEN value / greatest(pair, 1) > cap THEN cap * greatest(pair, 1) ELSE value END AS cut) cut
+  WHERE value / greatest(pair, 1) > cap
+) part
+GROUP BY treatment, currency;
