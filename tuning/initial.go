@@ -16,6 +16,7 @@ func Initial(h Host, chosen map[string]string) map[string]string {
 	for _, name := range Settings() {
 		settings[name] = Setting{} // there is no PostgreSQL to ask yet
 	}
+	delete(settings, "wal_keep_size") // the node sees to that, by pgcluster.FitWAL
 	const sessions = "max_connections"
 	settings[sessions] = Setting{Value: cmp.Or(chosen[sessions], pgcluster.SettingNamed(sessions).Default)}
 	out := map[string]string{}

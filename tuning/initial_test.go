@@ -89,3 +89,11 @@ func TestRecommend_unlikeHostsAsTheyBegan(t *testing.T) {
 		t.Error("nothing for a node that has less than suits it")
 	}
 }
+
+// How much WAL a node keeps follows from its disk alone.
+func TestInitial_keepsNoMoreWAL(t *testing.T) {
+	t.Parallel()
+	if got, there := tuning.Initial(flash(16*tuning.GiB, 4), nil)["wal_keep_size"]; there {
+		t.Errorf("wal_keep_size = %s, whatever the disk", got)
+	}
+}

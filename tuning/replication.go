@@ -1,10 +1,14 @@
 package tuning
 
-import "time"
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+)
 
 // replication leaves alone what the cluster sees to: slots, who is synchronous, and the timers
 // by which nodes notice that another is silent.
-func replication(subject) []proposal {
+func replication(s subject) []proposal {
 	const late = 30 * time.Second
 	return []proposal{
 		{
@@ -12,8 +16,19 @@ func replication(subject) []proposal {
 			"a standby that delays replay for its queries has that much replication lag to make up in a failover", "PostgreSQL's manual, 20.6.3", Documented,
 		},
 		{
-			"wal_keep_size", atMost(size(GiB)), "",
+			"wal_keep_size", atMost(size(2 * MiB * int64(s.walBounds().Keep))), "", //nolint:gosec // some hundreds
 			"replication slots keep the WAL that standbys need; this keeps more, for nobody", "PostgreSQL's manual, 20.6.1", Documented,
 		},
 	}
+}
+
+// walBounds returns how much WAL the host's disk can keep.
+func (h Host) walBounds() pgcluster.WALBounds {
+	var disk Disk
+	for _, d := range h.Disks {
+		if disk.Use != "wal" {
+			disk = d
+		}
+	}
+	return pgcluster.FitWAL(uint64(max(disk.Size, 0)), disk.Use == "wal")
 }

@@ -25,8 +25,8 @@ type configuration struct {
 	choices    *pgconf.Choices
 	files      *pgconf.Files // while writing is held, but for the key to the upstream
 	postmaster *postmaster.Postmaster
-	certs      *certs.Store  // nil: none
-	room       func() uint64 // that WAL may take on its disk
+	certs      *certs.Store // nil: none
+	disks      func() []pgcluster.Disk
 	state      *stateFile
 	initial    func(data string, chosen map[string]string) (map[string]string, error)
 	unprove    func() // synchronous_standby_names changes
@@ -160,7 +160,7 @@ func (c *configuration) write() error {
 		version = st.Config.Version
 	}
 	n, complaints := c.choices.Node(), c.choices.Complaints()
-	n.Defaults = walSettings(c.room())
+	n.Defaults = walSettings(c.disks())
 	if c.certs != nil {
 		ca, own := c.certs.PEM()
 		if err := c.files.WriteCerts(ca, own); err != nil {

@@ -15,13 +15,14 @@ func TestAgent_beginsWithWhatSuitsItsHost(t *testing.T) {
 		if data == "" || chosen["min_wal_size"] != "32MB" {
 			t.Errorf("asked for %q with %v chosen", data, chosen)
 		}
-		return map[string]string{"shared_buffers": "24MB", "work_mem": "5MB", "wal_compression": "of another build"}, nil
+		return map[string]string{"shared_buffers": "24MB", "work_mem": "5MB", "wal_compression": "of another build", "wal_keep_size": "1GB"}, nil
 	}
 	nodes := newNodesWith(t, 3, func(o *agent.Options) {
 		o.Initial = suits
 		switch o.Node {
 		case "n1":
 			delete(o.Settings, "shared_buffers")
+			delete(o.Settings, "wal_keep_size")
 		case "n2": // as by an xpd that knew nothing of this
 			delete(o.Settings, "shared_buffers")
 			o.Initial = nil
@@ -41,6 +42,9 @@ func TestAgent_beginsWithWhatSuitsItsHost(t *testing.T) {
 		}
 	}
 	check(nodes[0], "24MB", "5MB")
+	if got := query[string](t, nodes[0].admin(), "SHOW wal_keep_size"); got == "1GB" { // as an earlier xpd has saved it
+		t.Errorf("n1 keeps %s of WAL, whatever its disk", got)
+	}
 	check(nodes[1], "128MB", "4MB")
 	check(nodes[2], "20MB", "5MB")
 

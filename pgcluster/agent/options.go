@@ -66,7 +66,7 @@ type Options struct {
 // node returns what the files in p say beside what is ordered.
 func (o Options) node(p paths) pgconf.Node {
 	return pgconf.Node{
-		ID: o.Node, Members: o.Members, Settings: o.Settings, Defaults: walSettings(0), TLS: o.TLS != nil, Dir: p.conf, Run: p.run,
+		ID: o.Node, Members: o.Members, Settings: o.Settings, Defaults: walSettings(nil), TLS: o.TLS != nil, Dir: p.conf, Run: p.run,
 	}
 }
 

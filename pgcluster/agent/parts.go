@@ -122,7 +122,7 @@ func (p *parts) makeConfiguration(o Options) {
 	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, known: p.roster.member}
 	p.conf = &configuration{
 		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, choices: p.choices, certs: o.TLS,
-		files: pgconf.NewFiles(n.Dir, p.owner, o.Logger), room: func() uint64 { return walRoom(p.storage.disks()) },
+		files: pgconf.NewFiles(n.Dir, p.owner, o.Logger), disks: p.storage.disks,
 		state: p.state, initial: o.Initial, unprove: func() { p.rules.setProof(proof{}) }, log: o.Logger, again: make(chan struct{}, 1),
 	}
 	p.guard = &pgconf.Guard{

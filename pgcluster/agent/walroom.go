@@ -9,35 +9,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// What WAL takes at most by default, in MB: what a standby that is away may hold back, and
-// what is written until a checkpoint lets go of it, which on a standby takes half as long again.
-const (
-	slotWAL  = 2 << 10
-	mostWAL  = 1 << 10
-	keptWAL  = 512 // for who has no slot, such as a backup
-	allWAL   = slotWAL + mostWAL*3/2
-	leastWAL = 128 // twice the largest segment that is in use
-)
-
-// walSettings returns the settings that bound WAL, so that all of it fits in room.
-func walSettings(room uint64) map[string]string {
-	fit := func(mb uint64) string {
-		if room > 0 {
-			mb = min(mb, max(mb*(room>>20)/allWAL, min(mb, leastWAL)))
-		}
-		return fmt.Sprintf("%dMB", mb)
-	}
-	return map[string]string{"max_slot_wal_keep_size": fit(slotWAL), "max_wal_size": fit(mostWAL), "wal_keep_size": fit(keptWAL)}
-}
-
-// walRoom returns how much of the disks WAL may take: half of one that it shares with the
-// data. It rests on their sizes alone, so that it does not change all the time.
-func walRoom(disks []pgcluster.Disk) uint64 {
-	if i := slices.IndexFunc(disks, func(d pgcluster.Disk) bool { return d.Use == "wal" }); i >= 0 {
-		return disks[i].Total / 10 * 8
-	}
+// walSettings returns the settings that bound WAL, so that all of it fits on its disk.
+func walSettings(disks []pgcluster.Disk) map[string]string {
 	d, _ := dataDisk(disks)
-	return d.Total / 2
+	if i := slices.IndexFunc(disks, func(d pgcluster.Disk) bool { return d.Use == "wal" }); i >= 0 {
+		d = disks[i]
+	}
+	b := pgcluster.FitWAL(d.Total, d.Use == "wal")
+	mb := func(n uint64) string { return fmt.Sprintf("%dMB", n) }
+	return map[string]string{"max_slot_wal_keep_size": mb(b.Slot), "max_wal_size": mb(b.Checkpoint), "wal_keep_size": mb(b.Keep)}
 }
 
 // recycleWAL has a standby let go of WAL at once when its disk could not hold as much again. It

@@ -24,7 +24,7 @@ func TestWALSettings(t *testing.T) {
 		"the state is on a small one": {[]pgcluster.Disk{disk("data", 100), disk("state", 1)}, "2048MB", "1024MB", "512MB"},
 	} {
 		want := map[string]string{"max_slot_wal_keep_size": tt.slots, "max_wal_size": tt.most, "wal_keep_size": tt.by}
-		if diff := cmp.Diff(want, walSettings(walRoom(tt.disks))); diff != "" {
+		if diff := cmp.Diff(want, walSettings(tt.disks)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

@@ -35,10 +35,14 @@ func (c *Choices) Taken(ctx context.Context, settings map[string]string) (map[st
 	return taken, nil
 }
 
-// initial returns what the node's data began with.
+// initial returns what the node's data began with. An earlier xpd saved a wal_keep_size there
+// that took no heed of the disk.
 func (c *Choices) initial() map[string]string {
-	if began := c.o.Saved().Initial; began != nil {
-		return *began
+	began := c.o.Saved().Initial
+	if began == nil {
+		return nil
 	}
-	return nil
+	settings := maps.Clone(*began)
+	delete(settings, "wal_keep_size")
+	return settings
 }
