@@ -10,15 +10,19 @@ import (
 )
 
 // What a server runs with that is not its default, less what only the agent may set: that
-// differs from node to node, and nobody is to change it.
+// differs from node to node, and nobody is to change it. pg_settings leaves out those that no
+// library has defined.
 const runningSQL = `
-SELECT s.name, current_setting(s.name) AS value, coalesce(f.setting, '') AS written, coalesce(f.sourcefile, '') AS file, s.pending_restart AS pending
-FROM pg_settings s LEFT JOIN (
+WITH written AS (
 	SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting, sourcefile FROM pg_file_settings ORDER BY lower(name), seqno DESC
-) f ON f.name = lower(s.name)
+)
+SELECT s.name, current_setting(s.name) AS value, coalesce(f.setting, '') AS written, coalesce(f.sourcefile, '') AS file, s.pending_restart AS pending
+FROM pg_settings s LEFT JOIN written f ON f.name = lower(s.name)
 WHERE (s.source IN ('configuration file', 'command line', 'environment variable') OR f.name IS NOT NULL OR s.pending_restart)
 	AND lower(s.name) <> ALL ($1)
-ORDER BY s.name`
+UNION ALL SELECT name, coalesce(current_setting(name, true), ''), setting, sourcefile, false FROM written
+WHERE name LIKE '%.%' AND name NOT IN (SELECT lower(name) FROM pg_settings)
+ORDER BY name`
 
 // RunningSettings returns the settings that this node's PostgreSQL does not have by
 // default, sorted by their names, but for those that only the agent changes.

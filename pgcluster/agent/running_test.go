@@ -12,7 +12,7 @@ import (
 func TestAgent_runningSettings(t *testing.T) {
 	t.Parallel()
 	n := initialized(t, 1, false)[0]
-	n.configured(1, n.o.Members, map[string]string{"work_mem": "7168kB", "max_connections": "60"})
+	n.configured(1, n.o.Members, map[string]string{"work_mem": "7168kB", "max_connections": "60", "xpd.copy_logical_slots": "on"})
 	admin := n.admin()
 	exec(t, admin, "ALTER SYSTEM SET random_page_cost = 1.5")
 	exec(t, admin, "SELECT pg_reload_conf()")
@@ -33,6 +33,7 @@ func TestAgent_runningSettings(t *testing.T) {
 	const file = "postgresql.conf"
 	for _, want := range []pgcluster.RunningSetting{
 		{Name: "work_mem", Value: "7MB", Written: "7168kB", File: file},
+		{Name: "xpd.copy_logical_slots", Value: "on", Written: "on", File: file},
 		{Name: "shared_buffers", Value: "16MB", Written: "16MB", File: file},
 		{Name: "random_page_cost", Value: "1.5", Written: "1.5", File: "postgresql.auto.conf"},
 	} {
