@@ -1,6 +1,9 @@
 package pgcluster
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Role is what a PostgreSQL is, or, while it is stopped, what its data directory
 // would start as.
@@ -94,6 +97,14 @@ type Report struct {
 	ByOthers bool    `json:"by_others,omitempty"` // it crashed, as far as xpd is concerned, because somebody else had it shut down
 	Role     Role    `json:"role"`
 
+	// Data that are there and cannot be started with. Role is what they were last.
+	Torn    bool   `json:"torn,omitempty"`    // a rewind has begun and not ended
+	Damaged string `json:"damaged,omitempty"` // why their control file cannot be read
+
+	// Of PostgreSQL, as it tells its version: the server that runs, and the program that would be started.
+	Version   string `json:"postgres_version,omitempty"`
+	Installed string `json:"postgres_installed,omitempty"`
+
 	// Position is the end of the WAL that is flushed on this node. For a server
 	// that is not running it is known only if it was stopped in order.
 	Position      Position `json:"position"`
@@ -160,6 +171,14 @@ type Report struct {
 	DataBytes     uint64    `json:"data_bytes,omitempty"`         // size of all databases, looked at now and then; 0 unknown
 	Wall          time.Time `json:"wall"`                         // this node's clock, to compare clocks by
 
+	LogicalSlotsIn uint64      `json:"logical_slots_in,omitempty"` // the epoch in which this node led when LogicalSlots were listed
+	Lacks          []string    `json:"lacks,omitempty"`            // locales and libraries that databases need and this host does not have
+	Locks          []LockQueue `json:"locks,omitempty"`            // of a primary; those in which xpd waits first
+
+	CertificateEnds time.Time `json:"certificate_ends,omitzero"` // of this node, or its CA before it
+	Unheard         []NodeID  `json:"unheard,omitempty"`         // whose xpd this node has not heard for a while
+	Unreached       []NodeID  `json:"unreached,omitempty"`       // whose PostgreSQL it could not connect to for a while
+
 	ForbidsPrograms bool `json:"forbids_programs,omitempty"` // its host takes no settings from the cluster for which RunsCode is true
 
 	Tries    bool      `json:"tries,omitempty"`    // this node's xpd knows trials of settings
@@ -182,6 +201,18 @@ type Refusal struct {
 	For   time.Duration `json:"for"` // since the first refusal
 	Error string        `json:"error"`
 	Disk  bool          `json:"disk,omitempty"` // for the sake of this node's disk: another node may take writes
+}
+
+// LockQueue is sessions that have waited for seconds, and the one at the head of their queue.
+type LockQueue struct {
+	PID      int           `json:"pid"` // that holds the lock; 0 is a prepared transaction
+	User     string        `json:"user"`
+	Program  string        `json:"application,omitempty"`
+	State    string        `json:"state"` // as in pg_stat_activity
+	Database string        `json:"database"`
+	Waiting  int           `json:"waiting"`
+	For      time.Duration `json:"for"`
+	Service  bool          `json:"service,omitempty"` // sessions of xpd's own wait there, for somebody else
 }
 
 // Disk is a filesystem that the node depends on.
@@ -232,6 +263,16 @@ func (r Report) Down() bool {
 // Shut reports whether no commit is possible any more, though processes may be left: a primary
 // that was stopped has written its last.
 func (r Report) Shut() bool { return r.Down() || (r.Ending && r.Process == ProcessStopped) }
+
+// Outdated reports whether another PostgreSQL is installed than the one that runs.
+func (r Report) Outdated() bool {
+	return r.Running() && r.Version != "" && r.Installed != "" && r.Version != r.Installed
+}
+
+// OutOfRoom reports whether the node has next to no room for data or WAL, as of a moment ago.
+func (r Report) OutOfRoom() bool {
+	return slices.ContainsFunc(r.Disks, func(d Disk) bool { return d.Use != "state" && d.Free < min(d.Total/16, 64<<20) })
+}
 
 // Sender returns the walsender that serves id.
 func (r Report) Sender(id NodeID) (Sender, bool) {

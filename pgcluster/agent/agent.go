@@ -165,7 +165,8 @@ func (a *Agent) begin(ctx context.Context) error {
 		return nil
 	}
 	a.log.InfoContext(ctx, "found PostgreSQL running", "pid", a.postmaster.Server().PID)
-	if err := a.server.findNeeds(ctx); err != nil {
+	damaged := a.storage.damage() != "" // which is reported, and mended by a clone
+	if err := a.server.findNeeds(ctx); err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
 	}
 	// What was saved may not have been written when our predecessor ended.
@@ -173,7 +174,7 @@ func (a *Agent) begin(ctx context.Context) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	c, err := wal.ReadControl(ctx, a.owner, a.binDir, a.paths.data)
-	if err != nil {
+	if err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
 	}
 	a.publisher.publish(func(r *pgcluster.Report) { r.SystemID = c.SystemID })
@@ -431,4 +432,4 @@ func (a *Agent) checkpoint(ctx context.Context) error {
 }
 
 // errNoData is the answer to orders that need a data directory.
-var errNoData = errors.New("there is no data directory")
+var errNoData = errors.New("there are no data here, or those of a rewind that was broken off: they are copied once a primary is open")

@@ -83,7 +83,7 @@ func (j *joiner) install(ctx context.Context, o pgcluster.Order, temp string) er
 		return fmt.Errorf("mark as standby: %w", err)
 	}
 	if j.data.Whole() {
-		if err := j.storage.saveDiverged(ctx, o.Lineage); err != nil {
+		if err := j.storage.saveDiverged(ctx, o); err != nil {
 			return j.copyFailed(ctx, o, err)
 		}
 	}
@@ -111,7 +111,7 @@ func (j *joiner) discard(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	if !j.data.Torn() {
-		if err := j.storage.saveDiverged(ctx, o.Lineage); err != nil {
+		if err := j.storage.saveDiverged(ctx, o); err != nil {
 			return j.copyFailed(ctx, o, err)
 		}
 	}

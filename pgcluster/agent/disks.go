@@ -24,6 +24,7 @@ type storage struct {
 	data       datadir.Dir
 	wal        wal.Dir
 	diverged   wal.Diverged
+	state      *stateFile
 	publisher  *publisher
 	postmaster *postmaster.Postmaster
 	log        *slog.Logger
@@ -31,8 +32,8 @@ type storage struct {
 
 const diskInterval = 2 * time.Second
 
-// watchDisks reports how full the filesystems are until ctx ends, keeps a reserve, and
-// bounds the server's log. It is a loop of its own: a filesystem that hangs holds up nothing else.
+// watchDisks reports how full the filesystems are and whether the data can be read until ctx ends, keeps a
+// reserve, and bounds the server's log. It is a loop of its own: a filesystem that hangs holds up nothing else.
 func (sg *storage) watchDisks(ctx context.Context) {
 	trends := map[string]*trend{}
 	for {
@@ -44,6 +45,7 @@ func (sg *storage) watchDisks(ctx context.Context) {
 			disks[i].FullIn = trends[d.Use].fullIn(now, d.Free)
 		}
 		sg.publisher.publish(func(r *pgcluster.Report) { r.Disks = disks })
+		sg.reportDamage()
 		if err := sg.keepReserve(ctx, disks); err != nil {
 			sg.log.WarnContext(ctx, "disk not well", "error", err)
 		}

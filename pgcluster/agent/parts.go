@@ -77,6 +77,7 @@ func (p *parts) assemble(o Options) *Agent {
 		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
 		guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, archive: p.archive, server: p.server,
 		takeover: p.takeover, log: o.Logger,
+		host: &hostCheck{binDir: o.BinDir, owner: p.owner, dialer: p.dialer, publisher: p.publisher},
 	}
 	p.monitor = &monitor{publisher: p.publisher, dialer: p.dialer, postmaster: p.postmaster, log: o.Logger}
 	p.mover = &environmentMover{
@@ -103,7 +104,7 @@ func (p *parts) makeBase(o Options) {
 	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
 	p.storage = &storage{
 		binDir: o.BinDir, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, diverged: p.diverged, publisher: p.publisher,
-		postmaster: p.postmaster, log: o.Logger,
+		state: p.state, postmaster: p.postmaster, log: o.Logger,
 	}
 }
 

@@ -203,10 +203,14 @@ func (sv *server) beginStopped(ctx context.Context) {
 	sv.refreshStopped(ctx, err != nil || (d.role != pgcluster.RoleNone && !d.control.Clean()), "")
 }
 
-// settle waits for a server that somebody has asked to end.
+// settle waits for a server that somebody has asked to end, and looks again at data that could
+// not be read, or whose rewind was broken off.
 func (sv *server) settle(ctx context.Context) error {
 	if s := sv.postmaster.Server(); s != nil && s.Stopping() {
 		return sv.stop(ctx, fastStop)
+	}
+	if r := sv.publisher.Report(); r.Down() && r.Role != pgcluster.RoleNone && (r.SystemID == "" || r.Torn) && sv.postmaster.Server() == nil && sv.storage.damage() == "" {
+		sv.beginStopped(ctx)
 	}
 	return nil
 }
@@ -217,8 +221,9 @@ func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError st
 	d, err := sv.storage.inspect(ctx)
 	if err != nil {
 		sv.log.WarnContext(ctx, "data directory not readable", "error", err)
-		lastError = err.Error()
+		lastError, d.role = err.Error(), sv.storage.lastRole()
 	}
+	sv.storage.reportDamage()
 	// A server that is gone lets nobody write, and a new one starts closed. If this
 	// cannot be saved, the next start does it.
 	_, unsaved := sv.state.save(func(s *saved) {
@@ -253,11 +258,14 @@ func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError st
 			}
 		} else {
 			r.PositionKnown = false
+			if r.Role == pgcluster.RoleNone {
+				r.Role = d.role
+			}
 		}
 		r.Replayed = 0
 		r.Receiver.Streaming, r.Receiver.HeardAgo = false, 0
 		r.Senders = nil
-		r.SyncNames, r.Crowd = "", nil
+		r.SyncNames, r.Crowd, r.Locks = "", nil, nil
 		pgconf.Pending{}.Report(r)
 		r.LastError = lastError
 	})

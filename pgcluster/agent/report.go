@@ -131,7 +131,7 @@ func steady(r pgcluster.Report) pgcluster.Report {
 	r.Position.LSN = 0
 	r.Replayed = 0
 	r.Receiver.HeardAgo = 0
-	r.Disks, r.Slots, r.Archive, r.DataBytes = nil, nil, nil, 0
+	r.Disks, r.Slots, r.Archive, r.Locks, r.DataBytes = nil, nil, nil, nil, 0
 	r.Senders = slices.Clone(r.Senders)
 	for i := range r.Senders {
 		s := &r.Senders[i]

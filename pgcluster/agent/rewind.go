@@ -31,12 +31,13 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	if err := j.checkpointOn(ctx, o.Upstream); err != nil {
 		return err
 	}
-	if err := j.storage.saveDiverged(ctx, o.Lineage); err != nil {
+	if err := j.storage.saveDiverged(ctx, o); err != nil {
 		return j.copyFailed(ctx, o, err)
 	}
 	if err := j.data.Tear(); err != nil {
 		return fmt.Errorf("begin rewind: %w", err)
 	}
+	j.storage.reportDamage()
 	if err := j.conf.write(); err != nil {
 		return err
 	}

@@ -32,6 +32,7 @@ type caretaker struct {
 	archive    *archive.Archive
 	server     *server
 	takeover   *takeover
+	host       *hostCheck
 	log        *slog.Logger
 }
 
@@ -68,6 +69,8 @@ type lookout struct {
 	roles time.Time // when roles were looked at
 	sized time.Time // when the databases were measured
 	ahead time.Time // when a promotion was last rehearsed
+
+	databases map[database]databaseNeeds
 }
 
 func (l *lookout) close(ctx context.Context) {
@@ -96,12 +99,15 @@ func (ct *caretaker) look(ctx context.Context, l *lookout) error {
 		if err != nil {
 			return err
 		}
+		if s != l.of {
+			l.databases = map[database]databaseNeeds{}
+		}
 		l.conn, l.of = conn, s
 	}
-	if err := errors.Join(ct.checkConnections(ctx, l.conn), ct.lookOver(ctx, l.conn)); err != nil {
+	if err := errors.Join(ct.checkConnections(ctx, l.conn), ct.checkLocks(ctx, l.conn, r.Role), ct.lookOver(ctx, l.conn)); err != nil {
 		return err
 	}
-	ct.checkCollations(ctx, l.conn)
+	defer ct.lookAtHost(ctx, l)
 	if err := ct.lookAhead(ctx, l, r.Role); err != nil {
 		return err
 	}
@@ -147,6 +153,7 @@ func (ct *caretaker) lookOver(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	// Those of a standby are copies, or leftovers.
+	open := ct.publisher.Report().Open
 	logical, err := names(ctx, conn, "SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() ORDER BY slot_name")
 	if err != nil {
 		return fmt.Errorf("look for logical slots: %w", err)
@@ -160,26 +167,17 @@ func (ct *caretaker) lookOver(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	ct.publisher.publish(func(r *pgcluster.Report) {
-		r.LogicalSlots, r.Slots, r.Archive = logical, holding, archiver
+		r.LogicalSlots, r.LogicalSlotsIn, r.Slots, r.Archive = logical, open, holding, archiver
 		pending.Report(r)
 	})
 	return nil
 }
 
-const collationsSQL = `
-SELECT datname::text FROM pg_database
-WHERE datallowconn AND datcollversion IS NOT NULL AND datcollversion IS DISTINCT FROM pg_database_collation_actual_version(oid)
-ORDER BY datname`
-
-// checkCollations reports the databases whose collation version is not the host's. A locale that
-// the host lacks is an error, which must not hold up the other checks.
-func (ct *caretaker) checkCollations(ctx context.Context, conn *pgx.Conn) {
-	changed, err := names(ctx, conn, collationsSQL)
-	if err != nil {
-		ct.log.DebugContext(ctx, "collation versions not checked, will retry", "error", err)
-		return
+// lookAtHost comes last: a database that keeps it waiting must not hold up the other checks.
+func (ct *caretaker) lookAtHost(ctx context.Context, l *lookout) {
+	if err := errors.Join(ct.host.checkVersion(ctx, l.conn), ct.host.checkDatabases(ctx, l.conn, l.databases)); err != nil {
+		ct.log.DebugContext(ctx, "host not checked, will retry", "error", err)
 	}
-	ct.publisher.publish(func(r *pgcluster.Report) { r.Collations = changed })
 }
 
 const sizeSQL = "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"

@@ -110,6 +110,13 @@ func ParseTimeline(s string, base int) (pgcluster.Timeline, error) {
 	return pgcluster.Timeline(n), nil
 }
 
+// CheckControl returns why the control file of a data directory cannot be read. It can be asked
+// often, and does not fail because the machine is busy.
+func CheckControl(owner userfs.Owner, data string) error {
+	_, err := IsShutDown(owner, data)
+	return err
+}
+
 // dbShutdowned is DBState's DB_SHUTDOWNED.
 const dbShutdowned = 1
 
