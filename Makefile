@@ -70,7 +70,7 @@ PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./stats/...
 ALWAYS := ./ansible ./docs ./internal/archtest ./internal/mutants ./internal/released ./terraform
 
 # Tests that need another program's server or another Debian.
-SERVERS := ./simulation/hosts
+SERVERS := ./simulation/alerts ./simulation/hosts
 
 .PHONY: test
 test: deps apidiff ## vet, then every test whose code changed since it passed, with the race detector where things run at once, on real PostgreSQL
@@ -84,7 +84,8 @@ test: deps apidiff ## vet, then every test whose code changed since it passed, w
 
 .PHONY: test-servers
 test-servers: deps ## as root, with Docker and debootstrap: install the package on hosts of its own; their image is kept
-	$(REACHABLE) go test -vet=off -tags=e2e -count=1 -v -timeout 25m $(SERVERS)
+	@scripts/unpack-deb.sh '$(TOOLS)' prometheus promtool
+	$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -vet=off -tags=e2e -count=1 -v -timeout 25m $(SERVERS)
 
 .PHONY: test-short
 test-short: deps ## the tests that are quick, without the race detector

@@ -10,6 +10,14 @@ groups:
         expr: absent(xpd_raft_leader)
         for: 30s
         annotations: {summary: No node answers Prometheus. pgctl status}
+      - alert: XpdCriticalFinding
+        expr: max by (code, node) (xpd_finding{severity="critical"}) > 0
+        for: 30s
+        annotations: {summary: "{{ $labels.code }} is critical {{ with $labels.node }}on {{ . }}{{ else }}for the cluster{{ end }}. pgctl why"}
+      - alert: XpdFinding
+        expr: max by (code, node) (xpd_finding{severity="warning"}) > 0
+        for: 10m
+        annotations: {summary: "{{ $labels.code }} is a warning {{ with $labels.node }}on {{ . }}{{ else }}for the cluster{{ end }}. pgctl doctor"}
       - alert: XpdNobodyLeads
         expr: sum(xpd_raft_leader) < 1
         for: 10s
@@ -70,5 +78,5 @@ groups:
         expr: xpd_access_token_expiry_timestamp_seconds - time() < 14 * 86400
         annotations: {summary: A token of a shop expires soon. xpd token list}
       - alert: XpdCertificateEnds
-        expr: xpd_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: xpd_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         annotations: {summary: "The certificate of {{ $labels.instance }} ends soon. Run rotate-certificates.yml"}

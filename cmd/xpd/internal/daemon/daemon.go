@@ -88,6 +88,7 @@ func Run(ctx context.Context, o Options) error {
 	known, _ := d.raft.State()
 	d.membership.agreed.Store(&known)
 	d.control()
+	o.Registry.MustRegister(clusterapi.Findings(d.clusterOptions()))
 	o.Logger.InfoContext(ctx, "started", "http", self.HTTPAddr(), "raft", self.RaftAddr(), "postgres", self.PGAddr(), "health", o.HealthListen)
 	return runStages(ctx, slices.Concat(d.followFiles(o), []stage{
 		{"fence", d.fence}, // before the agent, so that it outlives what it guards

@@ -1,5 +1,5 @@
 ---
-rule_files: [../roles/monitoring/files/alerts.yml]
+rule_files: [../../../ansible/roles/monitoring/files/alerts.yml]
 evaluation_interval: 5s
 tests:
   - interval: 1m
