@@ -11,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -100,9 +101,9 @@ func verdictOf(c client.Cluster) label {
 	switch {
 	case !c.Confirmed:
 		return label{"warning", "?", "not sure"}
-	case c.Level == failover.LevelOK:
+	case c.Level == failover.LevelOK && explain.Verdict(c.Findings) == "ok":
 		return label{"ok", "✓", "all is well"}
-	case c.Level == failover.LevelDegraded:
+	case c.Level == failover.LevelOK, c.Level == failover.LevelDegraded:
 		return label{"degraded", "!", "works, but look at it"}
 	case c.Level == failover.LevelNoWrites:
 		return label{"no_writes", "⚠", "nothing can be written"}

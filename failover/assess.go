@@ -76,6 +76,9 @@ func (d *assessment) unacknowledged() explain.Fact {
 	if lost := d.denying(r, sync); streaming(r, sync)-len(lost) < sync.K {
 		return explain.MayBeDead{Primary: r.Node, Deny: lost}
 	}
+	if len(r.Locks) > 0 && r.Locks[0].Service {
+		return explain.Locked{Node: id, Queue: r.Locks[0]}
+	}
 	return nil
 }
 
@@ -114,11 +117,11 @@ func (d *assessment) needs() explain.Needs {
 	there := func(id pgcluster.NodeID) bool {
 		r, ok := d.v.report(id, d.p)
 		// To recruit, it must be heard how far a standby's WAL goes, not only its xpd.
-		return ok && (d.s.Op == nil || id == primary || readable(r))
+		return ok && !unusable(r) && (d.s.Op == nil || id == primary || readable(r))
 	}
-	lost := func(id pgcluster.NodeID) bool { // it is back already, with an empty disk
+	lost := func(id pgcluster.NodeID) bool { // it is back already, with an empty disk or half a rewind
 		r, ok := d.v.report(id, d.p)
-		return ok && r.Role == pgcluster.RoleNone
+		return ok && (r.Role == pgcluster.RoleNone || r.Torn && r.Down())
 	}
 	if durable.K == 0 {
 		return explain.Needs{Primary: primary, Alone: true}
@@ -277,5 +280,10 @@ func (d *assessment) ifDies(id pgcluster.NodeID) explain.Outcome {
 	case len(candidates) == 0:
 		return explain.AwaitPrimary{}
 	}
-	return explain.TakeOver{Candidates: candidates, Lonely: len(alive) == 1 && d.s.Settings.Mode != ModeAvailable}
+	out := explain.TakeOver{Lonely: len(alive) == 1 && d.s.Settings.Mode != ModeAvailable}
+	out.Candidates = slices.DeleteFunc(slices.Clone(candidates), func(id pgcluster.NodeID) bool { return len(d.unready(id)) > 0 })
+	if len(out.Candidates) == 0 {
+		out.Candidates, out.Unready = candidates, d.unready(candidates[0])
+	}
+	return out
 }

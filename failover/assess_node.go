@@ -35,7 +35,10 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	if refusesForDisk(r) {
 		n.Refusal = r.WriteRefused.Error
 	}
-	n.Remedy = explain.Remedy(r)
+	n.Remedy, n.Installed = explain.Remedy(r), r.Installed
+	if r.Running() {
+		n.Version = r.Version
+	}
 	n.LeaseLeft = max(0, r.LeaseLeft-n.Age)
 	primary := d.v.Reports[d.s.Primary.Node].Report
 	if id == d.s.Primary.Node {

@@ -120,7 +120,7 @@ func (d *succession) best(pledged map[pgcluster.NodeID]pgcluster.Report, floor p
 		if !ok || d.s.notPromotable(m.ID) || (!waitable(m) && !d.waitedForStandbys()) {
 			continue
 		}
-		if readable(r) && reaches(r, floor) && d.onLineage(r) {
+		if readable(r) && reaches(r, floor) && d.onLineage(r) && !d.asFull(r) {
 			candidates = append(candidates, r)
 		}
 	}
@@ -137,7 +137,7 @@ func (d *succession) comparePromotable(a, b pgcluster.Report) int {
 	return cmp.Or(
 		boolsDiffer(!waitable(m), !waitable(o)),
 		boolsDiffer(lowOnDisk(a), lowOnDisk(b)),
-		boolsDiffer(len(a.Unready) > 0, len(b.Unready) > 0),
+		boolsDiffer(len(d.unready(a.Node)) > 0, len(d.unready(b.Node)) > 0),
 		b.Position.Compare(a.Position),
 		boolsDiffer(d.s.sameZone(a.Node, from), d.s.sameZone(b.Node, from)),
 		cmp.Compare(o.Priority, m.Priority),
@@ -169,6 +169,9 @@ func byPreference(a, b pgcluster.Member) int {
 func readable(r pgcluster.Report) bool {
 	return r.Running() && r.Role == pgcluster.RoleStandby && r.PositionKnown
 }
+
+// unusable reports whether r's PostgreSQL is down, and cannot be started with its data.
+func unusable(r pgcluster.Report) bool { return r.Down() && (r.Torn || r.Damaged != "") }
 
 // reaches reports whether the WAL of r includes floor: its own lineage passes
 // through floor's timeline not before floor, and it ends at or after floor.

@@ -60,6 +60,12 @@ const (
 	CodeArchive      = explain.CodeArchive
 	CodeCrowd        = explain.CodeCrowd
 	CodeCollation    = explain.CodeCollation
+	CodeDamaged      = explain.CodeDamaged
+	CodeLacks        = explain.CodeLacks
+	CodeOutdated     = explain.CodeOutdated
+	CodeCertificate  = explain.CodeCertificate
+	CodeLock         = explain.CodeLock
+	CodeSlotLost     = explain.CodeSlotLost
 )
 
 // SortFindings puts the worst first.
@@ -76,9 +82,15 @@ type Group struct {
 // decides nothing.
 func Examine(s State, v View, p Policy, g Group) []Finding {
 	d := assess(s, v, p)
+	return explain.Findings(d.facts(g))
+}
+
+// facts returns all that findings are made of.
+func (d *assessment) facts(g Group) explain.Cluster {
+	s, p := d.s, d.p
 	c := explain.Cluster{
 		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.obstacle(), Held: d.held(), Pause: s.Paused.fact(),
-		Group: d.group(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused},
+		Group: d.group(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
 	}
 	if c.Obstacle != nil {
 		c.Rescue = d.rescue()
@@ -88,7 +100,10 @@ func Examine(s State, v View, p Policy, g Group) []Finding {
 	for _, m := range s.Members {
 		c.Nodes = append(c.Nodes, d.node(m))
 	}
-	return explain.Findings(c)
+	if s.LogicalSlots != nil {
+		c.LostSlots = s.LogicalSlots.Lost
+	}
+	return c
 }
 
 // group returns who votes in Raft, and is there.

@@ -20,13 +20,21 @@ type Peer = explain.Peer
 // long each could not be connected to.
 func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pgcluster.NodeID]time.Duration) NodeView {
 	out := NodeView{
-		Node: self, Leader: g.Leader, Confirmed: g.Confirmed, Epoch: s.Primary.Epoch, Peers: []Peer{},
+		Node: self, Leader: g.Leader, Confirmed: g.Confirmed, Epoch: s.Primary.Epoch, Peers: Peers(self, s, v, lost),
 		Findings: append([]Finding{}, Examine(s, v, p, g)...),
 	}
 	for _, m := range s.Members {
 		if s.Absent[m.ID].Kind == AbsenceMaintenance {
 			out.Maintenance = append(out.Maintenance, m.ID)
 		}
+	}
+	return out
+}
+
+// Peers returns the other members as self sees them, see [Look].
+func Peers(self pgcluster.NodeID, s State, v View, lost map[pgcluster.NodeID]time.Duration) []Peer {
+	out := []Peer{}
+	for _, m := range s.Members {
 		if m.ID == self {
 			continue
 		}
@@ -37,7 +45,7 @@ func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pg
 		if d, known := lost[m.ID]; known && m.Data() {
 			peer.Lost = d
 		}
-		out.Peers = append(out.Peers, peer)
+		out = append(out, peer)
 	}
 	return out
 }

@@ -159,7 +159,7 @@ func (d *planning) beginPlanned() string {
 func (d *planning) recruits() []pgcluster.NodeID {
 	ids := slices.Collect(maps.Keys(d.pledged()))
 	for _, o := range d.orders {
-		if o.Kind == pgcluster.OrderRecruit && !slices.Contains(ids, o.Node) {
+		if o.Kind == pgcluster.OrderRecruit && !slices.Contains(ids, o.Node) && !unusable(d.v.Reports[o.Node].Report) {
 			ids = append(ids, o.Node)
 		}
 	}

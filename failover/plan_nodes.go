@@ -68,7 +68,7 @@ func (d *planning) ranked() []pgcluster.Report {
 	var out []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
 		r, ok := pledged[m.ID]
-		if ok && !d.s.notPromotable(m.ID) && readable(r) && reaches(r, floor) && d.onLineage(r) {
+		if ok && !d.s.notPromotable(m.ID) && readable(r) && reaches(r, floor) && d.onLineage(r) && !d.asFull(r) {
 			out = append(out, r)
 		}
 	}
@@ -85,6 +85,10 @@ func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
 	switch {
 	case !ok:
 		return explain.Unheard
+	case r.Torn && r.Down():
+		return explain.HalfRewound
+	case unusable(r):
+		return explain.Damaged
 	case r.Role == pgcluster.RoleNone:
 		return explain.NoData
 	case r.SystemID != d.s.SystemID:
@@ -105,6 +109,8 @@ func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
 		return explain.LacksWAL{Bytes: gap(floor.LSN, r.Position.LSN)}
 	case !reaches(r, floor):
 		return explain.PassesBy{Position: floor}
+	case d.asFull(r):
+		return explain.AsFull
 	}
 	return nil
 }
@@ -113,13 +119,13 @@ func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
 func (d *planning) preferred(a, b pgcluster.Report) explain.Fact {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)
-	out := explain.Better{By: explain.ByName, Than: b.Node, Unready: b.Unready, From: d.s.Op.From}
+	out := explain.Better{By: explain.ByName, Than: b.Node, Unready: d.unready(b.Node), From: d.s.Op.From}
 	switch {
 	case waitable(m) != waitable(o):
 		out.By = explain.BySync
 	case lowOnDisk(a) != lowOnDisk(b):
 		out.By = explain.ByRoom
-	case len(a.Unready) != len(b.Unready):
+	case (len(d.unready(a.Node)) > 0) != (len(out.Unready) > 0):
 		out.By = explain.ByReadiness
 	case a.Position.Timeline != b.Position.Timeline:
 		out.By, out.Have, out.Other = explain.ByTimeline, int64(a.Position.Timeline), int64(b.Position.Timeline)

@@ -39,18 +39,23 @@ func CancelReclone(s State, v View, _ Policy, id pgcluster.NodeID, reason string
 }
 
 func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
-	if err := d.refuseAbsence(id); err != nil {
+	r, ok := d.v.report(id, d.p)
+	failing := r.Order.Error != "" // and waits longer each time; a copy of another number is tried at once
+	if a := d.s.Absent[id]; a.Kind != AbsenceReclone || !failing {
+		if err := d.refuseAbsence(id); err != nil {
+			return err
+		}
+	} else if err := d.s.requireStable(); err != nil {
 		return err
 	}
 	m, _ := d.s.Member(id)
-	r, ok := d.v.report(id, d.p)
 	up, primary := d.v.report(d.s.Primary.Node, d.p)
 	switch {
 	case m.Witness:
 		return &RefusedError{fmt.Sprintf("%s is a witness: it has no data", id)}
 	case !ok:
 		return &RefusedError{fmt.Sprintf("the xpd of %s does not report: start it first", id)}
-	case r.Role == pgcluster.RoleNone:
+	case r.Role == pgcluster.RoleNone && !failing:
 		return &RefusedError{fmt.Sprintf("%s has no data: it is cloned by itself", id)}
 	case !primary || !up.Running():
 		return &RefusedError{fmt.Sprintf("the primary %s does not report, and the copy is made from it", d.s.Primary.Node)}

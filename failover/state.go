@@ -32,6 +32,8 @@ type State struct {
 	Absent map[pgcluster.NodeID]Absence `json:"absent,omitempty"`
 	Audit  []AuditEntry                 `json:"audit,omitempty"` // what people asked for, oldest first
 	Trial  *Trial                       `json:"trial,omitempty"` // of settings; a leader of before there were any drops it
+
+	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // what it points to never changes; an older leader drops it
 }
 
 // Mode says what goes first when too few standbys are there to wait for.

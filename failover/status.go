@@ -76,6 +76,9 @@ type NodeStatus struct {
 	Refusal   string                 `json:"refusal,omitempty"`  // of writes, by its disk: they were tried while it was the primary, and it could not write since
 	Remedy    string                 `json:"remedy,omitempty"`   // what people can do about what fails again and again
 	Notes     []string               `json:"notes,omitempty"`    // what it says itself, and what is remarkable about it
+
+	Version   string `json:"postgres_version,omitempty"`   // that runs
+	Installed string `json:"postgres_installed,omitempty"` // and that a restart would run
 }
 
 // Well reports whether the node is as it should be: one in maintenance may be anything.
@@ -127,7 +130,7 @@ func Explain(s State, v View, p Policy) Status {
 		well = well && loss.Outcome.Safe()
 		out.IfDies = append(out.IfDies, told(loss))
 	}
-	if !well {
+	if !well || explain.Verdict(explain.Findings(d.facts(Group{Confirmed: true}))) == string(SeverityCritical) {
 		out.Level = LevelDegraded
 	}
 	return out

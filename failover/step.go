@@ -19,6 +19,7 @@ func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	d.noteAside()
 	d.noteFolders()
 	d.noteOutage()
+	d.noteLogicalSlots()
 	d.raiseSettingsVersion()
 	switch {
 	case s.Op == nil && s.SystemID == "":

@@ -70,10 +70,20 @@ func (d *succession) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (
 	}).ID, unable
 }
 
-// unready returns why a change of primary would fail at id, as it has said itself.
+// unready returns why id would make a poor primary, by what it has said last. What the
+// primary's host lacks as well is no reason.
 func (d *situation) unready(id pgcluster.NodeID) []string {
-	r, _ := d.v.report(id, d.p)
-	return r.Unready
+	r := d.v.Reports[id].Report
+	why := slices.Clone(r.Unready)
+	if r.Damaged != "" {
+		why = append(why, "its data are damaged")
+	}
+	for _, what := range r.Lacks {
+		if !slices.Contains(d.v.Reports[d.s.Primary.Node].Report.Lacks, what) {
+			why = append(why, "its host lacks the "+what)
+		}
+	}
+	return why
 }
 
 // replayed is how far id has replayed at least, as it says itself or the primary r heard from

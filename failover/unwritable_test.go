@@ -101,7 +101,7 @@ func TestExplain_writesRefused(t *testing.T) {
 		t.Errorf("held: %q, want that it begins with %q", s.Held, why)
 	}
 	v = see(primary(), standby("n2", refusing(time.Minute)), standby("n3"))
-	if s = failover.Explain(steady(), v, policy); s.Level != failover.LevelOK {
+	if s = failover.Explain(steady(), v, policy); s.Level != failover.LevelDegraded {
 		t.Errorf("a standby that could not write as a primary: %+v", s)
 	}
 }

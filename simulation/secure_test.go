@@ -209,8 +209,8 @@ func testRefusals(t *testing.T, b *bed) {
 		code int
 		says string
 	}{
-		{"everything", cluster.Env(), 0, "ok: writes are open"},
-		{"hosts without a scheme", []string{hosts, ca, "PGCTL_TOKEN=" + cluster.Token(access.RoleDBA)}, 0, "ok: writes are open"},
+		{"everything", cluster.Env(), 0, ": writes are open"},
+		{"hosts without a scheme", []string{hosts, ca, "PGCTL_TOKEN=" + cluster.Token(access.RoleDBA)}, 0, ": writes are open"},
 		{"no CA", []string{server, "PGCTL_TOKEN=" + cluster.Token(access.RoleDBA)}, 3, "Give the cluster's ca.crt with --ca or PGCTL_CA"},
 		{"no TLS", []string{hosts}, 3, "does not speak http there, but https"},
 		{"no token", []string{server, ca}, 3, "Give your token with --token-file or PGCTL_TOKEN"},

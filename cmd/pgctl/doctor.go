@@ -89,7 +89,7 @@ func (e *env) askSights(ctx context.Context, members []client.ClusterMember) []f
 // diagnose joins what one node finds, best the one whose status was shown, with what
 // their answers show together.
 func diagnose(c client.Cluster, sights []failover.NodeView) diagnosis {
-	d := diagnosis{Verdict: "ok", SeenBy: c.SeenBy, Findings: []failover.Finding{}, Views: []nodeSight{}, Unanswered: []pgcluster.NodeID{}}
+	d := diagnosis{SeenBy: c.SeenBy, Findings: []failover.Finding{}, Views: []nodeSight{}, Unanswered: []pgcluster.NodeID{}}
 	var ids []pgcluster.NodeID
 	for _, m := range c.Members {
 		ids = append(ids, m.ID)
@@ -106,11 +106,11 @@ func diagnose(c client.Cluster, sights []failover.NodeView) diagnosis {
 	for _, s := range sights {
 		d.Views = append(d.Views, nodeSight{s.Node, s.Peers})
 	}
-	d.Findings = append(d.Findings, failover.Compare(ids, sights)...)
-	failover.SortFindings(d.Findings)
-	if len(d.Findings) > 0 && d.Findings[0].Severity != failover.SeverityNotice {
-		d.Verdict = string(d.Findings[0].Severity)
+	for _, f := range failover.Compare(ids, sights) { // it has asked each node itself
+		d.Findings = append(slices.DeleteFunc(d.Findings, func(o failover.Finding) bool { return o.Code == f.Code && o.Node == f.Node }), f)
 	}
+	failover.SortFindings(d.Findings)
+	d.Verdict = explain.Verdict(d.Findings)
 	return d
 }
 

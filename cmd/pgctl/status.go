@@ -97,6 +97,8 @@ func printVerdict(b *strings.Builder, c client.Cluster) {
 		sentence(b, "  ", "unknown: %s is in touch with no Raft leader; by what it sees itself, writes are %s", c.SeenBy, c.Writes)
 	case f.Code == failover.CodeNoWrites:
 		sentence(b, "  ", "%s", f.Problem)
+	case f.Problem != "" && c.Level == failover.LevelOK:
+		sentence(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, problemOf(f))
 	case f.Problem != "":
 		sentence(b, "  ", "%s: writes are %s; %s", c.Level, c.Writes, problemOf(f))
 	default:

@@ -21,6 +21,9 @@ type Cluster struct {
 	Group    Group
 	Nodes    []Node
 	Bounds   Bounds
+
+	LostSlots []LostSlot
+	Now       time.Time
 }
 
 // Rescue is what lets writes go on that wait.
@@ -67,11 +70,14 @@ func Findings(c Cluster) []Finding {
 	x.group()
 	x.cluster()
 	for _, n := range c.Nodes {
+		x.certificate(n)
 		if x.node(n); n.Seen() {
 			x.report(n)
 		}
 	}
 	x.clocks()
+	x.links()
+	x.lostSlots()
 	SortFindings(x.found)
 	return x.found
 }
@@ -87,7 +93,10 @@ func (x *examination) add(c Code, sev Severity, id pgcluster.NodeID, problem, do
 }
 
 // start says how nodes come back that are not heard.
-func start(ids []pgcluster.NodeID, between string) string {
+func (x *examination) start(ids []pgcluster.NodeID, between string) string {
+	if expired := x.expired(ids); len(expired) > 0 {
+		return "renew the certificate of " + List(expired)
+	}
 	names := make([]string, len(ids))
 	for i, id := range ids {
 		names[i] = "on " + string(id)
@@ -101,7 +110,7 @@ func (x *examination) group() {
 	there, majority := g.Voters-len(g.Silent), g.Voters/2+1
 	restart := "add a node, or a witness: pgctl node add NAME=HOST/witness"
 	if len(g.Silent) > 0 {
-		restart = start(g.Silent, " or ")
+		restart = x.start(g.Silent, " or ")
 	}
 	if !g.Confirmed {
 		do := "wait: enough voters are there, and elect a leader within seconds; if none is, fix the network between them: pgctl doctor shows which node reaches which"
@@ -148,8 +157,11 @@ func (x *examination) cluster() {
 	}
 	for _, loss := range x.IfDies {
 		if !loss.Outcome.Safe() && x.Pause == nil {
-			x.add(CodeNotSpare, SeverityWarning, loss.Node, "if it dies now: "+loss.Outcome.String(),
-				"bring back the nodes that are missing, or add one: pgctl node add")
+			do := "bring back the nodes that are missing, or add one: pgctl node add"
+			if o, is := loss.Outcome.(TakeOver); is && len(o.Unready) > 0 {
+				do = "see the findings about " + List(o.Candidates)
+			}
+			x.add(CodeNotSpare, SeverityWarning, loss.Node, "if it dies now: "+loss.Outcome.String(), do)
 		}
 	}
 }
@@ -172,7 +184,12 @@ func (x *examination) unblock() string {
 	if x.Held != nil && (x.Held.Fenced || x.Held.Pause != nil) {
 		return x.begin()
 	}
+	if full := x.full(); slices.Contains(full, x.Primary) && len(full) > 1 {
+		return "make room on the disk of " + List(full) + ": make it larger, or delete what is not PostgreSQL's; writes then go on by themselves"
+	}
 	switch o := x.Obstacle.(type) {
+	case Locked:
+		return o.remedy()
 	case RefusesWrites:
 		if o.Disk {
 			return "make room on the disk of " + string(o.Node) + "; a standby that has room takes over by itself"
@@ -188,7 +205,7 @@ func (x *examination) unblock() string {
 		if _, all := x.Obstacle.(NotStarted); all {
 			between = " and "
 		}
-		do = append(do, start(x.Rescue.Missing, between)+"; writes then go on by themselves")
+		do = append(do, x.start(x.Rescue.Missing, between)+"; writes then go on by themselves")
 	}
 	if down := x.down(); len(do) == 0 && len(down) > 0 {
 		do = append(do, "read pg/log/postgres.log on "+List(down)+"; xpd starts PostgreSQL again by itself")

@@ -47,11 +47,17 @@ const (
 	CodeArchive      Code = "XPD-D033"
 	CodeCrowd        Code = "XPD-D034"
 	CodeCollation    Code = "XPD-D035"
+	CodeDamaged      Code = "XPD-D036"
+	CodeLacks        Code = "XPD-D037"
+	CodeOutdated     Code = "XPD-D038"
+	CodeCertificate  Code = "XPD-D039"
+	CodeLock         Code = "XPD-D040"
+	CodeSlotLost     Code = "XPD-D041"
 )
 
 // causes are the codes of what leads to other findings. They come first among findings of
 // one severity.
-var causes = []Code{CodeNoWrites, CodeNoLeader, CodeHeld, CodePaused, CodeFenced, CodeNode} //nolint:gochecknoglobals // a constant
+var causes = []Code{CodeNoWrites, CodeCertificate, CodeNoLeader, CodeHeld, CodePaused, CodeFenced, CodeNode} //nolint:gochecknoglobals // a constant
 
 func (c Code) rank() int {
 	if i := slices.Index(causes, c); i >= 0 {
@@ -85,21 +91,32 @@ type Finding struct {
 
 func (f Finding) stopsWrites() bool {
 	return slices.Contains([]Code{
-		CodeNoWrites, CodeNoLeader, CodeHeld, CodeFewVoters, CodePaused, CodeNode, CodeNotSpare, CodeFenced, CodeUnready,
-		CodeNoConnection, CodeNoWAL,
+		CodeFewVoters, CodePaused, CodeNode, CodeNotSpare, CodeFenced, CodeUnready,
+		CodeLacks, CodeCertificate,
 	}, f.Code)
 }
 
-// AboutWrites returns the findings that say why writes or a failover wait or, if neither
-// does, what would make them wait after one more fault.
+// AboutWrites returns the worst of the findings that want a person: all critical ones, or else
+// those that would make writes wait after one more fault, or else every warning.
 func AboutWrites(fs []Finding) []Finding {
-	var out []Finding
-	for _, f := range fs {
-		if f.stopsWrites() && (len(out) == 0 || f.Severity == out[0].Severity) {
-			out = append(out, f)
+	for _, tells := range []func(Finding) bool{
+		func(f Finding) bool { return f.Severity == SeverityCritical },
+		func(f Finding) bool { return f.Severity == SeverityWarning && f.stopsWrites() },
+		func(f Finding) bool { return f.Severity == SeverityWarning },
+	} {
+		if out := slices.DeleteFunc(slices.Clone(fs), func(f Finding) bool { return !tells(f) }); len(out) > 0 {
+			return out
 		}
 	}
-	return out
+	return nil
+}
+
+// Verdict sums sorted findings up: ok, warning or critical.
+func Verdict(fs []Finding) string {
+	if len(fs) == 0 || fs[0].Severity == SeverityNotice {
+		return "ok"
+	}
+	return string(fs[0].Severity)
 }
 
 // SortFindings puts the worst first; of those alike, causes before what follows from them,

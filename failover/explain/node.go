@@ -68,7 +68,7 @@ func (x *examination) node(n Node) {
 			heard = "was not heard for " + Lasted(n.Age)
 		}
 		x.add(CodeNode, SeverityWarning, n.ID, heard,
-			start([]pgcluster.NodeID{n.ID}, "")+"; if it never returns: pgctl node replace "+string(n.ID)+" NAME=HOST")
+			x.start([]pgcluster.NodeID{n.ID}, "")+"; if it never returns: pgctl node replace "+string(n.ID)+" NAME=HOST")
 	case !n.Well && n.Absent == nil:
 		problem := "is " + n.State
 		if why := cmp.Or(n.Report.Order.Error, n.Report.LastError); why != "" {
@@ -89,6 +89,8 @@ func (n Node) left() bool { return n.Absent != nil && n.Absent.Maintenance }
 // mend says what helps a node that is heard.
 func (x *examination) mend(n Node) string {
 	switch {
+	case n.down() && n.Report.OutOfRoom():
+		return "make room on its disk; xpd starts PostgreSQL again by itself"
 	case n.down():
 		return "read pg/log/postgres.log there; xpd starts PostgreSQL again by itself"
 	case n.State == StateCutOff && x.Open && x.Obstacle == nil:
@@ -107,6 +109,8 @@ func (x *examination) report(n Node) {
 	x.slots(n.Report)
 	x.stalls(n.Report)
 	x.kept(n.Report)
+	x.host(n.Report)
+	x.locks(n.Report)
 	r := n.Report
 	restart := "pgctl restart " + string(r.Node)
 	for _, l := range []struct {
@@ -121,7 +125,7 @@ func (x *examination) report(n Node) {
 		{CodeWeak, r.Weak, "commits do not wait for a standby, and may be lost", "ALTER ROLE or ALTER DATABASE … RESET synchronous_commit, unless it is meant so"},
 		{CodeLogicalSlot, n.Feeds, "logical slots that the loss of this node would end", "have standbys copy them (pgctl settings set xpd.copy_logical_slots=on), or be ready to make them anew after a failover; drop them if nobody reads them"},
 		{CodeCrowd, r.Crowd, "all connections are taken, and applications are refused", "end sessions that are left open, or lower the pools of applications; pgctl settings set max_connections=NUMBER, then pgctl restart, allows more"},
-		{CodeCollation, r.Collations, "the collation version has changed, and indexes on text may miss rows in these databases", "once all hosts have the same system libraries, in each on the primary: REINDEX DATABASE CONCURRENTLY name; ALTER DATABASE name REFRESH COLLATION VERSION"},
+		{CodeCollation, r.Collations, "the collation version has changed, and indexes on text may miss rows in these databases", "once all hosts have the same system libraries, in each on the primary: REINDEX DATABASE CONCURRENTLY name; ALTER DATABASE name REFRESH COLLATION VERSION, or ALTER COLLATION name REFRESH VERSION"},
 		{CodeUnready, r.Unready, "a change of primary would fail", "fix what it says, in PostgreSQL there; xpd looks again every few seconds"},
 		{CodeUncopied, r.UncopiedSlots, "copies logical slots of the primary when it is restarted", restart},
 	} {

@@ -70,14 +70,17 @@ func (o AwaitPrimary) String() string {
 // TakeOver is the loss of a primary that one of some nodes replaces.
 type TakeOver struct {
 	Candidates []pgcluster.NodeID
-	Lonely     bool // commits of the new primary have no standby to wait for
+	Lonely     bool     // commits of the new primary have no standby to wait for
+	Unready    []string // why the first candidate would make a poor primary, if all would
 }
 
-// Safe reports whether the new primary could acknowledge.
-func (o TakeOver) Safe() bool { return !o.Lonely }
+// Safe reports whether the new primary could serve.
+func (o TakeOver) Safe() bool { return !o.Lonely && len(o.Unready) == 0 }
 
 func (o TakeOver) String() string {
 	switch {
+	case len(o.Unready) > 0:
+		return fmt.Sprintf("%s becomes primary, though it %s", o.Candidates[0], NotReady{o.Unready})
 	case o.Lonely:
 		return fmt.Sprintf("%s becomes primary, and writes wait for a second node", o.Candidates[0])
 	case len(o.Candidates) == 1:

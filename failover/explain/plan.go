@@ -15,6 +15,9 @@ func (p Plain) String() string { return string(p) }
 const (
 	Unheard      Plain = "silent"
 	NoData       Plain = "has no data"
+	HalfRewound  Plain = "its data are half rewound, and of no use until a primary is open"
+	Damaged      Plain = "its data are damaged"
+	AsFull       Plain = "has as little room on its disk as the primary"
 	OtherCluster Plain = "has the data of another cluster"
 	NoFailover   Plain = "must not be promoted (nofailover)"
 	NotRejoined  Plain = "was primary, and has not rejoined"

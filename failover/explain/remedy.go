@@ -22,6 +22,7 @@ func Remedy(r pgcluster.Report) string {
 		{"connection refused", "see whether this host reaches PostgreSQL on the primary's"},
 		{"timeout", "see whether this host reaches PostgreSQL on the primary's"},
 		{"has already been removed", "have its data copied anew: pgctl reclone " + string(r.Node)},
+		{"control file", "have its data copied anew: pgctl reclone " + string(r.Node)},
 		{"invalid checkpoint", "have its data copied anew: pgctl reclone " + string(r.Node)},
 	} {
 		if strings.Contains(strings.ToLower(r.Order.Error), known.cause) {
@@ -34,7 +35,7 @@ func Remedy(r pgcluster.Report) string {
 // tryNow says how to have what waits longer and longer tried at once.
 func tryNow(r pgcluster.Report) string {
 	if r.Role == pgcluster.RoleNone {
-		return "; it goes on by itself within minutes, or at once: systemctl restart xpd there"
+		return "; it goes on by itself within minutes, or at once: pgctl reclone " + string(r.Node)
 	}
 	return "; it goes on by itself"
 }

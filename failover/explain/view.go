@@ -76,17 +76,52 @@ func Compare(members []pgcluster.NodeID, views []NodeView) []Finding {
 			add(CodeNoAnswer, id, "its xpd does not answer pgctl", "start xpd there, or run pgctl where every node can be reached")
 		}
 		if !nobody && len(deaf) > 0 {
-			add(CodeUnheard, id, "its xpd is not heard by "+List(deaf), "fix the network between them (HTTP port); other nodes hear it")
+			out = append(out, unheardBy(id, deaf))
 		}
 		cut, nobody := without(views, id, Peer.Reaches)
 		switch {
 		case nobody:
 			add(CodeUnreached, id, "no node that answers pgctl can connect to its PostgreSQL", "see pgctl status for its state, and PostgreSQL's log there")
 		case len(cut) > 0:
-			add(CodeUnreached, id, "its PostgreSQL cannot be connected to from "+List(cut), "fix the network between them (PostgreSQL's port); other nodes can connect")
+			out = append(out, unreachedFrom(id, cut))
 		}
 	}
 	return out
+}
+
+func unheardBy(id pgcluster.NodeID, deaf []pgcluster.NodeID) Finding {
+	return Finding{CodeUnheard, SeverityWarning, id, "its xpd is not heard by " + List(deaf), "fix the network between them (HTTP port); other nodes hear it"}
+}
+
+func unreachedFrom(id pgcluster.NodeID, cut []pgcluster.NodeID) Finding {
+	return Finding{
+		CodeUnreached, SeverityWarning, id, "its PostgreSQL cannot be connected to from " + List(cut),
+		"fix the network between them (PostgreSQL's port); if that is well, PostgreSQL's log there says why",
+	}
+}
+
+// links finds what [Compare] does, of nodes that seem well, in what the others report.
+func (x *examination) links() {
+	for _, n := range x.Nodes {
+		var deaf, cut []pgcluster.NodeID
+		for _, from := range x.Nodes {
+			if !n.Seen() || !n.Well || n.left() || !from.Seen() || from.left() {
+				continue
+			}
+			if slices.Contains(from.Report.Unheard, n.ID) {
+				deaf = append(deaf, from.ID)
+			}
+			if slices.Contains(from.Report.Unreached, n.ID) {
+				cut = append(cut, from.ID)
+			}
+		}
+		if len(deaf) > 0 {
+			x.found = append(x.found, unheardBy(n.ID, deaf))
+		}
+		if len(cut) > 0 {
+			x.found = append(x.found, unreachedFrom(n.ID, cut))
+		}
+	}
 }
 
 // without returns the nodes that do not reach a peer, and whether those are all that

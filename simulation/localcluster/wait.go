@@ -43,7 +43,7 @@ func (c *Cluster) ready(ctx context.Context) error {
 		if missing := c.notSettled(s); missing != "" {
 			return fmt.Errorf("%s says that %s", m.ID, missing)
 		}
-		if s.Level != failover.LevelOK && !c.goodForTwo(s.Status) {
+		if s.Level != failover.LevelOK && !c.goodForTwo(s.Status) && !shortOfRoom(s) {
 			return fmt.Errorf("%s says %s: %s", m.ID, s.Level, describe(s.Status))
 		}
 		if epoch != 0 && s.Epoch != epoch {
@@ -52,6 +52,15 @@ func (c *Cluster) ready(ctx context.Context) error {
 		epoch = s.Epoch
 	}
 	return nil
+}
+
+// shortOfRoom reports whether nothing is wrong but that the machine's disk is nearly full,
+// which no waiting mends.
+func shortOfRoom(s client.Cluster) bool {
+	other := func(f failover.Finding) bool {
+		return f.Code != failover.CodeDisk && f.Severity != failover.SeverityNotice
+	}
+	return s.Level == failover.LevelDegraded && len(s.Findings) > 0 && !slices.ContainsFunc(s.Findings, other)
 }
 
 // goodForTwo reports whether all is well with a cluster of two nodes with data: it is

@@ -40,11 +40,17 @@ type leased struct {
 	folder func() string
 	certs  *certs.Store // nil: nothing is encrypted
 	served *requests
+	peers  func() []failover.Peer
 }
 
 // reporting returns the agent as others see it. Raft is open by then.
 func (d *daemon) reporting() leased {
-	return leased{d.agent, d.lease, d.raft.Touch, d.folderName, d.certs, &d.served}
+	return leased{d.agent, d.lease, d.raft.Touch, d.folderName, d.certs, &d.served, d.peers}
+}
+
+func (d *daemon) peers() []failover.Peer {
+	s, _ := d.raft.State()
+	return failover.Peers(d.Node, s, d.controller.View(), d.pools.Lost())
 }
 
 // Changed is the agent's.
@@ -55,7 +61,15 @@ func (a leased) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r.Folder, r.AnyName = a.folder(), true
 	r.Tries, r.Requests = true, a.served.recent(time.Now())
 	if a.certs != nil {
-		r.UnusedTLS = a.certs.Unused()
+		r.UnusedTLS, r.CertificateEnds = a.certs.Unused(), a.certs.NotAfter()
+	}
+	for _, p := range a.peers() {
+		if !p.Hears() && p.Heard >= 0 { // one that was never heard may not have been asked yet
+			r.Unheard = append(r.Unheard, p.Node)
+		}
+		if !p.Reaches() {
+			r.Unreached = append(r.Unreached, p.Node)
+		}
 	}
 	return r
 }
