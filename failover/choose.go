@@ -120,7 +120,7 @@ func (d *succession) best(pledged map[pgcluster.NodeID]pgcluster.Report, floor p
 		if !ok || d.s.notPromotable(m.ID) || (!waitable(m) && !d.waitedForStandbys()) {
 			continue
 		}
-		if readable(r) && reaches(r, floor) && d.onLineage(r) && !d.asFull(r) {
+		if readable(r) && reaches(r, floor) && d.onLineage(r) && !asFull(d.s, d.v, d.p, r) {
 			candidates = append(candidates, r)
 		}
 	}

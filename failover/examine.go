@@ -82,11 +82,11 @@ type Group struct {
 // decides nothing.
 func Examine(s State, v View, p Policy, g Group) []Finding {
 	d := assess(s, v, p)
-	return explain.Findings(d.facts(g))
+	return explain.Findings(factsOf(&d, g))
 }
 
-// facts returns all that findings are made of.
-func (d *assessment) facts(g Group) explain.Cluster {
+// factsOf returns all that findings are made of.
+func factsOf(d *assessment, g Group) explain.Cluster {
 	s, p := d.s, d.p
 	c := explain.Cluster{
 		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.obstacle(), Held: d.held(), Pause: s.Paused.fact(),

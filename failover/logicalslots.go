@@ -21,7 +21,7 @@ type LostSlot = explain.LostSlot
 
 // noteLogicalSlots records the slots that the open primary has listed itself. One that was
 // lost is forgotten when it is made anew, or when nobody has missed it for long.
-func (d *draft) noteLogicalSlots() {
+func noteLogicalSlots(d *draft) {
 	epoch := d.s.Primary.Epoch
 	r, ok := d.v.report(d.s.Primary.Node, d.p)
 	if !ok || epoch == 0 || r.LogicalSlotsIn != epoch {

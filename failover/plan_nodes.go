@@ -68,7 +68,7 @@ func (d *planning) ranked() []pgcluster.Report {
 	var out []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
 		r, ok := pledged[m.ID]
-		if ok && !d.s.notPromotable(m.ID) && readable(r) && reaches(r, floor) && d.onLineage(r) && !d.asFull(r) {
+		if ok && !d.s.notPromotable(m.ID) && readable(r) && reaches(r, floor) && d.onLineage(r) && !asFull(d.s, d.v, d.p, r) {
 			out = append(out, r)
 		}
 	}
@@ -109,7 +109,7 @@ func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
 		return explain.LacksWAL{Bytes: gap(floor.LSN, r.Position.LSN)}
 	case !reaches(r, floor):
 		return explain.PassesBy{Position: floor}
-	case d.asFull(r):
+	case asFull(d.s, d.v, d.p, r):
 		return explain.AsFull
 	}
 	return nil

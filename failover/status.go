@@ -130,7 +130,7 @@ func Explain(s State, v View, p Policy) Status {
 		well = well && loss.Outcome.Safe()
 		out.IfDies = append(out.IfDies, told(loss))
 	}
-	if !well || explain.Verdict(explain.Findings(d.facts(Group{Confirmed: true}))) == string(SeverityCritical) {
+	if !well || explain.Verdict(explain.Findings(factsOf(&d, Group{Confirmed: true}))) == string(SeverityCritical) {
 		out.Level = LevelDegraded
 	}
 	return out

@@ -19,7 +19,7 @@ func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	d.noteAside()
 	d.noteFolders()
 	d.noteOutage()
-	d.noteLogicalSlots()
+	noteLogicalSlots(&d.draft)
 	d.raiseSettingsVersion()
 	switch {
 	case s.Op == nil && s.SystemID == "":

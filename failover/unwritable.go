@@ -56,10 +56,10 @@ func (d *succession) relief(r pgcluster.Report) (pgcluster.NodeID, string) {
 // asFull reports whether the standby of r has no more room than the primary had when it ended.
 // Its promotion would end alike, and cost the others a rewind that they have no room for; so the
 // primary is started again instead.
-func (d *situation) asFull(r pgcluster.Report) bool {
-	from, ok := d.v.report(d.s.Op.From, d.p)
-	restartable := ok && from.Role == pgcluster.RolePrimary && (from.Down() || from.Ending) && !unusable(from) && !d.s.fenced(from.Node)
-	return restartable && d.s.Op.Forced == nil && from.OutOfRoom() && r.OutOfRoom()
+func asFull(s State, v View, p Policy, r pgcluster.Report) bool {
+	from, ok := v.report(s.Op.From, p)
+	restartable := ok && from.Role == pgcluster.RolePrimary && (from.Down() || from.Ending) && !unusable(from) && !s.fenced(from.Node)
+	return restartable && s.Op.Forced == nil && from.OutOfRoom() && r.OutOfRoom()
 }
 
 // lowOnDisk reports whether the node of r would refuse writes soon, if it does not do so now.

@@ -16,7 +16,7 @@ func Findings(o Options) prometheus.Collector {
 }
 
 type findings struct {
-	*server
+	node *server
 	desc *prometheus.Desc
 }
 
@@ -28,12 +28,12 @@ func (f findings) Collect(ch chan<- prometheus.Metric) {
 		severity failover.Severity
 		node     pgcluster.NodeID
 	}
-	st, _ := f.State()
-	v := f.View()
-	g := f.group(v)
+	st, _ := f.node.State()
+	v := f.node.View()
+	g := f.node.group(v)
 	counts := map[series]float64{}
-	for _, found := range failover.Examine(st, v, f.Policy, g) {
-		if found.Node == f.Self || g.Leader == f.Self || !g.Confirmed {
+	for _, found := range failover.Examine(st, v, f.node.Policy, g) {
+		if found.Node == f.node.Self || g.Leader == f.node.Self || !g.Confirmed {
 			counts[series{found.Code, found.Severity, found.Node}]++
 		}
 	}

@@ -45,12 +45,11 @@ type leased struct {
 
 // reporting returns the agent as others see it. Raft is open by then.
 func (d *daemon) reporting() leased {
-	return leased{d.agent, d.lease, d.raft.Touch, d.folderName, d.certs, &d.served, d.peers}
-}
-
-func (d *daemon) peers() []failover.Peer {
-	s, _ := d.raft.State()
-	return failover.Peers(d.Node, s, d.controller.View(), d.pools.Lost())
+	peers := func() []failover.Peer {
+		s, _ := d.raft.State()
+		return failover.Peers(d.Node, s, d.controller.View(), d.pools.Lost())
+	}
+	return leased{d.agent, d.lease, d.raft.Touch, d.folderName, d.certs, &d.served, peers}
 }
 
 // Changed is the agent's.
