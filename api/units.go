@@ -18,6 +18,8 @@ type UnitStore interface {
 	httpapi.Assigner
 	httpapi.Recorder
 	httpapi.Aliaser
+	// UnitTypes is that of httpapi.Options.
+	UnitTypes() []string
 }
 
 // UnitHandler serves treatments, exposures, events and aliases from another store than
@@ -26,11 +28,13 @@ func UnitHandler(store UnitStore) http.Handler {
 	logger, registry := slog.New(slog.DiscardHandler), prometheus.NewRegistry()
 	guard := access.New(access.Options{Logger: logger, Registry: registry})
 	all := httpapi.New(httpapi.Options{
-		Assigner: store, Recorder: store, Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry,
+		Assigner: store, Recorder: store, UnitTypes: store.UnitTypes, Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry,
 		Extra: httpapi.AliasRoutes(store, guard, logger), OpenAPI: []json.RawMessage{httpapi.AliasOpenAPI()},
 	})
 	mux := http.NewServeMux()
-	for _, route := range []string{"POST /v1/treatments", "POST /v1/exposures", "POST /v1/events", "POST /v1/aliases", "GET /healthz"} {
+	for _, route := range []string{
+		"POST /v1/treatments", "POST /v1/treatments/batch", "POST /v1/exposures", "POST /v1/events", "POST /v1/aliases", "GET /healthz",
+	} {
 		mux.HandleFunc(route, func(w http.ResponseWriter, r *http.Request) {
 			// Without a network between them, the context may be that of the caller's own chi router.
 			all.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), chi.RouteCtxKey, nil)))

@@ -53,6 +53,7 @@ type ImportResult struct {
 	Inserted int              `json:"inserted"`
 	Present  int              `json:"present"`
 	Rejected []RejectedImport `json:"rejected"`
+	Warnings []string         `json:"warnings"` // of ids that many may share, and properties that were left out
 }
 
 // RejectedImport says why a row, counted from 0, was not stored.

@@ -24,7 +24,7 @@ func SignUnit(key string, expires time.Time, u Unit, more ...Unit) (string, erro
 	}
 	text := fmt.Appendf(nil, "%s:%d", name, expires.Unix())
 	for _, u := range append([]Unit{u}, more...) {
-		if _, err := experiment.ParseUnit(u.Type, u.ID); err != nil {
+		if _, err := experiment.AdmitUnit(u.Type, u.ID); err != nil {
 			return "", fmt.Errorf("client: sign a unit: %w", err)
 		}
 		text = fmt.Appendf(text, ":%s:%x", u.Type, u.ID)

@@ -36,7 +36,7 @@ type Event struct {
 const EventRejected experiment.EventOutcome = "rejected"
 
 // EventResult is the outcome for one event. Reason and Field say what is wrong
-// with a rejected one.
+// with a rejected one; of another, which property was left out.
 type EventResult struct {
 	ID     string                  `json:"id"`
 	Result experiment.EventOutcome `json:"result"`

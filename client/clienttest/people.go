@@ -46,6 +46,11 @@ func (p people) ids(u client.Unit, experimentKey string) []client.Unit {
 	return ids
 }
 
+// told reports whether the person with the id in x has asked, and got a treatment.
+func (p people) told(x exposure) bool {
+	return slices.ContainsFunc(p.ids(x.unit, x.experiment), func(id client.Unit) bool { return p.had[exposure{id, x.experiment}] > 0 })
+}
+
 // exposedAt returns when the person with the id in x first saw a treatment, the zero time if never.
 func (s *Service) exposedAt(x exposure) time.Time {
 	var first time.Time

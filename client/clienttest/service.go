@@ -3,11 +3,12 @@
 // the shop has reported.
 //
 // It serves treatments, exposures, events and aliases only, by xpd's own routes, so it refuses
-// what xpd refuses. It draws nothing: a unit that the test gave no treatment gets none.
+// what xpd refuses. It draws nothing: a unit that the test gave no treatment gets none, and
+// only one that has asked for its treatment can be exposed to it.
 package clienttest
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -26,13 +27,14 @@ import (
 type Service struct {
 	routes http.Handler
 
-	mu       sync.Mutex
-	down     bool
-	given    map[string]map[client.Unit]experiment.Decision // by experiment; the zero unit is every other
-	exposed  map[exposure]time.Time
-	people   people
-	events   []client.Event
-	recorded map[experiment.EventID]bool
+	mu        sync.Mutex
+	down      bool
+	given     map[string]map[client.Unit]experiment.Decision // by experiment; the zero unit is every other
+	unitTypes map[string]string                              // by experiment, once it is known
+	exposed   map[exposure]time.Time
+	people    people
+	events    []client.Event
+	recorded  map[experiment.EventID]bool
 }
 
 type exposure struct {
@@ -43,7 +45,7 @@ type exposure struct {
 // New returns a Service without any experiment.
 func New() *Service {
 	s := &Service{
-		given:   map[string]map[client.Unit]experiment.Decision{},
+		given: map[string]map[client.Unit]experiment.Decision{}, unitTypes: map[string]string{},
 		exposed: map[exposure]time.Time{}, people: newPeople(), recorded: map[experiment.EventID]bool{},
 	}
 	s.routes = api.UnitHandler(store{s})
@@ -81,7 +83,16 @@ func (s *Service) Assign(experimentKey, treatment string, values map[string]any,
 	}
 	for _, u := range units {
 		s.given[experimentKey][u] = t
+		s.unitTypes[experimentKey] = cmp.Or(s.unitTypes[experimentKey], u.Type)
 	}
+}
+
+// SetUnitType says of which type the units of an experiment are, as its layer does. Without that
+// it is the type of the first unit that Assign names, or else of the first that asks.
+func (s *Service) SetUnitType(experimentKey, unitType string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unitTypes[experimentKey] = unitType
 }
 
 func value(v any) experiment.Value {
@@ -124,7 +135,7 @@ func (s *Service) Events() []client.Event {
 
 // ServeHTTP answers as an xpd does.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	s.routes.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), answeredKey{}, new(bool))))
+	s.routes.ServeHTTP(w, r)
 }
 
 // transport passes requests on without a network.
@@ -151,6 +162,9 @@ func (s *Service) treatmentOf(u client.Unit, experimentKey string) experiment.De
 	units, known := s.given[experimentKey]
 	if !known {
 		return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonUnknownExperiment}
+	}
+	if u.Type != s.unitTypes[experimentKey] {
+		return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonWrongUnitType}
 	}
 	every, some := units[client.Unit{}]
 	for _, id := range s.people.ids(u, experimentKey) {

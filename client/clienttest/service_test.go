@@ -38,11 +38,11 @@ func TestService_refuses(t *testing.T) {
 	good.Properties = map[string]experiment.Value{"device": experiment.StringValue("mobile")}
 	results, err := c.Record(t.Context(), []client.Event{good, good, bad, odd})
 	e, rejected := errors.AsType[*client.RejectedError](err)
-	if !rejected || len(e.Events) != 2 || e.Events[1].Field != "events[3].properties.cart size" || e.Events[0].Field != "events[2].items_total" || results[1].Result != experiment.EventDuplicate {
+	if !rejected || len(e.Events) != 1 || results[3].Field != "events[3].properties.cart size" || e.Events[0].Field != "events[2].items_total" || results[1].Result != experiment.EventDuplicate {
 		t.Errorf("Record() = %+v, %v", results, err)
 	}
-	if events := s.Events(); len(events) != 1 || events[0].Properties["device"] != good.Properties["device"] {
-		t.Errorf("Events() = %+v, want the good one", events)
+	if events := s.Events(); len(events) != 2 || events[1].Properties != nil || events[0].Properties["device"] != good.Properties["device"] {
+		t.Errorf("Events() = %+v, want the good one, and the odd one without its property", events)
 	}
 }
 

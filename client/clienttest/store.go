@@ -14,30 +14,46 @@ import (
 // store is a Service as the routes see it. They have checked all that it is given.
 type store struct{ *Service }
 
-// answeredKey marks a *bool in the context of a request: its first unit has been answered.
-// Experiments have no unit type here, so further ids would get each of them once more.
-type answeredKey struct{}
-
 func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
-	if answered, ok := ctx.Value(answeredKey{}).(*bool); ok {
-		if *answered {
-			return nil, nil
-		}
-		*answered = true
-	}
+	a, err := s.Decide(ctx, experiment.Question{Unit: u, Experiments: keys})
+	return a.Decisions, err
+}
+
+func (s store) Decide(_ context.Context, q experiment.Question) (experiment.Answer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	u, keys := client.Unit(q.Unit), q.Experiments
 	if keys == nil {
 		keys = slices.Sorted(maps.Keys(s.given))
 	}
-	out := make([]experiment.Decision, len(keys))
+	a := experiment.Answer{Values: map[string]experiment.Value{}}
 	for i, key := range keys {
-		out[i] = s.treatmentOf(client.Unit(u), key)
-		if x := (exposure{client.Unit(u), key}); out[i].Treatment != "" && s.people.had[x] == 0 {
+		if s.given[key] != nil && s.unitTypes[key] == "" {
+			s.unitTypes[key] = u.Type
+		}
+		d := s.treatmentOf(u, key)
+		if slices.Contains(keys[:i], key) || q.Experiments == nil && d.Reason == experiment.ReasonWrongUnitType {
+			continue
+		}
+		if x := (exposure{u, key}); d.Treatment != "" && s.people.had[x] == 0 {
 			s.people.had[x] = len(s.people.had) + 1
 		}
+		a.Decisions = append(a.Decisions, d)
 	}
-	return out, nil
+	experiment.Overlay(a.Values, a.Decisions)
+	return a, nil
+}
+
+// UnitTypes returns none until that of every experiment is known.
+func (s store) UnitTypes() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key := range s.given {
+		if s.unitTypes[key] == "" {
+			return nil
+		}
+	}
+	return slices.Compact(slices.Sorted(maps.Values(s.unitTypes)))
 }
 
 func (s store) Expose(_ context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error) {
@@ -56,7 +72,7 @@ func (s store) confirm(x exposure, at time.Time) (experiment.ExposureOutcome, ti
 	switch {
 	case reason == experiment.ReasonUnknownExperiment:
 		return experiment.ExposureUnknownExperiment, time.Time{}
-	case reason != experiment.ReasonAssigned:
+	case !s.people.told(x):
 		return experiment.ExposureNotAssigned, time.Time{}
 	case !first.IsZero():
 		return experiment.ExposureAlready, first

@@ -88,6 +88,20 @@ func TestImportEvents_forms(t *testing.T) {
 }
 
 // In a column of 1 and 0 alone, as databases write yes and no, 0 is no event.
+// Rows of visitors without an id do not become one customer in silence.
+func TestImportEvents_withoutIDs(t *testing.T) {
+	t.Parallel()
+	const rest = ",2026-12-01T08:00:00Z,1000,0,EUR\n"
+	o := file(t, "customer,at,total,off,cur\nundefined"+rest+"[object Object]"+rest+"anonymous"+rest)
+	var remarks string
+	o.Remark = func(text string) { remarks += text }
+	got, err := csvimport.ImportEvents(t.Context(), newMemory(), o, orders())
+	wantResult(t, got, err, csvimport.Result{Lines: 3, Rejected: 2, Inserted: 1})
+	if !strings.Contains(remarks, `"anonymous" is what programs send`) {
+		t.Errorf("remarks %q, want one about the id", remarks)
+	}
+}
+
 func TestImportEvents_flags(t *testing.T) {
 	t.Parallel()
 	column := csvimport.EventColumn{Type: "bought", Column: "bought"}

@@ -68,6 +68,7 @@ type unitColumn struct {
 	unitType, name string
 	place          int
 	trimmed        int64
+	doubt          string // about the first id that many may share
 }
 
 func newUnitColumn(t *tabular.Table, unitType, name string, r Reading) (*unitColumn, error) {
@@ -78,13 +79,13 @@ func newUnitColumn(t *tabular.Table, unitType, name string, r Reading) (*unitCol
 func (c *unitColumn) unitID(fields []string) (string, error) {
 	cell := fields[c.place]
 	if c.ExactIDs {
-		return cell, checkUnit(c.unitType, cell)
+		return cell, c.check(cell)
 	}
 	id, err := cells.ID(cell)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", c.name, err)
 	}
-	if err := checkUnit(c.unitType, id); err != nil {
+	if err := c.check(id); err != nil {
 		return "", err
 	}
 	if id != cell {
@@ -94,10 +95,14 @@ func (c *unitColumn) unitID(fields []string) (string, error) {
 }
 
 func (c *unitColumn) remarks() []string {
-	if c.trimmed == 0 {
-		return nil
+	var all []string
+	if c.trimmed > 0 {
+		all = append(all, counted(c.trimmed, "id")+" in "+c.name+" had blanks around, which are left out")
 	}
-	return []string{counted(c.trimmed, "id") + " in " + c.name + " had blanks around, which are left out"}
+	if c.doubt != "" {
+		all = append(all, "all rows with one id in "+c.name+" count as one unit, but "+c.doubt)
+	}
+	return all
 }
 
 // isTotal reports whether a row sums up those above it.
@@ -117,9 +122,12 @@ func isTotal(cell string) bool {
 	return false
 }
 
-// checkUnit finds what JSON would hide from the service: bytes that are no UTF-8.
-func checkUnit(unitType, id string) error {
-	_, err := experiment.ParseUnit(unitType, id)
+// check judges an id as the service will, from which JSON would hide bytes that are no UTF-8.
+func (c *unitColumn) check(id string) error {
+	u, err := experiment.AdmitUnit(c.unitType, id)
+	if c.doubt == "" {
+		c.doubt = u.Doubt()
+	}
 	if e, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return fmt.Errorf("%s %s", e.Field, e.Reason)
 	}

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/sent"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -24,15 +24,15 @@ type eventsRequest struct {
 // eventJSON is one event of a request. It is decoded on its own, so that one
 // broken event does not spoil a batch.
 type eventJSON struct {
-	ID         string   `json:"id"`
-	Unit       unitJSON `json:"unit"`
-	Type       string   `json:"type"`
-	OccurredAt *string  `json:"occurred_at"` // absent: now
-	Value      *float64 `json:"value"`
-	ItemsTotal *int64   `json:"items_total"`
-	Discounts  *int64   `json:"discounts"`
-	Currency   string   `json:"currency"`
-	OrderID    string   `json:"order_id"`
+	ID         string       `json:"id"`
+	Unit       unitJSON     `json:"unit"`
+	Type       string       `json:"type"`
+	OccurredAt *string      `json:"occurred_at"` // absent: now
+	Value      *float64     `json:"value"`
+	ItemsTotal *sent.Amount `json:"items_total"`
+	Discounts  *sent.Amount `json:"discounts"`
+	Currency   string       `json:"currency"`
+	OrderID    string       `json:"order_id"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
 }
@@ -64,7 +64,7 @@ type eventsResponse struct {
 	Accepted  int               `json:"accepted"`
 	Duplicate int               `json:"duplicate"`
 	Rejected  int               `json:"rejected"`
-	Warnings  []string          `json:"warnings,omitempty"`
+	Warnings  warnings          `json:"warnings,omitempty"`
 	Results   []eventResultJSON `json:"results"`
 }
 
@@ -116,35 +116,51 @@ func (s *server) record(w http.ResponseWriter, r *http.Request) error {
 	valid := make([]experiment.Event, 0, len(req.Events))
 	places := make([]int, 0, len(req.Events)) // of the valid ones in the request
 	for i, raw := range req.Events {
-		e, id, err := parseEvent(r.Context(), raw, now, behind)
+		var in eventJSON
+		e, left, err := in.parse(r.Context(), raw, now, behind)
+		if err == nil && strict && len(left) > 0 {
+			err = left[0]
+		}
 		if err != nil {
-			resp.Results[i] = rejection(i, id, err)
+			resp.Results[i] = rejection(i, in.ID, err)
 			if strict {
 				return invalid(resp.Results[i].Field, "%s", resp.Results[i].Reason)
 			}
 			continue
 		}
+		resp.Warnings.add(append(s.unitWarnings(e.Unit), left.Warnings()...)...)
+		if len(left) > 0 {
+			resp.Results[i] = rejection(i, in.ID, left[0]) // of which field and reason stay
+		}
 		valid = append(valid, e)
 		places = append(places, i)
 	}
-	resp.Warnings = s.eventWarnings(valid)
 	if strict && len(resp.Warnings) > 0 {
 		return invalid("events", "%s", resp.Warnings[0])
 	}
-	if len(valid) > 0 {
-		results, err := s.Recorder.Record(r.Context(), valid)
-		if err != nil {
-			return err
-		}
-		if len(results) != len(valid) {
-			return fmt.Errorf("record %d events: %d results", len(valid), len(results))
-		}
-		for i, res := range results {
-			resp.Results[places[i]] = eventResultJSON{ID: res.ID.String(), Result: res.Outcome}
-		}
+	if err := s.store(r.Context(), valid, places, resp.Results); err != nil {
+		return err
 	}
 	resp.count()
 	return problem.WriteJSON(w, http.StatusOK, resp)
+}
+
+// store records events, and puts the result of each into its place.
+func (s *server) store(ctx context.Context, events []experiment.Event, places []int, into []eventResultJSON) error {
+	if len(events) == 0 {
+		return nil
+	}
+	results, err := s.Recorder.Record(ctx, events)
+	if err != nil {
+		return err
+	}
+	if len(results) != len(events) {
+		return fmt.Errorf("record %d events: %d results", len(events), len(results))
+	}
+	for i, res := range results {
+		into[places[i]].ID, into[places[i]].Result = res.ID.String(), res.Outcome
+	}
+	return nil
 }
 
 // clockBehind returns what to add to the times of a caller that says when it sent them.
@@ -152,42 +168,30 @@ func clockBehind(sentAt *string, now time.Time) (time.Duration, error) {
 	if sentAt == nil {
 		return 0, nil
 	}
-	sent, err := experiment.ParseTime("sent_at", *sentAt)
-	return now.Sub(sent), err
+	at, err := experiment.ParseTime("sent_at", *sentAt)
+	return now.Sub(at), err
 }
 
-// eventWarnings returns each warning about the events' units once.
-func (s *server) eventWarnings(events []experiment.Event) []string {
-	var out []string
-	for _, e := range events {
-		for _, odd := range s.unitWarnings(e.Unit) {
-			if !slices.Contains(out, odd) {
-				out = append(out, odd)
-			}
-		}
+// parse fills in as far as it can, so that an event that cannot be accepted is named by its id.
+func (in *eventJSON) parse(ctx context.Context, raw json.RawMessage, now time.Time, behind time.Duration) (experiment.Event, sent.LeftOut, error) {
+	if err := problem.Unmarshal(raw, in); err != nil {
+		return experiment.Event{}, nil, err
 	}
-	return out
-}
-
-// parseEvent also returns the id as it was sent, if there is one, to name an
-// event that cannot be accepted.
-func parseEvent(ctx context.Context, raw json.RawMessage, now time.Time, behind time.Duration) (e experiment.Event, id string, err error) {
-	var in eventJSON
-	if err := problem.Unmarshal(raw, &in); err != nil {
-		return e, in.ID, err
-	}
-	e, err = in.domain(now)
+	e, err := in.domain(now)
 	if err != nil {
-		return e, in.ID, err
+		return e, nil, err
 	}
 	if in.OccurredAt != nil {
 		e.OccurredAt = e.OccurredAt.Add(behind)
 	}
+	var left sent.LeftOut
+	e.Properties, left = sent.Properties(in.Properties)
 	e.Sender = senderOf(ctx)
-	return e, in.ID, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))
+	return e, left, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))
 }
 
-func (in eventJSON) domain(now time.Time) (experiment.Event, error) {
+// domain returns the event without its properties.
+func (in *eventJSON) domain(now time.Time) (experiment.Event, error) {
 	if in.ID == "" {
 		return experiment.Event{}, invalid("id", "is required")
 	}
@@ -205,11 +209,10 @@ func (in eventJSON) domain(now time.Time) (experiment.Event, error) {
 			return experiment.Event{}, err
 		}
 	}
-	properties, err := propertiesOf(in.Properties)
 	return experiment.Event{
 		ID: id, Unit: unit, Type: in.Type, OccurredAt: at, Value: in.Value,
-		ItemsTotal: in.ItemsTotal, Discounts: in.Discounts, Currency: in.Currency, Order: in.OrderID, Properties: properties,
-	}, err
+		ItemsTotal: (*int64)(in.ItemsTotal), Discounts: (*int64)(in.Discounts), Currency: in.Currency, Order: in.OrderID,
+	}, nil
 }
 
 func rejection(i int, id string, err error) eventResultJSON {

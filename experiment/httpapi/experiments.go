@@ -106,10 +106,11 @@ func ifMatch(r *http.Request) (int64, error) {
 	if len(tags) == 0 || tags[0] == "*" && len(tags) == 1 {
 		return 0, nil
 	}
-	tag, strong := strings.CutPrefix(tags[0], `"`)
+	// A proxy that packs answers makes their tags weak. A version is the same however it is packed.
+	tag, opened := strings.CutPrefix(strings.TrimPrefix(tags[0], "W/"), `"`)
 	tag, closed := strings.CutSuffix(tag, `"`)
-	if len(tags) > 1 || !strong || !closed || strings.Contains(tag, `"`) {
-		return 0, kindBadIfMatch.problem(`send one strong entity tag as it was given, such as "3"`, "")
+	if len(tags) > 1 || !opened || !closed || strings.Contains(tag, `"`) {
+		return 0, kindBadIfMatch.problem(`send one entity tag as it was given, such as "3"`, "")
 	}
 	version, err := strconv.ParseInt(tag, 10, 64)
 	if err != nil || version < 1 {

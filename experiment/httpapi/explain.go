@@ -3,8 +3,10 @@ package httpapi
 import (
 	"encoding/json"
 	"net/http"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/sent"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -33,6 +35,8 @@ func (s *server) explain(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	var left sent.LeftOut
+	q.Attributes, left = sent.Attributes(req.Attributes)
 	var out explanation
 	for i, u := range units {
 		q.Unit, q.Experiments, q.Trace = u, []string{key}, &experiment.Trace{}
@@ -45,11 +49,14 @@ func (s *server) explain(w http.ResponseWriter, r *http.Request) error {
 			return experiment.ErrNotFound
 		}
 		if i == 0 || d.Reason != experiment.ReasonWrongUnitType {
-			out = explanation{unitJSON{u.Type, idText(u.ID)}, q.Trace.Findings, newDecisionJSON(d)}
+			out = explanation{unitJSON{u.Type, sent.ID(u.ID)}, q.Trace.Findings, newDecisionJSON(d)}
 		}
 		if d.Reason != experiment.ReasonWrongUnitType {
 			break
 		}
+	}
+	for _, warning := range slices.Backward(left.Warnings()) {
+		out.Steps = slices.Insert(out.Steps, 0, experiment.Finding{Check: "request", Found: warning})
 	}
 	return problem.WriteJSON(w, http.StatusOK, out)
 }
@@ -61,7 +68,7 @@ func explainRequest(w http.ResponseWriter, r *http.Request) (req treatmentsReque
 		return req, err
 	}
 	q := r.URL.Query()
-	req.Unit = unitJSON{Type: q.Get("type"), ID: idText(q.Get("id"))}
+	req.Unit = unitJSON{Type: q.Get("type"), ID: sent.ID(q.Get("id"))}
 	if text := q.Get("attributes"); text != "" && json.Unmarshal([]byte(text), &req.Attributes) != nil {
 		return req, invalid("attributes", `must be a JSON object, such as {"country": "DE"}`)
 	}

@@ -159,8 +159,8 @@ func (s *server) routes(r chi.Router) {
 
 	r.With(s.Guard.Require(access.RoleAssign, access.RolePage)).Post("/v1/treatments", s.handle(s.treatments))
 	r.With(s.Guard.Require(access.RoleAssign)).Post("/v1/treatments/batch", s.handle(s.treatmentsOfMany))
-	r.With(s.Guard.Require(access.RoleAssign, access.RoleIngest, access.RolePage)).Post("/v1/exposures", s.handle(s.expose))
-	r.With(s.Guard.Require(access.RoleIngest, access.RolePage)).Post("/v1/events", s.handle(s.record))
+	r.With(s.beacons(s.Guard.Require(access.RoleAssign, access.RoleIngest, access.RolePage))).Post("/v1/exposures", s.handle(s.expose))
+	r.With(s.beacons(s.Guard.Require(access.RoleIngest, access.RolePage))).Post("/v1/events", s.handle(s.record))
 	r.With(s.Guard.Require(access.RoleAssign)).Get("/v1/units/{type}/{id}", s.handle(s.history))
 
 	r.Group(s.definitions)

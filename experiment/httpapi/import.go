@@ -12,6 +12,7 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/sent"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
@@ -69,11 +70,12 @@ type importAssignmentRow struct {
 	AssignedAt string `json:"assigned_at"` // absent: when the run started
 }
 
-func (r importAssignmentRow) domain(unitType string, now time.Time) (experiment.ImportedAssignment, error) {
-	unit, err := unitJSON{Type: unitType, ID: idText(r.Unit)}.domain()
+func (r importAssignmentRow) domain(unitType string, now time.Time, odd *warnings) (experiment.ImportedAssignment, error) {
+	unit, err := experiment.AdmitUnit(unitType, r.Unit)
 	if err != nil {
 		return experiment.ImportedAssignment{}, err
 	}
+	odd.doubt(unit)
 	a := experiment.ImportedAssignment{Unit: unit, Treatment: r.Treatment}
 	if r.AssignedAt != "" {
 		if a.At, err = experiment.ParseTime("assigned_at", r.AssignedAt); err != nil {
@@ -87,6 +89,7 @@ type importResponse struct {
 	Inserted int               `json:"inserted"`
 	Present  int               `json:"present"`
 	Rejected []importRejection `json:"rejected"`
+	Warnings warnings          `json:"warnings,omitempty"`
 }
 
 type importRejection struct {
@@ -107,8 +110,8 @@ func (s *importServer) assignments(w http.ResponseWriter, r *http.Request) error
 	}
 	batch := experiment.AssignmentImport{Experiment: req.Experiment, UnitType: req.UnitType, Exposed: req.Exposed}
 	now := s.now()
-	rows, places, resp := importRows(req.Rows, func(row importAssignmentRow) (experiment.ImportedAssignment, error) {
-		return row.domain(req.UnitType, now)
+	rows, places, resp := importRows(req.Rows, func(row importAssignmentRow, odd *warnings) (experiment.ImportedAssignment, error) {
+		return row.domain(req.UnitType, now, odd)
 	})
 	// Sent even without a valid row: that the experiment takes none is worth more
 	// to know than what is wrong with each.
@@ -127,23 +130,23 @@ type importEventsRequest struct {
 }
 
 type importEventRow struct {
-	ID         string   `json:"id"`
-	Unit       string   `json:"unit"`
-	Type       string   `json:"type"`
-	OccurredAt string   `json:"occurred_at"` // absent: now
-	Value      *float64 `json:"value"`
-	ItemsTotal *int64   `json:"items_total"`
-	Discounts  *int64   `json:"discounts"`
-	Currency   string   `json:"currency"`
-	OrderID    string   `json:"order_id"`
+	ID         string       `json:"id"`
+	Unit       string       `json:"unit"`
+	Type       string       `json:"type"`
+	OccurredAt string       `json:"occurred_at"` // absent: now
+	Value      *float64     `json:"value"`
+	ItemsTotal *sent.Amount `json:"items_total"`
+	Discounts  *sent.Amount `json:"discounts"`
+	Currency   string       `json:"currency"`
+	OrderID    string       `json:"order_id"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
 }
 
-func (r importEventRow) domain(unitType string, now time.Time) (experiment.Event, error) {
+func (r importEventRow) domain(unitType string, now time.Time, odd *warnings) (experiment.Event, error) {
 	in := eventJSON{
-		ID: r.ID, Unit: unitJSON{Type: unitType, ID: idText(r.Unit)}, Type: r.Type,
-		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: r.OrderID, Properties: r.Properties,
+		ID: r.ID, Unit: unitJSON{Type: unitType, ID: sent.ID(r.Unit)}, Type: r.Type,
+		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: r.OrderID,
 	}
 	if r.OccurredAt != "" {
 		in.OccurredAt = &r.OccurredAt
@@ -152,7 +155,15 @@ func (r importEventRow) domain(unitType string, now time.Time) (experiment.Event
 	if err != nil {
 		return e, err
 	}
+	odd.doubt(e.Unit)
+	e.Properties = importedProperties(r.Properties, odd)
 	return e, e.Validate(now)
+}
+
+func importedProperties(in map[string]json.RawMessage, odd *warnings) map[string]experiment.Value {
+	kept, left := sent.Properties(in)
+	odd.add(left.Warnings()...)
+	return kept
 }
 
 func (s *importServer) events(w http.ResponseWriter, r *http.Request) error {
@@ -164,8 +175,8 @@ func (s *importServer) events(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	now := s.now()
-	events, places, resp := importRows(req.Rows, func(row importEventRow) (experiment.Event, error) {
-		return row.domain(req.UnitType, now)
+	events, places, resp := importRows(req.Rows, func(row importEventRow, odd *warnings) (experiment.Event, error) {
+		return row.domain(req.UnitType, now, odd)
 	})
 	if len(events) > 0 {
 		result, err := s.importer.ImportEvents(r.Context(), events)
@@ -186,11 +197,11 @@ func checkImportRows(n int) error {
 
 // importRows returns the valid rows with their places in the request, and an
 // answer that has the other ones rejected.
-func importRows[In, Out any](in []In, parse func(In) (Out, error)) (rows []Out, places []int, resp *importResponse) {
+func importRows[In, Out any](in []In, parse func(In, *warnings) (Out, error)) (rows []Out, places []int, resp *importResponse) {
 	rows, places = make([]Out, 0, len(in)), make([]int, 0, len(in))
 	resp = &importResponse{Rejected: []importRejection{}}
 	for i, raw := range in {
-		row, err := parse(raw)
+		row, err := parse(raw, &resp.Warnings)
 		if err != nil {
 			resp.Rejected = append(resp.Rejected, importRejection{i, rowReason(err)})
 			continue

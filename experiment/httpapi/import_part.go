@@ -55,15 +55,16 @@ func (s *importServer) assignmentsPart(w http.ResponseWriter, r *http.Request) e
 		return err
 	}
 	now := s.now()
-	rows, places, resp := importRows(lines, func(line string) (experiment.ImportedAssignment, error) {
+	rows, places, resp := importRows(lines, func(line string, odd *warnings) (experiment.ImportedAssignment, error) {
 		f, err := cells(line, 3, 3)
 		if err != nil {
 			return experiment.ImportedAssignment{}, err
 		}
 		a := experiment.ImportedAssignment{Treatment: f[1]}
-		if a.Unit, err = experiment.ParseUnit(in.UnitType, f[0]); err != nil {
+		if a.Unit, err = experiment.AdmitUnit(in.UnitType, f[0]); err != nil {
 			return a, err
 		}
+		odd.doubt(a.Unit)
 		if a.At, err = microseconds("assigned_at", f[2]); err != nil {
 			return a, err
 		}
@@ -84,8 +85,8 @@ func (s *importServer) eventsPart(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	unitType, now := r.URL.Query().Get("unit_type"), s.now()
-	events, places, resp := importRows(lines, func(line string) (experiment.Event, error) {
-		e, err := parseEventLine(unitType, line, now)
+	events, places, resp := importRows(lines, func(line string, odd *warnings) (experiment.Event, error) {
+		e, err := parseEventLine(unitType, line, now, odd)
 		if err != nil {
 			return e, err
 		}
@@ -99,15 +100,16 @@ func (s *importServer) eventsPart(w http.ResponseWriter, r *http.Request) error 
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
-func parseEventLine(unitType, line string, now time.Time) (experiment.Event, error) {
+func parseEventLine(unitType, line string, now time.Time, odd *warnings) (experiment.Event, error) {
 	var e experiment.Event
 	f, err := cells(line, 9, 10)
 	if err != nil {
 		return e, err
 	}
-	if e.Unit, err = experiment.ParseUnit(unitType, f[0]); err != nil {
+	if e.Unit, err = experiment.AdmitUnit(unitType, f[0]); err != nil {
 		return e, err
 	}
+	odd.doubt(e.Unit)
 	if e.ID, err = experiment.ParseEventID(f[1]); err != nil {
 		return e, err
 	}
@@ -135,8 +137,8 @@ func parseEventLine(unitType, line string, now time.Time) (experiment.Event, err
 	if err := json.Unmarshal([]byte(f[9]), &in); err != nil {
 		return e, invalid("properties", "must be a JSON object")
 	}
-	e.Properties, err = propertiesOf(in)
-	return e, err
+	e.Properties = importedProperties(in, odd)
+	return e, nil
 }
 
 // readPart returns the lines of a body of tab-separated values. No value holds a tab or

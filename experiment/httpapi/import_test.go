@@ -150,11 +150,11 @@ func TestImportEvents_properties(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := []client.RejectedImport{{Row: 2, Reason: "properties.device: must not hold control characters"}}
-		if diff := cmp.Diff(want, got.Rejected); diff != "" {
-			t.Errorf("%s: rejected (-want +got):\n%s", name, diff)
+		want := []string{"properties.device: is left out: must not hold control characters"}
+		if diff := cmp.Diff(want, got.Warnings); diff != "" {
+			t.Errorf("%s: warnings (-want +got):\n%s", name, diff)
 		}
-		if len(m.events) != 2 || m.events[1].Properties != nil {
+		if len(m.events) != 3 || m.events[1].Properties != nil || m.events[2].Properties != nil {
 			t.Fatalf("%s: the store was given %+v", name, m.events)
 		}
 		if diff := cmp.Diff(properties, m.events[0].Properties); diff != "" {

@@ -28,7 +28,7 @@ func pages(origins []string) func(http.Handler) http.Handler {
 		shared := cors.Handler(cors.Options{
 			AllowedOrigins: origins,
 			AllowedMethods: []string{http.MethodPost},
-			AllowedHeaders: []string{"Authorization", "X-API-Key", "Content-Type", "Content-Encoding", "If-None-Match"},
+			AllowedHeaders: []string{"*"}, // each library for tracing adds its own
 			ExposedHeaders: []string{"Retry-After", "ETag"},
 			MaxAge:         pageMaxAge,
 		})(next)

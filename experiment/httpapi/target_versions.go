@@ -110,7 +110,8 @@ type domainJSON struct {
 type segmentJSON struct {
 	experiment.Segment
 
-	Changes []experiment.Change `json:"changes,omitempty"`
+	Changes  []experiment.Change `json:"changes,omitempty"`
+	Warnings warnings            `json:"warnings,omitempty"` // about the ids of a list
 }
 
 // withEveryone returns all domains with the one that is there before anybody changes it.

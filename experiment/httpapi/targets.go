@@ -159,7 +159,7 @@ func (s *targetServer) putSegment(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	return writeStored(w, r, stored.Version, segmentJSON{stored, changes})
+	return writeStored(w, r, stored.Version, segmentJSON{Segment: stored, Changes: changes})
 }
 
 // listUnits reads an id a line. Only keys are kept, so that the list leads to nobody.
@@ -173,6 +173,7 @@ func (s *targetServer) listUnits(w http.ResponseWriter, r *http.Request) error {
 		return invalid("type", "is required: the type of the units, such as user")
 	}
 	var units []experiment.UnitKey
+	var odd warnings
 	lines := bufio.NewScanner(http.MaxBytesReader(w, r.Body, maxListBytes))
 	for no := 1; lines.Scan(); no++ {
 		id := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff"))
@@ -185,13 +186,14 @@ func (s *targetServer) listUnits(w http.ResponseWriter, r *http.Request) error {
 		if name := strings.ToLower(id); len(units) == 0 && (name == "id" || name == "unit_id" || name == unitType+"_id") {
 			continue // the heading of the column
 		}
-		u, err := unitJSON{Type: unitType, ID: idText(id)}.domain()
+		u, err := experiment.AdmitUnit(unitType, id)
 		if err != nil {
 			return inList("line "+strconv.Itoa(no), err)
 		}
 		if len(units) == maxListed {
 			return &problem.Problem{Kind: problem.TooLarge(), Detail: "a list has at most 1,000,000 units"}
 		}
+		odd.doubt(u)
 		units = append(units, u.Key())
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
@@ -203,6 +205,7 @@ func (s *targetServer) listUnits(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	stored.Warnings = odd
 	return writeStored(w, r, stored.Version, stored)
 }
 

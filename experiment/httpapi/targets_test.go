@@ -84,7 +84,7 @@ func TestTreatments_severalIDs(t *testing.T) {
 	if p := problemOf(t, got); p.Field != "units[0].type" {
 		t.Errorf("two users in one question: %+v", p)
 	}
-	got = a.must(t, 422, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"u1"},"attributes":{"address":{"city":"Ulm"}}}`)
+	got = a.must(t, 422, "POST", "/v1/treatments?strict=1", `{"unit":{"type":"user","id":"u1"},"attributes":{"address":{"city":"Ulm"}}}`)
 	if p := problemOf(t, got); p.Field != "attributes.address" {
 		t.Errorf("an attribute with parts: %+v", p)
 	}

@@ -8,9 +8,9 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/sent"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -72,18 +72,23 @@ func (s *server) answer(ctx context.Context, req treatmentsRequest, strict bool)
 	if err := checkSigned(ctx, units...); err != nil {
 		return nil, err
 	}
+	var left sent.LeftOut
+	q.Attributes, left = sent.Attributes(req.Attributes)
+	odd := left.Warnings()
+	for _, u := range units {
+		odd = append(odd, s.unitWarnings(u)...)
+	}
+	if strict && len(odd) > 0 { // before anything is stored
+		return nil, refusalFor(odd[0])
+	}
 	answer, err := s.decide(ctx, units, q)
 	if err != nil {
 		return nil, err
 	}
 	resp := treatmentsResponse{Unit: req.Unit, Treatments: make([]decisionJSON, len(answer.Decisions)), Values: answer.Values}
-	resp.Warnings = answer.Warnings
-	for _, u := range units {
-		resp.Warnings = append(resp.Warnings, s.unitWarnings(u)...)
-	}
+	resp.Warnings = slices.Concat(answer.Warnings, odd)
 	if strict && len(resp.Warnings) > 0 {
-		field, reason, _ := strings.Cut(resp.Warnings[0], ": ")
-		return nil, invalid(field, "%s", reason)
+		return nil, refusalFor(resp.Warnings[0])
 	}
 	for i, d := range answer.Decisions {
 		resp.Treatments[i] = newDecisionJSON(d)
@@ -98,7 +103,7 @@ func newDecisionJSON(d experiment.Decision) decisionJSON {
 	}
 }
 
-// question returns what is asked, of each of the ids of a person.
+// question returns what is asked, of each of the ids of a person, but for the attributes.
 func (in treatmentsRequest) question() (units []experiment.Unit, q experiment.Question, err error) {
 	if units, err = in.people(); err != nil {
 		return nil, q, err
@@ -106,9 +111,10 @@ func (in treatmentsRequest) question() (units []experiment.Unit, q experiment.Qu
 	if len(in.Experiments) > maxKeys {
 		return nil, q, invalid("experiments", "must be at most %d", maxKeys)
 	}
-	q = experiment.Question{Experiments: in.Experiments, Previews: in.Previews}
-	q.Attributes, err = attributesOf(in.Attributes)
-	return units, q, err
+	if len(in.Attributes) > sent.MaxAttributes {
+		return nil, q, invalid("attributes", "must be at most %d", sent.MaxAttributes)
+	}
+	return units, experiment.Question{Experiments: in.Experiments, Previews: in.Previews}, nil
 }
 
 // people returns the ids of the person whom the request is about.

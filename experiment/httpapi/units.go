@@ -10,6 +10,7 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/sent"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -19,19 +20,13 @@ const (
 )
 
 type unitJSON struct {
-	Type string `json:"type"`
-	ID   idText `json:"id"`
+	Type string  `json:"type"`
+	ID   sent.ID `json:"id"`
 }
 
 // domain returns an *experiment.InvalidError with field unit.type or unit.id.
 func (u unitJSON) domain() (experiment.Unit, error) {
-	// What a JSON decoder makes of half a surrogate pair. Two ids that were broken
-	// on their way must not become one unit.
-	id := string(u.ID)
-	if strings.ContainsRune(id, utf8.RuneError) {
-		return experiment.Unit{}, invalid("unit.id", "must not hold U+FFFD, the mark of a broken character")
-	}
-	return experiment.ParseUnit(u.Type, id)
+	return experiment.AdmitUnit(u.Type, string(u.ID))
 }
 
 type exposuresRequest struct {
@@ -43,6 +38,7 @@ type exposuresRequest struct {
 
 type exposuresResponse struct {
 	Exposures []exposureJSON `json:"exposures"`
+	Warnings  []string       `json:"warnings,omitempty"`
 }
 
 type exposureJSON struct {
@@ -67,11 +63,19 @@ func (s *server) expose(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	strict, err := flag(r, "strict")
+	if err != nil {
+		return err
+	}
+	odd := s.unitWarnings(unit)
+	if strict && len(odd) > 0 {
+		return refusalFor(odd[0])
+	}
 	results, err := s.Recorder.Expose(r.Context(), unit, exposures)
 	if err != nil {
 		return err
 	}
-	resp := exposuresResponse{Exposures: make([]exposureJSON, len(results))}
+	resp := exposuresResponse{Exposures: make([]exposureJSON, len(results)), Warnings: odd}
 	for i, res := range results {
 		resp.Exposures[i] = exposureJSON{
 			Experiment: res.Experiment, Result: res.Outcome, ExposedAt: utcOrNil(res.At),
@@ -150,14 +154,14 @@ func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 		Events:      make([]pastEventJSON, len(h.Events)),
 	}
 	for _, id := range h.IDs {
-		resp.IDs = append(resp.IDs, unitJSON{id.Type, idText(id.ID)})
+		resp.IDs = append(resp.IDs, unitJSON{id.Type, sent.ID(id.ID)})
 	}
 	// named says which id a row belongs to where that is a question.
 	named := func(u experiment.Unit) *unitJSON {
 		if len(h.IDs) == 0 {
 			return nil
 		}
-		return &unitJSON{u.Type, idText(u.ID)}
+		return &unitJSON{u.Type, sent.ID(u.ID)}
 	}
 	for i, a := range h.Assignments {
 		resp.Assignments[i] = assignmentJSON{
@@ -190,8 +194,8 @@ func unitParam(r *http.Request) (unit experiment.Unit, raw unitJSON, err error) 
 	if err != nil {
 		return unit, raw, err
 	}
-	raw.ID = idText(id)
-	unit, err = raw.domain()
+	raw.ID = sent.ID(id)
+	unit, err = experiment.ParseUnit(raw.Type, id)
 	return unit, raw, err
 }
 

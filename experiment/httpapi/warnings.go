@@ -39,6 +39,9 @@ func (s *server) unitWarnings(u experiment.Unit) []string {
 	if unused := s.unusedType(u.Type); unused != "" {
 		out = append(out, "unit.type: "+unused)
 	}
+	if doubt := u.Doubt(); doubt != "" {
+		out = append(out, "unit.id: "+doubt)
+	}
 	if strings.TrimSpace(u.ID) != u.ID {
 		out = append(out, "unit.id: has blanks around it, and is another unit without them")
 	}
@@ -46,6 +49,33 @@ func (s *server) unitWarnings(u experiment.Unit) []string {
 		out = append(out, "unit.id: has accents apart from their letters, and is another unit where they are composed (Unicode NFC)")
 	}
 	return out
+}
+
+// refusalFor is what a strict caller gets in place of a warning.
+func refusalFor(warning string) error {
+	field, reason, _ := strings.Cut(warning, ": ")
+	return invalid(field, "%s", strings.TrimPrefix(reason, "is left out: "))
+}
+
+// maxWarnings bounds those of a request with many rows.
+const maxWarnings = 20
+
+// warnings has each text once.
+type warnings []string
+
+func (ws *warnings) add(texts ...string) {
+	for _, text := range texts {
+		if len(*ws) < maxWarnings && !slices.Contains(*ws, text) {
+			*ws = append(*ws, text)
+		}
+	}
+}
+
+// doubt adds what is to be said of an id that many may share.
+func (ws *warnings) doubt(u experiment.Unit) {
+	if doubt := u.Doubt(); doubt != "" {
+		ws.add("unit.id: " + doubt)
+	}
 }
 
 // unusedType returns what is strange about asking or reporting for units of a type, or "".

@@ -34,6 +34,7 @@ type metadata struct {
 	Detail     string            `json:"detail,omitempty"`
 	Run        int               `json:"run,omitempty"`
 	Version    int64             `json:"version,omitempty,string"`
+	Warning    string            `json:"warning,omitempty"`
 }
 
 // found is what was decided about a person.
@@ -105,7 +106,7 @@ func (a found) evaluate(f experiment.Flag) evaluation {
 	}
 	e := evaluation{
 		Key: f.Key, Reason: reasonDisabled, Variant: by.Treatment,
-		Metadata: metadata{by.Experiment, by.Reason, by.Detail, by.Run, by.Version},
+		Metadata: metadata{by.Experiment, by.Reason, by.Detail, by.Run, by.Version, a.units[by.Experiment].Doubt()},
 	}
 	if !ok {
 		return e

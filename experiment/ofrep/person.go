@@ -5,21 +5,16 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/internal/attribute"
+	"github.com/xpd-platform/xpd/experiment/internal/sent"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-const (
-	maxBody       = 64 << 10
-	maxAttributes = 1000 // a context carries what a program knows, not only what rules ask for
-)
+const maxBody = 64 << 10
 
 // Names in the context that mean something here.
 const (
@@ -45,7 +40,7 @@ func readPerson(w http.ResponseWriter, r *http.Request) (person, error) {
 	if err := problem.Decode(w, r, maxBody, &body); err != nil {
 		return person{}, err
 	}
-	p := person{attributes: map[string]any{}, exposes: true}
+	p := person{exposes: true}
 	if raw, ok := body["context"]; ok {
 		if err := json.Unmarshal(raw, &p.context); err != nil {
 			return person{}, invalid("context", "must be an object")
@@ -61,16 +56,11 @@ func readPerson(w http.ResponseWriter, r *http.Request) (person, error) {
 	if raw, ok := p.context[exposureKey]; ok && json.Unmarshal(raw, &p.exposes) != nil {
 		return person{}, invalid(exposureKey, "must be true or false")
 	}
-	for name, raw := range p.context {
-		if name == targetingKey || name == exposureKey {
-			continue
-		}
-		if value, err := attribute.Parse(raw); err == nil && value != nil {
-			p.attributes[name] = value
-		}
-	}
-	if len(p.attributes) > maxAttributes {
-		return person{}, invalid("context", "must have at most %d entries", maxAttributes)
+	p.attributes, _ = sent.Attributes(p.context) // the protocol has no place for warnings
+	delete(p.attributes, targetingKey)
+	delete(p.attributes, exposureKey)
+	if len(p.attributes) > sent.MaxAttributes {
+		return person{}, invalid("context", "must have at most %d entries", sent.MaxAttributes)
 	}
 	return p, nil
 }
@@ -86,16 +76,10 @@ func targetOf(raw json.RawMessage) (string, error) {
 	return id, nil
 }
 
-// idOf reads a text, or a whole number as it is written: that is how many databases number
-// their users.
-func idOf(raw json.RawMessage) (id string, ok bool) {
-	if text := string(raw); text != "" && strings.Trim(text, "0123456789") == "" {
-		return text, true
-	}
-	if len(raw) == 0 || raw[0] != '"' || json.Unmarshal(raw, &id) != nil {
-		return "", false
-	}
-	return id, true
+func idOf(raw json.RawMessage) (string, bool) {
+	var id sent.ID
+	err := id.UnmarshalJSON(raw)
+	return string(id), err == nil
 }
 
 // unit returns the person as a unit of a type: by the id under the name of the type, such as
@@ -105,10 +89,7 @@ func (p person) unit(unitType string) (experiment.Unit, error) {
 	if own, ok := idOf(p.context[unitType]); ok && own != "" {
 		field, id = unitType, own
 	}
-	if strings.ContainsRune(id, utf8.RuneError) { // two broken ids must not become one unit
-		return experiment.Unit{}, invalid(field, "must not hold U+FFFD, the mark of a broken character")
-	}
-	u, err := experiment.ParseUnit(unitType, id)
+	u, err := experiment.AdmitUnit(unitType, id)
 	if e, ok := err.(*experiment.InvalidError); ok { //nolint:errorlint // it is returned as it is
 		return u, invalid(field, "%s", e.Reason)
 	}

@@ -30,8 +30,12 @@ func newExposing(key experiment.UnitKey, k kept, snap *experiment.Snapshot, requ
 	return work
 }
 
-func (e exposing) knowsAllRuns() bool {
-	return !slices.ContainsFunc(e.rows, func(k rowKey) bool { return k.run == 0 })
+// hasRunsOf reports whether e is about the runs that snap has for the requests.
+func (e exposing) hasRunsOf(snap *experiment.Snapshot, requests []experiment.ExposureRequest) bool {
+	return slices.EqualFunc(e.rows, requests, func(k rowKey, r experiment.ExposureRequest) bool {
+		run, _ := snap.Run(r.Experiment)
+		return k.run == run
+	})
 }
 
 // exposed are the outcomes for the runs of an exposing, and the version of the definitions
@@ -52,9 +56,8 @@ type exposedRun struct {
 // the current run nothing is stored; a stopped experiment still takes
 // confirmations, as they may arrive late.
 //
-// An experiment that this node knows no run of may have been started a moment ago, and
-// the unit assigned on another node. So it asks again whenever the definitions turn out to
-// have changed.
+// A run may have been started a moment ago, and the unit assigned on another node. So it asks
+// again whenever the definitions turn out to have other runs.
 func (s *Store) Expose(
 	ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest,
 ) ([]experiment.ExposureResult, error) {
@@ -96,11 +99,14 @@ func (s *Store) exposeUnit(
 			afresh = true // another node may just have heard that somebody else's assignment is this unit's
 			continue
 		}
-		if found.version == snap.Version() || work.knowsAllRuns() {
+		if found.version == snap.Version() {
 			return results, nil
 		}
 		if snap, err = s.refresh(ctx, snap.Version()); err != nil {
 			return nil, err
+		}
+		if work.hasRunsOf(snap, requests) {
+			return results, nil
 		}
 	}
 }

@@ -90,3 +90,33 @@ func TestExpose_startedElsewhere(t *testing.T) {
 		t.Errorf("of a unit with three treatments (-want +got):\n%s", diff)
 	}
 }
+
+// A node that has not heard of a new run yet must not take an exposure for one to the run before.
+func TestExpose_newRunElsewhere(t *testing.T) {
+	t.Parallel()
+	pool := newDB(t)
+	a := start(t, options(pool))
+	mustLayer(t, a, "layer")
+	mustRun(t, a, half("button", "layer", 0, experiment.SlotCount))
+	db := &moving{}
+	db.pool.Store(pool)
+	o := options(pool)
+	o.DB = db
+	b := start(t, o)
+	mustTreat(t, b, user(1), "button")
+	seen := []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}
+	if _, err := b.Expose(t.Context(), user(1), seen); err != nil {
+		t.Fatal(err)
+	}
+
+	db.reads.Lock()
+	unlock := db.reads.Unlock
+	db.unlock.Store(&unlock)
+	if _, err := a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
+		t.Fatal(err)
+	}
+	mustTreat(t, a, user(1), "button")
+	if got, err := b.Expose(t.Context(), user(1), seen); err != nil || got[0].Outcome != experiment.ExposureConfirmed {
+		t.Errorf("Expose() = %+v, %v, want it confirmed in the new run", got, err)
+	}
+}

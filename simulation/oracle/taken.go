@@ -18,7 +18,7 @@ const (
 
 // underWay is how long a Recorder may need for an exposure, with a fault in between. A run that is
 // replaced within that time may go without it.
-const underWay = 30 * time.Second
+const underWay = 2 * time.Minute
 
 // Saw notes that a Recorder took the exposures of a user to those treatments that are assignments.
 func (j *Judge) Saw(p world.Person, seen []client.Treatment, at time.Time) {

@@ -1,21 +1,41 @@
-// Package attribute reads what requests tell about a unit for the rules of experiments.
-package attribute
+package sent
 
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
+
+// MaxAttributes bounds what a request may tell about a unit. Programs send what they know, not
+// only what rules ask for.
+const MaxAttributes = 1000
 
 const (
 	maxList  = 100
 	maxBytes = 1024 // which patterns of rules can still go through in no time
 )
 
-// Parse returns an attribute as experiment.Facts has it, nil for null. Its error says what a rule
-// could ask for.
-func Parse(text json.RawMessage) (any, error) {
+// Attributes reads what rules can ask for: texts, numbers, truths, and lists of them. One that is
+// null is not there.
+func Attributes(in map[string]json.RawMessage) (map[string]any, LeftOut) {
+	var left LeftOut
+	out := make(map[string]any, len(in))
+	for _, name := range slices.Sorted(maps.Keys(in)) { // sorted, so that answers are the same each time
+		switch value, err := attribute(in[name]); {
+		case err != nil:
+			left = append(left, &experiment.InvalidError{Field: "attributes." + name, Reason: err.Error()})
+		case value != nil:
+			out[name] = value
+		}
+	}
+	return out, left
+}
+
+// attribute returns one as experiment.Facts has it, nil for null.
+func attribute(text json.RawMessage) (any, error) {
 	if string(text) == "null" {
 		return nil, nil //nolint:nilnil // it is not there
 	}
