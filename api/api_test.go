@@ -42,6 +42,12 @@ type shop struct {
 
 func newShop(t *testing.T, change ...func(*api.Options)) shop {
 	t.Helper()
+	return newShopFor(t, nil, change...)
+}
+
+// newShopFor is newShop for the pages of some origins.
+func newShopFor(t *testing.T, origins []string, change ...func(*api.Options)) shop {
+	t.Helper()
 	s := shop{t: t, pool: pgtest.New(t), tokens: filepath.Join(t.TempDir(), "tokens")}
 	check(t, os.WriteFile(s.tokens, fmt.Appendf(nil, "shop assign,ingest,experimenter,page sha256:%x\nweb page sha256:%x\n",
 		sha256.Sum256([]byte(server)), sha256.Sum256([]byte(public))), 0o600))
@@ -49,7 +55,9 @@ func newShop(t *testing.T, change ...func(*api.Options)) shop {
 	s.Server = apitest.Serve(t, s.pool, append(change, func(o *api.Options) {
 		tokens, err := access.Open(s.tokens, o.Logger)
 		check(t, err)
-		o.Guard = access.New(access.Options{Tokens: tokens, SigningSecret: secret, Logger: o.Logger, Registry: o.Registry, Now: func() time.Time { return now }})
+		o.Guard = access.New(access.Options{
+			Tokens: tokens, SigningSecret: secret, Origins: origins, Logger: o.Logger, Registry: o.Registry, Now: func() time.Time { return now },
+		})
 	})...)
 	return s
 }

@@ -187,7 +187,7 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 	t.Helper()
 	at := func(prefix string) bool { return o.path == prefix || strings.HasPrefix(o.path, prefix+"/") }
 	switch {
-	case slices.Contains([]string{"/healthz", "/readyz", "/openapi.json", "/live", "/ready", "/primary", "/replica", "/sync"}, o.path):
+	case slices.Contains([]string{"/healthz", "/readyz", "/openapi.json", "/xpd.js", "/live", "/ready", "/primary", "/replica", "/sync"}, o.path):
 		return nil
 	case at("/v1/aliases"):
 		return []access.Role{access.RoleAssign}
@@ -231,8 +231,8 @@ func walkRoutes(ctx context.Context, t *testing.T, cluster *localcluster.Cluster
 		}
 		tryOtherRoles(ctx, t, v, cluster, o, roles)
 	}
-	if open != 8 {
-		t.Errorf("%d operations are open to all, want 8", open)
+	if open != 9 {
+		t.Errorf("%d operations are open to all, want 9", open)
 	}
 	if got := v.must(ctx, http.MethodGet, "/v1/nothing", "", nil, nil); got.status != http.StatusNotFound {
 		t.Errorf("a path that is not served: status %d, want 404", got.status)

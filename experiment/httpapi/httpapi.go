@@ -156,6 +156,7 @@ func (s *server) routes(r chi.Router) {
 	r.Get("/healthz", s.handle(s.healthz))
 	r.Get("/readyz", s.handle(s.readyz))
 	r.Get("/openapi.json", s.handle(s.openapi))
+	r.Get("/xpd.js", serveScript())
 
 	r.With(s.Guard.Require(access.RoleAssign, access.RolePage)).Post("/v1/treatments", s.handle(s.treatments))
 	r.With(s.Guard.Require(access.RoleAssign)).Post("/v1/treatments/batch", s.handle(s.treatmentsOfMany))
