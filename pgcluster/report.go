@@ -150,7 +150,8 @@ type Report struct {
 	Slots    []SlotWAL  `json:"slots,omitempty"`   // those that hold much, or lost what they held
 	Archive  *Archive   `json:"archive,omitempty"` // nil while nothing waits to be archived
 	Disks    []Disk     `json:"disks,omitempty"`
-	SetAside []SetAside `json:"set_aside,omitempty"` // diverged WAL that is kept, oldest first
+	SetAside []SetAside `json:"set_aside,omitempty"`      // diverged WAL that is kept, oldest first
+	Ended    *Ended     `json:"ended_sessions,omitempty"` // the last that were ended because writes waited for them
 
 	Config        uint64    `json:"config"`                       // version of the Config that the configuration files have
 	Pending       []string  `json:"pending_restart,omitempty"`    // settings that wait for a restart of PostgreSQL
@@ -250,6 +251,14 @@ type SetAside struct {
 	To    LSN       `json:"to"`   // its end; 0 if that is not known
 	Bytes int64     `json:"bytes"`
 	Path  string    `json:"path"`
+}
+
+// Ended are sessions of a standby that xpd ended: one of them held up its replay, and writes
+// waited for that.
+type Ended struct {
+	At       time.Time `json:"at"`
+	Sessions []string  `json:"sessions"`       // for people; the oldest transactions
+	More     int       `json:"more,omitempty"` // that are not named
 }
 
 // Running reports whether PostgreSQL answers queries.

@@ -52,6 +52,7 @@ type Agent struct {
 	caretaker  *caretaker
 	monitor    *monitor
 	mover      *environmentMover
+	clearer    *wayClearer
 	log        *slog.Logger
 
 	// Of the reconcile loop alone.
@@ -116,6 +117,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.monitor.tryWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })
 	loops.Go(func() { a.mover.run(ctx) })
+	loops.Go(func() { a.clearer.run(ctx) })
 	<-ctx.Done()
 	if !a.stopOnExit {
 		loops.Wait()

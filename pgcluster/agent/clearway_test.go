@@ -1,38 +1,60 @@
 package agent_test
 
 import (
+	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// A standby is promoted although a query there reads what the rest of its WAL removes.
-func TestAgent_promotionWaitsForNoQuery(t *testing.T) {
+// Writes open after a failover although queries on both standbys read what the rest of their WAL
+// removes: one of them is to be promoted, and the other one has to acknowledge.
+func TestAgent_failoverWaitsForNoQuery(t *testing.T) {
 	t.Parallel()
-	nodes := newNodesWith(t, 2, func(o *agent.Options) { o.Settings["max_standby_streaming_delay"] = "-1" })
+	nodes := newNodesWith(t, 3, func(o *agent.Options) { o.Settings["max_standby_streaming_delay"] = "-1" })
 	initialize(nodes, false)
-	n1, n2 := nodes[0], nodes[1]
+	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	primary := n1.admin()
 	exec(t, primary, "CREATE TABLE t AS SELECT g AS v FROM generate_series(1, 1000) g")
-	n2.await("replay", caughtUp(n1))
-
-	reader := n2.connect(agent.ServiceRole, n2.o.Secrets.Service, "postgres")
-	exec(t, n2.admin(), "SELECT 1")
-	exec(t, reader, "BEGIN ISOLATION LEVEL REPEATABLE READ")
-	exec(t, reader, "SELECT count(*) FROM pg_class")
+	readers := map[*node]*pgx.Conn{}
+	for nd, role := range map[*node][2]string{n2: {agent.AdminRole, n2.o.Secrets.Admin}, n3: {agent.ServiceRole, n3.o.Secrets.Service}} {
+		nd.await("replay", caughtUp(n1))
+		readers[nd] = nd.connect(role[0], role[1], "postgres")
+		exec(t, readers[nd], "SET application_name = 'nightly'")
+		exec(t, readers[nd], "BEGIN ISOLATION LEVEL REPEATABLE READ")
+		exec(t, readers[nd], "SELECT count(*) FROM pg_class")
+	}
 	exec(t, primary, "DELETE FROM t")
 	exec(t, primary, "VACUUM t")
-	watcher := n2.admin()
-	n2.await("conflict", func(pgcluster.Report) bool {
-		return query[bool](t, watcher, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event LIKE 'RecoveryConflict%')")
-	})
+	for nd := range readers {
+		watcher := nd.admin()
+		nd.await("conflict", func(pgcluster.Report) bool {
+			return query[bool](t, watcher, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event LIKE 'RecoveryConflict%')")
+		})
+	}
 
 	n1.kill9()
 	n1.await("crash", pgcluster.Report.Down)
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 1)})
-	n2.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 2), Barrier: true, Open: true})
+	for nd, reader := range readers {
+		nd.do(pgcluster.Order{Kind: pgcluster.OrderRecruit, Stamp: stamp(2, 1)})
+		exec(t, reader, "SELECT 1") // nobody has waited for it so far
+	}
+	lead := pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(2, 2), Sync: anyOf(1, n3.m.ID)}
+	promoted := n2.do(lead)
+	n3.submit(pgcluster.Order{Kind: pgcluster.OrderFollow, Stamp: stamp(2, 3), Upstream: n2.m.ID, Lineage: promoted.Lineage})
+	lead.Stamp, lead.Barrier, lead.Open = stamp(2, 4), true, true
+	n2.do(lead)
 	if n := query[int](t, n2.admin(), "SELECT count(*)::int FROM t"); n != 0 {
 		t.Errorf("the new primary has %d rows that were deleted", n)
+	}
+	for nd, reader := range readers {
+		ended := nd.await("word of the ended session", func(r pgcluster.Report) bool { return r.Ended != nil }).Ended
+		want := "session " + itoa(int(reader.PgConn().PID())) + ` of "` + reader.Config().User + `" in "postgres" (nightly)`
+		if len(ended.Sessions) != 1 || !strings.HasPrefix(ended.Sessions[0], want) {
+			t.Errorf("%s says that it ended %q, want %s alone", nd.m.ID, ended.Sessions, want)
+		}
 	}
 }

@@ -14,7 +14,7 @@
 // [Agent] takes orders, and has one part carry out each: leader, joiner (follow, rewind, clone)
 // or recruiter; takeover is for data that others have set up. They use server, which runs
 // PostgreSQL, and observer, which asks it how it is. Beside the orders, monitor, caretaker,
-// slotKeeper and storage each watch over something in loops of their own. The fields of a part
+// slotKeeper, wayClearer and storage each watch over something in loops of their own. The fields of a part
 // name all that it may touch; parts.go puts them together. What PostgreSQL is like is in packages
 // of their own in pgcluster/internal: wal, slots, archive, datadir, pgconf and postmaster.
 //

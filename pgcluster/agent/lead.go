@@ -220,15 +220,11 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	return nil
 }
 
-// usualEnd is how long a promotion takes that nothing holds up.
-const usualEnd = 100 * time.Millisecond
-
 // endRecovery makes a standby the primary. One that has just lost its upstream goes to sleep
 // for wal_retrieve_retry_interval even if it knows of the promotion: only another request
 // wakes it.
 func (l *leader) endRecovery(ctx context.Context) error {
 	var asked time.Time
-	began := time.Now()
 	return until(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
 		recovering, err := l.work.recovering(ctx)
 		if err != nil || !recovering || time.Since(asked) < 10*time.Millisecond {
@@ -242,9 +238,6 @@ func (l *leader) endRecovery(ctx context.Context) error {
 		}
 		if err == nil && !ok {
 			err = errors.New("PostgreSQL refused")
-		}
-		if err == nil && time.Since(began) > usualEnd {
-			err = l.clearWay(ctx)
 		}
 		return false, err
 	})

@@ -83,12 +83,16 @@ func (p *parts) assemble(o Options) *Agent {
 	p.mover = &environmentMover{
 		owner: p.owner, state: p.state, publisher: p.publisher, roster: p.roster, dialer: p.dialer, choices: p.choices, log: o.Logger,
 	}
+	clearer := &wayClearer{
+		publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, log: o.Logger,
+		work: &work{open: p.dialer.connect, server: p.postmaster.Server},
+	}
 	return &Agent{
 		self: o.Node, binDir: o.BinDir, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
 		publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work, rules: p.rules,
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotKeeper: p.slotKeeper, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
-		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, mover: p.mover, log: o.Logger,
+		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, mover: p.mover, clearer: clearer, log: o.Logger,
 	}
 }
 

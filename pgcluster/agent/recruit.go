@@ -189,6 +189,8 @@ func (rc *recruiter) endReceivers(ctx context.Context) error {
 // errRaising is a standby that needs a start with more of some settings first.
 var errRaising = errors.New("stopped to raise settings, starting again")
 
+const stepEndOfWAL = "looking for the end of its WAL"
+
 // awaitEndOfWAL waits until a standby that has not streamed since its start has
 // replayed all that it has. One that has streamed knows how much it received.
 func (rc *recruiter) awaitEndOfWAL(ctx context.Context) error {
@@ -204,6 +206,7 @@ SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
 		if atEnd {
 			return true, nil
 		}
+		rc.publisher.step(stepEndOfWAL)
 		stopped, err := rc.server.stopLacking(ctx)
 		if err == nil && stopped {
 			err = errRaising

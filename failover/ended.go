@@ -1,0 +1,36 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	endedKind = "sessions ended"
+	// endedFresh is for how long ended sessions are news. The history has not forgotten them by then.
+	endedFresh = 10 * time.Minute
+)
+
+// noteEnded records which sessions a standby has ended so that writes could go on, once no
+// operation waits for the entry.
+func (d *draft) noteEnded() {
+	if d.s.Op != nil {
+		return
+	}
+	for _, m := range d.s.Members {
+		r, ok := d.v.report(m.ID, d.p)
+		if !ok || r.Ended == nil || r.Wall.Sub(r.Ended.At).Abs() > endedFresh {
+			continue
+		}
+		reason := fmt.Sprintf("writes waited for its replay, which a query held up; ended at %s: %s",
+			r.Ended.At.UTC().Format("15:04:05Z"), strings.Join(r.Ended.Sessions, ", "))
+		if r.Ended.More > 0 {
+			reason += fmt.Sprintf(" and %d more", r.Ended.More)
+		}
+		if !slices.ContainsFunc(d.s.History, func(e Event) bool { return e.Node == m.ID && e.Reason == reason }) {
+			d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: endedKind, Node: m.ID, Reason: reason})
+		}
+	}
+}
