@@ -2,6 +2,7 @@ package failover
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -20,6 +21,7 @@ type GroupStep string
 const (
 	GroupAdd     GroupStep = "add"     // as a non-voter, which follows the log and decides nothing
 	GroupPromote GroupStep = "promote" // to a voter
+	GroupMove    GroupStep = "move"    // to another address
 	GroupRemove  GroupStep = "remove"
 	GroupLeave   GroupStep = "leave" // this node leads and is no member: another one must lead first
 )
@@ -54,6 +56,9 @@ func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluste
 		}
 		return GroupChange{Step: GroupRemove, Server: s}, true
 	}
+	if c, found := nextMove(servers, members); found {
+		return c, true
+	}
 	for _, m := range members {
 		i := slices.IndexFunc(servers, func(s Server) bool { return s.ID == m.ID })
 		switch {
@@ -61,6 +66,28 @@ func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluste
 			return GroupChange{Step: GroupAdd, Server: Server{ID: m.ID, Addr: m.RaftAddr()}}, true
 		case !servers[i].Voter && stable(m.ID):
 			return GroupChange{Step: GroupPromote, Server: Server{ID: m.ID, Addr: m.RaftAddr(), Voter: true}}, true
+		}
+	}
+	return GroupChange{}, false
+}
+
+// nextMove returns the step that gives a server the address of its member. Raft refuses two
+// servers at one address, so where hosts have swapped theirs, one gets the other's in another
+// spelling first: with a zero before the port.
+func nextMove(servers []Server, members []pgcluster.Member) (GroupChange, bool) {
+	taken := func(addr string) bool {
+		return slices.ContainsFunc(servers, func(s Server) bool { return s.Addr == addr })
+	}
+	for _, m := range members {
+		i := slices.IndexFunc(servers, func(s Server) bool { return s.ID == m.ID })
+		if i < 0 || servers[i].Addr == m.RaftAddr() {
+			continue
+		}
+		port := strings.LastIndex(m.RaftAddr(), ":") + 1
+		for _, addr := range []string{m.RaftAddr(), m.RaftAddr()[:port] + "0" + m.RaftAddr()[port:]} {
+			if !taken(addr) {
+				return GroupChange{Step: GroupMove, Server: Server{ID: m.ID, Addr: addr, Voter: servers[i].Voter}}, true
+			}
 		}
 	}
 	return GroupChange{}, false

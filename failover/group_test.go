@@ -14,13 +14,15 @@ func TestNextGroupChange(t *testing.T) {
 	t.Parallel()
 	member := func(ids ...pgcluster.NodeID) []pgcluster.Member {
 		var out []pgcluster.Member
-		for i, id := range ids {
-			out = append(out, pgcluster.Member{ID: id, Host: "h", RaftPort: i + 1})
+		for _, id := range ids {
+			out = append(out, pgcluster.Member{ID: id, Host: string(id), RaftPort: 1})
 		}
 		return out
 	}
-	voter := func(id pgcluster.NodeID) failover.Server { return failover.Server{ID: id, Voter: true} }
-	newcomer := failover.Server{ID: "n3", Addr: "h:3"}
+	voter := func(id pgcluster.NodeID) failover.Server {
+		return failover.Server{ID: id, Addr: string(id) + ":1", Voter: true}
+	}
+	newcomer := failover.Server{ID: "n3", Addr: "n3:1"}
 	three := []failover.Server{voter("n1"), voter("n2"), voter("n3")}
 	five := append(three[:3:3], voter("n4"), voter("n5"))
 	tests := map[string]struct {
@@ -42,7 +44,7 @@ func TestNextGroupChange(t *testing.T) {
 		},
 		"votes when it is stable": {
 			servers: append(three[:2:2], newcomer), members: member("n1", "n2", "n3"), self: "n1", stable: []pgcluster.NodeID{"n3"},
-			want: failover.GroupChange{Step: failover.GroupPromote, Server: failover.Server{ID: "n3", Addr: "h:3", Voter: true}},
+			want: failover.GroupChange{Step: failover.GroupPromote, Server: failover.Server{ID: "n3", Addr: "n3:1", Voter: true}},
 		},
 		"removed member is told first": {servers: three, members: member("n1", "n2"), self: "n1"},
 		"removed member goes": {
@@ -70,7 +72,7 @@ func TestNextGroupChange(t *testing.T) {
 		},
 		"a newcomer makes up for it": {
 			servers: three, members: member("n1", "n2", "n4"), self: "n1", told: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},
-			want: failover.GroupChange{Step: failover.GroupAdd, Server: failover.Server{ID: "n4", Addr: "h:3"}},
+			want: failover.GroupChange{Step: failover.GroupAdd, Server: failover.Server{ID: "n4", Addr: "n4:1"}},
 		},
 		"who does not vote goes at any time": {
 			servers: append(three[:2:2], newcomer), members: member("n1", "n2"), self: "n1", told: []pgcluster.NodeID{"n3"}, silent: []pgcluster.NodeID{"n2"},

@@ -179,7 +179,7 @@ func TestChangesOfMembers(t *testing.T) {
 			request: change("n2", func(m *pgcluster.Member) { m.Zone, m.Priority, m.NoFailover = "a", 3, true }),
 		},
 		{
-			name: "change an address", state: steady(), refused: "refused: only the tags of n2 can change: remove it and add another",
+			name: "change an address", state: steady(), refused: "refused: only the tags of n2 can change: a node tells new addresses itself, when it is started with them",
 			request: change("n2", func(m *pgcluster.Member) { m.Host = "elsewhere" }),
 		},
 		{

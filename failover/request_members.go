@@ -118,7 +118,7 @@ func ChangeMember(s State, v View, p Policy, m pgcluster.Member) (State, error) 
 	tags.Zone, tags.Priority, tags.NoFailover, tags.NoSync = m.Zone, m.Priority, m.NoFailover, m.NoSync
 	switch {
 	case tags != m:
-		return s, &RefusedError{fmt.Sprintf("only the tags of %s can change: remove it and add another", m.ID)}
+		return s, &RefusedError{fmt.Sprintf("only the tags of %s can change: a node tells new addresses itself, when it is started with them", m.ID)}
 	case m == old:
 		return s, nil
 	}

@@ -43,13 +43,25 @@ func (m Member) RaftAddr() string { return net.JoinHostPort(m.Host, fmt.Sprint(m
 func (m Member) PGAddr() string { return net.JoinHostPort(m.Host, fmt.Sprint(m.PGPort)) }
 
 // String returns m as ParseMembers reads it.
-func (m Member) String() string {
+func (m Member) String() string { return string(m.ID) + "=" + m.Addresses() + m.tags() }
+
+// Addresses returns HOST:HTTP:RAFT:POSTGRES.
+func (m Member) Addresses() string {
 	host := m.Host
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
-	return fmt.Sprintf("%s=%s:%d:%d:%d%s", m.ID, host, m.HTTPPort, m.RaftPort, m.PGPort, m.tags())
+	return fmt.Sprintf("%s:%d:%d:%d", host, m.HTTPPort, m.RaftPort, m.PGPort)
 }
+
+// At returns m with the host and the ports of o.
+func (m Member) At(o Member) Member {
+	m.Host, m.HTTPPort, m.RaftPort, m.PGPort = o.Host, o.HTTPPort, o.RaftPort, o.PGPort
+	return m
+}
+
+// SameAddresses reports whether o has the addresses that m uses.
+func (m Member) SameAddresses(o Member) bool { return slices.Equal(m.addrs(), m.At(o).addrs()) }
 
 // FormatMembers returns a cluster definition as ParseMembers reads it.
 func FormatMembers(members []Member) string {

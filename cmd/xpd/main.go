@@ -31,7 +31,7 @@ type cli struct {
 	Bench         benchCmd         `cmd:"" help:"Measure pauses and latencies on this machine."`
 	BenchFailover benchFailoverCmd `cmd:"" help:"Measure how long writes pause when the primary goes, on hosts of their own (root)."`
 	BenchTuning   benchTuningCmd   `cmd:"" help:"Measure whether settings of PostgreSQL help, side by side on servers of its own."`
-	Recover       recoverCmd       `cmd:"" help:"Let the survivors go on when most nodes are lost for good."`
+	Recover       recoverCmd       `cmd:"" help:"Let the survivors go on when most nodes are lost for good, or have new addresses."`
 	Certs         certsCmd         `cmd:"" help:"Make and renew the certificates of a cluster."`
 	Token         tokenCmd         `cmd:"" help:"Make, list and revoke tokens of services and people."`
 	Import        importCmd        `cmd:"" help:"Load assignments or events from a file."`

@@ -14,11 +14,12 @@ import (
 )
 
 // recoverCmd is for when most nodes are lost for good: without a majority the others
-// cannot agree on anything, not even on going on without them.
+// cannot agree on anything, not even on going on without them. And for when most have new
+// addresses, so that they do not find each other.
 type recoverCmd struct {
 	Node    string `required:"" env:"XPD_NODE" help:"Name of this node."`
 	Dir     string `required:"" env:"XPD_DIR" type:"existingdir" help:"Folder of this node's data, whose xpd does not run."`
-	Members string `required:"" help:"The nodes that go on, the same on each of them: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]],…"`
+	Members string `required:"" help:"The nodes that go on, at the addresses that they have now, the same on each of them: NAME=HOST[:HTTP[:RAFT[:POSTGRES]]],…"`
 	Yes     bool   `short:"y" help:"Do not ask."`
 }
 
@@ -41,11 +42,19 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) error {
 	if err := checkRemains(r, node, voters); err != nil {
 		return err
 	}
-	c.describe(s, r, voters)
+	onlyMoved := len(movedOf(r, voters)) > 0 && len(voters) == len(r.State.Members)
+	c.describe(s, r, voters, onlyMoved)
 	if !c.Yes {
 		if err := askYes(ctx, s); err != nil {
 			return err
 		}
+	}
+	if err := raftstore.Readdress(dir, voters, logger); err != nil {
+		return err
+	}
+	if onlyMoved {
+		fmt.Fprintf(s.out, "Done. Do the same on the other nodes, and start each xpd with its new address in --cluster.\n")
+		return nil
 	}
 	if err := raftstore.Recover(node, dir, voters, logger); err != nil {
 		return err
@@ -61,12 +70,8 @@ func checkRemains(r raftstore.Remains, node pgcluster.NodeID, voters []pgcluster
 	}
 	self := false
 	for _, v := range voters {
-		m, known := r.State.Member(v.ID)
-		switch {
-		case !known:
+		if _, known := r.State.Member(v.ID); !known {
 			return fmt.Errorf("%s is no member of the cluster: add it with pgctl node add once the others run", v.ID)
-		case m.RaftAddr() != v.RaftAddr():
-			return fmt.Errorf("%s speaks Raft at %s, not at %s", v.ID, m.RaftAddr(), v.RaftAddr())
 		}
 		self = self || v.ID == node
 	}
@@ -76,10 +81,28 @@ func checkRemains(r raftstore.Remains, node pgcluster.NodeID, voters []pgcluster
 	return nil
 }
 
-func (c *recoverCmd) describe(s streams, r raftstore.Remains, voters []pgcluster.Member) {
+// movedOf says which of the voters speak Raft elsewhere than was agreed on.
+func movedOf(r raftstore.Remains, voters []pgcluster.Member) []string {
+	var moved []string
+	for _, v := range voters {
+		if m, _ := r.State.Member(v.ID); m.RaftAddr() != v.RaftAddr() {
+			moved = append(moved, fmt.Sprintf("%s is looked for at %s, no longer at %s.", v.ID, v.RaftAddr(), m.RaftAddr()))
+		}
+	}
+	return moved
+}
+
+func (c *recoverCmd) describe(s streams, r raftstore.Remains, voters []pgcluster.Member, onlyMoved bool) {
 	fmt.Fprintf(s.out, "What %s knows, up to Raft term %d, index %d:\n", c.Node, r.Term, r.Index)
 	fmt.Fprintf(s.out, "  nodes %s\n", names(r.State.Members))
 	fmt.Fprintf(s.out, "  epoch %d, primary %s, sync %s\n", r.State.Primary.Epoch, r.State.Primary.Node, r.State.Sync.Durable)
+	for _, line := range movedOf(r, voters) {
+		fmt.Fprintln(s.out, line)
+	}
+	if onlyMoved {
+		fmt.Fprintf(s.out, "All nodes stay in the Raft group, and nothing is forgotten.\n")
+		return
+	}
 	fmt.Fprintf(s.out, "The Raft group becomes %s alone. What only the lost nodes have agreed on is forgotten.\n", names(voters))
 	fmt.Fprintf(s.out, "Make sure that no other node of the cluster runs, and that of the survivors none knows a\nhigher term, or of the same term a higher index.\n")
 }

@@ -73,13 +73,16 @@ func TestRecover(t *testing.T) {
 		{"not confirmed", "yes", []string{"--node", "n1", "--members", n1}}, // it broke off
 		{"must name n1", "yes\n", []string{"--node", "n1", "--members", "n2=127.0.0.2:1:2:3"}},
 		{"n4 is no member", "yes\n", []string{"--node", "n1", "--members", n1 + ",n4=127.0.0.4"}},
-		{"speaks Raft at", "yes\n", []string{"--node", "n1", "--members", "n1=127.0.0.1:1:9"}},
 	} {
 		if _, err := command(refused.in, refused.args...); err == nil || !strings.Contains(err.Error(), refused.want) {
 			t.Errorf("recover %v = %v, want an error with %q", refused.args, err, refused.want)
 		}
 	}
-	out, err := command("yes\n", "--node", "n1", "--members", n1)
+	out, err := command("yes\n", "--node", "n1", "--members", strings.Replace(members, "127.0.0.3", "127.0.0.9", 1))
+	if err != nil || !strings.Contains(out, "n3 is looked for at 127.0.0.9:2, no longer at 127.0.0.3:2") || !strings.Contains(out, "nothing is forgotten") {
+		t.Errorf("with a new address: %v\n%s", err, out)
+	}
+	out, err = command("yes\n", "--node", "n1", "--members", n1)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -162,7 +162,7 @@ func TestIdentity_tokenGivesNoOrders(t *testing.T) {
 	if auth == "" {
 		t.Fatal("the stranger was not asked")
 	}
-	for _, path := range []string{"/v1/node/orders", "/v1/node/lease", "/v1/node/confirm"} {
+	for _, path := range []string{"/v1/node/orders", "/v1/node/lease", "/v1/node/confirm", "/v1/node/address"} {
 		if got := post(t, c.servers["n1"].URL+path, auth, `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {
 			t.Errorf("%s with what a stranger was told: status %d, want 401", path, got)
 		}

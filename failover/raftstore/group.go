@@ -27,14 +27,14 @@ func (s *Store) Servers() []failover.Server {
 	return out
 }
 
-// ChangeGroup adds, promotes or removes one server; doing so again changes nothing.
+// ChangeGroup adds, promotes, moves or removes one server; doing so again changes nothing.
 // It fails with failover.ErrNotLeader on a node that does not lead, and with
 // failover.ErrUncertain if leadership or ctx ended first.
 func (s *Store) ChangeGroup(ctx context.Context, c failover.GroupChange) error {
 	id, addr := raft.ServerID(c.Server.ID), raft.ServerAddress(c.Server.Addr)
 	var f raft.IndexFuture
 	switch c.Step {
-	case failover.GroupAdd:
+	case failover.GroupAdd, failover.GroupMove: // a voter stays one
 		f = s.raft.AddNonvoter(id, addr, 0, enqueueTimeout)
 	case failover.GroupPromote:
 		f = s.raft.AddVoter(id, addr, 0, enqueueTimeout)
@@ -50,6 +50,8 @@ func (s *Store) ChangeGroup(ctx context.Context, c failover.GroupChange) error {
 	}
 	if c.Step == failover.GroupRemove {
 		s.gates.forget(id)
+	}
+	if c.Step == failover.GroupRemove || c.Step == failover.GroupMove {
 		// A change of the group moves the index of no state machine, and Raft refuses a
 		// snapshot that is older than the group. A barrier moves it.
 		_ = wait(ctx, s.raft.Barrier(enqueueTimeout))

@@ -65,6 +65,9 @@ type Store struct {
 	group raft.Configuration // of the first voters
 	close func() error
 
+	detours    *detours
+	remembered []pgcluster.Member
+
 	stream    *stream
 	untrusted *atomic.Bool
 
@@ -106,6 +109,11 @@ func Open(o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open Raft snapshots: %w", err)
 	}
+	detours, err := readDetours(o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	remains, _ := replay(db, snaps) // Raft may get past what this does not, or else says so
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", o.ListenAddr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for Raft: %w", err)
@@ -124,14 +132,14 @@ func Open(o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	f := newFSM()
-	r, err := raft.NewRaft(rc, f, cache, votes, snaps, trans)
+	r, err := raft.NewRaft(rc, f, cache, votes, snaps, addressed{trans, detours})
 	if err != nil {
 		return nil, fmt.Errorf("start Raft: %w", err)
 	}
 	register(o.Registry, r)
 	return &Store{
 		raft: r, fsm: f, gates: trans.gates, fresh: fresh, group: conf, close: opened.close,
-		stream: layer, untrusted: votes.untrusted,
+		stream: layer, untrusted: votes.untrusted, detours: detours, remembered: remains.State.Members,
 	}, nil
 }
 
@@ -201,6 +209,7 @@ func (s *Store) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-tick.C:
 			s.touch.see(time.Now(), s.Leader() != "")
+			s.detours.settle(s.fsm.current().State, s.Servers)
 		}
 	}
 	if s.raft.State() == raft.Leader {

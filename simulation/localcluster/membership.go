@@ -80,6 +80,32 @@ func (c *Cluster) Recover(ctx context.Context, id pgcluster.NodeID, members ...p
 	return nil
 }
 
+// Move has a node whose xpd does not run start at the addresses of to from now on, with a
+// certificate for them. Nodes that run are not told, and none may be started meanwhile.
+func (c *Cluster) Move(id pgcluster.NodeID, to pgcluster.Member) error {
+	n, err := c.node(id)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n.member = n.member.At(to)
+	c.first, c.members = withMember(c.first, n.member), withMember(c.members, n.member)
+	if c.door == nil {
+		return nil
+	}
+	return c.door.certify(n.member)
+}
+
+// withMember returns members with m in the place of the one of its name.
+func withMember(members []pgcluster.Member, m pgcluster.Member) []pgcluster.Member {
+	members = slices.Clone(members)
+	if i := slices.IndexFunc(members, func(o pgcluster.Member) bool { return o.ID == m.ID }); i >= 0 {
+		members[i] = m
+	}
+	return members
+}
+
 // nextMember chooses name and ports of a node that is to be added.
 func (c *Cluster) nextMember(o Newcomer) (pgcluster.Member, error) {
 	c.mu.Lock()

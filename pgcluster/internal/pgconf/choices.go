@@ -144,6 +144,9 @@ func (c *Choices) Rules() *Adopted {
 func (c *Choices) Node() Node {
 	n, chosen := c.o.Node, c.forStart()
 	n.Members = c.Members()
+	if own, known := c.o.Node.Member(n.ID); known {
+		n.Listen = own
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n.Settings = c.needs.raise(chosen)

@@ -37,6 +37,7 @@ func Detached() Ordered { return Ordered{Sync: Nobody} }
 type Node struct {
 	ID       pgcluster.NodeID
 	Members  []pgcluster.Member
+	Listen   pgcluster.Member  // this node as it was started, which the others may not know yet; zero: as in Members
 	Settings map[string]string // that people chose
 	Defaults map[string]string // of this node, where people chose nothing
 	TLS      bool              // no role of the agent's connects without

@@ -1,6 +1,7 @@
 package pgconf
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,7 +16,8 @@ const header = "# Written by xpd. Changes are overwritten.\n"
 // PostgreSQLConf renders postgresql.conf. It depends on nothing but its arguments, so
 // that writing it again changes nothing.
 func (n Node) PostgreSQLConf(s Ordered) string {
-	self, _ := n.Member(n.ID)
+	agreed, _ := n.Member(n.ID)
+	self := cmp.Or(n.Listen, agreed)
 	all := fixed(pgcluster.OwnedByPeople)
 	maps.Copy(all, n.Defaults)
 	maps.Copy(all, n.Settings)

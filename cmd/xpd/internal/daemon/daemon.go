@@ -105,6 +105,7 @@ func Run(ctx context.Context, o Options) error {
 		{"sums", chores{d}.keepSums},
 	}, d.serving(listeners), []stage{
 		{"controller", d.controller.Run},
+		{"addresses", d.move},
 	}))
 }
 

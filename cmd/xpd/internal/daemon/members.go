@@ -103,10 +103,6 @@ func (d *daemon) compareMembers(ctx context.Context, s failover.State) {
 	if d.raft.Fresh() {
 		return
 	}
-	if agreed, ok := s.Member(d.Node); ok && agreed.HTTPAddr()+agreed.RaftAddr()+agreed.PGAddr() != d.self.HTTPAddr()+d.self.RaftAddr()+d.self.PGAddr() {
-		d.Logger.WarnContext(ctx, "the cluster knows this node at other addresses than --cluster says; it listens at the latter",
-			"cluster", agreed.String(), "here", d.self.String())
-	}
 	if here, agreed := pgcluster.FormatMembers(d.Members), pgcluster.FormatMembers(s.Members); !d.Join && here != agreed {
 		d.Logger.InfoContext(ctx, "--cluster is not what the members have agreed on since; what they agreed on counts",
 			"here", here, "agreed", agreed)

@@ -1,0 +1,39 @@
+package httpapi_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+func TestTellAddresses(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	nodes := client.NewNodeClient(c.members, token, nil)
+	follower, leader, n3 := c.members[0], c.members[1], c.members[2]
+	elsewhere := n3
+	elsewhere.Host = "127.0.0.9"
+	if err := nodes.TellAddresses(t.Context(), follower, elsewhere); !errors.Is(err, failover.ErrNotLeader) {
+		t.Errorf("told to a follower: %v", err)
+	}
+	err := nodes.TellAddresses(t.Context(), leader, elsewhere)
+	if _, refused := errors.AsType[*failover.RefusedError](err); err == nil || refused {
+		t.Errorf("where the leader reaches nobody: %v, want an error that is worth another try", err)
+	}
+
+	c.mu.Lock()
+	c.newcomer = pgcluster.Identity{Node: "n3"} // at every address
+	c.mu.Unlock()
+	err = nodes.TellAddresses(t.Context(), leader, elsewhere)
+	if refused, ok := errors.AsType[*failover.RefusedError](err); !ok || !strings.Contains(refused.Reason, "n3 still answers at") {
+		t.Errorf("told by a copy of n3: %v", err)
+	}
+	n3.PGPort++
+	if err := nodes.TellAddresses(t.Context(), leader, n3); err != nil || c.state.Members[2] != n3 {
+		t.Errorf("with another port: %v, members %v", err, c.state.Members)
+	}
+}
