@@ -119,8 +119,11 @@ func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 }
 
 // untouched reports whether pg_rewind failed before it changed anything: libpq begins
-// a message so only if it could not connect, which is the first thing to do.
-func untouched(err error) bool { return strings.Contains(err.Error(), "error: connection to server ") }
+// a message in these ways only if it could not connect, which is the first thing to do.
+func untouched(err error) bool {
+	text := err.Error()
+	return strings.Contains(text, "error: connection to server ") || strings.Contains(text, "error: could not translate host name ")
+}
 
 func (j *joiner) checkpointOn(ctx context.Context, id pgcluster.NodeID) error {
 	conn, err := j.dialer.connectTo(ctx, id)

@@ -1,0 +1,32 @@
+package agent
+
+import (
+	"errors"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+// What the real program says when it gets no connection is no reason for a clone.
+func TestUntouched(t *testing.T) {
+	t.Parallel()
+	cred, err := pgtest.Credential()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for source, want := range map[string]bool{
+		"--source-server=host=no..name":     true, // is not even asked for
+		"--source-server=host=/nonexistent": true,
+		"--source-pgdata=/nonexistent":      false,
+	} {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pg_rewind"), "--target-pgdata=/usr", source)
+		cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"LC_ALL=C"}, &syscall.SysProcAttr{Credential: cred}
+		out, _ := cmd.CombinedOutput()
+		if got := untouched(errors.New(lastLines(string(out)))); got != want {
+			t.Errorf("untouched(%q) = %v, want %v", out, got, want)
+		}
+	}
+}
