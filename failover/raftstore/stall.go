@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -54,10 +55,10 @@ func (d *disk) store(f func() error) error {
 	err := f()
 	if err != nil {
 		d.refused.Store(d.now())
-	} else {
-		d.refused.Store(0)
+		return fmt.Errorf("%w: %w", errRefused, err)
 	}
-	return err
+	d.refused.Store(0)
+	return nil
 }
 
 // watched is a log that tells its disk when it stores. Raft stores from one

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/xpd-platform/xpd/failover"
 )
 
 // slowLog stores until it is let go.
@@ -59,6 +61,20 @@ type fullLog struct {
 }
 
 func (l *fullLog) StoreLogs([]*raft.Log) error { return l.err }
+
+// done is a future that has its result.
+type done struct{ err error }
+
+func (d done) Error() error { return d.err }
+
+// A disk that reports an error may have the entry all the same, and it may win an election.
+func TestWait_refusedEntryIsUncertain(t *testing.T) {
+	t.Parallel()
+	refused := watched{&fullLog{err: syscall.EIO}, newDisk()}.StoreLogs(nil)
+	if err := wait(t.Context(), done{refused}); !errors.Is(err, failover.ErrUncertain) || !errors.Is(err, syscall.EIO) {
+		t.Errorf("wait() = %v, want it uncertain, and why", err)
+	}
+}
 
 func TestPatient_leavesElectionsToOthersWhileItsDiskIsFull(t *testing.T) {
 	t.Parallel()

@@ -285,7 +285,8 @@ func wait(ctx context.Context, f raft.Future) error {
 		switch {
 		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 			return failover.ErrNotLeader
-		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
+		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown),
+			errors.Is(err, errRefused): // it may be on the disk all the same, and win the next election
 			return fmt.Errorf("%w: %w", failover.ErrUncertain, err)
 		}
 		return err
