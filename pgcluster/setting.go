@@ -15,11 +15,12 @@ type Setting struct {
 
 	// What people may choose.
 	OneOf    []string
-	Least    int // of a number: a cluster cannot do with less
+	Not      string // a value that it must not have
+	Least    int    // of a number: a cluster cannot do with less
 	Min, Max time.Duration
 	Unit     time.Duration // of a time that is written without one
 	Bounded  bool          // no negative value, which PostgreSQL takes for no bound
-	Why      string        // for Min, Max and Bounded
+	Why      string        // for Not, Min, Max and Bounded
 	Guarded  bool          // ALTER SYSTEM is undone: people choose it for the cluster, or with xpd's own options
 
 	// AdoptIf reports whether the value of an adopted server is kept; nil: any.

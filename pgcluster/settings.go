@@ -39,6 +39,9 @@ func OutOfBounds(name, value string) string {
 	if s.Bounded && strings.HasPrefix(strings.TrimSpace(value), "-") {
 		return "want a bound: " + s.Why
 	}
+	if s.Not != "" && strings.EqualFold(value, s.Not) {
+		return "want another value: " + s.Why
+	}
 	if !s.timer() {
 		return ""
 	}

@@ -25,6 +25,8 @@ func TestOutOfBounds(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, value, want string }{
 		{"work_mem", "-1", ""},
+		{"log_min_messages", "FATAL", ""},
+		{"log_min_messages", "Panic", "rewind or a clone"},
 		{"wal_receiver_timeout", "2s", ""},
 		{"wal_receiver_timeout", " 1500 ms ", ""},
 		{"wal_receiver_timeout", "2000", ""},

@@ -44,6 +44,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "lock_timeout", Session: new("0")},
 	{Name: "log_destination", Owner: OwnedByAgent, Default: "stderr"},
 	{Name: "log_line_prefix", Default: "%m [%p] %b %q%u@%d/%a "},
+	{Name: "log_min_messages", Not: "panic", Why: "a standby says only in its log that it needs a rewind or a clone"},
 	{Name: "logging_collector", Owner: OwnedByAgent, Default: "off"},
 	{Name: "max_connections", Default: "200", AdoptIf: atLeast(50), StandbyNeeds: "max_connections setting"},
 	{Name: "max_locks_per_transaction", BuiltIn: "64", StandbyNeeds: "max_locks_per_xact setting"},

@@ -15,7 +15,8 @@ const (
 	overridesFrom = `
 FROM pg_file_settings
 WHERE sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'
-  AND (lower(name) = ANY ($1) OR lower(name) = 'max_slot_wal_keep_size' AND ltrim(setting) LIKE '-%')`
+  AND (lower(name) = ANY ($1) OR lower(name) = 'max_slot_wal_keep_size' AND ltrim(setting) LIKE '-%'
+    OR lower(name) = 'log_min_messages' AND lower(setting) = 'panic')`
 
 	overridesSQL = "SELECT DISTINCT ON (lower(name)) lower(name), coalesce(setting, '')" + overridesFrom + " ORDER BY lower(name), seqno DESC"
 
