@@ -18,13 +18,23 @@ import (
 // files of WAL.
 const mostReserve = 64 << 20
 
+const reserveName = "pgsql_tmp.reserve"
+
 // reserve is a file that takes room on the disk of the data until PostgreSQL has none. Where
-// the data is on a filesystem of its own, it is in there, by a name that copies leave out.
+// the data is on a filesystem of its own, it is in there, by a name that copies leave out:
+// pg_rewind does so only below the top.
 func (sg *storage) reserve() string {
 	if device(sg.paths.data) != device(sg.paths.pg) {
-		return filepath.Join(sg.paths.data, "pgsql_tmp.reserve")
+		return filepath.Join(sg.paths.data, "base", reserveName)
 	}
 	return filepath.Join(sg.paths.pg, "reserve")
+}
+
+// lowerReserve moves a reserve to its place from the top of the data, where earlier versions had it.
+func (sg *storage) lowerReserve() {
+	if top := filepath.Join(sg.paths.data, reserveName); exists(top) {
+		_ = sg.owner.Rename(top, sg.reserve()) // else at the next look
+	}
 }
 
 // freeReserve gives the room of the reserve to PostgreSQL.
@@ -51,6 +61,7 @@ func (sg *storage) makeRoomFor(ctx context.Context, o pgcluster.Order) {
 // it can be made shows that the node could take them. A primary that is open finds that out
 // by itself.
 func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) error {
+	sg.lowerReserve()
 	r, refused := sg.publisher.Report(), sg.publisher.vitals.refusals.now() != nil
 	disk, ok := dataDisk(disks)
 	if !ok || !r.Running() || refused && r.Role == pgcluster.RolePrimary || !refused && exists(sg.reserve()) {
