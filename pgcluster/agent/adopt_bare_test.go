@@ -1,6 +1,9 @@
 package agent_test
 
 import (
+	"bytes"
+	"context"
+	"encoding/binary"
 	"os"
 	osexec "os/exec"
 	"path/filepath"
@@ -8,8 +11,11 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
 // archiveKey returns what a command that PostgreSQL runs finds in ARCHIVE_KEY.
@@ -75,4 +81,38 @@ func TestAgent_adoptsWhatIsNotAsUsual(t *testing.T) {
 	exec(t, n.connect("xpd_admin", n.o.Secrets.Admin, "xpd"), "DROP DATABASE postgres WITH (FORCE)")
 	n.do(pgcluster.Order{Kind: pgcluster.OrderCheckpoint, Stamp: stamp(1, 2)})
 	n.do(pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 3), Barrier: true, Open: true})
+}
+
+// A server that was built with other blocks of WAL is refused before anything is done to it.
+func TestAgent_refusesOtherBlocksOfWAL(t *testing.T) {
+	t.Parallel()
+	data := filepath.Join(pgtest.Dir(t), "data")
+	n := newNodes(t, 1)[0]
+	n.do(pgcluster.Order{Kind: pgcluster.OrderInit, Stamp: stamp(1, 1)})
+	n.do(pgcluster.Order{Kind: pgcluster.OrderStop, Stamp: stamp(1, 2)})
+	if err := os.Rename(filepath.Join(n.o.Dir, "pg", "data"), data); err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(data, "global", "pg_control")
+	control, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sizes := func(block uint32) []byte { // of a table's file in blocks, and of a block of WAL
+		return binary.NativeEndian.AppendUint32(binary.NativeEndian.AppendUint32(nil, 131072), block)
+	}
+	if err := os.WriteFile(path, bytes.Replace(control, sizes(8192), sizes(32768), 1), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o := n.o
+	o.Dir, o.DataDir, o.Adopt, o.Registry = pgtest.Dir(t), data, true, prometheus.NewRegistry()
+	a, err := agent.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := a.Run(ctx); err == nil || !strings.Contains(err.Error(), "blocks of 32768 bytes") {
+		t.Errorf("Run() = %v, want the data refused", err)
+	}
 }

@@ -49,11 +49,11 @@ func (t *takeover) foreign() bool {
 }
 
 // keepFromStarting tells how to keep a systemd unit from starting PostgreSQL. Debian's are
-// started at each boot, disabled or not, unless start.conf says otherwise.
+// started at each boot, disabled or not, unless start.conf says otherwise, which systemd learns at a reload.
 func keepFromStarting(unit string) string {
 	cluster, ok := strings.CutPrefix(strings.TrimSuffix(unit, ".service"), "postgresql@")
 	if version, name, found := strings.Cut(cluster, "-"); ok && found {
-		return fmt.Sprintf("run: echo manual > /etc/postgresql/%s/%s/start.conf", version, name)
+		return fmt.Sprintf("run: echo manual > /etc/postgresql/%s/%s/start.conf && systemctl daemon-reload", version, name)
 	}
 	return "run: systemctl disable --now " + unit
 }
@@ -65,6 +65,9 @@ func (t *takeover) checkDataDir(ctx context.Context) error {
 		if err := t.data.OwnMount(); err != nil {
 			return fmt.Errorf("use the disk of the data: %w", err)
 		}
+	}
+	if err := t.checkBuild(ctx); err != nil {
+		return err
 	}
 	if t.paths.data == filepath.Join(t.paths.pg, "data") {
 		return nil
@@ -101,6 +104,21 @@ func (t *takeover) checkDataDir(ctx context.Context) error {
 			"stop PostgreSQL, move the data into a folder on that disk, and adopt that", t.paths.data))
 	}
 	t.warnOfData(ctx)
+	return nil
+}
+
+// checkBuild refuses data to adopt whose WAL the agent would misread. What has no control file to
+// read is left to the other checks.
+func (t *takeover) checkBuild(ctx context.Context) error {
+	if !t.foreign() {
+		return nil
+	}
+	fields, _ := wal.ControlData(ctx, t.owner, t.binDir, t.paths.data)
+	version, _ := t.owner.ReadFile(filepath.Join(t.paths.data, "PG_VERSION"))
+	if size := fields["WAL block size"]; size != "" && size != "8192" && strings.TrimSpace(string(version)) == "15" {
+		return fmt.Errorf("%s has WAL in blocks of %s bytes, and xpd reads only the usual 8192: "+
+			"move the data to an ordinary build of PostgreSQL first, by pg_dumpall or logical replication", t.paths.data, size)
+	}
 	return nil
 }
 

@@ -20,6 +20,7 @@ work_mem = 8MB			# min 64kB
 Shared_Buffers 32MB
 search_path = 'it''s, a\'b # no comment'
 archive_command=''
+log_line_prefix = '%m\t\101\0601\\t\q'
   jit on
 broken = 'no end
 novalue
@@ -42,6 +43,7 @@ include = 'last.conf'
 	}
 	want := map[string]string{
 		"work_mem": "8MB", "shared_buffers": "32MB", "search_path": "it's, a'b # no comment", "archive_command": "", "jit": "on",
+		"log_line_prefix": "%m\tA01\\tq",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("at the last level of includes (-want +got):\n%s", diff)

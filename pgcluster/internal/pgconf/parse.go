@@ -64,12 +64,34 @@ func exists(path string) bool {
 // parseSetting takes a line of a configuration file apart: a name, perhaps =, and a
 // value, quoted or not.
 func parseSetting(line string) (name, value string, ok bool) {
-	name, value, ok = parseAssignment(line)
+	name, value, ok = parseLine(line, settingEscape)
 	return strings.ToLower(name), value, ok
 }
 
-// parseAssignment is parseSetting for names in which case matters.
+// parseAssignment is parseSetting for Debian's file of variables: case matters in names, and a
+// backslash stands before a character that is meant.
 func parseAssignment(line string) (name, value string, ok bool) {
+	return parseLine(line, func(rest string) (byte, int) { return rest[0], 1 })
+}
+
+// escape returns the character that a backslash before rest stands for, and how much of rest that takes.
+type escape func(rest string) (c byte, length int)
+
+// settingEscape is PostgreSQL's: some letters as in C, and up to three octal digits.
+func settingEscape(rest string) (c byte, length int) {
+	if i := strings.IndexByte("bfnrt", rest[0]); i >= 0 {
+		return "\b\f\n\r\t"[i], 1
+	}
+	for ; length < min(3, len(rest)) && '0' <= rest[length] && rest[length] <= '7'; length++ {
+		c = c<<3 + rest[length] - '0'
+	}
+	if length == 0 {
+		return rest[0], 1
+	}
+	return c, length
+}
+
+func parseLine(line string, unescape escape) (name, value string, ok bool) {
 	line = strings.TrimSpace(line)
 	end := strings.IndexAny(line, " \t='#")
 	if end <= 0 {
@@ -78,7 +100,7 @@ func parseAssignment(line string) (name, value string, ok bool) {
 	name = line[:end]
 	rest := strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(line[end:]), "="))
 	if quoted, isQuoted := strings.CutPrefix(rest, "'"); isQuoted {
-		value, ok = unquote(quoted)
+		value, ok = unquote(quoted, unescape)
 		return name, value, ok
 	}
 	value, _, _ = strings.Cut(rest, "#")
@@ -89,9 +111,8 @@ func parseAssignment(line string) (name, value string, ok bool) {
 	return name, fields[0], true
 }
 
-// unquote reads up to the closing quote. A backslash or another quote stands before a
-// character that is meant.
-func unquote(s string) (string, bool) {
+// unquote reads up to the closing quote. Two quotes stand for one.
+func unquote(s string, unescape escape) (string, bool) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
 		c := s[i]
@@ -99,9 +120,12 @@ func unquote(s string) (string, bool) {
 		switch {
 		case c == '\'' && (!next || s[i+1] != '\''):
 			return b.String(), true
-		case (c == '\'' || c == '\\') && next:
+		case c == '\'':
 			i++
-			c = s[i]
+		case c == '\\' && next:
+			var length int
+			c, length = unescape(s[i+1:])
+			i += length
 		}
 		b.WriteByte(c)
 	}

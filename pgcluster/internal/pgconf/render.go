@@ -111,7 +111,7 @@ func (n Node) CopiesSlots() bool {
 }
 
 func quoteSetting(v string) string {
-	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(v) + "'"
+	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `''`, "\n", `\n`, "\r", `\r`).Replace(v) + "'"
 }
 
 func onOff(b bool) string {
