@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"reflect"
 	"sync"
@@ -53,6 +54,7 @@ type Agent struct {
 	monitor    *monitor
 	mover      *environmentMover
 	clearer    *wayClearer
+	hosts      *hostFinder
 	log        *slog.Logger
 
 	// Of the reconcile loop alone.
@@ -86,6 +88,9 @@ func New(o Options) (*Agent, error) {
 	if o.limits == (limits{}) {
 		o.limits = usualLimits()
 	}
+	if o.lookup == nil {
+		o.lookup = net.DefaultResolver.LookupNetIP
+	}
 	all := &parts{paths: p, owner: userfs.Owner{Credential: cred}, state: state}
 	return all.assemble(o), nil
 }
@@ -118,6 +123,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.archive.Run(ctx) })
 	loops.Go(func() { a.mover.run(ctx) })
 	loops.Go(func() { a.clearer.run(ctx) })
+	loops.Go(func() { a.hosts.run(ctx) })
 	<-ctx.Done()
 	if !a.stopOnExit {
 		loops.Wait()
@@ -147,6 +153,7 @@ func (a *Agent) begin(ctx context.Context) error {
 	if err := a.choices.Validate(ctx); err != nil {
 		a.log.WarnContext(ctx, "settings not checked, will retry", "error", err)
 	}
+	a.hosts.find(ctx, lookupAtStart)
 	a.storage.reportSetAside()
 	found, err := a.server.findServer(ctx)
 	if err != nil {

@@ -6,3 +6,6 @@ import "time"
 func WaitPatiently(o *Options) {
 	o.limits = limits{drain: time.Minute, handOver: time.Minute, freeze: time.Minute}
 }
+
+// LookUpBy has the names of hosts looked up by f.
+func LookUpBy(o *Options, f lookup) { o.lookup = f }

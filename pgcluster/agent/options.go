@@ -61,6 +61,7 @@ type Options struct {
 	BeginForbidding bool
 
 	limits limits // zero: the usual ones
+	lookup lookup // nil: the host's resolver
 }
 
 // node returns what the files in p say beside what is ordered.

@@ -93,6 +93,7 @@ func (p *parts) assemble(o Options) *Agent {
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotKeeper: p.slotKeeper, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
 		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, mover: p.mover, clearer: clearer, log: o.Logger,
+		hosts: &hostFinder{lookup: o.lookup, choices: p.choices, conf: p.conf, log: o.Logger},
 	}
 }
 

@@ -20,7 +20,7 @@ func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 	if n.TLS {
 		scram += " clientcert=verify-ca"
 	}
-	for _, addr := range memberAddresses(n.Members) {
+	for _, addr := range n.memberAddresses() {
 		if s.Serving {
 			fmt.Fprintf(&b, "%s replication %s %s %s\n", host, ReplicationRole, addr, scram)
 		}
@@ -60,28 +60,50 @@ func (n Node) hostRule() string {
 	return "host"
 }
 
-// memberAddresses returns the members' hosts as pg_hba.conf writes them. A
-// connection between two loopback addresses comes from 127.0.0.1 whatever the
-// addresses are, hence the network.
-func memberAddresses(members []pgcluster.Member) []string {
-	var addrs []string
+// HostNames returns the hosts of members that have to be looked up.
+func HostNames(members []pgcluster.Member) []string {
+	var names []string
 	for _, m := range members {
+		if _, err := netip.ParseAddr(m.Host); err != nil && m.Host != "localhost" && !slices.Contains(names, m.Host) {
+			names = append(names, m.Host)
+		}
+	}
+	return names
+}
+
+// memberAddresses returns the members' hosts as pg_hba.conf writes them. A name stands there only
+// until its addresses are known: PostgreSQL lets in by it only whose address is looked up
+// backwards to just that name.
+func (n Node) memberAddresses() []string {
+	var addrs []string
+	for _, m := range n.Members {
 		ip, err := netip.ParseAddr(m.Host)
 		switch {
 		case m.Host == "localhost":
 			addrs = append(addrs, "127.0.0.0/8", "::1/128")
-		case err != nil && slices.Contains([]string{"all", "samehost", "samenet"}, m.Host):
+		case err == nil:
+			addrs = append(addrs, hbaAddress(ip))
+		case len(n.Hosts[m.Host]) > 0:
+			for _, ip := range n.Hosts[m.Host] {
+				addrs = append(addrs, hbaAddress(ip.Unmap()))
+			}
+		case slices.Contains([]string{"all", "samehost", "samenet"}, m.Host):
 			addrs = append(addrs, `"`+m.Host+`"`) // or it would let in more than one host
-		case err != nil:
-			addrs = append(addrs, m.Host)
-		case ip.Is4() && ip.IsLoopback():
-			addrs = append(addrs, "127.0.0.0/8")
 		default:
-			addrs = append(addrs, netip.PrefixFrom(ip.WithZone(""), ip.BitLen()).String())
+			addrs = append(addrs, m.Host)
 		}
 	}
 	slices.Sort(addrs)
 	return slices.Compact(addrs)
+}
+
+// hbaAddress writes one host. A connection between two loopback addresses comes from 127.0.0.1
+// whatever the addresses are, hence the network.
+func hbaAddress(ip netip.Addr) string {
+	if ip.Is4() && ip.IsLoopback() {
+		return "127.0.0.0/8"
+	}
+	return netip.PrefixFrom(ip.WithZone(""), ip.BitLen()).String()
 }
 
 func identConf(ad *Adopted) string {

@@ -2,7 +2,9 @@ package pgconf
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -37,10 +39,11 @@ func Detached() Ordered { return Ordered{Sync: Nobody} }
 type Node struct {
 	ID       pgcluster.NodeID
 	Members  []pgcluster.Member
-	Listen   pgcluster.Member  // this node as it was started, which the others may not know yet; zero: as in Members
-	Settings map[string]string // that people chose
-	Defaults map[string]string // of this node, where people chose nothing
-	TLS      bool              // no role of the agent's connects without
+	Listen   pgcluster.Member        // this node as it was started, which the others may not know yet; zero: as in Members
+	Hosts    map[string][]netip.Addr // of the members that are known by name, as far as they were found
+	Settings map[string]string       // that people chose
+	Defaults map[string]string       // of this node, where people chose nothing
+	TLS      bool                    // no role of the agent's connects without
 	Dir      Folder
 	Run      string // with the local socket
 }
@@ -58,8 +61,12 @@ func (n Node) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 // word, and connects without what stood there.
 const maxConninfo = 1023
 
-// Check refuses a folder whose name leaves no room for the rest of primary_conninfo.
+// Check refuses a folder whose name PostgreSQL would take for a list, or which leaves no room for
+// the rest of primary_conninfo.
 func (n Node) Check() error {
+	if strings.Contains(string(n.Dir), ",") {
+		return fmt.Errorf("the name of the folder %s has a comma, and PostgreSQL would take it for two: choose another --dir", n.Dir)
+	}
 	for _, m := range n.Members {
 		if over := len(n.primaryConninfo(m.ID)) - maxConninfo; over > 0 {
 			return fmt.Errorf("the name of the folder %s is too long by %d characters: it stands several times in PostgreSQL's primary_conninfo", n.Dir, over)

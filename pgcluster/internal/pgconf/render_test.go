@@ -67,6 +67,10 @@ func TestNode_Check(t *testing.T) {
 		if err := n.Check(); err == nil {
 			t.Error("a folder that fills primary_conninfo alone is taken")
 		}
+		n.Dir = "/srv/a,b/pg/conf"
+		if err := n.Check(); err == nil {
+			t.Error("a folder that PostgreSQL would take for two is taken")
+		}
 	}
 }
 
@@ -102,7 +106,7 @@ host all xpd_admin fd00::2/128 scram-sha-256
 	if got := (Node{Members: []pgcluster.Member{{Host: "all"}}}).HBAConf(Ordered{}, none); !strings.Contains(got, "host all xpd_admin \"all\" scram") {
 		t.Errorf("a host that is called all lets everybody in:\n%s", got)
 	}
-	loopback := memberAddresses([]pgcluster.Member{{Host: "127.0.0.2"}, {Host: "127.0.0.3"}, {Host: "localhost"}, {Host: "::1"}})
+	loopback := Node{Members: []pgcluster.Member{{Host: "127.0.0.2"}, {Host: "127.0.0.3"}, {Host: "localhost"}, {Host: "::1"}}}.memberAddresses()
 	if diff := cmp.Diff([]string{"127.0.0.0/8", "::1/128"}, loopback); diff != "" {
 		t.Errorf("loopback (-want +got):\n%s", diff)
 	}
