@@ -110,7 +110,10 @@ const tablesSQL = `
 SELECT n.nspname::text, c.relname::text, greatest(c.reltuples, 0)::float8, c.relpages::float8,
        ARRAY(SELECT a.attname::text FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND a.attnotnull AND NOT a.attisdropped),
        ARRAY(SELECT a.attname::text FROM pg_attribute a JOIN pg_statistic s ON s.starelid = a.attrelid AND s.staattnum = a.attnum AND NOT s.stainherit
-             WHERE a.attrelid = c.oid ORDER BY CASE WHEN s.stadistinct < 0 THEN -s.stadistinct * c.reltuples ELSE s.stadistinct END DESC, a.attnum)
+             WHERE a.attrelid = c.oid ORDER BY CASE WHEN s.stadistinct < 0 THEN -s.stadistinct * c.reltuples ELSE s.stadistinct END DESC, a.attnum),
+       (SELECT coalesce(json_object_agg(a.attname, CASE b.base WHEN 'varchar'::regtype THEN 'text' WHEN 'cidr'::regtype THEN 'inet' ELSE format_type(b.base, -1) END), '{}')
+        FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid, LATERAL (SELECT coalesce(nullif(t.typbasetype, 0), t.oid) AS base) b
+        WHERE a.attrelid = c.oid AND a.attnum > 0 AND (t.typtype = 'd' OR t.oid IN ('varchar'::regtype, 'cidr'::regtype)))
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p', 'm') AND ` + users
 
 const indexesSQL = `

@@ -157,7 +157,9 @@ func TestRead_truthTable(t *testing.T) {
 	}
 	got := map[string]queries.Meaning{}
 	for _, f := range b.report().Findings {
-		got[f.Statement] = f.Meaning
+		if f.Kind != queries.MissingIndex {
+			got[f.Statement] = f.Meaning
+		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("what is found (-want +got):\n%s", diff)
@@ -236,5 +238,47 @@ END $$`, "SELECT spy()")
 	}
 	if !slices.ContainsFunc(before.Notes, func(n string) bool { return strings.Contains(n, "cannot be planned") }) {
 		t.Errorf("the function was not even tried: %v", before.Notes)
+	}
+}
+
+// However PostgreSQL writes a condition, the index that is proposed for it is used.
+func TestRead_missingIndexes(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.run(`CREATE DOMAIN code AS varchar(20);
+		CREATE TABLE people AS SELECT i AS id, ('P' || i || '@x')::varchar(80) AS "E-Mail", ('c' || i)::code AS code, i AS card, i % 500 = 0 AS vip,
+			CASE WHEN i % 2 = 0 THEN 'n' || i END AS nick, repeat('x', 100) AS pad FROM generate_series(1, 20000) i; ANALYZE people`)
+	for condition, keys := range map[string]string{
+		`"E-Mail" = 'P7@x'`:               `"E-Mail"`,
+		`"E-Mail" IN ('P7@x', 'P8@x')`:    `"E-Mail"`,
+		`code = 'c7'`:                     `code`,
+		`card IN (7, 8, 9)`:               `card`,
+		`7 = card`:                        `card`,
+		`code = lower('C7')`:              `code`,
+		`lower("E-Mail") = 'p7@x'`:        `(lower(("E-Mail")::text))`,
+		`card::text = '7'`:                `((card)::text)`,
+		`coalesce(nick, 'none') = 'n8'`:   `(COALESCE(nick, $1))`,
+		`card = id + 1`:                   ``,
+		`vip AND card NOT IN (500, 1000)`: ``,
+	} {
+		sql := "SELECT count(pad) FROM people WHERE " + condition
+		b.exec("SELECT pg_stat_statements_reset(oid) FROM pg_roles WHERE rolname = '" + b.name + "'")
+		b.run(sql)
+		var proposed string
+		for _, f := range b.report().Findings {
+			proposed, _, _ = strings.Cut(f.Do[0], ", and see ")
+		}
+		if want := "CREATE INDEX CONCURRENTLY ON public.people (" + keys + ")"; keys == "" && proposed != "" || keys != "" && proposed != want {
+			t.Errorf("for %s: %q, want an index on %q", condition, proposed, keys)
+		}
+		if proposed == "" {
+			continue
+		}
+		b.run("BEGIN", strings.NewReplacer("CONCURRENTLY", "", "$1", "'none'").Replace(proposed))
+		var plan string
+		if err := b.user.QueryRow(t.Context(), "EXPLAIN (FORMAT JSON) "+sql).Scan(&plan); err != nil || !strings.Contains(plan, "Index Cond") {
+			t.Errorf("%s is not used for %s: %v %s", proposed, condition, err, plan)
+		}
+		b.run("ROLLBACK")
 	}
 }

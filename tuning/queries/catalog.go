@@ -14,6 +14,10 @@ type Table struct {
 	Rows, Pages  float64
 	NotNull      []string // columns
 	Distinct     []string // columns that an index could have, those with the most different values first
+
+	// Relabeled is the type that PostgreSQL compares a column as, where that is not its own and
+	// changes nothing: text for varchar. An index on the column serves all the same.
+	Relabeled map[string]string
 }
 
 // Index is one of a table.

@@ -90,7 +90,6 @@ func uncast(all []token) []token {
 type comparison struct {
 	column, operator string
 	with             token
-	cast             bool // the column, to another type
 }
 
 func (c condition) comparison() (comparison, bool) {
@@ -99,7 +98,7 @@ func (c condition) comparison() (comparison, bool) {
 		return comparison{}, false
 	}
 	left, right := c.tokens[:i], uncast(c.tokens[i+1:])
-	found := comparison{column: column(left), operator: c.tokens[i].text, cast: len(uncast(left)) < len(bare(left))}
+	found := comparison{column: column(left), operator: c.tokens[i].text}
 	if found.column == "" || len(right) != 1 || !right[0].parameter() && !right[0].literal() {
 		return comparison{}, false
 	}

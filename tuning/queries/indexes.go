@@ -1,7 +1,6 @@
 package queries
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,50 +47,50 @@ func (c Catalog) Missing(s Statement, p Plan) []Finding {
 		if len(scan.Indexes) > 0 || t.Rows < manyRows || scan.Rows*fewRows > t.Rows || s.Blocks < nearly*t.Pages {
 			continue
 		}
-		columns := t.sought(scan)
-		if len(columns) == 0 || c.begins(scan, columns[0].column) {
+		keys := t.sought(scan)
+		if len(keys) == 0 || c.begins(scan, keys[0]) {
 			continue
 		}
-		var written []string
-		for _, column := range columns {
-			written = append(written, identifier(column.column))
-		}
+		why, do := advise(t, keys)
 		out = append(out, Finding{
 			Kind: MissingIndex, Database: s.Database, Role: s.Role, Table: t.Schema + "." + t.Name, Statement: s.Text,
 			Calls: s.CallsPerDay, Mean: s.Mean, Saved: s.CallsPerDay * s.Mean * (1 - scan.Rows/t.Rows), Cost: p.Cost,
-			Problem: fmt.Sprintf("all %.0f rows are read for about %.0f, because no index has what the statement looks for", t.Rows, max(1, scan.Rows)),
-			Do: []string{fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s.%s (%s), and see with EXPLAIN whether it is used",
-				identifier(t.Schema), identifier(t.Name), strings.Join(written, ", "))},
+			Problem: fmt.Sprintf("all %.0f rows are read for about %.0f, because %s", t.Rows, max(1, scan.Rows), why), Do: do,
 		})
 	}
 	return out
 }
 
-// sought returns the columns that an index for a scan begins with: those with one value, of
-// which the most different ones tell rows apart best, and then one with a range.
-func (t Table) sought(s Scan) []comparison {
-	const enough = 2
-	var equal, ranges []comparison
-	for _, sql := range s.Conditions {
-		c, ok := conditions(sql)[0].comparison()
-		switch {
-		case !ok || c.cast || !slices.Contains(t.Distinct, c.column):
-		case c.operator == "=":
-			equal = append(equal, c)
-		case slices.Contains([]string{"<", ">", "<=", ">="}, c.operator):
-			ranges = append(ranges, c)
-		}
+// advise says why no index has the keys, and what mends that.
+func advise(t Table, keys []key) (why string, do []string) {
+	var written []string
+	for _, k := range keys {
+		written = append(written, k.sql())
 	}
-	slices.SortStableFunc(equal, func(a, b comparison) int {
-		return cmp.Compare(slices.Index(t.Distinct, a.column), slices.Index(t.Distinct, b.column))
-	})
-	equal = equal[:min(len(equal), enough)]
-	return append(equal, ranges[:min(len(ranges), enough-len(equal), 1)]...)
+	create := fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s.%s (%s), and see with EXPLAIN whether it is used",
+		identifier(t.Schema), identifier(t.Name), strings.Join(written, ", "))
+	if slices.ContainsFunc(tokens(strings.Join(written, " ")), token.parameter) {
+		create += "; write the statement's constants in the place of parameters"
+	}
+	first := keys[0]
+	if first.expression == "" {
+		return "no index has what the statement looks for", []string{create}
+	}
+	column := identifier(first.column)
+	return fmt.Sprintf("the statement looks for %s, which an index on %s alone does not have", first.expression, column), []string{
+		create, fmt.Sprintf("or compare %s as it is, with a value of its own type: the only way where PostgreSQL refuses the index as not immutable", column),
+	}
 }
 
-// begins reports whether a whole index begins with a column: then PostgreSQL had its reasons.
-func (c Catalog) begins(s Scan, column string) bool {
+// begins reports whether a whole index begins with a key: then PostgreSQL had its reasons.
+func (c Catalog) begins(s Scan, k key) bool {
 	return slices.ContainsFunc(c.Indexes, func(i Index) bool {
-		return i.Schema == s.Schema && i.Table == s.Table && i.Predicate == "" && i.Columns[0] == column
+		if i.Schema != s.Schema || i.Table != s.Table || i.Predicate != "" {
+			return false
+		}
+		if k.expression == "" {
+			return i.Columns[0] == k.column
+		}
+		return i.Columns[0] == "" && strings.Contains(words(tokens(i.Keys[0])), words(bare(tokens(k.expression))))
 	})
 }

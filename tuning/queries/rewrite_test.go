@@ -1,6 +1,7 @@
 package queries
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -41,14 +42,21 @@ func TestMisses(t *testing.T) {
 	}
 }
 
-// An index on a column is no help where that is cast first.
+// An index on a column is no help where that is cast first, unless the cast changes nothing.
 func TestMissing_casts(t *testing.T) {
 	t.Parallel()
-	c := Catalog{Tables: []Table{{Schema: "s", Name: "t", Rows: 1e6, Pages: 1000, Distinct: []string{"a", "b"}}}}
-	for condition, want := range map[string]int{"(t.a = $1)": 1, "((t.a)::integer = $1)": 0, "((t.b)::text = 'x'::text)": 0, "(t.c = 7)": 0} {
+	c := Catalog{
+		Tables:  []Table{{Schema: "s", Name: "t", Rows: 1e6, Pages: 1000, Distinct: []string{"a", "b"}, Relabeled: map[string]string{"b": "text"}}},
+		Indexes: []Index{{Schema: "s", Table: "t", Keys: []string{"upper((b)::text) 3126 100 0"}, Columns: []string{""}}},
+	}
+	for condition, want := range map[string]string{
+		"(t.a = $1)": "(a)", "((t.a)::text = $1)": "(((a)::text))", "((t.b)::text = 'x'::text)": "(b)", "((t.b)::integer = 7)": "(((b)::integer))",
+		"(t.c = 7)": "", "(upper((t.b)::text) = $1)": "", "(t.a = (SubPlan 1))": "", "($1 = ANY (t.a))": "",
+	} {
 		p := Plan{Scans: []Scan{{Schema: "s", Table: "t", Alias: "t", Rows: 10, Conditions: []string{condition}}}}
-		if got := c.Missing(Statement{Blocks: 1000}, p); len(got) != want {
-			t.Errorf("%s: %+v", condition, got)
+		got := c.Missing(Statement{Blocks: 1000}, p)
+		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Do[0], "s.t "+want+",")) {
+			t.Errorf("%s: %+v, want an index on %q", condition, got, want)
 		}
 	}
 }
