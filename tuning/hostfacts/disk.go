@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -43,10 +44,19 @@ func diskOf(root, dir string) (tuning.Disk, error) {
 	return d, nil
 }
 
-// isVirtual reports whether a disk is one of a virtual machine.
+// isVirtual reports whether a disk is one of a virtual machine. Only x86 processors say that there
+// is a hypervisor: elsewhere the names that disk and machine are given tell.
 func isVirtual(root, device string) bool {
 	name := filepath.Base(device)
-	return strings.HasPrefix(name, "vd") || strings.HasPrefix(name, "xvd") || strings.Contains(text(root, "proc/cpuinfo"), " hypervisor")
+	if strings.HasPrefix(name, "vd") || strings.HasPrefix(name, "xvd") || strings.Contains(device, "/virtio") ||
+		strings.Contains(text(root, "proc/cpuinfo"), " hypervisor") {
+		return true
+	}
+	names := strings.ToLower(strings.Join([]string{
+		text(device, "device/vendor"), text(device, "device/model"), text(root, "sys/class/dmi/id/sys_vendor"), text(root, "sys/class/dmi/id/product_name"),
+	}, " "))
+	signs := []string{"qemu", "kvm", "vmware", "vbox", "virtual machine", "openstack", "compute engine", "msft"}
+	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(names, sign) })
 }
 
 // mounted returns what mountinfo says of the filesystem of dir: the last of the deepest

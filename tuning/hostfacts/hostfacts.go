@@ -95,12 +95,14 @@ func chosen(list string) string {
 	return word
 }
 
+// isContainer looks for what systemd, Docker, Podman and Kubernetes leave in theirs.
 func isContainer(root string) bool {
-	if text(root, "run/systemd/container") != "" {
-		return true
+	for _, sign := range []string{"run/systemd/container", ".dockerenv", "run/.containerenv", "run/secrets/kubernetes.io"} {
+		if _, err := os.Stat(filepath.Join(root, sign)); err == nil {
+			return true
+		}
 	}
-	_, err := os.Stat(filepath.Join(root, ".dockerenv"))
-	return err == nil
+	return strings.Contains("\x00"+text(root, "proc/self/environ"), "\x00KUBERNETES_SERVICE_HOST=")
 }
 
 // limits are what control groups allow, of either version. Each group on the way up may

@@ -100,3 +100,33 @@ func TestRead_thisHost(t *testing.T) {
 		t.Errorf("got %+v", h)
 	}
 }
+
+func TestRead_containers(t *testing.T) {
+	t.Parallel()
+	for file, text := range map[string]string{
+		".dockerenv": "", "run/.containerenv": "", "run/systemd/container": "lxc\n", "proc/self/environ": "PATH=/bin\x00KUBERNETES_SERVICE_HOST=10.0.0.1\x00",
+		"etc/hostname": "a host",
+	} {
+		if h, err := read(root(t, map[string]string{file: text}), 1); err != nil || h.Container != (text != "a host") {
+			t.Errorf("with %s it is a container: %t, %v", file, h.Container, err)
+		}
+	}
+}
+
+// The processors of ARM do not say that there is a hypervisor.
+func TestIsVirtual_withoutTheFlag(t *testing.T) {
+	t.Parallel()
+	const disk = "sys/block/sda"
+	for name, tt := range map[string]struct {
+		files map[string]string
+		want  bool
+	}{
+		"by the disk":    {map[string]string{disk + "/device/vendor": "QEMU    \n"}, true},
+		"by the machine": {map[string]string{"sys/class/dmi/id/product_name": "Virtual Machine\n"}, true},
+		"a real one":     {map[string]string{disk + "/device/vendor": "ATA     \n", "sys/class/dmi/id/product_name": "PowerEdge R640\n"}, false},
+	} {
+		if dir := root(t, tt.files); isVirtual(dir, filepath.Join(dir, disk)) != tt.want {
+			t.Errorf("%s: isVirtual() = %t", name, !tt.want)
+		}
+	}
+}
