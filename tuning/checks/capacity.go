@@ -10,7 +10,7 @@ import (
 
 func ofCapacity() []Check {
 	return []Check{
-		{Code: "number-exhaustion", Finds: "sequences and integer columns close to overflow", database: sequenceExhaustion},
+		{Code: "number-exhaustion", Finds: "sequences and integer columns close to overflow", database: numberExhaustion},
 		{Code: "connections", Finds: "connections close to max_connections or a role's limit", node: connections},
 		{Code: "short-sessions", Finds: "clients that connect for every statement", after: day, database: shortSessions},
 		{Code: "cache-misses", Finds: "a low cache hit ratio: time spent reading pages from disk", after: day, node: cacheMisses},
@@ -19,15 +19,37 @@ func ofCapacity() []Check {
 	}
 }
 
-func sequenceExhaustion(f *found, _ Facts, d Database) {
-	for _, c := range d.Counters {
-		used := share(float64(c.Last), float64(c.Most))
-		s := Warning
-		switch {
-		case used < 0.75 || c.Cycles:
+const widen = "widen it and the foreign keys to it, which rewrites the table under an exclusive lock; for a large one, fill a second column first"
+
+// exhausted returns which share of the numbers is used, how bad that is, and whether at all.
+func exhausted(last, most int64) (used float64, s Severity, bad bool) {
+	used, s = share(float64(last), float64(most)), Warning
+	if used >= 0.9 {
+		s = Critical
+	}
+	return used, s, used >= 0.75
+}
+
+func numberExhaustion(f *found, _ Facts, d Database) {
+	sequenceExhaustion(f, d.Counters)
+	for _, k := range d.Filled {
+		used, s, bad := exhausted(k.Last, k.Most)
+		if !bad {
 			continue
-		case used >= 0.9:
-			s = Critical
+		}
+		problem := fmt.Sprintf("%s.%s is at %s of %s (%s), as ANALYZE last saw it; no higher key fits", k.Table, k.Column, words.Count(k.Last), words.Count(k.Most), words.Percent(used))
+		if k.Refers != "" {
+			problem = fmt.Sprintf("%s.%s holds at most %s, and %s, which it refers to, is at %s; no row can refer to a higher key", k.Table, k.Column, words.Count(k.Most), k.Refers, words.Count(k.Last))
+		}
+		f.add(s, problem, widen, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE bigint", k.Table, k.Column))
+	}
+}
+
+func sequenceExhaustion(f *found, counters []Counter) {
+	for _, c := range counters {
+		used, s, bad := exhausted(c.Last, c.Most)
+		if !bad || c.Cycles {
+			continue
 		}
 		if c.Table == "" || c.Type == "bigint" {
 			f.add(s, fmt.Sprintf("the sequence %s is at %s of %s (%s)", c.Sequence, words.Count(c.Last), words.Count(c.Most), words.Percent(used)),
@@ -35,8 +57,7 @@ func sequenceExhaustion(f *found, _ Facts, d Database) {
 			continue
 		}
 		f.add(s, fmt.Sprintf("%s.%s is at %s of %s (%s); after that no row can be added", c.Table, c.Column, words.Count(c.Last), words.Count(c.Most), words.Percent(used)),
-			"widen it and the foreign keys to it, which rewrites the table under an exclusive lock; for a large one, fill a second column first",
-			fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE bigint", c.Table, c.Column), fmt.Sprintf("ALTER SEQUENCE %s AS bigint", c.Sequence))
+			widen, fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s TYPE bigint", c.Table, c.Column), fmt.Sprintf("ALTER SEQUENCE %s AS bigint", c.Sequence))
 	}
 }
 

@@ -31,6 +31,7 @@ type Database struct {
 	Indexes    []Index     `json:"indexes"` // largest first
 	Keys       []Key       `json:"keys"`    // foreign ones that no index serves
 	Counters   []Counter   `json:"counters"`
+	Filled     []Filled    `json:"filled,omitempty"`
 	Extensions []Extension `json:"extensions"` // that are not of the version that the host has
 	Collations []string    `json:"collations"` // whose version the host has changed
 }
@@ -104,6 +105,15 @@ type Counter struct {
 	Last     int64  `json:"last"`
 	Most     int64  `json:"most"` // that column and sequence can hold
 	Cycles   bool   `json:"cycles"`
+}
+
+// Filled is a key that has no sequence of its own, and more than half of its values behind it.
+type Filled struct {
+	Table  string `json:"table"`
+	Column string `json:"column"`
+	Refers string `json:"refers"` // the wider key whose values it must hold; "": the application fills it
+	Last   int64  `json:"last"`   // as ANALYZE saw it
+	Most   int64  `json:"most"`
 }
 
 // Extension is one that an upgrade of the host has left behind.

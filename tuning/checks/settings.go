@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 func ofSettings() []Check {
@@ -71,10 +72,10 @@ func collations(f *found, _ Facts, d Database) {
 func asynchronousCommits(f *found, p Facts) {
 	for _, c := range p.Server.Chosen {
 		name, value, _ := strings.Cut(c.Setting, "=")
-		if name != "synchronous_commit" || value != "off" && value != "local" {
+		if name != "synchronous_commit" || !pgcluster.WeakCommits(value) {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which waits for no standby: a failover loses what was committed last", c.whose(), value),
+		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which waits for no standby's disk: a failover can lose what was committed last", c.whose(), value),
 			"unless that is acceptable, reset it", c.reset(name))
 	}
 }
@@ -126,7 +127,7 @@ func unsafeSettings(f *found, n Facts) {
 		return // roles are the same everywhere
 	}
 	for _, c := range n.Server.Chosen {
-		if name, value, _ := strings.Cut(c.Setting, "="); bad[name] != "" && bad[name] == value {
+		if name, value, _ := strings.Cut(c.Setting, "="); bad[name] != "" && bad[name] == pgcluster.PlainSwitch(value) {
 			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.whose(), c.Setting, harm(name)), "reset it", c.reset(name))
 		}
 	}

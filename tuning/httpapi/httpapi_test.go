@@ -80,6 +80,7 @@ func statistics() map[string]any {
 		"IndexStatistics":      checks.Index{},
 		"StatisticsKey":        checks.Key{},
 		"StatisticsCounter":    checks.Counter{},
+		"StatisticsFilled":     checks.Filled{},
 		"StatisticsExtension":  checks.Extension{},
 		"StatisticsStatement":  checks.Statement{},
 		"StatisticsUnread":     checks.Unread{},

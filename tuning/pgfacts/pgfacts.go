@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +37,8 @@ var (
 	indexesSQL string
 	//go:embed rest.sql
 	restSQL string
+	//go:embed filled.sql
+	filledSQL string
 	//go:embed statements.sql
 	statementsSQL string
 )
@@ -46,6 +49,7 @@ type Reader struct {
 	Connect     func(ctx context.Context, database, role string) (*pgx.Conn, error)
 	Admin       string // a superuser, whose own transactions and statements are left out
 	AnyDatabase string // to connect to first
+	Only        string // database to look into; "": all
 }
 
 // inspect runs do in a session of its own.
@@ -75,6 +79,7 @@ func (r Reader) Read(ctx context.Context) (checks.Facts, error) {
 	if err != nil {
 		return f, fmt.Errorf("read the statistics of PostgreSQL: %w", err)
 	}
+	f.Databases = slices.DeleteFunc(f.Databases, func(d checks.Database) bool { return r.Only != "" && d.Name != r.Only })
 	counts := strings.Contains(f.Server.Settings["shared_preload_libraries"], "pg_stat_statements")
 	for i := range f.Databases {
 		d := &f.Databases[i]
@@ -84,7 +89,8 @@ func (r Reader) Read(ctx context.Context) (checks.Facts, error) {
 					return err
 				}
 			}
-			return errors.Join(ask(ctx, c, &d.Tables, tablesSQL, mostRelations), ask(ctx, c, &d.Indexes, indexesSQL, mostRelations), ask(ctx, c, d, restSQL))
+			return errors.Join(ask(ctx, c, &d.Tables, tablesSQL, mostRelations), ask(ctx, c, &d.Indexes, indexesSQL, mostRelations),
+				ask(ctx, c, d, restSQL), ask(ctx, c, &d.Filled, filledSQL))
 		})
 		if ctx.Err() != nil {
 			return f, fmt.Errorf("read the statistics of PostgreSQL: %w", ctx.Err())

@@ -160,8 +160,13 @@ func TestChecks(t *testing.T) {
 			t.Errorf("%s found something", code)
 		}
 	}
+	for _, problem := range []string{"invalid value for temp_buffers: 'lots'", "has enable_sort=0"} {
+		if !slices.ContainsFunc(found, func(f checks.Finding) bool { return strings.Contains(f.Problem, problem) }) {
+			t.Errorf("no finding says %q", problem)
+		}
+	}
 	for _, f := range found {
-		if strings.Contains(f.Problem, "used on the standby") {
+		if strings.Contains(f.Problem, "used on the standby") || strings.Contains(f.Problem, "value for max_connections") {
 			t.Errorf("%s: %s", f.Code, f.Problem)
 		}
 	}
@@ -181,12 +186,12 @@ func (b bed) provoke(c *pgx.Conn) {
 	for range 12 {
 		b.exec(c, "CHECKPOINT")
 	}
-	b.exec(c, `CREATE ROLE "Odd Role" LOGIN SUPERUSER; ALTER ROLE "Odd Role" SET synchronous_commit = off; ALTER ROLE "Odd Role" IN DATABASE "Odd ""Shop""" SET enable_sort = off`)
+	b.exec(c, `CREATE ROLE "Odd Role" LOGIN SUPERUSER; ALTER ROLE "Odd Role" SET synchronous_commit = False; ALTER ROLE "Odd Role" IN DATABASE "Odd ""Shop""" SET enable_sort = 0`)
 	b.exec(c, "ALTER SYSTEM SET max_connections = 210")
 	b.exec(c, "ALTER SYSTEM SET work_mem = '5MB'")
 	b.exec(c, "SELECT pg_reload_conf()")
 	b.WaitUntil(0, "SELECT current_setting('work_mem') = '5MB' AND EXISTS (SELECT FROM pg_settings WHERE pending_restart)")
-	b.exec(c, `COPY (SELECT 'work_memory = 5') TO PROGRAM 'cat >> postgresql.conf'; COPY (SELECT 'host all all 10.0.0.0/8 trust') TO PROGRAM 'cat >> pg_hba.conf'`)
+	b.exec(c, `COPY (SELECT 'temp_buffers = lots') TO PROGRAM 'cat >> postgresql.conf'; COPY (SELECT 'host all all 10.0.0.0/8 trust') TO PROGRAM 'cat >> pg_hba.conf'`)
 	b.exec(c, `BEGIN; INSERT INTO "Dirty" VALUES (1); PREPARE TRANSACTION 'It''s lost'`)
 
 	idle, busy, waiting := b.connect(0, shop), b.connect(0, shop), b.connect(0, shop)

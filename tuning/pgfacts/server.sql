@@ -5,8 +5,10 @@ SELECT
 	pg_is_in_recovery() AS standby,
 	(SELECT json_object_agg(name, setting) FROM pg_settings WHERE name = ANY ($1::text[])) AS settings,
 	(SELECT coalesce(json_agg(name ORDER BY name), '[]') FROM pg_settings WHERE pending_restart) AS pending,
-	(SELECT coalesce(json_agg(format('%s line %s: %s', regexp_replace(sourcefile, '.*/', ''), sourceline, error)), '[]')
-		FROM pg_file_settings WHERE error IS NOT NULL AND error <> 'setting could not be applied') AS faults,
+	(SELECT coalesce(json_agg(format('%s line %s: %s', regexp_replace(sourcefile, '.*/', ''), sourceline,
+			CASE WHEN error = 'setting could not be applied' THEN format('invalid value for %s: %L', name, setting) ELSE error END)), '[]')
+		FROM pg_file_settings f WHERE error IS NOT NULL -- also of a good value that waits for a restart
+			AND NOT EXISTS (SELECT FROM pg_settings s WHERE lower(s.name) = lower(f.name) AND s.pending_restart OFFSET 0)) AS faults,
 	(SELECT coalesce(json_agg(coalesce(address || coalesce('/' || netmask, ''), type)), '[]') FROM pg_hba_file_rules
 		WHERE auth_method = 'trust' AND type <> 'local' AND address NOT IN ('127.0.0.1', '::1', 'localhost')) AS trusted,
 	(SELECT coalesce(json_agg(c), '[]') FROM (

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -85,8 +84,7 @@ func (s roleSetting) touchesOurs() bool {
 
 // weak reports whether commits under the setting wait for no standby's disk.
 func (s roleSetting) weak() bool {
-	waits := []string{"on", "remote_apply", "true", "yes", "1"}
-	return s.Name == "synchronous_commit" && !slices.Contains(waits, strings.ToLower(s.Value))
+	return s.Name == "synchronous_commit" && pgcluster.WeakCommits(s.Value)
 }
 
 func (s roleSetting) String() string {
