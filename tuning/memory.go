@@ -28,6 +28,8 @@ const (
 	// busy is the part of all sessions that sort or hash at one time, each in its own memory.
 	busy     = 0.3
 	hashFold = 2 // hash_mem_multiplier
+
+	leastForSorting = 4 * MiB
 )
 
 func memory(s subject) []proposal {
@@ -36,7 +38,13 @@ func memory(s subject) []proposal {
 	maintain := min(total*maintenance, float64(2*GiB))
 	vacuum := min(total*vacuuming/vacuums, float64(GiB))
 	left := total*usable - shared - maintaining*maintain - vacuums*vacuum
-	each := min(left/(float64(s.connections)*busy*hashFold), float64(s.mostForSorting()))
+	each := min(left/((float64(s.connections)*busy+float64(s.helpers()))*hashFold), float64(s.mostForSorting()))
+	sorting := fmt.Sprintf("%s are left for %d connections, of which three in ten sort or hash at one time", words.Size(int64(left)), s.connections)
+	if each < float64(leastForSorting) {
+		each = float64(leastForSorting)
+		sorting = fmt.Sprintf("with less than PostgreSQL's default even small sorts go to disk; but the %s that are left are too little for %d busy connections: "+
+			"have fewer, through a pooler", words.Size(int64(left)), s.connections)
+	}
 	return []proposal{
 		{
 			"shared_buffers", size(rounded(shared)), "p95",
@@ -60,8 +68,7 @@ func memory(s subject) []proposal {
 		},
 		{
 			"work_mem", size(rounded(each)), "p95",
-			fmt.Sprintf("%s are left for %d connections, of which three in ten sort or hash at one time", words.Size(int64(left)), s.connections),
-			"pgtune", Heuristic,
+			sorting, "pgtune", Heuristic,
 		},
 	}
 }

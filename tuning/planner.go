@@ -1,19 +1,15 @@
 package tuning
 
-import "fmt"
-
 func planner(s subject) []proposal {
 	out := []proposal{{
 		"default_statistics_target", number(s.statistics()), "p99",
 		"more samples make better plans, and planning takes longer", "pgtune", Heuristic,
 	}}
+	out = append(out, parallel(s)...)
 	if s.load != Analysis {
 		out = append(out, proposal{
 			"jit", word("off"), "p99",
 			"JIT compilation costs more than it saves in short statements, and begins when the planner overrates one", "pgtune, timescaledb-tune", Documented,
-		}, proposal{
-			"max_parallel_workers_per_gather", number(s.perGather()), "p99",
-			fmt.Sprintf("of %d processors one statement must not take those of the others", s.CPUs), "pgtune", Heuristic,
 		})
 	}
 	if !s.known() {
@@ -48,16 +44,4 @@ func (s subject) statistics() float64 {
 	case Analysis:
 	}
 	return 500
-}
-
-// perGather returns how many helpers one statement may have.
-func (s subject) perGather() float64 {
-	const few, most = 4, 2
-	if s.CPUs < few {
-		return 0
-	}
-	if s.load == Mixed {
-		return float64(min(few, (s.CPUs+1)/2)) //nolint:mnd // half of them
-	}
-	return float64(min(most, s.CPUs/few))
 }

@@ -127,9 +127,9 @@ func unsuitedOn(nodes []Facts, w Workload) map[string]bool {
 // recommendations rest on.
 func Settings() []string {
 	names := []string{"max_connections"}
-	flash := Host{Disks: []Disk{{Kind: DiskFlash}}}
+	large := Host{CPUs: 2 * usualWorkers, Disks: []Disk{{Kind: DiskFlash}}} // every rule has a word for it
 	for _, rule := range groups() {
-		for _, p := range rule.rules(subject{Host: flash, load: Transactions, connections: 1}) {
+		for _, p := range rule.rules(subject{Host: large, load: Mixed, connections: 1}) {
 			names = append(names, p.name)
 		}
 	}

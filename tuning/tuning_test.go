@@ -144,7 +144,11 @@ func mostUsed(t *testing.T, node tuning.Facts, all []tuning.Recommendation) floa
 		}
 		return inUnit(t, value, tuning.Setting{Unit: "B"})
 	}
-	return bytes("shared_buffers") + 0.3*2*float64(connections(t, node))*bytes("work_mem") +
+	sorting := bytes("work_mem")
+	if sorting <= float64(4*tuning.MiB) {
+		sorting = 0 // it has no more than PostgreSQL gives anyway
+	}
+	return bytes("shared_buffers") + 0.3*2*float64(connections(t, node))*sorting +
 		3*bytes("autovacuum_work_mem") + 2*bytes("maintenance_work_mem")
 }
 
@@ -223,5 +227,31 @@ func TestRecommend_replication(t *testing.T) {
 		if got != want {
 			t.Errorf("with a delay of %s it is recommended: %t, want %t", value, got, want)
 		}
+	}
+}
+
+func TestRecommend_analysisUsesItsProcessors(t *testing.T) {
+	t.Parallel()
+	node := tuning.Facts{Host: flash(128*tuning.GiB, 32), Settings: defaults(t)}
+	got := lines(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis))
+	for _, want := range []string{
+		"max_parallel_workers_per_gather: 2 -> 16,", "max_parallel_workers: 8 -> 32,", "max_worker_processes: 8 -> 40, restart", "max_parallel_maintenance_workers: 2 -> 4,",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%s is not among\n%s", want, got)
+		}
+	}
+	workers := node.Settings["max_worker_processes"]
+	workers.Value = "100" // for an extension
+	node.Settings["max_worker_processes"] = workers
+	if got := lines(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis)); strings.Contains(got, "max_worker_processes") {
+		t.Errorf("workers are taken away:\n%s", got)
+	}
+}
+
+func TestInitial_keepsWorkMemOfPostgreSQL(t *testing.T) {
+	t.Parallel()
+	if got := tuning.Initial(flash(4*tuning.GiB, 2), map[string]string{"max_connections": "2000"})["work_mem"]; got != "4MB" {
+		t.Errorf("work_mem = %s for many connections, want 4MB", got)
 	}
 }

@@ -14,6 +14,7 @@ type value struct {
 	number float64 // bytes of a size, seconds of a time
 	word   string
 	most   bool // less will do
+	least  bool // more will do
 }
 
 type kind int
@@ -29,6 +30,7 @@ func size(bytes int64) value         { return value{kind: aSize, number: float64
 func duration(d time.Duration) value { return value{kind: aTime, number: d.Seconds()} }
 func number(n float64) value         { return value{kind: aNumber, number: n} }
 func atMost(v value) value           { v.most = true; return v }
+func atLeast(v value) value          { v.least = true; return v }
 func word(w string) value            { return value{word: w} }
 
 // units are PostgreSQL's, in bytes and seconds.
@@ -68,6 +70,9 @@ func (v value) near(s Setting) bool {
 	}
 	have, ok := s.plain(s.Value)
 	if v.most && have >= 0 && have <= v.number { // below 0 there is no bound
+		return ok
+	}
+	if v.least && have >= v.number {
 		return ok
 	}
 	return ok && math.Abs(have-v.number) <= tolerance*math.Abs(v.number)
