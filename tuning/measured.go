@@ -9,6 +9,7 @@ import (
 var experiments = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"checkpoint_completion_target": "checkpoint-completion-target",
 	"jit":                          "jit",
+	"max_wal_size":                 "max-wal-size",
 	"wal_compression":              "wal-compression",
 	"work_mem":                     "work-mem",
 }

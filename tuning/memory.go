@@ -12,6 +12,7 @@ type subject struct {
 
 	load        Workload
 	connections int
+	walRoom     int64
 }
 
 // Shares of the host's memory.

@@ -79,7 +79,7 @@ func Recommend(nodes []Facts, w Workload) []Recommendation {
 	if len(nodes) == 0 {
 		return nil
 	}
-	s := subject{Host: smallest(nodes), load: w, connections: connectionsOf(nodes[0].Settings)}
+	s := subject{Host: smallest(nodes), load: w, connections: connectionsOf(nodes[0].Settings), walRoom: walRoom(nodes...)}
 	var out []Recommendation
 	measured, unsuited := findings(recorded), unsuitedOn(nodes, w)
 	for _, rule := range groups() {
@@ -111,7 +111,7 @@ func groups() []group {
 func unsuitedOn(nodes []Facts, w Workload) map[string]bool {
 	out := map[string]bool{}
 	for _, n := range nodes {
-		s := subject{Host: n.Host, load: w, connections: connectionsOf(n.Settings)}
+		s := subject{Host: n.Host, load: w, connections: connectionsOf(n.Settings), walRoom: walRoom(n)}
 		for _, rule := range groups() {
 			for _, p := range rule.rules(s) {
 				if _, differs := p.against(n.Settings); differs {
@@ -129,7 +129,7 @@ func Settings() []string {
 	names := []string{"max_connections"}
 	large := Host{CPUs: 2 * usualWorkers, Disks: []Disk{{Kind: DiskFlash}}} // every rule has a word for it
 	for _, rule := range groups() {
-		for _, p := range rule.rules(subject{Host: large, load: Mixed, connections: 1}) {
+		for _, p := range rule.rules(subject{Host: large, load: Mixed, connections: 1, walRoom: 64 * GiB}) {
 			names = append(names, p.name)
 		}
 	}

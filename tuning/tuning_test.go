@@ -255,3 +255,31 @@ func TestInitial_keepsWorkMemOfPostgreSQL(t *testing.T) {
 		t.Errorf("work_mem = %s for many connections, want 4MB", got)
 	}
 }
+
+// All nodes get the value, so the smallest disk has to hold it.
+func TestRecommend_maxWALSizeSuitsTheSmallestDisk(t *testing.T) {
+	t.Parallel()
+	node := func(disk int64) tuning.Facts {
+		f := tuning.Facts{Host: flash(16*tuning.GiB, 4), Settings: defaults(t)}
+		f.Host.Disks[0].Size = disk * tuning.GiB
+		return f
+	}
+	for _, tt := range []struct {
+		other int64
+		load  tuning.Workload
+		want  string
+	}{{250, tuning.Transactions, "8GB"}, {250, tuning.Analysis, "16GB"}, {60, tuning.Analysis, "4GB"}, {10, tuning.Mixed, ""}, {0, tuning.Mixed, ""}} {
+		got := ""
+		for _, r := range tuning.Recommend([]tuning.Facts{node(250), node(tt.other)}, tt.load) {
+			if r.Name == "max_wal_size" {
+				got = r.Proposed
+			}
+		}
+		if got != tt.want {
+			t.Errorf("with disks of 250 and %d GB, for %s: max_wal_size = %q, want %q", tt.other, tt.load, got, tt.want)
+		}
+	}
+	if got, there := tuning.Initial(node(250).Host, nil)["max_wal_size"]; there {
+		t.Errorf("a node begins with max_wal_size = %s, which would stay when its disk changes", got)
+	}
+}

@@ -72,8 +72,8 @@ func (v value) near(s Setting) bool {
 	if v.most && have >= 0 && have <= v.number { // below 0 there is no bound
 		return ok
 	}
-	if v.least && have >= v.number {
-		return ok
+	if v.least && (!ok || have >= v.number) { // what is not known may be more
+		return true
 	}
 	return ok && math.Abs(have-v.number) <= tolerance*math.Abs(v.number)
 }

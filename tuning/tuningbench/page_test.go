@@ -32,13 +32,13 @@ func all(t *testing.T) []tuning.Recommendation {
 	for name, s := range settings {
 		if name != "max_connections" {
 			s.Value = s.Max
-			if strings.Contains(name, "worker") { // of which more will do
+			if strings.Contains(name, "worker") || name == "max_wal_size" { // of which more will do
 				s.Value = s.Min
 			}
 			settings[name] = s
 		}
 	}
-	host := tuning.Host{Memory: 16 * tuning.GiB, CPUs: 16, Disks: []tuning.Disk{{Use: "data", Kind: tuning.DiskFlash}}}
+	host := tuning.Host{Memory: 16 * tuning.GiB, CPUs: 16, Disks: []tuning.Disk{{Use: "data", Size: 250 * tuning.GiB, Kind: tuning.DiskFlash}}}
 	found := tuning.Recommend([]tuning.Facts{{Host: host, Settings: settings}}, tuning.Mixed)
 	if got, want := len(found), len(tuning.Settings())-1; got != want { // max_connections is for people to choose
 		t.Fatalf("%d recommendations, want %d", got, want)
