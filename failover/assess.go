@@ -23,7 +23,11 @@ func (d *assessment) obstacle() explain.Fact {
 		if !d.awaited() {
 			_, refusal = d.adoptable()
 		}
-		return explain.NotStarted{Refusal: refusal, Waiting: d.silent()}
+		foreign := d.without(func(id pgcluster.NodeID) bool {
+			r, ok := d.v.report(id, d.p)
+			return !ok || r.Process != pgcluster.ProcessForeign
+		})
+		return explain.NotStarted{Refusal: refusal, Waiting: d.silent(), Foreign: foreign}
 	}
 	return d.unacknowledged()
 }

@@ -223,6 +223,15 @@ func TestExplain(t *testing.T) {
 			},
 		},
 		{
+			name: "not adopted yet", state: failover.State{Members: steady().Members},
+			view: see(standby("n1", func(r *pgcluster.Report) { r.Process = pgcluster.ProcessForeign })),
+			want: summary{
+				Level:  failover.LevelNoWrites,
+				Writes: "blocked: not adopted yet (PostgreSQL on n1 is foreign, and serves its applications as before); waiting for n2, n3",
+				Nodes:  map[pgcluster.NodeID]string{"n1": "foreign", "n2": "silent", "n3": "silent"},
+			},
+		},
+		{
 			name: "the checkpoint of a switchover stops nobody", state: switching(failover.PhaseCheckpoint),
 			view: see(primary(), standby("n2"), standby("n3")),
 			want: summary{failover.LevelOK, "open", whole, map[pgcluster.NodeID]string{

@@ -138,7 +138,7 @@ func printNodes(b *strings.Builder, c client.Cluster) {
 // roleIn is the node's role in the cluster: what a PostgreSQL that was replaced
 // still believes does not make it a primary.
 func roleIn(c client.Cluster, n failover.NodeStatus) string {
-	if n.Role == pgcluster.RolePrimary && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To) {
+	if n.Role == pgcluster.RolePrimary && n.State != string(pgcluster.ProcessForeign) && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To) {
 		return "ex-primary"
 	}
 	return string(n.Role)

@@ -93,6 +93,8 @@ func (x *examination) mend(n Node) string {
 		return "make room on its disk; xpd starts PostgreSQL again by itself"
 	case n.down():
 		return "read pg/log/postgres.log there; xpd starts PostgreSQL again by itself"
+	case n.State == string(pgcluster.ProcessForeign):
+		return "nothing there: its PostgreSQL is adopted once xpd runs on every host"
 	case n.State == StateCutOff && x.Open && x.Obstacle == nil:
 		return fmt.Sprintf("fix the network between %s and %s; if it is well, read pg/log/postgres.log there", n.ID, x.Primary)
 	}

@@ -19,10 +19,14 @@ func Writes(obstacle Fact) string {
 type NotStarted struct {
 	Refusal string             // why the data that is there is not taken over
 	Waiting []pgcluster.NodeID // that do not report
+	Foreign []pgcluster.NodeID // whose PostgreSQL runs as others have set it up
 }
 
 func (f NotStarted) String() string {
 	text := "the cluster has not started yet"
+	if len(f.Foreign) > 0 {
+		text = "not adopted yet (PostgreSQL on " + List(f.Foreign) + " is foreign, and serves its applications as before)"
+	}
 	if f.Refusal != "" {
 		text += ": " + f.Refusal
 	}

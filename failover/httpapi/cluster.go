@@ -43,6 +43,9 @@ type memberJSON struct {
 func (s *server) cluster(w http.ResponseWriter, _ *http.Request) error {
 	st, _ := s.State()
 	v := s.View()
+	if v.Reports[s.Self].Report.Process == pgcluster.ProcessForeign {
+		st.Members = s.members(st) // the first host of an adoption has nobody to agree with
+	}
 	g := s.group(v)
 	body := clusterJSON{
 		Status: failover.Explain(st, v, s.Policy), Leader: g.Leader, SeenBy: s.Self, Confirmed: g.Confirmed, PostgresTLS: s.Secure,

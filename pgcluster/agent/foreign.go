@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -163,7 +164,20 @@ func (t *takeover) beginForeign(ctx context.Context) error {
 		return nil
 	}
 	t.log.InfoContext(ctx, "found a PostgreSQL to adopt", "pid", t.postmaster.Server().PID, "unit", t.postmaster.Server().Unit())
+	t.warnOfPort(ctx)
 	return t.lookAtForeign(ctx)
+}
+
+// warnOfPort tells of a server that will listen elsewhere once it is adopted. Debian gives each
+// cluster after the first another port than the usual one.
+func (t *takeover) warnOfPort(ctx context.Context) {
+	const portLine = 3
+	text, _ := t.owner.ReadFile(filepath.Join(t.paths.data, "postmaster.pid")) // it may have ended
+	lines, will := strings.Split(string(text), "\n"), strconv.Itoa(t.choices.Node().Listen.PGPort)
+	if len(lines) > portLine && lines[portLine] != will {
+		t.log.WarnContext(ctx, "the PostgreSQL to adopt will get another port, where its applications do not find it; "+
+			"to keep it, name it in --cluster: NAME=HOST:8300:8400:PORT", "has", lines[portLine], "gets", will)
+	}
 }
 
 // lookAtForeign reports what the files of a server tell that the agent cannot ask.
