@@ -15,7 +15,7 @@ const (
 
 // noteEnded records which sessions a standby has ended so that writes could go on, once no
 // operation waits for the entry.
-func (d *draft) noteEnded() {
+func noteEnded(d *draft) {
 	if d.s.Op != nil {
 		return
 	}

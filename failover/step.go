@@ -17,7 +17,7 @@ func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 	d.endPause()
 	d.endAbsences()
 	d.noteAside()
-	d.noteEnded()
+	noteEnded(&d.draft)
 	d.noteFolders()
 	d.noteOutage()
 	noteLogicalSlots(&d.draft)

@@ -48,7 +48,7 @@ func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see f
 	moved := c.Members()[slices.IndexFunc(c.Members(), func(m pgcluster.Member) bool { return m.ID == primary })]
 	moved.Host = "127.0.0.2"
 	must(c.StopNode(ctx, primary))
-	must(c.Move(primary, moved))
+	must(localcluster.Move(c, primary, moved))
 	must(c.StartNode(primary))
 	must(awaitAddresses(ctx, c))
 
@@ -57,7 +57,7 @@ func TestF47_HostsGetNewAddresses(t *testing.T) { //nolint:paralleltest // see f
 		must(c.StopNode(ctx, m.ID))
 	}
 	for i, m := range old {
-		must(c.Move(m.ID, old[(i+1)%len(old)]))
+		must(localcluster.Move(c, m.ID, old[(i+1)%len(old)]))
 	}
 	for _, m := range old {
 		must(c.Recover(ctx, m.ID, c.Members()...))

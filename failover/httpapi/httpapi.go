@@ -153,7 +153,7 @@ func (s *server) forNodes(r chi.Router) {
 	r.Post("/v1/node/orders", s.handle(s.order))
 	r.Post("/v1/node/lease", s.handle(s.lease))
 	r.Post("/v1/node/confirm", s.handle(s.confirm))
-	r.Post("/v1/node/address", s.handle(s.move))
+	r.Post("/v1/node/address", s.handle(func(w http.ResponseWriter, r *http.Request) error { return move(s, w, r) }))
 }
 
 // health are the routes that everybody may ask.

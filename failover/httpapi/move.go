@@ -17,7 +17,7 @@ const identifyWithin = 1500 * time.Millisecond
 
 // move takes the addresses at which a member says that it is. It is not passed on: the node asks
 // one after the other, for the way from here to the leader may be out of date as well.
-func (s *server) move(w http.ResponseWriter, r *http.Request) error {
+func move(s *server, w http.ResponseWriter, r *http.Request) error {
 	var in struct {
 		Member string `json:"member"`
 	}
@@ -34,7 +34,7 @@ func (s *server) move(w http.ResponseWriter, r *http.Request) error {
 	if s.Leader() != s.Self {
 		return failover.ErrNotLeader
 	}
-	who, err := s.whoMoved(r.Context(), to)
+	who, err := whoMoved(r.Context(), s, to)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (s *server) move(w http.ResponseWriter, r *http.Request) error {
 
 // whoMoved returns who answers at the new address of a member, if the member is not at its old
 // one any more: a copy of its disk must not take its place.
-func (s *server) whoMoved(ctx context.Context, to pgcluster.Member) (pgcluster.Identity, error) {
+func whoMoved(ctx context.Context, s *server, to pgcluster.Member) (pgcluster.Identity, error) {
 	identify := func(m pgcluster.Member) (pgcluster.Identity, error) {
 		ctx, cancel := context.WithTimeout(ctx, identifyWithin)
 		defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,8 @@ type configuration struct {
 	initial    func(data string, chosen map[string]string) (map[string]string, error)
 	unprove    func() // synchronous_standby_names changes
 	log        *slog.Logger
+
+	hosts atomic.Pointer[map[string][]netip.Addr] // of members that are known by name; what it points to never changes
 
 	again   chan struct{} // the files are to be written again
 	writing sync.Mutex    // one writer of the files at a time
@@ -161,6 +164,9 @@ func (c *configuration) write() error {
 	}
 	n, complaints := c.choices.Node(), c.choices.Complaints()
 	n.Defaults = walSettings(c.disks())
+	if hosts := c.hosts.Load(); hosts != nil {
+		n.Hosts = *hosts
+	}
 	if c.certs != nil {
 		ca, own := c.certs.PEM()
 		if err := c.files.WriteCerts(ca, own); err != nil {

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -47,20 +48,28 @@ func (h *hostFinder) find(ctx context.Context, within time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	names := pgconf.HostNames(h.choices.Members())
-	changed := make([]bool, len(names))
+	found := make([][]netip.Addr, len(names))
 	var asking sync.WaitGroup
 	for i, name := range names {
 		asking.Go(func() {
-			addrs, err := h.lookup(ctx, "ip", name)
-			if err != nil {
+			var err error
+			if found[i], err = h.lookup(ctx, "ip", name); err != nil {
 				h.log.DebugContext(ctx, "host not found, will retry", "host", name, "error", err)
-				return
-			}
-			if changed[i] = h.choices.Found(name, addrs); changed[i] {
-				h.log.InfoContext(ctx, "a member's host is let in at these addresses", "host", name, "addresses", addrs)
 			}
 		})
 	}
 	asking.Wait()
-	return slices.Contains(changed, true)
+	hosts, changed := map[string][]netip.Addr{}, false
+	if known := h.conf.hosts.Load(); known != nil {
+		maps.Copy(hosts, *known)
+	}
+	for i, name := range names {
+		slices.SortFunc(found[i], netip.Addr.Compare)
+		if len(found[i]) > 0 && !slices.Equal(found[i], hosts[name]) {
+			hosts[name], changed = found[i], true
+			h.log.InfoContext(ctx, "a member's host is let in at these addresses", "host", name, "addresses", found[i])
+		}
+	}
+	h.conf.hosts.Store(&hosts)
+	return changed
 }

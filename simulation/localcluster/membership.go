@@ -82,7 +82,7 @@ func (c *Cluster) Recover(ctx context.Context, id pgcluster.NodeID, members ...p
 
 // Move has a node whose xpd does not run start at the addresses of to from now on, with a
 // certificate for them. Nodes that run are not told, and none may be started meanwhile.
-func (c *Cluster) Move(id pgcluster.NodeID, to pgcluster.Member) error {
+func Move(c *Cluster, id pgcluster.NodeID, to pgcluster.Member) error {
 	n, err := c.node(id)
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -62,14 +61,13 @@ type Choices struct {
 	trials *trials
 
 	mu       sync.Mutex
-	agreed   pgcluster.Config        // newest that is known; its maps and slices never change
-	answers  map[Assignment]string   // what PostgreSQL has said about each; empty is yes
-	refused  map[Assignment]string   // what PostgreSQL does not take, and why
-	rejected map[Assignment]string   // what a start has failed with, and why
-	lastGood bool                    // a start failed, and it is not known why: the next is without what never served
-	launched map[string]string       // with which the last server was started
-	needs    Needs                   // of a standby
-	hosts    map[string][]netip.Addr // never changed in place
+	agreed   pgcluster.Config      // newest that is known; its maps and slices never change
+	answers  map[Assignment]string // what PostgreSQL has said about each; empty is yes
+	refused  map[Assignment]string // what PostgreSQL does not take, and why
+	rejected map[Assignment]string // what a start has failed with, and why
+	lastGood bool                  // a start failed, and it is not known why: the next is without what never served
+	launched map[string]string     // with which the last server was started
+	needs    Needs                 // of a standby
 }
 
 // New returns the choices for a node, with what was agreed on before.
@@ -151,22 +149,8 @@ func (c *Choices) Node() Node {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n.Settings, n.Hosts = c.needs.raise(chosen), c.hosts
+	n.Settings = c.needs.raise(chosen)
 	return n
-}
-
-// Found notes the addresses of a member's host, and reports whether they are others than before.
-func (c *Choices) Found(host string, addrs []netip.Addr) bool {
-	addrs = slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if slices.Equal(c.hosts[host], addrs) {
-		return false
-	}
-	next := map[string][]netip.Addr{}
-	maps.Copy(next, c.hosts)
-	next[host], c.hosts = addrs, next
-	return true
 }
 
 // layers returns the settings that people chose, of which a later layer wins: what

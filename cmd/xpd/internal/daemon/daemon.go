@@ -105,7 +105,7 @@ func Run(ctx context.Context, o Options) error {
 		{"sums", chores{d}.keepSums},
 	}, d.serving(listeners), []stage{
 		{"controller", d.controller.Run},
-		{"addresses", d.move},
+		{"addresses", mover{self: self, listed: o.Members, raft: d.raft, folder: d.folder, nodes: d.nodes, log: o.Logger}.run},
 	}))
 }
 

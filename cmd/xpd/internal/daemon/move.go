@@ -33,20 +33,36 @@ type mover struct {
 	log    *slog.Logger
 }
 
-func (d *daemon) move(ctx context.Context) error {
-	mover{self: d.self, listed: d.Members, raft: d.raft, folder: d.folder, nodes: d.nodes, log: d.Logger}.run(ctx)
+// run tells what there is to tell, and returns when ctx ends.
+func (m mover) run(ctx context.Context) error {
+	if ip, err := netip.ParseAddr(m.self.Host); err != nil || !ip.IsUnspecified() { // else it listens everywhere
+		if known, was, ok := m.known(ctx); ok {
+			m.announce(ctx, known, was)
+		}
+	}
 	<-ctx.Done()
 	return nil
 }
 
-// run returns once there is nothing more to tell, or ctx has ended.
-func (m mover) run(ctx context.Context) {
-	known := m.raft.Remembered()
-	i := slices.IndexFunc(known, func(o pgcluster.Member) bool { return o.ID == m.self.ID })
-	if ip, err := netip.ParseAddr(m.self.Host); i < 0 || err == nil && ip.IsUnspecified() {
-		return // it is new, or listens everywhere
+// known returns the members as this node knows them, and itself among them. A new node waits until
+// it hears of them; false if ctx ends before.
+func (m mover) known(ctx context.Context) ([]pgcluster.Member, pgcluster.Member, bool) {
+	s, index := failover.State{Members: m.raft.Remembered()}, uint64(0)
+	for {
+		if was, member := s.Member(m.self.ID); member {
+			return s.Members, was, true
+		}
+		select {
+		case <-ctx.Done():
+			return nil, pgcluster.Member{}, false
+		case <-m.raft.Changed(index):
+			s, index = m.raft.State()
+		}
 	}
-	was := known[i]
+}
+
+// announce returns once the cluster has taken or refused this node's addresses, or ctx has ended.
+func (m mover) announce(ctx context.Context, known []pgcluster.Member, was pgcluster.Member) {
 	if was.SameAddresses(m.self) {
 		m.remind(ctx, known)
 		return
@@ -54,8 +70,9 @@ func (m mover) run(ctx context.Context) {
 	log := m.log.With("agreed", was.Addresses(), "here", m.self.Addresses())
 	log.InfoContext(ctx, "this node has other addresses than the cluster knows: it tells the others")
 	for complain := time.Now().Add(firstComplaint); ; {
+		settled := m.folder.Known() != "" // of a new folder the leader may hear before the node does
 		err := m.tell(ctx, known)
-		if refused, ok := errors.AsType[*failover.RefusedError](err); ok {
+		if refused, ok := errors.AsType[*failover.RefusedError](err); ok && settled {
 			// For good: a copy of a node would take its place as soon as the node is rebooted.
 			log.WarnContext(ctx, "the cluster keeps the addresses that it knows; to ask again, restart xpd", "reason", refused.Reason)
 			return
