@@ -15,10 +15,12 @@ func TestFirewall_closesWhatItOpens(t *testing.T) {
 		t.Skip("Ansible is not here: apt-get install ansible")
 	}
 	const vars = `{"cluster_http_port": 8300, "cluster_raft_port": 8400, "cluster_postgres_port": 5433,
-		"firewall_found": {"stdout_lines": ["10.0.0.1 STREAM"]}, "firewall_health": ["10.0.0.9"]}`
+		"cluster_addresses": "10.0.0.1", "firewall_health": ["balancer"],
+		"firewall_found": {"results": [{"item": "balancer", "stdout_lines": ["10.0.0.9 STREAM balancer", "10.0.0.9 DGRAM"]}]}}`
 	rules := filepath.Join(t.TempDir(), "xpd.nft")
 	cmd := exec.CommandContext(t.Context(), "ansible", "localhost", "-i", "localhost,", "-c", "local", "-m", "template",
-		"-a", "src=roles/firewall/templates/xpd.nft.j2 dest="+rules, "-e", "@roles/firewall/defaults/main.yml", "-e", vars)
+		"-a", "src=roles/firewall/templates/xpd.nft.j2 dest="+rules, "-e", "@roles/firewall/defaults/main.yml",
+		"-e", "@roles/firewall/vars/main.yml", "-e", vars)
 	cmd.Env = append(os.Environ(), "LC_ALL=C.UTF-8")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -10,5 +10,6 @@ license:
 tags: [postgresql, database, experiments]
 dependencies:
   ansible.posix: "*"
+  community.general: "*"
 repository: https://github.com/xpd-platform/xpd
 build_ignore: [ansible.cfg, .ansible-lint, inventories]

@@ -1,14 +1,17 @@
 ---
 # Changes nothing: says what would be in the way, and what the cluster says of itself.
+- name: Find the hosts
+  ansible.builtin.import_playbook: reach.yml
+
 - name: Check the hosts
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   roles:
     - preflight
 
 - name: Ask the cluster
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   tasks:
@@ -17,3 +20,11 @@
         name: xpd
         tasks_from: report
       run_once: true
+
+    - name: Name the hosts that were left out
+      ansible.builtin.fail:
+        msg: >-
+          No answer from {{ groups['xpd_absent'] | join(', ') }}; the others are checked. Run this again when all are back,
+          or replace-node.yml for a host that is lost.
+      run_once: true
+      when: "'xpd_absent' in groups"

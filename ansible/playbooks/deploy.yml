@@ -5,7 +5,7 @@
   ansible.builtin.import_playbook: hosts.yml
 
 - name: Restart what has another configuration
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -17,7 +17,7 @@
         tasks_from: restart
 
 - name: Wait for the cluster
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -29,7 +29,7 @@
       run_once: true
 
 - name: Take new nodes in
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true
@@ -51,7 +51,7 @@
         tasks_from: prometheus
 
 - name: Show the cluster
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   tasks:
@@ -60,3 +60,11 @@
         name: xpd
         tasks_from: show
       run_once: true
+
+    - name: Name the hosts that were left out
+      ansible.builtin.fail:
+        msg: >-
+          No answer from {{ groups['xpd_absent'] | join(', ') }}; the others are done. Run this again when all are back,
+          or replace-node.yml for a host that is lost.
+      run_once: true
+      when: "'xpd_absent' in groups"

@@ -1,7 +1,10 @@
 ---
 # What a host needs, up to an xpd that runs. The other playbooks begin with it.
+- name: Find the hosts
+  ansible.builtin.import_playbook: reach.yml
+
 - name: Prepare the hosts
-  hosts: "{{ only | default('xpd') }}"
+  hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true

@@ -12,8 +12,13 @@
         fail_msg: "Say which host of the inventory: -e node=n3"
         quiet: true
 
+- name: Find the hosts
+  ansible.builtin.import_playbook: reach.yml
+  vars:
+    only: "xpd:!{{ node | default('none') }}"
+
 - name: Take the node out of the cluster
-  hosts: "xpd:!{{ node | default('none') }}"
+  hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true

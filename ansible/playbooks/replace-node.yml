@@ -16,6 +16,7 @@
   ansible.builtin.import_playbook: hosts.yml
   vars:
     only: "xpd:!{{ old | default('none') }}"
+    preflight_even: true # the inventory has one host more than the cluster will
 
 - name: Replace the node
   hosts: "{{ new | default('none') }}"

@@ -6,11 +6,14 @@
   become: true
   gather_facts: false
   any_errors_fatal: true
+  roles:
+    - cluster
   tasks:
-    - name: Wait until the cluster is well
+    - name: Wait until the cluster is well, unless an earlier run has left it stopped
       ansible.builtin.include_role:
         name: xpd
         tasks_from: well
+      when: (cluster_folder ~ '/secret.new') is not file
 
     - name: Replace it
       ansible.builtin.include_role:

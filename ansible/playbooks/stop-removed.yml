@@ -1,5 +1,5 @@
 ---
-# A host that is gone needs no stopping.
+# A host that is gone, or was made anew, needs no stopping.
 - name: Stop xpd on a host that left the cluster
   hosts: "{{ removed | default('none') }}"
   become: true
@@ -11,3 +11,5 @@
         name: xpd.service
         state: stopped
         enabled: false
+      register: stopped
+      failed_when: stopped is failed and 'Could not find' not in stopped.msg

@@ -2,8 +2,11 @@
 # Shows what pgctl tune recommends. With -e apply=true PostgreSQL's settings are applied: one
 # standby has them first, and they go back by themselves if it suffers. What is the kernel's
 # goes into the inventory, as shown, and deploy.yml writes it.
+- name: Find the hosts
+  ansible.builtin.import_playbook: reach.yml
+
 - name: Tune the cluster
-  hosts: xpd
+  hosts: xpd_present
   become: true
   gather_facts: false
   any_errors_fatal: true

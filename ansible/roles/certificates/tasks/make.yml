@@ -32,17 +32,10 @@
         mode: "0600"
 
     - name: Make the secret
-      ansible.builtin.shell: umask 077 && openssl rand -hex 32 > secret
+      ansible.builtin.shell: umask 077 && openssl rand -hex 32 > unfinished && mv unfinished secret
       args:
         chdir: "{{ cluster_folder }}"
         creates: secret
-
-    - name: Remember the first members
-      ansible.builtin.copy:
-        content: "{{ cluster_members }}\n"
-        dest: "{{ cluster_folder }}/founders"
-        mode: "0600"
-        force: false
 
     - name: Make certificates that are missing or end soon
       ansible.builtin.command:
@@ -51,8 +44,16 @@
       register: certificates_made
       changed_when: (certificates_made.stdout | from_json).nodes | rejectattr('did', 'equalto', 'kept') | length > 0
 
+    # xpd has read them by now. They follow the inventory while every host is seen to have no database.
+    - name: Remember the first members
+      ansible.builtin.copy:
+        content: "{{ cluster_members }}\n"
+        dest: "{{ cluster_folder }}/founders"
+        mode: "0600"
+        force: "{{ groups['xpd'] | map('extract', hostvars) | map(attribute='certificates_begun.rc', default=0) | select('eq', 0) | list | length == 0 }}"
+
     - name: Make tokens
-      ansible.builtin.shell: umask 077 && "$PROGRAM" token new "$NAME" --roles "$ROLES" --file tokens > "$NAME.token"
+      ansible.builtin.shell: umask 077 && "$PROGRAM" token new "$NAME" --roles "$ROLES" --file tokens > unfinished && mv unfinished "$NAME.token"
       args:
         chdir: "{{ cluster_folder }}"
         creates: "{{ item.name }}.token"

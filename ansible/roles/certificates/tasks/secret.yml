@@ -2,7 +2,7 @@
 # The old one stays beside the new one until all hosts have that: whoever is interrupted
 # here starts the playbook again.
 - name: Make another secret
-  ansible.builtin.shell: umask 077 && openssl rand -hex 32 > secret.new
+  ansible.builtin.shell: umask 077 && openssl rand -hex 32 > unfinished && mv unfinished secret.new
   args:
     chdir: "{{ cluster_folder }}"
     creates: secret.new

@@ -6,7 +6,9 @@
     quiet: true
   run_once: true
   loop:
-    - that: "{{ (cluster_members | split(',')) | map('regex_replace', '=.*', '') | unique | length == groups['xpd'] | length }}"
+    - that: "{{ cluster_nodes | reject('match', '[A-Za-z][A-Za-z0-9_-]{0,30}$') | list | length == 0 }}"
+      else: "A node's name is a letter and up to 30 letters, digits, hyphens or underscores: {{ cluster_nodes | join(' ') }}. Set cluster_node."
+    - that: "{{ cluster_nodes | map('lower') | unique | length == groups['xpd'] | length }}"
       else: "Two hosts have one name in the cluster: {{ cluster_members }}. Set cluster_node."
     - that: "{{ cluster_addresses | split | unique | length == groups['xpd'] | length }}"
       else: "Two hosts have one address: {{ cluster_addresses }}. Set cluster_address."

@@ -20,3 +20,11 @@ cluster_pgctl:
   PGCTL_CA: /etc/xpd/tls/ca.crt
   PGCTL_TOKEN_FILE: /etc/xpd/operator.token
   PGCTL_OPERATOR: "{{ lookup('ansible.builtin.env', 'USER') | default('ansible', true) }}"
+
+cluster_nodes: "{{ cluster_members | split(',') | map('regex_replace', '=.*', '') | list }}"
+cluster_containers: [docker, podman, container, lxc, systemd-nspawn]
+
+# A shell's test of whether this host has, or may have, anything of a cluster's database.
+cluster_has_begun: >-
+  grep -qs '"cluster":' /var/lib/xpd/identity.json || [ -n "$(ls -A /var/lib/xpd/pg/data 2> /dev/null)" ]
+  || grep -Eqs '^(adopt|pg[-_]data):' /etc/xpd/xpd.yaml

@@ -4,8 +4,9 @@
     gather_subset: [min, virtual]
   when: ansible_virtualization_type is not defined
 
+# Loaded in every run, as an earlier one may have ended after it wrote the files.
 - name: Set up the kernel
-  when: ansible_virtualization_type not in ['docker', 'podman', 'container', 'lxc', 'systemd-nspawn']
+  when: ansible_virtualization_type not in cluster_containers
   block:
     - name: Write the kernel's settings
       ansible.builtin.template:
@@ -14,7 +15,16 @@
         owner: root
         group: root
         mode: "0644"
-      notify: Load the kernel's settings
+
+    - name: Load the kernel's settings
+      ansible.builtin.shell: |
+        before=$(sysctl --ignore $NAMES)
+        sysctl --quiet --load /etc/sysctl.d/60-xpd.conf || exit
+        [ "$before" = "$(sysctl --ignore $NAMES)" ] || echo loaded
+      environment:
+        NAMES: "{{ kernel_usual | combine(kernel_settings) | join(' ') }}"
+      register: kernel_loaded
+      changed_when: kernel_loaded.stdout == 'loaded'
 
     - name: Choose when huge pages are made
       ansible.builtin.copy:
@@ -25,4 +35,12 @@
         owner: root
         group: root
         mode: "0644"
-      notify: Apply the choice of huge pages
+
+    - name: Apply the choice of huge pages
+      ansible.builtin.shell: |
+        now() { cat /sys/kernel/mm/transparent_hugepage/enabled 2> /dev/null; }
+        before=$(now)
+        systemd-tmpfiles --create /etc/tmpfiles.d/xpd-huge-pages.conf || exit
+        [ "$before" = "$(now)" ] || echo applied
+      register: kernel_applied
+      changed_when: kernel_applied.stdout == 'applied'

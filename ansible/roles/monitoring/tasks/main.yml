@@ -3,4 +3,4 @@
   ansible.builtin.apt:
     name: prometheus-node-exporter
     install_recommends: false
-  when: monitoring_node_exporter
+  when: monitoring_node_exporter | bool

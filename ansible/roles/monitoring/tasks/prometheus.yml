@@ -14,7 +14,6 @@
     group: root
     mode: "0644"
     validate: promtool check rules %s
-  notify: Reload Prometheus
 
 - name: Write what to watch
   ansible.builtin.template:
@@ -24,4 +23,37 @@
     group: root
     mode: "0644"
     validate: promtool check config %s
-  notify: Reload Prometheus
+
+- name: Start Prometheus
+  ansible.builtin.systemd:
+    name: prometheus.service
+    state: started
+    enabled: true
+  when: not ansible_check_mode
+
+# An earlier run may have ended after it wrote them. One that listens elsewhere is reloaded each time.
+- name: Ask when it read its files # noqa: ignore-errors
+  ansible.builtin.uri:
+    url: http://localhost:9090/metrics
+    return_content: true
+    use_proxy: false
+  register: monitoring_said
+  until: monitoring_said.status | default(200) == 200
+  retries: 15
+  delay: 1
+  ignore_errors: true
+
+- name: See when they were written
+  ansible.builtin.find:
+    paths: /etc/prometheus
+    patterns: [prometheus.yml, xpd-alerts.yml]
+  register: monitoring_files
+
+- name: Reload Prometheus
+  ansible.builtin.systemd:
+    name: prometheus.service
+    state: reloaded
+  vars:
+    monitoring_read: >-
+      {{ monitoring_said.content | default('') | regex_findall('(?m)^prometheus_config_last_reload_success_timestamp_seconds (.+)$') | first | default(0) }}
+  when: not ansible_check_mode and monitoring_files.files | map(attribute='ctime') | max > monitoring_read | float

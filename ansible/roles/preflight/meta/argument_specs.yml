@@ -11,3 +11,6 @@ argument_specs:
         description: Take an even number of voters. It survives no more losses than one node less.
         type: bool
         default: false
+  reach:
+    short_description: Puts each host into the group xpd_present or, if it is a dead one of a cluster, xpd_absent
+    options: {}

@@ -7,7 +7,7 @@
   ansible.builtin.shell: |
     for i in $(seq 180); do
       pgctl status > /dev/null 2>&1 && break
-      [ $? = 1 ] && [ $i -gt 60 ] && break
+      [ $? = 1 ] && [ $i -gt {{ 0 if 'xpd_absent' in groups else 60 }} ] && break
       sleep 1
     done
     pgctl status

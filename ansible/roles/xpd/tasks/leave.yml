@@ -15,7 +15,8 @@
   ansible.builtin.shell: |
     found=
     for path in /var/lib/xpd/* /var/lib/xpd/.[!.]* /etc/xpd /etc/profile.d/xpd.sh /etc/nftables.d/xpd.nft /etc/sysctl.d/60-xpd.conf \
-      /etc/tmpfiles.d/xpd-huge-pages.conf /etc/needrestart/conf.d/xpd.conf /var/cache/xpd_*.deb; do
+      /etc/tmpfiles.d/xpd-huge-pages.conf /etc/needrestart/conf.d/xpd.conf /var/cache/xpd_*.deb \
+      /etc/systemd/system/multi-user.target.wants/xpd-firewall.service /etc/systemd/system/xpd-firewall.service; do
       [ ! -e "$path" ] || { rm -rf "$path" && found=yes; }
     done
     ! nft list table inet xpd > /dev/null 2>&1 || nft delete table inet xpd

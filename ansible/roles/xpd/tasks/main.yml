@@ -11,6 +11,20 @@
     msg: "{{ xpd_installed.stdout | split | last }} stays: upgrade.yml installs {{ xpd_found | first | basename }}, one host after the other."
   when: xpd_installed.stdout is match('installed ') and '_%s_' % (xpd_installed.stdout | split | last) not in xpd_found | first
 
+- name: Forget members with whom no cluster has begun
+  ansible.builtin.shell: |
+    begun() { {{ cluster_has_begun }}; }
+    [ -e /var/lib/xpd/identity.json ] && ! begun || exit 0
+    grep -qxF "node: $NODE" /etc/xpd/xpd.yaml && grep -qxF "cluster: \"$CLUSTER\"" /etc/xpd/xpd.yaml && exit 0
+    systemctl stop xpd.service || exit
+    ! begun || { echo 'The cluster has begun just now, with the members that it had.' >&2; exit 1; }
+    cd /var/lib/xpd && rm -rf raft agent.json identity.json && echo forgotten
+  environment:
+    NODE: "{{ cluster_node }}"
+    CLUSTER: "{{ xpd_first_members }}"
+  register: xpd_forgotten
+  changed_when: xpd_forgotten.stdout == 'forgotten'
+
 - name: Write the configuration
   ansible.builtin.template:
     src: xpd.yaml.j2
@@ -18,10 +32,16 @@
     owner: root
     group: postgres
     mode: "0640"
-  vars:
-    xpd_founders: "{{ lookup('ansible.builtin.file', cluster_folder ~ '/founders') }}"
 
 - name: Let pgctl find the cluster
+  ansible.builtin.template:
+    src: pgctl.yaml.j2
+    dest: /etc/xpd/pgctl.yaml
+    owner: root
+    group: root
+    mode: "0600"
+
+- name: Let login shells find it
   ansible.builtin.template:
     src: profile.sh.j2
     dest: /etc/profile.d/xpd.sh

@@ -18,4 +18,4 @@
   ansible.builtin.command: pgctl tune apply --yes --reason Ansible
   environment: "{{ xpd_pgctl }}"
   changed_when: true
-  when: xpd_apply and (xpd_advice.results[1].stdout | from_json).cluster | length > 0
+  when: xpd_apply | bool and (xpd_advice.results[1].stdout | from_json).cluster | length > 0

@@ -1,5 +1,0 @@
----
-- name: Reload Prometheus
-  ansible.builtin.systemd:
-    name: prometheus.service
-    state: reloaded
