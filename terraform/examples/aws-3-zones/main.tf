@@ -35,9 +35,29 @@ variable "shops" {
   type        = list(string)
 }
 
+variable "data_nodes" {
+  description = "Names of the nodes with PostgreSQL."
+  type        = list(string)
+  default     = ["n1", "n2", "n3"]
+}
+
+variable "successors" {
+  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }."
+  type        = map(string)
+  default     = {}
+}
+
+variable "resized" {
+  description = "Other types of machine for nodes that exist, by their names. Add one at a time."
+  type        = map(string)
+  default     = {}
+}
+
 module "topology" {
-  source = "../../modules/topology"
-  zones  = sort(keys(var.subnet_ids))
+  source     = "../../modules/topology"
+  data_nodes = var.data_nodes
+  successors = var.successors
+  zones      = sort(keys(var.subnet_ids))
 }
 
 module "hosts" {
@@ -48,6 +68,7 @@ module "hosts" {
   subnet_ids = var.subnet_ids
   ssh_keys   = [trimspace(file(pathexpand(var.ssh_key_file)))]
   operators  = var.operators
+  resized    = var.resized
   shops      = var.shops
 }
 

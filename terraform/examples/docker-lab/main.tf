@@ -10,7 +10,7 @@ terraform {
 }
 
 variable "image" {
-  description = "Image of the hosts; make host-image prints it."
+  description = "Image of the hosts; simulation/hosts/image/build.sh builds it and prints its name."
   type        = string
 }
 
@@ -24,6 +24,12 @@ variable "data_nodes" {
   description = "Names of the nodes with PostgreSQL."
   type        = list(string)
   default     = ["n1", "n2", "n3"]
+}
+
+variable "successors" {
+  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }."
+  type        = map(string)
+  default     = {}
 }
 
 variable "spare" {
@@ -47,6 +53,7 @@ variable "subnet" {
 module "topology" {
   source     = "../../modules/topology"
   data_nodes = var.data_nodes
+  successors = var.successors
 }
 
 module "hosts" {

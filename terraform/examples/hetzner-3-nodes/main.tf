@@ -4,7 +4,7 @@ terraform {
   required_providers {
     hcloud = {
       source  = "hetznercloud/hcloud"
-      version = ">= 1.50, < 2.0"
+      version = ">= 1.63, < 2.0"
     }
   }
 }
@@ -20,9 +20,29 @@ variable "operators" {
   type        = list(string)
 }
 
+variable "data_nodes" {
+  description = "Names of the nodes with PostgreSQL."
+  type        = list(string)
+  default     = ["n1", "n2", "n3"]
+}
+
+variable "successors" {
+  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }."
+  type        = map(string)
+  default     = {}
+}
+
+variable "resized" {
+  description = "Other types of machine for nodes that exist, by their names. Add one at a time."
+  type        = map(string)
+  default     = {}
+}
+
 module "topology" {
-  source = "../../modules/topology"
-  zones  = ["fsn1", "nbg1", "hel1"]
+  source     = "../../modules/topology"
+  data_nodes = var.data_nodes
+  successors = var.successors
+  zones      = ["fsn1", "nbg1", "hel1"]
 }
 
 module "hosts" {
@@ -31,6 +51,7 @@ module "hosts" {
   nodes     = module.topology.nodes
   ssh_keys  = [trimspace(file(pathexpand(var.ssh_key_file)))]
   operators = var.operators
+  resized   = var.resized
 }
 
 module "inventory" {

@@ -77,17 +77,24 @@ module "cloud_init" {
   ssh_keys = var.ssh_keys
 }
 
+module "machines" {
+  source = "../machine-types"
+
+  first   = { for name, node in var.nodes : name => node.witness ? var.witness_type : var.instance_type }
+  resized = var.resized
+}
+
 resource "aws_instance" "node" {
   for_each = var.nodes
 
   ami                     = data.aws_ami.debian.id
-  instance_type           = each.value.witness ? var.witness_type : var.instance_type
+  instance_type           = module.machines.types[each.key]
   subnet_id               = var.subnet_ids[each.value.zone]
   placement_group         = each.value.witness ? null : aws_placement_group.this.id
   vpc_security_group_ids  = [aws_security_group.this.id]
   iam_instance_profile    = one(aws_iam_instance_profile.backup[*].name)
   user_data               = module.cloud_init[each.key].user_data
-  disable_api_termination = !each.value.witness
+  disable_api_termination = !each.value.witness && !each.value.leaving
   tags                    = { Name = "${var.name}-${each.key}" }
 
   metadata_options {
@@ -126,4 +133,6 @@ resource "aws_volume_attachment" "data" {
   device_name = "/dev/sdf"
   volume_id   = aws_ebs_volume.data[each.key].id
   instance_id = aws_instance.node[each.key].id
+
+  skip_destroy = true # a mounted volume does not come off; it does with the end of its instance
 }

@@ -5,7 +5,7 @@ variable "name" {
 
 variable "nodes" {
   description = "The nodes, as the module topology returns them; their zones are availability zones, such as eu-central-1a."
-  type        = map(object({ zone = string, witness = bool, tags = list(string) }))
+  type        = map(object({ zone = string, witness = bool, leaving = optional(bool, false), tags = list(string) }))
 }
 
 variable "vpc_id" {
@@ -24,7 +24,7 @@ variable "ssh_keys" {
 }
 
 variable "instance_type" {
-  description = "Type of the instances with PostgreSQL."
+  description = "Type of the instances with PostgreSQL that are made from now on."
   type        = string
   default     = "m7i.xlarge"
 }
@@ -33,6 +33,12 @@ variable "witness_type" {
   description = "Type of the witnesses' instances."
   type        = string
   default     = "t3.micro"
+}
+
+variable "resized" {
+  description = "Other types for nodes that exist, by their names. Each restarts: add one at a time."
+  type        = map(string)
+  default     = {}
 }
 
 variable "data_gb" {
@@ -56,6 +62,11 @@ variable "data_throughput" {
 variable "operators" {
   description = "Networks from which people log in and run Ansible and pgctl."
   type        = list(string)
+
+  validation {
+    condition     = length(var.operators) > 0 && alltrue([for net in var.operators : can(cidrhost(net, 0)) && try(tonumber(split("/", net)[1]) >= 8, false)])
+    error_message = "Want your own networks, such as [\"192.0.2.7/32\"], none wider than /8: ssh and the API are opened to them."
+  }
 }
 
 variable "shops" {

@@ -9,7 +9,7 @@ variable "nodes" {
 }
 
 variable "image" {
-  description = "Image with systemd and sshd, as make host-image builds it."
+  description = "Image with systemd and sshd, as simulation/hosts/image/build.sh builds it."
   type        = string
 }
 

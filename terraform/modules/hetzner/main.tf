@@ -50,6 +50,23 @@ resource "hcloud_placement_group" "this" {
   type = "spread"
 }
 
+# A server that is made without a key of the project gets a password that has expired, and lets
+# nobody in without a terminal. A project refuses a key that it has already.
+data "hcloud_ssh_keys" "project" {}
+
+locals {
+  keys        = { for key in var.ssh_keys : sha256(split(" ", key)[1]) => key }
+  others_keys = { for key in data.hcloud_ssh_keys.project.ssh_keys : sha256(split(" ", key.public_key)[1]) => key.id if try(key.labels["cluster"], "") != var.name }
+}
+
+resource "hcloud_ssh_key" "this" {
+  for_each = { for hash, key in local.keys : hash => key if !contains(keys(local.others_keys), hash) }
+
+  name       = "${var.name}-${substr(each.key, 0, 8)}"
+  public_key = each.value
+  labels     = { cluster = var.name }
+}
+
 module "cloud_init" {
   source   = "../cloud-init"
   for_each = var.nodes
@@ -58,15 +75,23 @@ module "cloud_init" {
   ssh_keys = var.ssh_keys
 }
 
+module "machines" {
+  source = "../machine-types"
+
+  first   = { for name, node in var.nodes : name => node.witness ? var.witness_type : var.server_type }
+  resized = var.resized
+}
+
 resource "hcloud_server" "node" {
   for_each = var.nodes
 
   name               = "${var.name}-${each.key}"
   image              = "debian-12"
-  server_type        = each.value.witness ? var.witness_type : var.server_type
+  server_type        = module.machines.types[each.key]
   location           = each.value.zone == "" ? null : each.value.zone
   placement_group_id = hcloud_placement_group.this.id
   firewall_ids       = [hcloud_firewall.this.id]
+  ssh_keys           = [for hash in keys(local.keys) : contains(keys(local.others_keys), hash) ? tostring(local.others_keys[hash]) : hcloud_ssh_key.this[hash].id]
   user_data          = module.cloud_init[each.key].user_data
   labels             = { cluster = var.name, node = each.key }
 
@@ -77,7 +102,7 @@ resource "hcloud_server" "node" {
   }
 
   lifecycle {
-    ignore_changes = [user_data, image] # they would make a new server of one with data
+    ignore_changes = [user_data, image, ssh_keys] # they would make a new server of one with data
   }
 }
 
@@ -87,7 +112,11 @@ resource "hcloud_volume" "data" {
   name              = "${var.name}-${each.key}-data"
   size              = var.data_gb
   server_id         = hcloud_server.node[each.key].id
-  delete_protection = true
+  delete_protection = true # against the console and other programs: the provider lifts it
+
+  lifecycle {
+    prevent_destroy = true
+  }
 }
 
 resource "hcloud_load_balancer" "api" {

@@ -14,7 +14,7 @@ variable "ssh_keys" {
 }
 
 variable "server_type" {
-  description = "Type of the servers with PostgreSQL."
+  description = "Type of the servers with PostgreSQL that are made from now on."
   type        = string
   default     = "ccx23"
 }
@@ -23,6 +23,12 @@ variable "witness_type" {
   description = "Type of the witnesses' servers."
   type        = string
   default     = "cx23"
+}
+
+variable "resized" {
+  description = "Other types for nodes that exist, by their names. Each restarts: add one at a time."
+  type        = map(string)
+  default     = {}
 }
 
 variable "data_gb" {
@@ -46,6 +52,11 @@ variable "network" {
 variable "operators" {
   description = "Networks from which people log in and run Ansible and pgctl."
   type        = list(string)
+
+  validation {
+    condition     = length(var.operators) > 0 && alltrue([for net in var.operators : can(cidrhost(net, 0)) && try(tonumber(split("/", net)[1]) >= 8, false)])
+    error_message = "Want your own networks, such as [\"192.0.2.7/32\"], none wider than /8: ssh and the API are opened to them."
+  }
 }
 
 variable "load_balancer_type" {

@@ -4,7 +4,7 @@ terraform {
   required_providers {
     hcloud = {
       source  = "hetznercloud/hcloud"
-      version = ">= 1.50, < 2.0"
+      version = ">= 1.63, < 2.0"
     }
   }
 }

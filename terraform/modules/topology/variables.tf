@@ -1,5 +1,5 @@
 variable "data_nodes" {
-  description = "Names of the nodes with PostgreSQL. The place in the list decides on the zone, so write the successor of a node where that one stood, under a name that no node had before."
+  description = "Names of the nodes with PostgreSQL. The place in the list decides on the zone, unless zone_of does."
   type        = list(string)
   default     = ["n1", "n2", "n3"]
 
@@ -29,4 +29,16 @@ variable "zones" {
     condition     = length(var.zones) != 2
     error_message = "With two zones the loss of one can take the majority with it: name a third, if only for a witness."
   }
+}
+
+variable "zone_of" {
+  description = "Zones of single nodes, by their names, wherever they stand in the lists."
+  type        = map(string)
+  default     = {}
+}
+
+variable "successors" {
+  description = "While nodes are replaced, the new name for each old one: { n2 = \"n4\" }. Both have a host meanwhile, in one zone."
+  type        = map(string)
+  default     = {}
 }
