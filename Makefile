@@ -83,7 +83,8 @@ test: deps apidiff ## vet, then every test whose code changed since it passed, w
 		$$(go list -tags=e2e ./simulation/... | grep -vxF "$$(go list -tags=e2e $(SERVERS))") # where others take the processors as well, shoppers give up
 
 .PHONY: test-servers
-test-servers: deps ## as root, with Docker and debootstrap: install the package on hosts of its own; their image is kept
+test-servers: deps ## as root, with Docker: install the package on hosts of its own; their image is kept
+	@scripts/install-deps.sh servers
 	@scripts/unpack-deb.sh '$(TOOLS)' prometheus promtool
 	$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -vet=off -tags=e2e -count=1 -v -timeout 25m $(SERVERS)
 
@@ -118,6 +119,7 @@ apidiff:
 
 .PHONY: hosts
 hosts: deps build ## as root, with Docker: take a cluster on hosts of its own from nothing through all that its operators do; 20 minutes
+	@scripts/install-deps.sh hosts
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@XPD_HOSTS=all go test -count=1 -v -timeout 40m -run '^TestJourney$$' ./simulation/hosts
 

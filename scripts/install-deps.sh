@@ -4,10 +4,12 @@
 # hosts in tests, the tools for networks. Says nothing and changes nothing when
 # all are there. Installs Debian packages as root or with passwordless sudo;
 # otherwise it names what to install and exits 1. Go is never installed, only
-# checked.
+# checked. With the argument hosts also what root needs, beside Docker, to make
+# hosts and deploy to them.
 set -euo pipefail
 umask 022 # a private umask would make what is installed unreadable to user postgres
 
+readonly purpose=${1:-}
 readonly go_min=1.26
 readonly pg_bin=/usr/lib/postgresql/15/bin
 readonly pg_programs=(postgres initdb pg_ctl pg_rewind pg_basebackup pg_controldata psql)
@@ -43,6 +45,11 @@ missing_packages() {
   if ((EUID == 0)); then # others skip the tests that cut networks
     command -v ip >/dev/null || echo iproute2
     command -v iptables >/dev/null || echo iptables
+  fi
+  if [[ $purpose == hosts ]] && ((EUID == 0)) && command -v docker >/dev/null; then
+    command -v debootstrap >/dev/null || echo debootstrap
+    command -v ansible-community >/dev/null || echo ansible
+    command -v ssh >/dev/null || echo openssh-client
   fi
   # go test -race needs a C compiler and the C library's headers.
   command -v "${CC:-gcc}" >/dev/null || echo gcc

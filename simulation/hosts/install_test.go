@@ -12,32 +12,11 @@ import (
 // TestInstallByHand runs every command of docs/install.md's last part as it is written,
 // on hosts that have nothing but Debian. Then the primary moves.
 func TestInstallByHand(t *testing.T) { //nolint:paralleltest // it takes the whole machine
-	if testing.Short() {
-		t.Skip("it makes hosts")
-	}
-	if err := probe(t.Context()); err != nil {
-		t.Skipf("no package was installed on any host, for %v", err)
-	}
-	if _, err := image(t.Context()); err != nil { // without Debian's packages, say
-		t.Skipf("no package was installed on any host: %v", err)
-	}
-	dir := t.TempDir()
-	root := strings.TrimSpace(must(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
-	lab, err := openNetwork(t.Context(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := lab.close(); err != nil {
-			t.Error(err)
-		}
-	})
-	if err := lab.start(t.Context(), "n1", "n2", "n3"); err != nil {
-		t.Fatal(err)
-	}
+	lab, root := freshHosts(t, "n1", "n2", "n3")
+	dir := lab.dir
 	checkout := filepath.Join(dir, "checkout")
 	buildPackage(t, root, checkout)
-	script := byHand(t, filepath.Join(root, "docs", "install.md"))
+	script := commands(t, filepath.Join(root, "docs", "install.md"), "By hand")
 	script = strings.ReplaceAll(script, "10.0.0.", strings.TrimSuffix(lab.addr("n1"), "11"))
 	patient := strings.Replace(script, "pgctl status\n", "timeout 120 sh -c 'until pgctl status; do sleep 1; done'\n", 1)
 	if patient == script {
@@ -56,16 +35,44 @@ func TestInstallByHand(t *testing.T) { //nolint:paralleltest // it takes the who
 	}
 }
 
-// byHand returns the commands of the page's last part.
-func byHand(t *testing.T, page string) string {
+// freshHosts returns hosts with nothing but Debian, and the root of the checkout.
+func freshHosts(t *testing.T, names ...string) (_ *network, root string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("it makes hosts")
+	}
+	if err := probe(t.Context()); err != nil {
+		t.Skipf("no package was installed on any host, for %v", err)
+	}
+	if _, err := image(t.Context()); err != nil { // without Debian's packages, say
+		t.Skipf("no package was installed on any host: %v", err)
+	}
+	root = strings.TrimSpace(must(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
+	lab, err := openNetwork(t.Context(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := lab.close(); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := lab.start(t.Context(), names...); err != nil {
+		t.Fatal(err)
+	}
+	return lab, root
+}
+
+// commands returns those under one heading of a page.
+func commands(t *testing.T, page, heading string) string {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, part, ok := strings.Cut(string(text), "## By hand\n")
+	_, part, ok := strings.Cut(string(text), "# "+heading+"\n")
 	if !ok {
-		t.Fatalf("%s has no part By hand", page)
+		t.Fatalf("%s has no part %s", page, heading)
 	}
 	part, _, _ = strings.Cut(part, "\n## ")
 	var script strings.Builder

@@ -31,44 +31,32 @@ func TestJourney(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 	}
 	l := newLab(t)
 	j := &journey{t: t}
-	made := make(chan error, 1)
-	go func() { // which waits for the disk, while the packages are compiled
-		var err error
-		l.image, err = image(t.Context())
-		made <- err
-	}()
-	before, now := packages(t, l.root)
-	provider(t, l.root)
-	j.step("the hosts' image is made", func(context.Context) error { return <-made })
-	tf := newTerraform(t, l.root, "docker-lab", "image="+l.image, "ssh_key_file="+l.key+".pub", "name="+l.name, `spare=["n4","n5"]`)
-	t.Cleanup(func() { tf.destroy(t) })
-	j.step("Terraform makes five hosts", func(context.Context) error {
-		tf.apply(t)                                                                          //nolint:contextcheck // the test has its own
-		return l.take(tf.output(t, "-raw", "inventory"), tf.output(t, "-json", "addresses")) //nolint:contextcheck // see above
-	})
-	j.step("Ansible deploys three of them", func(ctx context.Context) error { return l.play(ctx, "deploy", "xpd_package="+before) })
+	checkout := filepath.Dir(l.dir)
+	now := packages(t, l.root, checkout)
+	tf, page := newPages(t, l, checkout), filepath.Join(checkout, "terraform", "README.md")
+	example := commands(t, filepath.Join(tf.dir, "README.md"), "Three hosts on this machine")
+	begin, replace := commands(t, page, "From nothing to a cluster"), commands(t, page, "Replacing a node")
+	j.step("the hosts' image is made", func(ctx context.Context) error { return tf.run(ctx, example) })
+	j.step("Terraform and Ansible make a cluster", func(ctx context.Context) error { return l.follow(ctx, tf, begin) })
 	j.shoppers = goShopping(t, l.client, l.ca())
 	j.step("a second run changes nothing", func(ctx context.Context) error {
-		if err := l.play(ctx, "deploy", "xpd_package="+before); err != nil {
+		if err := l.play(ctx, "deploy"); err != nil {
 			return err
 		}
 		return l.unchanged()
 	})
 	j.step("the primary's host loses its power", func(ctx context.Context) error { return l.loseThePrimary(ctx) })
 	j.step("a node is added", func(ctx context.Context) error {
-		if err := l.with("n4"); err != nil {
-			return err
-		}
-		return l.play(ctx, "add-node", "xpd_package="+before, "preflight_even=true")
-	})
-	j.step("a node is replaced", func(ctx context.Context) error {
 		if err := l.with("n5"); err != nil {
 			return err
 		}
-		return errors.Join(l.play(ctx, "replace-node", "xpd_package="+before, "old=n1", "new=n5"), l.without("n1"))
+		return l.play(ctx, "add-node", "preflight_even=true")
 	})
 	j.step("a node is removed", func(ctx context.Context) error {
-		return errors.Join(l.play(ctx, "remove-node", "node=n4"), l.without("n4"))
+		return errors.Join(l.play(ctx, "remove-node", "node=n5"), l.without("n5"))
+	})
+	j.step("a dead host is replaced", func(ctx context.Context) error {
+		return l.follow(ctx, tf, "docker kill "+l.name+"-n2\n"+replace)
 	})
 	j.step("xpd is upgraded, one host after the other", func(ctx context.Context) error { return l.play(ctx, "upgrade", "xpd_package="+now) })
 	j.step("what is recommended is applied", func(ctx context.Context) error { return l.play(ctx, "tune", "apply=true") })
@@ -105,24 +93,29 @@ type lab struct {
 	dir   string
 	name  string // of the cluster
 	key   string
-	image string
 	said  string // by the last playbook
 	addrs map[string]string
+	env   []string // more for playbooks
 
 	inventory map[string]group
 }
 
+// newLab works in ansible/ of a copy of the checkout, where the pages put the inventory.
 func newLab(t *testing.T) *lab {
 	t.Helper()
-	dir := t.TempDir()
-	l := &lab{dir: dir, name: fmt.Sprintf("xpd-lab-%d", os.Getpid()), key: filepath.Join(dir, "id"), addrs: map[string]string{}}
+	checkout := t.TempDir()
+	l := &lab{dir: filepath.Join(checkout, "ansible"), name: fmt.Sprintf("xpd-lab-%d", os.Getpid()), key: filepath.Join(checkout, "id")}
 	l.root = strings.TrimSpace(must(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
-	must(t, dir, nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", l.key)
+	const copyFiles = `git ls-files -z --cached --others --exclude-standard ansible terraform simulation/hosts/image | xargs -0 cp --parents -t "$1" &&
+		mkdir "$1/bin" "$1/ansible/group_vars" && cp bin/xpd "$1/bin"`
+	must(t, l.root, nil, "sh", "-c", copyFiles, "sh", checkout)
+	write(t, filepath.Join(l.dir, "group_vars", "xpd.yml"), "certificates_tokens: [{name: test, roles: [assign, ingest, experimenter, dba]}]\n")
+	must(t, checkout, nil, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", l.key)
 	return l
 }
 
-// packages returns one of the commit that made packages first, and one of this checkout.
-func packages(t *testing.T, root string) (before, now string) {
+// packages puts one of the commit that made packages first into checkout, and returns one of today.
+func packages(t *testing.T, root, checkout string) (now string) {
 	t.Helper()
 	const first = "9c675bc"
 	dir := t.TempDir()
@@ -136,28 +129,31 @@ func packages(t *testing.T, root string) (before, now string) {
 	arch := strings.TrimSpace(must(t, dir, nil, "dpkg", "--print-architecture"))
 	nfpm := "NFPM=" + filepath.Join(root, ".tools", "bin", "nfpm")
 	must(t, old, []string{nfpm, "ARCHS=" + arch}, "scripts/package.sh", "1.0.0")
-	must(t, root, []string{nfpm, "ARCHS=" + arch}, "scripts/package.sh", "1.1.0")
-	file := func(dir, version string) string { return filepath.Join(dir, "bin", "xpd_"+version+"_"+arch+".deb") }
-	return file(old, "1.0.0"), file(root, "1.1.0")
+	must(t, old, nil, "cp", "bin/xpd_1.0.0_"+arch+".deb", filepath.Join(checkout, "bin"))
+	must(t, root, []string{nfpm, "ARCHS=" + arch, "BIN=" + dir}, "scripts/package.sh", "1.1.0")
+	return filepath.Join(dir, "xpd_1.1.0_"+arch+".deb")
 }
 
-// inventory takes over what Terraform says, and where all hosts are.
-func (l *lab) take(inventory, addresses string) error {
-	if err := json.Unmarshal([]byte(addresses), &l.addrs); err != nil {
+// follow gives the commands of a page, and reads the inventory that they leave and where all hosts are.
+func (l *lab) follow(ctx context.Context, tf *pages, script string) error {
+	if err := tf.run(ctx, script+"terraform output -json addresses > addresses.json\n"); err != nil {
 		return err
 	}
-	if err := yaml.Unmarshal([]byte(inventory), &l.inventory); err != nil {
+	addresses, err := os.ReadFile(filepath.Join(tf.dir, "addresses.json"))
+	if err != nil {
 		return err
 	}
-	vars := l.inventory["xpd"].Vars
-	vars["ansible_ssh_private_key_file"] = l.key
-	vars["certificates_tokens"] = []map[string]any{{"name": "test", "roles": []string{"assign", "ingest", "experimenter", "dba"}}}
-	return l.write()
+	inventory, err := os.ReadFile(filepath.Join(l.dir, "hosts.yml"))
+	if err != nil {
+		return err
+	}
+	l.inventory = nil
+	return errors.Join(json.Unmarshal(addresses, &l.addrs), yaml.Unmarshal(inventory, &l.inventory))
 }
 
 type group struct {
-	Vars  map[string]any            `yaml:"vars"`
-	Hosts map[string]map[string]any `yaml:"hosts"`
+	Vars  map[string]any            `yaml:"vars,omitempty"`
+	Hosts map[string]map[string]any `yaml:"hosts,omitempty"`
 }
 
 func (l *lab) write() error {
@@ -180,15 +176,22 @@ func (l *lab) without(name string) error {
 	return l.write()
 }
 
-// play runs a playbook. Keys of hosts that were just made are not known to anybody.
+// environment is that of somebody whose ssh has the key, and knew no host when the test began.
+func (l *lab) environment() []string {
+	return []string{
+		"ANSIBLE_NOCOLOR=1", "LC_ALL=C.UTF-8", "ANSIBLE_PRIVATE_KEY_FILE=" + l.key,
+		"ANSIBLE_SSH_ARGS=-o ControlMaster=auto -o ControlPersist=60s -o UserKnownHostsFile=" + filepath.Join(l.dir, "known_hosts"),
+	}
+}
+
+// play runs a playbook.
 func (l *lab) play(ctx context.Context, playbook string, vars ...string) error {
 	args := []string{"--inventory", filepath.Join(l.dir, "hosts.yml"), filepath.Join(l.root, "ansible", "playbooks", playbook+".yml")}
 	for _, v := range vars {
 		args = append(args, "--extra-vars", v)
 	}
-	env := []string{"ANSIBLE_CONFIG=" + filepath.Join(l.root, "ansible", "ansible.cfg"), "ANSIBLE_HOST_KEY_CHECKING=false", "ANSIBLE_NOCOLOR=1", "LC_ALL=C.UTF-8"}
 	var err error
-	l.said, err = try(ctx, l.dir, env, "ansible-playbook", args...)
+	l.said, err = try(ctx, filepath.Join(l.root, "ansible"), append(l.environment(), l.env...), "ansible-playbook", args...)
 	if err != nil {
 		return fmt.Errorf("%s: %w\n%s", playbook, err, l.said)
 	}

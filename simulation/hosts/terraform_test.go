@@ -11,25 +11,14 @@ import (
 	"testing"
 )
 
-// terraform runs an example of ours with the Docker provider, which scripts/docker-provider.sh
-// has built: no registry is asked.
-type terraform struct {
-	program string
-	dir     string // of the example
-	env     []string
-	vars    []string
-	state   string
+// pages gives the commands of Terraform's pages, as they are written, in a copy of the checkout.
+// The Docker provider is the one that scripts/docker-provider.sh builds: no registry is asked.
+type pages struct {
+	dir string // of the example
+	env []string
 }
 
-// provider returns the folder that has the Docker provider.
-func provider(t *testing.T, root string) (mirror string) {
-	t.Helper()
-	mirror = filepath.Join(root, ".tools", "terraform")
-	must(t, root, nil, "scripts/docker-provider.sh", mirror)
-	return mirror
-}
-
-func newTerraform(t *testing.T, root, example string, vars ...string) *terraform {
+func newPages(t *testing.T, l *lab, checkout string) *pages {
 	t.Helper()
 	program, err := exec.LookPath("terraform")
 	if err != nil {
@@ -37,8 +26,9 @@ func newTerraform(t *testing.T, root, example string, vars ...string) *terraform
 			t.Fatal("neither terraform nor tofu is here: see developer.hashicorp.com/terraform/install or opentofu.org/docs/intro/install")
 		}
 	}
-	mirror := provider(t, root)
-	dir := t.TempDir()
+	mirror, dir := filepath.Join(l.root, ".tools", "terraform"), t.TempDir()
+	must(t, l.root, nil, "scripts/docker-provider.sh", mirror)
+	must(t, dir, nil, "ln", "-s", program, "terraform")
 	config := filepath.Join(dir, "terraformrc")
 	write(t, config, `provider_installation {
   filesystem_mirror {
@@ -46,37 +36,29 @@ func newTerraform(t *testing.T, root, example string, vars ...string) *terraform
   }
 }
 `)
-	tf := &terraform{program: program, dir: filepath.Join(root, "terraform", "examples", example), env: []string{
-		"TF_CLI_CONFIG_FILE=" + config, "TF_DATA_DIR=" + filepath.Join(dir, "data"), "CHECKPOINT_DISABLE=1", "TF_IN_AUTOMATION=1",
-	}}
-	for _, v := range vars {
-		tf.vars = append(tf.vars, "-var="+v)
+	p := &pages{dir: filepath.Join(checkout, "terraform", "examples", "docker-lab"), env: append(l.environment(),
+		"PATH="+dir+":"+os.Getenv("PATH"), "TF_CLI_CONFIG_FILE="+config, "CHECKPOINT_DISABLE=1", "TF_CLI_ARGS=-no-color", "TF_CLI_ARGS_apply=-auto-approve",
+		"TF_VAR_name="+l.name, "TF_VAR_ssh_key_file="+l.key+".pub", `TF_VAR_spare=["n5"]`,
+	)}
+	t.Cleanup(func() {
+		if _, err := os.Stat(filepath.Join(p.dir, "terraform.tfstate")); err != nil {
+			return
+		}
+		if err := p.run(context.WithoutCancel(t.Context()), "terraform destroy -auto-approve"); err != nil {
+			t.Error(err)
+		}
+	})
+	return p
+}
+
+// run gives one command after the other: a shell would go on behind a && that has failed.
+func (p *pages) run(ctx context.Context, script string) error {
+	for command := range strings.Lines(script) {
+		if err := said(try(ctx, p.dir, p.env, "bash", "-c", command)); err != nil {
+			return fmt.Errorf("%s%w", command, err)
+		}
 	}
-	tf.state = "-state=" + filepath.Join(dir, "state")
-	tf.vars = append(tf.vars, tf.state)
-	lock := filepath.Join(tf.dir, ".terraform.lock.hcl")
-	t.Cleanup(func() { _ = os.Remove(lock) })
-	must(t, tf.dir, tf.env, program, "init", "-input=false", "-no-color")
-	return tf
-}
-
-func (tf *terraform) apply(t *testing.T) {
-	t.Helper()
-	must(t, tf.dir, tf.env, tf.program, append([]string{"apply", "-auto-approve", "-input=false", "-no-color"}, tf.vars...)...)
-}
-
-// destroy also works while the test is cleaned up.
-func (tf *terraform) destroy(t *testing.T) {
-	t.Helper()
-	args := append([]string{"destroy", "-auto-approve", "-input=false", "-no-color"}, tf.vars...)
-	if out, err := try(context.WithoutCancel(t.Context()), tf.dir, tf.env, tf.program, args...); err != nil {
-		t.Errorf("terraform destroy: %v\n%s", err, out)
-	}
-}
-
-func (tf *terraform) output(t *testing.T, form, name string) string {
-	t.Helper()
-	return must(t, tf.dir, tf.env, tf.program, "output", form, tf.state, name)
+	return nil
 }
 
 // must runs a program in dir and returns what it printed.

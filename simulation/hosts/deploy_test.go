@@ -1,0 +1,209 @@
+package hosts_test
+
+import (
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestDeploy gives the playbooks a first week in which little goes right. Its steps build on each other.
+func TestDeploy(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+	if _, err := exec.LookPath("ansible-playbook"); err != nil {
+		t.Skip("Ansible is not here: make test-servers installs it")
+	}
+	w := newWeek(t)
+	for _, step := range []struct {
+		name string
+		do   func(*testing.T)
+	}{
+		{"mistakes are named before anything is written", w.refusesMistakes},
+		{"runs are ended after each file that must be loaded", w.isCutShort},
+		{"what was written is in force", w.hasAllInForce},
+		{"a further run changes nothing", w.changesNothing},
+		{"PostgreSQL that was installed behind its back is taken", w.restartsOldPostgres},
+		{"a dead host holds nobody up", w.goesOnWithoutAHost},
+		{"the package is removed, installed and purged", w.reinstalls},
+	} {
+		if !t.Run(step.name, step.do) {
+			return
+		}
+	}
+}
+
+// week has three nodes and a host for Prometheus, which the inventory knows by name alone.
+type week struct {
+	*lab
+	net *network
+}
+
+func newWeek(t *testing.T) *week {
+	t.Helper()
+	net, root := freshHosts(t, "DB-1", "db-2", "db-3", "m1")
+	w := &week{net: net, lab: &lab{root: root, dir: net.dir, name: "shop", key: filepath.Join(net.dir, "id")}}
+	checkout := filepath.Join(w.dir, "checkout")
+	buildPackage(t, root, checkout)
+	nodes := map[string]map[string]any{}
+	for _, name := range []string{"DB-1", "db-2", "db-3"} {
+		nodes[name] = map[string]any{"ansible_host": net.addr(name)}
+		w.on(t, name, likeAMachine)
+	}
+	w.inventory = map[string]group{
+		"all": {Vars: map[string]any{"ansible_user": "root"}},
+		"xpd": {Hosts: nodes, Vars: map[string]any{
+			"cluster_name": w.name, "xpd_package": filepath.Join(checkout, "bin", "xpd_*.deb"), "certificates_program": filepath.Join(checkout, "bin", "xpd"),
+		}},
+		"monitoring": {Hosts: map[string]map[string]any{ // Docker tells the hosts that name, and nobody else
+			net.name + "-m1": {"ansible_ssh_common_args": "-o StrictHostKeyChecking=accept-new -o HostName=" + net.addr("m1")},
+		}},
+	}
+	return w
+}
+
+// likeAMachine gives a container what playbooks leave out there. Files stand in for the kernel's
+// settings, which are those of the machine that runs the test; the clock is right at the third look.
+// Somebody else has rules in the firewall.
+const likeAMachine = `
+for path in /proc/sys/vm/dirty_background_bytes /proc/sys/vm/dirty_bytes /proc/sys/vm/swappiness /proc/sys/net/ipv4/tcp_retries2 \
+  /proc/sys/net/ipv4/tcp_keepalive_time /proc/sys/net/ipv4/tcp_keepalive_intvl /proc/sys/net/ipv4/tcp_keepalive_probes \
+  /sys/kernel/mm/transparent_hugepage/enabled; do
+  echo 0 > /run/${path##*/}
+  mount --bind /run/${path##*/} $path
+done
+printf '#!/bin/sh\necho >> /run/looks; [ $(wc -l < /run/looks) -gt 2 ] && echo yes || echo no\n' > /usr/local/bin/timedatectl
+chmod +x /usr/local/bin/timedatectl
+nft add table ip docker`
+
+const machine = "ansible_virtualization_type=kvm"
+
+// on runs commands on a host as ssh does, without a login shell.
+func (w *week) on(t *testing.T, host, script string) string {
+	t.Helper()
+	return strings.TrimSpace(must(t, w.dir, nil, "ssh", append(w.net.sshOptions(), "root@"+w.net.addr(host), "set -e\n"+script)...))
+}
+
+func (w *week) want(t *testing.T, host, script, part string) {
+	t.Helper()
+	if got := w.on(t, host, script); !strings.Contains(got, part) {
+		t.Errorf("%s on %s says %q, want %q in it", script, host, got, part)
+	}
+}
+
+func (w *week) run(t *testing.T, playbook string, vars ...string) error {
+	t.Helper()
+	if err := w.write(); err != nil {
+		t.Fatal(err)
+	}
+	return w.play(t.Context(), playbook, vars...)
+}
+
+func (w *week) fails(t *testing.T, words, playbook string, vars ...string) {
+	t.Helper()
+	if err := w.run(t, playbook, vars...); err == nil || !strings.Contains(w.said, words) {
+		t.Fatalf("%s: want a failure that says %q:\n%s", playbook, words, w.said)
+	}
+}
+
+func (w *week) refusesMistakes(t *testing.T) {
+	host := w.inventory["xpd"].Hosts["db-3"]
+	known := filepath.Join(w.dir, "known_hosts")
+	write(t, known, w.net.addr("db-3")+" "+must(t, w.dir, nil, "cat", w.key+".pub"))
+	w.fails(t, "ssh-keygen -R "+w.net.addr("db-3"), "deploy")
+	write(t, known, "")
+
+	host["cluster_node"] = "db.3"
+	w.fails(t, "A node's name is a letter", "deploy")
+	delete(host, "cluster_node")
+
+	host["cluster_address"] = w.net.addr("m1")
+	w.fails(t, "No interface of db-3 has", "deploy")
+	delete(host, "cluster_address")
+}
+
+// isCutShort also begins with a misspelt name, under which two nodes wait for a third that cannot start.
+func (w *week) isCutShort(t *testing.T) {
+	w.env = []string{"ANSIBLE_CALLBACK_PLUGINS=" + filepath.Join(w.root, "simulation", "hosts", "testdata")}
+	defer func() { w.env = nil }()
+	var ends []string
+	untilDone := func(playbook string) {
+		for {
+			err := w.run(t, playbook, machine)
+			if err == nil {
+				return
+			}
+			_, task, ended := strings.Cut(w.said, "ENDED AFTER ")
+			if task, _, _ = strings.Cut(task, "\n"); !ended || slices.Contains(ends, task) {
+				t.Fatal(err)
+			}
+			ends = append(ends, task)
+		}
+	}
+	nodes := w.inventory["xpd"].Hosts
+	nodes["DB-1"]["cluster_node"], nodes["db-3"]["xpd_flags"] = "bd1", map[string]any{"no-such-flag": 1}
+	untilDone("hosts")
+	w.want(t, "DB-1", "timeout 60 sh -c 'until [ -d /var/lib/xpd/raft ]; do sleep 0.1; done'; cat /var/lib/xpd/identity.json", "bd1")
+	delete(nodes["DB-1"], "cluster_node")
+	delete(nodes["db-3"], "xpd_flags")
+	untilDone("deploy")
+	if len(ends) < 6 {
+		t.Errorf("runs were ended after %q only", ends)
+	}
+}
+
+func (w *week) hasAllInForce(t *testing.T) {
+	w.want(t, "db-2", "sudo pgctl status", "DB-1")
+	w.want(t, "db-2", "sysctl vm.swappiness", "= 1")
+	w.want(t, "db-2", "cat /sys/kernel/mm/transparent_hugepage/enabled", "madvise")
+	w.want(t, "db-2", "nft list table inet xpd", "9100 } drop")
+	w.want(t, "db-2", "cat /etc/nftables.d/xpd.nft", w.net.addr("m1"))
+	w.want(t, "db-2", "systemctl is-enabled nftables.service || true", "disabled")
+	w.want(t, "db-2", "nft list tables", "docker")
+	w.want(t, "m1", "curl -s localhost:9090/api/v1/rules", "xpd-alerts.yml")
+	w.on(t, "m1", `timeout 60 sh -c 'until curl -s "localhost:9090/api/v1/query?query=sum(up)" | grep -q \"6\"; do sleep 0.5; done'`)
+}
+
+func (w *week) changesNothing(t *testing.T) {
+	if err := w.run(t, "deploy", machine); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.unchanged(); err != nil {
+		t.Error(err)
+	}
+}
+
+func (w *week) restartsOldPostgres(t *testing.T) {
+	const pid = "head -n 1 /var/lib/xpd/pg/data/postmaster.pid"
+	before := w.on(t, "db-2", pid)
+	w.on(t, "db-2", "apt-get install -qy --reinstall postgresql-15")
+	if err := w.run(t, "upgrade", "postgresql=true"); err != nil {
+		t.Fatal(err)
+	}
+	if w.on(t, "db-2", pid) == before {
+		t.Errorf("the old server runs on:\n%s", w.said)
+	}
+}
+
+// goesOnWithoutAHost turns the firewall off meanwhile, by a text as the command line gives it.
+func (w *week) goesOnWithoutAHost(t *testing.T) {
+	host := w.net.hosts["db-3"].container
+	must(t, w.dir, nil, "docker", "stop", "--time=60", host)
+	w.fails(t, "No answer from db-3; the others are done", "deploy", "firewall_enabled=false")
+	if tables := w.on(t, "db-2", "nft list tables"); strings.Contains(tables, "xpd") {
+		t.Errorf("the firewall is still on: %s", tables)
+	}
+	must(t, w.dir, nil, "docker", "start", host)
+	if err := w.net.awaitSSH(t.Context(), "db-3"); err != nil {
+		t.Fatal(err)
+	}
+	w.want(t, "db-3", "nft list table inet xpd", "drop") // after a boot
+}
+
+func (w *week) reinstalls(t *testing.T) {
+	w.want(t, "db-3", "dpkg --remove xpd; dpkg --install /var/cache/xpd_*.deb; echo is $(systemctl is-active xpd)", "is active")
+	w.want(t, "db-3", `dpkg --remove xpd
+mount --bind /var/lib/xpd /var/lib/xpd
+echo xpd xpd/purge-data boolean true | debconf-set-selections
+DEBIAN_FRONTEND=noninteractive dpkg --purge xpd
+echo "left: $(ls -A /var/lib/xpd)."`, "left: .")
+}
