@@ -4,8 +4,8 @@
 # hosts in tests, the tools for networks. Says nothing and changes nothing when
 # all are there. Installs Debian packages as root or with passwordless sudo;
 # otherwise it names what to install and exits 1. Go is never installed, only
-# checked. With the argument hosts also what root needs, beside Docker, to make
-# hosts and deploy to them.
+# checked. With the argument servers also what root needs, beside Docker, to make
+# hosts; with hosts Ansible as well.
 set -euo pipefail
 umask 022 # a private umask would make what is installed unreadable to user postgres
 
@@ -46,9 +46,9 @@ missing_packages() {
     command -v ip >/dev/null || echo iproute2
     command -v iptables >/dev/null || echo iptables
   fi
-  if [[ $purpose == hosts ]] && ((EUID == 0)) && command -v docker >/dev/null; then
+  if [[ -n $purpose ]] && ((EUID == 0)) && command -v docker >/dev/null; then
     command -v debootstrap >/dev/null || echo debootstrap
-    command -v ansible-community >/dev/null || echo ansible
+    [[ $purpose != hosts ]] || command -v ansible-community >/dev/null || echo ansible
     command -v ssh >/dev/null || echo openssh-client
   fi
   # go test -race needs a C compiler and the C library's headers.

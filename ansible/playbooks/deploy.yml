@@ -41,14 +41,7 @@
         tasks_from: join
 
 - name: Set up Prometheus
-  hosts: monitoring
-  become: true
-  gather_facts: false
-  tasks:
-    - name: Set up Prometheus
-      ansible.builtin.include_role:
-        name: monitoring
-        tasks_from: prometheus
+  ansible.builtin.import_playbook: prometheus.yml
 
 - name: Show the cluster
   hosts: xpd_present

@@ -1,7 +1,7 @@
 package hosts_test
 
 import (
-	"os/exec"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,8 +10,8 @@ import (
 
 // TestDeploy gives the playbooks a first week in which little goes right. Its steps build on each other.
 func TestDeploy(t *testing.T) { //nolint:paralleltest // it takes the whole machine
-	if _, err := exec.LookPath("ansible-playbook"); err != nil {
-		t.Skip("Ansible is not here: make test-servers installs it")
+	if os.Getenv("XPD_HOSTS") != "all" {
+		t.Skip("make hosts runs it")
 	}
 	w := newWeek(t)
 	for _, step := range []struct {
@@ -41,7 +41,7 @@ type week struct {
 func newWeek(t *testing.T) *week {
 	t.Helper()
 	net, root := freshHosts(t, "DB-1", "db-2", "db-3", "m1")
-	w := &week{net: net, lab: &lab{root: root, dir: net.dir, name: "shop", key: filepath.Join(net.dir, "id")}}
+	w := &week{net: net, lab: &lab{root: root, ansible: filepath.Join(root, "ansible"), dir: net.dir, name: "shop", key: filepath.Join(net.dir, "id")}}
 	checkout := filepath.Join(w.dir, "checkout")
 	buildPackage(t, root, checkout)
 	nodes := map[string]map[string]any{}
@@ -113,7 +113,7 @@ func (w *week) refusesMistakes(t *testing.T) {
 	write(t, known, "")
 
 	host["cluster_node"] = "db.3"
-	w.fails(t, "A node's name is a letter", "deploy")
+	w.fails(t, "db.3. Set cluster_node", "deploy")
 	delete(host, "cluster_node")
 
 	host["cluster_address"] = w.net.addr("m1")
@@ -145,6 +145,7 @@ func (w *week) isCutShort(t *testing.T) {
 	w.want(t, "DB-1", "timeout 60 sh -c 'until [ -d /var/lib/xpd/raft ]; do sleep 0.1; done'; cat /var/lib/xpd/identity.json", "bd1")
 	delete(nodes["DB-1"], "cluster_node")
 	delete(nodes["db-3"], "xpd_flags")
+	untilDone("prometheus")
 	untilDone("deploy")
 	if len(ends) < 6 {
 		t.Errorf("runs were ended after %q only", ends)

@@ -89,13 +89,14 @@ func TestJourney(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 
 // lab is what Terraform has made, and the machine from which it is looked after.
 type lab struct {
-	root  string // of the checkout
-	dir   string
-	name  string // of the cluster
-	key   string
-	said  string // by the last playbook
-	addrs map[string]string
-	env   []string // more for playbooks
+	root    string // of the checkout
+	dir     string // of the inventory
+	ansible string // folder of the playbooks, which look for the package beside it
+	name    string // of the cluster
+	key     string
+	said    string // by the last playbook
+	addrs   map[string]string
+	env     []string // more for playbooks
 
 	inventory map[string]group
 }
@@ -105,6 +106,7 @@ func newLab(t *testing.T) *lab {
 	t.Helper()
 	checkout := t.TempDir()
 	l := &lab{dir: filepath.Join(checkout, "ansible"), name: fmt.Sprintf("xpd-lab-%d", os.Getpid()), key: filepath.Join(checkout, "id")}
+	l.ansible = l.dir
 	l.root = strings.TrimSpace(must(t, ".", nil, "go", "list", "-m", "-f", "{{.Dir}}"))
 	const copyFiles = `git ls-files -z --cached --others --exclude-standard ansible terraform simulation/hosts/image | xargs -0 cp --parents -t "$1" &&
 		mkdir "$1/bin" "$1/ansible/group_vars" && cp bin/xpd "$1/bin"`
@@ -186,12 +188,12 @@ func (l *lab) environment() []string {
 
 // play runs a playbook.
 func (l *lab) play(ctx context.Context, playbook string, vars ...string) error {
-	args := []string{"--inventory", filepath.Join(l.dir, "hosts.yml"), filepath.Join(l.root, "ansible", "playbooks", playbook+".yml")}
+	args := []string{"--inventory", filepath.Join(l.dir, "hosts.yml"), filepath.Join("playbooks", playbook+".yml")}
 	for _, v := range vars {
 		args = append(args, "--extra-vars", v)
 	}
 	var err error
-	l.said, err = try(ctx, filepath.Join(l.root, "ansible"), append(l.environment(), l.env...), "ansible-playbook", args...)
+	l.said, err = try(ctx, l.ansible, append(l.environment(), l.env...), "ansible-playbook", args...)
 	if err != nil {
 		return fmt.Errorf("%s: %w\n%s", playbook, err, l.said)
 	}
