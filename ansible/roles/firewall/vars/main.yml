@@ -1,7 +1,7 @@
 ---
 firewall_monitoring: >-
   {% for host in groups[firewall_monitoring_group] | default([]) %}{% set v = hostvars[host] %}
-  {{- v.cluster_address | default(v.ansible_host | default(host)) }} {% endfor %}
+  {{- ' ' if not loop.first }}{{ v.cluster_address | default(v.ansible_host | default(host)) }}{% endfor %}
 
 # Who may reach which ports. Nobody else may.
 firewall_rules:

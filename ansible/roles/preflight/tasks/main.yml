@@ -44,7 +44,7 @@
   register: preflight_there
 
 # A private network may come some seconds after ssh.
-- name: See whether the host has its address
+- name: See whether the host has its address # noqa: risky-shell-pipe
   ansible.builtin.shell: |
     for i in $(seq 20); do
       for address in $(getent ahosts "$ADDRESS" | awk '$2 == "STREAM" { print $1 }'); do
@@ -53,8 +53,6 @@
       sleep 1
     done
     exit 1
-  args:
-    executable: /bin/sh
   environment:
     ADDRESS: "{{ cluster_address }}"
   register: preflight_address

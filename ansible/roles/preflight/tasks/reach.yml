@@ -22,7 +22,7 @@
 # One that has no certificate yet, or whose cluster is nowhere, may just have been made.
 - name: Tell a dead host from one that is starting
   ansible.builtin.group_by:
-    key: "{{ 'xpd_absent' if preflight_login is unreachable and preflight_known and preflight_others else 'xpd_present' }}"
+    key: "{{ 'xpd_absent' if preflight_login.unreachable | default(false) and preflight_known and preflight_others else 'xpd_present' }}"
   changed_when: false
   vars:
     preflight_known: "{{ (cluster_folder ~ '/tls/' ~ cluster_node) is directory }}"
@@ -33,4 +33,4 @@
 - name: Say who does not answer
   ansible.builtin.debug:
     msg: "{{ 'Going on without it' if 'xpd_absent' in group_names else 'Trying for three minutes more' }}. {{ preflight_login.msg }}"
-  when: preflight_login is unreachable
+  when: preflight_login.unreachable | default(false)
