@@ -9,6 +9,8 @@ GOLANGCI_LINT := v2.15.0
 GOVULNCHECK   := v1.9.0
 APIDIFF       := v0.0.0-20261211212107-2c960c75c82f
 NFPM          := v2.48.0
+OAPI_CODEGEN  := v2.9.0
+OGEN          := v1.25.0
 TOOLS         := $(CURDIR)/.tools/bin
 
 # Where Go's own installer puts it, for a shell that was not told.
@@ -70,7 +72,7 @@ PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./stats/...
 ALWAYS := ./ansible ./docs ./internal/archtest ./internal/mutants ./internal/released ./terraform
 
 # Tests that need another program's server or another Debian.
-SERVERS := ./simulation/alerts ./simulation/hosts
+SERVERS := ./simulation/alerts ./simulation/generated ./simulation/hosts
 
 .PHONY: test
 test: deps apidiff ## vet, then every test whose code changed since it passed, with the race detector where things run at once, on real PostgreSQL
@@ -86,6 +88,8 @@ test: deps apidiff ## vet, then every test whose code changed since it passed, w
 test-servers: deps ## as root, with Docker: install the package on hosts of its own; their image is kept
 	@scripts/install-deps.sh servers
 	@scripts/unpack-deb.sh '$(TOOLS)' prometheus promtool
+	@scripts/install-tool.sh '$(TOOLS)' github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen $(OAPI_CODEGEN)
+	@scripts/install-tool.sh '$(TOOLS)' github.com/ogen-go/ogen/cmd/ogen $(OGEN)
 	$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -vet=off -tags=e2e -count=1 -v -timeout 25m $(SERVERS)
 
 .PHONY: test-short

@@ -1,0 +1,116 @@
+package generated_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// run returns what a program has printed.
+func run(t *testing.T, dir string, env []string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), env...), t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%v: %v\n%s", args, err, out)
+	}
+	return string(out)
+}
+
+// start returns a cluster that asks for tokens and has the sample experiments.
+func start(t *testing.T) (*localcluster.Cluster, *client.Client) {
+	t.Helper()
+	dir := pgtest.Dir(t)
+	run(t, ".", nil, "go", "build", "-o", dir+"/", "github.com/xpd-platform/xpd/cmd/xpd")
+	cluster, err := localcluster.Open(localcluster.Options{
+		Dir: filepath.Join(dir, "cluster"), Binary: filepath.Join(dir, "xpd"), Nodes: 3, PGBin: pgtest.BinDir(t), PGUser: "postgres",
+		Settings: []string{faulttest.Buffers}, Secure: true,
+	})
+	check(t, err)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), time.Minute)
+		defer cancel()
+		check(t, cluster.Stop(ctx))
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	check(t, cluster.Start())
+	if err := cluster.WaitReady(ctx); err != nil {
+		t.Fatalf("%v\n%s", err, cluster.Log("n1"))
+	}
+	c, err := cluster.Client()
+	check(t, err)
+	check(t, simulation.Install(ctx, c, simulation.Samples()))
+	return cluster, c
+}
+
+// The generators read the document as a node serves it, and their clients ask, expose, record and
+// understand a refusal.
+func TestClients(t *testing.T) {
+	t.Parallel()
+	_, oapi := exec.LookPath("oapi-codegen")
+	_, ogen := exec.LookPath("ogen")
+	switch err := errors.Join(oapi, ogen); {
+	case testing.Short():
+		t.Skip("needs generators")
+	case err != nil && os.Getenv("CI") != "":
+		t.Fatal(err)
+	case err != nil:
+		t.Skipf("%v: make test-servers builds them", err)
+	}
+	cluster, c := start(t)
+	module := t.TempDir()
+	check(t, os.CopyFS(module, os.DirFS("testdata")))
+	resp, err := (&http.Client{Transport: client.NewTransport(cluster.Trust())}).Get(cluster.URLs()[0] + "/openapi.json")
+	check(t, err)
+	defer resp.Body.Close()
+	document, err := io.ReadAll(resp.Body)
+	check(t, err)
+	check(t, os.WriteFile(filepath.Join(module, "openapi.json"), document, 0o600))
+
+	for name, generate := range map[string][]string{
+		"oapi": {"oapi-codegen", "-generate", "types,client", "-package", "xpd", "-o", "oapi/xpd/xpd.go", "openapi.json"},
+		"ogen": {"ogen", "-config", "ogen.yml", "-loglevel", "error", "-package", "xpd", "-target", "ogen/xpd", "openapi.json"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			check(t, os.Mkdir(filepath.Join(module, name, "xpd"), 0o700))
+			run(t, module, nil, generate...)
+			run(t, module, nil, "go", "build", "-buildvcs=false", "-o", name+"/shop", "./"+name)
+			got := run(t, module, []string{"XPD_TOKEN=" + cluster.Token(), "SSL_CERT_FILE=" + cluster.CAFile()}, name+"/shop", cluster.URLs()[1], name)
+
+			user := client.Unit{Type: "user", ID: name}
+			h, err := c.UnitHistory(t.Context(), user)
+			check(t, err)
+			if len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil || len(h.Events) != 1 ||
+				*h.Events[0].ItemsTotal != 5_000_000_000 || h.Events[0].Properties["device"].Any() != "mobile" {
+				t.Errorf("stored is %+v, want an exposure and the purchase", h)
+			}
+			button, err := c.Treatment(t.Context(), user, "checkout_button")
+			check(t, err)
+			if want := button.StringOr("button", "none") + " confirmed accepted /problems/unauthorized\n"; got != want {
+				t.Errorf("the shop printed %q, want %q", got, want)
+			}
+		})
+	}
+}
