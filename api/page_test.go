@@ -220,6 +220,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share
 		{"takes the server's answer", takesTheServersAnswer},
 		{"a node hangs", aNodeHangs},
 		{"all nodes hang", allNodesHang},
+		{"goes back, and signs in", backAndSignIn},
 		{"mistakes", mistakes},
 	} {
 		t.Run(part.name, func(t *testing.T) { //nolint:paralleltest // see above
@@ -308,6 +309,22 @@ func allNodesHang(s *site) {
 	s.equal("of the first visitor", s.stored("dan"), "cart")
 	s.equal("of the one who saw no treatment", s.stored("eva"), "")
 	s.equal("what waits", s.run(`Object.keys(localStorage).filter((k) => k.includes("queue"))`), "")
+}
+
+func backAndSignIn(s *site) {
+	s.visit("anon-1", map[string]any{"treatments": nil})
+	s.equal("where the server had no answer", s.run(`xpd.value("button", "blue")`), "blue")
+	// As browsers keep a page for the button Back.
+	s.run(`dispatchEvent(new Event("pagehide")); xpd.track("left"); dispatchEvent(new Event("pageshow")); xpd.track("back")`)
+	s.flush()
+	s.equal("events", fmt.Sprint(len(strings.Fields(s.stored("anon-1")))), "2")
+	s.run(fmt.Sprintf(`import("%s/xpd.js").then(async (m) => window.hal = await m.connect({unit: {type: "user", id: "hal"}, token: %q}).ready)`, s.doors[0].url, s.sign("hal")))
+	s.until(`!!window.hal`, "true")
+	s.equal("after the sign-in", s.run(`hal.value("button", "blue")`), "green")
+	// More than a page may have under way with keepalive.
+	s.run(`for (let i = 0; i < 300; i++) xpd.track("scroll", {properties: {text: "ä".repeat(120)}})`)
+	s.flush()
+	s.wantStored(`SELECT count(*) FROM event WHERE type = 'scroll'`, "(300)")
 }
 
 func mistakes(s *site) {

@@ -26,7 +26,11 @@ function whenVisible(f) {
 
 // Options are laid over those in <script type="application/json" id="xpd">.
 export function connect(options) {
-  const o = { ...JSON.parse(document.getElementById("xpd")?.textContent || "{}"), ...options };
+  const written = JSON.parse(document.getElementById("xpd")?.textContent || "{}");
+  if (written.unit && options?.unit && written.unit.id != options.unit.id) {
+    for (const name of ["token", "treatments", "values"]) delete written[name]; // they are another visitor's
+  }
+  const o = { ...written, ...options };
   const { unit, token, timeout = 1000, maxAge = MINUTE, onError = (e) => console.warn("xpd:", e) } = o;
   const servers = (o.servers?.length ? o.servers : [new URL(".", import.meta.url).href]).map((s) => s.replace(/\/$/, ""));
   const storage = "storage" in o ? o.storage : attempt(() => localStorage);
@@ -60,7 +64,7 @@ export function connect(options) {
         const request = body();
         open++;
         const answer = fetch(servers[n] + path, {
-          method: "POST", body: text(request), keepalive: bytes(request) < 5 * BATCH, signal: stop.signal, credentials: "omit",
+          method: "POST", body: text(request), keepalive: bytes(request) < 2 * BATCH, signal: stop.signal, credentials: "omit",
           headers: { "Content-Type": "application/json", ...(token && { Authorization: "Bearer " + token }) },
         });
         if (wait) timer = setTimeout(next, wait);
