@@ -38,7 +38,7 @@ type Options struct {
 	// where an experiment does not exist. Otherwise only their results tell.
 	Strict bool
 	// Exposures is how many exposures are remembered, for 10 minutes, so that the next page
-	// of the same visitor costs nothing; 0: 50,000, below 0: none. If a unit is deleted
+	// of the same visitor in the same run costs nothing; 0: 50,000, below 0: none. If a unit is deleted
 	// meanwhile, its next exposure counts only after that.
 	Exposures int
 }

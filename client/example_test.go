@@ -43,13 +43,17 @@ func ExampleClient_Treatment() {
 	// Output: green 4
 }
 
-// No page waits for its events.
+// No page waits for its exposures and events.
 func ExampleRecorder() {
-	events := client.NewRecorder(shop(), client.RecorderOptions{})
+	c, visitor := shop(), client.Unit{Type: "user", ID: "u2"}
+	events := client.NewRecorder(c, client.RecorderOptions{}) // OpenRecorder also survives a crash
+
+	button, _ := c.Treatment(context.Background(), visitor, "button")
+	fmt.Println(button.StringOr("colour", "blue"), events.Expose(visitor, button))
 
 	total := int64(1999) // cents
 	err := events.Record(client.Event{
-		Unit: client.Unit{Type: "user", ID: "u2"}, Type: "purchase", ItemsTotal: &total, Currency: "EUR",
+		Unit: visitor, Type: "purchase", ItemsTotal: &total, Currency: "EUR",
 	})
 	fmt.Println(err)
 
@@ -58,6 +62,7 @@ func ExampleRecorder() {
 	defer cancel()
 	fmt.Println(events.Close(ctx))
 	// Output:
+	// green <nil>
 	// <nil>
 	// <nil>
 }
