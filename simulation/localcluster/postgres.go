@@ -65,7 +65,7 @@ func (c *Cluster) KillNode(ctx context.Context, id pgcluster.NodeID) error {
 
 // HangNode suspends everything on a node, like a host that stands still: its connections stay
 // open and are not answered. It returns what lets the node go on.
-func (c *Cluster) HangNode(id pgcluster.NodeID) (resume func(), err error) {
+func HangNode(c *Cluster, id pgcluster.NodeID) (resume func(), err error) {
 	n, err := c.node(id)
 	if err != nil {
 		return nil, err

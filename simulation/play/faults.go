@@ -92,7 +92,7 @@ func takeOut(ctx context.Context, c *localcluster.Cluster, name string, id pgclu
 	var err error
 	switch name {
 	case hangNode:
-		resume, err := c.HangNode(id)
+		resume, err := localcluster.HangNode(c, id)
 		if err != nil {
 			return err
 		}
