@@ -19,7 +19,6 @@ const (
 // chart is a figure over time, with a line for each treatment.
 type chart struct {
 	Name   string
-	Top    float64
 	Scale  []string // from top to bottom
 	Grid   string   // a line for each of them
 	Dates  []string
@@ -49,23 +48,25 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 		return c
 	}
 	periods := len(s.Points) / len(names)
-	most, sum := 0.0, 0.0
+	least, most, sum := math.Inf(1), math.Inf(-1), 0.0
 	for _, p := range s.Points {
-		most, sum = max(most, of(p)), sum+of(p)
+		least, most, sum = min(least, of(p)), max(most, of(p)), sum+of(p)
 	}
-	if most <= 0 {
+	if least == 0 && most == 0 {
 		return c
 	}
-	step := niceStep(most / 2)
-	c.Top = step * math.Ceil(most/step)
-	for v := c.Top; v > -step/2; v -= step {
-		c.Scale = append(c.Scale, show(v))
-		c.Grid += fmt.Sprintf("M0 %vH%v", pixel(chartHeight*(1-v/c.Top)), chartWidth)
+	step := niceStep((max(most, 0) - min(least, 0)) / 2)
+	low, high := step*math.Floor(min(least, 0)/step), step*math.Ceil(max(most, 0)/step)
+	y := func(v float64) float64 { return pixel(chartHeight * (high - v) / (high - low)) }
+	for n := math.Round(high / step); n*step > low-step/2; n-- {
+		c.Scale = append(c.Scale, show(n*step))
+		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), chartWidth)
+	}
+	if low < 0 {
+		c.Zero = fmt.Sprintf("M0 %vH%v", y(0), chartWidth)
 	}
 	width := chartWidth / float64(periods)
-	at := func(i int, v float64) string {
-		return fmt.Sprintf("%v %v", pixel((float64(i)+.5)*width), pixel(chartHeight*(1-max(0, v)/c.Top)))
-	}
+	at := func(i int, v float64) string { return fmt.Sprintf("%v %v", pixel((float64(i)+.5)*width), y(v)) }
 	for j, treatment := range names {
 		var path []string
 		for i := range periods {

@@ -46,7 +46,7 @@ func TestPages(t *testing.T) {
 		"/console/experiments?state=draft":         {"Nothing matches"},
 		"/console/experiments?q=nothing":           {"Nothing matches"},
 		"/console/experiments/button":              {"green is ahead", "▲", "+30 %", "+10 % to +50 %", "12.35 EUR", "Started", "country == \"DE\"", "340 (34.5 %)", "43 % went on", "day by day"},
-		"/console/experiments/button/history":      {"by the end of 12 May 2026 it could not be chance", "24 May 2026: +31 %, +", "New users", "funnel"},
+		"/console/experiments/button/history":      {"by the end of 12 May 2026 it could not be chance", "24 May 2026: +30.7 %, +", "New users", "funnel"},
 		"/console/experiments/button/summary":      {"1,975 took part, 43 active today", "split is fine"},
 		"/console/experiments/button/result":       {"green is ahead"},
 		"/console/experiments/button/edit":         {"See what it does", "view, cart", "Team <script>"},

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -11,7 +12,7 @@ import (
 // large as any.
 const (
 	plotWidth = 280.0
-	plotEdge  = 26.0 // room for half a number
+	plotEdge  = 36.0 // room for half a number
 	barWidth  = 120.0
 )
 
@@ -46,10 +47,10 @@ type drawing struct {
 }
 
 // newAxis returns a scale that has room for all intervals, and zero in it.
-func newAxis(all []figure.Interval, percents bool) axis {
+func newAxis(all []figure.Effect, scale content.Scale) axis {
 	a := axis{}
-	for _, i := range all {
-		if i.Defined {
+	for _, e := range all {
+		if i := e.Interval; i.Defined {
 			a.low, a.high = min(a.low, i.Low), max(a.high, i.High)
 		}
 	}
@@ -57,20 +58,16 @@ func newAxis(all []figure.Interval, percents bool) axis {
 		return axis{}
 	}
 	// What is very uncertain on one side would leave no room for the rest.
-	if percents {
+	if scale.Relative {
 		a.high = min(a.high, max(4, -4*a.low))
 	}
 	step := niceStep((a.high - a.low) / 4)
 	a.low, a.high = step*math.Floor(a.low/step), step*math.Ceil(a.high/step)
 	a.Zero = a.x(0)
 	for n := math.Round(a.low / step); n*step <= a.high+step/2; n++ {
-		text := signed(significant(n*step, 3))
-		if percents {
-			text = signed(percent(n * step))
-		}
-		a.Ticks = append(a.Ticks, tick{a.x(n * step), text})
+		a.Ticks = append(a.Ticks, tick{a.x(n * step), typeset(scale.Change(n * step))})
 	}
-	if len(a.Ticks) > 5 {
+	if len(a.Ticks) > 5 || len(a.Ticks) > 3 && !scale.Relative { // whose units take room
 		a.Ticks = slices.DeleteFunc(a.Ticks, func(t tick) bool { return int(math.Round((t.X-a.Zero)/(a.x(step)-a.Zero)))%2 != 0 })
 	}
 	return a

@@ -70,14 +70,14 @@ func (v *visit) seriesQuery() content.SeriesQuery {
 	}
 }
 
-// figuresFile is the table for spreadsheets.
+// figuresFile is the table for spreadsheets, with the figures that the page has.
 func (c *console) figuresFile(v *visit) error {
 	s, err := client.Series(v.ctx, v.api, v.seriesQuery())
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
-	if err := s.WriteCSV(&b); err != nil {
+	if err := s.WriteSheet(&b); err != nil {
 		return err
 	}
 	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8; header=present")
@@ -120,7 +120,7 @@ func charts(s content.Series) []chart {
 	}
 	var out []chart
 	for _, f := range all {
-		if c := newChart(f.name, f.show, s, f.of); c.Top > 0 {
+		if c := newChart(f.name, f.show, s, f.of); c.Lines != nil {
 			out = append(out, c)
 		}
 	}

@@ -94,8 +94,8 @@ func (p *historyPage) fill(h content.History, units string) {
 	if h.EveryDays > 1 {
 		p.Notes = append(p.Notes, fmt.Sprintf("It is a long run: what you see is each %dth day.", h.EveryDays))
 	}
-	if h.FixedHorizon {
-		p.Notes = append(p.Notes, "The result counts once, when the run is over: what intervals say on the way decides nothing.")
+	if text := h.MethodText(); text != "" {
+		p.Notes = append(p.Notes, text)
 	}
 	p.Head = []string{"Day"}
 	for _, day := range h.Days {
@@ -136,7 +136,7 @@ func (p *historyPage) countUnits(units string) {
 		}
 	}
 	c := newChart("New "+units, func(v float64) string { return significant(v, 4) }, s, func(p content.SeriesPoint) float64 { return float64(p.Units) })
-	if c.Top == 0 || len(p.Days) < 2 {
+	if c.Lines == nil || len(p.Days) < 2 {
 		return
 	}
 	if broke >= 0 {
@@ -148,13 +148,7 @@ func (p *historyPage) countUnits(units string) {
 // compare draws a metric, with a chart for each treatment but the control.
 func (p *historyPage) compare(m content.MetricHistory) {
 	last := m.Days[len(m.Days)-1].Results
-	percents := !slices.ContainsFunc(last, func(r content.HistoryResult) bool {
-		return r.Difference != nil && r.Difference.Interval.Defined && !r.Lift.Interval.Defined
-	})
-	show := func(v float64) string { return valueOfMetric(content.Metric{Kind: m.Kind}, figure.Of(v), m.Currency) }
-	if percents {
-		show = roughly
-	}
+	scale := m.Scale()
 	for j, r := range last {
 		if r.Difference == nil {
 			continue
@@ -164,17 +158,11 @@ func (p *historyPage) compare(m content.MetricHistory) {
 			name += ", in " + m.Currency
 		}
 		p.Head = append(p.Head, name, "Interval")
-		t := trend{name: name, show: show}
+		t := trend{name: name, scale: scale, decides: !p.FixedHorizon}
 		for i, day := range m.Days {
-			effect := *day.Results[j].Difference
-			if percents {
-				effect = *day.Results[j].Lift
-			}
-			change := undefined
-			if effect.Estimate.Defined {
-				change = signed(show(effect.Estimate.Value))
-			}
-			p.Lines[i] = append(p.Lines[i], change, between(effect.Interval, show))
+			effect := scale.Effect(*day.Results[j].Difference, *day.Results[j].Lift)
+			change, within := changeOf(effect, scale)
+			p.Lines[i] = append(p.Lines[i], change, within)
 			t.dates, t.effects = append(t.dates, day.Date), append(t.effects, effect)
 		}
 		if c, ok := t.draw(); ok {

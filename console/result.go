@@ -2,11 +2,9 @@ package console
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
@@ -38,7 +36,7 @@ type metricView struct {
 	Currency   string
 	Axis       axis
 	Rows       []resultRow
-	Percent    bool // differences are relative to the control
+	Notes      []string
 	Steps      []stepRow
 }
 
@@ -47,11 +45,12 @@ type resultRow struct {
 	Treatment string
 	Control   bool
 	Value     string
-	Units     int64
+	Of        string // how many of how many
 	Verdict   label
 	Change    string
 	Interval  string
 	Chance    string
+	Likely    string
 	Plot      *interval // nil where there is nothing to draw
 }
 
@@ -74,64 +73,41 @@ const stepWidth = 160.0
 // newResult arranges a report. Units is what its units are called.
 func newResult(r content.Report, units string) *result {
 	out := &result{Report: r, Answer: label{"open", "…", unbroken(r.Answer)}}
-	switch {
-	case r.SRM.Mismatch:
+	switch r.Standing() {
+	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
-	case r.Winner != "" || settled(r):
+	case content.Doubtful:
+		out.Answer.Sign = "⚠"
+	case content.Sure:
 		out.Answer.Class, out.Answer.Sign = "good", "✓"
+	case content.Open:
 	}
 	out.countUnits(units)
 	for _, m := range r.Metrics {
-		out.Metrics = append(out.Metrics, newMetricView(r, m, m.Results, m.Currency, units))
 		shown, rest := m.ShownCurrencies()
 		if rest != "" {
 			out.Notes = append(out.Notes, rest)
 		}
-		for _, other := range shown {
-			out.Metrics = append(out.Metrics, newMetricView(r, m, other.Results, other.Currency, units))
+		for _, in := range m.Currencies()[:1+len(shown)] {
+			out.Metrics = append(out.Metrics, newMetricView(r, in, units))
 		}
 	}
-	for _, n := range []struct {
-		count int64
-		what  string
-	}{
-		{r.LeftOut.Conflicting, "were seen in two treatments"},
-		{r.LeftOut.ExposedAfterStop, "first saw their treatment after the stop"},
-		{r.LeftOut.Excluded, "were taken out by hand, such as staff"},
-	} {
-		if n.count > 0 {
-			out.Notes = append(out.Notes, fmt.Sprintf("%s %s, and do not count.", words.Count(n.count), n.what))
-		}
+	for _, line := range r.UnitsLeftOut() {
+		out.Notes = append(out.Notes, sentence(line))
 	}
 	return out
 }
 
-// settled reports whether the first goal tells treatments apart.
-func settled(r content.Report) bool {
-	for _, m := range r.Metrics {
-		if m.DefinedAs != nil && !m.DefinedAs.IsGoal() {
-			continue
-		}
-		return slices.ContainsFunc(m.Results, func(o content.Result) bool {
-			return o.Comparison != nil && o.Comparison.Decisive.Defined && o.Comparison.Decisive.Value < r.Alpha
-		})
-	}
-	return false
-}
-
 func (out *result) countUnits(units string) {
 	r := out.Report
-	var weights int
 	var all int64
 	for _, t := range r.Treatments {
-		weights += t.Weight
 		all += t.Assigned
 	}
 	for _, t := range r.Treatments {
 		row := unitsRow{Treatment: t, Meant: undefined, Got: undefined}
-		if weights > 0 {
-			row.Meant = percent(float64(t.Weight) / float64(weights))
-			row.Bar.Mark = barWidth * float64(t.Weight) / float64(weights)
+		if t.Meant.Defined {
+			row.Meant, row.Bar.Mark = percent(t.Meant.Value), barWidth*t.Meant.Value
 		}
 		if all > 0 {
 			row.Got = percent(float64(t.Assigned) / float64(all))
@@ -150,8 +126,8 @@ func (out *result) countUnits(units string) {
 	}
 }
 
-func newMetricView(r content.Report, m content.Metric, results []content.Result, currency, unit string) metricView {
-	v := metricView{Name: m.Metric, What: whatIs(m, currency, unit), Problem: sentence(m.Problem), Currency: currency, Percent: true}
+func newMetricView(r content.Report, m content.Metric, unit string) metricView {
+	v := metricView{Name: m.Metric, What: m.Caption(unit), Problem: sentence(m.Problem), Currency: m.Currency}
 	if d := m.DefinedAs; d != nil {
 		switch {
 		case d.Guardrail:
@@ -163,90 +139,57 @@ func newMetricView(r content.Report, m content.Metric, results []content.Result,
 	if m.LowerIsBetter {
 		v.Role = strings.TrimPrefix(v.Role+", lower is better", ", ")
 	}
-	for _, o := range results {
-		if o.Comparison != nil {
-			_, lift, _ := o.Comparison.Shown(r.Method)
-			v.Percent = v.Percent && (lift.Interval.Defined || !o.Comparison.Difference.Interval.Defined)
+	scale := m.Scale(r.Method)
+	effects := make([]figure.Effect, len(m.Results))
+	for i, o := range m.Results {
+		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: typeset(scale.Value(o.Shown()))}
+		if m.Kind.Traits().Share && o.Weighted == nil {
+			row.Of = words.Count(o.Converted) + " of " + words.Count(o.Units)
 		}
-	}
-	var drawn []figure.Interval
-	for _, o := range results {
-		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: valueOfMetric(m, o.Value, currency), Units: o.Units}
-		if o.Comparison != nil {
-			effect := v.compare(&row, r, m, *o.Comparison, currency)
-			drawn = append(drawn, effect.Interval)
+		if c := o.Comparison; c != nil {
+			difference, lift, p := c.Shown(r.Method)
+			effects[i] = scale.Effect(difference, lift)
+			row.Change, row.Interval = changeOf(effects[i], scale)
+			row.Verdict, row.Chance, row.Likely = labelOf(r.Find(m, *c)), pValue(p), typeset(content.Likelihood(c.Likely))
 		}
 		v.Rows = append(v.Rows, row)
 	}
-	v.Axis = newAxis(drawn, v.Percent)
-	for i, o := range results {
-		if o.Comparison == nil {
-			continue
-		}
-		difference, lift, _ := o.Comparison.Shown(r.Method)
-		if v.Percent {
-			difference = lift
-		}
-		v.Rows[i].Plot = v.Axis.interval(difference, v.Rows[i].Verdict.Class)
+	v.Axis = newAxis(effects, scale)
+	for i, e := range effects {
+		v.Rows[i].Plot = v.Axis.interval(e, v.Rows[i].Verdict.Class)
 	}
-	v.countSteps(m, results)
+	for _, note := range r.Notes(m) {
+		v.Notes = append(v.Notes, unbroken(note))
+	}
+	v.countSteps(m)
 	return v
 }
 
-// compare says in row how a treatment differs from the control, and returns by how much.
-func (v *metricView) compare(row *resultRow, r content.Report, m content.Metric, c content.Comparison, currency string) figure.Effect {
-	effect, lift, _ := c.Shown(r.Method)
-	show := func(x float64) string { return valueOfMetric(m, figure.Of(x), currency) }
-	if v.Percent {
-		effect, show = lift, roughly
+func labelOf(f content.Finding) label {
+	out := label{"none", "…", string(f)}
+	switch f {
+	case content.Better:
+		out.Class, out.Sign = "better", "▲"
+	case content.Worse:
+		out.Class, out.Sign = "worse", "▼"
+	case content.Holds:
+		out.Class, out.Sign = "holds", "✓"
+	case content.Unclear, content.Unlikely:
+		out.Class, out.Sign = "same", "="
+	case content.Untrusted:
+		out.Sign = "⚠"
+	case content.Untested, content.Young, content.Waiting:
 	}
-	row.Change, row.Interval, row.Chance = undefined, between(effect.Interval, show), pValue(c.Decisive)
-	if effect.Estimate.Defined {
-		row.Change = signed(show(effect.Estimate.Value))
-	}
-	row.Verdict = judge(r, m, c, lift)
-	return effect
+	return out
 }
 
-// judge says in a word what a comparison shows.
-func judge(r content.Report, m content.Metric, c content.Comparison, lift figure.Effect) label {
-	effect, _, _ := c.Shown(r.Method)
-	gain := effect.Estimate.Value
-	if m.LowerIsBetter {
-		gain = -gain
-	}
-	switch {
-	case !c.Decisive.Defined || !effect.Estimate.Defined:
-		if r.Method.FixedHorizon && r.StoppedAt == nil {
-			return label{"none", "…", "judged at the end"}
-		}
-		return label{"none", "…", "too little yet"}
-	case c.Decisive.Value < r.Alpha && gain > 0:
-		return label{"better", "▲", "better"}
-	case c.Decisive.Value < r.Alpha:
-		return label{"worse", "▼", "worse"}
-	case m.DefinedAs != nil && m.DefinedAs.Guardrail && lift.Interval.Defined && worst(m, lift.Interval) > -m.DefinedAs.Margin:
-		return label{"holds", "✓", "not worse"}
-	case r.StoppedAt == nil:
-		return label{"same", "=", "no difference yet"}
-	}
-	return label{"same", "=", "no difference"}
-}
-
-func worst(m content.Metric, lift figure.Interval) float64 {
-	if m.LowerIsBetter {
-		return -lift.High
-	}
-	return lift.Low
-}
-
-func (v *metricView) countSteps(m content.Metric, results []content.Result) {
+func (v *metricView) countSteps(m content.Metric) {
 	if m.DefinedAs == nil || m.DefinedAs.Steps == nil {
 		return
 	}
 	for i, name := range append(slices.Clone(*m.DefinedAs.Steps), m.Event) {
 		row := stepRow{Name: name}
-		for _, o := range results {
+		for _, o := range m.Results {
 			if i >= len(o.Steps) || o.Units == 0 {
 				continue
 			}
@@ -259,52 +202,4 @@ func (v *metricView) countSteps(m content.Metric, results []content.Result) {
 		}
 		v.Steps = append(v.Steps, row)
 	}
-}
-
-// whatIs says in plain words what a metric measures.
-func whatIs(m content.Metric, currency, unit string) string {
-	per, where := unit, ""
-	if d := m.DefinedAs; d != nil {
-		if d.Per != "" {
-			per = d.Per
-		}
-		if d.Where != nil {
-			where = " with " + conditions(*d.Where)
-		}
-		if d.SkipUnsigned {
-			where += " (without unsigned pages)"
-		}
-		if w := d.Window; w != nil {
-			where += fmt.Sprintf(", %s to %s hours after they saw it", significant(w.FromHours, 4), significant(w.ToHours, 4))
-		}
-	}
-	in := ""
-	if currency != "" {
-		in = ", in " + currency
-	}
-	return strings.NewReplacer(
-		"{units}", words.Plural(unit), "{event}", m.Event, "{events}", words.Plural(m.Event), "{per}", per, "{where}", where,
-	).Replace(m.Kind.Traits().Caption) + in
-}
-
-func conditions(all experiment.Conditions) string {
-	var parts []string
-	for name, v := range all {
-		parts = append(parts, fmt.Sprintf("%s %v", name, v.Any()))
-	}
-	slices.Sort(parts)
-	return strings.Join(parts, ", ")
-}
-
-// valueOfMetric shows a value of a metric, or a difference of two.
-func valueOfMetric(m content.Metric, n figure.Number, currency string) string {
-	switch {
-	case !n.Defined:
-		return undefined
-	case currency != "":
-		return amount(n.Value, currency)
-	case m.Kind.Traits().Share:
-		return percent(math.Round(n.Value*1e6) / 1e6)
-	}
-	return significant(n.Value, 4)
 }

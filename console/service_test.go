@@ -226,7 +226,6 @@ func sampleReport() content.Report {
 	}
 	return content.Report{
 		Answer: "green is ahead by buyers.", Experiment: "button", State: experiment.StateRunning, Run: 1, StartedAt: began, Watermark: began, Alpha: 0.05,
-		Method:     content.Method{FixedHorizon: true},
 		Treatments: []content.Treatment{{Treatment: "blue", Control: true, Weight: 1, Assigned: 1010, Exposed: 990}, {Treatment: "green", Weight: 1, Assigned: 1000, Exposed: 985}},
 		SRM:        content.SRM{ChiSquare: figure.ChiSquare{P: figure.Of(0.8)}},
 		Metrics: []content.Metric{

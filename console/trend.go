@@ -6,13 +6,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // trend is an effect day by day, with its intervals.
 type trend struct {
 	name    string
-	show    func(float64) string
+	scale   content.Scale
+	decides bool // an interval that leaves out 0 is a result, on whichever day
 	dates   []string
 	effects []figure.Effect
 }
@@ -43,9 +45,12 @@ func (t trend) draw() (chart, bool) {
 		high = step
 	}
 	y := func(v float64) float64 { return pixel(chartHeight * (high - min(max(v, low), high)) / (high - low)) }
-	c := chart{Name: t.name, Top: high, Zero: fmt.Sprintf("M0 %vH%v", y(0), chartWidth), Note: clearSince(t.dates, t.effects)}
+	c := chart{Name: t.name, Zero: fmt.Sprintf("M0 %vH%v", y(0), chartWidth)}
+	if t.decides {
+		c.Note = clearSince(t.dates, t.effects)
+	}
 	for n := math.Round(high / step); n*step >= low-step/2; n-- {
-		c.Scale = append(c.Scale, signed(t.show(n*step)))
+		c.Scale = append(c.Scale, typeset(t.scale.Change(n*step)))
 		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), chartWidth)
 	}
 	width := chartWidth / float64(days)
@@ -57,7 +62,8 @@ func (t trend) draw() (chart, bool) {
 			upper = append(upper, fmt.Sprintf("%v %v", x, y(e.Interval.High)))
 			lower = append([]string{fmt.Sprintf("%v %v", x, y(e.Interval.Low))}, lower...)
 			middle = append(middle, fmt.Sprintf("%v %v", x, y(e.Estimate.Value)))
-			text = dateText(t.dates[i]) + ": " + signed(t.show(e.Estimate.Value)) + ", " + between(e.Interval, t.show)
+			estimate, within := changeOf(e, t.scale)
+			text = dateText(t.dates[i]) + ": " + estimate + ", " + within
 		}
 		c.Points = append(c.Points, chartPoint{pixel(float64(i) * width), pixel(width), text})
 		if i == 0 || i == days-1 || i == days/2 && days > 2 {

@@ -2,7 +2,6 @@ package console
 
 import (
 	"html/template"
-	"math"
 	"strings"
 	"time"
 	"unicode"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -88,6 +88,9 @@ const undefined = "–"
 
 // typeset gives a figure a real minus sign, and keeps it on one line with its unit.
 func typeset(text string) string {
+	if text == "-" {
+		return undefined
+	}
 	return strings.ReplaceAll(strings.ReplaceAll(text, "-", "−"), " ", gap)
 }
 
@@ -98,22 +101,16 @@ const gap = "\u00a0"
 
 func percent(v float64) string { return typeset(words.Percent(v)) }
 
-// roughly is a share with as much of it as matters beside an interval.
-func roughly(v float64) string { return significant(100*v, 2) + gap + "%" }
-
-// signed shows a plus, too.
-func signed(text string) string {
-	if strings.HasPrefix(text, "−") || strings.HasPrefix(text, "-") || text == "0" || strings.HasPrefix(text, "0"+gap) {
-		return text
+// changeOf returns an effect and its interval in the words of a report.
+func changeOf(e figure.Effect, s content.Scale) (estimate, within string) {
+	estimate, within = undefined, undefined
+	if e.Estimate.Defined {
+		estimate = typeset(s.Change(e.Estimate.Value))
 	}
-	return "+" + text
-}
-
-func between(i figure.Interval, show func(float64) string) string {
-	if !i.Defined {
-		return undefined
+	if e.Interval.Defined {
+		within = typeset(s.Change(e.Interval.Low)) + " to " + typeset(s.Change(e.Interval.High))
 	}
-	return signed(show(i.Low)) + " to " + signed(show(i.High))
+	return estimate, within
 }
 
 func pValue(p figure.Number) string {
@@ -125,7 +122,7 @@ func pValue(p figure.Number) string {
 
 // amount is one in minor units with its currency.
 func amount(minor float64, currency string) string {
-	return typeset(words.Money(int64(math.Round(minor)), currency))
+	return typeset(words.RoundedMoney(minor, currency))
 }
 
 // unbroken keeps the numbers of a report's answer with their units.

@@ -20,7 +20,7 @@ func TestWords(t *testing.T) {
 		significant(1234.5, 3):                    "1,235",
 		significant(0, 3):                         "0",
 		percent(0.12345):                          "12.3 %",
-		roughly(-0.3333):                          "−33 %",
+		amount(1e40, "EUR"):                       "1e+38 EUR",
 		amount(123450, "EUR"):                     "1,234.50 EUR",
 		amount(-5, "JPY"):                         "−5 JPY",
 		sentence("is wrong"):                      "Is wrong.",

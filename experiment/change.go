@@ -105,7 +105,7 @@ func Changes(old, next *Experiment, units int64) []Change {
 			return
 		}
 		v := p.effect(old, next)
-		if units == 0 && v.effect == EffectBias {
+		if units == 0 && (v.effect == EffectBias || v.effect == EffectNewUnits) {
 			v = verdict{effect: EffectNewUnits}
 		}
 		out = append(out, Change{Field: p.field, From: displayValue(from), To: displayValue(to), Effect: v.effect, Why: v.why, refused: v.refused})
@@ -129,7 +129,7 @@ func Changes(old, next *Experiment, units int64) []Change {
 		if arm(old, t.Key) == nil {
 			out = append(out, Change{
 				Field: "treatments." + t.Key, To: t, Effect: EffectNewUnits,
-				Why: "it has none of the units that came before: where seasons matter, a new run compares better",
+				Why: "it has none of the units that came before: reports compare it with those of the control that come from now on",
 			})
 		}
 	}
@@ -199,8 +199,8 @@ func otherPeople(_, _ *Experiment) verdict {
 	return verdict{EffectBias, "who is enrolled stays, so that the result is about two groups of people: begin a new run for the new one", true}
 }
 
-// weightChange finds no bias where treatments that stay open keep their proportions, as when
-// another one is closed.
+// weightChange biases nothing, as reports compare units that came under the same weights. It has
+// no cost where treatments that stay open keep their proportions, as when another one is closed.
 func weightChange(old, next *Experiment) verdict {
 	var was, is int
 	for _, t := range old.Treatments {
@@ -209,7 +209,7 @@ func weightChange(old, next *Experiment) verdict {
 			continue
 		}
 		if was != 0 && t.Weight*is != n.Weight*was {
-			return verdict{effect: EffectBias, why: "units before and after it are split differently, so that a good day looks like a good treatment: begin a new run"}
+			return verdict{effect: EffectNewUnits, why: "units before and after it are split differently: reports compare them apart, which costs some precision"}
 		}
 		was, is = t.Weight, n.Weight
 	}

@@ -84,7 +84,7 @@ func TestChanges(t *testing.T) {
 			[]string{`aa null true nothing`, `treatments.green.values {"button":"green"} null bias`},
 			false,
 		},
-		{"weights", func(d *def) { d.Treatments[0].Weight = 3 }, []string{`treatments.control.weight 1 3 bias`}, false},
+		{"weights", func(d *def) { d.Treatments[0].Weight = 3 }, []string{`treatments.control.weight 1 3 new_units`}, false},
 		{
 			"weights in the same proportions", func(d *def) { d.Treatments[0].Weight, d.Treatments[1].Weight = 3, 3 },
 			[]string{`treatments.control.weight 1 3 new_units`, `treatments.green.weight 1 3 new_units`},

@@ -54,4 +54,6 @@ const (
 	TestWelchT  = content.TestWelchT
 	TestDelta   = content.TestDelta
 	TestRanks   = content.TestRanks
+
+	TestStratifiedZ = content.TestStratifiedZ
 )

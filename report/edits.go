@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
 // targetPast is a Past that also knows the versions of domains and segments that bias the current
@@ -66,4 +67,17 @@ func (r *Reporter) edits(ctx context.Context, e experiment.Experiment) ([]Edit, 
 	}
 	around, err := targetEdits(ctx, r.o.Past, e)
 	return append(out, around...), err
+}
+
+// unstratified names the first edit of the weights, for sums that cannot allow for it.
+func unstratified(strata analysis.Strata, weights []analysis.Weight) []Edit {
+	for _, w := range weights {
+		if len(strata) > 0 && w.Version == strata[0] {
+			return []Edit{{
+				Version: w.Version, At: w.At, Field: "the split",
+				Why: "the sums that an earlier release kept mix the units before and after it, so that a good day looks like a good treatment",
+			}}
+		}
+	}
+	return nil
 }

@@ -21,23 +21,23 @@ func TestReport_edits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	d.Treatments[0].Weight = 2 // before the first unit
+	d.Treatments[0].Values = map[string]experiment.Value{"size": experiment.IntValue(2)} // before the first unit
 	revise()
 	f.assign(t, "blue", time.Now(), units("b", 6)...)
 	f.assign(t, "green", time.Now(), units("g", 3)...)
-	d.Description = "harmless"
+	d.Description, d.Treatments[0].Weight = "harmless", 2
 	revise()
 	if r := f.report(t); len(r.Edits) != 0 {
 		t.Errorf("edits that bias nothing: %+v", r.Edits)
 	}
-	d.Treatments[0].Weight = 5
+	d.Treatments[0].Values = nil
 	revise()
 	r := f.report(t)
-	if len(r.Edits) != 1 || r.Edits[0].Field != "treatments.blue.weight" || r.Edits[0].Author != "anna" || r.Edits[0].Version != 5 || r.Edits[0].Why == "" {
-		t.Fatalf("edits = %+v, want that of the weight", r.Edits)
+	if len(r.Edits) != 1 || r.Edits[0].Field != "treatments.blue.values" || r.Edits[0].Author != "anna" || r.Edits[0].Version != 5 || r.Edits[0].Why == "" {
+		t.Fatalf("edits = %+v, want that of the values", r.Edits)
 	}
 	var text strings.Builder
-	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "biased: treatments.blue.weight was changed") {
+	if err := r.WriteText(&text); err != nil || !strings.Contains(text.String(), "biased: treatments.blue.values was changed") {
 		t.Errorf("the text does not tell of it: %v\n%s", err, text.String())
 	}
 	if _, err := f.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {

@@ -38,7 +38,7 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 		out.StoppedAt = &e.Run.StoppedAt
 	}
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
-		if sums, err := kept.Read(ctx, v, e, q.Settings); err != nil {
+		if sums, err := kept.Read(ctx, v, e, nil, q.Settings); err != nil {
 			return err
 		} else if sums != nil && sums.Frozen {
 			return analysis.Invalid("experiment", "has a report, but no history: the events of its run were moved out of the database")
@@ -65,7 +65,8 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	if err != nil {
 		return err
 	}
-	return analysis.History{Source: s, Experiment: e, Weights: weights, Metrics: metrics}.Fill(ctx, days, c.midnights(days), out)
+	past := analysis.History{Design: analysis.NewDesign(e, weights), Source: s.Stratified(analysis.StrataOf(e, weights)), Metrics: metrics}
+	return past.Fill(ctx, days, c.midnights(days), out)
 }
 
 // chooseMetrics returns those with these keys, or all: goals first, then guardrails.

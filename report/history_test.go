@@ -104,7 +104,7 @@ func resultsIn(r report.Report, of content.MetricHistory) []content.HistoryResul
 	}
 	var out []content.HistoryResult
 	for _, f := range found {
-		now := content.HistoryResult{Treatment: f.Treatment, Units: f.Units, Value: f.Value}
+		now := content.HistoryResult{Treatment: f.Treatment, Units: f.Units, Value: f.Shown()}
 		if f.Comparison != nil {
 			difference, lift, p := f.Comparison.Shown(r.Method)
 			now.Difference, now.Lift, now.P = &difference, &lift, p

@@ -55,6 +55,11 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.To, &span.To
 	}
 	out.State = e.State
+	edit := Edit{Version: d.Version, At: d.UpdatedAt, Field: "the domain"}
+	if d.UpdatedAt.After(span.From) {
+		edit.Why = "other units may have been held out before: begin with the day after"
+		out.Edits = append(out.Edits, edit)
+	}
 	var had int64
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) (err error) {
 		s := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(way, cmp.Or(q.UnitType, "user"), span)
@@ -64,16 +69,8 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		had, err = s.Enrolled(ctx, within(d.Key, all))
 		return err
 	})
-	if err == nil {
-		err = analysis.Judge(&out, e, nil)
-	}
 	if err != nil {
 		return Report{}, fmt.Errorf("report on the holdout of domain %q: %w", d.Key, err)
-	}
-	edit := Edit{Version: d.Version, At: d.UpdatedAt, Field: "the domain"}
-	if d.UpdatedAt.After(span.From) {
-		edit.Why = "other units may have been held out before: begin with the day after"
-		out.Edits = append(out.Edits, edit)
 	}
 	if had > 0 {
 		edit.Why = fmt.Sprintf("%d of the units held out had come into an experiment before, which makes the difference look smaller", had)
@@ -162,5 +159,9 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 	for _, t := range e.Treatments {
 		weights = append(weights, analysis.Weight{Treatment: t.No, Weight: int64(t.Weight)})
 	}
-	return analysis.Fill(ctx, s, e, weights, Settings{}, out)
+	design := analysis.NewDesign(e, weights)
+	if err := design.Fill(ctx, s, Settings{}, out); err != nil {
+		return err
+	}
+	return design.Judge(out, nil)
 }

@@ -76,7 +76,7 @@ func TestKeeper_equalsTheEvents(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.follow(t)
-	f.define(t, everyKeptMetric(), map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	d := f.define(t, everyKeptMetric(), map[string]int{"blue": 1, "green": 1}, "blue", "green")
 	f.start(t)
 	life := &life{fixture: f, random: rand.New(rand.NewPCG(seed(), 20)), at: time.Now().Add(-100 * time.Hour).Truncate(time.Second)}
 	keeper := report.Keeper{DB: shaky{pgtest.DB{Pool: f.pool}, rand.New(rand.NewPCG(seed(), 2))}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}
@@ -93,6 +93,12 @@ INSERT INTO kept_breakdown SELECT id, property, days FROM run, (VALUES ('device'
 			t.Fatal(err)
 		}
 		f.compareKept(t, fmt.Sprint("round ", round), asked[round%len(asked)])
+		if round == 1 { // from now on there are strata
+			d.Treatments[1].Weight = 2
+			if _, err := f.ReviseExperiment(t.Context(), d, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
 		life.goOn(t, 25)
 	}
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {

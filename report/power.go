@@ -69,7 +69,11 @@ func (r *Reporter) learn(ctx context.Context, v eventsql.View, q content.PowerQu
 	if err != nil || m == nil {
 		return err
 	}
-	sums, err := kept.Read(ctx, v, out.Experiment, Settings{})
+	weights, err := v.Weights(ctx, out.ID)
+	if err != nil {
+		return err
+	}
+	sums, err := kept.Read(ctx, v, out.Experiment, analysis.StrataOf(out.Experiment, weights), Settings{})
 	if err != nil {
 		return err
 	}

@@ -108,22 +108,29 @@ func (r *Reporter) withRun(ctx context.Context, key string) (experiment.Experime
 
 // fill reads the figures, from kept sums or from the events, and judges them.
 func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Settings, out *Report) error {
+	var design *analysis.Design
 	var lost []stats.Number
+	var mixed []Edit
 	err := r.read(ctx, func(ctx context.Context, v eventsql.View) error {
 		weights, err := v.Weights(ctx, e.ID)
 		if err != nil {
 			return err
 		}
-		sums, err := kept.Read(ctx, v, e, by)
+		strata := analysis.StrataOf(e, weights)
+		sums, err := kept.Read(ctx, v, e, strata, by)
 		if err != nil {
 			return err
 		}
 		if sums == nil {
-			out.Watermark = out.GeneratedAt
-			return analysis.Fill(ctx, eventsql.NewScope(v, *e.Run, by, out.Watermark), e, weights, by, out)
+			out.Watermark, design = out.GeneratedAt, analysis.NewDesign(e, weights)
+			return design.Fill(ctx, eventsql.NewScope(v, *e.Run, by, out.Watermark).Stratified(strata), by, out)
+		}
+		if sums.Unstratified() {
+			mixed = unstratified(strata, weights)
 		}
 		out.Watermark, out.MovedOut, e.Metrics, lost = sums.Through.UTC(), sums.Frozen, sums.Metrics(), sums.Lost()
-		return analysis.Fill(ctx, sums, e, weights, by, out)
+		design = analysis.NewDesign(e, weights)
+		return design.Fill(ctx, sums, by, out)
 	})
 	if long := r.o.Now().Sub(out.GeneratedAt) > tooLong; long && (err == nil || errors.Is(err, context.DeadlineExceeded)) {
 		err = errors.Join(err, kept.Request(ctx, r.o.Writer, e.Run.ID, by))
@@ -131,10 +138,12 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 	if err != nil {
 		return err
 	}
-	if out.Edits, err = r.edits(ctx, e); err != nil {
+	edits, err := r.edits(ctx, e)
+	if err != nil {
 		return err
 	}
-	return analysis.Judge(out, e, lost)
+	out.Edits = append(edits, mixed...)
+	return design.Judge(out, lost)
 }
 
 // tooLong is what nobody should have to wait for again: from then on the sums of a run are kept.

@@ -3,6 +3,7 @@ package report_test
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -111,6 +112,7 @@ func (s sqlStory) fromEvents() {
 	s.e.Metrics = shapes()[:1]
 	s.report("report_by_segment", report.Settings{By: "device"})
 	s.report("report_by_day", report.Settings{Days: 1})
+	s.stratified()
 	s.report("report_as_of", report.Settings{AsOf: new(time.Now())})
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))
@@ -119,6 +121,17 @@ func (s sqlStory) fromEvents() {
 	s.log.golden(s.t, "power")
 	s.must(s.reporter.Outliers(ctx, content.OutlierQuery{}))
 	s.log.golden(s.t, "outliers")
+}
+
+// stratified reports on a version with other weights, which the rest of the story does not know.
+func (s sqlStory) stratified() {
+	d := s.e.Definition
+	d.Treatments = slices.Clone(d.Treatments)
+	d.Treatments[1].Weight = 3
+	s.must(s.f.ReviseExperiment(s.t.Context(), d, 0))
+	s.e.Version++
+	s.report("report_stratified", report.Settings{})
+	s.e.Version--
 }
 
 func (s sqlStory) fromKeptSums() {

@@ -50,6 +50,22 @@ func Ratios(control, treatment Joint, alpha float64) (RatioTest, error) {
 	return compared.test(alpha), nil
 }
 
+// RatiosFieller is [Ratios] with Fieller's interval of the lift, as in [WelchT]: that of the delta
+// method is too narrow where the control is noisy. It is also undefined if the control ratio is not
+// told from zero.
+func RatiosFieller(control, treatment Joint, alpha float64) (RatioTest, error) {
+	test, err := Ratios(control, treatment, alpha)
+	if err != nil || !test.Lift.Interval.Defined {
+		return test, err
+	}
+	of := func(j Joint) side {
+		value, variance := j.Ratio()
+		return side{value.Value, variance.Value / float64(j.N)}
+	}
+	test.Lift.Interval = compare(of(control), of(treatment), normalCritical(alpha)).Lift.Interval
+	return test, nil
+}
+
 // contrast is a difference, and the value in control that its lift is relative to. A
 // standard error of 0 is none.
 type contrast struct {

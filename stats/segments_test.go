@@ -116,3 +116,21 @@ func TestPostStratified_one(t *testing.T) {
 		wantDefined(t, name+": test", got.P.Defined || got.SE.Defined || got.Difference.Interval.Defined, false)
 	}
 }
+
+// With the weights 1000 and 900 the difference is (1000·0.05 + 900·0.01) / 1900.
+func TestStratified(t *testing.T) {
+	t.Parallel()
+	of := func(value, se float64) stats.Estimate {
+		return stats.Estimate{Value: stats.Number{Value: value, Defined: true}, SE: stats.Number{Value: se, Defined: true}}
+	}
+	got, err := stats.Stratified([]stats.Stratum{
+		{Weight: 1000, Control: of(0.2, 0.009), Treatment: of(0.25, 0.012)},
+		{Weight: 900, Control: of(0.04, 0.003), Treatment: of(0.05, 0.004)},
+	}, 0.05)
+	if err != nil || math.Abs(got.Difference.Estimate.Value-59./1900) > 1e-12 || math.Abs(got.SE.Value-math.Hypot(15, 4.5)/1900) > 1e-12 {
+		t.Errorf("Stratified() = %+v, %v", got, err)
+	}
+	if _, err := stats.Stratified([]stats.Stratum{{Control: of(1, 1), Treatment: of(1, 1)}}, 0.05); err == nil {
+		t.Error("a stratum without a weight was taken")
+	}
+}

@@ -33,12 +33,23 @@ func Sequence(estimate, se float64, units, tuned int64, alpha float64) (Interval
 	if units == 0 || se == 0 {
 		return Interval{}, Number{}, nil
 	}
-	most := -2 * math.Log(alpha)
-	spread := float64(units) * (most + math.Log1p(most)) / float64(tuned) // n·rho²
-	half := se * math.Sqrt((1+1/spread)*(math.Log1p(spread)+most))
+	spread, half := spreadOf(units, tuned, alpha), se*SequenceBound(units, tuned, alpha, alpha)
 	z := estimate / se
 	log := math.Log1p(spread)/2 - z*z/2*spread/(1+spread)
 	return interval(estimate-half, estimate+half), number(math.Min(1, math.Exp(log))), nil
+}
+
+// SequenceBound returns the |z| beyond which the p-value of [Sequence] is below level, which may be
+// smaller than the alpha that it is tuned to. It is infinite without units.
+func SequenceBound(units, tuned int64, alpha, level float64) float64 {
+	spread := spreadOf(units, tuned, alpha)
+	return math.Sqrt((1 + 1/spread) * (math.Log1p(spread) - 2*math.Log(level)))
+}
+
+// spreadOf is n·rho².
+func spreadOf(units, tuned int64, alpha float64) float64 {
+	most := -2 * math.Log(alpha)
+	return float64(units) * (most + math.Log1p(most)) / float64(tuned)
 }
 
 func validateEstimate(estimate, se float64) error {

@@ -28,6 +28,7 @@ type reportCmd struct {
 	TZ      string   `name:"tz" placeholder:"ZONE" help:"With --history: time zone of the days, such as Europe/Berlin (default: UTC)."`
 	Metric  []string `placeholder:"KEY" help:"With --history: only these metrics."`
 	CSV     bool     `name:"csv" xor:"format" help:"With --history: print CSV for spreadsheets; amounts are in minor units, such as cents."`
+	Decimal bool     `help:"With --csv: amounts as in the text, such as 19.99."`
 
 	clientflags.Flags `envprefix:"XPD_"`
 }
@@ -77,6 +78,8 @@ func (c *reportCmd) printHistory(s streams, h content.History) error {
 	switch {
 	case c.JSON:
 		return printJSON(s.out, h)
+	case c.CSV && c.Decimal:
+		return h.WriteSheet(s.out)
 	case c.CSV:
 		return h.WriteCSV(s.out)
 	}

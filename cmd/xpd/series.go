@@ -28,6 +28,7 @@ type seriesCmd struct {
 	Timeout time.Duration `default:"1m" help:"Give up after this long."`
 	JSON    bool          `xor:"format" help:"Print JSON for scripts."`
 	CSV     bool          `name:"csv" xor:"format" help:"Print CSV for spreadsheets; amounts are in minor units, such as cents."`
+	Decimal bool          `help:"With --csv: amounts as in the table, such as 19.99."`
 
 	Tolerance   *time.Duration `help:"Of an experiment: count events that are up to this much earlier than the exposure (default: 1m)."`
 	AfterStop   time.Duration  `help:"Of an experiment: count events for this long after the run was stopped."`
@@ -60,7 +61,10 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	for _, problem := range found.Problems {
 		fmt.Fprintln(s.err, "warning:", problem)
 	}
-	if c.CSV {
+	switch {
+	case c.CSV && c.Decimal:
+		return found.WriteSheet(s.out)
+	case c.CSV:
 		return found.WriteCSV(s.out)
 	}
 	return printSeries(s.out, found)

@@ -67,8 +67,10 @@ func (s *server) writeChanged(w http.ResponseWriter, r *http.Request, was, e exp
 	out.Warnings = warningsOf(e, s.Now())
 	dry := experiment.NoteOf(r.Context()).DryRun
 	changes, units := s.changes(r, was, e, dry)
-	for _, c := range experiment.Biased(changes) {
-		out.Warnings = append(out.Warnings, c.Field+": "+c.Why)
+	for _, c := range changes {
+		if c.Effect == experiment.EffectBias || c.Why != "" && strings.HasSuffix(c.Field, ".weight") {
+			out.Warnings = append(out.Warnings, c.Field+": "+c.Why)
+		}
 	}
 	if !dry {
 		return writeExperiment(w, http.StatusOK, out)

@@ -76,7 +76,7 @@ func TestPast(t *testing.T) {
 	}
 	want := []string{
 		"anna (experimenter) more tea", "; state new_units", "; treatments.control.weight new_units",
-		"; treatments.control.weight bias", "; eligible bias; accepted", "; description nothing",
+		"; treatments.control.weight new_units", "; eligible bias; accepted", "; description nothing",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("Versions() (-want +got):\n%s", diff)

@@ -1,6 +1,7 @@
 package words
 
 import (
+	"math"
 	"strconv"
 	"strings"
 )
@@ -37,3 +38,11 @@ func Amount(minor int64, currency string) string { return group(PlainAmount(mino
 
 // Money is Amount with its currency, such as 1,234.50 EUR.
 func Money(minor int64, currency string) string { return Amount(minor, currency) + " " + currency }
+
+// RoundedMoney is Money of an amount that need not be whole, and may be beyond any int64.
+func RoundedMoney(minor float64, currency string) string {
+	if !(math.Abs(minor) <= 9e18) {
+		return Compact(minor/math.Pow10(CurrencyDigits(currency)), 3) + " " + currency
+	}
+	return Money(int64(math.Round(minor)), currency)
+}

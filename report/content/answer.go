@@ -2,61 +2,90 @@ package content
 
 import (
 	"fmt"
-	"math"
+	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
+
+// Standing is how far the answer of a report can be acted on.
+type Standing int
+
+// Standings.
+const (
+	Open     Standing = iota // there is no answer
+	Sure                     // there is one, and nothing speaks against it
+	Doubtful                 // something that the report says may take it back
+	Invalid                  // no figure can be trusted
+)
+
+// Standing returns that of the answer.
+func (r Report) Standing() Standing {
+	_, _, standing := decide(r)
+	return standing
+}
 
 // Decide returns which treatment won, in plain words, and its key if one did and the run is
 // over. The first goal decides.
 func Decide(r Report) (answer, winner string) {
-	exposed := int64(0)
-	for _, t := range r.Treatments {
-		exposed += t.Exposed
+	answer, winner, _ = decide(r)
+	return answer, winner
+}
+
+func decide(r Report) (answer, winner string, standing Standing) {
+	if r.SRM.Mismatch {
+		return "No answer: the units are not split as the weights say, so that no figure can be trusted.", "", Invalid
 	}
+	c, why := r.contest()
+	switch {
+	case why != "":
+		return why, "", Open
+	case c.best != nil:
+		answer, winner = c.wins(c.best.Treatment, *c.best, false)+c.alsoBetter(), c.best.Treatment
+	case c.worse == len(c.others):
+		answer, winner = c.wins(c.control.Treatment+", the control,", *c.closest, true), c.control.Treatment
+	default:
+		return c.undecided(), "", Open
+	}
+	drawbacks := c.drawbacks(r)
+	if answer, standing = answer+drawbacks, Sure; drawbacks != "" || len(r.Warnings) > 0 {
+		standing = Doubtful
+	}
+	switch {
+	case len(r.Edits) > 0:
+		return "No sure answer: the experiment was edited on the way, which may have made the difference. As it stands, " + answer, "", Doubtful
+	case r.StoppedAt == nil:
+		return answer + " It holds although the run goes on.", "", standing
+	}
+	return answer, winner, standing
+}
+
+// contest returns the one by the first goal, or why there is none.
+func (r Report) contest() (c contest, why string) {
 	none := "No answer yet: "
 	if r.StoppedAt != nil {
 		none = "No answer: "
 	}
-	switch {
-	case r.SRM.Mismatch:
-		return "No answer: the units are not split as the weights say, so that no figure can be trusted.", ""
-	case exposed == 0:
-		return none + "no unit has seen its treatment.", ""
-	}
 	first := r.firstGoal()
 	switch {
+	case !slices.ContainsFunc(r.Treatments, func(t Treatment) bool { return t.Exposed > 0 }):
+		return c, none + "no unit has seen its treatment."
 	case first == nil:
-		return "No answer: there is no metric that decides.", ""
+		return c, "No answer: there is no metric that decides."
 	case first.Problem != "":
-		return "No answer: " + first.Problem + ".", ""
+		return c, "No answer: " + first.Problem + "."
 	case r.Method.FixedHorizon && r.StoppedAt == nil:
-		return "No answer yet: the result is judged once, when the run is over.", ""
+		return c, "No answer yet: the result is judged once, when the run is over."
 	}
-	c := newContest(r, *first)
-	switch {
+	switch c = newContest(r, *first); {
 	case len(c.others) == 0:
-		return "No answer: there is only one treatment.", ""
-	case c.closest == nil:
-		return none + "too little has happened to compare the treatments by " + c.metric.Metric + ".", ""
-	case c.best != nil:
-		answer = c.wins(c.best.Treatment, *c.best, c.control) + c.alsoBetter() + c.drawbacks(r)
-		winner = c.best.Treatment
-	case c.worse == len(c.others):
-		answer = c.wins(c.control.Treatment+", the control,", c.control, *c.closest)
-		winner = c.control.Treatment
-	default:
-		return c.undecided(), ""
+		return c, "No answer: there is only one treatment."
+	case c.closest != nil:
+		return c, ""
+	case c.others[0].Comparison.Withheld == TooFew:
+		return c, none + "too few units to compare the treatments by " + c.metric.Metric + "."
 	}
-	if len(r.Edits) > 0 {
-		answer += " But the experiment was edited on the way, which may have made the difference."
-	}
-	if r.StoppedAt == nil {
-		return answer + " It holds although the run goes on.", ""
-	}
-	return answer, winner
+	return c, none + "too little has happened to compare the treatments by " + c.metric.Metric + "."
 }
 
 // firstGoal returns nil if there is none.
@@ -72,7 +101,8 @@ func (r Report) firstGoal() *Metric {
 // contest is what the treatments come to by the metric that decides.
 type contest struct {
 	metric  Metric
-	over    bool
+	over    bool // somebody can have won
+	stopped bool
 	control Result
 	others  []Result
 	best    *Result // of those that beat the control
@@ -82,7 +112,7 @@ type contest struct {
 }
 
 func newContest(r Report, m Metric) contest {
-	c := contest{metric: m, over: r.StoppedAt != nil}
+	c := contest{metric: m, over: r.StoppedAt != nil && len(r.Edits) == 0, stopped: r.StoppedAt != nil}
 	for _, result := range c.metric.Results {
 		if result.Comparison == nil {
 			c.control = result
@@ -101,11 +131,11 @@ func newContest(r Report, m Metric) contest {
 		}
 		switch {
 		case p.Value >= r.Alpha:
-		case c.metric.gain(o.Comparison.Difference.Estimate) < 0:
+		case c.metric.gainOf(*o) < 0:
 			c.worse++
 		default:
 			c.better = append(c.better, o.Treatment)
-			if c.best == nil || c.metric.gain(o.Value) > c.metric.gain(c.best.Value) {
+			if c.best == nil || c.metric.gainOf(*o) > c.metric.gainOf(*c.best) {
 				c.best = o
 			}
 		}
@@ -121,6 +151,12 @@ func (m Metric) gain(n figure.Number) float64 {
 	return n.Value
 }
 
+// gainOf returns by how much a treatment is better than the control.
+func (m Metric) gainOf(r Result) float64 {
+	difference, _, _ := r.Comparison.Shown(Method{})
+	return m.gain(difference.Estimate)
+}
+
 // by names the metric that decides.
 func (c contest) by() string {
 	if c.metric.LowerIsBetter {
@@ -129,27 +165,27 @@ func (c contest) by() string {
 	return c.metric.Metric
 }
 
-// wins says that first is ahead of second, one of which is the control.
-func (c contest) wins(name string, first, second Result) string {
+// wins says that a treatment is ahead of the control, or behind it.
+func (c contest) wins(name string, of Result, behind bool) string {
 	verb := "is ahead"
 	if c.over {
 		verb = "won"
 	}
-	tested := first.Comparison
-	if tested == nil {
-		tested = second.Comparison
+	first, second := c.values(of)
+	other := c.control.Treatment
+	if behind {
+		first, second, other = second, first, of.Treatment
 	}
-	return fmt.Sprintf("%s %s by %s: %s against %s in %s (p %s).", name, verb, c.by(), c.value(first), c.value(second), second.Treatment, pValue(tested.Decisive))
+	return fmt.Sprintf("%s %s by %s: %s against %s in %s (p %s).", name, verb, c.by(), first, second, other, pValue(of.Comparison.Decisive))
 }
 
-func (c contest) value(r Result) string {
-	switch {
-	case c.metric.Kind.Traits().Share:
-		return percent(r.Value)
-	case c.metric.Currency != "" && r.Value.Defined:
-		return words.Money(int64(math.Round(r.Value.Value)), c.metric.Currency)
+// values returns that of a treatment, and that of the control which it is compared with.
+func (c contest) values(of Result) (own, control string) {
+	scale, base := c.metric.Scale(Method{}), c.control.Shown()
+	if s := of.Comparison.Stratified; s != nil {
+		base = s.Control
 	}
-	return number(r.Value, 6)
+	return scale.Value(of.Shown()), scale.Value(base)
 }
 
 // alsoBetter names the others that beat the control.
@@ -168,11 +204,14 @@ func (c contest) alsoBetter() string {
 
 // drawbacks names the other metrics by which the best treatment is worse than the control.
 func (c contest) drawbacks(r Report) string {
+	if c.best == nil {
+		return ""
+	}
 	var names []string
 	for _, m := range r.Metrics {
 		for _, result := range m.Results {
 			t := result.Comparison
-			if result.Treatment == c.best.Treatment && t != nil && t.Decisive.Defined && t.Decisive.Value < r.Alpha && m.gain(t.Difference.Estimate) < 0 {
+			if result.Treatment == c.best.Treatment && t != nil && t.Decisive.Defined && t.Decisive.Value < r.Alpha && m.gainOf(result) < 0 {
 				names = append(names, m.Metric)
 			}
 		}
@@ -185,13 +224,14 @@ func (c contest) drawbacks(r Report) string {
 
 func (c contest) undecided() string {
 	begin := "No winner yet"
-	if c.over {
+	if c.stopped {
 		begin = "No winner"
 	}
 	if c.worse > 0 {
 		return fmt.Sprintf("%s by %s: nothing beats %s, the control, and %s is worse (p %s).", begin, c.by(),
 			c.control.Treatment, c.closest.Treatment, pValue(c.closest.Comparison.Decisive))
 	}
+	own, control := c.values(*c.closest)
 	return fmt.Sprintf("%s by %s: %s in %s against %s in %s, the control, may well be chance (p %s).", begin, c.by(),
-		c.value(*c.closest), c.closest.Treatment, c.value(c.control), c.control.Treatment, pValue(c.closest.Comparison.Decisive))
+		own, c.closest.Treatment, control, c.control.Treatment, pValue(c.closest.Comparison.Decisive))
 }

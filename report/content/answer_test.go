@@ -39,6 +39,8 @@ func TestDecide(t *testing.T) {
 	}
 	sold := with(stopped, result("blue", 900, 0, 0), result("green", 1234.5, 334.5, 0.001))
 	sold.Metrics[0].Metric, sold.Metrics[0].Kind, sold.Metrics[0].Currency = "sold", experiment.MetricSales, "EUR"
+	edited := with(stopped, blue, result("green", 0.2, 0.1, 0.001))
+	edited.Edits = []content.Edit{{Field: "eligible"}}
 	tests := []struct {
 		name           string
 		report         content.Report
@@ -68,6 +70,7 @@ func TestDecide(t *testing.T) {
 			"red won by returned (lower is better): 2 % against 10 % in blue (p 0.0010). Also better than the control: green; nothing tests these against each other.", "red",
 		},
 		{"money", sold, "green won by sold: 12.35 EUR against 9.00 EUR in blue (p 0.0010).", "green"},
+		{"an edit", edited, "No sure answer: the experiment was edited on the way, which may have made the difference. As it stands, green is ahead by bought: 20 % against 10 % in blue (p 0.0010).", ""},
 		{"a mismatch", mismatch, "No answer: the units are not split as the weights say, so that no figure can be trusted.", ""},
 		{"nobody", content.Report{}, "No answer yet: no unit has seen its treatment.", ""},
 		{"nothing", with(running, blue, content.Result{Treatment: "green", Comparison: &content.Comparison{}}), "No answer yet: too little has happened to compare the treatments by bought.", ""},
@@ -75,6 +78,10 @@ func TestDecide(t *testing.T) {
 	for _, tt := range tests {
 		if answer, winner := content.Decide(tt.report); answer != tt.answer || winner != tt.winner {
 			t.Errorf("%s: %q, %q, want %q, %q", tt.name, answer, winner, tt.answer, tt.winner)
+		}
+		sure := (tt.winner != "" || tt.name == "on the way") && tt.name != "a drawback"
+		if got := tt.report.Standing(); (got == content.Sure) != sure {
+			t.Errorf("%s: standing %v", tt.name, got)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package content
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -67,13 +68,13 @@ func windowText(d experiment.Metric) string {
 }
 
 // writeSteps says how many units of each treatment took the steps of a funnel.
-func (m Metric) writeSteps(b *strings.Builder, results []Result) {
+func (m Metric) writeSteps(b *strings.Builder) {
 	if m.DefinedAs == nil || m.DefinedAs.Steps == nil {
 		return
 	}
 	for i, step := range append(slices.Clone(*m.DefinedAs.Steps), m.Event) {
 		var of []string
-		for _, r := range results {
+		for _, r := range m.Results {
 			if i < len(r.Steps) {
 				of = append(of, words.Count(r.Steps[i])+" of "+r.Treatment)
 			}
@@ -82,13 +83,56 @@ func (m Metric) writeSteps(b *strings.Builder, results []Result) {
 	}
 }
 
-// writeCapped says how many units of each treatment the cap has cut.
-func (m Metric) writeCapped(b *strings.Builder, results []Result) {
+// Caption says on a page what m measures, of units that are called so.
+func (m Metric) Caption(unit string) string {
+	text, per, where := m.Kind.Traits().Caption, unit, ""
+	if d := m.DefinedAs; d != nil {
+		per, where = cmp.Or(d.Per, unit), conditionsText(d.Where)
+		if d.SkipUnsigned {
+			where += " (without unsigned pages)"
+		}
+		if d.Quantile != 0 {
+			text = exact(d.Quantile) + " " + strings.ToLower(text[:1]) + text[1:]
+		}
+		text += windowText(*d)
+	}
+	if m.Currency != "" {
+		text += ", in " + m.Currency
+	}
+	return strings.NewReplacer(
+		"{units}", words.Plural(unit), "{event}", m.Event, "{events}", words.Plural(m.Event), "{per}", per, "{where}", where,
+	).Replace(text)
+}
+
+// Notes returns what a reader must know to make sense of the figures of m, a line each.
+func (r Report) Notes(m Metric) []string {
+	return slices.Concat(m.comparedNotes(), m.cappedNotes(), m.factorNotes(), r.eventsLeftOut(m.LeftOut))
+}
+
+// comparedNotes says where an effect is not simply one value less the other.
+func (m Metric) comparedNotes() (notes []string) {
+	if slices.ContainsFunc(m.Results, func(r Result) bool { return r.Weighted != nil }) {
+		notes = append(notes, "the weights have changed: units are compared within periods of equal weights, and values are weighted by these")
+	}
+	control := slices.IndexFunc(m.Results, func(r Result) bool { return r.Comparison == nil })
+	for _, r := range m.Results {
+		if c := r.Comparison; c != nil && c.Stratified != nil && c.Stratified.Periods > 0 && control >= 0 && c.Stratified.Control != m.Results[control].Shown() {
+			notes = append(notes, fmt.Sprintf("while %s got units, the control came to %s", r.Treatment, m.Scale(Method{}).Value(c.Stratified.Control)))
+		}
+	}
+	if slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Adjusted != nil }) {
+		notes = append(notes, "values are as measured; what units did before their exposure is taken out of the differences")
+	}
+	return notes
+}
+
+// cappedNotes says how many units of each treatment the cap has cut.
+func (m Metric) cappedNotes() []string {
 	if m.Cap == nil {
-		return
+		return nil
 	}
 	var of []string
-	for _, r := range results {
+	for _, r := range m.Results {
 		if r.Capped > 0 {
 			of = append(of, words.Count(r.Capped)+" of "+r.Treatment)
 		}
@@ -101,9 +145,12 @@ func (m Metric) writeCapped(b *strings.Builder, results []Result) {
 		at = words.Compact(*m.Cap, 6)
 	}
 	if m.Currency != "" {
-		at = words.Money(int64(math.Round(*m.Cap)), m.Currency)
+		at = words.RoundedMoney(*m.Cap, m.Currency)
 	}
-	writeParagraph(b, "  ", "units capped at "+at+": "+strings.Join(of, ", "))
+	if m.DefinedAs != nil && m.DefinedAs.Per != "" {
+		at += " per " + m.DefinedAs.Per
+	}
+	return []string{"units capped at " + at + ": " + strings.Join(of, ", ")}
 }
 
 // exact prints what people wrote as they did, but for the groups of digits.

@@ -1,14 +1,14 @@
 package content
 
 import (
-	"encoding/csv"
 	"io"
+	"math"
 	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/sheet"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -108,19 +108,24 @@ type HistoryResult struct {
 	P          figure.Number  `json:"p"`
 }
 
-// WriteCSV prints the table of h.
+// WriteCSV prints the table of h, with amounts in minor units.
 func (h History) WriteCSV(w io.Writer) error {
-	out := csv.NewWriter(w)
-	for _, line := range h.table() {
-		_ = out.Write(sheet.EscapeFormulas(line)) // Error tells
-	}
-	out.Flush()
-	return out.Error()
+	return writeCSV(w, h.table(func(string) int { return 0 }))
+}
+
+// WriteSheet is WriteCSV with amounts as people write them, such as 19.99.
+func (h History) WriteSheet(w io.Writer) error {
+	return writeCSV(w, h.table(func(currency string) int {
+		if currency == "" {
+			return 0
+		}
+		return words.CurrencyDigits(currency)
+	}))
 }
 
 // table has a line for each day, treatment and metric. The first metric's also has the units, so
-// that the sum of a column counts nobody twice.
-func (h History) table() [][]string {
+// that the sum of a column counts nobody twice. Amounts get so many decimal places.
+func (h History) table(places func(currency string) int) [][]string {
 	rows := [][]string{{
 		"date", "treatment", "new", "exposed", "split_broken", "metric", "currency", "units", "value",
 		"difference", "difference_low", "difference_high", "lift", "lift_low", "lift_high", "p",
@@ -132,11 +137,11 @@ func (h History) table() [][]string {
 				if len(m.Days) == 0 {
 					continue
 				}
-				r := m.Days[i].Results[j]
+				r, per := m.Days[i].Results[j], math.Pow10(places(m.Currency))
 				row := append([]string{day.Date, t.Treatment}, units...)
-				row = append(row, m.Metric, m.Currency, strconv.FormatInt(r.Units, 10), cell(r.Value))
+				row = append(row, m.Metric, m.Currency, strconv.FormatInt(r.Units, 10), cell(r.Value, per))
 				if r.Difference != nil {
-					row = append(append(append(row, effectCells(*r.Difference)...), effectCells(*r.Lift)...), cell(r.P))
+					row = append(append(append(row, effectCells(*r.Difference, per)...), effectCells(*r.Lift, 1)...), cell(r.P, 1))
 				} else {
 					row = append(row, make([]string, 7)...)
 				}
@@ -150,14 +155,14 @@ func (h History) table() [][]string {
 	return rows
 }
 
-func cell(n figure.Number) string {
+func cell(n figure.Number, per float64) string {
 	if !n.Defined {
 		return ""
 	}
-	return strconv.FormatFloat(n.Value, 'g', -1, 64)
+	return strconv.FormatFloat(n.Value/per, 'g', -1, 64)
 }
 
-func effectCells(e figure.Effect) []string {
+func effectCells(e figure.Effect, per float64) []string {
 	i := e.Interval
-	return []string{cell(e.Estimate), cell(figure.Number{Value: i.Low, Defined: i.Defined}), cell(figure.Number{Value: i.High, Defined: i.Defined})}
+	return []string{cell(e.Estimate, per), cell(figure.Number{Value: i.Low, Defined: i.Defined}, per), cell(figure.Number{Value: i.High, Defined: i.Defined}, per)}
 }

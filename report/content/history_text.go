@@ -23,6 +23,17 @@ func (h History) SplitText() string {
 	return text + " It looks right again now, but who came then still counts."
 }
 
+// MethodText says why intervals are missing or decide nothing, or returns "".
+func (h History) MethodText() string {
+	switch {
+	case !h.FixedHorizon:
+		return ""
+	case h.StoppedAt == nil:
+		return "The result is judged once, when the run is over: until then the treatments are not compared."
+	}
+	return "The result counts once, on the last day: what intervals said on the way decides nothing."
+}
+
 // WriteText prints the units, and the effects by each metric, with a line for each day.
 func (h History) WriteText(w io.Writer) error {
 	var b strings.Builder
@@ -31,9 +42,7 @@ func (h History) WriteText(w io.Writer) error {
 		fmt.Fprintf(&b, "It is a long run: there is a line for every %d days.\n", h.EveryDays)
 	}
 	writeParagraph(&b, "", h.SplitText())
-	if h.FixedHorizon && h.StoppedAt == nil {
-		writeParagraph(&b, "", "Intervals hold once, when the run is over: what they say on the way decides nothing.")
-	}
+	writeParagraph(&b, "", h.MethodText())
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for i, day := range h.Days {
 		if i == 0 {
@@ -86,7 +95,7 @@ func (m MetricHistory) write(b *strings.Builder) {
 		fmt.Fprint(table, day.Date)
 		for _, r := range day.Results {
 			if r.Difference != nil {
-				fmt.Fprintf(table, "\t%s", sizeText(*r.Difference, *r.Lift))
+				fmt.Fprintf(table, "\t%s", m.Scale().size(*r.Difference, *r.Lift))
 			}
 		}
 		fmt.Fprintln(table)

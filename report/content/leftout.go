@@ -8,9 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// writeLeftOut names the units that are not counted.
-func (r Report) writeLeftOut(b *strings.Builder) {
-	writeList(b, "left out: ", []item{
+// UnitsLeftOut names the units that are not counted, a line for each reason.
+func (r Report) UnitsLeftOut() []string {
+	return leftOut([]item{
 		{r.LeftOut.Conflicting, "units seen in two treatments"},
 		{r.LeftOut.ExposedAfterStop, "units first exposed after the stop"},
 		{r.LeftOut.Excluded, "units taken out by hand"},
@@ -28,8 +28,8 @@ func (r Report) writeEdits(b *strings.Builder) {
 	}
 }
 
-// writeEventsLeftOut names the events that a metric does not count.
-func (r Report) writeEventsLeftOut(b *strings.Builder, e LeftOutEvents) {
+// eventsLeftOut names the events that a metric does not count.
+func (r Report) eventsLeftOut(e LeftOutEvents) []string {
 	before := "events before the exposure"
 	if r.Tolerance > 0 {
 		before = "events more than " + spanText(r.Tolerance) + " before the exposure"
@@ -38,7 +38,7 @@ func (r Report) writeEventsLeftOut(b *strings.Builder, e LeftOutEvents) {
 	if r.AfterStop > 0 {
 		after = "events more than " + spanText(r.AfterStop) + " after the stop"
 	}
-	writeList(b, "  left out: ", []item{
+	return leftOut([]item{
 		{e.BeforeExposure, before},
 		{e.AfterStop, after},
 		{e.WithoutValue, "events without a value"},
@@ -55,16 +55,17 @@ type item struct {
 	name string
 }
 
-// writeList prints a line for each item of which there is any.
-func writeList(b *strings.Builder, label string, items []item) {
+// leftOut returns a line for each item of which there is any.
+func leftOut(items []item) (lines []string) {
 	for _, i := range items {
 		if i.n == 1 {
 			i.name = strings.Replace(i.name, "s ", " ", 1)
 		}
 		if i.n > 0 {
-			fmt.Fprintf(b, "%s%s %s\n", label, words.Count(i.n), i.name)
+			lines = append(lines, "left out: "+words.Count(i.n)+" "+i.name)
 		}
 	}
+	return lines
 }
 
 func spanText(seconds float64) string {

@@ -29,9 +29,10 @@ type PowerQuery struct {
 
 // Power is the answer to a PowerQuery.
 type Power struct {
-	Answer   string        `json:"answer"`        // in plain words
-	Question PowerQuery    `json:"question"`      // with all that it was answered for
-	Run      int           `json:"run,omitempty"` // of the experiment that was asked about
+	Answer   string        `json:"answer"`             // in plain words
+	Question PowerQuery    `json:"question"`           // with all that it was answered for
+	Run      int           `json:"run,omitempty"`      // of the experiment that was asked about
+	Currency string        `json:"currency,omitempty"` // of its metric: Mean and SD are in its minor units
 	Plan     PowerPlans    `json:"plan"`
 	After    []PowerAfter  `json:"after"`
 	Savings  []PowerSaving `json:"savings"`

@@ -66,7 +66,7 @@ func (p Power) WriteText(w io.Writer) error {
 	var b strings.Builder
 	writeParagraph(&b, "", p.Answer)
 	b.WriteByte('\n')
-	writeParagraph(&b, "", p.Question.assumed())
+	writeParagraph(&b, "", p.Question.assumed(Scale{Currency: p.Currency}))
 	fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "smallest lift", "units", "any time", "judged once")
 	for _, a := range p.After {
 		fmt.Fprintf(&b, "%-26s %12s %14s %14s\n", "after "+weeksText(a.Days), words.Count(a.Units), percent(a.Watched), percent(a.FixedHorizon))
@@ -109,7 +109,7 @@ func (p Power) writePlans(b *strings.Builder, name string, of PowerPlans) {
 }
 
 // assumed says for what the figures are.
-func (q PowerQuery) assumed() string {
+func (q PowerQuery) assumed(scale Scale) string {
 	var of []string
 	switch {
 	case q.UnitsPerDay != 0 && q.Experiment == "":
@@ -126,7 +126,7 @@ func (q PowerQuery) assumed() string {
 	case q.Rate != nil:
 		of = append(of, percent(figure.Of(*q.Rate))+" of the control convert")
 	case q.Mean != nil && q.SD != nil:
-		of = append(of, "the control has a mean of "+words.Compact(*q.Mean, 4)+" with a standard deviation of "+words.Compact(*q.SD, 4))
+		of = append(of, "the control has a mean of "+scale.Value(figure.Of(*q.Mean))+" with a standard deviation of "+scale.Value(figure.Of(*q.SD)))
 	}
 	weights := make([]string, len(q.Weights))
 	for i, w := range q.Weights {

@@ -84,11 +84,12 @@ type Edit struct {
 
 // Treatment counts the units of a treatment.
 type Treatment struct {
-	Treatment string `json:"treatment"`
-	Control   bool   `json:"control"`
-	Weight    int    `json:"weight"`
-	Assigned  int64  `json:"assigned"`
-	Exposed   int64  `json:"exposed"` // the units of all metrics
+	Treatment string        `json:"treatment"`
+	Control   bool          `json:"control"`
+	Weight    int           `json:"weight"`
+	Meant     figure.Number `json:"meant"` // share of the assigned units, by the weights that each came under
+	Assigned  int64         `json:"assigned"`
+	Exposed   int64         `json:"exposed"` // the units of all metrics
 }
 
 // LeftOutUnits counts the units that would be in the report but for a reason.
@@ -184,6 +185,10 @@ type Result struct {
 	Value      figure.Number `json:"value"`
 	Variance   figure.Number `json:"variance"`
 	Comparison *Comparison   `json:"comparison,omitempty"` // with the control; absent for itself
+
+	// Weighted is Value where the weights have changed: each period of equal weights counts the
+	// same in all treatments. It is what they are compared by, and what people are shown.
+	Weighted *figure.Number `json:"weighted,omitempty"`
 }
 
 // Test names how a comparison was made.
@@ -195,6 +200,8 @@ const (
 	TestWelchT  Test = "welch_t"  // of two means
 	TestDelta   Test = "delta"    // of two ratios
 	TestRanks   Test = "ranks"    // of two quantiles
+
+	TestStratifiedZ Test = "stratified_z" // of any of these, within periods of equal weights
 )
 
 // Comparison is the effect of a treatment: its value minus that of the control,
@@ -207,12 +214,37 @@ type Comparison struct {
 	DF         figure.Number `json:"df"` // of a t test
 	P          figure.Number `json:"p"`
 
-	Adjusted *Adjusted `json:"adjusted,omitempty"` // for what units did before their exposure
-	Watched  *Watched  `json:"watched,omitempty"`
+	Adjusted   *Adjusted   `json:"adjusted,omitempty"` // for what units did before their exposure
+	Watched    *Watched    `json:"watched,omitempty"`
+	Stratified *Stratified `json:"stratified,omitempty"`
 
 	// Decisive is the p-value that decides: by the report's method, and for a goal corrected for
 	// all comparisons.
-	Decisive figure.Number `json:"p_decisive"`
+	Decisive  figure.Number `json:"p_decisive"`
+	Intervals *Intervals    `json:"intervals_decisive,omitempty"` // that go with it
+	Likely    figure.Number `json:"likely_better"`                // the chance of it in Bayes' sense, corrected for nothing
+	Withheld  Withheld      `json:"withheld,omitempty"`
+}
+
+// Withheld is why a comparison has no interval and no p-value that decide.
+type Withheld string
+
+// Reasons to say nothing.
+const (
+	TooFew Withheld = "too_few" // an interval would tell nothing
+	NotYet Withheld = "not_yet" // the method judges later; not even the effect is shown
+)
+
+// Intervals leave out no effect just where the p-value that decides is below the report's alpha.
+type Intervals struct {
+	Difference figure.Interval `json:"difference"`
+	Lift       figure.Interval `json:"lift"`
+}
+
+// Stratified is a comparison within the periods of equal weights in which both treatments got units.
+type Stratified struct {
+	Periods int           `json:"periods"`
+	Control figure.Number `json:"control"` // its weighted value in these
 }
 
 // Adjusted is an effect after what units did before their exposure has been taken out of it.

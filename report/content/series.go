@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/sheet"
+	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // Period is what a Series has figures of.
@@ -118,8 +119,15 @@ type SeriesMoney struct {
 
 // WriteCSV prints the table of s, with amounts in minor units.
 func (s Series) WriteCSV(w io.Writer) error {
+	return writeCSV(w, s.Table(func(minor int64, _ string) string { return strconv.FormatInt(minor, 10) }))
+}
+
+// WriteSheet is WriteCSV with amounts as people write them, such as 19.99.
+func (s Series) WriteSheet(w io.Writer) error { return writeCSV(w, s.Table(words.PlainAmount)) }
+
+func writeCSV(w io.Writer, table [][]string) error {
 	out := csv.NewWriter(w)
-	for _, line := range s.Table(func(minor int64, _ string) string { return strconv.FormatInt(minor, 10) }) {
+	for _, line := range table {
 		_ = out.Write(sheet.EscapeFormulas(line)) // Error tells
 	}
 	out.Flush()

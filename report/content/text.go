@@ -35,26 +35,27 @@ func (r Report) WriteText(w io.Writer) error {
 		writeParagraph(&b, "", "Its events were moved out of the database: this is what they had come to.")
 	}
 	b.WriteByte('\n')
-	fmt.Fprintf(&b, "%-*s %9s %11s %11s\n", nameWidth+10, "treatment", "weight", "assigned", "exposed")
+	fmt.Fprintf(&b, "%-*s %9s %11s %11s %10s\n", nameWidth+10, "treatment", "weight", "assigned", "exposed", "should be")
 	for _, t := range r.Treatments {
 		name := shorten(t.Treatment, nameWidth)
 		if t.Control {
 			name += " (control)"
 		}
-		fmt.Fprintf(&b, "%-*s %9s %11s %11s\n", nameWidth+10, name, words.Count(int64(t.Weight)), words.Count(t.Assigned), words.Count(t.Exposed))
+		fmt.Fprintf(&b, "%-*s %9s %11s %11s %10s\n", nameWidth+10, name, words.Count(int64(t.Weight)), words.Count(t.Assigned), words.Count(t.Exposed), percent(t.Meant))
 	}
-	r.writeLeftOut(&b)
+	for _, line := range r.UnitsLeftOut() {
+		writeParagraph(&b, "", line)
+	}
 	r.writeEdits(&b)
 	b.WriteString(r.SRM.text())
-	r.Method.write(&b)
+	writeParagraph(&b, "", r.Method.Text())
 	for _, m := range r.Metrics {
-		m.write(&b, r.Method, 100*(1-r.Alpha))
-		r.writeEventsLeftOut(&b, m.LeftOut)
+		r.writeMetric(&b, m)
 	}
 	r.writeDiffering(&b)
 	r.writeDays(&b)
 	for _, s := range r.Segments {
-		s.write(&b, r.Method, 100*(1-r.Alpha))
+		r.writeSegment(&b, s)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -71,7 +72,7 @@ func (r Report) writeTimes(b *strings.Builder) {
 	}
 }
 
-func (s Segment) write(b *strings.Builder, by Method, confidence float64) {
+func (r Report) writeSegment(b *strings.Builder, s Segment) {
 	name := s.Segment
 	switch {
 	case s.Others > 0:
@@ -82,7 +83,8 @@ func (s Segment) write(b *strings.Builder, by Method, confidence float64) {
 	fmt.Fprintf(b, "\n== %s ==\n", shorten(name, 60))
 	for _, m := range s.Metrics {
 		fmt.Fprintf(b, "\n%s\n", m.Metric)
-		m.writeResults(b, m.Results, by, confidence)
+		m.LeftOut = LeftOutEvents{} // the whole tells of them
+		r.writeResults(b, m)
 	}
 }
 
@@ -110,21 +112,22 @@ func splitText(c figure.ChiSquare, mismatch bool) string {
 	return "as the weights say " + test
 }
 
-func (m Method) write(b *strings.Builder) {
+// Text says for which looks intervals and p-values hold.
+func (m Method) Text() string {
 	if m.Correction == "" { // of a server that did not tell
-		return
+		return ""
 	}
 	text := "Intervals and p-values hold whenever you look."
 	if m.FixedHorizon {
 		text = "Intervals and p-values hold once, when the run is over."
 	}
 	if m.Comparisons > 1 {
-		text += fmt.Sprintf(" What is better or worse is corrected for %d comparisons.", m.Comparisons)
+		text += fmt.Sprintf(" Those of goals are corrected for %d comparisons.", m.Comparisons)
 	}
-	writeParagraph(b, "", text)
+	return text + " How likely a treatment is to be better allows neither for looks nor for other comparisons."
 }
 
-func (m Metric) write(b *strings.Builder, by Method, confidence float64) {
+func (r Report) writeMetric(b *strings.Builder, m Metric) {
 	fmt.Fprintf(b, "\n%s\n", m.Metric)
 	writeParagraph(b, "  ", m.describe())
 	if m.LowerIsBetter {
@@ -132,33 +135,60 @@ func (m Metric) write(b *strings.Builder, by Method, confidence float64) {
 	}
 	if m.Problem != "" {
 		writeParagraph(b, "  ", "no result: "+m.Problem)
+		for _, line := range r.eventsLeftOut(m.LeftOut) {
+			writeParagraph(b, "  ", line)
+		}
 		return
 	}
-	m.writeResults(b, m.Results, by, confidence)
-	m.writeFactors(b)
+	r.writeResults(b, m)
 	shown, rest := m.ShownCurrencies()
 	for _, other := range shown {
 		fmt.Fprintf(b, "  the same in %s\n", other.Currency)
-		m.Currency, m.Cap = other.Currency, other.Cap
-		m.writeResults(b, other.Results, by, confidence)
+		r.writeResults(b, m.with(other))
 	}
 	writeParagraph(b, "  ", rest)
 }
 
-func (m Metric) writeResults(b *strings.Builder, results []Result, by Method, confidence float64) {
+// writeResults prints a table, whose heading has the units for which its cells have no room.
+func (r Report) writeResults(b *strings.Builder, m Metric) {
+	scale, difference := m.Scale(r.Method), "difference"
+	if m.Kind.Traits().Share {
+		difference = scale.unit()
+	}
 	fmt.Fprintf(b, "%-*s %9s %9s %10s %-23s %7s\n", nameWidth, "treatment", "units", strings.TrimSpace(m.Kind.Traits().Heading+" "+m.Currency),
-		"difference", fmt.Sprintf("%g %% interval", confidence), "p")
-	for _, r := range results {
-		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(r.Treatment, nameWidth), words.Count(r.Units), m.figure(r.Value, 6))
-		if c := r.Comparison; c != nil {
-			effect, lift, p := c.Shown(by)
-			fmt.Fprintf(b, " %10s %-23s %7s\n", m.figure(effect.Estimate, 4), m.between(effect.Interval), pValue(p))
-			fmt.Fprintf(b, "%*s %10s %s", nameWidth+20, "lift", percent(lift.Estimate), interval(lift.Interval, 100, " %"))
+		difference, fmt.Sprintf("%g %% interval", 100*(1-r.Alpha)), "p")
+	for _, result := range m.Results {
+		told := result.told(r.Method)
+		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(told.Treatment, nameWidth), words.Count(told.Units), strings.TrimSuffix(scale.Value(told.Value), " "+m.Currency))
+		if c := result.Comparison; c != nil {
+			estimate, within := cells(*told.Difference, scale.bare)
+			fmt.Fprintf(b, " %10s %-23s %7s", estimate, within, pValue(told.P))
+			if lifts := (Scale{Relative: true}); c.Withheld == "" {
+				estimate, within = cells(lifts.Effect(*told.Difference, *told.Lift), lifts.Change)
+				fmt.Fprintf(b, "\n%*s %10s %s", nameWidth+20, "lift", estimate, within)
+			}
+			if c.Likely.Defined {
+				fmt.Fprintf(b, "\n%*s %10s", nameWidth+20, "likely better", Likelihood(c.Likely))
+			}
 		}
 		b.WriteByte('\n')
 	}
-	m.writeSteps(b, results)
-	m.writeCapped(b, results)
+	m.writeSteps(b)
+	for _, note := range r.Notes(m) {
+		writeParagraph(b, "  ", note)
+	}
+}
+
+// cells returns the estimate of an effect, and its interval.
+func cells(e figure.Effect, show func(float64) string) (estimate, within string) {
+	estimate, within = undefined, undefined
+	if e.Estimate.Defined {
+		estimate = show(e.Estimate.Value)
+	}
+	if e.Interval.Defined {
+		within = "[" + show(e.Interval.Low) + ", " + show(e.Interval.High) + "]"
+	}
+	return estimate, within
 }
 
 // writeParagraph breaks text into lines of at most 80 columns.
@@ -199,14 +229,6 @@ func percent(n figure.Number) string {
 		return undefined
 	}
 	return words.Percent(n.Value)
-}
-
-// interval prints i with its ends multiplied by scale.
-func interval(i figure.Interval, scale float64, unit string) string {
-	if !i.Defined {
-		return undefined
-	}
-	return "[" + words.Compact(scale*i.Low, 3) + unit + ", " + words.Compact(scale*i.High, 3) + unit + "]"
 }
 
 func pValue(n figure.Number) string {

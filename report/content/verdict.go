@@ -7,20 +7,22 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// verdict is what a metric says about a treatment.
-type verdict string
+// Finding is what a metric says about a treatment.
+type Finding string
 
+// Findings, in the words that people read.
 const (
-	isBetter   verdict = "better"
-	isWorse    verdict = "worse"
-	holds      verdict = "holds"
-	isUnclear  verdict = "no difference yet"
-	isUnlikely verdict = "no difference" // and none will be found
-	isUntested verdict = "too little to compare"
-	isWaiting  verdict = "is judged when the run is over"
+	Better    Finding = "better"
+	Worse     Finding = "worse"
+	Holds     Finding = "holds" // of a guardrail
+	Unclear   Finding = "no difference yet"
+	Unlikely  Finding = "no difference" // and none will be found
+	Untested  Finding = "too little to compare"
+	Young     Finding = "too few yet"
+	Waiting   Finding = "is judged later"
+	Untrusted Finding = "cannot be trusted"
 )
 
 // Verdict says in a line for which treatments a metric is better or worse than for the control.
@@ -28,26 +30,27 @@ func (r Report) Verdict(m Metric) string {
 	if m.Problem != "" {
 		return "no result: " + m.Problem
 	}
-	found := make(map[verdict][]string)
+	found, scale := make(map[Finding][]string), m.Scale(r.Method)
 	clearest := math.Inf(1) // how many times as many units the clearest difference takes
 	for _, result := range m.Results {
 		c := result.Comparison
 		if c == nil {
 			continue
 		}
-		v := r.judge(m, *c)
+		v := r.Find(m, *c)
+		effect, lift, _ := c.Shown(r.Method)
 		text := result.Treatment
-		if v != isWaiting && v != isUntested {
-			text += " " + c.size(r.Method)
+		if size := scale.size(effect, lift); size != undefined && v != Waiting {
+			text += " " + size
 		}
 		found[v] = append(found[v], text)
-		if effect, _, _ := c.Shown(r.Method); v == isUnclear && effect.Interval.Defined && effect.Estimate.Value != 0 {
+		if v == Unclear && effect.Interval.Defined && effect.Estimate.Value != 0 {
 			half := (effect.Interval.High - effect.Interval.Low) / 2
 			clearest = min(clearest, half/effect.Estimate.Value*half/effect.Estimate.Value)
 		}
 	}
 	var parts []string
-	for _, v := range []verdict{isBetter, isWorse, holds, isUnclear, isUnlikely, isUntested, isWaiting} {
+	for _, v := range []Finding{Better, Worse, Holds, Unclear, Unlikely, Untested, Young, Waiting, Untrusted} {
 		if len(found[v]) > 0 {
 			parts = append(parts, string(v)+": "+strings.Join(found[v], ", "))
 		}
@@ -55,56 +58,28 @@ func (r Report) Verdict(m Metric) string {
 	return strings.Join(parts, "; ") + r.patience(m, clearest)
 }
 
-func (r Report) judge(m Metric, c Comparison) verdict {
+// Find says what a comparison by m shows.
+func (r Report) Find(m Metric, c Comparison) Finding {
 	effect, _, _ := c.Shown(r.Method)
 	switch {
-	case r.Method.FixedHorizon && r.StoppedAt == nil:
-		return isWaiting
+	case r.SRM.Mismatch:
+		return Untrusted
+	case c.Withheld == NotYet || r.Method.FixedHorizon && r.StoppedAt == nil:
+		return Waiting
+	case c.Withheld == TooFew && r.StoppedAt == nil:
+		return Young
 	case !c.Decisive.Defined || !effect.Estimate.Defined:
-		return isUntested
+		return Untested
 	case c.Decisive.Value < r.Alpha && m.gain(effect.Estimate) > 0:
-		return isBetter
+		return Better
 	case c.Decisive.Value < r.Alpha:
-		return isWorse
+		return Worse
 	case m.DefinedAs != nil && m.DefinedAs.Guardrail && m.holds(c, r.Method):
-		return holds
+		return Holds
 	case r.StoppedAt != nil:
-		return isUnlikely
+		return Unlikely
 	}
-	return isUnclear
-}
-
-// Shown returns what of a comparison counts by a method, and is to be shown: the effect as a
-// difference and as a lift, and the p-value that goes with their intervals.
-func (c Comparison) Shown(by Method) (difference, lift figure.Effect, p figure.Number) {
-	difference, lift, p = c.Difference, c.Lift, c.P
-	if a := c.Adjusted; a != nil {
-		difference, lift, p = a.Difference, a.Lift, a.P
-	}
-	if w := c.Watched; w != nil && !by.FixedHorizon {
-		difference.Interval, lift.Interval, p = w.Difference, w.Lift, w.P
-	}
-	return difference, lift, p
-}
-
-// size is the effect in percent, or as it is where there is no lift.
-func (c Comparison) size(by Method) string {
-	effect, lift, _ := c.Shown(by)
-	return sizeText(effect, lift)
-}
-
-func sizeText(effect, lift figure.Effect) string {
-	if lift.Estimate.Defined && lift.Interval.Defined {
-		return signed(percent(lift.Estimate)) + " " + interval(lift.Interval, 100, " %")
-	}
-	return signed(number(effect.Estimate, 4)) + " " + interval(effect.Interval, 1, "")
-}
-
-func signed(text string) string {
-	if strings.HasPrefix(text, "-") || text == undefined || strings.HasPrefix(text, "0 ") || text == "0" {
-		return text
-	}
-	return "+" + text
+	return Unclear
 }
 
 // holds reports whether a guardrail cannot be worse by more than its margin.

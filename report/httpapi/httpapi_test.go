@@ -96,7 +96,7 @@ func (r reports) Power(_ context.Context, q content.PowerQuery) (content.Power, 
 	plan := content.PowerPlan{Lift: stats.Number{Value: 0.05, Defined: true}, Days: new(14), Units: new(int64(9))}
 	plans := content.PowerPlans{Watched: plan, FixedHorizon: content.PowerPlan{}}
 	return content.Power{
-		Answer: "a", Question: q, Run: 1, Plan: plans, After: []content.PowerAfter{{Days: 7, Units: 9, Watched: plan.Lift}},
+		Answer: "a", Question: q, Run: 1, Currency: "EUR", Plan: plans, After: []content.PowerAfter{{Days: 7, Units: 9, Watched: plan.Lift}},
 		Savings: []content.PowerSaving{{How: "h", Without: plans, With: plans}}, Notes: []string{"n"},
 	}, nil
 }
@@ -122,9 +122,10 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Treatments: []report.Treatment{{Treatment: "blue"}},
 		Edits:      []report.Edit{{Version: 2, At: time.Unix(2, 0), Author: "anna", Field: "slots", Why: "w", Accepted: true}},
 	}
-	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Comparison: &report.Comparison{
+	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Weighted: &effect.Estimate, Comparison: &report.Comparison{
 		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect},
-		Watched: &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
+		Watched:   &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
+		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{}, Withheld: content.TooFew,
 	}}}
 	full.Metrics = []report.Metric{{
 		Metric: "m", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},

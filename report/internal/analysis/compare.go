@@ -2,17 +2,13 @@ package analysis
 
 import (
 	"fmt"
-	"math"
-
-	"gonum.org/v1/gonum/mathext"
+	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
 )
-
-// TunedUnits is the number of units where an interval that may be looked at any time is narrowest.
-const TunedUnits = 5000
 
 // sums are the sufficient statistics of one metric in one treatment.
 type sums struct {
@@ -28,77 +24,125 @@ func (s sums) proportion() stats.Proportion {
 	return stats.Proportion{Successes: s.converted, N: s.summary.N}
 }
 
-// compare returns the results of all treatments, each but the control compared
-// with it.
-func compare(by method, m experiment.Metric, arms []Arm, found map[int16]sums) ([]content.Result, error) {
-	var control sums
-	for _, t := range arms {
-		if t.Control {
-			control = found[t.No]
-		}
+// merge returns the sums of the units of both. Quantiles have none.
+func (s sums) merge(o sums) sums {
+	switch {
+	case s.summary.N == 0:
+		return o
+	case o.summary.N == 0:
+		return s
 	}
+	out := sums{
+		converted: s.converted + o.converted, capped: s.capped + o.capped,
+		summary: s.summary.Merge(o.summary), joint: s.joint.Merge(o.joint), steps: slices.Clone(s.steps),
+	}
+	for i, n := range o.steps {
+		out.steps[i] += n
+	}
+	return out
+}
+
+// compare returns the results of all treatments, each but the control compared with it. Found has
+// the sums of each stratum.
+func (d *Design) compare(by method, m experiment.Metric, arms []Arm, found []map[int16]sums) ([]content.Result, error) {
+	all, control := map[int16]sums{}, 0
 	results := make([]content.Result, len(arms))
 	for i, t := range arms {
-		s := found[t.No]
-		r := content.Result{Treatment: t.Key, Units: by.units(s), Converted: s.converted, Capped: s.capped, Steps: s.steps}
-		r.Value, r.Variance = by.value(s)
-		if !t.Control {
-			test := func(alpha float64) (*content.Comparison, error) { return by.compare(control, s, alpha) }
-			if m.BaselineDays != 0 {
-				test = adjusted(test, arms, found, t)
-			}
-			var err error
-			if r.Comparison, err = watched(test, by.units(control)+r.Units); err != nil {
-				return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)
-			}
+		for _, stratum := range found {
+			all[t.No] = all[t.No].merge(stratum[t.No])
 		}
-		results[i] = r
+		s := all[t.No]
+		results[i] = content.Result{Treatment: t.Key, Units: by.units(s), Converted: s.converted, Capped: s.capped, Steps: s.steps}
+		results[i].Value, results[i].Variance = by.value(s)
+		if t.Control {
+			control = i
+		}
+	}
+	strata := weighStrata(by, m, arms, control, found)
+	for i, t := range arms {
+		if strata != nil {
+			weighted := strata.estimate(i)
+			results[i].Weighted, d.errors[&weighted.Value] = &weighted.Value, weighted.SE
+		}
+		if t.Control {
+			continue
+		}
+		var how tested
+		if strata != nil {
+			how = strata.against(i)
+		} else {
+			how = pooled(by, m, arms, all, arms[control], t)
+		}
+		var err error
+		if results[i].Comparison, err = d.watched(how); err != nil {
+			return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)
+		}
 	}
 	return results, nil
+}
+
+// pooled compares all units of a treatment with all of the control.
+func pooled(by method, m experiment.Metric, arms []Arm, all map[int16]sums, control, of Arm) tested {
+	c, t := all[control.No], all[of.No]
+	how := tested{units: by.units(c) + by.units(t), fewest: min(by.units(c), by.units(t)), throughout: true}
+	how.test = func(alpha float64) (*content.Comparison, error) { return by.compare(c, t, alpha) }
+	if m.BaselineDays != 0 {
+		how.test = adjusted(how.test, arms, all, of)
+	}
+	if m.Kind.Traits().Share {
+		how.higher = func() (float64, error) {
+			beliefs, err := stats.BelieveRates([]stats.Proportion{c.proportion(), t.proportion()}, 1, 1, Alpha)
+			if err != nil {
+				return 0, err
+			}
+			return beliefs[1].Best.Value, nil
+		}
+	}
+	return how
 }
 
 // test compares a treatment with the control, with intervals of that error probability.
 type test func(alpha float64) (*content.Comparison, error)
 
-// watched adds to what compare finds of so many units what holds at any time: the intervals of a
-// smaller error probability, so that they agree with their p-value as the others do.
-func watched(compare test, units int64) (*content.Comparison, error) {
-	c, err := compare(Alpha)
+// watched makes a comparison, and adds what holds at any time: the intervals of a smaller error
+// probability, so that they agree with their p-value as the others do.
+func (d *Design) watched(how tested) (*content.Comparison, error) {
+	c, err := how.test(Alpha)
 	if err != nil {
 		return nil, err
 	}
-	p := c.P
-	if c.Adjusted != nil {
-		p = c.Adjusted.P
-	}
-	if !p.Defined || units == 0 {
+	d.tests[c] = how
+	p := single(*c)
+	if !p.Defined || how.units == 0 {
 		return c, nil
 	}
-	_, always, err := stats.Sequence(deviate(p.Value), 1, units, TunedUnits, Alpha)
+	by := d.watching()
+	wide, err := how.intervals(by.alpha(Alpha, how.units))
 	if err != nil {
 		return nil, err
 	}
-	within, _, err := stats.Sequence(0, 1, units, TunedUnits, Alpha)
-	if err != nil {
-		return nil, err
-	}
-	wide, err := compare(max(math.Erfc(within.High/math.Sqrt2), least)) // of two units it is too small for float64
-	if err != nil {
-		return nil, err
-	}
-	c.Watched = &content.Watched{Difference: wide.Difference.Interval, Lift: wide.Lift.Interval, P: always}
-	if a := wide.Adjusted; a != nil {
-		c.Watched.Difference, c.Watched.Lift = a.Difference.Interval, a.Lift.Interval
-	}
+	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(by.p(p.Value, how.units))}
 	return c, nil
 }
 
-// least is a p-value beyond which z does not change what anybody sees.
-const least = 1e-300
+// single returns the p-value of a comparison that holds for a single look.
+func single(c content.Comparison) stats.Number {
+	if c.Adjusted != nil {
+		return c.Adjusted.P
+	}
+	return c.P
+}
 
-// deviate is the z that has the two-sided p-value p.
-func deviate(p float64) float64 {
-	return -mathext.NormalQuantile(max(p, least) / 2)
+// intervals returns those of an error probability.
+func (t tested) intervals(alpha float64) (content.Intervals, error) {
+	c, err := t.test(alpha)
+	if err != nil {
+		return content.Intervals{}, err
+	}
+	if a := c.Adjusted; a != nil {
+		return content.Intervals{Difference: a.Difference.Interval, Lift: a.Lift.Interval}, nil
+	}
+	return content.Intervals{Difference: c.Difference.Interval, Lift: c.Lift.Interval}, nil
 }
 
 // adjusted adds to what compare finds of a treatment what it comes to without what units did
@@ -181,12 +225,9 @@ func compareMeans(control, treatment sums, alpha float64) (*content.Comparison, 
 }
 
 func compareRatios(control, treatment sums, alpha float64) (*content.Comparison, error) {
-	r, err := stats.Ratios(control.joint, treatment.joint, alpha)
+	r, err := stats.RatiosFieller(control.joint, treatment.joint, alpha)
 	if err != nil {
 		return nil, err
 	}
 	return &content.Comparison{Test: content.TestDelta, Difference: r.Difference, Lift: r.Lift, Statistic: r.Z, P: r.P}, nil
 }
-
-// Alpha is the error probability of every interval: they are 95 % intervals.
-const Alpha = 0.05

@@ -3,6 +3,7 @@ package analysis
 import (
 	"testing"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
 )
@@ -12,7 +13,8 @@ func TestWatched_firstUnits(t *testing.T) {
 	t.Parallel()
 	for units := int64(1); units < 5; units++ {
 		control, treatment := sums{summary: stats.Summary{N: units}}, sums{converted: 1, summary: stats.Summary{N: units}}
-		c, err := watched(func(alpha float64) (*content.Comparison, error) { return compareShares(control, treatment, alpha) }, 2*units)
+		test := func(alpha float64) (*content.Comparison, error) { return compareShares(control, treatment, alpha) }
+		c, err := NewDesign(experiment.Experiment{}, nil).watched(tested{test: test, units: 2 * units})
 		if err != nil || c.Watched == nil || c.Watched.Difference.Low > 0 {
 			t.Errorf("%d units each: %+v, %v", units, c, err)
 		}

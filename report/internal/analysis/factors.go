@@ -5,39 +5,27 @@ import (
 	"math"
 	"slices"
 
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// factorEffects returns what the factors of e do to a metric, and nothing if a combination of
-// levels was left out: the others do not tell what it would have been.
-func factorEffects(e experiment.Experiment, results []content.Result, fixedHorizon bool) ([]content.FactorEffect, error) {
-	cells, levels, units := cellsOf(e, results)
+// factorEffects returns what the factors do to a metric, and nothing if a combination of levels was
+// left out or did not run beside the others throughout: they do not tell what it would have been.
+func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect, error) {
+	e := d.e
+	cells, levels, units := d.cellsOf(results)
 	if cells == nil {
 		return nil, nil
 	}
-	within := Alpha
-	if !fixedHorizon && units > 0 {
-		always, _, err := stats.Sequence(0, 1, units, TunedUnits, Alpha)
-		if err != nil {
-			return nil, err
-		}
-		within = math.Erfc(always.High / math.Sqrt2)
-	}
-	found, err := stats.Factorial(levels, cells, within)
+	found, err := stats.Factorial(levels, cells, d.rule().alpha(Alpha, units))
 	if err != nil {
 		return nil, fmt.Errorf("tell the factors apart: %w", err)
 	}
-	p := func(once stats.Number) stats.Number {
-		if fixedHorizon || !once.Defined {
-			return once
+	p := func(single stats.Number) stats.Number {
+		if single.Defined {
+			single.Value = d.rule().p(single.Value, units)
 		}
-		_, always, err := stats.Sequence(deviate(once.Value), 1, units, TunedUnits, Alpha)
-		if err != nil {
-			return stats.Number{}
-		}
-		return always
+		return single
 	}
 	out := make([]content.FactorEffect, 0, len(found))
 	for _, f := range found {
@@ -58,7 +46,8 @@ func factorEffects(e experiment.Experiment, results []content.Result, fixedHoriz
 }
 
 // cellsOf returns the estimate of each combination of levels, the last factor changing first.
-func cellsOf(e experiment.Experiment, results []content.Result) (cells []stats.Estimate, levels []int, units int64) {
+func (d *Design) cellsOf(results []content.Result) (cells []stats.Estimate, levels []int, units int64) {
+	e := d.e
 	if len(e.Factors) == 0 {
 		return nil, nil, 0
 	}
@@ -77,9 +66,15 @@ func cellsOf(e experiment.Experiment, results []content.Result) (cells []stats.E
 			place = place*len(f.Levels) + slices.Index(f.Levels, t.Values[f.Name])
 		}
 		r := results[i]
-		cells[place].Value = r.Value
+		if c := r.Comparison; c != nil && (c.Withheld != "" || !d.tests[c].throughout) {
+			return nil, nil, 0
+		}
+		cells[place].Value = r.Shown()
 		if r.Variance.Defined && r.Units > 0 {
 			cells[place].SE = stats.Number{Value: math.Sqrt(r.Variance.Value / float64(r.Units)), Defined: true}
+		}
+		if r.Weighted != nil {
+			cells[place].SE = d.errors[r.Weighted]
 		}
 		units += r.Units
 	}

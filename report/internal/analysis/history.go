@@ -2,13 +2,14 @@ package analysis
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // pastSource is a Source that also knows its figures at the ends of past periods, of which the
@@ -22,10 +23,10 @@ type pastSource interface {
 
 // History works out how the results of a run came about.
 type History struct {
-	Source     pastSource
-	Experiment experiment.Experiment
-	Weights    []Weight
-	Metrics    []experiment.Metric
+	*Design
+
+	Source  pastSource
+	Metrics []experiment.Metric // that are told
 }
 
 // maxPoints bounds how many days of a run a history tells.
@@ -37,19 +38,39 @@ type point struct {
 	arms []Arm // with the units that were exposed by its end
 }
 
-// Fill works out what out says of some days, which begin at these times. It may run again.
+// Fill works out what out says of some days, which begin at these times.
 func (p History) Fill(ctx context.Context, days, begins []time.Time, out *content.History) error {
 	points, told, err := p.count(ctx, days, begins, out)
 	if err != nil {
 		return err
 	}
-	out.Metrics = make([]content.MetricHistory, 0, len(p.Metrics))
-	for _, m := range p.Metrics {
-		found, err := p.measure(ctx, m, points, told)
-		if err != nil {
+	// A goal is corrected for all others, also for those that nobody asks for.
+	past, untold := map[string]pastMetric{}, []stats.Number(nil)
+	for _, m := range MetricsOf(p.e) {
+		if !m.IsGoal() && !slices.ContainsFunc(p.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key }) {
+			continue
+		}
+		if past[m.Key], err = p.measure(ctx, m, points, told); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
-		out.Metrics = append(out.Metrics, found...)
+		if m.IsGoal() && m.Kind.Traits().Quantile {
+			untold = append(untold, slices.Repeat([]stats.Number{figure.Of(1)}, len(p.e.Treatments)-1)...)
+		}
+	}
+	for i := range points {
+		var day []content.Metric
+		for _, m := range MetricsOf(p.e) {
+			if days := past[m.Key].days; days != nil {
+				day = append(day, days[i])
+			}
+		}
+		if _, err := p.judgeGoals(day, untold); err != nil {
+			return err
+		}
+	}
+	out.Metrics = make([]content.MetricHistory, 0, len(p.Metrics))
+	for _, m := range p.Metrics {
+		out.Metrics = append(out.Metrics, past[m.Key].tell(m, points)...)
 	}
 	return nil
 }
@@ -63,9 +84,9 @@ func (p History) count(ctx context.Context, days, begins []time.Time, out *conte
 	}
 	out.EveryDays, out.SplitBroke, out.Days = every(len(days)), "", nil
 	told = []time.Time{} // nil would be NULL to PostgreSQL, and a single day no period at all
-	before := make([]int64, len(p.Experiment.Treatments))
+	before := make([]int64, len(p.e.Treatments))
 	for i, day := range days {
-		split, err := checkSplits(p.Experiment.Treatments, counts[i], p.Weights)
+		split, err := checkSplits(p.e.Treatments, counts[i], p.weights)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -77,13 +98,12 @@ func (p History) count(ctx context.Context, days, begins []time.Time, out *conte
 			continue
 		}
 		now := content.HistoryDay{Date: date, Split: split.Watched, Mismatch: split.Mismatch}
-		counted := countTreatments(p.Experiment.Treatments, counts[i])
-		for j, t := range counted {
+		for j, t := range p.countTreatments(counts[i]) {
 			now.Treatments = append(now.Treatments, content.HistoryUnits{Treatment: t.Treatment, New: t.Exposed - before[j], Exposed: t.Exposed})
 			before[j] = t.Exposed
 		}
 		out.Days = append(out.Days, now)
-		points = append(points, point{date, newArms(p.Experiment.Treatments, counted)})
+		points = append(points, point{date, p.arms(p.Source.Strata(), counts[i])})
 		if i+1 < len(days) {
 			told = append(told, begins[i+1])
 		}
@@ -103,56 +123,79 @@ func every(days int) int {
 	return 28
 }
 
+// pastMetric is a metric as the report of each day would have had it.
+type pastMetric struct {
+	problem    string
+	currencies []string // that it has in the end
+	days       []content.Metric
+}
+
 // measure works out a metric at the end of each period as a report does, in every currency.
-func (p History) measure(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) ([]content.MetricHistory, error) {
-	out := content.MetricHistory{Metric: m.Key, Kind: m.Kind, LowerIsBetter: m.LowerIsBetter, Days: []content.MetricDay{}}
+func (p History) measure(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) (pastMetric, error) {
+	out := pastMetric{currencies: []string{""}}
 	by, known := methodOf(m)
 	switch {
 	case !known:
-		out.Problem = unknownKind(m)
+		out.problem = unknownKind(m)
 	case m.Kind.Traits().Quantile:
-		out.Problem = "a quantile is told as it is now, in the report, and not for past days"
+		out.problem = "a quantile is told as it is now, in the report, and not for past days"
 	}
-	if out.Problem != "" {
-		return []content.MetricHistory{out}, nil
+	if out.problem != "" {
+		return out, nil
 	}
 	points, err := p.mature(ctx, m, points, begins)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	last := len(points) - 1
 	caps, err := p.Source.Caps(ctx, m, ExposedOf(points[last].arms))
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	rows, err := p.Source.SumsSoFar(ctx, m, caps, begins)
 	if err != nil {
-		return nil, err
+		return out, err
 	}
 	if len(rows[last]) == 0 {
-		if out.Problem, err = p.Source.NeverReceived(ctx, m); err != nil {
-			return nil, err
+		if out.problem, err = p.Source.NeverReceived(ctx, m); err != nil {
+			return out, err
 		}
 	} else if m.CapQuantile != 0 && len(caps) == 0 {
-		out.Problem = cutsAll(m)
+		out.problem = cutsAll(m)
 	}
+	out.currencies = currencies(m, rows[last])
+	for i, point := range points {
+		day, in := newMetric(m), currencies(m, rows[i])
+		for _, later := range out.currencies {
+			if !slices.Contains(in, later) {
+				in = append(in, later)
+			}
+		}
+		if err := p.fill(&day, by, in, rows[i], caps, point.arms); err != nil || day.Problem != "" {
+			return pastMetric{problem: day.Problem, currencies: out.currencies}, err
+		}
+		out.days = append(out.days, day)
+	}
+	return out, nil
+}
+
+// tell returns a history for each currency, of days that were judged.
+func (p pastMetric) tell(m experiment.Metric, points []point) []content.MetricHistory {
 	var all []content.MetricHistory
-	for _, currency := range currencies(m, rows[last]) {
-		out.Currency, out.Days = currency, make([]content.MetricDay, 0, len(points))
-		for i, point := range points {
-			results, err := p.compare(by, m, currency, rows[i], point.arms)
-			if errors.Is(err, errTooLarge) {
-				out.Problem, out.Days = err.Error(), []content.MetricDay{}
-				break
+	for _, currency := range p.currencies {
+		out := content.MetricHistory{
+			Metric: m.Key, Kind: m.Kind, LowerIsBetter: m.LowerIsBetter, Currency: currency, Problem: p.problem, Days: []content.MetricDay{},
+		}
+		for i, day := range p.days {
+			told := content.MetricDay{Date: points[i].date}
+			for _, r := range day.In(currency).Results {
+				told.Results = append(told.Results, r.InHistory())
 			}
-			if err != nil {
-				return nil, err
-			}
-			out.Days = append(out.Days, content.MetricDay{Date: point.date, Results: results})
+			out.Days = append(out.Days, told)
 		}
 		all = append(all, out)
 	}
-	return all, nil
+	return all
 }
 
 // mature leaves out the units whose window was still open then.
@@ -166,28 +209,7 @@ func (p History) mature(ctx context.Context, m experiment.Metric, points []point
 	}
 	points = slices.Clone(points)
 	for i := range points {
-		points[i].arms = recounted(points[i].arms, units[i])
+		points[i].arms = p.arms(p.Source.Strata(), units[i])
 	}
 	return points, nil
-}
-
-// compare returns errTooLarge where a report has a problem.
-func (p History) compare(by method, m experiment.Metric, currency string, rows []SumsRow, arms []Arm) ([]content.HistoryResult, error) {
-	found, ok := sumsIn(currency, m, rows, arms)
-	if !ok {
-		return nil, errTooLarge
-	}
-	results, err := compare(by, m, arms, found)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]content.HistoryResult, len(results))
-	for i, r := range results {
-		out[i] = content.HistoryResult{Treatment: r.Treatment, Units: r.Units, Value: r.Value}
-		if r.Comparison != nil {
-			difference, lift, chance := r.Comparison.Shown(content.Method{FixedHorizon: p.Experiment.FixedHorizon})
-			out[i].Difference, out[i].Lift, out[i].P = &difference, &lift, chance
-		}
-	}
-	return out, nil
 }

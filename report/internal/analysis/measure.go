@@ -3,7 +3,6 @@ package analysis
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,31 +12,32 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Fill works out all figures of a report. It may run again.
-func Fill(ctx context.Context, s Source, e experiment.Experiment, weights []Weight, by content.Settings, out *content.Report) error {
+// Fill works out all figures of a report.
+func (d *Design) Fill(ctx context.Context, s Source, by content.Settings, out *content.Report) error {
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return err
 	}
-	out.Treatments, out.LeftOut = countTreatments(e.Treatments, counts), leftOut(counts)
-	if out.SRM, err = checkSplits(e.Treatments, counts, weights); err != nil {
+	out.Treatments, out.LeftOut = d.countTreatments(counts), leftOut(counts)
+	if out.SRM, err = checkSplits(d.e.Treatments, counts, d.weights); err != nil {
 		return err
 	}
-	if out.Metrics, err = measureAll(ctx, s, e, out.Treatments); err != nil {
+	arms := d.arms(s.Strata(), counts)
+	if out.Metrics, err = d.measureAll(ctx, s, arms); err != nil {
 		return err
 	}
 	if by.By != "" {
-		if out.Segments, err = measureSegments(ctx, s, e, by.By); err != nil {
+		if out.Segments, err = d.measureSegments(ctx, s, by.By); err != nil {
 			return err
 		}
 	}
-	out.Days, err = measureDays(ctx, s, e, by.Days, out.Treatments)
+	out.Days, err = d.measureDays(ctx, s, by.Days, arms)
 	return err
 }
 
-func measureAll(ctx context.Context, s Source, e experiment.Experiment, counted []content.Treatment) (out []content.Metric, err error) {
-	for _, m := range MetricsOf(e) {
-		result, err := Measure(ctx, s, m, newArms(e.Treatments, counted))
+func (d *Design) measureAll(ctx context.Context, s Source, arms []Arm) (out []content.Metric, err error) {
+	for _, m := range MetricsOf(d.e) {
+		result, err := d.Measure(ctx, s, m, arms)
 		if err != nil {
 			return nil, fmt.Errorf("metric %q: %w", m.Key, err)
 		}
@@ -46,12 +46,16 @@ func measureAll(ctx context.Context, s Source, e experiment.Experiment, counted 
 	return out, nil
 }
 
-// Measure reads a metric and compares the treatments by it. What the events
-// themselves make impossible is a Problem of the metric, not an error.
-func Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
-	out := content.Metric{
+func newMetric(m experiment.Metric) content.Metric {
+	return content.Metric{
 		Metric: m.Key, Kind: m.Kind, Event: m.Event, LowerIsBetter: m.LowerIsBetter, Cap: m.Cap, DefinedAs: &m, Results: []content.Result{},
 	}
+}
+
+// Measure reads a metric and compares the treatments by it. What the events
+// themselves make impossible is a Problem of the metric, not an error.
+func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
+	out := newMetric(m)
 	by, ok := methodOf(m)
 	if !ok { // a later version of xpd defined it
 		out.Problem = unknownKind(m)
@@ -61,12 +65,12 @@ func Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (co
 		out.Problem = "its sums cannot be kept, and the events were moved out of the database"
 		return out, nil
 	}
-	arms, open, err := matureArms(ctx, s, m, arms)
+	arms, open, err := d.matureArms(ctx, s, m, arms)
 	if err != nil {
 		return out, err
 	}
 	if m.Kind.Traits().Quantile {
-		return measureQuantile(ctx, s, m, arms, out)
+		return d.measureQuantile(ctx, s, m, arms, out)
 	}
 	caps, err := s.Caps(ctx, m, ExposedOf(arms))
 	if err != nil {
@@ -85,7 +89,7 @@ func Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (co
 	}
 	out.LeftOut = eventsLeftOut(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = open
-	err = fill(&out, by, m, rows, caps, arms)
+	err = d.fill(&out, by, currencies(m, rows), rows, caps, arms)
 	return out, err
 }
 
@@ -97,17 +101,16 @@ func cutsAll(m experiment.Metric) string {
 	return fmt.Sprintf("less than %g %% of the units come to anything, so that cap_quantile would cut it all: choose a higher one", 100*(1-m.CapQuantile))
 }
 
-var errTooLarge = errors.New("the values are too large to be added up")
-
 // fill adds the results in each currency.
-func fill(out *content.Metric, by method, m experiment.Metric, rows []SumsRow, caps Caps, arms []Arm) error {
-	for i, currency := range currencies(m, rows) {
+func (d *Design) fill(out *content.Metric, by method, currencies []string, rows []SumsRow, caps Caps, arms []Arm) error {
+	m := *out.DefinedAs
+	for i, currency := range currencies {
 		found, ok := sumsIn(currency, m, rows, arms)
 		if !ok {
-			out.Problem = errTooLarge.Error()
+			out.Problem = "the values are too large to be added up"
 			return nil
 		}
-		results, err := compare(by, m, arms, found)
+		results, err := d.compare(by, m, arms, found)
 		if err != nil {
 			return err
 		}
@@ -140,7 +143,7 @@ func unsignedIn(currency string, rows []SumsRow) *content.Unsigned {
 }
 
 // matureArms leaves out units whose window is still open, and returns how many those are.
-func matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, open int64, err error) {
+func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, open int64, err error) {
 	if !WaitsForWindow(m) {
 		return arms, 0, nil
 	}
@@ -148,7 +151,7 @@ func matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) 
 	if err != nil {
 		return nil, 0, err
 	}
-	mature = recounted(arms, units)
+	mature = d.arms(s.Strata(), units)
 	return mature, ExposedOf(arms) - ExposedOf(mature), nil
 }
 
@@ -167,14 +170,25 @@ func eventsLeftOut(kind experiment.MetricTraits, rows []SumsRow) (out content.Le
 	return out
 }
 
-// sumsIn returns the sums of each treatment, with the units that did nothing. It returns
+// sumsIn returns the sums of each stratum and treatment, with the units that did nothing. It returns
 // false if one is too large for float64.
-func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (map[int16]sums, bool) {
+func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) ([]map[int16]sums, bool) {
+	out := make([]map[int16]sums, len(arms[0].strata))
+	for stratum := range out {
+		var ok bool
+		if out[stratum], ok = sumsOfStratum(stratum, currency, m, rows, arms); !ok {
+			return nil, false
+		}
+	}
+	return out, true
+}
+
+func sumsOfStratum(stratum int, currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (map[int16]sums, bool) {
 	found := make(map[int16]sums, len(arms))
 	for _, a := range arms {
 		var own, other SumsRow
 		for _, r := range rows {
-			if r.Treatment != a.No {
+			if r.Treatment != cell(stratum, a.No) {
 				continue
 			}
 			if r.CurrencyCode() == currency {
@@ -184,26 +198,26 @@ func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) (m
 				other = r
 			}
 		}
-		sum, ok := own.sums(a.exposed, other, m.Per != "")
+		sum, ok := own.sums(a.strata[stratum], other, m.Per != "")
 		if !ok {
 			return nil, false
 		}
 		found[a.No] = sum
 	}
 	if m.Kind.Traits().Steps {
-		addSteps(found, m, rows)
+		addSteps(found, stratum, m, rows)
 	}
 	return found, true
 }
 
 // addSteps adds how many units took each step of a funnel.
-func addSteps(found map[int16]sums, m experiment.Metric, rows []SumsRow) {
+func addSteps(found map[int16]sums, stratum int, m experiment.Metric, rows []SumsRow) {
 	steps := len(StepsOf(m))
 	for no, s := range found {
 		s.steps = make([]int64, steps)
 		for _, r := range rows {
 			last, err := strconv.Atoi(r.CurrencyCode())
-			if err != nil || r.Treatment != no {
+			if err != nil || r.Treatment != cell(stratum, no) {
 				continue
 			}
 			for i := range last {

@@ -14,21 +14,27 @@ import (
 // may have many. They are alike, and so worth fewer than they are: the ranks that bound the
 // quantile are those of as many events as would have the same error if each had its own unit
 // (Deng, Knoblich and Lu 2018, KDD, section 4).
-func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []Arm, out content.Metric) (content.Metric, error) {
+func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []Arm, out content.Metric) (content.Metric, error) {
 	rows, err := s.Sums(ctx, m, nil)
 	if err != nil {
 		return out, err
 	}
 	out.LeftOut.OutOfRange, out.Unsigned = eventsLeftOut(m.Kind.Traits(), rows).OutOfRange, unsignedIn("", rows)
-	found := make(map[int16]sums, len(arms))
+	found := make([]map[int16]sums, len(arms[0].strata))
 	values := int64(0)
-	for _, a := range arms {
-		points, capable, err := s.Quantile(ctx, m, a.No)
-		if err != nil {
-			return out, err
+	for stratum := range found {
+		found[stratum] = map[int16]sums{}
+		for _, a := range arms {
+			if a.strata[stratum] == 0 {
+				continue
+			}
+			points, capable, err := s.Quantile(ctx, m, cell(stratum, a.No))
+			if err != nil {
+				return out, err
+			}
+			values += points.N
+			found[stratum][a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: capable}
 		}
-		values += points.N
-		found[a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: capable}
 	}
 	if values == 0 {
 		if out.Problem, err = s.NeverReceived(ctx, m); err != nil {
@@ -36,8 +42,12 @@ func measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []
 		}
 	}
 	by, _ := methodOf(m)
-	results, err := compare(by, m, arms, found)
-	out.Results = results
+	out.Results, err = d.compare(by, m, arms, found)
+	for i, r := range out.Results {
+		if r.Weighted != nil { // the quantiles of strata make none of all
+			out.Results[i].Value = *r.Weighted
+		}
+	}
 	return out, err
 }
 

@@ -51,7 +51,7 @@ type partial struct{ Source }
 func (partial) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
 
 // measureSegments measures each segment as the whole.
-func measureSegments(ctx context.Context, s Source, e experiment.Experiment, by string) ([]content.Segment, error) {
+func (d *Design) measureSegments(ctx context.Context, s Source, by string) ([]content.Segment, error) {
 	found, err := readSegments(ctx, s, by)
 	if err != nil {
 		return nil, err
@@ -63,11 +63,11 @@ func measureSegments(ctx context.Context, s Source, e experiment.Experiment, by 
 		if err != nil {
 			return nil, err
 		}
-		next := content.Segment{Segment: f.Values[0], Treatments: countTreatments(e.Treatments, counts)}
+		next := content.Segment{Segment: f.Values[0], Treatments: d.countTreatments(counts)}
 		if len(f.Values) > 1 {
 			next.Segment, next.Others = "", len(f.Values)
 		}
-		if next.Metrics, err = measureAll(ctx, s, e, next.Treatments); err != nil {
+		if next.Metrics, err = d.measureAll(ctx, s, d.arms(s.Strata(), counts)); err != nil {
 			return nil, err
 		}
 		out = append(out, next)
@@ -75,23 +75,37 @@ func measureSegments(ctx context.Context, s Source, e experiment.Experiment, by 
 	return out, nil
 }
 
-// differing tests for each metric and treatment whether its effect differs between segments.
-func differing(r content.Report) []content.Differing {
+// differing tests for each metric and treatment whether its effect differs between segments. Like
+// all else it holds for the looks that are taken, and for the number of such tests.
+func (d *Design) differing(r content.Report) []content.Differing {
 	var out []content.Differing
+	var family []stats.Number
 	for i, m := range r.Metrics {
 		for j, result := range m.Results {
 			if result.Comparison == nil {
 				continue
 			}
 			var effects []stats.Estimate
+			units := int64(0)
 			for _, s := range r.Segments {
-				if j < len(s.Metrics[i].Results) {
-					effects = append(effects, estimateOf(*s.Metrics[i].Results[j].Comparison))
+				results := s.Metrics[i].In(m.Currency).Results
+				if j >= len(results) {
+					continue
+				}
+				if c := results[j].Comparison; c.Withheld != content.NotYet && d.tests[c].fewest >= fewestUnits {
+					effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
 				}
 			}
 			found := stats.Heterogeneous(effects)
-			out = append(out, content.Differing{Metric: m.Metric, Treatment: result.Treatment, P: found.Test.P, Share: found.Share})
+			p := found.Test.P
+			if p.Defined && !d.e.FixedHorizon {
+				p.Value = stats.Watched(found.Test.Statistic.Value, found.Test.DF, units)
+			}
+			out, family = append(out, content.Differing{Metric: m.Metric, Treatment: result.Treatment, Share: found.Share}), append(family, p)
 		}
+	}
+	for i, p := range stats.Holm(family) {
+		out[i].P = p
 	}
 	return out
 }
@@ -106,16 +120,16 @@ func estimateOf(c content.Comparison) stats.Estimate {
 
 // measureDays measures what units did on each of the first days after their exposure, each time
 // of those units that have come so far.
-func measureDays(ctx context.Context, s Source, e experiment.Experiment, days int, counted []content.Treatment) ([]content.Day, error) {
+func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm) ([]content.Day, error) {
 	var out []content.Day
 	for day := range days {
 		next := content.Day{Day: day}
 		s := partial{s.OnDay(day)}
-		for _, m := range MetricsOf(e) {
+		for _, m := range MetricsOf(d.e) {
 			if !HasDailySums(m) {
 				continue
 			}
-			result, err := Measure(ctx, s, OnDays(m, day, 1), newArms(e.Treatments, counted))
+			result, err := d.Measure(ctx, s, OnDays(m, day, 1), arms)
 			if err != nil {
 				return nil, fmt.Errorf("metric %q: %w", m.Key, err)
 			}
@@ -129,28 +143,24 @@ func measureDays(ctx context.Context, s Source, e experiment.Experiment, days in
 
 // judgeSegments corrects for how many there are to find something in: a result in one of them
 // is a hint, and the share of false ones among these hints is bounded.
-func judgeSegments(r *content.Report) {
-	if len(r.Segments) > 0 {
-		r.Differing = differing(*r)
-	}
-	var all []*content.Comparison
-	var family []stats.Number
+func (d *Design) judgeSegments(r *content.Report) error {
+	var all []content.Metric
 	for _, s := range r.Segments {
-		for _, m := range s.Metrics {
-			for _, result := range m.Results {
-				if c := result.Comparison; c != nil {
-					c.Decisive = Decisive(*c, r.Method, r.StoppedAt != nil)
-					all, family = append(all, c), append(family, c.Decisive)
-				}
-			}
-		}
+		all = append(all, s.Metrics...)
 	}
-	for i, p := range stats.BenjaminiHochberg(family) {
-		all[i].Decisive = p
+	if _, err := d.judgeFamily(all, func(content.Metric) bool { return true }, nil, hints); err != nil {
+		return err
 	}
 	for _, s := range r.Segments {
 		for i, m := range s.Metrics {
+			if err := d.believe(m); err != nil {
+				return err
+			}
 			s.Metrics[i].Answer = r.Verdict(m)
 		}
 	}
+	if len(r.Segments) > 0 {
+		r.Differing = d.differing(*r)
+	}
+	return nil
 }

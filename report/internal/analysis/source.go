@@ -20,9 +20,11 @@ type Source interface {
 }
 
 type unitSource interface {
+	// Strata returns those by which sums are told apart: their Treatment is a cell.
+	Strata() Strata
 	// Counts counts the units by treatment and version.
 	Counts(ctx context.Context) ([]Count, error)
-	// Mature counts the exposed units of each treatment whose window has ended.
+	// Mature counts the exposed units of each treatment and version whose window has ended.
 	Mature(ctx context.Context, window time.Duration) ([]Count, error)
 	// Segments returns one for each value of a property.
 	Segments(ctx context.Context, property string) ([]Segment, error)
@@ -39,8 +41,8 @@ type metricSource interface {
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)
-	// Quantile returns that of a treatment, and how many of its units have a value.
-	Quantile(ctx context.Context, m experiment.Metric, treatment int16) (stats.QuantilePoints, int64, error)
+	// Quantile returns that of a cell, and how many of its units have a value.
+	Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error)
 	// NeverReceived says that there is no event of the metric's type at all, or returns "".
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
 }

@@ -3,10 +3,12 @@ package analysis
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
 )
 
 // Count counts the units that one version of the definition assigned to a
@@ -29,13 +31,18 @@ type Weight struct {
 	Version   int64
 	Treatment int16
 	Weight    int64
+	At        time.Time // when the version was made
 }
 
 // countTreatments lists the treatments as they are defined.
-func countTreatments(defined []experiment.Treatment, counts []Count) []content.Treatment {
-	out := make([]content.Treatment, len(defined))
-	for i, t := range defined {
-		out[i] = content.Treatment{Treatment: t.Key, Control: t.Control, Weight: t.Weight}
+func (d *Design) countTreatments(counts []Count) []content.Treatment {
+	out := make([]content.Treatment, len(d.e.Treatments))
+	expected, all := expect(d.e.Treatments, counts, d.weights, func(c Count) int64 { return c.Assigned }), 0.0
+	for _, units := range expected {
+		all += units
+	}
+	for i, t := range d.e.Treatments {
+		out[i] = content.Treatment{Treatment: t.Key, Control: t.Control, Weight: t.Weight, Meant: figure.Of(expected[i] / all)}
 		for _, c := range counts {
 			if c.Treatment == t.No {
 				out[i].Assigned += c.Assigned
@@ -74,20 +81,18 @@ func checkSplits(defined []experiment.Treatment, counts []Count, weights []Weigh
 	return content.SRM{ChiSquare: assigned, Exposed: exposed, Watched: always, Mismatch: always.Defined && always.Value < stats.SRMThreshold}, nil
 }
 
-// checkSplit tests counts against what their weights let expect. Weights may
-// have changed on the way: each version then adds the shares it had of the units
-// that it assigned. The sum varies less than the test takes for granted, so that
-// the test errs on the side of no mismatch.
-func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (once stats.ChiSquare, always stats.Number, err error) {
+// expect returns how many of the units each treatment should have. Weights may have changed on the
+// way: each version adds the shares it had of the units that it assigned. Without units it returns
+// today's weights.
+func expect(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) []float64 {
 	totals := map[int64]int64{} // by version
 	for _, w := range weights {
 		totals[w.Version] += w.Weight
 	}
-	units := map[int64]int64{} // by version
-	observed := map[int16]int64{}
+	units, anybody := map[int64]int64{}, false // by version
 	for _, c := range counts {
 		units[c.Version] += count(c)
-		observed[c.Treatment] += count(c)
+		anybody = anybody || count(c) > 0
 	}
 	expected := map[int16]float64{}
 	for _, w := range weights {
@@ -95,28 +100,32 @@ func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight
 			expected[w.Treatment] += float64(units[w.Version]) * float64(w.Weight) / float64(totals[w.Version])
 		}
 	}
-	observedUnits := make([]int64, len(defined))
-	expectedUnits := make([]float64, len(defined))
-	anybody := false
+	out := make([]float64, len(defined))
 	for i, t := range defined {
-		observedUnits[i] = observed[t.No]
-		expectedUnits[i] = expected[t.No]
-		anybody = anybody || observedUnits[i] > 0
-	}
-	if !anybody {
-		for i, t := range defined {
-			expectedUnits[i] = float64(t.Weight)
+		if out[i] = expected[t.No]; !anybody {
+			out[i] = float64(t.Weight)
 		}
 	}
-	if once, err = stats.ChiSquareGOF(observedUnits, expectedUnits); err != nil {
+	return out
+}
+
+// checkSplit tests counts against what their weights let expect. Where those have changed, the sum
+// varies less than the test takes for granted, so that it errs on the side of no mismatch.
+func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (once stats.ChiSquare, always stats.Number, err error) {
+	observed, units := make([]int64, len(defined)), int64(0)
+	for i, t := range defined {
+		for _, c := range counts {
+			if c.Treatment == t.No {
+				observed[i] += count(c)
+			}
+		}
+		units += observed[i]
+	}
+	if once, err = stats.ChiSquareGOF(observed, expect(defined, counts, weights, count)); err != nil {
 		return once, always, err
 	}
 	if once.Statistic.Defined {
-		units := int64(0)
-		for _, n := range observedUnits {
-			units += n
-		}
-		return once, stats.Number{Value: stats.Watched(once.Statistic.Value, once.DF, units), Defined: true}, nil
+		return once, figure.Of(stats.Watched(once.Statistic.Value, once.DF, units)), nil
 	}
 	return once, once.P, nil // units where there should be none, or nothing to check
 }
@@ -125,27 +134,17 @@ func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight
 type Arm struct {
 	experiment.Treatment
 
-	exposed int64
+	strata []int64
 }
 
-// newArms takes the treatments as they are defined and as they were counted, in the
-// same order.
-func newArms(defined []experiment.Treatment, counted []content.Treatment) []Arm {
-	arms := make([]Arm, len(defined))
-	for i, t := range defined {
-		arms[i] = Arm{t, counted[i].Exposed}
-	}
-	return arms
-}
-
-// recounted returns arms with the exposed units that counts have.
-func recounted(arms []Arm, counts []Count) []Arm {
-	out := make([]Arm, len(arms))
-	for i, a := range arms {
-		out[i].Treatment = a.Treatment
+// arms returns the treatments with the exposed units that counts have in each stratum.
+func (d *Design) arms(strata Strata, counts []Count) []Arm {
+	out := make([]Arm, len(d.e.Treatments))
+	for i, t := range d.e.Treatments {
+		out[i] = Arm{t, make([]int64, len(strata)+1)}
 		for _, c := range counts {
-			if c.Treatment == a.No {
-				out[i].exposed += c.Exposed
+			if c.Treatment == t.No {
+				out[i].strata[strata.of(c.Version)] += c.Exposed
 			}
 		}
 	}
@@ -155,13 +154,15 @@ func recounted(arms []Arm, counts []Count) []Arm {
 // ExposedOf counts the units of all arms.
 func ExposedOf(arms []Arm) (units int64) {
 	for _, a := range arms {
-		units += a.exposed
+		for _, n := range a.strata {
+			units += n
+		}
 	}
 	return units
 }
 
-// ReadArms returns the treatments of e with their exposed units.
-func ReadArms(ctx context.Context, s Source, e experiment.Experiment) ([]Arm, error) {
+// ReadArms returns the treatments with their exposed units.
+func (d *Design) ReadArms(ctx context.Context, s Source) ([]Arm, error) {
 	counts, err := s.Counts(ctx)
-	return newArms(e.Treatments, countTreatments(e.Treatments, counts)), err
+	return d.arms(s.Strata(), counts), err
 }

@@ -168,7 +168,7 @@ func (s Scope) MatureSoFar(ctx context.Context, window time.Duration, begins []t
 	q := s.Query()
 	by := moments(q.Arg(begins, "timestamptz[]"))
 	closed, from := matureSQL(q, s, window)
-	sql := `SELECT ` + by.period(closed) + ` AS period, a.treatment, count(*) AS exposed ` + from + ` GROUP BY period, a.treatment`
+	sql := `SELECT ` + by.period(closed) + ` AS period, a.treatment, a.version, count(*) AS exposed ` + from + ` GROUP BY period, a.treatment, a.version`
 	found, err := Collect[countsRow](ctx, q, "count units by the end of their window", sql)
 	return cumulated(found, len(begins)+1), err
 }

@@ -51,6 +51,8 @@ type Scope struct {
 	Open         bool       // also units whose window is still open
 	Daily        bool       // what units did is told apart by days since their exposure
 
+	strata analysis.Strata
+
 	Among func(*Query) string // SQL that selects the units, in the place of a list; may be nil
 }
 
@@ -71,6 +73,23 @@ func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Sco
 		}
 	}
 	return out
+}
+
+// Stratified returns s with its sums told apart by strata.
+func (s Scope) Stratified(by analysis.Strata) Scope {
+	s.strata = by
+	return s
+}
+
+// Strata implements analysis.Source.
+func (s Scope) Strata() analysis.Strata { return s.strata }
+
+// cellSQL is what the sums of the unit a are added up by, in the place of its treatment.
+func (s Scope) cellSQL(q *Query) string {
+	if len(s.strata) == 0 {
+		return `a.treatment`
+	}
+	return fmt.Sprintf(`(a.treatment + %d * width_bucket(a.version, %s))::smallint AS treatment`, analysis.CellsPerStratum, q.Arg([]int64(s.strata), "bigint[]"))
 }
 
 // Closed returns before when units were exposed whose window of this length is over. While a run

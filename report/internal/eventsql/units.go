@@ -64,11 +64,11 @@ func matureSQL(q *Query, s Scope, window time.Duration) (ended, from string) {
 func (s Scope) Mature(ctx context.Context, window time.Duration) ([]analysis.Count, error) {
 	q := s.Query()
 	_, from := matureSQL(q, s, window)
-	return Collect[analysis.Count](ctx, q, "count units whose window has ended", `SELECT a.treatment, count(*) AS exposed `+from+` GROUP BY a.treatment`)
+	return Collect[analysis.Count](ctx, q, "count units whose window has ended", `SELECT a.treatment, a.version, count(*) AS exposed `+from+` GROUP BY a.treatment, a.version`)
 }
 
 const weightsSQL = `
-SELECT v.version, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
+SELECT v.version, v.at, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
 FROM experiment_version v
 CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
 WHERE v.experiment_id = $1`

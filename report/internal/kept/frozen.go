@@ -13,6 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/months"
 	"github.com/xpd-platform/xpd/stats"
 )
@@ -110,20 +111,24 @@ func Freeze(ctx context.Context, db Writer, e experiment.Experiment, began time.
 			if kept, err := IsFrozen(ctx, tx, e, began); kept || err != nil {
 				return err // somebody else did it
 			}
-			return freezeNow(ctx, tx, keeping(e, breakdown{}, now.View), e)
+			return freezeNow(ctx, now.View, e)
 		})
 	})
 }
 
-func freezeNow(ctx context.Context, tx pgx.Tx, u upkeep, e experiment.Experiment) error {
+func freezeNow(ctx context.Context, v eventsql.View, e experiment.Experiment) error {
+	weights, err := v.Weights(ctx, e.ID)
+	if err != nil {
+		return err
+	}
+	u := keeping(e, breakdown{Strata: analysis.StrataOf(e, weights)}, v)
 	if err := u.addAll(ctx); err != nil {
 		return err
 	}
 	s := u.events
 	s.Open, s.Horizon = false, e.Run.StoppedAt
-	scope := newScope(e, breakdown{})
+	scope := newScope(e, u.breakdown)
 	scope.Problems = map[string]string{}
-	var err error
 	if scope.Lost, err = lostGoals(ctx, s, e); err != nil {
 		return err
 	}
@@ -147,7 +152,7 @@ func freezeNow(ctx context.Context, tx pgx.Tx, u upkeep, e experiment.Experiment
 	if err != nil {
 		return err
 	}
-	_, err = tx.Exec(ctx, `
+	_, err = v.Tx.Exec(ctx, `
 INSERT INTO kept_run (run_id, scope, through, frozen) VALUES ($1, $2, now(), true)
 ON CONFLICT (run_id) DO UPDATE SET scope = excluded.scope, through = excluded.through, frozen = true`, e.Run.ID, text)
 	return err
@@ -156,7 +161,8 @@ ON CONFLICT (run_id) DO UPDATE SET scope = excluded.scope, through = excluded.th
 // lostGoals judges the goals of which no sums are kept. Without them, the others would have to be
 // corrected for fewer comparisons, and a treatment could win only because events were moved out.
 func lostGoals(ctx context.Context, s analysis.Source, e experiment.Experiment) ([]stats.Number, error) {
-	arms, err := analysis.ReadArms(ctx, s, e)
+	d := analysis.NewDesign(e, nil)
+	arms, err := d.ReadArms(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -165,15 +171,11 @@ func lostGoals(ctx context.Context, s analysis.Source, e experiment.Experiment) 
 		if keepable(m) || !m.IsGoal() {
 			continue
 		}
-		found, err := analysis.Measure(ctx, s, m, arms)
+		found, err := d.Measure(ctx, s, m, arms)
 		if err != nil {
 			return nil, fmt.Errorf("metric %q: %w", m.Key, err)
 		}
-		for _, result := range found.Results {
-			if c := result.Comparison; c != nil {
-				out = append(out, analysis.Decisive(*c, content.Method{FixedHorizon: e.FixedHorizon}, true))
-			}
-		}
+		out = append(out, d.Uncorrected(found)...)
 	}
 	return out, nil
 }

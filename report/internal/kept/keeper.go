@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
@@ -91,6 +92,16 @@ func (k Keeper) Step(ctx context.Context) error {
 
 // renew works out all sums of a run that are for something else than is asked for now.
 func (k Keeper) renew(ctx context.Context, e experiment.Experiment, has listed) (listed, error) {
+	err := k.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
+			weights, err := eventsql.View{Tx: tx}.Weights(ctx, e.ID)
+			has.Strata = analysis.StrataOf(e, weights)
+			return err
+		})
+	})
+	if err != nil {
+		return has, err
+	}
 	want, err := newScope(e, has.breakdown).text()
 	if err != nil || has.scope == want {
 		return has, err
@@ -132,7 +143,7 @@ func (k Keeper) runs(ctx context.Context) (map[int32]listed, error) {
 		}
 		all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[found])
 		for _, f := range all {
-			runs[f.Run] = listed{f.Scope, breakdown{f.By, f.Days}}
+			runs[f.Run] = listed{f.Scope, breakdown{By: f.By, Days: f.Days}}
 		}
 		return err
 	})

@@ -11,10 +11,12 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// breakdown is what people asked to have told apart.
+// breakdown is what is told apart: what people asked for, and what the weights make necessary.
 type breakdown struct {
 	By   []string `json:"by,omitempty"`   // properties
 	Days int      `json:"days,omitempty"` // since the exposure
+
+	Strata analysis.Strata `json:"strata,omitempty"`
 }
 
 // scope is what sums are kept for. Those of another one are of no use.
@@ -30,7 +32,8 @@ type scope struct {
 }
 
 // form is 1 where there are no sums for metrics with a window, 2 where numbers out of
-// range count and senders are not told apart, and 3 where clocks alone decide what an order comes to.
+// range count and senders are not told apart, and 3 where clocks alone decide what an order comes to
+// and there are no strata.
 const form = 4
 
 func newScope(e experiment.Experiment, by breakdown) scope {

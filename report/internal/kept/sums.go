@@ -31,7 +31,7 @@ type Sums struct {
 
 // Read returns nil if nothing is kept for these settings, and an *experiment.InvalidError if
 // there is nothing else for them.
-func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, by content.Settings) (*Sums, error) {
+func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata analysis.Strata, by content.Settings) (*Sums, error) {
 	var k Sums
 	var has string
 	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &k.Frozen)
@@ -43,11 +43,12 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, by cont
 	if k.scope, err = parseScope(has); err != nil {
 		return nil, err
 	}
-	k.events = eventsql.NewScope(v, *e.Run, by, k.Through)
+	k.events = eventsql.NewScope(v, *e.Run, by, k.Through).Stratified(k.scope.Strata)
 	if k.Frozen {
 		return &k, needsNoEvents(by)
 	}
 	wanted := newScope(e, k.scope.breakdown)
+	wanted.Strata = strata
 	if k.scope.Form == 2 || k.scope.Form == 3 { // they serve until the keeper's node is upgraded too, and has worked them out anew
 		wanted.Form = k.scope.Form
 	}
@@ -63,6 +64,12 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, by cont
 
 // Metrics returns those that the sums are of: of a frozen run as they were then.
 func (k *Sums) Metrics() []experiment.Metric { return k.scope.Metrics }
+
+// Strata implements analysis.Source.
+func (k *Sums) Strata() analysis.Strata { return k.scope.Strata }
+
+// Unstratified reports whether an earlier release worked the sums out, which knew no strata.
+func (k *Sums) Unstratified() bool { return k.scope.Form < 4 }
 
 // Segments implements analysis.Source.
 func (k *Sums) Segments(ctx context.Context, property string) ([]analysis.Segment, error) {
@@ -121,9 +128,9 @@ func (k *Sums) Mature(ctx context.Context, window time.Duration) ([]analysis.Cou
 	}
 	q := k.events.Query()
 	return eventsql.Collect[analysis.Count](ctx, q, "count units whose window has ended", `
-SELECT treatment, sum(exposed)::bigint AS exposed FROM kept_count
+SELECT treatment, version, sum(exposed)::bigint AS exposed FROM kept_count
 WHERE `+k.partSQL(q)+` AND hour < `+q.Arg(k.events.Closed(window), "timestamptz")+`
-GROUP BY treatment`)
+GROUP BY treatment, version`)
 }
 
 // no returns the number of a metric in the tables.

@@ -179,7 +179,7 @@ ON CONFLICT (run_id, ` + by + `treatment, currency) DO UPDATE SET ` + grown(all)
 
 // keeping is for the usual settings.
 func keeping(e experiment.Experiment, by breakdown, v eventsql.View) upkeep {
-	s := eventsql.NewScope(v, *e.Run, content.Settings{}, time.Time{})
+	s := eventsql.NewScope(v, *e.Run, content.Settings{}, time.Time{}).Stratified(by.Strata)
 	s.Open = true
 	return upkeep{by, s, analysis.MetricsOf(e)}
 }

@@ -43,6 +43,9 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 	if p.Run != nil {
 		out.Run = p.Run.No
 	}
+	if p.metric != nil {
+		out.Currency = p.metric.Currency
+	}
 	if out.Plan, err = o.plans(q); err != nil {
 		return content.Power{}, err
 	}

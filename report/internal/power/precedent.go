@@ -97,7 +97,8 @@ func slotShare(d experiment.Definition, at time.Time) float64 {
 
 // Learn measures m, one of all that s has. It may run again.
 func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
-	arms, err := analysis.ReadArms(ctx, s, p.Experiment)
+	d := analysis.NewDesign(p.Experiment, nil)
+	arms, err := d.ReadArms(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experime
 	if i < 0 {
 		return analysis.Invalid("metric", "%s is newer than the run, whose events were moved out of the database: name another one, or say rate, or mean and sd", m.Key)
 	}
-	found, err := analysis.Measure(ctx, s, all[i], arms)
+	found, err := d.Measure(ctx, s, all[i], arms)
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", m.Key, err)
 	}
@@ -114,7 +115,7 @@ func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experime
 	if all[i].BaselineDays > 0 || other < 0 || q.Correlation != nil {
 		return nil
 	}
-	before, err := analysis.Measure(ctx, s, all[other], arms)
+	before, err := d.Measure(ctx, s, all[other], arms)
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", all[other].Key, err)
 	}

@@ -62,6 +62,6 @@ FROM (
   GROUP BY metric, property, segment, hour, treatment, currency) difference
 ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, out_of_range = k.out_of_range + excluded.out_of_range, volume = k.volume + excluded.volume, unsigned = k.unsigned + excluded.unsigned, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;
 
-SELECT treatment, sum(exposed)::bigint AS exposed FROM kept_count
+SELECT treatment, version, sum(exposed)::bigint AS exposed FROM kept_count
 WHERE run_id = $1::integer AND property = $2::text AND hour < $3::timestamptz
-GROUP BY treatment;
+GROUP BY treatment, version;

@@ -1,5 +1,5 @@
 -- $2 = 36h0m0s
-SELECT a.treatment, count(*) AS exposed FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND greatest(x.exposed_at, a.assigned_at) + $2::interval < $3::timestamptz GROUP BY a.treatment;
+SELECT a.treatment, a.version, count(*) AS exposed FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND greatest(x.exposed_at, a.assigned_at) + $2::interval < $3::timestamptz GROUP BY a.treatment, a.version;
 
 -- $2 = 36h0m0s, $3 = 36h0m0s, $4 = 12h0m0s, $6 = rounds
 SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,

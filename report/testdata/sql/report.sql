@@ -6,7 +6,7 @@ WHERE schemaname = current_schema() AND relname IN ('alias', 'assignment', 'assi
 SELECT set_config('statement_timeout', $1, true) || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
   set_config('plan_cache_mode', 'force_custom_plan', true), EXISTS (SELECT FROM alias);
 
-SELECT v.version, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
+SELECT v.version, v.at, (t.value ->> 'no')::smallint AS treatment, (t.value ->> 'weight')::bigint AS weight
 FROM experiment_version v
 CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
 WHERE v.experiment_id = $1;

@@ -1,0 +1,281 @@
+package console_test
+
+import (
+	"encoding/csv"
+	"fmt"
+	"html"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// views are all that people can see of a result. Texts are on one line, and in ASCII as far as
+// figures go.
+type views struct {
+	report                       content.Report
+	history                      content.History
+	text, days, page, pageOfDays string
+}
+
+var tags = regexp.MustCompile(`<[^>]*>`)
+
+func flat(text string) string {
+	return strings.Join(strings.Fields(strings.ReplaceAll(text, "−", "-")), " ")
+}
+
+func (s shop) read(path string) string {
+	return flat(html.UnescapeString(tags.ReplaceAllString(s.get(path).Body.String(), " ")))
+}
+
+func (s shop) look(t *testing.T, key string) (v views) {
+	t.Helper()
+	var err error
+	var text, days strings.Builder
+	v.report, err = s.api.Report(t.Context(), key)
+	check(t, err)
+	check(t, v.report.WriteText(&text))
+	v.history, err = client.ReportHistory(t.Context(), s.api, key, content.HistoryQuery{})
+	check(t, err)
+	check(t, v.history.WriteText(&days))
+	v.text, v.days = flat(text.String()), flat(days.String())
+	v.page, v.pageOfDays = s.read("/console/experiments/"+key+"/result"), s.read("/console/experiments/"+key+"/history")
+	return v
+}
+
+func has(t *testing.T, text string, want ...string) {
+	t.Helper()
+	for _, w := range want {
+		if !strings.Contains(text, w) {
+			t.Errorf("no %q in: %s", w, text)
+		}
+	}
+}
+
+func lacks(t *testing.T, text string, unwanted ...string) {
+	t.Helper()
+	for _, w := range unwanted {
+		if strings.Contains(text, w) {
+			t.Errorf("%q in: %s", w, text)
+		}
+	}
+}
+
+func (s shop) record(t *testing.T, events ...experiment.Event) {
+	t.Helper()
+	_, err := s.store.ImportEvents(t.Context(), events)
+	check(t, err)
+}
+
+// crowd has so many users see a treatment, of whom the first ones buy for 10 to 16 EUR.
+func (s shop) crowd(t *testing.T, key, treatment string, at time.Time, users, buyers int) []string {
+	t.Helper()
+	ids := make([]string, users)
+	var events []experiment.Event
+	for i := range ids {
+		if ids[i] = fmt.Sprint(key, treatment, at.Unix(), "-", i); i < buyers {
+			events = append(events, bought(ids[i], "first", at, int64(1000+100*(i%7)), "EUR"))
+		}
+	}
+	s.expose(t, key, treatment, at, ids...)
+	s.record(t, events...)
+	return ids
+}
+
+func daysAgo(n int) time.Time {
+	return time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -n).Add(time.Hour)
+}
+
+func TestViews(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for name, test := range map[string]func(*testing.T, shop){
+		"agree": viewsAgree, "young": viewsOfFew, "zero": viewsOfZero, "weights": viewsAfterNewWeights, "horizon": viewsBeforeTheHorizon,
+		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds,
+	} {
+		t.Run(name, func(t *testing.T) { test(t, s) })
+	}
+}
+
+// All views have the same figures of all kinds of metric, on a log with refunds, corrections, two
+// currencies and zeros.
+func viewsAgree(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "all",
+		experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"},
+		experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", BaselineDays: 7},
+		experiment.Metric{Key: "basket", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase", Cap: new(1500.0)},
+		experiment.Metric{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", Guardrail: true, Margin: 0.5},
+		experiment.Metric{Key: "off", Kind: experiment.MetricDiscounts, Event: "purchase", LowerIsBetter: true},
+		experiment.Metric{Key: "seconds", Kind: experiment.MetricMean, Event: "load", Observed: true},
+		experiment.Metric{Key: "back", Kind: experiment.MetricRetention, Event: "load", Window: &experiment.Window{FromHours: 1, ToHours: 30}},
+		experiment.Metric{Key: "steps", Kind: experiment.MetricFunnel, Event: "load", Steps: &experiment.Steps{"purchase"}},
+		experiment.Metric{Key: "slow", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95, Observed: true},
+	)
+	var events []experiment.Event
+	for j, treatment := range []string{"old", "new"} {
+		for i, id := range s.crowd(t, "all", treatment, daysAgo(4), 600, 200+90*j) {
+			events = append(events, bought(id, "before", daysAgo(6), int64(1000-i), "EUR"))
+			switch i % 9 {
+			case 0:
+				events = append(events, bought(id, "first", daysAgo(3), -300, "EUR"))
+			case 1:
+				e := bought(id, "first", daysAgo(3), 900, "EUR")
+				e.Discounts = new(int64(50 * j))
+				events = append(events, e)
+			case 2:
+				events = append(events, bought(id, "abroad", daysAgo(2), int64(500+i*j), "JPY"), bought(id, "first", daysAgo(2), 0, "EUR"))
+			default:
+				events = append(events, experiment.Event{ID: experiment.EventID(uuid.New()), Unit: user(id), Type: "load", OccurredAt: daysAgo(3), Value: new(float64(i%50+j) / 8)})
+			}
+		}
+	}
+	s.record(t, events...)
+	v := s.look(t, "all")
+	var file strings.Builder
+	check(t, v.history.WriteSheet(&file))
+	rows, err := csv.NewReader(strings.NewReader(file.String())).ReadAll()
+	check(t, err)
+	compared := 0
+	for _, whole := range v.report.Metrics {
+		pageOfDays := s.read("/console/experiments/all/history?metric=" + whole.Metric)
+		for i, m := range whole.Currencies() {
+			scale, r := m.Scale(v.report.Method), m.Results[1]
+			difference, lift, p := r.Comparison.Shown(v.report.Method)
+			e := scale.Effect(difference, lift)
+			if !e.Interval.Defined {
+				continue
+			}
+			compared++
+			change, low, high := scale.Change(e.Estimate.Value), scale.Change(e.Interval.Low), scale.Change(e.Interval.High)
+			chance := strings.Replace(fmt.Sprintf("%.4f", p.Value), "0.0000", "<0.0001", 1)
+			has(t, v.page, "new "+scale.Value(r.Value), change+" "+low+" to "+high+" "+chance+" "+content.Likelihood(r.Comparison.Likely))
+			has(t, v.text, " "+strings.TrimSuffix(scale.Value(r.Value), " "+m.Currency)+" ", "] "+chance+" lift")
+			if i == 0 {
+				has(t, m.Answer, change+" ["+low+", "+high+"]")
+			}
+			if m.Kind == experiment.MetricQuantile {
+				continue // it has no history
+			}
+			has(t, v.days, time.Now().UTC().Format(time.DateOnly)+" "+change+" ["+low+", "+high+"]")
+			has(t, pageOfDays, change+" "+low+" to "+high)
+			row := rows[slices.IndexFunc(rows, func(row []string) bool {
+				return row[0] == v.history.Days[len(v.history.Days)-1].Date && row[1] == "new" && row[5] == m.Metric && row[6] == m.Currency
+			})]
+			if got, _ := strconv.ParseFloat(row[8], 64); math.Abs(got*max(1, map[string]float64{"EUR": 100}[m.Currency])-r.Value.Value) > 1e-9 {
+				t.Errorf("%s in the file: %v, want %v", m.Metric, row, r.Value)
+			}
+		}
+	}
+	if compared < 11 {
+		t.Errorf("only %d figures were compared", compared)
+	}
+	for _, text := range []string{v.text, v.page} {
+		has(t, text, "adjusted for the 7 days before", "is taken out of the differences", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
+	}
+	plan, err := client.Power(t.Context(), s.api, content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
+	check(t, err)
+	var text strings.Builder
+	check(t, plan.WriteText(&text))
+	has(t, flat(text.String()), "a mean of "+v.report.Metrics[1].Scale(v.report.Method).Value(v.report.Metrics[1].Results[0].Value))
+}
+
+func viewsOfFew(t *testing.T, s shop) {
+	t.Helper()
+	for _, users := range []int{2, 5, 15} {
+		key := fmt.Sprint("young", users)
+		s.open(t, key, experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"})
+		s.crowd(t, key, "old", daysAgo(2), users, 1)
+		s.crowd(t, key, "new", daysAgo(2), users, 2)
+		v := s.look(t, key)
+		change := fmt.Sprintf("+%.2f EUR", 11/float64(users))
+		has(t, v.text, "No answer yet: too few units to compare the treatments by sales.", "too few yet: new "+change+" run 1")
+		has(t, v.page, "too few yet "+change+" – –")
+		lacks(t, v.text+v.days+v.page+v.pageOfDays, "[", "EUR to", "% to")
+	}
+}
+
+func viewsOfZero(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "zero")
+	s.crowd(t, "zero", "old", daysAgo(2), 500, 100)
+	s.crowd(t, "zero", "new", daysAgo(2), 500, 0)
+	v := s.look(t, "zero")
+	for _, text := range []string{v.text, v.days, v.page} {
+		has(t, text, "-20 points", "-2.59 EUR")
+	}
+	has(t, v.pageOfDays, "-20 points")
+	has(t, v.page, "100 of 500", "-2.00 EUR") // a mark of the axis
+}
+
+// Old is better in each part, and worse in all together. A third one comes when few buy.
+func viewsAfterNewWeights(t *testing.T, s shop) {
+	t.Helper()
+	d := s.open(t, "weights", experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"})
+	s.crowd(t, "weights", "old", daysAgo(4), 2000, 400)
+	s.crowd(t, "weights", "new", daysAgo(4), 2000, 560)
+	d.Treatments = []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 8}, {Key: "late", Weight: 1}}
+	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+	check(t, err)
+	s.crowd(t, "weights", "old", daysAgo(2), 1000, 40)
+	s.crowd(t, "weights", "new", daysAgo(2), 8000, 400)
+	s.crowd(t, "weights", "late", daysAgo(2), 1000, 40)
+	v := s.look(t, "weights")
+	// The periods weigh 1/(1/2000 + 1/2000) = 1000 and 1/(1/1000 + (1/8000 + 1/1000)/2) = 640.
+	const answer = "new is ahead by buyers: 19 % against 13.8 % in old"
+	has(t, v.text, answer, "no difference yet: late 0 % [", "while late got units, the control came to 4 %", "21.4 %")
+	has(t, v.page, "✓ "+answer, "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %")
+	has(t, v.days, "+38.3 % [")
+}
+
+func viewsBeforeTheHorizon(t *testing.T, s shop) {
+	t.Helper()
+	d := s.open(t, "horizon")
+	d.FixedHorizon = true
+	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+	check(t, err)
+	s.crowd(t, "horizon", "old", daysAgo(3), 500, 50)
+	s.crowd(t, "horizon", "new", daysAgo(3), 500, 150)
+	v := s.look(t, "horizon")
+	lacks(t, v.text+v.days+v.page+v.pageOfDays, "+200 %", "<0.0001", "above 0", ">99")
+	_, err = s.store.MoveExperiment(t.Context(), "horizon", experiment.StateStopped, 0)
+	check(t, err)
+	has(t, s.look(t, "horizon").page, "✓ new won", "+200 %", "<0.0001 >99 %")
+}
+
+// What is clear by itself and not among four goals has an interval with 0 in it, and one p.
+func viewsOfSeveralGoals(t *testing.T, s shop) {
+	t.Helper()
+	var goals []experiment.Metric
+	for _, key := range []string{"a", "b", "c", "d"} {
+		goals = append(goals, experiment.Metric{Key: key, Kind: experiment.MetricConversion, Event: "purchase"})
+	}
+	s.open(t, "goals", goals...)
+	s.crowd(t, "goals", "old", daysAgo(2), 2000, 200)
+	s.crowd(t, "goals", "new", daysAgo(2), 2000, 266)
+	v := s.look(t, "goals")
+	c := v.report.Metrics[0].Results[1].Comparison
+	if c.Watched.P.Value >= 0.05 || c.Decisive.Value < 0.05 {
+		t.Fatalf("p = %v by itself, %v among four", c.Watched.P, c.Decisive)
+	}
+	has(t, v.text, "no difference yet: new +33 % [-", fmt.Sprintf("(p %.4f)", c.Decisive.Value), fmt.Sprintf("] %.4f lift", c.Decisive.Value))
+	lacks(t, v.text+v.page, fmt.Sprintf("%.4f", c.Watched.P.Value))
+}
+
+func viewsOfRefunds(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "refunds")
+	s.expose(t, "refunds", "old", daysAgo(2), "returner")
+	s.record(t, bought("returner", "", daysAgo(1), -5000, "EUR"))
+	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new 0.00 EUR -50.00 EUR")
+	has(t, s.get("/console/figures/series.csv?experiment=refunds").Body.String(), "EUR,0,-50.00,0.00,-50.00")
+}

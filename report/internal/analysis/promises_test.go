@@ -1,0 +1,96 @@
+package analysis
+
+import (
+	"math"
+	"math/big"
+	"math/rand/v2"
+	"strconv"
+	"testing"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+func twoArms(m experiment.Metric) experiment.Experiment {
+	e := experiment.Experiment{Run: &experiment.Run{}}
+	e.Treatments, e.Metrics = []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {No: 1, Key: "new", Weight: 1}}, []experiment.Metric{m}
+	return e
+}
+
+// measured compares two treatments of so many units each, whose values have these sums.
+func measured(tb testing.TB, d *Design, units int64, sum, squares [2]float64) content.Metric {
+	tb.Helper()
+	m := d.e.Metrics[0]
+	out, rows := newMetric(m), make([]SumsRow, 2)
+	for i := range rows {
+		rows[i] = SumsRow{Treatment: int16(i), Sum: strconv.FormatFloat(sum[i], 'f', 3, 64), Squares: strconv.FormatFloat(squares[i], 'f', 3, 64)}
+	}
+	by, _ := methodOf(m)
+	if err := d.fill(&out, by, []string{""}, rows, nil, d.arms(nil, []Count{{Exposed: units}, {Treatment: 1, Exposed: units}})); err != nil {
+		tb.Fatal(err)
+	}
+	return out
+}
+
+// Without an effect, at most 5 % of experiments are ever said to differ between segments.
+func TestDiffering_holdsWheneverSomebodyLooks(t *testing.T) {
+	t.Parallel()
+	const experiments, looks, step = 100, 20, 200
+	random, e := rand.New(rand.NewPCG(1, 2)), twoArms(experiment.Metric{Key: "m", Kind: experiment.MetricMean})
+	wrong := 0
+	for range experiments {
+		var sums [3][2]float64
+		for look := int64(1); look <= looks; look++ {
+			d, n := NewDesign(e, nil), float64(look*step)
+			r := content.Report{Alpha: Alpha, Metrics: []content.Metric{{Results: []content.Result{{}, {Comparison: &content.Comparison{}}}}}}
+			for i := range sums {
+				s := &sums[i]
+				s[0], s[1] = s[0]+random.NormFloat64()*math.Sqrt(step), s[1]+random.NormFloat64()*math.Sqrt(step)
+				r.Segments = append(r.Segments, content.Segment{Metrics: []content.Metric{measured(t, d, look*step, *s, [2]float64{n, n})}})
+			}
+			p := d.differing(r)[0].P
+			if !p.Defined {
+				t.Fatal("nothing was tested")
+			}
+			if p.Value < Alpha {
+				wrong++
+				break
+			}
+		}
+	}
+	if wrong > experiments/20 {
+		t.Errorf("%d of %d experiments differ between segments", wrong, experiments)
+	}
+}
+
+// The interval of the lift of an order value holds the truth as often as it says, with 30 buyers each.
+func TestCompareRatios_covers(t *testing.T) {
+	t.Parallel()
+	const experiments, buyers = 3000, 30
+	random := rand.New(rand.NewPCG(3, 4))
+	draw := func() sums {
+		var x, y, xx, xy, yy int64
+		for range buyers {
+			orders, paid := 1+random.Int64N(2), int64(0)
+			for range orders {
+				paid += int64(3000 * math.Exp(random.NormFloat64()))
+			}
+			x, y, xx, xy, yy = x+paid, y+orders, xx+paid*paid, xy+paid*orders, yy+orders*orders
+		}
+		return sums{joint: stats.ExactJoint(buyers, big.NewRat(x, 1), big.NewRat(y, 1), big.NewRat(xx, 1), big.NewRat(xy, 1), big.NewRat(yy, 1))}
+	}
+	covered := 0
+	for range experiments {
+		c, err := compareRatios(draw(), draw(), Alpha)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if i := c.Lift.Interval; !i.Defined || i.Low <= 0 && i.High >= 0 {
+			covered++
+		}
+	}
+	if share := float64(covered) / experiments; share < 0.94 {
+		t.Errorf("%.1f %% of the intervals hold the truth", 100*share)
+	}
+}
