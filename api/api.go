@@ -109,7 +109,7 @@ func (s *Service) Handler(n Node) http.Handler {
 			r.Group(httpapi.AliasRoutes(pgstore.AliasesOf(store), o.Guard, o.Logger))
 			r.Group(s.flags.Routes)
 			r.Group(reportapi.Routes(s.Reporter, o.Guard, o.Logger))
-			r.Group(reportapi.ArchiveRoutes(report.Archive{DB: o.DB, Experiments: store, Now: o.Now}, o.Guard, o.Logger))
+			r.Group(reportapi.ArchiveRoutes(report.Archive{DB: o.DB, Experiments: store, Past: pgstore.NewPast(store), Now: o.Now}, o.Guard, o.Logger))
 			for _, routes := range n.Routes {
 				r.Group(routes)
 			}

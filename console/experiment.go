@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -33,8 +34,21 @@ type experimentPage struct {
 	Past     bool   // it has come about somehow
 	Soon     bool   // and that takes no longer to tell than the report
 	Versions []version
+	Asked    int    // the run whose result is shown; 0: the latest
 	Ask      string // how a shop asks for it
 }
+
+// Runs returns the numbers of all, if there are several.
+func (p experimentPage) Runs() []int {
+	var all []int
+	for no := 1; p.Run != nil && p.Run.No > 1 && no <= p.Run.No; no++ {
+		all = append(all, no)
+	}
+	return all
+}
+
+// Shown is the number of the run whose result the page has.
+func (p experimentPage) Shown() int { return cmp.Or(p.Asked, p.Run.No) }
 
 // arm is a treatment as people read it.
 type arm struct {
@@ -67,7 +81,7 @@ func (c *console) experiment(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Steps: stepsFrom(e)}
+	page := experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.run()}
 	if err := page.describe(ctx, v.api); err != nil {
 		return err
 	}
@@ -170,7 +184,7 @@ func (c *console) late(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Unit: layer.UnitType, Units: words.Plural(layer.UnitType), Problem: problem}
+	page := experimentPage{Experiment: e, Unit: layer.UnitType, Units: words.Plural(layer.UnitType), Problem: problem, Asked: v.run()}
 	if r != nil {
 		page.Result = newResult(*r, layer.UnitType)
 	}

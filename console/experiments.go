@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -155,19 +156,25 @@ func (v *visit) today(key string) int64 {
 
 // report returns the report of an experiment, or in plain words why there is none now.
 func (v *visit) report(key string) (*content.Report, string, error) {
-	r, err := v.api.Report(v.ctx, key)
+	r, err := v.api.ReportWith(v.ctx, key, content.Settings{Run: v.run()})
 	p, answered := refused(err)
 	switch {
 	case err == nil:
 		return &r, "", nil
 	case answered && p.Status == http.StatusUnprocessableEntity:
-		return nil, "It has not run yet.", nil
+		return nil, sentence(map[string]string{"experiment": "it "}[p.Field] + p.Detail), nil
 	case answered && p.Status != http.StatusServiceUnavailable:
 		return nil, "", err
 	case errors.Is(err, context.DeadlineExceeded) || answered:
 		return nil, "The report takes too long at the moment: load the page again in a while.", nil
 	}
 	return nil, "", err
+}
+
+// run returns the number of the one that the viewer asks for; 0 is the latest.
+func (v *visit) run() int {
+	no, _ := strconv.Atoi(v.r.FormValue("run")) // what is no number asks for none
+	return max(no, 0)
 }
 
 func exposed(r content.Report) int64 {

@@ -66,7 +66,7 @@ func (v *visit) seriesQuery() content.SeriesQuery {
 	get := func(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
 	return content.SeriesQuery{
 		By: cmp.Or(content.Period(get("by")), content.ByDay), TimeZone: cmp.Or(get("tz"), v.zone.String()),
-		From: get("from"), To: get("to"), Experiment: get("experiment"), Event: get("event"),
+		From: get("from"), To: get("to"), Experiment: get("experiment"), Event: get("event"), Settings: content.Settings{Run: v.run()},
 	}
 }
 

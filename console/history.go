@@ -19,6 +19,7 @@ type historyPage struct {
 	content.History
 
 	Key     string
+	Asked   int      // the run; 0: the latest
 	Metric  string   // that is shown
 	Names   []string // of all metrics
 	Problem string   // why there is nothing to see
@@ -39,11 +40,14 @@ func (c *console) history(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page := historyPage{Key: key, Metric: v.r.FormValue("metric")}
+	page := historyPage{Key: key, Metric: v.r.FormValue("metric"), Asked: v.run()}
+	if e.Run != nil && page.Asked != 0 && page.Asked != e.Run.No {
+		e.Metrics = nil // it may have had others: the history names them
+	}
 	if page.Metric == "" {
 		page.Metric = mainMetric(e.Metrics)
 	}
-	q := content.HistoryQuery{TimeZone: v.zone.String()}
+	q := content.HistoryQuery{TimeZone: v.zone.String(), Settings: content.Settings{Run: page.Asked}}
 	if len(e.Metrics) > 0 { // else there are only the usual two
 		q.Metrics = []string{page.Metric}
 	}

@@ -50,7 +50,7 @@ func wordsOf(s client.Step) (stepWords, bool) {
 		client.SwitchOn: {"Switch on", "Switch the treatments on again?", "Everybody gets the treatment again that they had.", "It is switched on again."},
 		client.NewRun: {
 			"New run", "Begin a new run?",
-			"Everybody is drawn anew, and may get another treatment than before. The result begins at nothing; that of the run before stays with its version.",
+			"Everybody is drawn anew, and may get another treatment than before. The result begins at nothing; that of the run before stays on this page.",
 			"A new run has begun.",
 		},
 	}[s]

@@ -100,7 +100,7 @@ func TestViews(t *testing.T) {
 	s := newShop(t)
 	for name, test := range map[string]func(*testing.T, shop){
 		"agree": viewsAgree, "young": viewsOfFew, "zero": viewsOfZero, "weights": viewsAfterNewWeights, "horizon": viewsBeforeTheHorizon,
-		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds,
+		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds, "runs": viewsOfAnEarlierRun,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
@@ -278,4 +278,18 @@ func viewsOfRefunds(t *testing.T, s shop) {
 	s.record(t, bought("returner", "", daysAgo(1), -5000, "EUR"))
 	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new 0.00 EUR -50.00 EUR")
 	has(t, s.get("/console/figures/series.csv?experiment=refunds").Body.String(), "EUR,0,-50.00,0.00,-50.00")
+}
+
+func viewsOfAnEarlierRun(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "runs")
+	s.crowd(t, "runs", "old", daysAgo(2), 500, 50)
+	s.crowd(t, "runs", "new", daysAgo(2), 500, 150)
+	_, err := s.store.StepExperiment(t.Context(), "runs", experiment.Step{NewRun: true}, 0)
+	check(t, err)
+	has(t, s.read("/console/experiments/runs?wait=1"), "Run 1 Run 2", "no unit has seen its treatment")
+	has(t, s.read("/console/experiments/runs?wait=1&run=1"), "result of run 1, which is over", "✓ new won by conversion: 30 % against 10 %")
+	has(t, s.read("/console/experiments/runs/history?run=1"), "+200 %")
+	has(t, s.read("/console/figures?experiment=runs&run=1"), "Sales in EUR")
+	has(t, s.read("/console/experiments/runs?wait=1&run=3"), "There is no run 3: the latest is 2.")
 }

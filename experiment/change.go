@@ -32,6 +32,9 @@ type Change struct {
 	refused bool // unless somebody accepts the bias
 }
 
+// IsOfMethod reports whether c changes how results are judged.
+func (c Change) IsOfMethod() bool { return c.Field == "fixed_horizon" }
+
 // AnyUnits stands for a number of units that nobody has counted, and is above 0.
 const AnyUnits int64 = -1
 

@@ -39,6 +39,8 @@ type Run struct {
 	Salt      []byte    `json:"-"`
 	StartedAt time.Time `json:"started_at"`
 	StoppedAt time.Time `json:"stopped_at,omitzero"` // zero while it goes on
+
+	Superseded bool `json:"-"` // by a later one; see EarlierRuns
 }
 
 // Experiment is a definition with its life: where it is in it, under which

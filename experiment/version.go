@@ -34,3 +34,30 @@ func (e *Experiment) Enrolled(drawn []Drawn, version int64) int64 {
 	}
 	return units
 }
+
+// EarlierRuns returns an experiment as each run but its last one ended, given all its versions
+// with the first one first. What was edited after a stop was meant for the next run, but for
+// metrics: they can be added to a result at any time.
+func EarlierRuns(versions []Version) []Experiment {
+	var out []Experiment
+	var ended *Experiment
+	for i, v := range versions[:max(0, len(versions)-1)] {
+		if v.Run == nil {
+			continue
+		}
+		if ended == nil || ended.Run.StoppedAt.IsZero() {
+			ended = new(v.Experiment)
+		}
+		next := versions[i+1].Run
+		if next == nil || next.ID == v.Run.ID {
+			continue
+		}
+		run := *ended.Run
+		if run.Superseded = true; run.StoppedAt.IsZero() {
+			run.StoppedAt = next.StartedAt
+		}
+		ended.Run, ended.State, ended.Metrics = &run, StateStopped, v.Metrics
+		out, ended = append(out, *ended), nil
+	}
+	return out
+}

@@ -56,10 +56,13 @@ func (r *Reporter) edits(ctx context.Context, e experiment.Experiment) ([]Edit, 
 	}
 	var out []Edit
 	for _, v := range all {
-		if v.Run == nil || v.Run.ID != e.Run.ID {
+		if v.Run == nil || v.Run.ID != e.Run.ID || v.Version > e.Version {
 			continue
 		}
 		for _, c := range experiment.Biased(v.Changes) {
+			if !v.Run.StoppedAt.IsZero() && !c.IsOfMethod() { // nothing counts that came after it
+				continue
+			}
 			out = append(out, Edit{
 				Version: v.Version, At: v.UpdatedAt, Author: v.Author, Field: c.Field, Why: c.Why, Accepted: v.AcceptedBias,
 			})

@@ -14,10 +14,10 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
-// History tells how the results of the current run of an experiment came about, day by day. It
+// History tells how the results of a run of an experiment came about, day by day. It
 // takes its turn among the reports, and returns their errors.
 func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQuery) (content.History, error) {
-	e, err := r.withRun(ctx, key)
+	e, err := r.withRun(ctx, key, q.Settings.Run)
 	if err != nil {
 		return content.History{}, err
 	}
@@ -40,7 +40,7 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) error {
 		if sums, err := kept.Read(ctx, v, e, nil, q.Settings); err != nil {
 			return err
-		} else if sums != nil && sums.Frozen {
+		} else if sums != nil && sums.Gone {
 			return analysis.Invalid("experiment", "has a report, but no history: the events of its run were moved out of the database")
 		}
 		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, now), e, metrics, c, &out)

@@ -44,7 +44,7 @@ const (
 type Options struct {
 	DB          DB
 	Experiments Experiments
-	Past        Past        // nil: no report tells of edits
+	Past        Past        // nil: no report tells of edits, and there is none of earlier runs
 	Domains     Domains     // nil: there are no reports on holdouts
 	Writer      kept.Writer // nil: all reports are made from the events themselves
 	Now         func() time.Time
@@ -74,12 +74,12 @@ func (r *Reporter) Report(ctx context.Context, key string) (Report, error) {
 	return r.ReportWith(ctx, key, Settings{})
 }
 
-// ReportWith returns what the current run of an experiment has shown. It returns
+// ReportWith returns what a run of an experiment has shown. It returns
 // experiment.ErrNotFound, an *experiment.InvalidError if the experiment has not
 // run yet, experiment.ErrOverloaded at once if too many wait, or an error that
 // wraps context.DeadlineExceeded if it takes too long.
 func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Report, error) {
-	e, err := r.withRun(ctx, key)
+	e, err := r.withRun(ctx, key, s.Run)
 	if err != nil {
 		return Report{}, err
 	}
@@ -97,13 +97,27 @@ func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Repo
 	return out, nil
 }
 
-// withRun returns an experiment that has something to count.
-func (r *Reporter) withRun(ctx context.Context, key string) (experiment.Experiment, error) {
+// withRun returns an experiment as it was in the run with that number; 0 is the latest.
+func (r *Reporter) withRun(ctx context.Context, key string, no int) (experiment.Experiment, error) {
 	e, err := r.o.Experiments.Experiment(ctx, key)
-	if err == nil && e.Run == nil {
-		err = analysis.Invalid("experiment", "has not run yet: start it to have something to report")
+	switch {
+	case err != nil:
+		return e, err
+	case e.Run == nil:
+		return e, analysis.Invalid("experiment", "has not run yet: start it to have something to report")
+	case no == 0 || no == e.Run.No:
+		return e, nil
 	}
-	return e, err
+	earlier, err := kept.EarlierRuns(ctx, r.o.Past, e)
+	if err != nil {
+		return e, err
+	}
+	for _, run := range earlier {
+		if run.Run.No == no {
+			return run, nil
+		}
+	}
+	return e, analysis.Invalid("run", "there is no run %d: the latest is %d", no, e.Run.No)
 }
 
 // fill reads the figures, from kept sums or from the events, and judges them.
@@ -128,7 +142,7 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 		if sums.Unstratified() {
 			mixed = unstratified(strata, weights)
 		}
-		out.Watermark, out.MovedOut, e.Metrics, lost = sums.Through.UTC(), sums.Frozen, sums.Metrics(), sums.Lost()
+		out.Watermark, out.MovedOut, e.Metrics, lost = sums.Through.UTC(), sums.Gone, sums.Metrics(), sums.Lost()
 		design = analysis.NewDesign(e, weights)
 		return design.Fill(ctx, sums, by, out)
 	})

@@ -30,7 +30,7 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 	var run experiment.Run // without an id: all units
 	treatments := []experiment.Treatment{{}}
 	if q.Experiment != "" {
-		e, err := r.withRun(ctx, q.Experiment)
+		e, err := r.withRun(ctx, q.Experiment, q.Settings.Run)
 		if errors.Is(err, experiment.ErrNotFound) {
 			err = noExperiment(q.Experiment)
 		}

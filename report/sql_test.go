@@ -158,7 +158,10 @@ func (s sqlStory) fromKeptSums() {
 	s.f.assign(s.t, "blue", s.at, "late")
 	s.keep("keeper_catches_up")
 	s.e.Metrics, s.e.State = shapes()[:1], experiment.StateArchived
+	run := s.e.Run
+	s.e.Run = nil
 	s.keep("keeper_drops")
+	s.e.Run = run
 	s.report("report_archived", report.Settings{})
 	s.e.State = experiment.StateRunning
 }

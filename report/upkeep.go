@@ -21,7 +21,7 @@ type (
 // RebuildSums has the kept sums of an experiment worked out anew, by the breakdowns that are asked
 // for from now on. Until then its reports read the events.
 func (r *Reporter) RebuildSums(ctx context.Context, key string) error {
-	e, err := r.withRun(ctx, key)
+	e, err := r.withRun(ctx, key, 0)
 	if err != nil {
 		return err
 	}

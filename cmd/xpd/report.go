@@ -16,6 +16,7 @@ type reportCmd struct {
 	Timeout    time.Duration `default:"1m" help:"Give up after this long."`
 	JSON       bool          `xor:"format" help:"Print JSON for scripts."`
 
+	No          int           `name:"run" placeholder:"N" help:"An earlier run, by its number (default: the latest)."`
 	Tolerance   time.Duration `default:"1m" help:"Count events that are up to this much earlier than the exposure: clocks differ."`
 	AfterStop   time.Duration `default:"0s" help:"Count events for this long after the run was stopped."`
 	Conflicting bool          `help:"Count units that were seen in two treatments, too."`
@@ -48,7 +49,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	settings := content.Settings{
-		Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
+		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
 	}
 	if c.History {
 		found, err := client.ReportHistory(ctx, service, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
@@ -57,7 +58,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		}
 		return c.printHistory(s, found)
 	}
-	if c.Afresh {
+	if c.Afresh && c.No == 0 { // the sums of earlier runs are frozen
 		err := client.RebuildSums(ctx, service, c.Experiment)
 		// An older node has no such route, and does it with the report.
 		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {

@@ -30,6 +30,7 @@ type seriesCmd struct {
 	CSV     bool          `name:"csv" xor:"format" help:"Print CSV for spreadsheets; amounts are in minor units, such as cents."`
 	Decimal bool          `help:"With --csv: amounts as in the table, such as 19.99."`
 
+	No          int            `name:"run" placeholder:"N" help:"Of an experiment: an earlier run, by its number (default: the latest)."`
 	Tolerance   *time.Duration `help:"Of an experiment: count events that are up to this much earlier than the exposure (default: 1m)."`
 	AfterStop   time.Duration  `help:"Of an experiment: count events for this long after the run was stopped."`
 	Conflicting bool           `help:"Of an experiment: count units that were seen in two treatments, too."`
@@ -47,7 +48,7 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	}
 	found, err := client.Series(ctx, service, content.SeriesQuery{
 		By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
-		Settings: content.Settings{Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
+		Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
 	})
 	if err != nil {
 		return way.Explain(err)

@@ -16,7 +16,7 @@ import (
 type HistoryQuery struct {
 	TimeZone string   // whose days these are: a name such as Europe/Berlin; "": UTC
 	Metrics  []string // keys; nil: all
-	Settings Settings // Tolerance, AfterStop, Conflicting and AsOf: the others are for reports alone
+	Settings Settings // Run, Tolerance, AfterStop, Conflicting and AsOf: the others are for reports alone
 }
 
 const metricParam = "metric"

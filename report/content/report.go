@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Report is what an experiment's current run has shown at one moment.
+// Report is what a run of an experiment has shown at one moment.
 type Report struct {
 	Answer      string           `json:"answer"`             // which treatment won, in plain words
 	Winner      string           `json:"winner,omitempty"`   // its key, once the run is over and if one did

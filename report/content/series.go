@@ -29,7 +29,7 @@ type SeriesQuery struct {
 	From, To   string   // dates such as 2026-01-31, To exclusive; "": the service chooses
 	Experiment string   // figures of its units, by treatment; "": of all units
 	Event      string   // a type of event to count besides
-	Settings   Settings // AsOf and, of Experiment, Tolerance, AfterStop and Conflicting: the others are for reports alone
+	Settings   Settings // AsOf and, of Experiment, Run, Tolerance, AfterStop and Conflicting: the others are for reports alone
 }
 
 // Names of the query parameters.
@@ -50,7 +50,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 		Experiment: q.Get(experimentParam), Event: q.Get(eventParam),
 	}
 	settings := url.Values{asOfParam: q[asOfParam]}
-	for _, name := range []string{toleranceParam, afterStopParam, conflictingParam} {
+	for _, name := range []string{runParam, toleranceParam, afterStopParam, conflictingParam} {
 		if out.Experiment == "" && q.Get(name) != "" {
 			return out, &experiment.InvalidError{Field: name, Reason: "is for the units of an experiment: name one, as in experiment=button"}
 		}

@@ -21,6 +21,7 @@ const (
 
 // Settings choose what a report counts. The zero value is what most people want.
 type Settings struct {
+	Run         int            // its number; 0: the latest
 	Tolerance   *time.Duration // nil: DefaultTolerance
 	AfterStop   time.Duration  // for how long events count after the run was stopped
 	Conflicting bool           // count units seen in two treatments, in the one they have
@@ -39,6 +40,7 @@ const (
 	propertyParam    = "by"
 	daysParam        = "days"
 	afreshParam      = "afresh"
+	runParam         = "run"
 )
 
 // ParseSettings reads the query of a request for a report. It returns an
@@ -60,6 +62,11 @@ func ParseSettings(q url.Values) (Settings, error) {
 			if *into, err = strconv.ParseBool(text); err != nil {
 				return s, &experiment.InvalidError{Field: name, Reason: "must be true or false"}
 			}
+		}
+	}
+	if text := q.Get(runParam); text != "" {
+		if s.Run, err = strconv.Atoi(text); err != nil || s.Run < 1 {
+			return s, &experiment.InvalidError{Field: runParam, Reason: "must be the number of a run, from 1 on"}
 		}
 	}
 	s.By = q.Get(propertyParam)
@@ -93,6 +100,9 @@ func seconds(q url.Values, name string, most time.Duration) (d time.Duration, gi
 // Query is what ParseSettings reads as s.
 func (s Settings) Query() url.Values {
 	q := url.Values{}
+	if s.Run != 0 {
+		q.Set(runParam, strconv.Itoa(s.Run))
+	}
 	if s.Tolerance != nil {
 		q.Set(toleranceParam, secondsText(*s.Tolerance))
 	}

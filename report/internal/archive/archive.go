@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// Archive moves events out of the database by month, and back. All fields are required.
+// Archive moves events out of the database by month, and back. All fields but Past are required.
 //
 // It works on one part of the table at a time, and remembers nothing of its callers: each step may
 // be repeated, at any node. Events are removed only from a part in which the caller knows all of
@@ -27,7 +27,8 @@ type Archive struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Now func() time.Time
+	Past kept.Past // nil: only the latest run of each experiment keeps its result
+	Now  func() time.Time
 }
 
 const (
@@ -49,7 +50,7 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 	}
 	out := months.Plan{Experiments: []months.Need{}}
 	for _, n := range needs {
-		out.Experiments = append(out.Experiments, months.Need{Experiment: n.of.Key, Since: n.since.UTC(), Do: n.do()})
+		out.Experiments = append(out.Experiments, months.Need{Experiment: n.name(), Since: n.since.UTC(), Do: n.do()})
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		size := `SELECT ceil(pg_relation_size('event') / current_setting('block_size')::float8 / $1)::bigint`
@@ -77,25 +78,34 @@ func (a Archive) cut(field, month string) (time.Time, error) {
 	return cut, nil
 }
 
-// need is an experiment whose report needs events.
+// need is a run whose report needs events.
 type need struct {
 	of           experiment.Experiment
 	began, since time.Time
 }
 
+func (n need) name() string {
+	if n.of.Run.Superseded {
+		return fmt.Sprintf("%s (run %d)", n.of.Key, n.of.Run.No)
+	}
+	return n.of.Key
+}
+
 // do says what people have to do about it.
 func (n need) do() string {
-	if n.of.State == experiment.StateStopped {
+	if !n.of.Run.StoppedAt.IsZero() {
 		return ""
 	}
 	return fmt.Sprintf("is %s: stop it, or move out only what was before %s", n.of.State, months.Name(n.since))
 }
 
-// needs returns the experiments that still need events from before cut, by their keys. Those that
-// are archived have no say.
+// needs returns the runs that still need events from before cut, by the keys of their experiments.
 func (a Archive) needs(ctx context.Context, cut time.Time) ([]need, error) {
 	all, err := a.Experiments.Experiments(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if all, err = kept.AllRuns(ctx, a.Past, all); err != nil {
 		return nil, err
 	}
 	var out []need
@@ -106,9 +116,6 @@ func (a Archive) needs(ctx context.Context, cut time.Time) ([]need, error) {
 			return err
 		}
 		for _, e := range all {
-			if e.Run == nil || e.State == experiment.StateArchived {
-				continue
-			}
 			n := need{of: e, began: e.Run.StartedAt}
 			if at, ok := first[e.Run.ID]; ok && at.Before(n.began) {
 				n.began = at
@@ -133,8 +140,13 @@ func (n need) met(ctx context.Context, tx pgx.Tx, cut time.Time) (bool, error) {
 	if !n.since.Before(cut) {
 		return true, nil
 	}
-	if n.of.State != experiment.StateStopped {
+	if n.of.Run.StoppedAt.IsZero() {
 		return false, nil
+	}
+	if kept.IsClosed(n.of) { // an earlier release may have let its events go: what is left makes no result
+		if lost, err := kept.LacksEvents(ctx, tx, n.of, n.began); lost || err != nil {
+			return lost, err
+		}
 	}
 	return kept.IsFrozen(ctx, tx, n.of, n.began)
 }
@@ -175,7 +187,7 @@ func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, 
 		if err := kept.Freeze(ctx, a.DB, n.of, n.began); err != nil {
 			return months.Prepared{}, fmt.Errorf("keep the sums of experiment %q: %w", n.of.Key, err)
 		}
-		out.Kept = append(out.Kept, n.of.Key)
+		out.Kept = append(out.Kept, n.name())
 		if out.Left--; out.Left > 0 && a.Now().Sub(begun) > keepFor {
 			return out, nil
 		}

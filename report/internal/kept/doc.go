@@ -17,8 +17,9 @@
 //
 // A run takes the left road until one of its reports is slow; then Request enters it in kept_run
 // and kept_breakdown. Read returns its Sums while they are of today's metrics and of the settings
-// asked for. What cannot be kept, such as a quantile, Sums takes from the left road. Before events
-// leave the database, Freeze works out the sums a last time.
+// asked for. What cannot be kept, such as a quantile, Sums takes from the left road. When a kept run is
+// archived or has a successor, and before the events of any run leave the database, Freeze works out
+// its sums a last time.
 //
 // The schema has one history, so tables and trigger are made in experiment/pgstore/migrations:
 // 00009_totals.sql and 00012_breakdowns.sql.

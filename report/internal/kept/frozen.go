@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -34,37 +35,64 @@ func needsNoEvents(by content.Settings) error {
 }
 
 // Lost returns the p-values of the goals that the sums lack, from when there were events.
-func (k *Sums) Lost() []stats.Number { return k.scope.Lost }
+func (k *Sums) Lost() []stats.Number {
+	if !k.Gone {
+		return nil
+	}
+	return k.scope.Lost
+}
 
 // Lacks implements analysis.Source.
 func (k *Sums) Lacks(m experiment.Metric) bool {
-	return k.Frozen && (!keepable(m) || k.scope.Form == 1 && analysis.WaitsForWindow(m)) // which was not kept then
+	return k.Gone && (!keepable(m) || k.scope.Form == 1 && analysis.WaitsForWindow(m)) // which was not kept then
 }
 
 // NeverReceived implements analysis.Source. A frozen run says what it said while there were events.
 func (k *Sums) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
-	if k.Frozen {
+	if k.Gone {
 		return k.scope.Problems[m.Key], nil
 	}
 	return k.events.NeverReceived(ctx, m)
 }
 
-// movedOut returns an *experiment.InvalidError for an archived experiment whose events are gone: of
-// these nobody has kept the sums.
+// movedOut returns an *experiment.InvalidError for a closed run whose events are gone, and of which
+// an earlier release has kept no sums.
 func movedOut(ctx context.Context, tx pgx.Tx, e experiment.Experiment) error {
-	if e.State != experiment.StateArchived {
+	if !IsClosed(e) {
 		return nil
 	}
-	var missing bool
-	err := tx.QueryRow(ctx, `SELECT $1::integer IS NOT NULL AND `+lostSQL,
-		e.Run.ID, months.Name(NeededSince(e, e.Run.StartedAt)), months.Name(e.Run.StoppedAt)).Scan(&missing)
+	missing, err := LacksEvents(ctx, tx, e, e.Run.StartedAt)
+	if err == nil && missing {
+		what := "is archived"
+		if e.Run.Superseded {
+			what = "has a later run"
+		}
+		err = &experiment.InvalidError{Field: "experiment", Reason: what + ", and its events were moved out of the database: import them to have a report"}
+	}
+	return err
+}
+
+// LacksEvents reports whether any were moved out from a time on until the run of e ended.
+func LacksEvents(ctx context.Context, tx pgx.Tx, e experiment.Experiment, since time.Time) (missing bool, err error) {
+	err = tx.QueryRow(ctx, `SELECT $1::integer IS NOT NULL AND `+lostSQL, e.Run.ID, months.Name(since), months.Name(e.Run.StoppedAt)).Scan(&missing)
 	if err != nil {
-		return fmt.Errorf("look for events that were moved out: %w", err)
+		return false, fmt.Errorf("look for events that were moved out: %w", err)
 	}
-	if missing {
-		return &experiment.InvalidError{Field: "experiment", Reason: "is archived, and its events were moved out of the database: import them to have a report"}
+	return missing, nil
+}
+
+// frozen is Read of a frozen run. While its events are there, they answer what the sums cannot.
+func (k *Sums) frozen(ctx context.Context, e experiment.Experiment, by content.Settings) (_ *Sums, err error) {
+	if k.Gone = k.scope.Since.IsZero(); !k.Gone { // an earlier release froze only what it then moved out
+		if k.Gone, err = LacksEvents(ctx, k.events.Tx, e, k.scope.Since); err != nil {
+			return nil, err
+		}
 	}
-	return nil
+	refusal := needsNoEvents(by)
+	if !k.Gone && (refusal != nil || !reflect.DeepEqual(k.scope.Metrics, analysis.MetricsOf(e))) {
+		return nil, nil //nolint:nilnil // as Read
+	}
+	return k, refusal
 }
 
 // IsFrozen reports whether nothing is left to be done about the run of e, which is over and began
@@ -111,12 +139,12 @@ func Freeze(ctx context.Context, db Writer, e experiment.Experiment, began time.
 			if kept, err := IsFrozen(ctx, tx, e, began); kept || err != nil {
 				return err // somebody else did it
 			}
-			return freezeNow(ctx, now.View, e)
+			return freezeNow(ctx, now.View, e, began)
 		})
 	})
 }
 
-func freezeNow(ctx context.Context, v eventsql.View, e experiment.Experiment) error {
+func freezeNow(ctx context.Context, v eventsql.View, e experiment.Experiment, began time.Time) error {
 	weights, err := v.Weights(ctx, e.ID)
 	if err != nil {
 		return err
@@ -128,7 +156,14 @@ func freezeNow(ctx context.Context, v eventsql.View, e experiment.Experiment) er
 	s := u.events
 	s.Open, s.Horizon = false, e.Run.StoppedAt
 	scope := newScope(e, u.breakdown)
-	scope.Problems = map[string]string{}
+	first, err := s.FirstExposure(ctx) // imported ones may be earlier than the run
+	if err != nil {
+		return err
+	}
+	if first.Before(began) {
+		began = first
+	}
+	scope.Problems, scope.Since = map[string]string{}, NeededSince(e, began).UTC()
 	if scope.Lost, err = lostGoals(ctx, s, e); err != nil {
 		return err
 	}

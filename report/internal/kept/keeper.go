@@ -31,6 +31,7 @@ type Keeper struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
+	Past   Past        // nil: the sums of a run are dropped when the next one begins
 	Here   func() bool // whether this node is the one that does it
 	Every  time.Duration
 	Logger *slog.Logger
@@ -71,8 +72,8 @@ func (k Keeper) Step(ctx context.Context) error {
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		e, ok := current[run]
 		if !ok {
-			if err := k.drop(ctx, run); err != nil {
-				return fmt.Errorf("drop the sums of a run that is over: %w", err)
+			if err := k.close(ctx, run, all); err != nil {
+				return fmt.Errorf("freeze the sums of a run that is over: %w", err)
 			}
 			delete(runs, run)
 		} else if runs[run], err = k.renew(ctx, e, runs[run]); err != nil {
@@ -186,6 +187,18 @@ func (k Keeper) do(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx, 
 			return fn(ctx, tx, now)
 		})
 	})
+}
+
+// close freezes the sums of a run that is archived or has a successor: they need no upkeep then.
+func (k Keeper) close(ctx context.Context, run int32, all []experiment.Experiment) error {
+	runs, err := AllRuns(ctx, k.Past, all)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(runs, func(e experiment.Experiment) bool { return e.Run.ID == run }); i >= 0 {
+		return Freeze(ctx, k.DB, runs[i], runs[i].Run.StartedAt)
+	}
+	return k.drop(ctx, run)
 }
 
 func (k Keeper) drop(ctx context.Context, run int32) error {

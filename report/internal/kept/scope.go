@@ -27,6 +27,7 @@ type scope struct {
 	breakdown
 
 	// Of a frozen run.
+	Since    time.Time         `json:"since,omitzero"`     // from when on events matter to it
 	Problems map[string]string `json:"problems,omitempty"` // of metrics
 	Lost     []stats.Number    `json:"lost,omitempty"`     // p-values of the goals that have no sums, by all treatments
 }

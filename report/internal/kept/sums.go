@@ -25,8 +25,8 @@ type Sums struct {
 	values   []string // of the property
 	day      int      // since the exposure, from 1 on; 0: all
 
-	Frozen bool // there may be no events any more
-	scope  scope
+	Gone  bool // the events were moved out, and the sums are frozen
+	scope scope
 }
 
 // Read returns nil if nothing is kept for these settings, and an *experiment.InvalidError if
@@ -34,7 +34,8 @@ type Sums struct {
 func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata analysis.Strata, by content.Settings) (*Sums, error) {
 	var k Sums
 	var has string
-	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &k.Frozen)
+	var frozen bool
+	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &frozen)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, movedOut(ctx, v.Tx, e)
 	} else if err != nil {
@@ -44,8 +45,8 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata 
 		return nil, err
 	}
 	k.events = eventsql.NewScope(v, *e.Run, by, k.Through).Stratified(k.scope.Strata)
-	if k.Frozen {
-		return &k, needsNoEvents(by)
+	if frozen {
+		return k.frozen(ctx, e, by)
 	}
 	wanted := newScope(e, k.scope.breakdown)
 	wanted.Strata = strata

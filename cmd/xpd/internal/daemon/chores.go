@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/autopause"
 )
@@ -30,5 +31,7 @@ func (c chores) watch(ctx context.Context) error {
 
 // keepSums keeps up the sums of large reports.
 func (c chores) keepSums(ctx context.Context) error {
-	return report.Keeper{DB: c.database, Experiments: c.service.Store, Here: c.here, Every: keepEvery, Logger: c.Logger}.Run(ctx)
+	return report.Keeper{
+		DB: c.database, Experiments: c.service.Store, Past: pgstore.NewPast(c.service.Store), Here: c.here, Every: keepEvery, Logger: c.Logger,
+	}.Run(ctx)
 }
