@@ -45,7 +45,7 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		{No: eventsql.HeldOut, Key: "holdout", Control: true, Weight: d.Holdout},
 		{No: eventsql.Treated, Key: "experiments", Weight: experiment.SlotCount - d.Holdout},
 	}
-	if e.Metrics, err = r.metricsFor(ctx, q.Experiment); err != nil {
+	if e.Metrics, err = r.metricsFor(ctx, &q); err != nil {
 		return Report{}, err
 	}
 	out := Report{
@@ -130,15 +130,25 @@ func newSpan(q content.HoldoutQuery, changed, now time.Time) (eventsql.Span, err
 	return out, nil
 }
 
-// metricsFor returns those of an experiment. What units did before the time range is no baseline
-// for them: they were held out, or not, then too.
-func (r *Reporter) metricsFor(ctx context.Context, key string) ([]experiment.Metric, error) {
-	if key == "" {
+// layers is an Experiments that also knows which units they divide.
+type layers interface {
+	Layer(ctx context.Context, key string) (experiment.Layer, error)
+}
+
+// metricsFor returns those of the experiment that q names, and has q ask for its type of unit unless
+// it names one. What units did before the time range is no baseline: they were held out, or not, then too.
+func (r *Reporter) metricsFor(ctx context.Context, q *content.HoldoutQuery) ([]experiment.Metric, error) {
+	if q.Experiment == "" {
 		return analysis.MetricsOf(experiment.Experiment{}), nil
 	}
-	e, err := r.o.Experiments.Experiment(ctx, key)
+	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return nil, noExperiment(key)
+		return nil, noExperiment(q.Experiment)
+	}
+	if known, ok := r.o.Experiments.(layers); ok && err == nil && q.UnitType == "" {
+		var layer experiment.Layer
+		layer, err = known.Layer(ctx, e.Layer)
+		q.UnitType = layer.UnitType
 	}
 	metrics := slices.Clone(analysis.MetricsOf(e))
 	for i := range metrics {

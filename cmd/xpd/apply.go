@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -45,7 +46,7 @@ func (c *validateCmd) Run(s streams) error {
 type applyCmd struct {
 	Files   []string      `short:"f" name:"file" required:"" sep:"none" help:"A file, or a folder with .yaml, .yml and .json files; may be given again."`
 	Yes     bool          `short:"y" help:"Do not ask."`
-	DryRun  bool          `help:"Show what would change, and exit with 2 if anything would."`
+	DryRun  bool          `help:"Show what would change, and exit with 2 if anything would; with 1 if it would be refused."`
 	JSON    bool          `help:"Print JSON for scripts; asks nothing."`
 	Timeout time.Duration `default:"5m" help:"Give up after this long."`
 
@@ -96,7 +97,9 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 			return fmt.Errorf("%s: %w", step.What, way.Explain(err))
 		}
 		for _, w := range warnings {
-			fmt.Fprintf(s.err, "warning: %s: %s\n", step.What, w)
+			if c.JSON || !slices.Contains(step.Warnings, w) { // else it was shown
+				fmt.Fprintf(s.err, "warning: %s: %s\n", step.What, w)
+			}
 		}
 		if !c.JSON {
 			fmt.Fprintln(s.out, "done:", step.What)
@@ -116,6 +119,9 @@ func (c *applyCmd) show(s streams, steps []manifest.Step) error {
 		fmt.Fprintln(s.out, step.What)
 		for _, line := range step.Changes {
 			fmt.Fprintln(s.out, "   ", line)
+		}
+		for _, w := range step.Warnings {
+			fmt.Fprintln(s.out, "    warning:", w)
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // serveStore serves experiments that are kept in PostgreSQL.
@@ -110,5 +112,57 @@ func TestValidate(t *testing.T) {
 	err := run(t.Context(), []string{"validate", path}, streams{nil, &out, &out})
 	if exit, ok := errors.AsType[exitError](err); !ok || exit.code != 1 || !strings.Contains(out.String(), ":11: treatments[0].weight: must be") {
 		t.Errorf("validate = %v\n%s", err, out.String())
+	}
+}
+
+// A dry run fails where the apply would, and the same cluster shows what is said of types of units.
+func TestApply_dryRunIsRefused(t *testing.T) {
+	t.Parallel()
+	node, dir := apitest.Serve(t, pgtest.New(t)), t.TempDir()
+	say := func(name, text string, args ...string) string {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		err := run(t.Context(), append(args, filepath.Join(dir, name), "--server", node.URL), streams{strings.NewReader(""), &out, &out})
+		if exit, ok := errors.AsType[exitError](err); ok && exit.code == exitChanges {
+			return out.String() + "would change"
+		}
+		return fmt.Sprint(out.String(), err)
+	}
+	say("a.yaml", manifestText, "apply", "--yes", "-f")
+	say("a.csv", "id,arm\nann,blue\n", "import", "assignments", "--experiment", "button", "--unit-column", "id", "--treatment-column", "arm")
+	other := func(layer, more string) string {
+		return "  - {key: other, layer: " + layer + ", slots: [{from: 0, to: 10}], treatments: [{key: a, control: true, weight: 1}]" + more + "}\n"
+	}
+	stopped := strings.Replace(manifestText, "state: running", "state: stopped", 1)
+	for text, want := range map[string]string{
+		manifestText + other("nowhere", ""):                               "there is no layer nowhere",
+		manifestText + other("page", ""):                                  `"button"`,
+		manifestText + "    eligible: age > 7\n":                          "would fail: change experiment button",
+		manifestText + other("new_home", `, eligible: 'segment("none")'`): "would fail: create experiment other",
+		stopped + other("page", ", state: running"):                       "would change",
+	} {
+		got := say("b.yaml", text, "apply", "--dry-run", "-f")
+		if !strings.Contains(got, want) || strings.Contains(got, "would change") != (want == "would change") {
+			t.Errorf("%s: %s, want %s", text[len(manifestText)-20:], got, want)
+		}
+	}
+
+	say("c.yaml", "layers: [{key: till, unit_type: cust}]", "apply", "--yes", "-f")
+	events := []string{"import", "events", "--unit-column", "id", "--type", "view", "--occurred-at-column", "at"}
+	const file, warning = "id,at\n7,2026-01-01T00:00:00Z\n", "say --unit-type, one of cust, user"
+	if got := say("e.csv", file, events...); !strings.Contains(got, warning) {
+		t.Errorf("events without a type of unit: %s", got)
+	}
+	if got := say("e.csv", file, append(events, "--unit-type", "cust")...); strings.Contains(got, "warning") {
+		t.Errorf("events with a type of unit: %s", got)
+	}
+	say("d.yaml", "domains: [{key: everyone, holdout: 5000}]\nexperiments:\n"+other("till", ""), "apply", "--yes", "--accept-bias", "-f")
+	say("e.csv", file+"8,2026-01-01T00:00:00Z\n", append(events, "--unit-type", "cust")...)
+	r, err := node.Reporter.Holdout(t.Context(), content.HoldoutQuery{Domain: "everyone", Experiment: "other", From: "2026-01-01"})
+	if err != nil || r.Treatments[0].Exposed+r.Treatments[1].Exposed != 2 {
+		t.Errorf("the holdout has %+v, %v; want the two of type cust", r.Treatments, err)
 	}
 }

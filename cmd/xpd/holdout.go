@@ -17,7 +17,7 @@ type holdoutCmd struct {
 	To         string `placeholder:"DATE" help:"The day after the last one (default: until now)."`
 	TZ         string `name:"tz" default:"UTC" placeholder:"ZONE" help:"Time zone of the days, such as Europe/Berlin."`
 	Experiment string `placeholder:"KEY" help:"Compare by the metrics of this experiment, which may be a draft (default: conversion and sales)."`
-	UnitType   string `default:"user" placeholder:"TYPE" help:"Which units to compare."`
+	UnitType   string `placeholder:"TYPE" help:"Which units to compare (default: those of --experiment, or else user)."`
 
 	Timeout time.Duration `default:"1m" help:"Give up after this long."`
 	JSON    bool          `help:"Print JSON for scripts."`

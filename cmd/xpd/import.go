@@ -27,7 +27,7 @@ type importCmd struct {
 // importFlags are those of every import.
 type importFlags struct {
 	File      string        `arg:"" help:"File with a header: CSV or the like, JSON, .xlsx, plain or in a .gz or .zip; - for standard input."`
-	UnitType  string        `default:"user" help:"Type of the units in the file."`
+	UnitType  string        `placeholder:"TYPE" help:"Type of the units in the file (default: user)."`
 	Rejects   string        `type:"path" help:"File for lines that are left out (default: FILE.rejects.csv)."`
 	BatchRows int           `default:"5000" help:"Rows sent and stored at once, at most 10000. The default leaves it to the service, which takes more where it can."`
 	Restart   bool          `help:"Begin anew instead of where an earlier try stopped."`
@@ -81,7 +81,7 @@ func (c *importAssignmentsCmd) Run(ctx context.Context, s streams) error {
 	}
 	return c.load(ctx, s, loading{"assignments", warning}, func(ctx context.Context, to sender, o csvimport.Options) (csvimport.Result, error) {
 		return csvimport.ImportAssignments(ctx, to, o, csvimport.Assignments{
-			Experiment: c.Experiment, UnitType: c.UnitType, UnitColumn: c.UnitColumn, TreatmentColumn: c.TreatmentColumn,
+			Experiment: c.Experiment, UnitType: c.unitType(), UnitColumn: c.UnitColumn, TreatmentColumn: c.TreatmentColumn,
 			AssignedAtColumn: c.AssignedAtColumn, AssignedAt: c.AssignedAt, NoExposure: c.NoExposure,
 			Reading: c.reading(),
 		})
@@ -111,7 +111,7 @@ type importEventsCmd struct {
 // Run imports the file to its end.
 func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 	events := csvimport.Events{
-		UnitType: c.UnitType, UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
+		UnitType: c.unitType(), UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
 		OccurredAtColumn: c.OccurredAtColumn, OccurredAt: c.OccurredAt,
 		PropertyColumns: c.Property,
 		Type:            c.Type, TypeColumn: c.TypeColumn, PurchaseType: c.PurchaseType, ValueColumn: c.ValueColumn,
@@ -158,7 +158,7 @@ func (f importFlags) load(
 		return err
 	}
 	warn(s.err, l.warning)
-	warn(s.err, unknownType(ctx, c, f.UnitType))
+	warn(s.err, f.doubtfulType(ctx, c, l.what == "events"))
 	p := newProgress(s.err, l.what)
 	o.Progress = p.show
 	result, err := run(ctx, sender{c, f.Timeout}, o)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -69,12 +70,15 @@ func warn(w io.Writer, text string) {
 	}
 }
 
-// unknownType warns of a type of unit that no layer has, if who imports may know it.
-func unknownType(ctx context.Context, c *client.Client, unitType string) string {
+func (f importFlags) unitType() string { return cmp.Or(f.UnitType, "user") }
+
+// doubtfulType warns of a type of unit that no layer has, if who imports may know it. Events name no
+// experiment that would refuse a wrong one, so it also warns if nobody chose among several.
+func (f importFlags) doubtfulType(ctx context.Context, c *client.Client, events bool) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	layers, err := c.Layers(ctx)
-	if err != nil || slices.ContainsFunc(layers, func(l client.Layer) bool { return l.UnitType == unitType }) {
+	if err != nil {
 		return ""
 	}
 	known := make([]string, 0, len(layers))
@@ -82,6 +86,11 @@ func unknownType(ctx context.Context, c *client.Client, unitType string) string 
 		known = append(known, l.UnitType)
 	}
 	slices.Sort(known)
-	return fmt.Sprintf("no layer has units of type %q, so no experiment counts them; there are: %s (--unit-type)",
-		unitType, strings.Join(slices.Compact(known), ", "))
+	switch known = slices.Compact(known); {
+	case !slices.Contains(known, f.unitType()):
+		return fmt.Sprintf("no layer has units of type %q, so no experiment counts them; there are: %s (--unit-type)", f.unitType(), strings.Join(known, ", "))
+	case events && f.UnitType == "" && len(known) > 1:
+		return fmt.Sprintf("the ids are taken for those of type %q, and count in no experiment on other units: say --unit-type, one of %s", f.unitType(), strings.Join(known, ", "))
+	}
+	return ""
 }

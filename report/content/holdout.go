@@ -7,7 +7,7 @@ type HoldoutQuery struct {
 	Domain     string // whose holdout is the control
 	From, To   string // dates such as 2026-01-31, To exclusive; "": since the domain was last changed, until now
 	TimeZone   string // whose days these are: a name such as Europe/Berlin; "": UTC
-	UnitType   string // "": user
+	UnitType   string // "": that of Experiment, or else user
 	Experiment string // whose metrics to compare by, a draft's too; "": conversion and sales
 }
 

@@ -14,13 +14,16 @@ import (
 
 // Step is one change that makes a cluster what files say.
 type Step struct {
-	What    string   `json:"what"` // such as change experiment button
-	Changes []string `json:"changes,omitempty"`
+	What     string   `json:"what"` // such as change experiment button
+	Changes  []string `json:"changes,omitempty"`
+	Warnings []string `json:"warnings,omitempty"` // of the cluster, where it could try the step
 
-	take func(ctx context.Context) (warnings []string, err error)
+	needs []string // what earlier steps may change about its fate, such as layer page; a kind alone stands for all of it
+	take  func(ctx context.Context) (warnings []string, err error)
 }
 
-// Plan compares what files declare with what the cluster has. What files do not name stays.
+// Plan compares what files declare with what the cluster has. What files do not name stays. It
+// returns an error if the cluster would refuse a step, as far as that can be known before the first.
 func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 	p := planner{c: c, targets: client.NewTargets(c)}
 	for _, part := range []func(context.Context, Set) error{p.domains, p.segments, p.layers, p.experiments} {
@@ -28,7 +31,7 @@ func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 			return nil, err
 		}
 	}
-	return p.steps, nil
+	return p.steps, p.try(ctx)
 }
 
 // Take carries a step out, and returns what the cluster says may be wrong about it.
@@ -55,7 +58,7 @@ func (p *planner) domains(ctx context.Context, want Set) error {
 	for _, d := range parentsFirst(want.Domains) {
 		old, exists := byKey[d.Key]
 		d.Version, d.CreatedAt, d.UpdatedAt = old.Version, old.CreatedAt, old.UpdatedAt
-		p.put("domain "+d.Key, exists, old, d, func(ctx context.Context) ([]string, error) {
+		p.put("domain "+d.Key, exists, old, d, []string{"domain "}, func(ctx context.Context) ([]string, error) {
 			_, err := p.targets.PutDomain(ctx, d, old.Version)
 			return nil, err
 		})
@@ -90,7 +93,7 @@ func (p *planner) segments(ctx context.Context, want Set) error {
 			old = have[i]
 		}
 		g.Version, g.CreatedAt, g.UpdatedAt, g.Listed = old.Version, old.CreatedAt, old.UpdatedAt, old.Listed
-		p.put("segment "+g.Key, i >= 0, old, g, func(ctx context.Context) ([]string, error) {
+		p.put("segment "+g.Key, i >= 0, old, g, []string{"segment "}, func(ctx context.Context) ([]string, error) {
 			_, err := p.targets.PutSegment(ctx, g, old.Version)
 			return nil, err
 		})
@@ -110,7 +113,7 @@ func (p *planner) layers(ctx context.Context, want Set) error {
 		i := slices.IndexFunc(have, func(o client.Layer) bool { return o.Key == l.Key })
 		switch {
 		case i < 0:
-			p.put("layer "+l.Key, false, nil, l, func(ctx context.Context) ([]string, error) {
+			p.put("layer "+l.Key, false, nil, l, []string{"domain " + l.Domain}, func(ctx context.Context) ([]string, error) {
 				_, err := p.targets.CreateLayer(ctx, l)
 				return nil, err
 			})
@@ -130,6 +133,9 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 	if err != nil {
 		return err
 	}
+	if err := p.checkPlaces(ctx, have, want); err != nil {
+		return err
+	}
 	byKey := map[string]client.Experiment{}
 	for _, e := range have {
 		byKey[e.Key] = e
@@ -140,7 +146,7 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 		if !exists {
 			state = experiment.StateDraft
 		}
-		p.put("experiment "+e.Key, exists, old.Definition, e.Definition, func(ctx context.Context) ([]string, error) {
+		p.put("experiment "+e.Key, exists, old.Definition, e.Definition, needs(e.Definition), func(ctx context.Context) ([]string, error) {
 			if exists {
 				revised, err := p.c.ReviseExperiment(ctx, e.Definition, old.Version)
 				return revised.Warnings, err
@@ -156,7 +162,7 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 			return fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
 		for _, step := range way {
-			p.steps = append(p.steps, Step{What: string(step) + " experiment " + e.Key, take: func(ctx context.Context) ([]string, error) {
+			p.steps = append(p.steps, Step{What: string(step) + " experiment " + e.Key, needs: append(needs(e.Definition), "experiment "+e.Key), take: func(ctx context.Context) ([]string, error) {
 				moved, err := p.c.MoveExperiment(ctx, e.Key, step, 0)
 				return moved.Warnings, err
 			}})
@@ -188,8 +194,8 @@ func steps(from, to experiment.State) ([]client.Step, error) {
 }
 
 // put plans to make or change something, unless it is as it should be.
-func (p *planner) put(name string, exists bool, old, want any, take func(context.Context) ([]string, error)) {
-	step := Step{What: "create " + name, take: take}
+func (p *planner) put(name string, exists bool, old, want any, needs []string, take func(context.Context) ([]string, error)) {
+	step := Step{What: "create " + name, needs: needs, take: take}
 	if exists {
 		step.What, step.Changes = "change "+name, differences(old, want)
 		if len(step.Changes) == 0 {

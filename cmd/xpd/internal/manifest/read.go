@@ -93,6 +93,7 @@ func (r *reader) file(path string) error {
 	if err != nil {
 		return err
 	}
+	defer r.blameBlanks(text, len(r.problems))
 	documents := yaml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
 	for {
 		var doc yaml.Node
@@ -101,7 +102,8 @@ func (r *reader) file(path string) error {
 			return nil
 		}
 		if err != nil {
-			r.wrong(1, "", strings.TrimPrefix(err.Error(), "yaml: "))
+			line, reason := syntaxError(err, text)
+			r.wrong(line, "", reason)
 			return nil
 		}
 		r.document(doc.Content[0])
@@ -142,7 +144,11 @@ func (r *reader) wrong(line int, field, reason string) {
 // refuse says what is wrong with node, in the line of the field that an error names.
 func (r *reader) refuse(node *yaml.Node, err error) {
 	if at, ok := errors.AsType[lineError](err); ok {
-		r.wrong(at.line, "", at.err.Error())
+		if p, ok := errors.AsType[*problem.Problem](at.err); ok {
+			r.wrong(at.line, p.Field, p.Detail)
+		} else {
+			r.wrong(at.line, "", at.err.Error())
+		}
 		return
 	}
 	field, reason := "", err.Error()
@@ -166,7 +172,18 @@ func (r *reader) declare(kind, key string, node *yaml.Node) bool {
 }
 
 func (r *reader) experiment(node *yaml.Node) {
-	var e Experiment
+	e, err := r.parseExperiment(node)
+	if err != nil {
+		r.refuse(node, placed(node, err, func() error {
+			_, err := r.parseExperiment(node)
+			return err
+		}))
+	} else if r.declare("experiment", e.Key, node) {
+		r.set.Experiments = append(r.set.Experiments, e)
+	}
+}
+
+func (r *reader) parseExperiment(node *yaml.Node) (e Experiment, err error) {
 	var in experiment.DefinitionInput
 	text, err := toJSON(node, 0)
 	if err == nil {
@@ -181,11 +198,7 @@ func (r *reader) experiment(node *yaml.Node) {
 	if err == nil {
 		err = r.rule("eligible", e.Eligible)
 	}
-	if err != nil {
-		r.refuse(node, err)
-	} else if r.declare("experiment", e.Key, node) {
-		r.set.Experiments = append(r.set.Experiments, e)
-	}
+	return e, err
 }
 
 // takeState parts the state, which the API changes otherwise, from the definition.
@@ -254,12 +267,15 @@ func (r *reader) segment(node *yaml.Node) {
 }
 
 func decode(node *yaml.Node, into any, validate func() error) error {
-	text, err := toJSON(node, 0)
-	if err != nil {
-		return err
+	unmarshal := func() error {
+		text, err := toJSON(node, 0)
+		if err != nil {
+			return err
+		}
+		return problem.Unmarshal(text, into)
 	}
-	if err := problem.Unmarshal(text, into); err != nil {
-		return err
+	if err := unmarshal(); err != nil {
+		return placed(node, err, unmarshal)
 	}
 	return validate()
 }

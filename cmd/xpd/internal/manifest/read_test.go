@@ -109,3 +109,23 @@ func TestRead_problems(t *testing.T) {
 		})
 	}
 }
+
+// A mistake is told with its own line, however deep it stands.
+func TestRead_linesOfMistakes(t *testing.T) {
+	t.Parallel()
+	const head = "key: a\nlayer: page\nslots: []\ntreatments:\n  - {key: old, control: true, weight: 1}\n  - key: new\n"
+	for rest, want := range map[string]string{
+		"    wieght: 1\n": "7: wieght: there is no such field",
+		"    weight: 1\nmetrics:\n  - key: m\n    weight: 1\n":                        "10: weight: there is no such field",
+		"    weight: 1\n    kind: a\nmetrics:\n  - {key: m, kind: count, event: e}\n": "8: kind: there is no such field",
+		"    weight: 1\ndescription: new: better\n":                                   "8: has a colon",
+		"    weight: 1\n\tvalues: {a: 1}\n":                                           "8: is indented with a tab",
+		"    weight:\u00a01\n":                                                        "7: has a no-break space",
+		"\u00a0\u00a0\u00a0\u00a0weight: 1\n":                                         "7: has a no-break space",
+	} {
+		_, problems := manifest.Read([]string{write(t, map[string]string{"x.yaml": head + rest})}, nil)
+		if len(problems) != 1 || !strings.Contains(problems[0].Error(), "x.yaml:"+want) {
+			t.Errorf("%q: %v, want %s", rest, problems, want)
+		}
+	}
+}

@@ -1,0 +1,81 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// try has the cluster judge each step by a dry run. That knows nothing of the steps before, so what
+// they might mend is no refusal yet.
+func (p *planner) try(ctx context.Context) error {
+	note := experiment.NoteOf(ctx)
+	note.DryRun = true
+	for i, step := range p.steps {
+		var err error
+		p.steps[i].Warnings, err = step.take(experiment.WithNote(ctx, note))
+		refusal, answered := errors.AsType[*client.Problem](err)
+		switch {
+		case err == nil:
+		case answered && refusal.Type == client.ProblemSlotsTaken && strings.Contains(step.What, " experiment "): // checkPlaces knows better
+		case answered && refusal.Type != client.ProblemBias && slices.ContainsFunc(p.steps[:i], step.follows):
+		default:
+			return fmt.Errorf("nothing was changed, as this would fail: %s: %w", step.What, err)
+		}
+	}
+	return nil
+}
+
+// follows reports whether an earlier step changes something that s needs.
+func (s Step) follows(earlier Step) bool {
+	_, name, _ := strings.Cut(earlier.What, " ")
+	return slices.ContainsFunc(s.needs, func(need string) bool {
+		return need == name || strings.HasSuffix(need, " ") && strings.HasPrefix(name, need)
+	})
+}
+
+func needs(d experiment.Definition) []string {
+	all := []string{"layer " + d.Layer}
+	if d.Eligible != "" {
+		all = append(all, "segment ")
+	}
+	for _, r := range d.Requires {
+		all = append(all, "experiment "+r.Experiment)
+	}
+	return all
+}
+
+// checkPlaces finds the experiments whose layer will not be there when their turn comes, or whose
+// slots another one will have.
+func (p *planner) checkPlaces(ctx context.Context, have []client.Experiment, want Set) error {
+	layers, err := p.c.Layers(ctx)
+	if err != nil {
+		return err
+	}
+	all := make([]experiment.Experiment, len(have))
+	for i, e := range have {
+		all[i] = experiment.Experiment{Definition: e.Definition, State: e.State}
+	}
+	for _, e := range want.Experiments {
+		if !slices.ContainsFunc(layers, func(l client.Layer) bool { return l.Key == e.Layer }) &&
+			!slices.ContainsFunc(want.Layers, func(l experiment.Layer) bool { return l.Key == e.Layer }) {
+			return fmt.Errorf("experiment %s: there is no layer %s: declare it under layers, with its unit_type", e.Key, e.Layer)
+		}
+		i := slices.IndexFunc(all, func(o experiment.Experiment) bool { return o.Key == e.Key })
+		if i < 0 {
+			i, all = len(all), append(all, experiment.Experiment{State: experiment.StateDraft})
+		}
+		all[i].Definition = e.Definition
+		if err := all[i].CheckSlots(all); err != nil {
+			return fmt.Errorf("experiment %s: %w", e.Key, err)
+		}
+		all[i].State = cmp.Or(e.State, all[i].State)
+	}
+	return nil
+}
