@@ -3,7 +3,9 @@ package cells
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -22,8 +24,8 @@ func IsAbsent(cell string) bool {
 }
 
 // ID returns the id that a cell stands for. It refuses what only looks like one: a
-// number that a spreadsheet has rounded or a data frame has given a fraction, which is
-// the same for several people, and words for nothing.
+// number that a spreadsheet has rounded or parted into thousands, or a data frame has given a
+// fraction, and words for nothing.
 func ID(cell string) (string, error) {
 	id := tabular.Trim(cell)
 	if id == "" {
@@ -33,7 +35,13 @@ func ID(cell string) (string, error) {
 	case "NULL", `\N`, "N/A", "#N/A":
 		return "", fmt.Errorf("%s stands for no id", id)
 	}
-	if id[len(id)-1] < '0' || id[len(id)-1] > '9' || !strings.ContainsAny(id, ".,eE") {
+	if id[len(id)-1] < '0' || id[len(id)-1] > '9' {
+		return id, nil
+	}
+	if plain := ungrouped(id); plain != "" {
+		return "", errors.New(id + " is " + plain + " after a spreadsheet has parted its thousands: export it again with the column as text")
+	}
+	if !strings.ContainsAny(id, ".,eE") {
 		return id, nil
 	}
 	whole, rest := digits(id)
@@ -53,6 +61,26 @@ func ID(cell string) (string, error) {
 		return "", errors.New(id + " is " + whole + " after a data frame made a number with a fraction of it: export it again with the column as text")
 	}
 	return id, nil
+}
+
+// ungrouped returns a number such as 1,001 or 1 001 without its marks, and "" for anything else,
+// such as an IP address.
+func ungrouped(id string) string {
+	plain, rest := digits(id)
+	mark, _ := utf8.DecodeRuneInString(rest)
+	if plain == "" || len(plain) > 3 || plain[0] == '0' || !strings.ContainsRune(",. '’\u00a0\u202f", mark) {
+		return ""
+	}
+	for _, group := range strings.Split(rest, string(mark))[1:] {
+		if len(group) != 3 || !isDigits(group) {
+			return ""
+		}
+		plain += group
+	}
+	if _, err := netip.ParseAddr(id); err == nil {
+		return ""
+	}
+	return plain
 }
 
 // digits splits s behind its leading ASCII digits.
