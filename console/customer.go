@@ -24,6 +24,8 @@ type person struct {
 	client.History
 
 	Others []client.Unit // ids, besides the one that was looked for
+	Gets   []gotten
+	Knows  bool // the viewer may know what these are
 	Orders []order
 	Days   []day
 }
@@ -78,6 +80,9 @@ func (c *console) customer(v *visit) error {
 		return err
 	}
 	page.Found = newPerson(h, v.zone)
+	if page.Found.Gets, page.Found.Knows, err = gets(ctx, v.api, h); err != nil {
+		return err
+	}
 	return v.show(http.StatusOK, "customer", page.ID, page)
 }
 

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -17,4 +18,22 @@ func TestCustomer_pageCannotCancel(t *testing.T) {
 	}})
 	check(t, err)
 	shows(t, newBrowser(t, api).get("/console/customers?type=user&id=ann").Body.String(), "12.99 EUR", "partly paid back", "does not count")
+}
+
+// A customer's page says what the shop is answered now, once for each experiment.
+func TestCustomer_gets(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for key, step := range map[string]experiment.Step{
+		"shipped": {To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: "new"}}, "stopped": {To: experiment.StateStopped}, "again": {NewRun: true},
+	} {
+		s.open(t, key)
+		s.expose(t, key, "old", daysAgo(2), "ann")
+		_, err := s.store.StepExperiment(t.Context(), key, step, 0)
+		check(t, err)
+	}
+	s.expose(t, "again", "new", daysAgo(1), "ann")
+	gets, _, _ := strings.Cut(s.read("/console/customers?id=ann"), "What happened")
+	has(t, gets, "First seen again new was drawn", "shipped new shipped to everybody stopped nothing the experiment was stopped")
+	lacks(t, gets, "old")
 }
