@@ -89,6 +89,9 @@ func pooled(by method, m experiment.Metric, arms []Arm, all map[int16]sums, cont
 	if m.BaselineDays != 0 {
 		how.test = adjusted(how.test, arms, all, of)
 	}
+	if m.Per != "" {
+		how.sounder = func(alpha float64) (*content.Comparison, error) { return fiellerRatios(c, t, alpha) }
+	}
 	if m.Kind.Traits().Share {
 		how.higher = func() (float64, error) {
 			beliefs, err := stats.BelieveRates([]stats.Proportion{c.proportion(), t.proportion()}, 1, 1, Alpha)
@@ -135,7 +138,11 @@ func single(c content.Comparison) stats.Number {
 
 // intervals returns those of an error probability.
 func (t tested) intervals(alpha float64) (content.Intervals, error) {
-	c, err := t.test(alpha)
+	test := t.test
+	if t.sounder != nil {
+		test = t.sounder
+	}
+	c, err := test(alpha)
 	if err != nil {
 		return content.Intervals{}, err
 	}
@@ -225,9 +232,15 @@ func compareMeans(control, treatment sums, alpha float64) (*content.Comparison, 
 }
 
 func compareRatios(control, treatment sums, alpha float64) (*content.Comparison, error) {
-	r, err := stats.RatiosFieller(control.joint, treatment.joint, alpha)
+	r, err := stats.Ratios(control.joint, treatment.joint, alpha)
 	if err != nil {
 		return nil, err
 	}
 	return &content.Comparison{Test: content.TestDelta, Difference: r.Difference, Lift: r.Lift, Statistic: r.Z, P: r.P}, nil
+}
+
+// fiellerRatios has the intervals that people are shown: those of the delta method are too narrow.
+func fiellerRatios(control, treatment sums, alpha float64) (*content.Comparison, error) {
+	r, err := stats.RatiosFieller(control.joint, treatment.joint, alpha)
+	return &content.Comparison{Difference: r.Difference, Lift: r.Lift}, err
 }

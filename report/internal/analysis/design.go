@@ -23,6 +23,7 @@ func NewDesign(e experiment.Experiment, weights []Weight) *Design {
 // tested is how a comparison was made, so that it can be made again with other intervals.
 type tested struct {
 	test       test
+	sounder    test                    // for the intervals that are shown; nil: test
 	units      int64                   // of both treatments
 	fewest     int64                   // of one of them
 	throughout bool                    // the treatment ran in all strata that count

@@ -80,13 +80,15 @@ func TestCompareRatios_covers(t *testing.T) {
 		}
 		return sums{joint: stats.ExactJoint(buyers, big.NewRat(x, 1), big.NewRat(y, 1), big.NewRat(xx, 1), big.NewRat(xy, 1), big.NewRat(yy, 1))}
 	}
-	covered := 0
+	m := experiment.Metric{Kind: experiment.MetricSales, Per: "purchase"}
+	by, _ := methodOf(m)
+	arms, covered := NewDesign(twoArms(m), nil).arms(nil, nil), 0
 	for range experiments {
-		c, err := compareRatios(draw(), draw(), Alpha)
+		c, err := pooled(by, m, arms, map[int16]sums{0: draw(), 1: draw()}, arms[0], arms[1]).intervals(Alpha)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i := c.Lift.Interval; !i.Defined || i.Low <= 0 && i.High >= 0 {
+		if i := c.Lift; !i.Defined || i.Low <= 0 && i.High >= 0 {
 			covered++
 		}
 	}

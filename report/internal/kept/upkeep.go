@@ -190,7 +190,8 @@ func (u upkeep) addAll(ctx context.Context) error {
 		return err
 	}
 	// PostgreSQL knows nothing yet of the tables that are filled here, and might compare all with all.
-	if _, err := u.events.Tx.Exec(ctx, `SET LOCAL enable_nestloop = off`); err != nil {
+	// The few loops that it cannot avoid then look so dear that it would compile every statement for seconds.
+	if _, err := u.events.Tx.Exec(ctx, `SELECT set_config('enable_nestloop', 'off', true), set_config('jit', 'off', true)`); err != nil {
 		return err
 	}
 	if err := u.addMembers(ctx); err != nil {
