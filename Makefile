@@ -161,6 +161,10 @@ bench-failover: deps build ## as root, measure how long writes pause in 20 round
 bench-report: deps ## measure reports of a large experiment, from its events and from kept sums; UNITS=10000000, EVENTS=10 of each to choose
 	@XPD_BENCH=report UNITS=$(UNITS) EVENTS=$(EVENTS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./report
 
+.PHONY: bench-stats
+bench-stats: ## simulate how many units each way to judge a result needs, and how often it is wrong
+	@XPD_BENCH=stats go test -count=1 -v -run '^TestRules_keepTheirPromises$$' ./report/internal/analysis
+
 .PHONY: bench-tuning
 bench-tuning: deps build ## measure whether settings of PostgreSQL help, side by side; at most 15 minutes; ONLY=partial-index, ROUNDS=6, EACH=45s to choose
 	@$(if $(and $(RECORD),$(ONLY)),$(error RECORD keeps a whole run: leave out ONLY))

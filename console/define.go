@@ -16,6 +16,7 @@ func (d *draft) definition(base experiment.Definition, zone *time.Location) (exp
 	out.Key, out.Description, out.Owner, out.Layer = d.Key, d.Description, d.Owner, d.Layer
 	out.Eligible, out.AA, out.FixedHorizon = d.Eligible, d.AA, d.FixedHorizon
 	out.Start, out.End, out.MaxUnits = bad.time("start", d.Start, base.Start, zone), bad.time("end", d.End, base.End, zone), bad.whole("max_units", d.MaxUnits)
+	out.PlannedUnits, out.ExpectedUnits = bad.whole("planned_units", d.Planned), bad.whole("expected_units", d.Expected)
 	out.Factors, out.Ramp = d.factors(), d.ramp(bad, base.Ramp, zone)
 	out.Treatments, out.Requires, out.Metrics = nil, nil, nil
 	for i, t := range d.Treatments {

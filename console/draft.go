@@ -30,6 +30,8 @@ type draft struct {
 	Start, End              string // in the viewer's zone
 	Ramp                    []stepDraft
 	MaxUnits                string
+	Planned, Expected       string // units
+	Rate, Lift              string // in percent, for a proposal of Planned
 	FixedHorizon            bool
 
 	Version    int64 // that is changed; 0 for a new one
@@ -78,6 +80,12 @@ func draftOf(e client.Experiment, zone *time.Location) draft {
 	d := draft{
 		Key: e.Key, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: shareText(slotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
 		Start: localTime(e.Start, zone), End: localTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version,
+	}
+	if e.PlannedUnits > 0 {
+		d.Planned = strconv.FormatInt(e.PlannedUnits, 10)
+	}
+	if e.ExpectedUnits > 0 {
+		d.Expected = strconv.FormatInt(e.ExpectedUnits, 10)
 	}
 	if e.MaxUnits > 0 {
 		d.MaxUnits = strconv.FormatInt(e.MaxUnits, 10)
@@ -144,6 +152,7 @@ func readDraft(q url.Values) draft {
 	d := draft{
 		Key: get("key"), Description: get("description"), Owner: get("owner"), AA: q.Has("aa"), Layer: get("layer"), UnitType: get("unit_type"), Share: get("slots"), Control: get("control"),
 		Eligible: get("eligible"), Start: get("start"), End: get("end"), MaxUnits: get("max_units"), FixedHorizon: q.Has("fixed_horizon"),
+		Planned: get("planned_units"), Expected: get("expected_units"), Rate: get("rate"), Lift: get("lift"),
 		Reason: get("reason"), AcceptBias: q.Has("accept_bias"),
 	}
 	d.Version, _ = strconv.ParseInt(get("version"), 10, 64) // the API refuses what is no version

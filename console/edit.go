@@ -150,6 +150,12 @@ func (v *visit) submit(was *client.Experiment) error {
 		p.cross()
 		return v.showForm(http.StatusOK, p)
 	}
+	if button == "propose" {
+		if err := p.propose(ctx, v); err != nil {
+			return err
+		}
+		return v.showForm(http.StatusOK, p)
+	}
 	def, layer := p.define(v, s)
 	if len(p.Problems)+len(p.General) > 0 {
 		return v.showForm(http.StatusUnprocessableEntity, p)
@@ -385,7 +391,7 @@ func (p *formPage) names() []string {
 	all = append(all, "metrics")
 	list("metrics", len(p.Metrics),
 		"key", "kind", "event", "role", "margin", "steps", "per", "window.from_hours", "window.to_hours", "quantile", "baseline_days", "cap", "cap_quantile", "where")
-	return append(all, "fixed_horizon")
+	return append(all, "fixed_horizon", "planned_units", "rate", "lift", "expected_units")
 }
 
 // Wrong lists the fields that something is wrong with, from top to bottom.

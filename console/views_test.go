@@ -100,7 +100,7 @@ func TestViews(t *testing.T) {
 	s := newShop(t)
 	for name, test := range map[string]func(*testing.T, shop){
 		"agree": viewsAgree, "young": viewsOfFew, "zero": viewsOfZero, "weights": viewsAfterNewWeights, "horizon": viewsBeforeTheHorizon,
-		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds, "runs": viewsOfAnEarlierRun,
+		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds, "runs": viewsOfAnEarlierRun, "form": formProposesASize,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
@@ -292,4 +292,21 @@ func viewsOfAnEarlierRun(t *testing.T, s shop) {
 	has(t, s.read("/console/experiments/runs/history?run=1"), "+200 %")
 	has(t, s.read("/console/figures?experiment=runs&run=1"), "Sales in EUR")
 	has(t, s.read("/console/experiments/runs?wait=1&run=3"), "There is no run 3: the latest is 2.")
+}
+
+// One look takes 78,950 units to see 4 % become 4.4 %.
+func formProposesASize(t *testing.T, s shop) {
+	t.Helper()
+	form := controls(t, s.get("/console/new-experiment").Body.String())
+	form.Set("rate", "4")
+	form.Set("lift", "10")
+	form.Set("do", "propose")
+	for name := range form { // one goal
+		if strings.HasPrefix(name, "metrics[1]") {
+			form.Del(name)
+		}
+	}
+	if got := controls(t, s.send("/console/new-experiment", form).Body.String()).Get("planned_units"); got != "80600" {
+		t.Errorf("planned units = %q, want 80600", got)
+	}
 }

@@ -68,7 +68,7 @@ func TestDraft_keeps(t *testing.T) {
 				"e": experiment.StringValue("true"), "f": experiment.StringValue(" two\nlines: "), "g": experiment.StringValue("a: b"),
 			}},
 		},
-		Start: &start, Ramp: []experiment.RampStep{{At: start, Slots: 7}}, Eligible: "age > 7", MaxUnits: 99, FixedHorizon: true,
+		Start: &start, Ramp: []experiment.RampStep{{At: start, Slots: 7}}, Eligible: "age > 7", MaxUnits: 99, FixedHorizon: true, PlannedUnits: 400, ExpectedUnits: 500,
 		Requires: []experiment.Requirement{{Experiment: "other"}},
 		Metrics: []experiment.Metric{
 			{Key: "a", Kind: experiment.MetricSales, Event: "purchase", Guardrail: true, Margin: 0.07, Cap: &most, BaselineDays: 14},

@@ -33,7 +33,9 @@ type Change struct {
 }
 
 // IsOfMethod reports whether c changes how results are judged.
-func (c Change) IsOfMethod() bool { return c.Field == "fixed_horizon" }
+func (c Change) IsOfMethod() bool {
+	return c.Field == "fixed_horizon" || c.Field == "planned_units" || c.Field == "expected_units"
+}
 
 // AnyUnits stands for a number of units that nobody has counted, and is above 0.
 const AnyUnits int64 = -1
@@ -63,9 +65,9 @@ func parts() []part {
 		{"description", func(e *Experiment) any { return e.Description }, always(EffectNothing, "")},
 		{"owner", func(e *Experiment) any { return e.Owner }, always(EffectNothing, "")},
 		{"metrics", func(e *Experiment) any { return e.Metrics }, always(EffectNothing, "")},
-		{"fixed_horizon", func(e *Experiment) any { return e.FixedHorizon }, func(_, _ *Experiment) verdict {
-			return verdict{EffectBias, "when a result counts must be settled before anybody has seen one: begin a new run", true}
-		}},
+		{"fixed_horizon", func(e *Experiment) any { return e.FixedHorizon }, otherMethod},
+		{"planned_units", func(e *Experiment) any { return sizeOf(e.PlannedUnits) }, otherMethod},
+		{"expected_units", func(e *Experiment) any { return sizeOf(e.ExpectedUnits) }, otherMethod},
 		{"aa", func(e *Experiment) any { return e.AA }, always(EffectNothing, "")},
 		{"factors", func(e *Experiment) any { return e.Factors }, always(EffectNothing, "")},
 		{"start", func(e *Experiment) any { return e.Start }, always(EffectNewUnits, "")},
@@ -196,6 +198,18 @@ func rampChange(old, next *Experiment) verdict {
 func lessTraffic(refused bool) verdict {
 	return verdict{EffectBias, "units of the slots that it gives up stay, and nobody joins them, so that those who come often count for more: " +
 		"pause it to enrol nobody at all, or begin a new run", refused}
+}
+
+func otherMethod(_, _ *Experiment) verdict {
+	return verdict{EffectBias, "when a result counts must be settled before anybody has seen one: begin a new run", true}
+}
+
+// sizeOf is nil for one that is not given.
+func sizeOf(units int64) *int64 {
+	if units == 0 {
+		return nil
+	}
+	return &units
 }
 
 func otherPeople(_, _ *Experiment) verdict {

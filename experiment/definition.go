@@ -69,6 +69,12 @@ type Definition struct {
 	// FixedHorizon has the result judged once, when the run is over, which shows smaller
 	// effects. Otherwise it holds whenever somebody looks.
 	FixedHorizon bool `json:"fixed_horizon,omitempty"`
+
+	// PlannedUnits has the goals judged at each quarter of so many exposed units, which takes
+	// hardly more of them than a single look.
+	PlannedUnits int64 `json:"planned_units,omitempty"`
+	// ExpectedUnits is where what holds whenever somebody looks is at its sharpest; 0: at 5,000.
+	ExpectedUnits int64 `json:"expected_units,omitempty"`
 }
 
 // Validate returns an *InvalidError for the first part that can never be
@@ -95,7 +101,7 @@ func (d Definition) Validate() error {
 	if err := validateTreatments(d.Treatments); err != nil {
 		return err
 	}
-	for _, validate := range []func() error{d.validateFactors, d.validateRamp, d.validateRequires, d.validateAA, d.validateBucketing} {
+	for _, validate := range []func() error{d.validateFactors, d.validateRamp, d.validateRequires, d.validateAA, d.validateBucketing, d.validateSize} {
 		if err := validate(); err != nil {
 			return err
 		}
@@ -107,6 +113,21 @@ func (d Definition) Validate() error {
 		return invalid("max_units", "must not be below 0")
 	}
 	return validateMetrics(d.Metrics)
+}
+
+func (d Definition) validateSize() error {
+	const least, most = 100, 1_000_000_000_000
+	switch {
+	case d.PlannedUnits != 0 && (d.PlannedUnits < least || d.PlannedUnits > most):
+		return invalid("planned_units", "must be at least %d, and no more than there are: xpd power says how many it takes", least)
+	case d.ExpectedUnits != 0 && (d.ExpectedUnits < least || d.ExpectedUnits > most):
+		return invalid("expected_units", "must be at least %d, and no more than there are", least)
+	case d.PlannedUnits != 0 && d.FixedHorizon:
+		return invalid("planned_units", "contradicts fixed_horizon, which has one look: choose one")
+	case d.MaxUnits != 0 && d.PlannedUnits > d.MaxUnits:
+		return invalid("planned_units", "would never be reached, as max_units is less")
+	}
+	return nil
 }
 
 func (d Definition) validateAA() error {

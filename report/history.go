@@ -32,7 +32,7 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 	now := r.o.Now()
 	out := content.History{
 		Experiment: e.Key, Run: e.Run.No, StartedAt: e.Run.StartedAt.UTC(), GeneratedAt: now.UTC(), AsOf: q.Settings.AsOf,
-		TimeZone: c.zone.String(), Alpha: analysis.Alpha, FixedHorizon: e.FixedHorizon,
+		TimeZone: c.zone.String(), Alpha: analysis.Alpha, FixedHorizon: e.FixedHorizon, PlannedUnits: e.PlannedUnits,
 	}
 	if !e.Run.StoppedAt.IsZero() {
 		out.StoppedAt = &e.Run.StoppedAt

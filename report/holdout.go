@@ -170,7 +170,7 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 		weights = append(weights, analysis.Weight{Treatment: t.No, Weight: int64(t.Weight)})
 	}
 	design := analysis.NewDesign(e, weights)
-	if err := design.Fill(ctx, s, Settings{}, out); err != nil {
+	if err := design.Fill(ctx, s, nil, Settings{}, out); err != nil {
 		return err
 	}
 	return design.Judge(out, nil)

@@ -137,14 +137,19 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 		}
 		if sums == nil {
 			out.Watermark, design = out.GeneratedAt, analysis.NewDesign(e, weights)
-			return design.Fill(ctx, eventsql.NewScope(v, *e.Run, by, out.Watermark).Stratified(strata), by, out)
+			events := eventsql.NewScope(v, *e.Run, by, out.Watermark).Stratified(strata)
+			look, err := events.Look(ctx, e)
+			if err != nil {
+				return err
+			}
+			return design.Fill(ctx, events, look, by, out)
 		}
 		if sums.Unstratified() {
 			mixed = unstratified(strata, weights)
 		}
 		out.Watermark, out.MovedOut, e.Metrics, lost = sums.Through.UTC(), sums.Gone, sums.Metrics(), sums.Lost()
 		design = analysis.NewDesign(e, weights)
-		return design.Fill(ctx, sums, by, out)
+		return design.Fill(ctx, sums, sums.Look(), by, out)
 	})
 	if long := r.o.Now().Sub(out.GeneratedAt) > tooLong; long && (err == nil || errors.Is(err, context.DeadlineExceeded)) {
 		err = errors.Join(err, kept.Request(ctx, r.o.Writer, e.Run.ID, by))

@@ -113,6 +113,9 @@ func (s sqlStory) fromEvents() {
 	s.report("report_by_segment", report.Settings{By: "device"})
 	s.report("report_by_day", report.Settings{Days: 1})
 	s.stratified()
+	s.e.PlannedUnits = 100
+	s.report("report_planned", report.Settings{})
+	s.e.PlannedUnits = 0
 	s.report("report_as_of", report.Settings{AsOf: new(time.Now())})
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{Experiment: "button"}))

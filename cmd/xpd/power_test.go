@@ -45,6 +45,8 @@ func TestPower(t *testing.T) {
 To see a lift of 10 %, let it run for up to 31 days: you may look at any time,
 and stop as soon as there is an answer. If you judge it once, when the run is
 over (fixed_horizon), 14 days are enough.
+With planned_units: 80600 it takes hardly more units than one look, and has a
+verdict at each quarter.
 
 For 6,000 new units a day, 4 % of the control convert, weights 1:1, 100 % of the
 layer's traffic. An effect that is there is seen with a chance of 80 %.

@@ -42,7 +42,7 @@ func everything() client.Definition {
 			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view"}},
 			{Key: "slowest", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95},
 		},
-		FixedHorizon: true,
+		FixedHorizon: true, ExpectedUnits: 1000,
 	}
 }
 

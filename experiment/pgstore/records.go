@@ -12,7 +12,7 @@ import (
 // recordForm grows by one with every field that definitionRecord gets. While an upgrade goes
 // from node to node, those of an earlier version write definitions without the fields that
 // they do not know; inherit puts them back.
-const recordForm = 6
+const recordForm = 7
 
 // definitionRecord is how a definition is stored. It is apart from the domain types, so
 // that a rename there cannot change what is stored.
@@ -39,6 +39,9 @@ type definitionRecord struct {
 
 	FixedHorizon bool   `json:"fixed_horizon,omitempty"` // from form 4 on
 	Owner        string `json:"owner,omitempty"`         // from form 5 on
+
+	PlannedUnits  int64 `json:"planned_units,omitempty"` // both from form 7 on
+	ExpectedUnits int64 `json:"expected_units,omitempty"`
 
 	AcceptedBias bool `json:"accepted_bias,omitempty"` // of this version, not of the next
 }
@@ -91,6 +94,9 @@ type metricRecord struct {
 // inherit takes the fields that the writer of r did not know from the last definition of the
 // experiment that has them.
 func (r *definitionRecord) inherit(fuller definitionRecord) {
+	if r.Form < 7 && !r.FixedHorizon {
+		r.PlannedUnits, r.ExpectedUnits = fuller.PlannedUnits, fuller.ExpectedUnits
+	}
 	if r.Form < 5 {
 		r.Owner = fuller.Owner
 	}
@@ -136,7 +142,7 @@ func newRecord(e experiment.Experiment) definitionRecord {
 	r := definitionRecord{
 		Form: recordForm, Description: d.Description, Slots: [][2]int{}, Start: d.Start, End: d.End,
 		Eligible: d.Eligible, AA: d.AA, MaxUnits: d.MaxUnits, Bucketing: d.Bucketing, SwitchedOff: e.SwitchedOff, Ship: e.Outcome.Ship, Keep: e.Outcome.Keep,
-		FixedHorizon: d.FixedHorizon, Owner: d.Owner,
+		FixedHorizon: d.FixedHorizon, Owner: d.Owner, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
 	}
 	for _, s := range d.Slots {
 		r.Slots = append(r.Slots, [2]int{s.From, s.To})
@@ -175,6 +181,7 @@ func decodeDefinition(text, fuller []byte, e *experiment.Experiment) error {
 	}
 	d.Description, d.Start, d.End, d.Eligible, d.AA = r.Description, r.Start, r.End, r.Eligible, r.AA
 	d.MaxUnits, d.Bucketing, d.FixedHorizon, d.Owner = r.MaxUnits, r.Bucketing, r.FixedHorizon, r.Owner
+	d.PlannedUnits, d.ExpectedUnits = r.PlannedUnits, r.ExpectedUnits
 	e.SwitchedOff, e.Outcome = r.SwitchedOff, experiment.Outcome{Ship: r.Ship, Keep: r.Keep}
 	for _, s := range r.Slots {
 		d.Slots = append(d.Slots, experiment.SlotRange{From: s[0], To: s[1]})

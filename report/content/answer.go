@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
@@ -76,6 +77,8 @@ func (r Report) contest() (c contest, why string) {
 		return c, "No answer: " + first.Problem + "."
 	case r.Method.FixedHorizon && r.StoppedAt == nil:
 		return c, "No answer yet: the result is judged once, when the run is over."
+	case r.Method.Plan != nil && r.Method.Plan.Look == 0:
+		return c, "No answer yet: the first verdict comes at " + words.Count(r.Method.Plan.Next) + " units."
 	}
 	switch c = newContest(r, *first); {
 	case len(c.others) == 0:
@@ -102,7 +105,7 @@ func (r Report) firstGoal() *Metric {
 type contest struct {
 	metric  Metric
 	over    bool // somebody can have won
-	stopped bool
+	final   bool
 	control Result
 	others  []Result
 	best    *Result // of those that beat the control
@@ -112,7 +115,7 @@ type contest struct {
 }
 
 func newContest(r Report, m Metric) contest {
-	c := contest{metric: m, over: r.StoppedAt != nil && len(r.Edits) == 0, stopped: r.StoppedAt != nil}
+	c := contest{metric: m, over: r.StoppedAt != nil && len(r.Edits) == 0, final: r.final(m)}
 	for _, result := range c.metric.Results {
 		if result.Comparison == nil {
 			c.control = result
@@ -224,7 +227,7 @@ func (c contest) drawbacks(r Report) string {
 
 func (c contest) undecided() string {
 	begin := "No winner yet"
-	if c.stopped {
+	if c.final {
 		begin = "No winner"
 	}
 	if c.worse > 0 {

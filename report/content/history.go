@@ -60,6 +60,7 @@ type History struct {
 	EveryDays    int        `json:"every_days"`               // of a long run only each 7th or 28th day is told
 	Alpha        float64    `json:"alpha"`                    // error probability of the intervals
 	FixedHorizon bool       `json:"fixed_horizon"`            // the intervals hold once, when the run is over
+	PlannedUnits int64      `json:"planned_units,omitempty"`  // goals are compared at the planned looks only, in the report
 	SplitBroke   string     `json:"split_broke_on,omitempty"` // the first day at whose end the split was none that the weights allow
 
 	Days    []HistoryDay    `json:"days"`

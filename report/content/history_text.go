@@ -26,6 +26,8 @@ func (h History) SplitText() string {
 // MethodText says why intervals are missing or decide nothing, or returns "".
 func (h History) MethodText() string {
 	switch {
+	case h.PlannedUnits != 0:
+		return "Goals are compared at the planned looks only: the report has the last."
 	case !h.FixedHorizon:
 		return ""
 	case h.StoppedAt == nil:

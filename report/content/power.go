@@ -34,6 +34,7 @@ type Power struct {
 	Run      int           `json:"run,omitempty"`      // of the experiment that was asked about
 	Currency string        `json:"currency,omitempty"` // of its metric: Mean and SD are in its minor units
 	Plan     PowerPlans    `json:"plan"`
+	Planned  int64         `json:"planned_units,omitempty"` // what to plan an experiment for, to see the lift that was asked for
 	After    []PowerAfter  `json:"after"`
 	Savings  []PowerSaving `json:"savings"`
 	Notes    []string      `json:"notes,omitempty"` // what to bear in mind

@@ -65,6 +65,9 @@ func (p Power) last() PowerAfter {
 func (p Power) WriteText(w io.Writer) error {
 	var b strings.Builder
 	writeParagraph(&b, "", p.Answer)
+	if p.Planned != 0 {
+		writeParagraph(&b, "", fmt.Sprintf("With planned_units: %d it takes hardly more units than one look, and has a verdict at each quarter.", p.Planned))
+	}
 	b.WriteByte('\n')
 	writeParagraph(&b, "", p.Question.assumed(Scale{Currency: p.Currency}))
 	fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "smallest lift", "units", "any time", "judged once")

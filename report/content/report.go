@@ -70,6 +70,19 @@ type Method struct {
 	FixedHorizon bool   `json:"fixed_horizon"`
 	Correction   string `json:"correction"`  // for several comparisons
 	Comparisons  int    `json:"comparisons"` // of treatments with the control, by all goals
+
+	Plan *Plan `json:"plan,omitempty"`
+}
+
+// Plan says how far a run is whose goals are judged at some shares of its planned units. Their
+// results are those of the last look; all else in the report is of now, and holds at any time.
+type Plan struct {
+	Units   int64      `json:"units"`
+	Exposed int64      `json:"exposed"` // by now
+	Looks   int        `json:"looks"`
+	Look    int        `json:"look"`           // the last one; 0: none yet
+	At      *time.Time `json:"at,omitempty"`   // of that
+	Next    int64      `json:"next,omitempty"` // units at the next one, if there is one
 }
 
 // Edit is a change of an experiment after which its units cannot be compared with those before.

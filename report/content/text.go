@@ -21,6 +21,9 @@ func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", cmp.Or(r.Experiment, "all experiments in "+r.Domain))
 	writeParagraph(&b, "", r.Answer)
+	if p := r.Method.Plan; p != nil {
+		writeParagraph(&b, "", p.Text())
+	}
 	for _, warning := range r.Warnings {
 		writeParagraph(&b, "", warning)
 	}
@@ -120,6 +123,9 @@ func (m Method) Text() string {
 	text := "Intervals and p-values hold whenever you look."
 	if m.FixedHorizon {
 		text = "Intervals and p-values hold once, when the run is over."
+	}
+	if m.Plan != nil {
+		text = "Intervals and p-values hold for the planned looks where they are of goals, and else whenever you look."
 	}
 	if m.Comparisons > 1 {
 		text += fmt.Sprintf(" Those of goals are corrected for %d comparisons.", m.Comparisons)

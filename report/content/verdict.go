@@ -76,7 +76,7 @@ func (r Report) Find(m Metric, c Comparison) Finding {
 		return Worse
 	case m.DefinedAs != nil && m.DefinedAs.Guardrail && m.holds(c, r.Method):
 		return Holds
-	case r.StoppedAt != nil:
+	case r.final(m):
 		return Unlikely
 	}
 	return Unclear
@@ -110,7 +110,7 @@ func (r Report) patience(m Metric, times float64) string {
 		week     = 7 * 24 * time.Hour
 		farOff   = 90 * 24 * time.Hour
 	)
-	if !(times > 1) || math.IsInf(times, 1) {
+	if !(times > 1) || math.IsInf(times, 1) || r.planned(m) {
 		return ""
 	}
 	if times > hopeless {

@@ -76,7 +76,7 @@ func (r reports) History(_ context.Context, _ string, q content.HistoryQuery) (c
 	effect := stats.Effect{Estimate: stats.Number{Value: 0.5, Defined: true}, Interval: stats.Interval{High: 2, Defined: true}}
 	results := []content.HistoryResult{{Treatment: "-blue", Units: 9, Value: effect.Estimate, Difference: &effect, Lift: &effect, P: effect.Estimate}}
 	return content.History{
-		Experiment: "button", Run: 1, StoppedAt: new(time.Unix(3, 0)), AsOf: new(time.Unix(1, 0)), TimeZone: "UTC", EveryDays: 1, SplitBroke: "2026-02-01",
+		Experiment: "button", Run: 1, StoppedAt: new(time.Unix(3, 0)), AsOf: new(time.Unix(1, 0)), TimeZone: "UTC", EveryDays: 1, PlannedUnits: 100, SplitBroke: "2026-02-01",
 		Days: []content.HistoryDay{{Date: "2026-02-01", Mismatch: true, Treatments: []content.HistoryUnits{{Treatment: "-blue", New: 9, Exposed: 9}}}},
 		Metrics: []content.MetricHistory{
 			{Metric: "sales", Kind: experiment.MetricSales, Currency: "EUR", Problem: "p", Days: []content.MetricDay{{Date: "2026-02-01", Results: results}}},
@@ -96,7 +96,7 @@ func (r reports) Power(_ context.Context, q content.PowerQuery) (content.Power, 
 	plan := content.PowerPlan{Lift: stats.Number{Value: 0.05, Defined: true}, Days: new(14), Units: new(int64(9))}
 	plans := content.PowerPlans{Watched: plan, FixedHorizon: content.PowerPlan{}}
 	return content.Power{
-		Answer: "a", Question: q, Run: 1, Currency: "EUR", Plan: plans, After: []content.PowerAfter{{Days: 7, Units: 9, Watched: plan.Lift}},
+		Answer: "a", Question: q, Run: 1, Currency: "EUR", Planned: 100, Plan: plans, After: []content.PowerAfter{{Days: 7, Units: 9, Watched: plan.Lift}},
 		Savings: []content.PowerSaving{{How: "h", Without: plans, With: plans}}, Notes: []string{"n"},
 	}, nil
 }
@@ -134,6 +134,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 			Levels: []experiment.Value{experiment.StringValue("l")}, Difference: effect,
 		}}}},
 	}}
+	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50}
 	full.Differing, full.Days = []report.Differing{{Metric: "m", Treatment: "blue"}}, []report.Day{{Metrics: full.Metrics}}
 	full.MovedOut, full.AsOf, full.Segments = true, new(time.Unix(2, 0)), []report.Segment{{Segment: "mobile", Others: 2, Treatments: full.Treatments, Metrics: full.Metrics}}
 	r := chi.NewRouter()

@@ -114,6 +114,9 @@ func (d *Design) watched(how tested) (*content.Comparison, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !d.e.FixedHorizon || d.over() {
+		how.by = d.rule()
+	}
 	d.tests[c] = how
 	p := single(*c)
 	if !p.Defined || how.units == 0 {

@@ -1,6 +1,8 @@
 package analysis
 
 import (
+	"cmp"
+
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
@@ -11,6 +13,7 @@ import (
 type Design struct {
 	e       experiment.Experiment
 	weights []Weight
+	plan    *content.Plan // how far a planned run is, once that is known
 	tests   map[*content.Comparison]tested
 	errors  map[*stats.Number]stats.Number // of the weighted values of results
 }
@@ -23,6 +26,7 @@ func NewDesign(e experiment.Experiment, weights []Weight) *Design {
 // tested is how a comparison was made, so that it can be made again with other intervals.
 type tested struct {
 	test       test
+	by         rule                    // that it is judged by; nil: not yet
 	sounder    test                    // for the intervals that are shown; nil: test
 	units      int64                   // of both treatments
 	fewest     int64                   // of one of them
@@ -33,7 +37,9 @@ type tested struct {
 func (d *Design) over() bool { return !d.e.Run.StoppedAt.IsZero() }
 
 // watching returns the rule by which results hold at any time.
-func (d *Design) watching() rule { return anyTime{TunedUnits} }
+func (d *Design) watching() rule {
+	return anyTime{cmp.Or(d.e.ExpectedUnits, d.e.PlannedUnits, TunedUnits)}
+}
 
 // rule returns the one by which results are judged.
 func (d *Design) rule() rule {
@@ -43,5 +49,13 @@ func (d *Design) rule() rule {
 	return d.watching()
 }
 
-// waiting reports whether nothing is to be said yet.
-func (d *Design) waiting() bool { return d.e.FixedHorizon && !d.over() }
+// judgeBy changes the rule by which a metric that d has measured is judged.
+func (d *Design) judgeBy(m content.Metric, by rule) {
+	for _, in := range m.Currencies() {
+		for _, c := range in.Comparisons() {
+			how := d.tests[c]
+			how.by = by
+			d.tests[c] = how
+		}
+	}
+}

@@ -14,16 +14,17 @@ import (
 func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect, error) {
 	e := d.e
 	cells, levels, units := d.cellsOf(results)
-	if cells == nil {
+	if len(cells) < 2 {
 		return nil, nil
 	}
-	found, err := stats.Factorial(levels, cells, d.rule().alpha(Alpha, units))
+	by := d.tests[content.Metric{Results: results}.Comparisons()[0]].by
+	found, err := stats.Factorial(levels, cells, by.alpha(Alpha, units))
 	if err != nil {
 		return nil, fmt.Errorf("tell the factors apart: %w", err)
 	}
 	p := func(single stats.Number) stats.Number {
 		if single.Defined {
-			single.Value = d.rule().p(single.Value, units)
+			single.Value = by.p(single.Value, units)
 		}
 		return single
 	}

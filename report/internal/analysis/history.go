@@ -62,6 +62,9 @@ func (p History) Fill(ctx context.Context, days, begins []time.Time, out *conten
 		for _, m := range MetricsOf(p.e) {
 			if days := past[m.Key].days; days != nil {
 				day = append(day, days[i])
+				if p.e.PlannedUnits != 0 && m.IsGoal() { // a day's end is none of their looks
+					p.judgeBy(days[i], nil)
+				}
 			}
 		}
 		if _, err := p.judgeGoals(day, untold); err != nil {

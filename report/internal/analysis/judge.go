@@ -11,7 +11,7 @@ import (
 // Judge decides what is better or worse in a report that d has filled. The p-values of goals that
 // have no results any more are in lost: they belong to the family all the same.
 func (d *Design) Judge(r *content.Report, lost []stats.Number) (err error) {
-	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm"}
+	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan}
 	if r.Method.Comparisons, err = d.judgeGoals(r.Metrics, lost); err != nil {
 		return err
 	}
@@ -108,14 +108,15 @@ const (
 // tells nothing still counts among the comparisons.
 func (d *Design) decide(c *content.Comparison) stats.Number {
 	how, p := d.tests[c], single(*c)
-	if p.Defined {
-		p.Value = d.rule().p(p.Value, how.units)
-	}
-	switch {
-	case d.waiting():
+	if how.by == nil {
 		c.Withheld = content.NotYet
 		return stats.Number{}
-	case how.fewest < fewestUnits, p.Defined && p.Value >= Alpha && !d.e.FixedHorizon && tellsNothing(*c, d.rule().alpha(Alpha, how.units)):
+	}
+	if p.Defined {
+		p.Value = how.by.p(p.Value, how.units)
+	}
+	_, watched := how.by.(anyTime)
+	if how.fewest < fewestUnits || watched && p.Defined && p.Value >= Alpha && tellsNothing(*c, how.by.alpha(Alpha, how.units)) {
 		c.Withheld, p.Value = content.TooFew, 1
 		if c.Watched != nil {
 			c.Watched.Difference, c.Watched.Lift = stats.Interval{}, stats.Interval{}
@@ -140,7 +141,7 @@ func (d *Design) settle(c *content.Comparison, p stats.Number, level float64) er
 		return nil
 	}
 	how := d.tests[c]
-	within, err := how.intervals(d.rule().alpha(level, how.units))
+	within, err := how.intervals(how.by.alpha(level, how.units))
 	c.Decisive, c.Intervals = p, &within
 	return err
 }

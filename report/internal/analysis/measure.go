@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Fill works out all figures of a report.
-func (d *Design) Fill(ctx context.Context, s Source, by content.Settings, out *content.Report) error {
+// Fill works out all figures of a report. Look is the last of a planned run, if it has reached one.
+func (d *Design) Fill(ctx context.Context, s Source, look *Look, by content.Settings, out *content.Report) error {
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return err
@@ -24,6 +24,9 @@ func (d *Design) Fill(ctx context.Context, s Source, by content.Settings, out *c
 	}
 	arms := d.arms(s.Strata(), counts)
 	if out.Metrics, err = d.measureAll(ctx, s, arms); err != nil {
+		return err
+	}
+	if err := d.atLook(ctx, s, look, out); err != nil {
 		return err
 	}
 	if by.By != "" {

@@ -4,6 +4,8 @@ import (
 	"math"
 	"math/big"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -94,5 +96,65 @@ func TestCompareRatios_covers(t *testing.T) {
 	}
 	if share := float64(covered) / experiments; share < 0.94 {
 		t.Errorf("%.1f %% of the intervals hold the truth", 100*share)
+	}
+}
+
+// With 1.02 times the units of one look, a plan finds an effect as often, and one that is not there
+// in at most 5 %. XPD_BENCH=stats takes more experiments, and says what each method needs.
+func TestRules_keepTheirPromises(t *testing.T) {
+	t.Parallel()
+	const one, drift = 80_000, 2.8016 // the units of one look, and the z that it expects for a power of 80 %
+	experiments := 20_000
+	if os.Getenv("XPD_BENCH") == "stats" {
+		experiments = 1_000_000
+	}
+	// found is the share of experiments with an answer at any of so many looks.
+	found := func(by func(look int) rule, looks int, times, effect float64) float64 {
+		random, bounds, answers := rand.New(rand.NewPCG(5, 6)), make([]float64, looks), 0
+		for i := range bounds {
+			bounds[i] = deviate(by(i+1).alpha(Alpha, int64(times*one)*int64(i+1)/int64(looks))) * math.Sqrt(float64(i+1))
+		}
+		for range experiments {
+			sum := 0.0
+			if slices.ContainsFunc(bounds, func(bound float64) bool {
+				sum += random.NormFloat64() + effect*math.Sqrt(times/float64(looks))
+				return math.Abs(sum) > bound
+			}) {
+				answers++
+			}
+		}
+		return float64(answers) / float64(experiments)
+	}
+	chance := 3 * math.Sqrt(0.8*0.2/float64(experiments))
+	for _, c := range []struct {
+		name  string
+		by    func(int) rule
+		looks int
+		times float64
+	}{
+		{"planned_units", func(look int) rule { return planned{look} }, Looks, 1.02},
+		{"expected_units", func(int) rule { return anyTime{one * 3 / 2} }, 28, 1.85},
+		{"any time", func(int) rule { return anyTime{TunedUnits} }, 28, 2.25},
+	} {
+		power, wrong := found(c.by, c.looks, c.times, drift), found(c.by, c.looks, c.times, 0)
+		t.Logf("%-14s %2d looks, %.2f times the units of one: finds %.1f %%, false answers %.2f %%", c.name, c.looks, c.times, 100*power, 100*wrong)
+		if power < 0.8-chance || wrong > Alpha+chance/2 {
+			t.Errorf("%s breaks its promise", c.name)
+		}
+	}
+	if p := (planned{Looks}).p(twoSided(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // the published bound
+		t.Errorf("p at the last bound = %v", p)
+	}
+}
+
+// The published 90,189 players with a p of 0.0016 are chance by default, and not where so many are expected.
+func TestAnyTime_isTunedToWhatIsExpected(t *testing.T) {
+	t.Parallel()
+	for expected, want := range map[int64]float64{0: 0.083, 90_000: 0.035} {
+		e := twoArms(experiment.Metric{})
+		e.ExpectedUnits, e.MaxUnits = expected, 90_000
+		if got := NewDesign(e, nil).rule().p(0.001554, 90_189); math.Abs(got-want) > 0.001 {
+			t.Errorf("%d expected: p = %v, want %v", expected, got, want)
+		}
 	}
 }

@@ -11,7 +11,8 @@ import (
 // Alpha is the error probability of every interval: they are 95 % intervals.
 const Alpha = 0.05
 
-// TunedUnits is the number of units where an interval that may be looked at any time is narrowest.
+// TunedUnits is the number of units where an interval that may be looked at any time is narrowest,
+// unless the experiment expects another.
 const TunedUnits = 5000
 
 // rule is what a way of looking at results makes of a test that holds for a single look.
@@ -42,6 +43,40 @@ func (a anyTime) p(single float64, units int64) float64 {
 
 func (a anyTime) alpha(level float64, units int64) float64 {
 	return twoSided(stats.SequenceBound(units, a.tuned, Alpha, level))
+}
+
+// Looks is how many a planned run has, each after the same number of units.
+const Looks = 4
+
+// planned is the look with that number, from 1 on, by group sequential bounds.
+type planned struct{ look int }
+
+// p is the least level whose bound is crossed, to a thousandth of it.
+func (l planned) p(single float64, units int64) float64 {
+	low, high := math.Log(1e-12), 0.0
+	for range 15 {
+		if middle := (low + high) / 2; single < l.alpha(math.Exp(middle), units) {
+			high = middle
+		} else {
+			low = middle
+		}
+	}
+	if single < l.alpha(Alpha, units) { // to the last digit, as the intervals are
+		return min(math.Exp(high), math.Nextafter(Alpha, 0))
+	}
+	return max(math.Exp(high), Alpha)
+}
+
+func (l planned) alpha(level float64, _ int64) float64 {
+	information := make([]float64, l.look)
+	for i := range information {
+		information[i] = float64(i+1) / Looks
+	}
+	bounds, err := stats.Bounds(information, level)
+	if err != nil || !bounds[l.look-1].Defined {
+		return least // nothing is enough
+	}
+	return twoSided(bounds[l.look-1].Value)
 }
 
 // least is a p-value beyond which z does not change what anybody sees.

@@ -150,6 +150,9 @@ func freezeNow(ctx context.Context, v eventsql.View, e experiment.Experiment, be
 		return err
 	}
 	u := keeping(e, breakdown{Strata: analysis.StrataOf(e, weights)}, v)
+	if u.Look, err = u.events.Look(ctx, e); err != nil {
+		return err
+	}
 	if err := u.addAll(ctx); err != nil {
 		return err
 	}
@@ -203,7 +206,7 @@ func lostGoals(ctx context.Context, s analysis.Source, e experiment.Experiment) 
 	}
 	var out []stats.Number
 	for _, m := range analysis.MetricsOf(e) {
-		if keepable(m) || !m.IsGoal() {
+		if keepable(m) || !m.IsGoal() || e.PlannedUnits != 0 { // a look keeps all goals
 			continue
 		}
 		found, err := d.Measure(ctx, s, m, arms)

@@ -53,34 +53,14 @@ func (k Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// Step brings all sums that are kept up to now.
+// Step brings all sums that are kept up to now. After a large import that takes many transactions,
+// between which it looks again which runs are asked for: their sums are begun at once.
 func (k Keeper) Step(ctx context.Context) error {
-	runs, err := k.runs(ctx)
-	if err != nil || len(runs) == 0 {
-		return err
-	}
-	all, err := k.Experiments.Experiments(ctx)
-	if err != nil {
-		return err
-	}
-	current := map[int32]experiment.Experiment{}
-	for _, e := range all {
-		if e.Run != nil && e.State != experiment.StateArchived {
-			current[e.Run.ID] = e
-		}
-	}
-	for _, run := range slices.Sorted(maps.Keys(runs)) {
-		e, ok := current[run]
-		if !ok {
-			if err := k.close(ctx, run, all); err != nil {
-				return fmt.Errorf("freeze the sums of a run that is over: %w", err)
-			}
-			delete(runs, run)
-		} else if runs[run], err = k.renew(ctx, e, runs[run]); err != nil {
-			return fmt.Errorf("add up what the units of experiment %q did: %w", e.Key, err)
-		}
-	}
 	for {
+		runs, current, err := k.prepare(ctx)
+		if err != nil || runs == nil {
+			return err
+		}
 		more, err := k.catchUp(ctx, runs, current)
 		if err != nil {
 			return fmt.Errorf("add up what units did since: %w", err)
@@ -91,14 +71,45 @@ func (k Keeper) Step(ctx context.Context) error {
 	}
 }
 
+// prepare returns the runs that are to be kept up, each with sums of what is asked for now.
+func (k Keeper) prepare(ctx context.Context) (runs map[int32]listed, current map[int32]experiment.Experiment, err error) {
+	if runs, err = k.runs(ctx); err != nil || len(runs) == 0 {
+		return nil, nil, err
+	}
+	all, err := k.Experiments.Experiments(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	current = map[int32]experiment.Experiment{}
+	for _, e := range all {
+		if e.Run != nil && e.State != experiment.StateArchived {
+			current[e.Run.ID] = e
+		}
+	}
+	for _, run := range slices.Sorted(maps.Keys(runs)) {
+		e, ok := current[run]
+		if !ok {
+			if err := k.close(ctx, run, all); err != nil {
+				return nil, nil, fmt.Errorf("freeze the sums of a run that is over: %w", err)
+			}
+			delete(runs, run)
+		} else if runs[run], err = k.renew(ctx, e, runs[run]); err != nil {
+			return nil, nil, fmt.Errorf("add up what the units of experiment %q did: %w", e.Key, err)
+		}
+	}
+	return runs, current, nil
+}
+
 // renew works out all sums of a run that are for something else than is asked for now.
 func (k Keeper) renew(ctx context.Context, e experiment.Experiment, has listed) (listed, error) {
-	err := k.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			weights, err := eventsql.View{Tx: tx}.Weights(ctx, e.ID)
-			has.Strata = analysis.StrataOf(e, weights)
+	err := k.do(ctx, func(ctx context.Context, _ pgx.Tx, now moment) error {
+		weights, err := now.Weights(ctx, e.ID)
+		if err != nil {
 			return err
-		})
+		}
+		has.Strata = analysis.StrataOf(e, weights)
+		has.Look, err = lookOf(ctx, now.View, e, has)
+		return err
 	})
 	if err != nil {
 		return has, err
@@ -113,6 +124,25 @@ func (k Keeper) renew(ctx context.Context, e experiment.Experiment, has listed) 
 	k.Logger.InfoContext(ctx, "reports of an experiment are kept up from now on", "experiment", e.Key)
 	has.scope = want
 	return has, nil
+}
+
+// lookOf returns the last look of a planned run: the one that is kept, until the next is due or the
+// sums are worked out anew.
+func lookOf(ctx context.Context, v eventsql.View, e experiment.Experiment, has listed) (*analysis.Look, error) {
+	stored, err := parseScope(has.scope)
+	if err != nil || e.PlannedUnits == 0 {
+		return nil, err
+	}
+	events := keeping(e, has.breakdown, v).events
+	has.Look = stored.Look
+	if same, err := newScope(e, has.breakdown).text(); err != nil || same != has.scope {
+		return events.Look(ctx, e)
+	}
+	counts, err := (&Sums{events: events}).Counts(ctx)
+	if due := analysis.LookDue(e, counts); err != nil || due == 0 || stored.Look != nil && due <= stored.Look.No {
+		return stored.Look, err
+	}
+	return events.Look(ctx, e)
 }
 
 // listed is a run whose sums are kept: what they are for, and what is asked for.

@@ -17,12 +17,14 @@ type breakdown struct {
 	Days int      `json:"days,omitempty"` // since the exposure
 
 	Strata analysis.Strata `json:"strata,omitempty"`
+	Look   *analysis.Look  `json:"look,omitempty"` // the last of a planned run
 }
 
 // scope is what sums are kept for. Those of another one are of no use.
 type scope struct {
 	Form    int                 `json:"form"` // grows when the same events come to something else
 	Metrics []experiment.Metric `json:"metrics"`
+	Planned int64               `json:"planned,omitempty"` // units
 	Stopped time.Time           `json:"stopped"`
 	breakdown
 
@@ -38,7 +40,7 @@ type scope struct {
 const form = 4
 
 func newScope(e experiment.Experiment, by breakdown) scope {
-	return scope{Form: form, Metrics: analysis.MetricsOf(e), Stopped: e.Run.StoppedAt.UTC(), breakdown: by}
+	return scope{Form: form, Metrics: analysis.MetricsOf(e), Planned: e.PlannedUnits, Stopped: e.Run.StoppedAt.UTC(), breakdown: by}
 }
 
 func (s scope) text() (string, error) {

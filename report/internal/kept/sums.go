@@ -69,6 +69,9 @@ func (k *Sums) Metrics() []experiment.Metric { return k.scope.Metrics }
 // Strata implements analysis.Source.
 func (k *Sums) Strata() analysis.Strata { return k.scope.Strata }
 
+// Look returns the last one of a planned run, as it was when it was reached.
+func (k *Sums) Look() *analysis.Look { return k.scope.Look }
+
 // Unstratified reports whether an earlier release worked the sums out, which knew no strata.
 func (k *Sums) Unstratified() bool { return k.scope.Form < 4 }
 

@@ -69,11 +69,14 @@ func (t unitsOf) once(events ...string) [][16]byte {
 
 // update works out anew what touched units come to.
 func (u upkeep) update(ctx context.Context, touched unitsOf) error {
+	touched, err := u.concerning(ctx, touched)
+	if err != nil {
+		return err
+	}
 	moved, err := u.moved(ctx, touched)
 	if err != nil {
 		return err
 	}
-	touched = maps.Clone(touched)
 	touched[""] = append(moved, touched[""]...)
 	if u.events.Only = touched.once(""); len(u.events.Only) > 0 {
 		if err := u.takeMembers(ctx); err != nil {
@@ -95,6 +98,27 @@ func (u upkeep) update(ctx context.Context, touched unitsOf) error {
 		}
 	}
 	return nil
+}
+
+// concerning leaves out the units of which only events have come and that are not in the run: next
+// to a large import, nearly all.
+func (u upkeep) concerning(ctx context.Context, touched unitsOf) (unitsOf, error) {
+	all, out := touched.once(slices.Collect(maps.Keys(touched))...), unitsOf{"": touched[""]}
+	if len(all) == 0 {
+		return out, nil
+	}
+	var members [][16]byte
+	err := u.events.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]))`, u.events.Run, all).Scan(&members)
+	in := make(map[[16]byte]bool, len(members))
+	for _, unit := range members {
+		in[unit] = true
+	}
+	for event, units := range touched {
+		if event != "" {
+			out[event] = slices.DeleteFunc(slices.Clone(units), func(unit [16]byte) bool { return !in[unit] })
+		}
+	}
+	return out, err
 }
 
 // moved returns the units that are in other segments now, because of any event.

@@ -145,6 +145,25 @@ FROM (
   GROUP BY metric, property, segment, hour, treatment, currency) difference
 ON CONFLICT (run_id, metric, property, segment, hour, treatment, currency) DO UPDATE SET counted = k.counted + excluded.counted, converted = k.converted + excluded.converted, capped = k.capped + excluded.capped, before_exposure = k.before_exposure + excluded.before_exposure, after_stop = k.after_stop + excluded.after_stop, without_value = k.without_value + excluded.without_value, corrected = k.corrected + excluded.corrected, cancelled = k.cancelled + excluded.cancelled, without_order = k.without_order + excluded.without_order, out_of_range = k.out_of_range + excluded.out_of_range, volume = k.volume + excluded.volume, unsigned = k.unsigned + excluded.unsigned, sum = k.sum + excluded.sum, squares = k.squares + excluded.squares, others = k.others + excluded.others, alone = k.alone + excluded.alone, other = k.other + excluded.other, other_squares = k.other_squares + excluded.other_squares, products = k.products + excluded.products;
 
+SELECT min(greatest(x.exposed_at, a.assigned_at)) FROM (
+  SELECT a.unit_key, a.treatment, a.version, a.assigned_at, x.exposed_at
+  FROM assignment a
+  LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+  WHERE a.run_id = $1 AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key) UNION ALL
+  SELECT person AS unit_key, treatment, version, min(assigned_at) AS assigned_at,
+    min(exposed_at) FILTER (WHERE had = treatment) AS exposed_at
+  FROM (
+    SELECT m.person, a.treatment AS had, a.assigned_at,
+      first_value(a.treatment) OVER age AS treatment, first_value(a.version) OVER age AS version,
+      CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at
+    FROM alias m
+    JOIN assignment a ON a.unit_key = m.unit_key
+    LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+    WHERE a.run_id = $1
+    WINDOW age AS (PARTITION BY m.person ORDER BY a.assigned_at, a.treatment, a.version)
+  ) row
+  GROUP BY person, treatment, version) a CROSS JOIN LATERAL (SELECT a.exposed_at) x WHERE true AND x.exposed_at IS NOT NULL;
+
 INSERT INTO kept_run (run_id, scope, through, frozen) VALUES ($1, $2, now(), true)
 ON CONFLICT (run_id) DO UPDATE SET scope = excluded.scope, through = excluded.through, frozen = true;
 

@@ -12,14 +12,14 @@ LEFT JOIN kept_breakdown USING (run_id)
 WHERE NOT frozen
 GROUP BY run_id;
 
-SELECT pg_snapshot_xmax(pg_current_snapshot())::text;
-
-SELECT pg_snapshot_xmin(pg_current_snapshot()) >= $1::text::xid8;
-
 SELECT pg_advisory_xact_lock(7300128435), set_config('synchronous_commit', 'local', true), set_config('work_mem', '64MB', true),
   set_config('plan_cache_mode', 'force_custom_plan', true);
 
 SELECT EXISTS (SELECT FROM alias), ARRAY(SELECT run_id FROM kept_run WHERE frozen);
+
+SELECT pg_snapshot_xmax(pg_current_snapshot())::text;
+
+SELECT pg_snapshot_xmin(pg_current_snapshot()) >= $1::text::xid8;
 
 SELECT clock_timestamp();
 
@@ -31,7 +31,7 @@ DELETE FROM kept_count WHERE run_id = $1;
 
 DELETE FROM kept_sum WHERE run_id = $1;
 
-SET LOCAL enable_nestloop = off;
+SELECT set_config('enable_nestloop', 'off', true), set_config('jit', 'off', true);
 
 WITH changed AS (
   INSERT INTO kept_unit (run_id, unit_key, treatment, version, exposed_at, excluded, conflicting, segments)

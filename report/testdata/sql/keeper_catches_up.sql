@@ -1,3 +1,5 @@
+SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]));
+
 -- $5 = 0s
 SELECT unit_key FROM (
   SELECT member.*, segments

@@ -1,0 +1,51 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// propose fills in the planned size that shows the form's lift of its rate, with its treatments and goals.
+func (p *formPage) propose(ctx context.Context, v *visit) error {
+	q := content.PowerQuery{Rate: new(p.Problems.number("rate", p.Rate) / 100), Lift: p.Problems.number("lift", p.Lift) / 100, UnitsPerDay: 1000} // units do not depend on it
+	if !(*q.Rate > 0 && *q.Rate < 1) {
+		p.Problems["rate"] = "Must be between 0 and 100."
+	}
+	if q.Lift == 0 {
+		p.Problems["lift"] = "Must be a number other than 0, such as 10."
+	}
+	if len(p.Problems) > 0 {
+		return nil
+	}
+	def, _ := p.definition(client.Definition{}, v.zone) // the rest need not be right yet
+	for _, t := range def.Treatments {
+		if t.Control {
+			q.Weights = slices.Insert(q.Weights, 0, t.Weight)
+		} else if t.Weight > 0 {
+			q.Weights = append(q.Weights, t.Weight)
+		}
+	}
+	for _, m := range def.Metrics {
+		if m.IsGoal() {
+			q.Goals++
+		}
+	}
+	plan, err := client.Power(ctx, v.api, q)
+	problem, answered := refused(err)
+	switch {
+	case answered && problem.Status == http.StatusUnprocessableEntity:
+		p.Problems["planned_units"] = sentence(problem.Field + " " + problem.Detail)
+	case err != nil:
+		return err
+	case plan.Planned == 0:
+		p.Problems["lift"] = "Is too small to be seen with any number of units."
+	default:
+		p.Planned = strconv.FormatInt(plan.Planned, 10)
+	}
+	return nil
+}

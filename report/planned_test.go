@@ -1,0 +1,94 @@
+package report_test
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+)
+
+// The goals of a planned run are judged at each quarter of its units and stand still between, from
+// events and from kept sums alike; its guardrails are watched all the time.
+func TestReport_planned(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	d := f.define(t, []experiment.Metric{
+		{Key: "bought", Kind: experiment.MetricConversion, Event: "purchase"},
+		{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", Guardrail: true},
+	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	d.PlannedUnits = 1600
+	if _, err := f.ReviseExperiment(t.Context(), d, 0); err != nil {
+		t.Fatal(err)
+	}
+	f.start(t)
+	if _, err := f.pool.Exec(t.Context(), `INSERT INTO kept_run SELECT id, '', now() FROM run`); err != nil {
+		t.Fatal(err)
+	}
+	keeper := report.Keeper{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}
+	look := func(answer string, judged, exposed int64) {
+		t.Helper()
+		err := keeper.Step(t.Context())
+		kept := f.report(t)
+		r, other := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
+		if err := errors.Join(err, other); err != nil {
+			t.Fatal(err)
+		}
+		goal, guardrail := r.Metrics[0].Results[1], r.Metrics[1].Results[1]
+		if !strings.HasPrefix(r.Answer, answer) || 2*goal.Units != judged || r.Method.Plan.Exposed != exposed || 2*guardrail.Units != exposed || !guardrail.Comparison.Decisive.Defined {
+			t.Errorf("with %d units: %s %s Judged are %d", exposed, r.Answer, r.Method.Plan.Text(), 2*goal.Units)
+		}
+		if diff := cmp.Diff(r.Metrics, kept.Metrics); diff != "" || kept.Watermark.Equal(kept.GeneratedAt) {
+			t.Errorf("with %d units (-from events +kept):\n%s", exposed, diff)
+		}
+	}
+	come := func(wave int) { // 200 units, of which 20 and 32 buy
+		at := time.Now()
+		var events []experiment.Event
+		for treatment, buyers := range map[string]int{"blue": 20, "green": 32} {
+			ids := units(fmt.Sprint(treatment, wave, "-"), 100)
+			f.assign(t, treatment, at, ids...)
+			for _, id := range ids[:buyers] {
+				events = append(events, purchase(id, at, 100, "EUR"))
+			}
+		}
+		f.record(t, events...)
+	}
+	come(1)
+	look("No answer yet: the first verdict comes at 400 units.", 200, 200)
+	come(2)
+	come(3)
+	look("No winner yet", 400, 600) // z is 2.74 at the look, whose bound is 4.33
+	come(4)
+	look("green is ahead", 800, 800) // 3.87 against 2.96
+	come(5)
+	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
+		t.Fatal(err)
+	}
+	look("green won", 800, 1000)
+	d.PlannedUnits = 1000
+	if _, err := f.ReviseExperiment(t.Context(), d, 0); !errors.As(err, new(*experiment.BiasError)) {
+		t.Errorf("another plan for the same run: %v", err)
+	}
+
+	d.PlannedUnits = 1600
+	if _, err := f.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
+		t.Fatal(err)
+	}
+	for wave := range 3 {
+		come(6 + wave)
+	}
+	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
+		t.Fatal(err)
+	}
+	if r := f.report(t); r.Winner != "green" || r.Metrics[0].Results[1].Units != 300 {
+		t.Errorf("a run that ends early has no last look at all its units: %s %s", r.Answer, r.Method.Plan.Text())
+	}
+}
