@@ -150,6 +150,15 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 		}
 	}
 
+	clashing := "layers: [{key: cart, unit_type: user}]\nexperiments:\n" + strings.Replace(other("cart", ""), "weight: 1", "weight: 1, values: {ratio: 3}", 1)
+	const clash = "button sets ratio too, for up to 50 % of the units of other"
+	if got := say("b.yaml", clashing, "apply", "--dry-run", "-f"); !strings.Contains(got, clash) {
+		t.Errorf("a dry run with a value that another experiment sets: %s", got)
+	}
+	if got := say("b.yaml", strings.ReplaceAll(clashing, "other", "second"), "apply", "--json", "-f"); !strings.Contains(got, "warning: create experiment second: treatments: button sets ratio") {
+		t.Errorf("the service does not warn of it: %s", got)
+	}
+
 	say("c.yaml", "layers: [{key: till, unit_type: cust}]", "apply", "--yes", "-f")
 	events := []string{"import", "events", "--unit-column", "id", "--type", "view", "--occurred-at-column", "at"}
 	const file, warning = "id,at\n7,2026-01-01T00:00:00Z\n", "say --unit-type, one of cust, user"

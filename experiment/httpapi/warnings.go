@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,6 +30,20 @@ func warningsOf(e experiment.Experiment, now time.Time) []string {
 		out = append(out, fmt.Sprintf("treatments: only %s takes new units, so that there is nothing to compare", open[0].Key))
 	}
 	return out
+}
+
+// clashes warns of other experiments that set the same values. A change that was made must not fail
+// for want of them.
+func (s *server) clashes(ctx context.Context, e experiment.Experiment) []string {
+	others, err := s.Experiments.Experiments(ctx)
+	if err != nil {
+		return nil
+	}
+	layers, err := s.Layers.Layers(ctx)
+	if err != nil {
+		return nil
+	}
+	return e.Clashes(others, layers)
 }
 
 // unitWarnings returns what is strange about a unit, each with the field that it is about. Ids

@@ -41,6 +41,7 @@ type planner struct {
 	c       *client.Client
 	targets client.Targets
 	steps   []Step
+	clashes map[string][]string // once all is done, by what steps call an experiment
 }
 
 func (p *planner) domains(ctx context.Context, want Set) error {

@@ -20,6 +20,13 @@ func (p *planner) try(ctx context.Context) error {
 	for i, step := range p.steps {
 		var err error
 		p.steps[i].Warnings, err = step.take(experiment.WithNote(ctx, note))
+		_, name, _ := strings.Cut(step.What, " ")
+		for _, w := range p.clashes[name] {
+			if !slices.Contains(p.steps[i].Warnings, w) {
+				p.steps[i].Warnings = append(p.steps[i].Warnings, w)
+			}
+		}
+		delete(p.clashes, name) // once is enough
 		refusal, answered := errors.AsType[*client.Problem](err)
 		switch {
 		case err == nil:
@@ -52,7 +59,7 @@ func needs(d experiment.Definition) []string {
 }
 
 // checkPlaces finds the experiments whose layer will not be there when their turn comes, or whose
-// slots another one will have.
+// slots another one will have, and notes which will set the same values.
 func (p *planner) checkPlaces(ctx context.Context, have []client.Experiment, want Set) error {
 	layers, err := p.c.Layers(ctx)
 	if err != nil {
@@ -76,6 +83,14 @@ func (p *planner) checkPlaces(ctx context.Context, have []client.Experiment, wan
 			return fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
 		all[i].State = cmp.Or(e.State, all[i].State)
+	}
+	known := slices.Clone(want.Layers)
+	for _, l := range layers {
+		known = append(known, experiment.Layer{Key: l.Key, Domain: l.Domain})
+	}
+	p.clashes = map[string][]string{}
+	for _, e := range all {
+		p.clashes["experiment "+e.Key] = e.Clashes(all, known)
 	}
 	return nil
 }
