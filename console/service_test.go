@@ -186,7 +186,7 @@ func sampleDefinition() experiment.Definition {
 }
 
 // wholeDefinition has a value in each field; only the one called same is an A/A test, and it
-// has no factors.
+// has a plan and no factors.
 func wholeDefinition(key string) experiment.Definition {
 	text, number, most := experiment.StringValue("7"), experiment.IntValue(7), 5000.5
 	end, coverage := began.Add(900*time.Hour), 0.5
@@ -212,6 +212,7 @@ func wholeDefinition(key string) experiment.Definition {
 	}
 	if key == "same" {
 		d.AA, d.Factors, d.Treatments[1].Values = true, nil, d.Treatments[0].Values
+		d.FixedHorizon, d.MaxUnits, d.PlannedUnits, d.ExpectedUnits = false, 900, 400, 500
 	}
 	return d
 }

@@ -35,7 +35,7 @@ func TestReport_planned(t *testing.T) {
 	keeper := report.Keeper{DB: pgtest.DB{Pool: f.pool}, Experiments: f.Store, Logger: slog.New(slog.DiscardHandler)}
 	look := func(answer string, judged, exposed int64) {
 		t.Helper()
-		err := keeper.Step(t.Context())
+		err := errors.Join(keeper.Step(t.Context()), keeper.Step(t.Context())) // one counts the units, the next finds a look due
 		kept := f.report(t)
 		r, other := f.ReportWith(t.Context(), "button", report.Settings{Afresh: true})
 		if err := errors.Join(err, other); err != nil {

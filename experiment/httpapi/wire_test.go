@@ -51,7 +51,7 @@ func same() client.Definition {
 	return client.Definition{
 		Key: "same", Layer: "page", AA: true, Slots: []client.Slots{{From: 0, To: 100}},
 		Treatments: []client.Arm{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
-		MaxUnits:   1000, Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "same", Coverage: new(0.5)},
+		MaxUnits:   1000, PlannedUnits: 800, Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "same", Coverage: new(0.5)},
 	}
 }
 
