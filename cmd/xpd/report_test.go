@@ -42,7 +42,7 @@ new units   blue   green
 
 buyers
 against the control  green
-2026-05-04           +10 % [-20 %, 40 %]
+2026-05-04           +10 % [-20 %, +40 %]
 `
 	if diff := cmp.Diff(want, out); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)

@@ -68,7 +68,7 @@ func TestDryRun(t *testing.T) {
 	switch {
 	case tried.Version != 3 || tried.Treatments[0].Weight != 3:
 		t.Errorf("the answer is not what it would be: %s", got.body)
-	case tried.Units == nil || *tried.Units != 1 || len(tried.Changes) != 1 || tried.Changes[0].Effect != experiment.EffectBias || len(tried.Warnings) != 1:
+	case tried.Units == nil || *tried.Units != 1 || len(tried.Changes) != 1 || tried.Changes[0].Effect != experiment.EffectNewUnits || len(tried.Warnings) != 1:
 		t.Errorf("the answer does not say what it would do: %s", got.body)
 	case got.Header.Get("ETag") != `"2"`:
 		t.Errorf("ETag %s, want that of the experiment as it is", got.Header.Get("ETag"))
