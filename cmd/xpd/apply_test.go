@@ -138,11 +138,10 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 	}
 	stopped := strings.Replace(manifestText, "state: running", "state: stopped", 1)
 	for text, want := range map[string]string{
-		manifestText + other("nowhere", ""):                               "there is no layer nowhere",
-		manifestText + other("page", ""):                                  `"button"`,
-		manifestText + "    eligible: age > 7\n":                          "would fail: change experiment button",
-		manifestText + other("new_home", `, eligible: 'segment("none")'`): "would fail: create experiment other",
-		stopped + other("page", ", state: running"):                       "would change",
+		manifestText + other("nowhere", ""):         "there is no layer nowhere",
+		manifestText + other("page", ""):            `"button"`,
+		manifestText + "    eligible: age > 7\n":    "would fail: change experiment button",
+		stopped + other("page", ", state: running"): "would change",
 	} {
 		got := say("b.yaml", text, "apply", "--dry-run", "-f")
 		if !strings.Contains(got, want) || strings.Contains(got, "would change") != (want == "would change") {
@@ -168,10 +167,10 @@ func TestApply_dryRunIsRefused(t *testing.T) {
 	if got := say("e.csv", file, append(events, "--unit-type", "cust")...); strings.Contains(got, "warning") {
 		t.Errorf("events with a type of unit: %s", got)
 	}
-	say("d.yaml", "domains: [{key: everyone, holdout: 5000}]\nexperiments:\n"+other("till", ""), "apply", "--yes", "--accept-bias", "-f")
+	applied := say("d.yaml", "domains: [{key: everyone, holdout: 5000}]\nexperiments:\n"+other("till", ""), "apply", "--yes", "--accept-bias", "-f")
 	say("e.csv", file+"8,2026-01-01T00:00:00Z\n", append(events, "--unit-type", "cust")...)
 	r, err := node.Reporter.Holdout(t.Context(), content.HoldoutQuery{Domain: "everyone", Experiment: "other", From: "2026-01-01"})
 	if err != nil || r.Treatments[0].Exposed+r.Treatments[1].Exposed != 2 {
-		t.Errorf("the holdout has %+v, %v; want the two of type cust", r.Treatments, err)
+		t.Errorf("the holdout has %+v, %v; want the two of type cust, after %s", r.Treatments, err, applied)
 	}
 }

@@ -72,7 +72,7 @@ func (s *server) createExperiment(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	out := newExperimentAnswer(e)
-	out.Warnings = append(warningsOf(e, s.Now()), s.clashes(r.Context(), e)...)
+	out.Warnings = append(warningsOf(e, s.Now()), clashes(r.Context(), s, e)...)
 	if experiment.NoteOf(r.Context()).DryRun {
 		return problem.WriteJSON(w, http.StatusOK, out)
 	}

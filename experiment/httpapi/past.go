@@ -64,7 +64,7 @@ func authorOf(ctx context.Context) string {
 // writeChanged answers a change from was to e, with what may be wrong about it.
 func (s *server) writeChanged(w http.ResponseWriter, r *http.Request, was, e experiment.Experiment) error {
 	out := newExperimentAnswer(e)
-	out.Warnings = append(warningsOf(e, s.Now()), s.clashes(r.Context(), e)...)
+	out.Warnings = append(warningsOf(e, s.Now()), clashes(r.Context(), s, e)...)
 	dry := experiment.NoteOf(r.Context()).DryRun
 	changes, units := s.changes(r, was, e, dry)
 	for _, c := range changes {

@@ -34,7 +34,7 @@ func warningsOf(e experiment.Experiment, now time.Time) []string {
 
 // clashes warns of other experiments that set the same values. A change that was made must not fail
 // for want of them.
-func (s *server) clashes(ctx context.Context, e experiment.Experiment) []string {
+func clashes(ctx context.Context, s *server, e experiment.Experiment) []string {
 	others, err := s.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil

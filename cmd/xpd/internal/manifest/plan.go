@@ -152,7 +152,7 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 				revised, err := p.c.ReviseExperiment(ctx, e.Definition, old.Version)
 				return revised.Warnings, err
 			}
-			made, err := p.c.CreateExperiment(ctx, e.Definition)
+			made, err := p.c.CreateExperiment(unbiased(ctx), e.Definition)
 			return made.Warnings, err
 		})
 		if e.State == "" || e.State == state {
@@ -164,12 +164,19 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 		}
 		for _, step := range way {
 			p.steps = append(p.steps, Step{What: string(step) + " experiment " + e.Key, needs: append(needs(e.Definition), "experiment "+e.Key), take: func(ctx context.Context) ([]string, error) {
-				moved, err := p.c.MoveExperiment(ctx, e.Key, step, 0)
+				moved, err := p.c.MoveExperiment(unbiased(ctx), e.Key, step, 0)
 				return moved.Warnings, err
 			}})
 		}
 	}
 	return nil
+}
+
+// unbiased is ctx for what cannot bias a result, and whose route refuses to be told to accept that.
+func unbiased(ctx context.Context) context.Context {
+	note := experiment.NoteOf(ctx)
+	note.AcceptBias = false
+	return experiment.WithNote(ctx, note)
 }
 
 // steps returns the way from one state to another.
