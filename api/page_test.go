@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -125,9 +126,7 @@ func (s *site) visit(user string, more map[string]any) {
 	o := map[string]any{
 		"servers": []string{s.doors[0].url, s.doors[1].url}, "unit": client.Unit{Type: "user", ID: user}, "token": s.sign(user), "timeout": 45_000,
 	}
-	for name, value := range more {
-		o[name] = value
-	}
+	maps.Copy(o, more)
 	text, err := json.Marshal(o)
 	check(s.t, err)
 	s.show(fmt.Sprintf(`<script type="application/json" id="xpd">%s</script><div style="height: 300vh"></div><button>Buy</button>
@@ -211,7 +210,7 @@ func (s *site) asked() int64 { return s.doors[0].asked.Load() + s.doors[1].asked
 func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share a tab
 	t.Parallel()
 	s := newSite(t)
-	for _, part := range []struct {
+	for _, part := range []struct { //nolint:paralleltest // see above
 		name string
 		test func(*site)
 	}{
@@ -223,7 +222,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share
 		{"goes back, and signs in", backAndSignIn},
 		{"mistakes", mistakes},
 	} {
-		t.Run(part.name, func(t *testing.T) { //nolint:paralleltest // see above
+		t.Run(part.name, func(t *testing.T) {
 			s.t = t
 			s.doors[0].hangs.Store(false)
 			s.doors[1].hangs.Store(false)

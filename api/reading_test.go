@@ -36,15 +36,15 @@ func (s shop) put(path, body string, headers ...string) string {
 }
 
 // One node for all: each part has its own units.
-func TestReading(t *testing.T) {
+func TestReading(t *testing.T) { //nolint:tparallel // they share the node's limits
 	t.Parallel()
 	s := newShop(t)
 	s.start("button", "user")
-	for name, test := range map[string]func(shop){
+	for name, test := range map[string]func(shop){ //nolint:paralleltest // see above
 		"visitors without an id": withoutAnID, "properties": oddProperties, "attributes": oddAttributes,
 		"whole numbers": wholeNumbers, "weak tags": weakTags, "beacons": beacons, "crawlers": crawlers,
 	} {
-		t.Run(name, func(t *testing.T) { //nolint:paralleltest // they share the node's limits
+		t.Run(name, func(t *testing.T) {
 			s := s
 			s.t = t
 			test(s)

@@ -161,7 +161,7 @@ func claim(path string) (*segment, []byte, error) {
 	if err != nil || info.Size() == 0 && time.Since(info.ModTime()) < time.Hour { // its maker may be about to lock it
 		return nil, nil, err
 	}
-	file, err := os.OpenFile(path, os.O_RDWR, 0) //nolint:gosec // in the folder that the caller has named
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, nil, err
 	}

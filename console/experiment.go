@@ -18,7 +18,7 @@ import (
 // quickly bounds how long a page waits for its report. The script fetches one that takes longer.
 const quickly = 2 * time.Second
 
-type experimentPage struct {
+type experimentPage struct { //nolint:recvcheck // templates get it by value
 	client.Experiment
 
 	Unit     string // what is treated: user

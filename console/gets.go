@@ -38,26 +38,33 @@ func gets(ctx context.Context, api *client.Client, h client.History) (out []gott
 			return nil, false, err
 		}
 		d := found.Decision
-		one := gotten{Experiment: e.Key, Treatment: d.Treatment, Why: reasonText(d.Reason)}
-		if d.Reason == experiment.ReasonAssigned {
-			for _, a := range h.Assignments { // the earliest is last, and stands
-				if a.Experiment == e.Key && a.Run == d.Run && a.Treatment == d.Treatment {
-					one.Drawn = &a
-				}
-			}
-			if one.Drawn == nil {
-				one.Why = "will be drawn at the next visit"
-			}
-		}
 		if drawn || d.Reason == experiment.ReasonShipped || d.Reason == experiment.ReasonForced {
-			out = append(out, one)
+			out = append(out, gottenBy(h, e.Key, found))
 		}
 	}
 	return out, true, nil
 }
 
+// gottenBy words a decision, with the draw that it follows from.
+func gottenBy(h client.History, key string, found client.Explanation) gotten {
+	d := found.Decision
+	one := gotten{Experiment: key, Treatment: d.Treatment, Why: reasonText(d.Reason)}
+	if d.Reason != experiment.ReasonAssigned {
+		return one
+	}
+	for _, a := range h.Assignments { // the earliest is last, and stands
+		if a.Experiment == key && a.Run == d.Run && a.Treatment == d.Treatment {
+			one.Drawn = &a
+		}
+	}
+	if one.Drawn == nil {
+		one.Why = "will be drawn at the next visit"
+	}
+	return one
+}
+
 func reasonText(r experiment.Reason) string {
-	text, ok := map[experiment.Reason]string{
+	text, ok := map[experiment.Reason]string{ //nolint:exhaustive // the others are worded alike
 		experiment.ReasonAssigned: "was drawn", experiment.ReasonForced: "tries it out", experiment.ReasonShipped: "shipped to everybody",
 		experiment.ReasonStopped: "the experiment was stopped", experiment.ReasonArchived: "the experiment is archived",
 		experiment.ReasonSwitchedOff: "the experiment is switched off", experiment.ReasonEmptied: "the treatment was withdrawn",

@@ -95,10 +95,10 @@ func daysAgo(n int) time.Time {
 	return time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -n).Add(time.Hour)
 }
 
-func TestViews(t *testing.T) {
+func TestViews(t *testing.T) { //nolint:tparallel // they share a service
 	t.Parallel()
 	s := newShop(t)
-	for name, test := range map[string]func(*testing.T, shop){
+	for name, test := range map[string]func(*testing.T, shop){ //nolint:paralleltest // see above
 		"agree": viewsAgree, "young": viewsOfFew, "zero": viewsOfZero, "weights": viewsAfterNewWeights, "horizon": viewsBeforeTheHorizon,
 		"goals": viewsOfSeveralGoals, "negative": viewsOfRefunds, "runs": viewsOfAnEarlierRun, "form": formProposesASize,
 	} {

@@ -55,6 +55,6 @@ func (s *side) weigh(weight float64, e Estimate) {
 	s.squared += weight * e.SE.Value * weight * e.SE.Value
 }
 
-func (s side) estimate() Estimate {
+func (s *side) estimate() Estimate {
 	return Estimate{Value: number(s.value), SE: number(math.Sqrt(s.squared))}
 }

@@ -75,6 +75,13 @@ func (s *Store) exposeUnit(
 	if err != nil || len(requests) == 0 {
 		return nil, err
 	}
+	return exposeBy(ctx, s, snap, key, requests)
+}
+
+// exposeBy begins with snap, and goes on with newer definitions where the database has such.
+func exposeBy(
+	ctx context.Context, s *Store, snap *experiment.Snapshot, key experiment.UnitKey, requests []experiment.ExposureRequest,
+) ([]experiment.ExposureResult, error) {
 	results := make([]experiment.ExposureResult, len(requests))
 	now := s.stamp()
 	afresh := false

@@ -74,7 +74,7 @@ type detours struct {
 func readDetours(dir string) (*detours, error) {
 	d := &detours{dir: dir}
 	path := filepath.Join(dir, addressesFile)
-	b, err := os.ReadFile(path) //nolint:gosec // in the node's own folder
+	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return d, nil
 	}

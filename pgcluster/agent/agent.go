@@ -173,6 +173,11 @@ func (a *Agent) begin(ctx context.Context) error {
 		a.server.beginStopped(ctx)
 		return nil
 	}
+	return a.beginRunning(ctx)
+}
+
+// beginRunning takes over a server that our predecessor has started.
+func (a *Agent) beginRunning(ctx context.Context) error {
 	a.log.InfoContext(ctx, "found PostgreSQL running", "pid", a.postmaster.Server().PID)
 	damaged := a.storage.damage() != "" // which is reported, and mended by a clone
 	if err := a.server.findNeeds(ctx); err != nil && !damaged {

@@ -131,7 +131,7 @@ func (sv *server) mayLead(ctx context.Context) (bool, error) {
 	// It starts, or it hangs: its files tell.
 	d, err := sv.storage.inspect(ctx)
 	if err != nil && sv.storage.damage() != "" {
-		return true, nil //nolint:nilerr // nothing tells, and it is of no use as it is
+		return true, nil // nothing tells, and it is of no use as it is
 	}
 	return d.role == pgcluster.RolePrimary, err
 }

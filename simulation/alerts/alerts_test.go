@@ -111,8 +111,8 @@ func startPrometheus(ctx context.Context, t *testing.T, program string, c *local
 	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "prometheus.yml"), config, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	address := fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])
-	cmd := exec.CommandContext(t.Context(), program, "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+address, "--log.level=warn")
+	address := fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0]) //nolint:contextcheck // the test has its own
+	cmd := exec.CommandContext(ctx, program, "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+address, "--log.level=warn")
 	cmd.Dir, cmd.Stderr = dir, t.Output()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -83,9 +83,8 @@ func TestClients(t *testing.T) {
 	check(t, os.CopyFS(module, os.DirFS("testdata")))
 	resp, err := (&http.Client{Transport: client.NewTransport(cluster.Trust())}).Get(cluster.URLs()[0] + "/openapi.json")
 	check(t, err)
-	defer resp.Body.Close()
 	document, err := io.ReadAll(resp.Body)
-	check(t, err)
+	check(t, errors.Join(err, resp.Body.Close()))
 	check(t, os.WriteFile(filepath.Join(module, "openapi.json"), document, 0o600))
 
 	for name, generate := range map[string][]string{

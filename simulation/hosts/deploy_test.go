@@ -98,31 +98,33 @@ func (w *week) run(t *testing.T, playbook string, vars ...string) error {
 	return w.play(t.Context(), playbook, vars...)
 }
 
-func (w *week) fails(t *testing.T, words, playbook string, vars ...string) {
+func (w *week) fails(t *testing.T, words string, vars ...string) {
 	t.Helper()
-	if err := w.run(t, playbook, vars...); err == nil || !strings.Contains(w.said, words) {
-		t.Fatalf("%s: want a failure that says %q:\n%s", playbook, words, w.said)
+	if err := w.run(t, "deploy", vars...); err == nil || !strings.Contains(w.said, words) {
+		t.Fatalf("want a failure that says %q:\n%s", words, w.said)
 	}
 }
 
 func (w *week) refusesMistakes(t *testing.T) {
+	t.Helper()
 	host := w.inventory["xpd"].Hosts["db-3"]
 	known := filepath.Join(w.dir, "known_hosts")
 	write(t, known, w.net.addr("db-3")+" "+must(t, w.dir, nil, "cat", w.key+".pub"))
-	w.fails(t, "ssh-keygen -R "+w.net.addr("db-3"), "deploy")
+	w.fails(t, "ssh-keygen -R "+w.net.addr("db-3"))
 	write(t, known, "")
 
 	host["cluster_node"] = "db.3"
-	w.fails(t, "db.3. Set cluster_node", "deploy")
+	w.fails(t, "db.3. Set cluster_node")
 	delete(host, "cluster_node")
 
 	host["cluster_address"] = w.net.addr("m1")
-	w.fails(t, "No interface of db-3 has", "deploy")
+	w.fails(t, "No interface of db-3 has")
 	delete(host, "cluster_address")
 }
 
 // isCutShort also begins with a misspelt name, under which two nodes wait for a third that cannot start.
 func (w *week) isCutShort(t *testing.T) {
+	t.Helper()
 	w.env = []string{"ANSIBLE_CALLBACK_PLUGINS=" + filepath.Join(w.root, "simulation", "hosts", "testdata")}
 	defer func() { w.env = nil }()
 	var ends []string
@@ -153,6 +155,7 @@ func (w *week) isCutShort(t *testing.T) {
 }
 
 func (w *week) hasAllInForce(t *testing.T) {
+	t.Helper()
 	w.want(t, "db-2", "sudo pgctl status", "DB-1")
 	w.want(t, "db-2", "sysctl vm.swappiness", "= 1")
 	w.want(t, "db-2", "cat /sys/kernel/mm/transparent_hugepage/enabled", "madvise")
@@ -165,6 +168,7 @@ func (w *week) hasAllInForce(t *testing.T) {
 }
 
 func (w *week) changesNothing(t *testing.T) {
+	t.Helper()
 	if err := w.run(t, "deploy", machine); err != nil {
 		t.Fatal(err)
 	}
@@ -174,6 +178,7 @@ func (w *week) changesNothing(t *testing.T) {
 }
 
 func (w *week) restartsOldPostgres(t *testing.T) {
+	t.Helper()
 	const pid = "head -n 1 /var/lib/xpd/pg/data/postmaster.pid"
 	before := w.on(t, "db-2", pid)
 	w.on(t, "db-2", "apt-get install -qy --reinstall postgresql-15")
@@ -187,9 +192,10 @@ func (w *week) restartsOldPostgres(t *testing.T) {
 
 // goesOnWithoutAHost turns the firewall off meanwhile, by a text as the command line gives it.
 func (w *week) goesOnWithoutAHost(t *testing.T) {
+	t.Helper()
 	host := w.net.hosts["db-3"].container
 	must(t, w.dir, nil, "docker", "stop", "--time=60", host)
-	w.fails(t, "No answer from db-3; the others are done", "deploy", "firewall_enabled=false")
+	w.fails(t, "No answer from db-3; the others are done", "firewall_enabled=false")
 	if tables := w.on(t, "db-2", "nft list tables"); strings.Contains(tables, "xpd") {
 		t.Errorf("the firewall is still on: %s", tables)
 	}
@@ -201,6 +207,7 @@ func (w *week) goesOnWithoutAHost(t *testing.T) {
 }
 
 func (w *week) reinstalls(t *testing.T) {
+	t.Helper()
 	w.want(t, "db-3", "dpkg --remove xpd; dpkg --install /var/cache/xpd_*.deb; echo is $(systemctl is-active xpd)", "is active")
 	w.want(t, "db-3", `dpkg --remove xpd
 mount --bind /var/lib/xpd /var/lib/xpd

@@ -186,7 +186,7 @@ func outgoingPorts() (low, high int) {
 func listensAt(port int) bool {
 	const listening = "0A"
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		text, _ := os.ReadFile(table) //nolint:gosec // one of two constants; a system may be without IPv6
+		text, _ := os.ReadFile(table) // a system may be without IPv6
 		for line := range strings.Lines(string(text)) {
 			if f := strings.Fields(line); len(f) > 3 && f[3] == listening && strings.HasSuffix(f[1], fmt.Sprintf(":%04X", port)) {
 				return true

@@ -79,7 +79,7 @@ func Run(ctx context.Context, s Service, o Options) (Report, error) {
 	if err != nil {
 		return l.r, fmt.Errorf("prepare the world: %w", err)
 	}
-	if l.shop, err = l.openShop(); err != nil {
+	if l.shop, err = l.openShop(); err != nil { //nolint:contextcheck // a Recorder ends by Close
 		return l.r, fmt.Errorf("open the shop: %w", err)
 	}
 	if err := errors.Join(l.live(ctx, experimenter), l.shop.close(ctx)); err != nil {

@@ -58,16 +58,7 @@ func (p History) Fill(ctx context.Context, days, begins []time.Time, out *conten
 		}
 	}
 	for i := range points {
-		var day []content.Metric
-		for _, m := range MetricsOf(p.e) {
-			if days := past[m.Key].days; days != nil {
-				day = append(day, days[i])
-				if p.e.PlannedUnits != 0 && m.IsGoal() { // a day's end is none of their looks
-					p.judgeBy(days[i], nil)
-				}
-			}
-		}
-		if _, err := p.judgeGoals(day, untold); err != nil {
+		if _, err := p.judgeGoals(p.onDay(past, i), untold); err != nil {
 			return err
 		}
 	}
@@ -76,6 +67,20 @@ func (p History) Fill(ctx context.Context, days, begins []time.Time, out *conten
 		out.Metrics = append(out.Metrics, past[m.Key].tell(m, points)...)
 	}
 	return nil
+}
+
+// onDay returns all metrics as they stood at the end of the ith day that is told.
+func (p History) onDay(past map[string]pastMetric, i int) []content.Metric {
+	var day []content.Metric
+	for _, m := range MetricsOf(p.e) {
+		if days := past[m.Key].days; days != nil {
+			day = append(day, days[i])
+			if p.e.PlannedUnits != 0 && m.IsGoal() { // a day's end is none of their looks
+				p.judgeBy(days[i], nil)
+			}
+		}
+	}
+	return day
 }
 
 // count checks the split at the end of every day, and returns those that are told, with the times

@@ -81,8 +81,18 @@ func (d *Design) judgeFamily(metrics []content.Metric, member func(content.Metri
 		}
 	}
 	corrected := by().correct(append(family, lost...))
-	found, of := 0, 0
-	for _, p := range corrected {
+	found, of := countFound(corrected)
+	for i, c := range members {
+		if err := d.settle(c, corrected[i], by().level(found, of)); err != nil {
+			return 0, err
+		}
+	}
+	return len(corrected), nil
+}
+
+// countFound returns how many p-values are below Alpha, and how many there are.
+func countFound(ps []stats.Number) (found, of int) {
+	for _, p := range ps {
 		if p.Defined {
 			of++
 		}
@@ -90,12 +100,7 @@ func (d *Design) judgeFamily(metrics []content.Metric, member func(content.Metri
 			found++
 		}
 	}
-	for i, c := range members {
-		if err := d.settle(c, corrected[i], by().level(found, of)); err != nil {
-			return 0, err
-		}
-	}
-	return len(corrected), nil
+	return found, of
 }
 
 // Bounds of what tells anything.

@@ -85,17 +85,7 @@ func (d *Design) differing(r content.Report) []content.Differing {
 			if result.Comparison == nil {
 				continue
 			}
-			var effects []stats.Estimate
-			units := int64(0)
-			for _, s := range r.Segments {
-				results := s.Metrics[i].In(m.Currency).Results
-				if j >= len(results) {
-					continue
-				}
-				if c := results[j].Comparison; c.Withheld != content.NotYet && d.tests[c].fewest >= fewestUnits {
-					effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
-				}
-			}
+			effects, units := effectsIn(d, r, i, j)
 			found := stats.Heterogeneous(effects)
 			p := found.Test.P
 			if p.Defined && !d.e.FixedHorizon {
@@ -108,6 +98,21 @@ func (d *Design) differing(r content.Report) []content.Differing {
 		out[i].P = p
 	}
 	return out
+}
+
+// effectsIn returns the effect of treatment j on metric i in each segment that has enough units,
+// and how many those have.
+func effectsIn(d *Design, r content.Report, i, j int) (effects []stats.Estimate, units int64) {
+	for _, s := range r.Segments {
+		results := s.Metrics[i].In(r.Metrics[i].Currency).Results
+		if j >= len(results) {
+			continue
+		}
+		if c := results[j].Comparison; c.Withheld != content.NotYet && d.tests[c].fewest >= fewestUnits {
+			effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
+		}
+	}
+	return effects, units
 }
 
 func estimateOf(c content.Comparison) stats.Estimate {

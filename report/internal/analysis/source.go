@@ -16,6 +16,7 @@ import (
 // come from the events (eventsql.Scope) or from kept sums (kept.Sums), and are the same either way.
 type Source interface {
 	unitSource
+	partSource
 	metricSource
 }
 
@@ -26,6 +27,9 @@ type unitSource interface {
 	Counts(ctx context.Context) ([]Count, error)
 	// Mature counts the exposed units of each treatment and version whose window has ended.
 	Mature(ctx context.Context, window time.Duration) ([]Count, error)
+}
+
+type partSource interface {
 	// Segments returns one for each value of a property.
 	Segments(ctx context.Context, property string) ([]Segment, error)
 	// OfSegment narrows the source to some of these.

@@ -29,7 +29,7 @@ func placed(node *yaml.Node, err error, parse func() error) error {
 	}
 	for _, parent := range parentsOf(node, name) {
 		whole := parent.Content
-		defer func() { parent.Content = whole }() //nolint:gocritic,revive // they stay out until one is found
+		defer func() { parent.Content = whole }() // they stay out until one is found
 		for i := 0; i < len(whole); i += 2 {
 			if whole[i].Value != name {
 				continue

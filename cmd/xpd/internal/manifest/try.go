@@ -65,9 +65,9 @@ func (p *planner) checkPlaces(ctx context.Context, have []client.Experiment, wan
 	if err != nil {
 		return err
 	}
-	all := make([]experiment.Experiment, len(have))
-	for i, e := range have {
-		all[i] = experiment.Experiment{Definition: e.Definition, State: e.State}
+	all := make([]experiment.Experiment, 0, len(have))
+	for _, e := range have {
+		all = append(all, experiment.Experiment{Definition: e.Definition, State: e.State})
 	}
 	for _, e := range want.Experiments {
 		if !slices.ContainsFunc(layers, func(l client.Layer) bool { return l.Key == e.Layer }) &&
