@@ -237,6 +237,9 @@ func (p purchases) order() order {
 	} else {
 		o.At = experiment.Placed(p.refunds)
 	}
+	if len(p.totals) > 0 && sum.ItemsTotal == 0 {
+		p.refunds = nil // they have nothing to come off
+	}
 	for _, r := range p.refunds {
 		sum.ItemsTotal, sum.Discounts = sum.ItemsTotal+r.ItemsTotal, sum.Discounts+r.Discounts
 	}

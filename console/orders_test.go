@@ -93,6 +93,7 @@ func TestOrders_whateverTheClocksSay(t *testing.T) {
 		{"a file with the newest first", [][]total{{{1500, 3 * second}, {1999, 0}}}, true, 1500},
 		{"the past comes later", [][]total{{{1500, time.Hour}}, {{1999, 0}}}, true, 1500},
 		{"paid at the second try", [][]total{{{1999, 0}}, {{0, second}}, {{1999, 2 * second}}}, false, 1999},
+		{"refunded in part, then cancelled", [][]total{{{1000, 0}}, {{-300, second}}, {{0, 2 * second}}}, false, 0},
 		{"refunded, then corrected", [][]total{{{10_000, 0}, {-1000, second}, {-1000, 2 * second}, {5000, time.Hour}}}, false, 3000},
 	} {
 		key, at := fmt.Sprint("case", i), time.Now().Add(-5*time.Hour).Truncate(second)

@@ -167,6 +167,9 @@ func order(events []Happened) (placed time.Time, value float64, buys bool) {
 	if last == nil { // a refund without an order
 		return events[0].At, value, false
 	}
+	if *last.ItemsTotal == 0 { // cancelled, with its refunds
+		value = 0
+	}
 	value += float64(*last.ItemsTotal - *last.Discounts)
 	return placed, value, len(events) == 1 || *last.ItemsTotal+refunds > 0
 }

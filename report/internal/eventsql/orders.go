@@ -23,10 +23,10 @@ func overruledSQL(purchases, order string) string {
 }
 
 // orderedSQL tells of each purchase what its order is: when it was placed, what was refunded, and
-// whether this is the total that stands. It is experiment.Standing and experiment.Placed in SQL.
+// whether this is the total that stands or a refund that comes off it. It is experiment.Standing and experiment.Placed in SQL.
 func orderedSQL(purchases, order string) string {
 	skew := fmt.Sprintf(`interval '%g seconds'`, experiment.ClockSkew.Seconds())
-	return `
+	judged := `
 		SELECT *, CASE WHEN first_at <= earliest + ` + skew + ` THEN first_at
 				ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
 			items_total >= 0 AND 1 = row_number() OVER (
@@ -43,6 +43,10 @@ func orderedSQL(purchases, order string) string {
 			FROM (` + overruledSQL(purchases, order) + `) seen
 			WINDOW whole AS (PARTITION BY ` + order + `)
 		) timed`
+	// What was refunded of a cancelled order has nothing to come off.
+	return `
+		SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY ` + order + `) IS NOT TRUE AS comes_off
+		FROM (` + judged + `) ranked`
 }
 
 // purchasesSQL is judgedEventsSQL of purchases, which count by their orders: one total stands, with
@@ -73,7 +77,7 @@ func judgedPurchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTrait
 	return `
 		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
 			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.early + `'
-			WHEN placed_at >= till THEN 'outside' WHEN overruled OR items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
+			WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
 		FROM (` + purchases + `) purchase`
 }

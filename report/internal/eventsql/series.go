@@ -90,7 +90,7 @@ FROM (
 		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
 	FROM (` + orderedSQL(purchases, order) + `
 	) purchase
-	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR items_total < 0 AND NOT overruled)
+	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR comes_off)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period))`
 }

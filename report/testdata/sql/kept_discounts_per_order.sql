@@ -29,37 +29,39 @@ WITH changed AS (
         FROM (
           SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
             WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN 'before'
-            WHEN placed_at >= till THEN 'outside' WHEN overruled OR items_total >= 0 AND NOT stands THEN 'corrected' ELSE 'counts' END AS fate,
+            WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
             stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
           FROM (
-            SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
-              ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-              items_total >= 0 AND 1 = row_number() OVER (
-                PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-              ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-                occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+            SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
             FROM (
-              SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-                coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-                min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-                max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-                max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+              SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+                ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+                items_total >= 0 AND 1 = row_number() OVER (
+                  PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+                ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+                  occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
               FROM (
-                SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-                  received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+                  coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+                  min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+                  max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+                  max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
                 FROM (
-                  SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
-                    'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
-                    (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
-                    (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range
-                  FROM assignment a
-                  JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-                  JOIN event e ON e.unit_key = a.unit_key
-                  WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $5::text) sent
-                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-              WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-            ) timed) purchase) judged) act
+                  SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+                    received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+                  FROM (
+                    SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $3::interval AS since,
+                      'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($4::timestamptz, 'infinity') AS late,
+                      (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
+                      (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range
+                    FROM assignment a
+                    JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+                    JOIN event e ON e.unit_key = a.unit_key
+                    WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.type = $5::text) sent
+                  WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+                WINDOW whole AS (PARTITION BY unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+              ) timed) ranked) purchase) judged) act
       GROUP BY unit_key, treatment, currency) unit) total
   JOIN kept_unit u ON u.run_id = $1::integer AND u.unit_key = total.unit_key
   RETURNING *

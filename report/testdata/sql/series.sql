@@ -23,33 +23,35 @@ FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
-    SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
-      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-      items_total >= 0 AND 1 = row_number() OVER (
-        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-        occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+    SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
     FROM (
-      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-        coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
-        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-        max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+      SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+        ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+        items_total >= 0 AND 1 = row_number() OVER (
+          PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+          occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
       FROM (
-        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-          received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+        SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+          coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+          min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+          min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+          max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+          max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
         FROM (
-          SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
-            e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
-          FROM event e
-          WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
-            AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
-        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-    ) timed
+          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+            received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+          FROM (
+            SELECT $1::integer AS treatment, e.unit_key AS unit_key, '-infinity'::timestamptz AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
+              e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+            FROM event e
+            WHERE e.unit_key NOT IN (SELECT unit_key FROM exclusion)
+              AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+      ) timed) ranked
   ) purchase
-  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0 AND NOT overruled)
+  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR comes_off)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
 
@@ -84,34 +86,36 @@ FROM (
   SELECT treatment, unit_key, width_bucket(placed_at, $2::timestamptz[]) AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
     out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
   FROM (
-    SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
-      ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
-      items_total >= 0 AND 1 = row_number() OVER (
-        PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
-      ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
-        occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
+    SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END) IS NOT TRUE AS comes_off
     FROM (
-      SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
-        coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
-        min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
-        min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
-        max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
-        max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
+      SELECT *, CASE WHEN first_at <= earliest + interval '300 seconds' THEN first_at
+        ELSE coalesce(earliest, CASE WHEN order_id IS NULL THEN occurred_at END) END AS placed_at,
+        items_total >= 0 AND 1 = row_number() OVER (
+          PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END
+        ORDER BY overruled, items_total >= 0 DESC, items_total = 0 AND (occurred_at = latest OR received_at = last_received) DESC,
+          occurred_at >= latest - interval '300 seconds' DESC, received_at DESC, occurred_at DESC, id) AS stands
       FROM (
-        SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
-          received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+        SELECT *, count(*) FILTER (WHERE came_first OR NOT overruled) OVER whole AS purchases,
+          coalesce(sum(items_total) FILTER (WHERE items_total < 0 AND NOT overruled) OVER whole, 0) AS refunds,
+          min(occurred_at) FILTER (WHERE items_total >= 0 AND came_first) OVER whole AS first_at,
+          min(occurred_at) FILTER (WHERE items_total >= 0 AND (came_first OR NOT overruled)) OVER whole AS earliest,
+          max(occurred_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS latest,
+          max(received_at) FILTER (WHERE items_total >= 0 AND NOT overruled) OVER whole AS last_received
         FROM (
-          SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
-            e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
-          FROM assignment a
-          JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-          JOIN event e ON e.unit_key = a.unit_key
-          WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
-            AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
-        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
-      WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
-    ) timed
+          SELECT *, (sender > min(coalesce(sender, 1)) FILTER (WHERE items_total >= 0) OVER whole) IS TRUE AS overruled,
+            received_at = min(received_at) FILTER (WHERE items_total >= 0) OVER whole AS came_first
+          FROM (
+            SELECT a.treatment::integer AS treatment, a.unit_key, greatest(x.exposed_at, a.assigned_at) - $3::interval AS since, (greatest(items_total, discounts, 0) > 100000000000000 OR least(items_total, discounts, 0) < -100000000000000) AS out_of_range,
+              e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender
+            FROM assignment a
+            JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+            JOIN event e ON e.unit_key = a.unit_key
+            WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict WHERE run_id = $1) AND e.occurred_at <= coalesce($4::timestamptz, 'infinity')
+              AND e.type = 'purchase' AND (e.order_id IS NOT NULL OR e.occurred_at >= ($2::timestamptz[])[1] AND e.occurred_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))])) sent
+          WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)) seen
+        WINDOW whole AS (PARTITION BY unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END)
+      ) timed) ranked
   ) purchase
-  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR items_total < 0 AND NOT overruled)
+  WHERE placed_at >= since AND placed_at >= ($2::timestamptz[])[1] AND placed_at < ($2::timestamptz[])[cardinality(($2::timestamptz[]))] AND (stands OR comes_off)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period));
