@@ -42,7 +42,7 @@ func TestReading(t *testing.T) { //nolint:tparallel // they share the node's lim
 	s.start("button", "user")
 	for name, test := range map[string]func(shop){ //nolint:paralleltest // see above
 		"visitors without an id": withoutAnID, "properties": oddProperties, "attributes": oddAttributes,
-		"whole numbers": wholeNumbers, "weak tags": weakTags, "beacons": beacons, "crawlers": crawlers,
+		"orders without an id": withoutAnOrderID, "whole numbers": wholeNumbers, "weak tags": weakTags, "beacons": beacons, "crawlers": crawlers,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := s
@@ -112,6 +112,17 @@ func oddProperties(s shop) {
 	}
 }
 
+// Orders whose id a program has lost are not one order.
+func withoutAnOrderID(s shop) {
+	const rest = `"type":"purchase","items_total":1999,"currency":"EUR","order_id":`
+	s.want(server, "/v1/events", events(event(210, "ole", rest+`"undefined"`)), 200, "order_id: is left out")
+	s.want(server, "/v1/import/events", fmt.Sprintf(`{"unit_type":"user","rows":[{"id":%q,"unit":"ole",%s"null"}]}`, eventID(211), rest), 200, "order_id: is left out")
+	s.want(server, "/v1/events", events(event(212, "ole", rest+`1234`)), 200, `"accepted"`)
+	if got := s.ask(server, "/v1/units/user/ole", "").Body.String(); strings.Count(got, "order_id") != 1 || !strings.Contains(got, `"order_id":"1234"`) {
+		s.t.Errorf("stored is %s, want one order id, 1234", got)
+	}
+}
+
 func oddAttributes(s shop) {
 	const question = `{"unit":{"type":"user","id":"ada"},"attributes":{"country":"DE","cart":{"items":2}},"experiments":["button"]}`
 	s.want(server, "/v1/treatments", question, 200, `"treatment":"green"`)
@@ -172,8 +183,12 @@ func crawlers(s shop) {
 		"Mozilla/5.0 (compatible; Baiduspider/2.0)":                                  "not_eligible",
 		"AdsBot-Google":           "not_eligible",
 		"facebookexternalhit/1.1": "not_eligible",
-		"python-requests/2.32.3":  "not_eligible",
-		"":                        "not_eligible",
+		"Mozilla/5.0 (compatible; Google-InspectionTool/1.0;)": "not_eligible",
+		"Slackbot 1.0 (+https://api.slack.com/robots)":         "not_eligible",
+		"ELB-HealthChecker/2.0":                                "not_eligible",
+		"Instagram 300.0 Android (29/10; CUBOT; X30; de_DE)":   "assigned",
+		"python-requests/2.32.3":                               "not_eligible",
+		"":                                                     "not_eligible",
 		"Mozilla/5.0 (Linux; Android 10; CUBOT X30) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/120.0 Mobile Safari/537.36": "assigned",
 		"Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101 Firefox/128.0" + strings.Repeat(" x", 450):                  "assigned",
 	} {

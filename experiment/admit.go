@@ -20,12 +20,28 @@ func AdmitUnit(unitType, id string) (Unit, error) {
 	if strings.ContainsRune(id, utf8.RuneError) { // what a JSON decoder makes of half a surrogate pair
 		return Unit{}, invalid("unit.id", "must not hold U+FFFD, the mark of a broken character")
 	}
-	// As languages spell them: Nan and Nil are names of people.
-	switch strings.TrimSpace(id) {
-	case "", "undefined", "null", "NULL", "(null)", "None", "nil", "<nil>", "NaN", "[object Object]", "[object Promise]":
+	if standsForNothing(id) {
 		return Unit{}, invalid("unit.id", "%s", noID(id))
 	}
 	return u, nil
+}
+
+// standsForNothing goes by how languages spell it: Nan and Nil are names of people.
+func standsForNothing(id string) bool {
+	switch strings.TrimSpace(id) {
+	case "", "undefined", "null", "NULL", "(null)", "None", "nil", "<nil>", "<no value>", "NaN", "[object Object]", "[object Promise]":
+		return true
+	}
+	return false
+}
+
+// AdmitOrder returns the id of an order that a purchase keeps, or why it keeps none: orders that
+// share one by a fault of their program would correct each other.
+func AdmitOrder(id string) (kept string, dropped []*InvalidError) {
+	if id == "" || !standsForNothing(id) {
+		return id, nil
+	}
+	return "", []*InvalidError{{Field: "order_id", Reason: fmt.Sprintf("%q is what programs send when they have no id: the purchase is an order of its own", id)}}
 }
 
 // Doubt returns why the id of u looks like one that many share, or "". It may be somebody's all

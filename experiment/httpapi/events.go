@@ -32,7 +32,7 @@ type eventJSON struct {
 	ItemsTotal *sent.Amount `json:"items_total"`
 	Discounts  *sent.Amount `json:"discounts"`
 	Currency   string       `json:"currency"`
-	OrderID    string       `json:"order_id"`
+	OrderID    sent.ID      `json:"order_id"`
 
 	Properties map[string]json.RawMessage `json:"properties"`
 }
@@ -184,8 +184,10 @@ func (in *eventJSON) parse(ctx context.Context, raw json.RawMessage, now time.Ti
 	if in.OccurredAt != nil {
 		e.OccurredAt = e.OccurredAt.Add(behind)
 	}
-	var left sent.LeftOut
+	var left, noOrder sent.LeftOut
 	e.Properties, left = sent.Properties(in.Properties)
+	e.Order, noOrder = experiment.AdmitOrder(e.Order)
+	left = append(left, noOrder...)
 	e.Sender = senderOf(ctx)
 	return e, left, cmp.Or(checkSigned(ctx, e.Unit), e.Validate(now))
 }
@@ -211,7 +213,7 @@ func (in *eventJSON) domain(now time.Time) (experiment.Event, error) {
 	}
 	return experiment.Event{
 		ID: id, Unit: unit, Type: in.Type, OccurredAt: at, Value: in.Value,
-		ItemsTotal: (*int64)(in.ItemsTotal), Discounts: (*int64)(in.Discounts), Currency: in.Currency, Order: in.OrderID,
+		ItemsTotal: (*int64)(in.ItemsTotal), Discounts: (*int64)(in.Discounts), Currency: in.Currency, Order: string(in.OrderID),
 	}, nil
 }
 

@@ -146,7 +146,7 @@ type importEventRow struct {
 func (r importEventRow) domain(unitType string, now time.Time, odd *warnings) (experiment.Event, error) {
 	in := eventJSON{
 		ID: r.ID, Unit: unitJSON{Type: unitType, ID: sent.ID(r.Unit)}, Type: r.Type,
-		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: r.OrderID,
+		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: sent.ID(r.OrderID),
 	}
 	if r.OccurredAt != "" {
 		in.OccurredAt = &r.OccurredAt
@@ -156,8 +156,14 @@ func (r importEventRow) domain(unitType string, now time.Time, odd *warnings) (e
 		return e, err
 	}
 	odd.doubt(e.Unit)
-	e.Properties = importedProperties(r.Properties, odd)
+	e.Order, e.Properties = importedOrder(e.Order, odd), importedProperties(r.Properties, odd)
 	return e, e.Validate(now)
+}
+
+func importedOrder(id string, odd *warnings) string {
+	kept, left := experiment.AdmitOrder(id)
+	odd.add(sent.LeftOut(left).Warnings()...)
+	return kept
 }
 
 func importedProperties(in map[string]json.RawMessage, odd *warnings) map[string]experiment.Value {

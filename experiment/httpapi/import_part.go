@@ -113,7 +113,7 @@ func parseEventLine(unitType, line string, now time.Time, odd *warnings) (experi
 	if e.ID, err = experiment.ParseEventID(f[1]); err != nil {
 		return e, err
 	}
-	e.Type, e.Currency, e.Order = f[2], f[7], f[8]
+	e.Type, e.Currency, e.Order = f[2], f[7], importedOrder(f[8], odd)
 	if e.OccurredAt, err = microseconds("occurred_at", f[3]); err != nil {
 		return e, err
 	}

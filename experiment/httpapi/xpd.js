@@ -104,7 +104,7 @@ export function connect(options) {
       return answer;
     });
     const answer = await Promise.race([asking, new Promise((late) => setTimeout(late, timeout))]);
-    if (!answer) warn(`no answer from ${servers}: is it there, and does its --allow-origin name ${location.origin}?`);
+    if (!answer) warn(`no answer from ${servers}: is it there and well, and does its --allow-origin name ${location.origin}?`);
     shown = answer?.ok ? answer.json : (age < 10 * MINUTE && had) || {};
   }
   const ready = ask().then(() => xpd);
@@ -230,7 +230,7 @@ export function connect(options) {
       for (const element of elements) observer.observe(element);
     },
     track(type, fields) {
-      const event = attempt(() => JSON.parse(text({ id: uuid(), unit, type, ...fields })));
+      const event = attempt(() => JSON.parse(text({ id: uuid(), unit, type, ...fields }, (_, v) => (typeof v == "bigint" ? Number(v) : v))));
       if (event) put({ event });
       else warn(`${type}: the event is no JSON`);
     },
