@@ -126,7 +126,7 @@ func newContest(r Report, m Metric) contest {
 	for i := range c.others {
 		o := &c.others[i]
 		p := o.Comparison.Decisive
-		if !p.Defined {
+		if !o.Comparison.Decided() {
 			continue
 		}
 		if c.closest == nil || p.Value < c.closest.Comparison.Decisive.Value {

@@ -239,7 +239,7 @@ type Comparison struct {
 	Withheld  Withheld      `json:"withheld,omitempty"`
 }
 
-// Withheld is why a comparison has no interval and no p-value that decide.
+// Withheld is why a comparison has no interval and no p-value that tell something.
 type Withheld string
 
 // Reasons to say nothing.

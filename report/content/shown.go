@@ -22,6 +22,9 @@ func (c Comparison) Shown(by Method) (difference, lift figure.Effect, p figure.N
 	return difference, lift, p
 }
 
+// Decided reports whether the comparison has a p-value that tells something.
+func (c Comparison) Decided() bool { return c.Decisive.Defined && c.Withheld == "" }
+
 // Shown returns the value by which a treatment is compared.
 func (r Result) Shown() figure.Number {
 	if r.Weighted != nil {

@@ -68,7 +68,7 @@ func (r Report) Find(m Metric, c Comparison) Finding {
 		return Waiting
 	case c.Withheld == TooFew && r.StoppedAt == nil:
 		return Young
-	case !c.Decisive.Defined || !effect.Estimate.Defined:
+	case !c.Decided() || !effect.Estimate.Defined:
 		return Untested
 	case c.Decisive.Value < r.Alpha && m.gain(effect.Estimate) > 0:
 		return Better

@@ -123,9 +123,6 @@ func (d *Design) decide(c *content.Comparison) stats.Number {
 	_, watched := how.by.(anyTime)
 	if how.fewest < fewestUnits || watched && p.Defined && p.Value >= Alpha && tellsNothing(*c, how.by.alpha(Alpha, how.units)) {
 		c.Withheld, p.Value = content.TooFew, 1
-		if c.Watched != nil {
-			c.Watched.Difference, c.Watched.Lift = stats.Interval{}, stats.Interval{}
-		}
 		if !p.Defined {
 			return stats.Number{}
 		}
@@ -143,6 +140,7 @@ func tellsNothing(c content.Comparison, alpha float64) bool {
 // settle gives a comparison its p-value, and intervals that hold at a level.
 func (d *Design) settle(c *content.Comparison, p stats.Number, level float64) error {
 	if c.Withheld != "" || !p.Defined {
+		c.Decisive = p // 1 where there are too few: to some programs null is less than any level
 		return nil
 	}
 	how := d.tests[c]
@@ -156,7 +154,7 @@ func (d *Design) settle(c *content.Comparison, p stats.Number, level float64) er
 func (d *Design) believe(m content.Metric) (err error) {
 	for _, in := range m.Currencies() {
 		for _, c := range in.Comparisons() {
-			if !c.Decisive.Defined {
+			if !c.Decided() {
 				continue
 			}
 			difference, _, _ := c.Shown(content.Method{})
@@ -180,7 +178,7 @@ func sameAnswer(r content.Report) string {
 	judged := false
 	for _, m := range r.Metrics {
 		for _, c := range m.Comparisons() {
-			judged = judged || c.Decisive.Defined
+			judged = judged || c.Decided()
 			if !r.SRM.Mismatch && c.Decisive.Defined && c.Decisive.Value < r.Alpha {
 				return "Something is wrong: the treatments are the same, and " + m.Metric + " differs between them. Look at how events and exposures are sent."
 			}
