@@ -161,7 +161,8 @@ func (f format2) ask(ctx context.Context) map[string]any {
 	return answers
 }
 
-// lostOrChanged compares two answers, but for added fields, sentences and when they were given.
+// lostOrChanged compares two answers, but for added fields, sentences and when they were given. Too
+// few units now have a p-value of 1.
 func lostOrChanged(before, after map[string]any) string {
 	return cmp.Diff(before, after, cmpopts.EquateApprox(1e-9, 1e-9), cmp.FilterPath(func(p cmp.Path) bool {
 		field, ok := p.Last().(cmp.MapIndex)
@@ -169,17 +170,37 @@ func lostOrChanged(before, after map[string]any) string {
 			return false
 		}
 		was, is := field.Values()
+		if _, holder := p.Index(-2).Values(); field.Key().String() == "p_decisive" && is.IsValid() {
+			now, _ := holder.Interface().(map[string]any)
+			return now["withheld"] == "too_few" && is.Interface() == 1.0
+		}
 		return !was.IsValid() || is.IsValid() && slices.Contains([]string{"generated_at", "watermark", "answer"}, field.Key().String())
 	}, cmp.Ignore()))
+}
+
+// dropCorrected takes out of a release's answers what was wrong there: the test of whether segments
+// differ allowed for no looks, and the interval of a ratio's lift was too narrow.
+func dropCorrected(answer any) {
+	switch v := answer.(type) {
+	case []any:
+		for _, item := range v {
+			dropCorrected(item)
+		}
+	case map[string]any:
+		delete(v, "differing")
+		if watched, ok := v["watched"].(map[string]any); ok && v["test"] == "delta" {
+			delete(watched, "lift")
+		}
+		for _, item := range v {
+			dropCorrected(item)
+		}
+	}
 }
 
 // expect checks that the node says all that a released one said.
 func (f format2) expect(ctx context.Context, said map[string]any) {
 	f.t.Helper()
-	// Its test of whether segments differ allowed for no looks, and is corrected.
-	if report, ok := said[giftReport+"?by=device"].(map[string]any); ok {
-		delete(report, "differing")
-	}
+	dropCorrected(said)
 	if diff := lostOrChanged(said, f.ask(ctx)); diff != "" {
 		f.t.Errorf("-released +today:\n%s", diff)
 	}
