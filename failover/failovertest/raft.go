@@ -163,7 +163,8 @@ func unchanged(a, b *failover.State) bool {
 		a.Ops == b.Ops && a.SystemID == b.SystemID && a.Primary == b.Primary && a.Floor == b.Floor &&
 		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.Members, b.Members) && slices.Equal(a.Gone, b.Gone) &&
 		maps.Equal(a.Absent, b.Absent) && maps.Equal(a.Aside, b.Aside) && maps.Equal(a.Folders, b.Folders) && reflect.DeepEqual(a.Paused, b.Paused) &&
-		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings)
+		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && reflect.DeepEqual(a.LogicalSlots, b.LogicalSlots) &&
+		sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings)
 }
 
 func sameSync(a, b *failover.Sync) bool {
