@@ -78,6 +78,7 @@ SERVERS := ./simulation/alerts ./simulation/generated ./simulation/hosts
 test: deps apidiff ## vet, then every test whose code changed since it passed, with the race detector where things run at once, on real PostgreSQL
 	go vet -tags=e2e ./...
 	go test -vet=off -tags=e2e $(PURE)
+	go test -vet=off -tags=e2e -run '^TestReaddress' ./failover/raftstore # its file says why not with -race
 	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -timeout 25m ./pgcluster/agent \
 		$$(go list -tags=e2e ./... | grep -vxF "$$(go list -tags=e2e $(PURE) $(ALWAYS) ./pgcluster/agent)" | grep -v /simulation) # the longest first
 	$(REACHABLE) CGO_ENABLED=1 go test -vet=off -tags=e2e -race -count=1 -timeout 25m $(ALWAYS)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -171,7 +172,7 @@ func lostOrChanged(before, after map[string]any) string {
 		}
 		was, is := field.Values()
 		if _, holder := p.Index(-2).Values(); field.Key().String() == "p_decisive" && is.IsValid() {
-			now, _ := holder.Interface().(map[string]any)
+			now, _ := reflect.TypeAssert[map[string]any](holder)
 			return now["withheld"] == "too_few" && is.Interface() == 1.0
 		}
 		return !was.IsValid() || is.IsValid() && slices.Contains([]string{"generated_at", "watermark", "answer"}, field.Key().String())
