@@ -74,15 +74,17 @@ func New(o Options) http.Handler {
 	c := &console{Options: o, pages: parsePages(files), static: files, origins: http.NewCrossOriginProtection()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"static/{file}", files.serve)
-	for pattern, h := range c.routes() {
-		method, path, _ := strings.Cut(pattern, " ")
-		mux.HandleFunc(method+" "+Root+path, c.serve(h))
+	for _, routes := range []map[string]handler{c.routes(), makingRoutes(c), rightsRoutes(c), feedRoutes(c)} {
+		for pattern, h := range routes {
+			method, path, _ := strings.Cut(pattern, " ")
+			mux.HandleFunc(method+" "+Root+path, c.serve(h))
+		}
 	}
 	mux.HandleFunc(Root, c.serve(func(*visit) error { return errNoPage }))
 	return withSecurityHeaders(mux)
 }
 
-// routes lists every page and every form.
+// routes lists the pages and forms that no other file does.
 func (c *console) routes() map[string]handler {
 	return map[string]handler{
 		"GET {$}":                             c.home,

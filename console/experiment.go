@@ -36,6 +36,8 @@ type experimentPage struct { //nolint:recvcheck // templates get it by value
 	Versions []version
 	Asked    int    // the run whose result is shown; 0: the latest
 	Ask      string // how a shop asks for it
+	Making   makingPart
+	Rights   rightsPart
 }
 
 // Runs returns the numbers of all, if there are several.
@@ -91,6 +93,12 @@ func (c *console) experiment(v *visit) error {
 	}
 	for _, one := range versions {
 		page.Versions = append(page.Versions, newVersion(one))
+	}
+	if page.Making, err = newMakingPart(ctx, v, e); err != nil {
+		return err
+	}
+	if page.Rights, err = newRightsPart(ctx, v, e); err != nil {
+		return err
 	}
 	if e.Run != nil {
 		if err := page.report(v); err != nil {

@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"path"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -20,7 +19,7 @@ type pages map[string]*template.Template
 
 // parsePages puts each page into the frame that all share.
 func parsePages(files static) pages {
-	shared := template.Must(template.New("").Funcs(functions(files)).ParseFS(pageFiles, "pages/frame.html", "pages/parts.html"))
+	shared := template.Must(template.New("").Funcs(functions(files)).ParseFS(pageFiles, "pages/frame.html", "pages/*parts.html"))
 	names, err := pageFiles.ReadDir("pages")
 	if err != nil {
 		panic(err) // they are in the program
@@ -36,19 +35,20 @@ func parsePages(files static) pages {
 // frame is what every page is made of. It is the dot of the templates, which find what is
 // particular to theirs in Data.
 type frame struct {
-	Title   string
-	Section string // of the console that the page belongs to: the first part of its path
-	Done    string // what the viewer has just done
-	Form    string
-	SignIn  bool   // there is somebody to sign out
-	Who     string // whom a proxy has had sign in
-	Zone    string
-	Wanted  string // the zone that the browser has asked for; Zone is another if that is not known
-	Again   bool   // the page may be loaded again
-	Now     time.Time
-	Data    any
+	Title  string
+	Places []link // of the navigation
+	Done   string // what the viewer has just done
+	Form   string
+	SignIn bool   // there is somebody to sign out
+	Who    string // whom a proxy has had sign in
+	Zone   string
+	Wanted string // the zone that the browser has asked for; Zone is another if that is not known
+	Again  bool   // the page may be loaded again
+	Now    time.Time
+	Data   any
 
-	zone *time.Location
+	zone  *time.Location
+	visit *visit
 }
 
 // show answers with a page.
@@ -63,9 +63,9 @@ func (v *visit) fragment(name string, data any) error {
 
 func (v *visit) write(status int, name, part, title string, data any) error {
 	f := frame{
-		Title: title, Section: section(v.r.URL.Path), Done: doneText(v.r.URL.Query().Get("done")), Form: v.form,
+		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.form,
 		SignIn: v.token != "" && name != "sign-in", Who: v.who,
-		Zone: v.zone.String(), Wanted: wantedZone(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone,
+		Zone: v.zone.String(), Wanted: wantedZone(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
 	}
 	var b bytes.Buffer
 	if err := v.c.pages[name].ExecuteTemplate(&b, part, f); err != nil {
@@ -76,15 +76,6 @@ func (v *visit) write(status int, name, part, title string, data any) error {
 	v.w.WriteHeader(status)
 	_, _ = v.w.Write(b.Bytes()) // the viewer has gone: nobody is left to tell
 	return nil
-}
-
-// section returns the first part of a path below Root.
-func section(p string) string {
-	first, _, _ := strings.Cut(p[min(len(p), len(Root)):], "/")
-	if first == "new-experiment" {
-		return "experiments"
-	}
-	return first
 }
 
 // wantedZone returns the name that the script has found out.

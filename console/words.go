@@ -23,7 +23,6 @@ func functions(files static) template.FuncMap {
 		"state":    stateOf,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
-		"tab":      newLink,
 		"plot":     func(a axis, i *interval) drawing { return drawing{a, i} },
 		"slots":    func(n int) string { return percent(float64(n) / experiment.SlotCount) },
 	}
@@ -34,8 +33,6 @@ type link struct {
 	Path, Name string
 	Current    bool
 }
-
-func newLink(current, path, name string) link { return link{path, name, path == current} }
 
 // moment is a time as people read it, and as programs do.
 type moment struct{ Text, Machine string }

@@ -1,0 +1,5 @@
+package console
+
+func feedRoutes(*console) map[string]handler { return nil }
+
+func feedPlaces() []place { return nil }

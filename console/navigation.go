@@ -1,0 +1,44 @@
+package console
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+// place is an entry of the navigation.
+type place struct {
+	Path, Name string
+	Roles      []access.Role // who has none of them is not shown it
+	Also       []string      // first parts of other paths that belong to it
+	Order      int
+}
+
+func places() []place {
+	dba := []access.Role{access.RoleDBA}
+	all := slices.Concat([]place{
+		{Path: "experiments", Name: "Experiments", Roles: readers(), Also: []string{"new-experiment"}, Order: 10},
+		{Path: "figures", Name: "Figures", Roles: readers(), Order: 30},
+		{Path: "sinks", Name: "Sinks", Roles: dba, Order: 70},
+		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},
+		{Path: "top", Name: "Top", Roles: dba, Order: 81},
+	}, makingPlaces(), rightsPlaces(), feedPlaces())
+	slices.SortStableFunc(all, func(a, b place) int { return a.Order - b.Order })
+	return all
+}
+
+// navigation returns the places that the viewer may go to.
+func (v *visit) navigation() []link {
+	first, _, _ := strings.Cut(strings.TrimPrefix(v.r.URL.Path, Root), "/")
+	var out []link
+	for _, p := range places() {
+		if v.may(p.Roles...) {
+			out = append(out, link{p.Path, p.Name, p.Path == first || slices.Contains(p.Also, first)})
+		}
+	}
+	return out
+}
+
+// May reports whether the viewer has one of some roles.
+func (f frame) May(roles ...access.Role) bool { return f.visit.may(roles...) }
