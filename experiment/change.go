@@ -62,6 +62,7 @@ func parts() []part {
 		{"switched_off", func(e *Experiment) any { return e.SwitchedOff }, always(EffectUnits, "it takes all treatments away for a while, or gives them back")},
 		{"run", func(e *Experiment) any { return runNo(e) }, always(EffectUnits, "all units are drawn anew")},
 
+		{"name", func(e *Experiment) any { return e.Name }, always(EffectNothing, "")},
 		{"description", func(e *Experiment) any { return e.Description }, always(EffectNothing, "")},
 		{"owner", func(e *Experiment) any { return e.Owner }, always(EffectNothing, "")},
 		{"metrics", func(e *Experiment) any { return e.Metrics }, always(EffectNothing, "")},
@@ -88,6 +89,7 @@ func parts() []part {
 func armParts(key string) []part {
 	field := "treatments." + key + "."
 	return []part{
+		{field + "name", func(e *Experiment) any { return arm(e, key).Name }, always(EffectNothing, "")},
 		{field + "control", func(e *Experiment) any { return arm(e, key).Control }, always(EffectNothing, "")},
 		{field + "weight", func(e *Experiment) any { return arm(e, key).Weight }, weightChange},
 		{field + "emptied", func(e *Experiment) any { return arm(e, key).Emptied }, always(EffectUnits, "it takes the treatment away from its units, or gives it back")},

@@ -34,6 +34,7 @@ type SlotRange struct {
 type Treatment struct {
 	No      int16            `json:"-"`
 	Key     string           `json:"key"`
+	Name    string           `json:"name,omitempty"` // for people; programs get the key
 	Control bool             `json:"control,omitempty"`
 	Weight  int              `json:"weight"`
 	Emptied bool             `json:"emptied,omitempty"`
@@ -46,7 +47,8 @@ type Treatment struct {
 // Its JSON form, like that of the types in it and of Experiment, is that of the HTTP API.
 type Definition struct {
 	Key         string      `json:"key"`
-	Layer       string      `json:"layer"` // key of the layer
+	Name        string      `json:"name,omitempty"` // for people; unlike the key it may change
+	Layer       string      `json:"layer"`          // key of the layer
 	Description string      `json:"description,omitempty"`
 	Owner       string      `json:"owner,omitempty"` // whom to ask about it: a team or a person
 	Slots       []SlotRange `json:"slots"`           // sorted, disjoint; none: no new units
@@ -82,6 +84,9 @@ type Definition struct {
 func (d Definition) Validate() error {
 	if reason := checkKey(d.Key); reason != "" {
 		return invalid("key", "%s", reason)
+	}
+	if err := validateName("name", d.Name); err != nil {
+		return err
 	}
 	if reason := checkKey(d.Layer); reason != "" {
 		return invalid("layer", "%s", reason)
@@ -172,6 +177,9 @@ func validateTreatments(ts []Treatment) error {
 			return invalid(field+".key", "is used twice")
 		}
 		keys[t.Key] = true
+		if slices.ContainsFunc(ts[:i], func(o Treatment) bool { return o.Title() == t.Title() }) {
+			return invalid(field+".name", "is what another treatment is called")
+		}
 		sum += t.Weight
 		if t.Control {
 			controls++
@@ -189,6 +197,9 @@ func validateTreatments(ts []Treatment) error {
 func (t Treatment) validate(field string) error {
 	if reason := checkKey(t.Key); reason != "" {
 		return invalid(field+".key", "%s", reason)
+	}
+	if err := validateName(field+".name", t.Name); err != nil {
+		return err
 	}
 	if t.Weight < 0 || t.Weight > maxWeight {
 		return invalid(field+".weight", "must be between 0 and %d", maxWeight)

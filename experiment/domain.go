@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,6 +26,9 @@ type Domain struct {
 	// Withhold keeps what was shipped from the units held out, too. So they show what all
 	// experiments have brought.
 	Withhold bool `json:"withhold_shipped,omitempty"`
+
+	// SecondPerson has an experiment in it start only once somebody else has agreed.
+	SecondPerson bool `json:"second_person,omitempty"`
 
 	Version   int64     `json:"version,omitempty"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
@@ -91,6 +95,23 @@ func (d Domain) CheckDomain(others []Domain) error {
 		}
 	}
 	return nil
+}
+
+// SecondPersonFor returns the key of the domain that wants a second person for a start in the one
+// called key: itself or one around it, or "" if none does. The empty key stands for EveryoneDomain.
+func SecondPersonFor(key string, all []Domain) string {
+	for range len(all) + 1 {
+		key = cmp.Or(key, EveryoneDomain)
+		i := slices.IndexFunc(all, func(d Domain) bool { return d.Key == key })
+		if i < 0 {
+			break
+		}
+		if all[i].SecondPerson {
+			return key
+		}
+		key = all[i].Parent
+	}
+	return ""
 }
 
 // overlap returns the first slots that are in both.

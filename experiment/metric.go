@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"math"
@@ -18,12 +19,17 @@ const (
 // map is behind a pointer, so that metrics can be compared with ==.
 type Metric struct {
 	Key   string     `json:"key"`
+	Name  string     `json:"name,omitempty"` // for people
 	Kind  MetricKind `json:"kind"`
 	Event string     `json:"event"`
+
+	Shared        bool  `json:"shared,omitempty"`         // all but its role is that of the SharedMetric with this key
+	SharedVersion int64 `json:"shared_version,omitempty"` // of that one, as it was taken
 
 	LowerIsBetter bool     `json:"lower_is_better,omitempty"` // such as of returns
 	Guardrail     bool     `json:"guardrail,omitempty"`       // must not get worse; a ramp stops if it does
 	Margin        float64  `json:"margin,omitempty"`          // share of the control's value by which a guardrail may be worse
+	OnHarm        OnHarm   `json:"on_harm,omitempty"`         // what xpd does whenever a guardrail shows harm
 	Observed      bool     `json:"observed,omitempty"`        // is shown, and decides nothing
 	Cap           *float64 `json:"cap,omitempty"`             // a unit that comes to more counts as this, for each of Per; nil: as it is
 	CapQuantile   float64  `json:"cap_quantile,omitempty"`    // the same, by the share of units below it
@@ -36,6 +42,16 @@ type Metric struct {
 	Quantile     float64     `json:"quantile,omitempty"`      // which one
 	SkipUnsigned bool        `json:"skip_unsigned,omitempty"` // leave out the events of SenderUnsignedPage
 }
+
+// OnHarm is what becomes of an experiment whose guardrail shows harm. Without one it is paused
+// while it has a ramp, and otherwise goes on.
+type OnHarm string
+
+// What harm may lead to.
+const (
+	OnHarmPause     OnHarm = "pause"      // nobody new is enrolled; units keep their treatments
+	OnHarmSwitchOff OnHarm = "switch_off" // nobody gets a treatment any more
+)
 
 // Conditions are properties that an event must have, with these values.
 type Conditions map[string]Value
@@ -53,6 +69,24 @@ type Window struct {
 // IsGoal reports whether the metric takes part in the decision which treatment is best.
 func (m Metric) IsGoal() bool { return !m.Guardrail && !m.Observed }
 
+// Bare returns m without what has no bearing on its figures: to rename a metric is no reason to
+// compute them again.
+func (m Metric) Bare() Metric {
+	m.Name, m.OnHarm, m.Shared, m.SharedVersion = "", "", false, 0
+	return m
+}
+
+// Measures reports whether m measures the same as o, whatever their names and roles are.
+func (m Metric) Measures(o Metric) bool {
+	return bytes.Equal(jsonOf(m.Bare().WithRole(o.Bare())), jsonOf(o.Bare()))
+}
+
+// WithRole returns m with the part that o plays in its experiment.
+func (m Metric) WithRole(o Metric) Metric {
+	m.Guardrail, m.Margin, m.OnHarm, m.Observed = o.Guardrail, o.Margin, o.OnHarm, o.Observed
+	return m
+}
+
 func validateMetrics(ms []Metric) error {
 	if len(ms) > maxMetrics {
 		return invalid("metrics", "must be at most %d", maxMetrics)
@@ -67,15 +101,25 @@ func validateMetrics(ms []Metric) error {
 			return invalid(field+".key", "is used twice")
 		}
 		seen[m.Key] = true
-		if reason := checkKey(m.Event); reason != "" {
-			return invalid(field+".event", "%s", reason)
+		if err := m.validate(field); err != nil {
+			return err
 		}
-		for _, validate := range []func(field string) error{
-			m.validateKind, m.validateRole, m.validateCap, m.validateWhere, m.validatePer, m.validateSteps, m.validateWindow, m.validateBaseline,
-		} {
-			if err := validate(field); err != nil {
-				return err
-			}
+	}
+	return nil
+}
+
+func (m Metric) validate(field string) error {
+	if err := validateName(field+".name", m.Name); err != nil {
+		return err
+	}
+	if reason := checkKey(m.Event); reason != "" {
+		return invalid(field+".event", "%s", reason)
+	}
+	for _, validate := range []func(field string) error{
+		m.validateKind, m.validateRole, m.validateCap, m.validateWhere, m.validatePer, m.validateSteps, m.validateWindow, m.validateBaseline,
+	} {
+		if err := validate(field); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -101,6 +145,10 @@ func (m Metric) validateRole(field string) error {
 		return invalid(field+".observed", "contradicts guardrail, which can stop a ramp")
 	case m.Margin != 0 && !m.Guardrail:
 		return invalid(field+".margin", "belongs to a guardrail only")
+	case m.OnHarm != "" && m.OnHarm != OnHarmPause && m.OnHarm != OnHarmSwitchOff:
+		return invalid(field+".on_harm", "must be %s or %s", OnHarmPause, OnHarmSwitchOff)
+	case m.OnHarm != "" && !m.Guardrail:
+		return invalid(field+".on_harm", "belongs to a guardrail only")
 	case !(m.Margin >= 0 && m.Margin < 1):
 		return invalid(field+".margin", "must be a share of the control's value from 0 to below 1, such as 0.02")
 	}

@@ -58,6 +58,8 @@ func DomainChanges(old, next Domain) []Change {
 		{"parent", old.Parent, next.Parent, moved},
 		{"slots", old.Slots, next.Slots, slots},
 		{"holdout", old.Holdout, next.Holdout, holdout},
+		{"withhold_shipped", old.Withhold, next.Withhold, verdict{effect: EffectUnits, why: "it takes what was shipped from the units held out, or gives it to them"}},
+		{"second_person", old.SecondPerson, next.SecondPerson, verdict{effect: EffectNothing}},
 		{"values", old.Values, next.Values, verdict{effect: EffectUnits, why: "all of its units get these, unless an experiment says otherwise"}},
 	} {
 		out = appendChange(out, p.field, p.from, p.to, p.verdict)

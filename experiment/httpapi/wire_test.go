@@ -22,10 +22,10 @@ import (
 // everything has a value in each field that an experimenter may write.
 func everything() client.Definition {
 	return client.Definition{
-		Key: "button", Layer: "checkout", Description: "Does green sell?", Owner: "Checkout team",
+		Key: "button", Name: "Grüner Knopf", Layer: "checkout", Description: "Does green sell?", Owner: "Checkout team",
 		Slots: []client.Slots{{From: 1, To: 5000}},
 		Treatments: []client.Arm{
-			{Key: "blue", Control: true, Weight: 3, Values: map[string]experiment.Value{"columns": experiment.IntValue(4)}},
+			{Key: "blue", Name: "As it is", Control: true, Weight: 3, Values: map[string]experiment.Value{"columns": experiment.IntValue(4)}},
 			{Key: "green", Emptied: true, Values: map[string]experiment.Value{"columns": experiment.IntValue(3)}}, // and so a warning
 		},
 		Factors: []experiment.Factor{{Name: "columns", Levels: []experiment.Value{experiment.IntValue(3), experiment.IntValue(4)}}},
@@ -33,12 +33,12 @@ func everything() client.Definition {
 		Ramp:     []experiment.RampStep{{At: clock(), Slots: 100}},
 		Eligible: "premium", Requires: []experiment.Requirement{{Experiment: "same", Treatments: []string{"b"}}},
 		Metrics: []client.Metric{
-			{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: new(5000.5)},
+			{Key: "sales", Name: "Sales", OnHarm: experiment.OnHarmSwitchOff, Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: new(5000.5)},
 			{
 				Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Observed: true, CapQuantile: 0.99, BaselineDays: 14,
 				Where: &experiment.Conditions{"device": experiment.StringValue("mobile")}, Window: &experiment.Window{FromHours: 24, ToHours: 48},
 			},
-			{Key: "order_value", Kind: experiment.MetricSales, Event: "purchase", Per: "purchase"},
+			{Key: "order_value", Shared: true, SharedVersion: 1, Kind: experiment.MetricSales, Event: "purchase", Per: "purchase"},
 			{Key: "funnel", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"view"}},
 			{Key: "slowest", Kind: experiment.MetricQuantile, Event: "load", Quantile: 0.95},
 		},

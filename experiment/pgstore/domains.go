@@ -20,6 +20,8 @@ type domainRecord struct {
 	Holdout     int                         `json:"holdout,omitempty"`
 	Values      map[string]experiment.Value `json:"values,omitempty"`
 	Withhold    bool                        `json:"withhold,omitempty"`
+
+	SecondPerson bool `json:"second_person,omitempty"`
 }
 
 // domainRow mirrors the domain table.
@@ -37,7 +39,7 @@ type domainRow struct {
 func (r domainRow) domain() experiment.Domain {
 	d := experiment.Domain{
 		ID: r.ID, Key: r.Key, Parent: r.Definition.Parent, Description: r.Definition.Description,
-		Holdout: r.Definition.Holdout, Values: r.Definition.Values, Withhold: r.Definition.Withhold,
+		Holdout: r.Definition.Holdout, Values: r.Definition.Values, Withhold: r.Definition.Withhold, SecondPerson: r.Definition.SecondPerson,
 		Version: r.Version, CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
 		Salt: r.Salt, HoldoutSalt: r.HoldoutSalt,
 	}
@@ -48,7 +50,7 @@ func (r domainRow) domain() experiment.Domain {
 }
 
 func newDomainRecord(d experiment.Domain) domainRecord {
-	r := domainRecord{Parent: d.Parent, Description: d.Description, Holdout: d.Holdout, Values: d.Values, Withhold: d.Withhold}
+	r := domainRecord{Parent: d.Parent, Description: d.Description, Holdout: d.Holdout, Values: d.Values, Withhold: d.Withhold, SecondPerson: d.SecondPerson}
 	for _, s := range d.Slots {
 		r.Slots = append(r.Slots, [2]int{s.From, s.To})
 	}
@@ -126,7 +128,7 @@ func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int
 		if err := d.CheckDomain(all); err != nil {
 			return false, err
 		}
-		if err := everyNodeTargets(ctx, tx); err != nil {
+		if err := everyNodeServes(ctx, tx, d); err != nil {
 			return false, err
 		}
 		if stored, err = writeDomain(ctx, tx, d, found, salts, t.s.stamp()); err != nil {

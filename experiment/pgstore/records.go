@@ -12,7 +12,7 @@ import (
 // recordForm grows by one with every field that definitionRecord gets. While an upgrade goes
 // from node to node, those of an earlier version write definitions without the fields that
 // they do not know; inherit puts them back.
-const recordForm = 7
+const recordForm = 8
 
 // definitionRecord is how a definition is stored. It is apart from the domain types, so
 // that a rename there cannot change what is stored.
@@ -43,12 +43,15 @@ type definitionRecord struct {
 	PlannedUnits  int64 `json:"planned_units,omitempty"` // both from form 7 on
 	ExpectedUnits int64 `json:"expected_units,omitempty"`
 
+	Name string `json:"name,omitempty"` // from form 8 on
+
 	AcceptedBias bool `json:"accepted_bias,omitempty"` // of this version, not of the next
 }
 
 type treatmentRecord struct {
 	No      int16                       `json:"no"`
 	Key     string                      `json:"key"`
+	Name    string                      `json:"name,omitempty"` // from form 8 on
 	Control bool                        `json:"control,omitempty"`
 	Weight  int                         `json:"weight"`
 	Emptied bool                        `json:"emptied,omitempty"` // from form 3 on
@@ -72,15 +75,20 @@ type requirementRecord struct {
 
 type metricRecord struct {
 	Key   string                `json:"key"`
+	Name  string                `json:"name,omitempty"` // from form 8 on
 	Kind  experiment.MetricKind `json:"kind"`
 	Event string                `json:"event"`
 
-	LowerIsBetter bool     `json:"lower_is_better,omitempty"` // from form 2 on
-	Guardrail     bool     `json:"guardrail,omitempty"`       // from form 3 on
-	Margin        float64  `json:"margin,omitempty"`          // all others are from form 4 on
-	Observed      bool     `json:"observed,omitempty"`
-	Cap           *float64 `json:"cap,omitempty"` // from form 2 on
-	CapQuantile   float64  `json:"cap_quantile,omitempty"`
+	Shared        bool  `json:"shared,omitempty"` // both from form 8 on
+	SharedVersion int64 `json:"shared_version,omitempty"`
+
+	LowerIsBetter bool              `json:"lower_is_better,omitempty"` // from form 2 on
+	Guardrail     bool              `json:"guardrail,omitempty"`       // from form 3 on
+	Margin        float64           `json:"margin,omitempty"`          // all others are from form 4 on
+	OnHarm        experiment.OnHarm `json:"on_harm,omitempty"`         // from form 8 on
+	Observed      bool              `json:"observed,omitempty"`
+	Cap           *float64          `json:"cap,omitempty"` // from form 2 on
+	CapQuantile   float64           `json:"cap_quantile,omitempty"`
 
 	Where        *experiment.Conditions `json:"where,omitempty"`
 	Per          string                 `json:"per,omitempty"`
@@ -94,6 +102,9 @@ type metricRecord struct {
 // inherit takes the fields that the writer of r did not know from the last definition of the
 // experiment that has them.
 func (r *definitionRecord) inherit(fuller definitionRecord) {
+	if r.Form < 8 {
+		r.inheritNames(fuller)
+	}
 	if r.Form < 7 && !r.FixedHorizon {
 		r.PlannedUnits, r.ExpectedUnits = fuller.PlannedUnits, fuller.ExpectedUnits
 	}
@@ -106,10 +117,35 @@ func (r *definitionRecord) inherit(fuller definitionRecord) {
 	for i, m := range r.Metrics {
 		for _, old := range fuller.Metrics {
 			if old.Key == m.Key && old.Kind == m.Kind && old.Event == m.Event {
-				r.Metrics[i] = m.inherit(r.Form, old)
+				r.Metrics[i] = m.inherit(r.Form, old).inheritLabels(r.Form, old)
 			}
 		}
 	}
+}
+
+func (r *definitionRecord) inheritNames(fuller definitionRecord) {
+	r.Name = fuller.Name
+	for i, t := range r.Treatments {
+		if j := slices.IndexFunc(fuller.Treatments, func(old treatmentRecord) bool { return old.Key == t.Key }); j >= 0 {
+			r.Treatments[i].Name = fuller.Treatments[j].Name
+		}
+	}
+}
+
+// inheritLabels is inherit for the fields of form 8, as far as they still fit: a metric that was
+// changed is the experiment's own.
+func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
+	if form >= 8 {
+		return m
+	}
+	m.Name, m.OnHarm, m.Shared, m.SharedVersion = old.Name, "", false, 0
+	if m.Guardrail {
+		m.OnHarm = old.OnHarm
+	}
+	if experiment.Metric(m).Measures(experiment.Metric(old)) {
+		m.Shared, m.SharedVersion = old.Shared, old.SharedVersion
+	}
+	return m
 }
 
 // inherit returns m, which was written in a form, with the fields of old that came later.
@@ -142,7 +178,7 @@ func newRecord(e experiment.Experiment) definitionRecord {
 	r := definitionRecord{
 		Form: recordForm, Description: d.Description, Slots: [][2]int{}, Start: d.Start, End: d.End,
 		Eligible: d.Eligible, AA: d.AA, MaxUnits: d.MaxUnits, Bucketing: d.Bucketing, SwitchedOff: e.SwitchedOff, Ship: e.Outcome.Ship, Keep: e.Outcome.Keep,
-		FixedHorizon: d.FixedHorizon, Owner: d.Owner, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
+		FixedHorizon: d.FixedHorizon, Owner: d.Owner, Name: d.Name, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
 	}
 	for _, s := range d.Slots {
 		r.Slots = append(r.Slots, [2]int{s.From, s.To})
@@ -181,7 +217,7 @@ func decodeDefinition(text, fuller []byte, e *experiment.Experiment) error {
 	}
 	d.Description, d.Start, d.End, d.Eligible, d.AA = r.Description, r.Start, r.End, r.Eligible, r.AA
 	d.MaxUnits, d.Bucketing, d.FixedHorizon, d.Owner = r.MaxUnits, r.Bucketing, r.FixedHorizon, r.Owner
-	d.PlannedUnits, d.ExpectedUnits = r.PlannedUnits, r.ExpectedUnits
+	d.PlannedUnits, d.ExpectedUnits, d.Name = r.PlannedUnits, r.ExpectedUnits, r.Name
 	e.SwitchedOff, e.Outcome = r.SwitchedOff, experiment.Outcome{Ship: r.Ship, Keep: r.Keep}
 	for _, s := range r.Slots {
 		d.Slots = append(d.Slots, experiment.SlotRange{From: s[0], To: s[1]})

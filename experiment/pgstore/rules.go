@@ -12,13 +12,28 @@ import (
 
 // listenSQL tells the others by its comment which form of definitions this program reads.
 // One without a comment reads forms 1 and 2.
-const listenSQL = `LISTEN xpd_definitions /* form 3 */`
+const listenSQL = `LISTEN xpd_definitions /* form 8 */`
 
 const olderNodesSQL = `
 SELECT DISTINCT coalesce(host(client_addr), 'this host')
 FROM pg_stat_activity
-WHERE datname = current_database() AND query = 'LISTEN xpd_definitions'
+WHERE datname = current_database() AND query = ANY ($1)
 ORDER BY 1`
+
+// How older programs listen.
+const (
+	listenOfForm2 = `LISTEN xpd_definitions`
+	listenOfForm3 = `LISTEN xpd_definitions /* form 3 */` // up to form 7
+)
+
+// everyNodeServes is everyNodeTargets for a domain. An older xpd would also start experiments
+// without the second person whom it asks for.
+func everyNodeServes(ctx context.Context, tx pgx.Tx, d experiment.Domain) error {
+	if d.SecondPerson {
+		return noNodeListens(ctx, tx, "second_person", "no second person", listenOfForm2, listenOfForm3)
+	}
+	return everyNodeTargets(ctx, tx)
+}
 
 // everyNodeTargets returns an *experiment.InvalidError while a node runs an xpd that would
 // enrol people whom a definition leaves out.
@@ -29,7 +44,11 @@ func everyNodeTargets(ctx context.Context, tx pgx.Tx) error {
 // everyNodeKnows returns an *experiment.InvalidError about a field while a node runs an older
 // xpd, of which known says what it knows instead.
 func everyNodeKnows(ctx context.Context, tx pgx.Tx, field, known string) error {
-	rows, err := tx.Query(ctx, olderNodesSQL)
+	return noNodeListens(ctx, tx, field, known, listenOfForm2)
+}
+
+func noNodeListens(ctx context.Context, tx pgx.Tx, field, known string, listens ...string) error {
+	rows, err := tx.Query(ctx, olderNodesSQL, listens)
 	if err != nil {
 		return err
 	}
