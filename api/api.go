@@ -68,6 +68,13 @@ func New(o Options) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.Guard.FindOwners(func(ctx context.Context, key string) (string, error) {
+		e, err := store.Experiment(ctx, key)
+		if p := httpapi.Classify(err); p != nil {
+			return "", p
+		}
+		return e.Owner, err
+	})
 	flags := ofrep.New(ofrep.Options{
 		Store: pgstore.Flags{Store: store}, Guard: o.Guard, Now: o.Now, Timeout: o.Timeout, Logger: o.Logger, Registry: o.Registry,
 	})

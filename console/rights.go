@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"slices"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
@@ -13,14 +12,24 @@ func rightsRoutes(*console) map[string]handler { return nil }
 func rightsPlaces() []place { return nil }
 
 // readers are the roles that see results.
-func readers() []access.Role { return []access.Role{access.RoleExperimenter} }
+func readers() []access.Role { return []access.Role{access.RoleExperimenter, access.RoleViewer} }
 
 // may reports whether the viewer has one of some roles, or needs none.
 func (v *visit) may(roles ...access.Role) bool {
-	if v.c.Tokens == nil && v.who == "" {
-		return true
+	return v.c.Tokens == nil && v.who == "" || access.Has(v.roles, roles...)
+}
+
+// mayChange reports whether the viewer may change the experiments of an owner.
+func (v *visit) mayChange(owner string) bool {
+	return v.may(access.RoleExperimenter) || access.Owns(v.roles, owner)
+}
+
+// owners returns the owners to whose experiments the viewer is bound; none if there is no such bound.
+func (v *visit) owners() []string {
+	if v.may(access.RoleExperimenter) {
+		return nil
 	}
-	return slices.ContainsFunc(roles, func(r access.Role) bool { return slices.Contains(v.roles, r) })
+	return access.Owners(v.roles)
 }
 
 // rightsPart is what an experiment's page says of who may do what with it.
@@ -28,6 +37,6 @@ type rightsPart struct {
 	MayChange bool
 }
 
-func newRightsPart(_ context.Context, v *visit, _ client.Experiment) (rightsPart, error) {
-	return rightsPart{MayChange: v.may(access.RoleExperimenter)}, nil
+func newRightsPart(_ context.Context, v *visit, e client.Experiment) (rightsPart, error) {
+	return rightsPart{MayChange: v.mayChange(e.Owner)}, nil
 }

@@ -110,13 +110,13 @@ func (v *visit) whyRefused(token string) string {
 	if p, ok := refused(err); ok && p.Status != http.StatusForbidden {
 		return sentence(p.Detail)
 	}
-	return "This token is not for the console: ask for one with the role experimenter, assign or dba."
+	return "This token is not for the console: ask for one with the role viewer, experimenter, assign or dba."
 }
 
 // firstPage returns the first page that roles allow.
 func firstPage(roles []access.Role) string {
 	switch {
-	case slices.Contains(roles, access.RoleExperimenter):
+	case access.Has(roles, readers()...):
 		return Root + "experiments"
 	case slices.Contains(roles, access.RoleDBA):
 		return Root + "cluster"

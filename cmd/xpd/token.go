@@ -32,7 +32,7 @@ type tokenNewCmd struct {
 	tokenFile
 
 	Name    string   `arg:"" help:"Whose token it is: a service or a person. Logs and the audit say it."`
-	Roles   []string `required:"" placeholder:"ROLE" help:"What it may do: assign, ingest, experimenter, dba, page, metrics."`
+	Roles   []string `required:"" placeholder:"ROLE" help:"What it may do: assign, ingest, experimenter, owner:NAME, viewer, dba, admin, page, metrics."`
 	Expires lifetime `placeholder:"90d" help:"When it ends: in so many days (90d) or hours (12h), at a time like 2027-01-31T12:00:00Z, or never, which is the default."`
 }
 

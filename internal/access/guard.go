@@ -56,10 +56,11 @@ type Options struct {
 
 // Principal is who makes a request.
 type Principal struct {
-	Name  string // of the token, or of the node; "" if no tokens are asked for
-	Roles []Role
-	From  netip.Addr // of the client, also if a node has passed its request on
-	Page  *Page      // nil unless it is one
+	Name   string // of the token, or of the node; "" if no tokens are asked for
+	Person string // whose token it is, if that is known
+	Roles  []Role
+	From   netip.Addr // of the client, also if a node has passed its request on
+	Page   *Page      // nil unless it is one
 }
 
 // Guard lets requests through or refuses them. It is safe for concurrent use.
@@ -75,6 +76,7 @@ type Guard struct {
 	identity digest                      // of a node that asks for another's name
 
 	pageLimiter *pageLimiter
+	ownerOf     func(ctx context.Context, key string) (string, error) // nil: no owner changes anything
 }
 
 // New returns a Guard.
@@ -134,7 +136,7 @@ func (g *Guard) isPage(r *http.Request, p Principal, roles []Role) bool {
 	if g.Tokens == nil {
 		return slices.Contains(roles, RolePage) && r.Header.Get("Origin") != ""
 	}
-	return !slices.ContainsFunc(roles, func(role Role) bool { return role != RolePage && slices.Contains(p.Roles, role) })
+	return !slices.ContainsFunc(roles, func(role Role) bool { return role != RolePage && Has(p.Roles, role) })
 }
 
 // Nodes lets the cluster's nodes through.
@@ -222,7 +224,7 @@ func (g *Guard) judge(r *http.Request, from netip.Addr, roles []Role) (Principal
 
 // lacks refuses whoever has none of roles.
 func lacks(p Principal, called string, roles []Role) *refusal {
-	if slices.ContainsFunc(roles, func(role Role) bool { return slices.Contains(p.Roles, role) }) {
+	if Has(p.Roles, roles...) {
 		return nil
 	}
 	has := " has no role"

@@ -103,8 +103,7 @@ func (p *Proxy) rolesOf(name string) []Role {
 	}
 	roles, found := p.roles, false
 	for other, theirs := range p.people {
-		// Stricter than EqualFold, to which the Kelvin sign is a K: that is somebody else's name.
-		if strings.ToLower(other)+strings.ToUpper(other) != strings.ToLower(name)+strings.ToUpper(name) {
+		if !SameName(other, name) {
 			continue
 		}
 		if !found {

@@ -16,12 +16,17 @@ const (
 	RoleDBA          Role = "dba"          // see and change the cluster
 	RolePage         Role = "page"         // ask and report from a browser, where everybody can read the token
 	RoleMetrics      Role = "metrics"      // read metrics, and nothing else
+	RoleViewer       Role = "viewer"       // read experiments and results, but nothing about one customer
+	RoleAdmin        Role = "admin"        // let others in, with roles that one has oneself
 	RoleNode         Role = "node"
+
+	// RoleOwner stands for every role that OwnerRole returns. Nobody is given it as it is.
+	RoleOwner Role = "owner"
 )
 
-// TokenRoles returns the roles that a token can be given.
+// TokenRoles returns the roles that a token can be given, beside those of OwnerRole.
 func TokenRoles() []Role {
-	return []Role{RoleAssign, RoleIngest, RoleExperimenter, RoleDBA, RolePage, RoleMetrics}
+	return []Role{RoleAssign, RoleIngest, RoleExperimenter, RoleDBA, RolePage, RoleMetrics, RoleViewer, RoleAdmin}
 }
 
 // ParseRole returns the role of a token that s names.
@@ -30,10 +35,12 @@ func ParseRole(s string) (Role, error) {
 	switch {
 	case slices.Contains(TokenRoles(), r):
 		return r, nil
+	case r == RoleOwner || r.isOwner():
+		return OwnerRole(r.Owner())
 	case r == RoleNode:
 		return "", fmt.Errorf("no token has the role %q: nodes know each other by the cluster's secret", r)
 	}
-	return "", fmt.Errorf("there is no role %q: want one of %s", s, join(TokenRoles(), ", "))
+	return "", fmt.Errorf("there is no role %q: want one of %s, owner:NAME", s, join(TokenRoles(), ", "))
 }
 
 // ParseRoles returns the roles in a list such as assign,ingest.
