@@ -1,0 +1,24 @@
+package simulation_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+// rightsRolesOf is rolesOf for what viewers and admins may do, and nil for all else.
+func rightsRolesOf(o operation) []access.Role {
+	at := func(prefixes ...string) bool {
+		return slices.ContainsFunc(prefixes, func(p string) bool { return o.path == p || strings.HasPrefix(o.path, p+"/") })
+	}
+	personal := strings.HasSuffix(o.path, "/explain") || strings.HasSuffix(o.path, "/units") || strings.Contains(o.path, "/testers")
+	switch {
+	case at("/v1/access"):
+		return []access.Role{access.RoleAdmin}
+	case at("/v1/power", "/v1/links"), o.method == http.MethodGet && !personal && at("/v1/experiments", "/v1/layers", "/v1/domains", "/v1/segments", "/v1/series"):
+		return []access.Role{access.RoleExperimenter, access.RoleViewer}
+	}
+	return nil
+}
