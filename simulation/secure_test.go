@@ -163,8 +163,8 @@ func testRoles(t *testing.T, b *bed) {
 			_, err := c.Record(ctx, []client.Event{{ID: uuid.NewString(), Unit: unit, Type: "page_view", OccurredAt: time.Now()}})
 			return err
 		}, []access.Role{access.RoleIngest, access.RolePage}},
-		{"experiments", func(c *client.Client) error { _, err := c.Experiments(ctx, ""); return err }, []access.Role{access.RoleExperimenter}},
-		{"report", func(c *client.Client) error { _, err := c.Report(ctx, sample); return err }, []access.Role{access.RoleExperimenter}},
+		{"experiments", func(c *client.Client) error { _, err := c.Experiments(ctx, ""); return err }, []access.Role{access.RoleExperimenter, access.RoleViewer}},
+		{"report", func(c *client.Client) error { _, err := c.Report(ctx, sample); return err }, []access.Role{access.RoleExperimenter, access.RoleViewer}},
 		{"cluster", func(c *client.Client) error { _, err := c.Cluster(ctx); return err }, []access.Role{access.RoleDBA}},
 		{"settings", func(c *client.Client) error { _, err := c.ClusterSettings(ctx); return err }, []access.Role{access.RoleDBA}},
 	}
