@@ -2,4 +2,4 @@ package console
 
 func feedRoutes(*console) map[string]handler { return nil }
 
-func feedPlaces() []place { return nil }
+func feedPlaces() []navEntry { return nil }

@@ -9,8 +9,8 @@ import (
 
 func makingRoutes(*console) map[string]handler { return nil }
 
-func makingPlaces() []place {
-	return []place{{Path: "customers", Name: "Customers", Roles: []access.Role{access.RoleAssign}, Order: 20}}
+func makingPlaces() []navEntry {
+	return []navEntry{{Path: "customers", Name: "Customers", Roles: []access.Role{access.RoleAssign}, Order: 20}}
 }
 
 // makingPart is what an experiment's page says of how it is made.

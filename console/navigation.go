@@ -7,24 +7,24 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// place is an entry of the navigation.
-type place struct {
+// navEntry is an entry of the navigation.
+type navEntry struct {
 	Path, Name string
 	Roles      []access.Role // who has none of them is not shown it
 	Also       []string      // first parts of other paths that belong to it
 	Order      int
 }
 
-func places() []place {
+func places() []navEntry {
 	dba := []access.Role{access.RoleDBA}
-	all := slices.Concat([]place{
+	all := slices.Concat([]navEntry{
 		{Path: "experiments", Name: "Experiments", Roles: readers(), Also: []string{"new-experiment"}, Order: 10},
 		{Path: "figures", Name: "Figures", Roles: readers(), Order: 30},
 		{Path: "sinks", Name: "Sinks", Roles: dba, Order: 70},
 		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},
 		{Path: "top", Name: "Top", Roles: dba, Order: 81},
 	}, makingPlaces(), rightsPlaces(), feedPlaces())
-	slices.SortStableFunc(all, func(a, b place) int { return a.Order - b.Order })
+	slices.SortStableFunc(all, func(a, b navEntry) int { return a.Order - b.Order })
 	return all
 }
 

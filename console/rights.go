@@ -9,7 +9,7 @@ import (
 
 func rightsRoutes(*console) map[string]handler { return nil }
 
-func rightsPlaces() []place { return nil }
+func rightsPlaces() []navEntry { return nil }
 
 // readers are the roles that see results.
 func readers() []access.Role { return []access.Role{access.RoleExperimenter, access.RoleViewer} }
