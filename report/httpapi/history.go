@@ -21,7 +21,7 @@ type historyReporter interface {
 }
 
 func historyRoute(r chi.Router, c historyReporter, guard *access.Guard, logger *slog.Logger) {
-	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/experiments/{key}/report/history", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+	r.With(guard.Experiments).Get("/v1/experiments/{key}/report/history", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		key, err := httpapi.KeyParam(req)
 		if err != nil {
 			return err

@@ -20,7 +20,7 @@ type holdoutReporter interface {
 }
 
 func holdoutRoute(r chi.Router, s holdoutReporter, guard *access.Guard, logger *slog.Logger) {
-	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/domains/{key}/report", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+	r.With(guard.Experiments).Get("/v1/domains/{key}/report", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		key, err := httpapi.KeyParam(req)
 		if err != nil {
 			return err

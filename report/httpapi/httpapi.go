@@ -54,7 +54,7 @@ func Routes(reporter Reporter, guard *access.Guard, logger *slog.Logger) func(ch
 		if p, ok := reporter.(planner); ok {
 			powerRoute(r, p, guard, logger)
 		}
-		r.With(guard.Require(access.RoleExperimenter)).Get("/v1/experiments/{key}/report", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+		r.With(guard.Experiments).Get("/v1/experiments/{key}/report", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 			key, err := httpapi.KeyParam(req)
 			if err != nil {
 				return err

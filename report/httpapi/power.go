@@ -22,7 +22,7 @@ type planner interface {
 const maxQuestion = 64 << 10
 
 func powerRoute(r chi.Router, p planner, guard *access.Guard, logger *slog.Logger) {
-	r.With(guard.Require(access.RoleExperimenter)).Post("/v1/power", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+	r.With(guard.Require(access.RoleExperimenter, access.RoleViewer)).Post("/v1/power", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		var q content.PowerQuery
 		if err := problem.Decode(w, req, maxQuestion, &q); err != nil {
 			return err

@@ -25,7 +25,7 @@ type seriesReporter interface {
 }
 
 func seriesRoute(r chi.Router, h seriesReporter, guard *access.Guard, logger *slog.Logger) {
-	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/series", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+	r.With(guard.Experiments).Get("/v1/series", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		q, err := content.ParseSeriesQuery(req.URL.Query())
 		if err != nil {
 			return err

@@ -20,8 +20,7 @@ type maintainer interface {
 }
 
 func upkeepRoutes(r chi.Router, m maintainer, guard *access.Guard, logger *slog.Logger) {
-	r = r.With(guard.Require(access.RoleExperimenter))
-	r.Get("/v1/outliers", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+	r.With(guard.Require(access.RoleExperimenter)).Get("/v1/outliers", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		q, err := content.ParseOutlierQuery(req.URL.Query())
 		if err != nil {
 			return err
@@ -32,7 +31,7 @@ func upkeepRoutes(r chi.Router, m maintainer, guard *access.Guard, logger *slog.
 		}
 		return problem.WriteJSON(w, http.StatusOK, found)
 	}))
-	r.Delete("/v1/experiments/{key}/report/sums", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
+	r.With(guard.Experiments).Delete("/v1/experiments/{key}/report/sums", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
 		key, err := httpapi.KeyParam(req)
 		if err != nil {
 			return err
