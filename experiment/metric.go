@@ -112,6 +112,9 @@ func (m Metric) validate(field string) error {
 	if err := validateName(field+".name", m.Name); err != nil {
 		return err
 	}
+	if m.isReference() {
+		return m.validateRole(field)
+	}
 	if reason := checkKey(m.Event); reason != "" {
 		return invalid(field+".event", "%s", reason)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
-	"github.com/xpd-platform/xpd/cmd/xpd/internal/manifest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )

@@ -64,7 +64,7 @@ func (s *server) createExperiment(w http.ResponseWriter, r *http.Request) error 
 	e, err := s.Experiments.CreateExperiment(r.Context(), d)
 	if errors.Is(err, experiment.ErrExists) {
 		status = http.StatusOK
-		if e, err = s.Experiments.Experiment(r.Context(), d.Key); err == nil && !sameDefinition(e.Definition, d) {
+		if e, err = s.Experiments.Experiment(r.Context(), d.Key); err == nil && !sameDefinition(e.Definition, d.StoredAs(e.Definition, true)) {
 			err = experiment.ErrExists
 		}
 	}

@@ -162,7 +162,7 @@ func (s *server) routes(r chi.Router) {
 	r.With(s.Guard.Require(access.RoleAssign)).Post("/v1/treatments/batch", s.handle(s.treatmentsOfMany))
 	r.With(s.beacons(s.Guard.Require(access.RoleAssign, access.RoleIngest, access.RolePage))).Post("/v1/exposures", s.handle(s.expose))
 	r.With(s.beacons(s.Guard.Require(access.RoleIngest, access.RolePage))).Post("/v1/events", s.handle(s.record))
-	r.With(s.Guard.Require(access.RoleAssign)).Get("/v1/units/{type}/{id}", s.handle(s.history))
+	r.With(s.Guard.Require(access.RoleAssign, access.RoleExperimenter)).Get("/v1/units/{type}/{id}", s.handle(s.history))
 
 	r.Group(s.definitions)
 	r.With(s.Guard.Require(access.RoleDBA, access.RoleMetrics)).Method(http.MethodGet, "/metrics", s.Metrics)
@@ -170,7 +170,7 @@ func (s *server) routes(r chi.Router) {
 
 // definitions are the routes of those who decide what is tried.
 func (s *server) definitions(r chi.Router) {
-	r.Use(s.Guard.Require(access.RoleExperimenter), noted(s.handle))
+	r.Use(s.Guard.Experiments, noted(s.handle))
 
 	r.Get("/v1/layers", s.handle(s.listLayers))
 	r.Post("/v1/layers", s.handle(s.createLayer))

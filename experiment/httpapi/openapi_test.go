@@ -154,6 +154,13 @@ func TestOpenAPI_matchesStructs(t *testing.T) {
 		"Tester":          {testerJSON{}},
 		"Alias":           {aliasJSON{}},
 
+		"SharedMetric":  {experiment.SharedMetric{}},
+		"SharedMetrics": {sharedAnswer{}},
+		"UnitApart":     {apartJSON{}, client.ApartUnit{}},
+		"UnitsApart":    {apartAnswer{}, client.Apart{}},
+		"Account":       {accountJSON{}, client.Account{}},
+		"Accounts":      {accountsAnswer{}},
+
 		"TargetVersion":  {targetVersionJSON{}},
 		"TargetVersions": {targetVersionsAnswer{}},
 		"PreviewRequest": {previewRequest{}},

@@ -29,6 +29,7 @@ const (
 	kindOverloaded
 	kindUnavailable
 	kindBias
+	kindAgreement
 	kindEnd // not a kind: bounds the list for tests
 )
 
@@ -61,6 +62,8 @@ func (k kind) describe() problem.Kind {
 		d.Slug, d.Title, d.Status = "unavailable", "The database did not answer in time", http.StatusServiceUnavailable
 	case kindBias:
 		d.Slug, d.Title, d.Status = "bias", "The change would bias the result", http.StatusConflict
+	case kindAgreement:
+		d.Slug, d.Title, d.Status = "second-person", "A second person must agree first", http.StatusConflict
 	case kindEnd:
 		return problem.Internal()
 	}
@@ -98,6 +101,9 @@ func Classify(err error) *problem.Problem {
 	}
 	if e, ok := errors.AsType[*experiment.BiasError](err); ok {
 		return kindBias.problem(e.Error()+". To change it all the same, say accept_bias=1", e.Changes[0].Field)
+	}
+	if e, ok := errors.AsType[*experiment.AgreementError](err); ok {
+		return kindAgreement.problem(e.Reason, "")
 	}
 	switch {
 	case errors.Is(err, experiment.ErrNotFound):

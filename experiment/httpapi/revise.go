@@ -99,7 +99,7 @@ func (s *server) revise(r *http.Request, d experiment.Definition, version int64)
 		return e, err
 	}
 	e, err = s.Experiments.Experiment(r.Context(), d.Key)
-	if err == nil && (e.Version != version+1 || !sameDefinition(e.Definition, d)) {
+	if err == nil && (e.Version != version+1 || !sameDefinition(e.Definition, d.StoredAs(e.Definition, false))) {
 		err = experiment.ErrConflict
 	}
 	return e, err

@@ -48,7 +48,12 @@ func TargetRoutes(targets Targets, guard *access.Guard, logger *slog.Logger) fun
 		return problem.Handle(logger, Classify, h)
 	}
 	return func(r chi.Router) {
-		r = r.With(deadline(listTimeout), guard.Require(access.RoleExperimenter), noted(handle))
+		shared, _ := targets.(SharedMetrics)
+		whom, _ := targets.(Whom)
+		r = r.With(deadline(listTimeout))
+		whomServer{whom}.routes(r, guard, onlyIf(whom != nil, handle))
+		r = r.With(guard.Experiments, noted(handle))
+		sharedServer{shared}.routes(r, onlyIf(shared != nil, handle))
 		r.Get("/v1/domains", handle(s.domains))
 		r.Get("/v1/domains/{key}", handle(s.domain))
 		r.Put("/v1/domains/{key}", handle(s.putDomain))
@@ -60,6 +65,21 @@ func TargetRoutes(targets Targets, guard *access.Guard, logger *slog.Logger) fun
 		r.Put("/v1/experiments/{key}/testers/{type}/{id}", handle(s.force))
 		r.Delete("/v1/experiments/{key}/testers/{type}/{id}", handle(s.unforce))
 		r.Post("/v1/experiments/{key}/previews", handle(s.preview))
+	}
+}
+
+// handling makes a handler of what may fail.
+type handling = func(func(http.ResponseWriter, *http.Request) error) http.HandlerFunc
+
+// onlyIf is handle for routes that not all Targets can serve.
+func onlyIf(served bool, handle handling) handling {
+	if served {
+		return handle
+	}
+	return func(func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
+		return handle(func(http.ResponseWriter, *http.Request) error {
+			return kindNoRoute.problem("this service does not keep that", "")
+		})
 	}
 }
 

@@ -68,6 +68,10 @@ func TestWire_everyField(t *testing.T) {
 	if _, err := store.Targets().PutDomain(ctx, experiment.Domain{Key: "web", Parent: "everyone"}, 0); err != nil {
 		t.Fatal(err)
 	}
+	shared := experiment.SharedMetric{Metric: want.Metrics[2].Bare()}
+	if _, err := store.Targets().PutSharedMetric(ctx, shared, 0); err != nil {
+		t.Fatal(err)
+	}
 	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user","domain":"web"}`)
 	layer, err := a.client.Layer(ctx, want.Layer)
 	if err != nil {

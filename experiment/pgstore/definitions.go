@@ -98,7 +98,11 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 		return experiment.Experiment{}, fmt.Errorf("create experiment %q: %w", d.Key, err)
 	}
 	return s.changeExperiment(ctx, "create", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
-		e, err := experiment.New(d, s.stamp())
+		filled, err := withShared(ctx, tx, d, nil)
+		if err != nil {
+			return experiment.Experiment{}, err
+		}
+		e, err := experiment.New(filled, s.stamp())
 		if err != nil {
 			return e, err
 		}
@@ -134,7 +138,11 @@ func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, v
 		if err != nil {
 			return e, err
 		}
-		return e.Revise(d, s.stamp())
+		filled, err := withShared(ctx, tx, d, &e)
+		if err != nil {
+			return e, err
+		}
+		return e.Revise(filled, s.stamp())
 	})
 }
 
@@ -159,10 +167,15 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 		if err != nil {
 			return e, err
 		}
-		if next.Run != nil && next.Run.ID == 0 {
-			next.Run.Salt = salt
-			next.Run.ID, err = insertRun(ctx, tx, next)
+		if next.Run == nil || next.Run.ID != 0 {
+			return next, nil
 		}
+		shared, err := readShared(ctx, tx)
+		if err != nil {
+			return e, err
+		}
+		next.Definition, next.Run.Salt = next.WithNewest(shared), salt
+		next.Run.ID, err = insertRun(ctx, tx, next)
 		return next, err
 	})
 }
@@ -183,6 +196,9 @@ func (s *Store) changeExperiment(
 		}
 		e, err := next(ctx, tx)
 		if err != nil {
+			return false, err
+		}
+		if err := checkRights(ctx, tx, e); err != nil {
 			return false, err
 		}
 		others, err := readExperiments(ctx, tx, "")

@@ -128,6 +128,9 @@ func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int
 		if err := d.CheckDomain(all); err != nil {
 			return false, err
 		}
+		if err := checkDomainRights(ctx, all, d); err != nil {
+			return false, err
+		}
 		if err := everyNodeServes(ctx, tx, d); err != nil {
 			return false, err
 		}

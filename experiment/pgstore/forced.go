@@ -15,6 +15,9 @@ const forceSQL = `
 INSERT INTO forced (unit_key, experiment_id, treatment, at) VALUES ($1, $2, $3, $4)
 ON CONFLICT (unit_key, experiment_id) DO UPDATE SET treatment = excluded.treatment`
 
+// So that testers can be listed.
+const nameTesterSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
+
 // A unit that has seen two treatments says nothing about either.
 const excludeForcedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
@@ -43,6 +46,7 @@ func (t Targets) ForceTreatment(ctx context.Context, key string, u experiment.Un
 			return false, err
 		}
 		var b pgx.Batch
+		b.Queue(nameTesterSQL, unit, u.Type, u.ID)
 		b.Queue(forceSQL, unit, e.ID, treatment, at)
 		b.Queue(excludeForcedSQL, unit, e.ID)
 		return false, tx.SendBatch(ctx, &b).Close()

@@ -52,6 +52,11 @@ func needs(d experiment.Definition) []string {
 	if d.Eligible != "" {
 		all = append(all, "segment ")
 	}
+	for _, m := range d.Metrics {
+		if m.Shared {
+			all = append(all, "metric "+m.Key)
+		}
+	}
 	for _, r := range d.Requires {
 		all = append(all, "experiment "+r.Experiment)
 	}

@@ -1,9 +1,11 @@
 // Package manifest keeps experiments in files, as teams do who review them like code: it
-// reads layers, domains, segments and experiments from YAML or JSON, says in which line
+// reads layers, domains, segments, shared metrics and experiments from YAML or JSON, says in which line
 // something is wrong, compares them with what a cluster has, and makes it so.
 //
-// A file lists them under the names layers, domains, segments and experiments, in the form of
+// A file lists them under the names layers, domains, segments, metrics and experiments, in the form of
 // the HTTP API. An experiment may also say in which state it should be.
+//
+// Its names are for xpd's own use and may change: see docs/compatibility.md.
 package manifest
 
 import (
@@ -44,6 +46,7 @@ type Set struct {
 	Domains     []experiment.Domain
 	Segments    []experiment.Segment
 	Layers      []experiment.Layer
+	Metrics     []experiment.SharedMetric
 	Experiments []Experiment
 }
 
@@ -79,6 +82,13 @@ func Read(paths []string, rules Rules) (Set, []Problem) {
 	return r.set, r.problems
 }
 
+// Parse is Read for the text of one file.
+func Parse(name string, text []byte, rules Rules) (Set, []Problem) {
+	r := reader{rules: rules, places: map[string]string{}}
+	r.text(name, text)
+	return r.set, r.problems
+}
+
 type reader struct {
 	rules    Rules
 	path     string
@@ -88,23 +98,27 @@ type reader struct {
 }
 
 func (r *reader) file(path string) error {
-	r.path = path
 	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
+	if err == nil {
+		r.text(path, text)
 	}
+	return err
+}
+
+func (r *reader) text(path string, text []byte) {
+	r.path = path
 	defer r.blameBlanks(text, len(r.problems))
 	documents := yaml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
 	for {
 		var doc yaml.Node
 		err := documents.Decode(&doc)
 		if errors.Is(err, io.EOF) {
-			return nil
+			return
 		}
 		if err != nil {
 			line, reason := syntaxError(err, text)
 			r.wrong(line, "", reason)
-			return nil
+			return
 		}
 		r.document(doc.Content[0])
 	}
@@ -112,20 +126,20 @@ func (r *reader) file(path string) error {
 
 func (r *reader) document(top *yaml.Node) {
 	if top.Kind != yaml.MappingNode {
-		r.wrong(top.Line, "", "want lists called layers, domains, segments and experiments")
+		r.wrong(top.Line, "", "want lists called layers, domains, segments, metrics and experiments")
 		return
 	}
 	if child(top, "treatments") != nil || child(top, "factors") != nil { // a file for each experiment
 		r.experiment(top)
 		return
 	}
-	kinds := map[string]func(*yaml.Node){"layers": r.layer, "domains": r.domain, "segments": r.segment, "experiments": r.experiment}
+	kinds := map[string]func(*yaml.Node){"layers": r.layer, "domains": r.domain, "segments": r.segment, "metrics": r.metric, "experiments": r.experiment}
 	for i := 0; i < len(top.Content); i += 2 {
 		name, list := top.Content[i], top.Content[i+1]
 		read, ok := kinds[name.Value]
 		switch {
 		case !ok:
-			r.wrong(name.Line, name.Value, "is none of layers, domains, segments and experiments")
+			r.wrong(name.Line, name.Value, "is none of layers, domains, segments, metrics and experiments")
 		case list.ShortTag() == "!!null":
 		case list.Kind != yaml.SequenceNode:
 			r.wrong(list.Line, name.Value, "must be a list")

@@ -26,7 +26,7 @@ type Step struct {
 // returns an error if the cluster would refuse a step, as far as that can be known before the first.
 func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
 	p := planner{c: c, targets: client.NewTargets(c)}
-	for _, part := range []func(context.Context, Set) error{p.domains, p.segments, p.layers, p.experiments} {
+	for _, part := range []func(context.Context, Set) error{p.domains, p.segments, p.layers, p.metrics, p.experiments} {
 		if err := part(ctx, want); err != nil {
 			return nil, err
 		}
@@ -41,7 +41,8 @@ type planner struct {
 	c       *client.Client
 	targets client.Targets
 	steps   []Step
-	clashes map[string][]string // once all is done, by what steps call an experiment
+	shared  []experiment.SharedMetric // once all is done
+	clashes map[string][]string       // once all is done, by what steps call an experiment
 }
 
 func (p *planner) domains(ctx context.Context, want Set) error {
@@ -147,9 +148,10 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 		if !exists {
 			state = experiment.StateDraft
 		}
-		p.put("experiment "+e.Key, exists, old.Definition, e.Definition, needs(e.Definition), func(ctx context.Context) ([]string, error) {
+		send, then := p.revision(old, e.Definition)
+		p.put("experiment "+e.Key, exists, old.Definition, then, needs(e.Definition), func(ctx context.Context) ([]string, error) {
 			if exists {
-				revised, err := p.c.ReviseExperiment(ctx, e.Definition, old.Version)
+				revised, err := p.c.ReviseExperiment(ctx, send, old.Version)
 				return revised.Warnings, err
 			}
 			made, err := p.c.CreateExperiment(unbiased(ctx), e.Definition)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/xpd-platform/xpd/cmd/xpd/internal/manifest"
+	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )

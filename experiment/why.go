@@ -1,0 +1,151 @@
+package experiment
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Account is what one experiment gives a unit, and why, for people.
+type Account struct {
+	Decision
+
+	Name          string // of the experiment, if it has one
+	TreatmentName string
+	State         State
+	Pending       bool // the treatment is not stored yet: the next question draws it
+	Why           string
+}
+
+// Accounts explains what Decide would answer, for each experiment that has units of the type of q,
+// drafts and archived ones too, sorted by key.
+func (s *Snapshot) Accounts(q Question, known Known, now time.Time) []Account {
+	var out []Account
+	for _, key := range slices.Sorted(maps.Keys(s.entries)) {
+		e := s.entries[key]
+		if e.layer.UnitType != q.Unit.Type {
+			continue
+		}
+		q.Experiments, q.Trace = []string{key}, &Trace{}
+		decisions, fresh := s.Decide(q, known, now)
+		a := Account{Decision: decisions[0], Name: e.Name, State: e.State}
+		if t := e.treatment(a.Treatment); t != nil {
+			a.TreatmentName = t.Name
+		}
+		a.Pending = slices.ContainsFunc(fresh, func(row Assignment) bool { return row.RunID == a.RunID })
+		last := q.Trace.Findings[len(q.Trace.Findings)-1]
+		a.Why = telling{e, assigning{question: q, known: known, now: now}, last}.why(a)
+		out = append(out, a)
+	}
+	return out
+}
+
+// telling puts one decision into words.
+type telling struct {
+	e    *entry
+	a    assigning
+	last Finding // which decided
+}
+
+const toldTime = "2 Jan 2006, 15:04 UTC"
+
+func (t telling) unit() Unit { return t.a.known.Speaker(t.a.question.Unit) }
+
+func (t telling) why(a Account) string {
+	e := t.e
+	switch a.Reason { //nolint:exhaustive // the others need no more than their name
+	case ReasonAssigned:
+		if a.Pending {
+			return "Is not in it yet, and will be drawn into this treatment when the shop next asks."
+		}
+		return "Was drawn into it by chance, and keeps it."
+	case ReasonNotStarted:
+		return "It takes people in from " + e.Start.UTC().Format(toldTime) + " on."
+	case ReasonEnded:
+		return "Was not in it when it ceased to take people in, on " + e.End.UTC().Format(toldTime) + "."
+	case ReasonTraffic:
+		return t.traffic()
+	case ReasonHoldout:
+		return t.holdout()
+	case ReasonLayerClaimed:
+		if other := t.a.claimant(e); other != nil {
+			return fmt.Sprintf("Is in “%s”, and nobody is in both.", other.Title())
+		}
+		return "Is in another experiment of its layer, and nobody is in both."
+	case ReasonPrerequisite:
+		return t.prerequisite()
+	case ReasonNotEligible:
+		return "Does not match its rule" + t.failedParts()
+	case ReasonRuleFailed:
+		return fmt.Sprintf("Its rule %s cannot tell: %s. Without an answer nobody takes part.", e.Eligible, a.Detail)
+	}
+	return map[Reason]string{ //nolint:exhaustive // see above
+		ReasonDraft:       "It is a draft, which nobody has started yet.",
+		ReasonPaused:      "It is paused, and takes nobody new.",
+		ReasonStopped:     "It was stopped.",
+		ReasonArchived:    "It is archived.",
+		ReasonForced:      "Is a tester who tries it out, and is not counted.",
+		ReasonShipped:     "It is over, and this was shipped to everybody.",
+		ReasonSwitchedOff: "It is switched off: nobody gets a treatment for now.",
+		ReasonEmptied:     "Was drawn into a treatment that has been withdrawn.",
+	}[a.Reason]
+}
+
+func (t telling) traffic() string {
+	e := t.e
+	switch t.last.Check {
+	case "domain":
+		return fmt.Sprintf("It is for the domain %s, and chance has put this customer outside of that.", e.layer.domain.Key)
+	case "draw":
+		return "The system that it came from leaves this customer out, and xpd draws as that one did."
+	}
+	owner, _ := e.layer.owner(e.layer.slot(t.unit()))
+	switch {
+	case owner == e:
+		return "It opens step by step, and has not come to this customer yet."
+	case owner != nil:
+		return fmt.Sprintf("It shares its layer with “%s”, to which chance has given this customer.", owner.Title())
+	}
+	owned := 0
+	for _, r := range e.Slots {
+		owned += r.To - r.From
+	}
+	return fmt.Sprintf("Only %g %% take part, and chance has left this customer out.", float64(owned)/100)
+}
+
+func (t telling) holdout() string {
+	d := t.e.layer.domain.holds(t.unit())
+	if t.e.State == StateStopped {
+		return fmt.Sprintf("Is held out by the domain %s, also from what is shipped: so it shows what all experiments bring.", d.Key)
+	}
+	return fmt.Sprintf("Is among the %g %% whom the domain %s holds out of all its experiments.", float64(d.Holdout)/100, d.Key)
+}
+
+func (t telling) prerequisite() string {
+	var needs []string
+	for _, r := range t.e.requires {
+		need := "in “" + r.entry.Title() + "”"
+		for i, key := range r.treatments {
+			need += []string{" with ", " or "}[min(i, 1)] + r.entry.TreatmentTitle(key)
+		}
+		needs = append(needs, need)
+	}
+	return "It is only for those who are " + strings.Join(needs, " and ") + ", and this customer is not."
+}
+
+// failedParts names the rule and, where it has several conditions, those that do not hold.
+func (t telling) failedParts() string {
+	var failed []string
+	parts := conditions(t.e.Eligible)
+	for _, part := range parts {
+		if strings.Contains(t.last.Found, "; "+part+": false") {
+			failed = append(failed, part)
+		}
+	}
+	if len(failed) == 0 || len(failed) == len(parts) {
+		return ": " + t.e.Eligible
+	}
+	return ", because of " + strings.Join(failed, " and ")
+}
