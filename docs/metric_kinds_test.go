@@ -25,7 +25,7 @@ func TestPages_metricKinds(t *testing.T) {
 		}
 	}
 	enum := regexp.MustCompile(`"enum": \["conversion"[^]]*]`)
-	for _, file := range []string{"../experiment/httpapi/openapi.json", "../report/httpapi/openapi.json"} {
+	for _, file := range []string{"../experiment/httpapi/openapi.json", "../experiment/httpapi/targets_openapi.json", "../report/httpapi/openapi.json"} {
 		text, err := os.ReadFile(file)
 		if err != nil || !enum.Match(text) {
 			t.Fatalf("%s lists no kinds: %v", file, err)
