@@ -8,15 +8,11 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 )
-
-// quickly bounds how long a page waits for its report. The script fetches one that takes longer.
-const quickly = 2 * time.Second
 
 type experimentPage struct { //nolint:recvcheck // templates get it by value
 	client.Experiment
@@ -36,6 +32,7 @@ type experimentPage struct { //nolint:recvcheck // templates get it by value
 	Versions []version
 	Asked    int    // the run whose result is shown; 0: the latest
 	Ask      string // how a shop asks for it
+	Alone    bool   // for somebody without a token: the result, and no link to anything else
 	Making   makingPart
 	Rights   rightsPart
 }

@@ -71,10 +71,20 @@ func (v *visit) write(status int, name, part, title string, data any) error {
 	if err := v.c.pages[name].ExecuteTemplate(&b, part, f); err != nil {
 		return fmt.Errorf("page %s: %w", name, err)
 	}
+	page := b.Bytes()
+	if v.r.Method == http.MethodGet && status == http.StatusOK {
+		if file := v.r.URL.Query().Get(downloadParam); file != "" {
+			return v.download(page, file)
+		}
+		var err error
+		if page, err = eachTable(page, tableTools{page: pageOf(*v.r.URL), from: *v.r.URL}.write); err != nil {
+			return fmt.Errorf("page %s: %w", name, err)
+		}
+	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	v.w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
+	v.w.Header().Set("Content-Length", strconv.Itoa(len(page)))
 	v.w.WriteHeader(status)
-	_, _ = v.w.Write(b.Bytes()) // the viewer has gone: nobody is left to tell
+	_, _ = v.w.Write(page) // the viewer has gone: nobody is left to tell
 	return nil
 }
 

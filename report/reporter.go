@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/internal/kept"
+	"github.com/xpd-platform/xpd/report/internal/power"
 	"github.com/xpd-platform/xpd/stats"
 )
 
@@ -130,6 +131,7 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 	var design *analysis.Design
 	var lost []stats.Number
 	var mixed []Edit
+	var pace power.Pace
 	sink, err := r.warehouse(ctx)
 	if err != nil {
 		return err
@@ -140,6 +142,11 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 		weights, err := v.Weights(ctx, e.ID)
 		if err != nil {
 			return err
+		}
+		if by.Outlook {
+			if pace, err = v.Pace(ctx, e.Run.ID, out.GeneratedAt); err != nil {
+				return err
+			}
 		}
 		strata := analysis.StrataOf(e, weights)
 		sums, err := kept.Read(ctx, v, e, strata, by)
@@ -173,7 +180,10 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 		return err
 	}
 	out.Edits = append(edits, mixed...)
-	return design.Judge(out, lost)
+	if err = design.Judge(out, lost); err == nil && by.Outlook {
+		out.Outlook = power.Outlook(e, *out, pace)
+	}
+	return err
 }
 
 // afresh is a report that no sums are kept for.

@@ -72,17 +72,12 @@ func see(text string) act {
 				return fmt.Errorf("the page does not show %q, but\n%s", text, page)
 			case <-look.C:
 			}
-			if now, err := chromedp.Evaluate[string]("document.body.innerText")(ctx, tab); err == nil { // else another page is on its way
+			if now, err := chromedp.Evaluate[string](`window.leaving ? "" : document.body.innerText`)(ctx, tab); err == nil { // else another page is on its way
 				page = strings.ReplaceAll(now, "\u00a0", " ")
 			}
 		}
 		return nil
 	})
-}
-
-// press clicks what has a name, as people see it.
-func press(name string) act {
-	return chromedp.Click(chromedp.Search(fmt.Sprintf(`//main//*[self::a or self::button][normalize-space()=%q]`, name)))
 }
 
 // follow goes to an address as by a link on the page, which is another site to that address.
@@ -98,6 +93,9 @@ func follow(address string) act {
 func accessible(t *testing.T) act {
 	t.Helper()
 	return func(ctx context.Context, tab *chromedp.Target) (chromedp.Void, error) {
+		if err := loaded(ctx, tab); err != nil {
+			return chromedp.Void{}, err
+		}
 		at, err := chromedp.Location()(ctx, tab)
 		if err != nil {
 			return chromedp.Void{}, err
@@ -203,6 +201,18 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	tab := browse(t)
 	cluster := own(t, new(bed)).use(t)
 	root := cluster.URLs()[0] + "/console/"
+	for _, part := range []struct {
+		name string
+		rows func(*testing.T, context.Context, *localcluster.Cluster, string)
+	}{
+		{"first", firstRows}, {"making", makingRows}, {"results", resultRows}, {"rights", rightsRows}, {"feeds", feedRows}, {"cluster", clusterRows},
+	} {
+		t.Run(part.name, func(t *testing.T) { part.rows(t, tab, cluster, root) })
+	}
+}
+
+func firstRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, root string) {
+	t.Helper()
 	err := chromedp.Do(tab,
 		chromedp.Navigate(root), see("Make the first one"), accessible(t), chromedp.Func(skips),
 		press("Make the first one"), see("What people get"), accessible(t),
@@ -224,6 +234,15 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		chromedp.Navigate(root), see("new is ahead by buyers"), accessible(t),
 		chromedp.Navigate(root+"customers"), chromedp.SendKeys(chromedp.CSS("#id"), buyer+"\n"), see("Ordered for 17.99 EUR, after 2.00 EUR off"), see("Saw “new” of the experiment big_button"), accessible(t),
 		chromedp.Navigate(root+"figures"), see("Sales in EUR"), see("Times are in Europe/Berlin."), accessible(t),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func clusterRows(t *testing.T, tab context.Context, _ *localcluster.Cluster, root string) {
+	t.Helper()
+	err := chromedp.Do(tab,
 		chromedp.Navigate(root+"top"), see("connections are taken"), accessible(t),
 		chromedp.Navigate(root+"cluster"), see("All is well."), accessible(t),
 		press("Switchover"), see("hands over to"), accessible(t), press("Move the primary"), see("The switchover has begun."), see("Switchover: "), see("All is well."),

@@ -101,9 +101,9 @@ func withDisks(t *testing.T, m mount) *bed {
 	})
 }
 
-// fill leaves no byte free on the file system of a node's folder and returns what
+// fillDisk leaves no byte free on the file system of a node's folder and returns what
 // gives the space back.
-func fill(s *simulation.Session, id pgcluster.NodeID, folder string) (empty func() error, err error) {
+func fillDisk(s *simulation.Session, id pgcluster.NodeID, folder string) (empty func() error, err error) {
 	dir := filepath.Join(s.Cluster.Dir(), string(id), folder)
 	filler := filepath.Join(dir, "filler")
 	f, err := os.Create(filler)
@@ -162,7 +162,7 @@ func TestF29_CloneMeetsAFullDisk(t *testing.T) { //nolint:paralleltest // one cl
 				if err := os.RemoveAll(filepath.Join(s.Cluster.Dir(), string(id), "pg", "data")); err != nil {
 					return err
 				}
-				empty, err := fill(s, id, "pg")
+				empty, err := fillDisk(s, id, "pg")
 				if err != nil {
 					return err
 				}
@@ -214,7 +214,7 @@ func fillPrimary(ctx context.Context, s *simulation.Session, name string, worse 
 		}
 		empty := func() error { return nil }
 		err = s.Failover(ctx, func() (err error) {
-			if empty, err = fill(s, primary, "pg"); err != nil {
+			if empty, err = fillDisk(s, primary, "pg"); err != nil {
 				return err
 			}
 			return worse(primary)
@@ -268,7 +268,7 @@ func TestF30_RaftDiskFull(t *testing.T) { //nolint:paralleltest // one cluster a
 			if err != nil {
 				return err
 			}
-			empty, err := fill(s, l, "raft")
+			empty, err := fillDisk(s, l, "raft")
 			if err != nil {
 				return err
 			}

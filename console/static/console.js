@@ -16,19 +16,40 @@ if (zone) {
   }
 }
 
+// A part is sorted and cut as the address of its page says.
+function addressOf(part) {
+  const to = new URL(part, location.href);
+  for (const [name, value] of new URLSearchParams(location.search)) {
+    if (name === "sort" || name === "rows") to.searchParams.set(name, value);
+  }
+  return to;
+}
+
+// What comes may say that there is more to come: where, and after how many seconds.
+async function fill(place, from) {
+  place.setAttribute("aria-busy", "true");
+  try {
+    const answer = await fetch(addressOf(from));
+    if (answer.ok && !answer.redirected) {
+      const text = await answer.text();
+      const had = place.contains(document.activeElement) && document.activeElement.getAttribute("href");
+      place.innerHTML = text;
+      [...place.querySelectorAll("a")].find((a) => a.getAttribute("href") === had)?.focus();
+      const again = place.querySelector("[data-again]");
+      if (again) setTimeout(() => fill(place, again.dataset.again), 1000 * (again.dataset.after ?? 0));
+    }
+  } catch {
+    // the link that stands there leads to the same
+  }
+  place.removeAttribute("aria-busy");
+}
+
 // One after the other, as a report is work for the server.
 async function load() {
-  for (const place of document.querySelectorAll("[data-load]")) {
-    place.setAttribute("aria-busy", "true");
-    try {
-      const answer = await fetch(place.dataset.load);
-      if (answer.ok && !answer.redirected) {
-        place.innerHTML = await answer.text();
-      }
-    } catch {
-      // the link that stands there leads to the same
-    }
-    place.removeAttribute("aria-busy");
+  const places = document.querySelectorAll("[data-load]");
+  for (const place of places) {
+    await fill(place, place.dataset.load);
+    place.removeAttribute("data-load");
   }
 }
 
@@ -44,7 +65,7 @@ function follow(part) {
   const look = async () => {
     if (!document.hidden && still.getAttribute("aria-pressed") !== "true" && !part.contains(document.activeElement)) {
       try {
-        const answer = await fetch(part.dataset.follow);
+        const answer = await fetch(addressOf(part.dataset.follow));
         if (answer.ok && !answer.redirected) {
           const text = await answer.text();
           if (text !== last) {

@@ -42,6 +42,7 @@ type Report struct {
 	Segments    []Segment        `json:"segments,omitempty"`
 	Differing   []Differing      `json:"differing,omitempty"` // whether effects differ between the segments
 	Days        []Day            `json:"days,omitempty"`      // since the exposure: does the effect last?
+	Outlook     *Outlook         `json:"outlook,omitempty"`   // if it was asked for
 }
 
 // Exposed counts the units of all treatments that the metrics are of.

@@ -29,6 +29,7 @@ type Settings struct {
 	By          string         // a property of events, by whose values units are told apart too
 	Days        int            // tell apart so many days after the exposure
 	Afresh      bool           // from the events themselves, where sums of them are kept
+	Outlook     bool           // say also when there will be an answer, and with what power
 }
 
 // Names of the query parameters.
@@ -40,6 +41,7 @@ const (
 	propertyParam    = "by"
 	daysParam        = "days"
 	afreshParam      = "afresh"
+	outlookParam     = "outlook"
 	runParam         = "run"
 )
 
@@ -57,7 +59,7 @@ func ParseSettings(q url.Values) (Settings, error) {
 	if s.AfterStop, _, err = seconds(q, afterStopParam, maxAfterStop); err != nil {
 		return s, err
 	}
-	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, afreshParam: &s.Afresh} {
+	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, afreshParam: &s.Afresh, outlookParam: &s.Outlook} {
 		if text := q.Get(name); text != "" {
 			if *into, err = strconv.ParseBool(text); err != nil {
 				return s, &experiment.InvalidError{Field: name, Reason: "must be true or false"}
@@ -120,6 +122,9 @@ func (s Settings) Query() url.Values {
 	}
 	if s.Afresh {
 		q.Set(afreshParam, "true")
+	}
+	if s.Outlook {
+		q.Set(outlookParam, "true")
 	}
 	if s.AsOf != nil {
 		q.Set(asOfParam, s.AsOf.Format(time.RFC3339Nano))

@@ -87,7 +87,7 @@ func (k *Sums) frozen(ctx context.Context, e experiment.Experiment, by content.S
 		}
 	}
 	refusal := needsNoEvents(by)
-	if !k.Gone && (refusal != nil || !reflect.DeepEqual(k.scope.Metrics, analysis.MetricsOf(e))) {
+	if !k.Gone && (refusal != nil || !reflect.DeepEqual(k.scope.Metrics, bareMetrics(e))) {
 		return nil, nil //nolint:nilerr,nilnil // as Read: the events answer
 	}
 	return k, refusal

@@ -2,7 +2,9 @@ package kept
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -10,11 +12,14 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// maxBreakdowns bounds those that are kept of one run.
+const maxBreakdowns = 10
+
 const (
 	keepSQL = `
 WITH run AS (INSERT INTO kept_run (run_id, scope, through) VALUES ($1, '', now()) ON CONFLICT DO NOTHING)
 INSERT INTO kept_breakdown (run_id, property, days)
-SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND 10 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
+SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND $4 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
 ON CONFLICT DO NOTHING`
 
 	afreshSQL = `
@@ -24,7 +29,7 @@ UPDATE kept_run SET scope = '' WHERE run_id = $1 AND NOT frozen`
 
 // Request has the sums of a run kept from now on, with the breakdown that by asks for.
 func Request(ctx context.Context, db Writer, run int32, by content.Settings) error {
-	return write(ctx, db, keepSQL, run, by.By, by.Days)
+	return write(ctx, db, keepSQL, run, by.By, by.Days, maxBreakdowns)
 }
 
 // Serves reports whether kept sums can be what a report with these settings is made of.
@@ -60,4 +65,27 @@ func write(ctx context.Context, db Writer, sql string, args ...any) error {
 		return fmt.Errorf("ask for the sums of the run: %w", err)
 	}
 	return nil
+}
+
+// Preview says whether the sums for a report with these settings are kept, or will be.
+func Preview(ctx context.Context, c *pgx.Conn, run int32, by content.Settings) (out content.Preview, err error) {
+	var text string
+	var frozen bool
+	var asked int
+	err = c.QueryRow(ctx, `
+SELECT k.scope, k.frozen, count(b.*), ($2 = '' OR count(*) FILTER (WHERE b.property = $2) > 0) AND coalesce(max(b.days), 0) >= $3
+FROM kept_run k LEFT JOIN kept_breakdown b USING (run_id)
+WHERE run_id = $1
+GROUP BY k.run_id`, run, by.By, by.Days).Scan(&text, &frozen, &asked, &out.Asked)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return content.Preview{Keepable: Serves(by)}, nil
+	} else if err != nil {
+		return out, fmt.Errorf("look for kept sums: %w", err)
+	}
+	has, err := parseScope(text)
+	out.Large, out.Keepable = true, Serves(by) && !frozen && (out.Asked || asked < maxBreakdowns)
+	out.Kept = Serves(by) && text != "" && (by.By == "" || slices.Contains(has.By, by.By)) && by.Days <= has.Days
+	out.Asked = out.Asked && out.Keepable && !out.Kept
+	out.Keepable = out.Keepable || out.Kept
+	return out, err
 }

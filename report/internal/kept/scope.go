@@ -40,7 +40,16 @@ type scope struct {
 const form = 5
 
 func newScope(e experiment.Experiment, by breakdown) scope {
-	return scope{Form: form, Metrics: analysis.MetricsOf(e), Planned: e.PlannedUnits, Stopped: e.Run.StoppedAt.UTC(), breakdown: by}
+	return scope{Form: form, Metrics: bareMetrics(e), Planned: e.PlannedUnits, Stopped: e.Run.StoppedAt.UTC(), breakdown: by}
+}
+
+// bareMetrics leaves out what changes no sum, such as names.
+func bareMetrics(e experiment.Experiment) []experiment.Metric {
+	var out []experiment.Metric
+	for _, m := range analysis.MetricsOf(e) {
+		out = append(out, m.Bare())
+	}
+	return out
 }
 
 func (s scope) text() (string, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -27,14 +28,15 @@ type Sums struct {
 	values   []string // of the property
 	day      int      // since the exposure, from 1 on; 0: all
 
-	Gone  bool // the events were moved out, and the sums are frozen
-	scope scope
+	Gone    bool // the events were moved out, and the sums are frozen
+	scope   scope
+	defined []experiment.Metric // as the experiment has them now
 }
 
 // Read returns nil if nothing is kept for these settings, and an *experiment.InvalidError if
 // there is nothing else for them.
 func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata analysis.Strata, by content.Settings) (*Sums, error) {
-	var k Sums
+	k := Sums{defined: analysis.MetricsOf(e)}
 	var has string
 	var frozen bool
 	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &frozen)
@@ -69,7 +71,15 @@ func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata 
 }
 
 // Metrics returns those that the sums are of: of a frozen run as they were then.
-func (k *Sums) Metrics() []experiment.Metric { return k.scope.Metrics }
+func (k *Sums) Metrics() []experiment.Metric {
+	out := slices.Clone(k.scope.Metrics)
+	for _, m := range k.defined {
+		if i := slices.IndexFunc(out, func(o experiment.Metric) bool { return reflect.DeepEqual(o, m.Bare()) }); i >= 0 {
+			out[i] = m
+		}
+	}
+	return out
+}
 
 // Strata implements analysis.Source.
 func (k *Sums) Strata() analysis.Strata { return k.scope.Strata }

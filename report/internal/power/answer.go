@@ -50,7 +50,6 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 		return content.Power{}, err
 	}
 	if once := out.Plan.FixedHorizon.Units; q.Lift != 0 && once != nil {
-		const dearer = 1.02 // four looks than one, by these bounds
 		out.Planned = max(100, int64(math.Ceil(dearer*float64(*once)/100))*100)
 	}
 	for _, days := range []int{7, 14, 28, 56} {

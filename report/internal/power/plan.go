@@ -1,6 +1,7 @@
 package power
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -19,6 +20,7 @@ type outlook struct {
 	design   stats.Design // for a result that is judged once
 	baseline stats.Baseline
 	part     float64 // of the units that the design asks for, which are enough
+	tuned    int64   // units at which what is watched is at its sharpest
 	seen     []int64 // different units by the end of each day
 }
 
@@ -109,7 +111,7 @@ func (o outlook) watched(units float64) (stats.Design, error) {
 	low, high := 0.0, 37.0 // beyond it, float64 has no probabilities
 	for range 50 {
 		z := (low + high) / 2
-		_, p, err := stats.Sequence(z, 1, compared, analysis.TunedUnits, d.Alpha)
+		_, p, err := stats.Sequence(z, 1, compared, cmp.Or(o.tuned, analysis.TunedUnits), d.Alpha)
 		if err != nil {
 			return d, fmt.Errorf("find what is asked of %d units: %w", compared, err)
 		}

@@ -1,0 +1,52 @@
+package content
+
+import (
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Note is what somebody has written about an experiment, such as that the shop was down.
+type Note struct {
+	ID       string    `json:"id,omitempty"` // chosen by who writes it, so that it may be sent twice
+	Text     string    `json:"text"`
+	FirstDay string    `json:"first_day,omitempty"` // that it speaks of, such as 2026-01-31
+	LastDay  string    `json:"last_day,omitempty"`  // "": the first one only
+	Author   string    `json:"author,omitempty"`
+	At       time.Time `json:"at,omitzero"`
+}
+
+// Notes are those of an experiment, the latest first.
+type Notes struct {
+	Notes []Note `json:"notes"`
+}
+
+// Validate returns an *experiment.InvalidError for what cannot be kept.
+func (n Note) Validate() error {
+	const longest, idLength = 2000, 64
+	invalid := func(field, reason string) error { return &experiment.InvalidError{Field: field, Reason: reason} }
+	switch {
+	case n.ID == "" || len(n.ID) > idLength || strings.Trim(strings.ToLower(n.ID), "abcdefghijklmnopqrstuvwxyz0123456789_-") != "":
+		return invalid("id", "must be 1 to 64 of a-z, A-Z, 0-9, _ and -")
+	case strings.TrimSpace(n.Text) == "":
+		return invalid("text", "write what happened, or what you think")
+	case utf8.RuneCountInString(n.Text) > longest || !utf8.ValidString(n.Text) || strings.ContainsRune(n.Text, 0):
+		return invalid("text", "must be text of at most 2,000 characters")
+	case n.FirstDay != "" && !isDay(n.FirstDay):
+		return invalid("first_day", "must be a day such as 2026-01-31")
+	case n.LastDay != "" && !isDay(n.LastDay):
+		return invalid("last_day", "must be a day such as 2026-01-31")
+	case n.LastDay != "" && n.FirstDay == "":
+		return invalid("first_day", "say the first day, too")
+	case n.LastDay != "" && n.LastDay < n.FirstDay:
+		return invalid("last_day", "must not be before the first day")
+	}
+	return nil
+}
+
+func isDay(text string) bool {
+	day, err := time.Parse(time.DateOnly, text)
+	return err == nil && day.Year() > 0
+}

@@ -1,0 +1,42 @@
+package eventsql
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/xpd-platform/xpd/report/internal/power"
+)
+
+// These take the same short time however much is stored.
+
+// Keys are hashes, so that the lowest ones are a fair sample.
+const paceSQL = `
+SELECT min(at), count(*), count(*) FILTER (WHERE at > $2)
+FROM (
+	SELECT (SELECT exposed_at FROM exposure x WHERE x.unit_key = low.unit_key AND x.run_id = low.run_id) AS at
+	FROM (SELECT unit_key, run_id FROM exposure ORDER BY unit_key, run_id LIMIT 40000) low
+	WHERE run_id = $1
+	LIMIT 2000
+) sample`
+
+// Pace says when the units of a run came.
+func (v View) Pace(ctx context.Context, run int32, now time.Time) (p power.Pace, err error) {
+	if err := v.Tx.QueryRow(ctx, paceSQL, run, now.Add(-power.PaceSpan)).Scan(&p.First, &p.Units, &p.Recent); err != nil {
+		return p, fmt.Errorf("see how fast units come: %w", err)
+	}
+	return p, nil
+}
+
+// PropertiesSQL lists those of some hundred pages of events that are good for a breakdown, the most common first.
+const PropertiesSQL = `
+SELECT ARRAY(
+	SELECT p.key
+	FROM event TABLESAMPLE SYSTEM (least(100, 100.0 * 60 * 8192 / greatest(1, pg_relation_size('event')))) REPEATABLE (1), jsonb_each_text(properties) p
+	GROUP BY p.key
+	HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
+	ORDER BY count(*) DESC, p.key
+	LIMIT 12)`
+
+// RowsSQL guesses how many rows a report has to read for each metric.
+const RowsSQL = `SELECT pg_relation_size('event') / 110 + pg_relation_size('exposure') / 30`
