@@ -51,7 +51,7 @@ func (r *recorder) split(measured time.Time, disturbances []window, kinds ...kin
 			calm = append(calm, s.took)
 		}
 	}
-	return summarise(calm), summarise(disturbed)
+	return Summarise(calm), Summarise(disturbed)
 }
 
 // Latency sums up how long requests took from the moment they were due.
@@ -71,8 +71,8 @@ func (m Millis) MarshalJSON() ([]byte, error) {
 	return json.Marshal(float64(time.Duration(m).Microseconds()) / 1000)
 }
 
-// summarise sorts took.
-func summarise(took []time.Duration) Latency {
+// Summarise sorts took, and sums it up.
+func Summarise(took []time.Duration) Latency {
 	slices.Sort(took)
 	return Latency{
 		Count: len(took),

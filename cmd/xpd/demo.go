@@ -85,14 +85,19 @@ func (f loadFlags) measure(ctx context.Context, s streams, dir string, measure m
 }
 
 // onNodes runs use on a new cluster in dir, which it stops afterwards.
-func onNodes(ctx context.Context, s streams, dir string, pg pgFlags, by secureFlag, use func(context.Context, *localcluster.Cluster) error) (err error) {
-	self, err := os.Executable()
-	if err != nil {
+func onNodes(ctx context.Context, s streams, dir string, pg pgFlags, by secureFlag, use func(context.Context, *localcluster.Cluster) error) error {
+	return onNodesOf(ctx, s, nodesIn(dir, pg, by), use)
+}
+
+func nodesIn(dir string, pg pgFlags, by secureFlag) localcluster.Options {
+	return localcluster.Options{Dir: dir, Nodes: localNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: by.Secure}
+}
+
+func onNodesOf(ctx context.Context, s streams, o localcluster.Options, use func(context.Context, *localcluster.Cluster) error) (err error) {
+	if o.Binary, err = os.Executable(); err != nil {
 		return fmt.Errorf("find xpd: %w", err)
 	}
-	cluster, err := localcluster.Open(localcluster.Options{
-		Dir: dir, Binary: self, Nodes: localNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: by.Secure,
-	})
+	cluster, err := localcluster.Open(o)
 	if err != nil {
 		return err
 	}

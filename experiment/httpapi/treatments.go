@@ -57,7 +57,9 @@ func (s *server) treatments(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	resp, err := s.answer(r.Context(), req, strict)
+	ctx, tell := timed(w, r)
+	resp, err := s.answer(ctx, req, strict)
+	tell()
 	if err != nil {
 		return err
 	}

@@ -42,6 +42,7 @@ type waiting[Q, A any] struct {
 	since   time.Time
 	gone    <-chan struct{} // closed if nobody waits for the answer any more
 	answer  chan answer[A]  // buffered: the flusher never waits
+	watch   *errand.Stopwatch
 }
 
 type answer[A any] struct {
@@ -69,6 +70,7 @@ func (g *group[Q, A]) do(ctx context.Context, request Q, cost int) (A, error) {
 	var none A
 	w := &waiting[Q, A]{
 		request: request, cost: int64(cost), since: g.now(), gone: ctx.Done(), answer: make(chan answer[A], 1),
+		watch: errand.StopwatchOf(ctx),
 	}
 	if g.pending.Add(w.cost) > g.limit {
 		g.pending.Add(-w.cost)
@@ -142,8 +144,10 @@ func (g *group[Q, A]) flushAll(ctx context.Context, batch []*waiting[Q, A]) {
 	answers, err := g.flush(ctx, requests)
 	g.carried.Store(0)
 	g.metrics.size.Observe(float64(size))
-	g.metrics.duration.Observe(g.now().Sub(start).Seconds())
+	end := g.now()
+	g.metrics.duration.Observe(end.Sub(start).Seconds())
 	for i, w := range live {
+		w.watch.Add(errand.Trip{Queued: w.since, Taken: start, Connected: g.errand.Connected(start), Ended: end})
 		if err != nil {
 			w.answer <- answer[A]{err: err}
 			continue

@@ -1,11 +1,12 @@
 // Package errand lets work for the database say what it is for, and the pools say how far it is,
-// so that somebody who looks on can tell where requests wait. Nothing is timed or counted here:
-// while nobody looks, a step costs one store.
+// so that somebody who looks on can tell where requests wait. While nobody looks, a step
+// costs a store or two.
 package errand
 
 import (
 	"context"
 	"sync/atomic"
+	"time"
 )
 
 // Step is how far an errand is.
@@ -22,7 +23,9 @@ const (
 // Errand is work under a name. Nil is work that nobody has named.
 type Errand struct {
 	Name string
-	step atomic.Int32
+
+	step      atomic.Int32
+	connected atomic.Pointer[time.Time]
 }
 
 type key struct{}
@@ -38,9 +41,21 @@ func Of(ctx context.Context) *Errand {
 
 // Reach says how far e is now.
 func (e *Errand) Reach(s Step) {
-	if e != nil {
-		e.step.Store(int32(s))
+	if e == nil {
+		return
 	}
+	e.step.Store(int32(s))
+	if s == Database {
+		e.connected.Store(new(time.Now()))
+	}
+}
+
+// Connected returns when e got its last connection, and since if that was before.
+func (e *Errand) Connected(since time.Time) time.Time {
+	if at := e.connected.Load(); at != nil && at.After(since) {
+		return *at
+	}
+	return since
 }
 
 // Step returns how far e is.

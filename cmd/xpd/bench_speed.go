@@ -1,0 +1,140 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+	"github.com/xpd-platform/xpd/simulation/speed"
+)
+
+// speedFlags say how latency and throughput are measured.
+type speedFlags struct {
+	Each        time.Duration `default:"20s" help:"How long one figure is measured."`
+	Runs        int           `default:"10" help:"How many runs in a row, each beside as many empty requests."`
+	New         float64       `default:"0.5" help:"Share of requests that ask for the treatments of a new unit."`
+	Exposures   float64       `help:"Share of requests that confirm an exposure."`
+	Events      float64       `help:"Share of requests that report a purchase. What the three leave asks for units that come back."`
+	Assignments int           `default:"20000000" help:"That growth compares with a twentieth of them; a million need 1 GB of disk."`
+	Peers       string        `type:"existingfile" help:"The program of simulation/peers, to measure a plain INSERT and flagd's evaluator as well."`
+	SVG         string        `name:"svg" type:"path" help:"Draw the curves, latency against throughput, into this file."`
+	PGSetting   []string      `name:"pg-setting" sep:"none" placeholder:"NAME=VALUE" help:"Try a setting of PostgreSQL, but for pauses and import."`
+}
+
+func (f speedFlags) mix() speed.Mix {
+	return speed.Mix{New: f.New, Exposures: f.Exposures, Events: f.Events}
+}
+
+func (c *benchCmd) check() error {
+	const fewest = 1000
+	switch err := c.mix().Check(); {
+	case err != nil:
+		return fmt.Errorf("--new, --exposures, --events: %w", err)
+	case !(c.Rate > 0):
+		return fmt.Errorf("--rate %g: want more than 0", c.Rate)
+	case c.Each < time.Second:
+		return fmt.Errorf("--each %s: want at least 1s", c.Each)
+	case c.Runs < 1:
+		return fmt.Errorf("--runs %d: want at least 1, or leave runs out of --only", c.Runs)
+	case c.Assignments < fewest:
+		return fmt.Errorf("--assignments %d: want at least %d", c.Assignments, fewest)
+	case c.SVG != "" && !c.wants("curves"):
+		return errors.New("--svg draws the curves: add them to --only")
+	}
+	if _, err := os.Stat(filepath.Dir(c.SVG)); err != nil {
+		return fmt.Errorf("--svg: %w", err)
+	}
+	return nil
+}
+
+// measureSpeed returns nil if nothing of it is wanted, or no cluster came up.
+func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, error) {
+	m := speedMeter{benchCmd: c, streams: s, report: speed.Report{Rate: c.Rate, Mix: c.mix()}}
+	var err error
+	if c.wants("idle", "runs", "tail", "table", "curves") {
+		err = m.onBench(ctx, nil, m.latencies)
+	}
+	if err == nil && c.wants("statements", "bytes") {
+		err = m.onBench(ctx, speed.StatementSettings(), m.costs)
+	}
+	if err == nil && c.wants("growth") {
+		err = m.onBench(ctx, nil, func(ctx context.Context, small *speed.Bench) error {
+			return m.onBench(ctx, nil, func(ctx context.Context, large *speed.Bench) (err error) {
+				m.report.Growth, err = speed.Growth(ctx, small, large, c.Assignments)
+				return err
+			})
+		})
+	}
+	if m.report.Machine == "" {
+		return nil, err
+	}
+	return &m.report, err
+}
+
+// speedMeter fills a report, part by part.
+type speedMeter struct {
+	*benchCmd
+	streams
+
+	report speed.Report
+}
+
+// onBench runs use on a new cluster.
+func (m *speedMeter) onBench(ctx context.Context, settings []string, use func(context.Context, *speed.Bench) error) error {
+	return inFolder(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
+		fmt.Fprintf(m.err, "Starting %d nodes in %s …\n", localNodes, dir)
+		nodes := nodesIn(dir, m.pgFlags, m.secureFlag)
+		nodes.Settings = append(settings, m.PGSetting...) //nolint:gocritic // nobody else has them
+		return onNodesOf(ctx, m.streams, nodes, func(ctx context.Context, cluster *localcluster.Cluster) error {
+			b, err := speed.New(ctx, cluster, speed.Options{Rate: m.Rate, Mix: m.mix(), Each: m.Each, Seed: m.Seed, Progress: m.err})
+			if err != nil {
+				return err
+			}
+			m.report.Machine = b.Machine()
+			return errors.Join(use(ctx, b), b.Close(ctx))
+		})
+	})
+}
+
+// latencies begins with what needs a calm cluster.
+func (m *speedMeter) latencies(ctx context.Context, b *speed.Bench) (err error) {
+	if m.wants("idle") {
+		m.report.Idle, err = b.Idle(ctx)
+	}
+	if err == nil && m.wants("runs") {
+		m.report.Runs, err = b.Runs(ctx, m.Runs)
+	}
+	if err == nil && m.wants("tail") {
+		m.report.Tail, err = b.Tail(ctx)
+	}
+	if err == nil && m.wants("table", "curves") && m.Peers != "" {
+		err = b.StartPeers(ctx, m.Peers)
+	}
+	if err == nil && m.wants("table") {
+		m.report.Table, err = b.Table(ctx)
+	}
+	if err == nil && m.wants("curves") {
+		m.report.Curves, err = b.Curves(ctx)
+	}
+	if err != nil || m.SVG == "" {
+		return err
+	}
+	var svg bytes.Buffer
+	_ = m.report.WriteSVG(&svg)                    // a buffer takes everything
+	return os.WriteFile(m.SVG, svg.Bytes(), 0o644) //nolint:gosec // for people to look at
+}
+
+func (m *speedMeter) costs(ctx context.Context, b *speed.Bench) (err error) {
+	if m.wants("statements") {
+		m.report.Statements, err = b.Statements(ctx)
+	}
+	if err == nil && m.wants("bytes") {
+		m.report.Bytes, err = b.Bytes(ctx)
+	}
+	return err
+}

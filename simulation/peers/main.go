@@ -1,0 +1,135 @@
+// Command peers serves what xpd bench compares xpd with: the plainest service that stores who
+// gets what, and flagd's evaluator, which stores nothing. It is a module of its own, so that
+// nobody who uses xpd depends on flagd.
+//
+// It takes the address of a PostgreSQL as its argument, prints its services as one line of JSON,
+// and ends with its input.
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/open-feature/flagd/core/pkg/evaluator"
+	"github.com/open-feature/flagd/core/pkg/logger"
+	"github.com/open-feature/flagd/core/pkg/store"
+	flagsync "github.com/open-feature/flagd/core/pkg/sync"
+)
+
+// treat returns the treatments of a unit, by experiment.
+type treat func(ctx context.Context, unit string) (map[string]string, error)
+
+type peer struct {
+	Name string `json:"name"`
+	URL  string `json:"url"`
+}
+
+func main() {
+	if err := run(context.Background(), os.Args[1:], os.Stdin, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "peers:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error {
+	if len(args) != 1 {
+		return errors.New("want the address of a PostgreSQL; make bench runs this program")
+	}
+	db, err := pgxpool.New(ctx, args[0]+" pool_max_conns=16") // as many as a node of xpd has
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	stored, err := inserting(ctx, db)
+	if err != nil {
+		return err
+	}
+	evaluated, err := evaluating()
+	if err != nil {
+		return err
+	}
+	peers := []peer{{Name: "one INSERT a request"}, {Name: "flagd's evaluator"}}
+	for i, t := range []treat{stored, evaluated} {
+		l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+		if err != nil {
+			return err
+		}
+		server := &http.Server{Handler: t, ReadHeaderTimeout: time.Hour} // connections are opened ahead
+		defer server.Close()
+		go server.Serve(l) // its callers notice a failure
+		peers[i].URL = "http://" + l.Addr().String()
+	}
+	if err := json.NewEncoder(out).Encode(peers); err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, in)
+	return err
+}
+
+// ServeHTTP takes what POST /v1/treatments of xpd takes.
+func (t treat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var asked struct{ Unit struct{ ID string } }
+	if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	got, err := t(r.Context(), asked.Unit.ID)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	var answer []map[string]string
+	for experiment, treatment := range got {
+		answer = append(answer, map[string]string{"experiment": experiment, "treatment": treatment})
+	}
+	_ = json.NewEncoder(w).Encode(answer) // the caller has gone
+}
+
+// inserting writes one row for a unit, and so less than xpd, which writes three. Its commits wait
+// for a standby as xpd's do.
+func inserting(ctx context.Context, db *pgxpool.Pool) (treat, error) {
+	_, err := db.Exec(ctx, `CREATE TABLE IF NOT EXISTS peer_assignment (unit text PRIMARY KEY, button text, columns text)`)
+	return func(ctx context.Context, unit string) (map[string]string, error) {
+		hash := sha256.Sum256([]byte(unit))
+		button, columns := []string{"blue", "green"}[hash[0]%2], []string{"three", "three", "four", "five"}[hash[1]%4]
+		_, err := db.Exec(ctx, `INSERT INTO peer_assignment VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, unit, button, columns)
+		return map[string]string{"checkout_button": button, "search_columns": columns}, err
+	}, err
+}
+
+const flags = `{"flags": {
+	"checkout_button": {"state": "ENABLED", "defaultVariant": "blue", "variants": {"blue": "blue", "green": "green"},
+		"targeting": {"fractional": [["blue", 1], ["green", 1]]}},
+	"search_columns": {"state": "ENABLED", "defaultVariant": "three", "variants": {"three": 3, "four": 4, "five": 5},
+		"targeting": {"fractional": [["three", 2], ["four", 1], ["five", 1]]}}
+}}`
+
+func evaluating() (treat, error) {
+	const source = "bench"
+	log := logger.NewLogger(nil, false)
+	kept, err := store.NewStore(log, []string{source})
+	if err != nil {
+		return nil, err
+	}
+	flagd := evaluator.NewJSON(log, kept)
+	return func(ctx context.Context, unit string) (map[string]string, error) {
+		values, _, err := flagd.ResolveAllValues(ctx, "", map[string]any{"targetingKey": unit})
+		got := map[string]string{}
+		for _, v := range values {
+			if v.Reason != "TARGETING_MATCH" { // a default costs nothing
+				return nil, fmt.Errorf("%s was not evaluated: %s", v.FlagKey, v.Reason)
+			}
+			got[v.FlagKey] = v.Variant
+		}
+		return got, err
+	}, flagd.SetState(flagsync.DataSync{FlagData: flags, Source: source})
+}

@@ -1,0 +1,147 @@
+package speed
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/simulation"
+)
+
+const growthRuns = 9
+
+// Size is how a cluster does with so many assignments.
+type Size struct {
+	Assignments int               `json:"assignments"`
+	Runs        []Run             `json:"runs"`
+	P99         simulation.Millis `json:"p99_ms"` // the median of the runs
+	EmptyP99    simulation.Millis `json:"empty_p99_ms"`
+	WAL         float64           `json:"wal_bytes_per_request"` // in the time after a checkpoint, when it is most
+	Memory      int64             `json:"xpd_resident_bytes"`    // of the node that has most
+}
+
+// Growth fills one cluster with so many assignments and another with a twentieth, and measures
+// them in turn. Units that come back are any of all, so hardly one is in a node's memory.
+func Growth(ctx context.Context, small, large *Bench, assignments int) ([]Size, error) {
+	benches, sizes := []*Bench{small, large}, []Size{{Assignments: assignments / 20}, {Assignments: assignments}}
+	for i, b := range benches {
+		b.say("Copying %s assignments …", words.Count(sizes[i].Assignments))
+		if err := b.fill(ctx, sizes[i].Assignments/len(simulation.Samples())); err != nil {
+			return nil, fmt.Errorf("fill the tables: %w", err)
+		}
+	}
+	small.say("Measuring both in turn …")
+	for range growthRuns {
+		for i, b := range benches {
+			if err := b.runInto(ctx, &sizes[i]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for i, b := range benches {
+		var xpd, empty []simulation.Millis
+		for _, r := range sizes[i].Runs {
+			xpd, empty = append(xpd, r.XPD.P99), append(empty, r.Empty.P99)
+		}
+		sizes[i].P99, sizes[i].EmptyP99 = median(xpd), median(empty)
+		for _, m := range b.Cluster.Members() {
+			sizes[i].Memory = max(sizes[i].Memory, b.useOf(m.ID).memory)
+		}
+	}
+	return sizes, nil
+}
+
+func (b *Bench) runInto(ctx context.Context, s *Size) error {
+	const writtenSQL = `SELECT (pg_current_wal_lsn() - '0/0')::float8`
+	var before, after float64
+	if err := b.admin.QueryRow(ctx, writtenSQL).Scan(&before); err != nil {
+		return err
+	}
+	r, err := b.run(ctx, b.Each/4)
+	if err != nil {
+		return err
+	}
+	err = b.admin.QueryRow(ctx, writtenSQL).Scan(&after)
+	s.Runs, s.WAL = append(s.Runs, r), s.WAL+(after-before)/float64(r.XPD.Count+warmUp)/growthRuns
+	return err
+}
+
+// fill gives so many units a treatment in each experiment, and returns once all nodes are at rest.
+func (b *Bench) fill(ctx context.Context, units int) error {
+	type keyed struct {
+		key experiment.UnitKey
+		no  int
+	}
+	who := newPeople(b.Seed + 1)
+	who.filled, b.xpd.people = units, who
+	all := make([]keyed, units)
+	for i := range all {
+		all[i] = keyed{experiment.Unit{Type: "user", ID: who.id(i)}.Key(), i}
+	}
+	slices.SortFunc(all, func(x, y keyed) int { return bytes.Compare(x.key[:], y.key[:]) }) // several times as fast to copy
+	var runs []int32
+	var treatments []int16
+	const runsSQL = `SELECT array_agg(run_id ORDER BY run_id), array_agg(no ORDER BY run_id) FROM experiment e JOIN treatment ON experiment_id = e.id AND control`
+	if err := b.admin.QueryRow(ctx, runsSQL).Scan(&runs, &treatments); err != nil {
+		return err
+	}
+	// As full as keys that come at random leave their pages: else each would split at its next key.
+	const looseSQL = `ALTER INDEX unit_pkey %[1]s; ALTER INDEX assignment_pkey %[1]s`
+	if _, err := b.admin.Exec(ctx, fmt.Sprintf(looseSQL, "SET (fillfactor = 70)")); err != nil {
+		return err
+	}
+	now := time.Now()
+	for part := range slices.Chunk(all, 100_000) { // a commit each, which keeps the standbys near
+		_, err := b.admin.CopyFrom(ctx, pgx.Identifier{"unit"}, []string{"key", "type", "id"},
+			pgx.CopyFromSlice(len(part), func(i int) ([]any, error) { return []any{[16]byte(part[i].key), "user", who.id(part[i].no)}, nil }))
+		if err != nil {
+			return err
+		}
+		_, err = b.admin.CopyFrom(ctx, pgx.Identifier{"assignment"}, []string{"unit_key", "run_id", "treatment", "version", "assigned_at"},
+			pgx.CopyFromSlice(len(part)*len(runs), func(i int) ([]any, error) {
+				return []any{[16]byte(part[i/len(runs)].key), runs[i%len(runs)], treatments[i%len(runs)], int64(1), now}, nil
+			}))
+		if err != nil {
+			return err
+		}
+	}
+	if _, err := b.admin.Exec(ctx, fmt.Sprintf(looseSQL, "RESET (fillfactor)")); err != nil {
+		return err
+	}
+	return b.rest(ctx)
+}
+
+// rest does now what PostgreSQL would do in the minutes after so many rows.
+func (b *Bench) rest(ctx context.Context) error {
+	for _, sql := range []string{`VACUUM (ANALYZE) unit, assignment`, `CHECKPOINT`} {
+		if _, err := b.admin.Exec(ctx, sql); err != nil {
+			return err
+		}
+	}
+	err := poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (replayed bool, err error) {
+		err = b.admin.QueryRow(ctx, `SELECT bool_and(replay_lsn > checkpoint_lsn) FROM pg_stat_replication, pg_control_checkpoint()`).Scan(&replayed)
+		return replayed, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, m := range b.Cluster.Members() {
+		conn, err := b.Cluster.Admin(ctx, m.ID)
+		if err != nil {
+			return err
+		}
+		_, err = conn.Exec(ctx, `CHECKPOINT`)
+		if err := errors.Join(err, conn.Close(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

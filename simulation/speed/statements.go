@@ -1,0 +1,109 @@
+package speed
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/pgcluster/agent"
+)
+
+// StatementSettings are those of a cluster whose Statements are asked for. They cost a little, so
+// nothing else is timed there. pg_stat_statements has no percentiles: the log counts what is slow.
+func StatementSettings() []string {
+	return []string{
+		"shared_preload_libraries=pg_stat_statements", "pg_stat_statements.track_planning=on",
+		"log_min_duration_statement=3", "log_parameter_max_length=0", "log_line_prefix=%m [%p] <%Q> ",
+	}
+}
+
+// Statement is one on the way of requests. Its times are without that of the commit.
+type Statement struct {
+	Text   string  `json:"text"`
+	Calls  int64   `json:"calls"`
+	Plans  int64   `json:"plans"`
+	Rows   float64 `json:"rows_per_call"`
+	Mean   float64 `json:"mean_ms"` // with planning
+	Max    float64 `json:"max_ms"`
+	Longer int     `json:"calls_above_3_ms"`
+}
+
+// What xpd does beside requests comes a few times a second.
+const statementsSQL = `
+SELECT queryid, query, calls, plans, rows::float8 / calls, (total_exec_time + total_plan_time) / calls, max_exec_time
+FROM pg_stat_statements WHERE userid = '` + agent.ServiceRole + `'::regrole AND calls > $1 ORDER BY total_exec_time + total_plan_time DESC`
+
+// Statements returns the figures of PostgreSQL after requests of all kinds.
+func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
+	b.say("Counting statements …")
+	const beside = 10 // a second
+	mix := b.Mix
+	if mix.Exposures+mix.Events == 0 {
+		mix = Mix{New: 0.4, Exposures: 0.2, Events: 0.1}
+	}
+	primary, err := b.Cluster.Primary(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.xpd.times(ctx, mix, 10*crowd); err != nil {
+		return nil, err
+	}
+	if _, err := b.admin.Exec(ctx, `CREATE EXTENSION IF NOT EXISTS pg_stat_statements; SELECT pg_stat_statements_reset()`); err != nil {
+		return nil, fmt.Errorf("begin to count statements: %w", err)
+	}
+	log := filepath.Join(b.Cluster.Dir(), string(primary), "pg", "log", "postgres.log")
+	before, err := os.ReadFile(log)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := b.xpd.at(ctx, load{mix: mix, rate: b.Rate, time: b.Each}); err != nil {
+		return nil, err
+	}
+	after, err := os.ReadFile(log)
+	if err != nil {
+		return nil, err
+	}
+	slow := strings.TrimPrefix(string(after), string(before))
+	rows, err := b.admin.Query(ctx, statementsSQL, int64(beside*b.Each.Seconds()))
+	if err != nil {
+		return nil, fmt.Errorf("read pg_stat_statements: %w", err)
+	}
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (s Statement, err error) {
+		var id int64
+		err = row.Scan(&id, &s.Text, &s.Calls, &s.Plans, &s.Rows, &s.Mean, &s.Max)
+		s.Text, s.Longer = strings.Join(strings.Fields(s.Text), " "), strings.Count(slow, fmt.Sprintf("<%d> LOG:  duration: ", id))
+		return s, err
+	})
+}
+
+// Bytes is what a row takes.
+type Bytes struct {
+	Table   string  `json:"table"`
+	Rows    int64   `json:"rows"`
+	Heap    float64 `json:"table_bytes"`
+	Indexes float64 `json:"index_bytes"`
+}
+
+// Bytes fills the tables by requests, which leave indexes as loose as they are in life.
+func (b *Bench) Bytes(ctx context.Context) ([]Bytes, error) {
+	b.say("Weighing rows …")
+	requests := int(2000 * b.Each.Seconds())
+	for _, m := range []Mix{{New: 1}, {Exposures: 1}, {Events: 1}} {
+		if err := b.xpd.times(ctx, m, requests); err != nil {
+			return nil, err
+		}
+	}
+	all := []Bytes{{Table: "unit"}, {Table: "assignment"}, {Table: "exposure"}, {Table: "event"}}
+	for i := range all {
+		t := &all[i]
+		sql := `SELECT count(*), pg_table_size($1::text)::float8 / count(*), pg_indexes_size($1::text)::float8 / count(*) FROM ` + t.Table
+		if err := b.admin.QueryRow(ctx, sql, t.Table).Scan(&t.Rows, &t.Heap, &t.Indexes); err != nil {
+			return nil, fmt.Errorf("weigh %s: %w", t.Table, err)
+		}
+	}
+	return all, nil
+}

@@ -1,0 +1,135 @@
+package speed
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/tuning/activity"
+)
+
+// shownSlow bounds the single requests that people are shown.
+const shownSlow = 10
+
+// WriteText prints for people what was measured.
+func (r *Report) WriteText(w io.Writer) error {
+	var b strings.Builder
+	fmt.Fprintf(&b, "\n%s\n", r.Machine)
+	for _, part := range []func() (string, []string){r.table, r.runs, r.tail, r.curves, r.statements, r.bytes, r.growth, r.idle} {
+		title, rows := part()
+		if len(rows) < 2 {
+			continue
+		}
+		fmt.Fprintf(&b, "\n%s\n", title)
+		t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+		for _, row := range rows {
+			fmt.Fprintf(t, "  %s\n", row)
+		}
+		_ = t.Flush() // a builder takes everything
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+func (r *Report) load() string { return fmt.Sprintf("%g requests a second, %s", r.Rate, r.Mix) }
+
+func percentiles(l simulation.Latency) string { return fmt.Sprintf("%s\t%s\t%s", l.P50, l.P99, l.P999) }
+
+func (r *Report) table() (title string, rows []string) {
+	rows = []string{"\tp50\tp99\tp99.9\tat most, a second: new units\treturning"}
+	for _, s := range r.Table {
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", s.Name, percentiles(s.Latency), words.Count(int(s.New)), words.Count(int(s.Returning))))
+	}
+	return "Milliseconds at " + r.load(), rows
+}
+
+func (r *Report) runs() (title string, rows []string) {
+	rows = []string{"run\txpd: p50\tp99\tp99.9\tempty: p50\tp99\tp99.9\tp99.9 above"}
+	met := 0
+	for i, run := range r.Runs {
+		if run.Above() <= goal {
+			met++
+		}
+		rows = append(rows, fmt.Sprintf("%d\t%s\t%s\t%s", i+1, percentiles(run.XPD), percentiles(run.Empty), run.Above()))
+	}
+	return fmt.Sprintf("Beside as many empty requests, at %s: at most %s ms above them in %d of %d runs", r.load(), goal, met, len(r.Runs)), rows
+}
+
+func (r *Report) tail() (title string, rows []string) {
+	if r.Tail == nil {
+		return "", nil
+	}
+	head := "\ttook\tturn"
+	for _, p := range activity.Parts() {
+		head += "\t" + p
+	}
+	line := func(name string, s Slow) string {
+		name += fmt.Sprintf("\t%s\t%s", s.Took, s.Turn)
+		for _, p := range activity.Parts() {
+			name += "\t" + s.Parts[p].String()
+		}
+		return name
+	}
+	rows = []string{head}
+	mean, n := Slow{Parts: map[activity.Part]simulation.Millis{}}, simulation.Millis(len(r.Tail.Slowest))
+	for i, s := range r.Tail.Slowest {
+		if i < shownSlow {
+			rows = append(rows, line(fmt.Sprint(i+1), s))
+		}
+		mean.Took, mean.Turn = mean.Took+s.Took/n, mean.Turn+s.Turn/n
+		for p, d := range s.Parts {
+			mean.Parts[p] += d / n
+		}
+	}
+	return fmt.Sprintf("Where the milliseconds went in the slowest %d of %d requests", len(r.Tail.Slowest), r.Tail.Latency.Count), append(rows, line("mean", mean))
+}
+
+func (r *Report) curves() (title string, rows []string) {
+	rows = []string{"\trequests a second\tp50\tp99\tp99.9"}
+	for _, c := range r.Curves {
+		for _, p := range c.Points {
+			rows = append(rows, fmt.Sprintf("%s\t%s\t%s", c.Name, words.Count(int(p.Rate)), percentiles(p.Latency)))
+		}
+	}
+	return "Milliseconds at the rates that each keeps up with, " + r.Mix.String(), rows
+}
+
+func (r *Report) statements() (title string, rows []string) {
+	rows = []string{"calls\tplans\trows\tmean ms\tmax ms\tabove 3 ms\t"}
+	for _, s := range r.Statements {
+		rows = append(rows, fmt.Sprintf("%d\t%d\t%.1f\t%.3f\t%.1f\t%.2f %%\t%.60s", s.Calls, s.Plans, s.Rows, s.Mean, s.Max, 100*float64(s.Longer)/float64(s.Calls), s.Text))
+	}
+	return "Statements without their commit; the goal is at most 1 % above 3 ms", rows
+}
+
+func (r *Report) bytes() (title string, rows []string) {
+	rows = []string{"\trows\ttable\tindexes\ttogether"}
+	for _, t := range r.Bytes {
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%.0f\t%.0f\t%.0f", t.Table, words.Count(t.Rows), t.Heap, t.Indexes, t.Heap+t.Indexes))
+	}
+	return "Bytes of a row", rows
+}
+
+func (r *Report) growth() (title string, rows []string) {
+	rows = []string{"assignments\tp99 ms\ttimes\tempty: p99 ms\tWAL bytes a request\txpd's memory"}
+	for _, s := range r.Growth {
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%.2f\t%s\t%.0f\t%s",
+			words.Count(s.Assignments), s.P99, float64(s.P99)/float64(r.Growth[0].P99), s.EmptyP99, s.WAL, words.Size(s.Memory)))
+	}
+	return fmt.Sprintf("As it grows: the median of %d runs in turn, at %s", growthRuns, r.load()), rows
+}
+
+func (r *Report) idle() (title string, rows []string) {
+	rows = []string{"\txpd\tPostgreSQL\tnew connections a second\txpd's memory"}
+	for _, n := range r.Idle {
+		name := string(n.Node)
+		if n.Primary {
+			name += ", primary"
+		}
+		rows = append(rows, fmt.Sprintf("%s\t%.2f %%\t%.2f %%\t%.2f\t%s", name, 100*n.XPD, 100*n.Postgres, n.Connections, words.Size(n.Memory)))
+	}
+	return "What an idle node takes of a processor", rows
+}
