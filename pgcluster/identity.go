@@ -12,6 +12,7 @@ type Identity struct {
 	// members in that state.
 	Folder  string            `json:"folder,omitempty"`
 	Folders map[NodeID]string `json:"folders,omitempty"`
+	Roster  bool              `json:"roster,omitempty"` // as in a Report
 }
 
 // IdentityToken returns what asks a node only who it is, made from what the nodes know

@@ -93,6 +93,7 @@ type Report struct {
 	SystemID string  `json:"system_id,omitempty"`
 	Folder   string  `json:"folder,omitempty"`   // of all that the node keeps; another one has another name
 	AnyName  bool    `json:"any_name,omitempty"` // its xpd works with members whose names are not plain
+	Roster   bool    `json:"roster,omitempty"`   // its xpd keeps a Roster in the agreed state
 	Process  Process `json:"process"`
 	Ending   bool    `json:"ending,omitempty"`    // it crashed or was stopped, and what it left running is being ended
 	ByOthers bool    `json:"by_others,omitempty"` // it crashed, as far as xpd is concerned, because somebody else had it shut down

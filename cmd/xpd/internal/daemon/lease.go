@@ -62,7 +62,7 @@ func (a leased) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r := a.nodeAgent.Changed(ctx, after)
 	r.LeaseLeft = a.lease.Left()
 	r.LeaderFor, r.Leaderless = a.touch()
-	r.Folder, r.AnyName = a.folder(), true
+	r.Folder, r.AnyName, r.Roster = a.folder(), true, true
 	r.Tries, r.Requests = true, a.served.recent(time.Now())
 	r.Backups, r.Untold, r.Sinks = a.backups.status(), a.untold(), a.sinks()
 	if a.pools.Exhausted() {
