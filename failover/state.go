@@ -39,6 +39,10 @@ type State struct {
 	// Restored is the epoch in which a restore last replaced the data, or 0: what anybody remembers of
 	// them from before is void.
 	Restored uint64 `json:"restored,omitempty"`
+
+	// Roster is nil until an admin has changed it. It has no JSON form here, so that nothing which
+	// shows a state shows it: package raftstore keeps it beside the state.
+	Roster *pgcluster.Roster `json:"-"`
 }
 
 // Mode says what goes first when too few standbys are there to wait for.

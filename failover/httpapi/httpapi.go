@@ -113,6 +113,7 @@ func (s *server) routes(r chi.Router) {
 	r.Group(s.health)
 	r.With(s.Guard.Require(access.RoleDBA, access.RoleNode)).Get("/v1/cluster", s.handle(s.cluster))
 	r.Group(s.forPeople)
+	r.Group(roster{s}.routes)
 	r.Group(s.forNodes)
 }
 

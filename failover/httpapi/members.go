@@ -96,6 +96,8 @@ func mayJoin(st failover.State, m pgcluster.Member, who pgcluster.Identity) erro
 	case who.SystemID != "" && who.SystemID != st.SystemID:
 		return &failover.RefusedError{Reason: fmt.Sprintf("the data on %s are of another PostgreSQL system: %s, and this cluster is %s",
 			m.ID, who.SystemID, st.SystemID)}
+	case st.Roster != nil && !who.Roster:
+		return &failover.RefusedError{Reason: fmt.Sprintf("the xpd of %s is too old to keep this cluster's tokens and people: upgrade it first", m.ID)}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,10 +9,12 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // command is one replicated log entry. Kind is a wire value: never renumber.
@@ -27,6 +30,10 @@ type command struct {
 	History change[failover.Event]      `json:"history,omitzero"`
 	Epochs  change[failover.Epoch]      `json:"epochs,omitzero"`
 	Audit   change[failover.AuditEntry] `json:"audit,omitzero"`
+
+	// Roster is there only where it changes. So it weighs on no failover, and outlives the entries of
+	// a leader that knows none. An older node skips it like any field that it does not know.
+	Roster *pgcluster.Roster `json:"roster,omitempty"`
 }
 
 type commandKind uint8
@@ -78,6 +85,9 @@ func newCommand(base versioned, st failover.State) command {
 		Epochs:  changeOf(base.State.Epochs, st.Epochs),
 		Audit:   changeOf(base.State.Audit, st.Audit),
 	}
+	if st.Roster != base.State.Roster {
+		c.Roster = st.Roster
+	}
 	st.History, st.Epochs, st.Audit = nil, nil, nil
 	c.State = st
 	return c
@@ -86,6 +96,7 @@ func newCommand(base versioned, st failover.State) command {
 // complete returns c.State with what it leaves out, given the state it is based on.
 func (c command) complete(base failover.State) (failover.State, error) {
 	st := c.State
+	st.Roster = cmp.Or(c.Roster, base.Roster)
 	if c.Kind == kindSaveState {
 		return st, nil
 	}
@@ -103,11 +114,20 @@ type versioned struct {
 	State failover.State `json:"state"`
 }
 
+// snapshot is how a versioned is stored.
+type snapshot struct {
+	versioned
+
+	Roster *pgcluster.Roster `json:"roster,omitempty"`
+}
+
 // fsm holds the state that was applied last. Its zero value is not ready.
 type fsm struct {
 	mu      sync.Mutex
 	cur     versioned
 	changed chan struct{} // closed and replaced with every change of cur
+
+	roster atomic.Pointer[pgcluster.Roster] // of cur, which every request asks for
 }
 
 func newFSM() *fsm { return &fsm{changed: make(chan struct{})} }
@@ -146,6 +166,7 @@ func (f *fsm) saveState(index uint64, c command) any {
 // set replaces the state and wakes those that wait for it. f.mu is held.
 func (f *fsm) set(v versioned) {
 	f.cur = v
+	f.roster.Store(v.State.Roster)
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
@@ -175,19 +196,20 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return f.current(), nil }
 // Restore implements raft.FSM.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
-	var v versioned
+	var v snapshot
 	if err := json.NewDecoder(r).Decode(&v); err != nil {
 		return fmt.Errorf("read snapshot: %w", err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.set(v)
+	v.State.Roster = cmp.Or(v.Roster, f.cur.State.Roster) // a snapshot of an older node has none
+	f.set(v.versioned)
 	return nil
 }
 
 // Persist implements raft.FSMSnapshot.
 func (v versioned) Persist(sink raft.SnapshotSink) error {
-	if err := json.NewEncoder(sink).Encode(v); err != nil {
+	if err := json.NewEncoder(sink).Encode(snapshot{v, v.State.Roster}); err != nil {
 		_ = sink.Cancel() // the first error says more
 		return fmt.Errorf("write snapshot: %w", err)
 	}

@@ -21,6 +21,8 @@ type Remains struct {
 	State failover.State // with every entry applied that reached this node, committed or not
 	Index uint64         // of the last entry: of several survivors, the highest (Term, Index) knows most
 	Term  uint64         // of the last entry
+
+	changed uint64 // index of the entry that wrote State
 }
 
 // Inspect reads the Raft folder of a node that is not running and changes nothing
@@ -104,6 +106,6 @@ func replay(db *raftboltdb.BoltStore, snaps raft.SnapshotStore) (Remains, error)
 		}
 		r.Index, r.Term = entry.Index, entry.Term
 	}
-	r.State = f.current().State
+	r.State, r.changed = f.current().State, f.current().Index
 	return r, nil
 }

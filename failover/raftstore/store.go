@@ -67,6 +67,7 @@ type Store struct {
 
 	detours    *detours
 	remembered []pgcluster.Member
+	logged     atomic.Pointer[Remains] // at Open, until as much is applied
 
 	stream    *stream
 	untrusted *atomic.Bool
@@ -137,10 +138,12 @@ func Open(o Options) (_ *Store, err error) {
 		return nil, fmt.Errorf("start Raft: %w", err)
 	}
 	register(o.Registry, r)
-	return &Store{
+	s := &Store{
 		raft: r, fsm: f, gates: trans.gates, fresh: fresh, group: conf, close: opened.close,
 		stream: layer, untrusted: votes.untrusted, detours: detours, remembered: remains.State.Members,
-	}, nil
+	}
+	s.logged.Store(&remains)
+	return s, nil
 }
 
 // configuration returns the voters and the address of this node.

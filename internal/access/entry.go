@@ -36,6 +36,7 @@ type Entry struct {
 	Roles   []Role
 	Hash    string    // sha256: and 64 hexadecimal digits, of the whole token
 	Expires time.Time // zero: never
+	Person  string    // whose it is; only a roster can say so
 }
 
 // Expired reports whether e is worth nothing any more.

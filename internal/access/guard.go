@@ -43,6 +43,8 @@ type Options struct {
 	SigningSecret pgcluster.Secret
 	// PageProxy passes requests of pages on and tells their visitors' addresses. May be nil.
 	PageProxy *Proxy
+	// SignIn is the proxy that has people sign in to the console. May be nil.
+	SignIn *Proxy
 	// PageRate is how many events a second all signed pages may send, and all unsigned ones; 0: 1,000.
 	PageRate int
 	// Admit is told who makes the request of a context before it is served, and reports
@@ -258,7 +260,7 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 	}
 	// Compared however many wrong ones came from there: it costs less than the request did,
 	// and another caller behind the same address must not keep out one with a right token.
-	e, ok := g.Tokens.cur.Load().find(d)
+	e, ok := g.Tokens.all().find(d)
 	switch {
 	case !ok && isSigned(token):
 		return g.asSignedPage(token, from)
@@ -269,7 +271,7 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 		why.name = e.Name
 		return Principal{}, why
 	}
-	return Principal{Name: e.Name, Roles: e.Roles}, nil
+	return Principal{Name: e.Name, Person: e.Person, Roles: e.Roles}, nil
 }
 
 // asNode returns the member that showed the right token over the connection cs.

@@ -133,12 +133,12 @@ func newMetrics(reg prometheus.Registerer, t *Tokens) *metrics {
 	if t != nil {
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_tokens",
-			Help: "Tokens of the token file that counts, expired ones too.",
-		}, func() float64 { return float64(len(t.cur.Load().entries)) })
+			Help: "Tokens that count, of the token file and of the cluster, expired ones too.",
+		}, func() float64 { return float64(len(t.all().entries)) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_token_expiry_timestamp_seconds",
 			Help: "When the next token with the role assign, ingest or page expires; +Inf if none does.",
-		}, func() float64 { return t.cur.Load().nextExpiry(time.Now()) })
+		}, func() float64 { return t.all().nextExpiry(time.Now()) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_tokens_stale",
 			Help: "1 while the token file cannot be used as it is, and what it was before counts.",

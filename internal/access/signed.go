@@ -62,7 +62,7 @@ func (g *Guard) asSignedPage(token string, from netip.Addr) (Principal, *refusal
 
 // signedBy reports whether the token called name is valid and its key made signature.
 func (g *Guard) signedBy(name, text, signature string) bool {
-	entries := g.Tokens.cur.Load().entries
+	entries := g.Tokens.all().entries
 	i := slices.IndexFunc(entries, func(e Entry) bool { return e.Name == name })
 	if i < 0 || len(g.SigningSecret) == 0 || entries[i].Expired(g.Now()) {
 		return false

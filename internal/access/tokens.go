@@ -15,9 +15,12 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 const (
@@ -77,12 +80,18 @@ func (s *set) nextExpiry(now time.Time) float64 {
 	return next
 }
 
-// Tokens is a token file that is followed. It is safe for concurrent use.
+// Tokens is a token file that is followed, and the roster of the cluster. It is safe for concurrent use.
 type Tokens struct {
 	path   string
 	logger *slog.Logger
 	cur    atomic.Pointer[set]
 	stale  atomic.Bool // the file cannot be used as it is now
+
+	roster func() *pgcluster.Roster // nil: there is none
+	merged atomic.Pointer[merged]
+
+	mu       sync.Mutex
+	shadowed map[string]bool // see replaced; never changed in place
 
 	seen   fs.FileInfo // only Run looks at the rest
 	readAt time.Time
@@ -99,13 +108,8 @@ func Open(path string, logger *slog.Logger) (*Tokens, error) {
 	return t, nil
 }
 
-// Roles returns those of a token of the file, and none if it is unknown or has expired.
-func (t *Tokens) Roles(token string, now time.Time) []Role {
-	if e, ok := t.cur.Load().find(digestOf(token)); ok && !e.Expired(now) {
-		return e.Roles
-	}
-	return nil
-}
+// Roles returns those of a token, and none if it is unknown or has expired.
+func (t *Tokens) Roles(token string, now time.Time) []Role { return t.Holder(token, now).Roles }
 
 // Run follows changes of the file until ctx ends. Content that Open would refuse, and a file
 // without any, change nothing: the tokens of before go on to count.
@@ -133,6 +137,7 @@ func (t *Tokens) reload(ctx context.Context) {
 		t.logger.WarnContext(ctx, "token file not taken, the tokens of before go on to count: correct the file", "error", err)
 	case err == nil && (changed || t.told != ""):
 		t.told = ""
+		t.all() // so that what it replaces is noted, whether or not somebody asks
 		t.logger.InfoContext(ctx, "token file read again", "file", t.path, "tokens", len(t.cur.Load().entries), "before", before)
 	}
 }

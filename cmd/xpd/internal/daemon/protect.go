@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/xpd-platform/xpd/console/session"
+	clusterapi "github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
@@ -55,6 +56,8 @@ type protection struct {
 	guard  *access.Guard
 
 	sessions *session.Store // of the console
+
+	dropReplaced func(context.Context) error // with tokens
 }
 
 // protect reads this node's certificate and the tokens that it accepts.
@@ -87,10 +90,12 @@ func (d *daemon) protect(ctx context.Context) (err error) {
 		if d.tokens, err = access.Open(d.TokenFile, d.Logger); err != nil {
 			return fmt.Errorf("--tokens: %w", err)
 		}
+		d.tokens.Follow(func() *pgcluster.Roster { return d.raft.Roster() }) // which is opened later
+		d.dropReplaced = func(ctx context.Context) error { return clusterapi.DropReplaced(ctx, d.clusterOptions()) }
 	}
 	d.guard = access.New(access.Options{
 		Tokens: d.tokens, NodeToken: d.Secret.Password(pgcluster.PasswordNode), RequireNodeCert: d.certs != nil,
-		SigningSecret: d.Secret, PageProxy: d.PageProxy, PageRate: d.PageRate,
+		SigningSecret: d.Secret, SignIn: d.Proxy, PageProxy: d.PageProxy, PageRate: d.PageRate,
 		Banned: d.membership.banned, Called: d.called, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
 	})
 	d.sessions, err = openSessions(ctx, d)
@@ -182,7 +187,7 @@ func (p *protection) followFiles(o Options) []stage {
 		all = append(all, stage{"certificates", p.certs.Run})
 	}
 	if p.tokens != nil {
-		all = append(all, stage{"tokens", p.tokens.Run})
+		all = append(all, stage{"tokens", p.tokens.Run}, stage{"replaced tokens", p.dropReplaced})
 	}
 	if o.Reload != nil {
 		all = append(all, stage{"reload", func(ctx context.Context) error { return p.reload(ctx, o) }})

@@ -1,0 +1,33 @@
+package api
+
+import (
+	"context"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+// ownedImports keeps an owner who may import from the assignments of others' experiments, which
+// these routes name in the body or the query.
+type ownedImports struct {
+	*pgstore.Store
+
+	guard *access.Guard
+}
+
+// ImportAssignments implements httpapi.Importer.
+func (o ownedImports) ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
+	if err := o.guard.CheckExperiment(ctx, in.Experiment); err != nil {
+		return experiment.ImportResult{}, err
+	}
+	return o.Store.ImportAssignments(ctx, in)
+}
+
+// LoadAssignments implements httpapi.Loader.
+func (o ownedImports) LoadAssignments(ctx context.Context, part experiment.ImportPart, in experiment.AssignmentImport) (experiment.ImportResult, error) {
+	if err := o.guard.CheckExperiment(ctx, in.Experiment); err != nil {
+		return experiment.ImportResult{}, err
+	}
+	return o.Store.LoadAssignments(ctx, part, in)
+}
