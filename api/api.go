@@ -114,10 +114,11 @@ func (s *Service) Handler(n Node) http.Handler {
 		Ready: n.Ready, Metrics: n.Metrics, Served: n.Served,
 		Logger: o.Logger, Registry: o.Registry, Now: o.Now, Timeout: o.Timeout,
 		Extra: func(r chi.Router) {
-			r.Group(httpapi.ImportRoutes(store, o.Guard, o.Now, o.Logger))
+			r.Group(httpapi.ImportRoutes(ownedImports{store, o.Guard}, o.Guard, o.Now, o.Logger))
 			r.Group(httpapi.DataRoutes(store, o.Guard, o.Logger))
 			r.Group(httpapi.TargetRoutes(store.Targets(), o.Guard, o.Logger))
 			r.Group(httpapi.AliasRoutes(pgstore.AliasesOf(store), o.Guard, o.Logger))
+			r.Group(httpapi.RightsRoutes(pgstore.Reviews{Store: store}, pgstore.Links{Store: store}, o.Guard, o.Now, o.Logger))
 			r.Group(s.flags.Routes)
 			r.Group(reportapi.Routes(s.Reporter, o.Guard, o.Logger))
 			r.Group(reportapi.ArchiveRoutes(report.Archive{DB: o.DB, Experiments: store, Past: pgstore.NewPast(store), Now: o.Now}, o.Guard, o.Logger))
@@ -126,7 +127,7 @@ func (s *Service) Handler(n Node) http.Handler {
 			}
 		},
 		OpenAPI: append([]json.RawMessage{
-			httpapi.ImportOpenAPI(), httpapi.DataOpenAPI(), httpapi.TargetOpenAPI(), httpapi.AliasOpenAPI(),
+			httpapi.ImportOpenAPI(), httpapi.DataOpenAPI(), httpapi.TargetOpenAPI(), httpapi.AliasOpenAPI(), httpapi.RightsOpenAPI(),
 			ofrep.OpenAPI(), reportapi.OpenAPI(), reportapi.ArchiveOpenAPI(),
 		}, n.OpenAPI...),
 	})

@@ -28,6 +28,7 @@ const (
 	KindFinding       Kind = "finding"
 	KindSplit         Kind = "experiment_split"
 	KindPaused        Kind = "experiment_paused"
+	KindSwitchedOff   Kind = "experiment_switched_off"
 	KindAnswer        Kind = "experiment_answer"
 	KindTest          Kind = "test"
 	KindHeartbeat     Kind = "heartbeat"

@@ -6,13 +6,13 @@ import "time"
 // between readers and never changed in place. It has hashes of tokens: no route gives it out.
 type Roster struct {
 	Version uint64  `json:"version"` // grows with every change
-	Tokens  []Grant `json:"tokens,omitempty"`
-	People  []Grant `json:"people,omitempty"`  // whom a sign-in proxy names
-	Revoked []Grant `json:"revoked,omitempty"` // tokens of the files
+	Tokens  []Admission `json:"tokens,omitempty"`
+	People  []Admission `json:"people,omitempty"`  // whom a sign-in proxy names
+	Revoked []Admission `json:"revoked,omitempty"` // tokens of the files
 }
 
-// Grant is a line of a Roster.
-type Grant struct {
+// Admission is a line of a Roster.
+type Admission struct {
 	Holder
 
 	Hash string `json:"hash,omitempty"` // of a token

@@ -13,27 +13,35 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// tokenCmd edits the file that xpd run --tokens follows.
+// tokenCmd edits the file that xpd run --tokens follows or, without one, the tokens that a cluster keeps.
 type tokenCmd struct {
 	New    tokenNewCmd    `cmd:"" help:"Make a token, and print it: this is the only time that it is shown."`
-	List   tokenListCmd   `cmd:"" help:"List the tokens of a file by name."`
-	Revoke tokenRevokeCmd `cmd:"" help:"Take a token out of a file."`
+	List   tokenListCmd   `cmd:"" help:"List tokens by name."`
+	Revoke tokenRevokeCmd `cmd:"" help:"Shut a token out."`
 
 	SigningKey tokenSigningKeyCmd `cmd:"" help:"Print the key with which a shop's server signs unit ids for its pages."`
 }
 
-// tokenFile is what every command on tokens wants.
+// tokenFile is what a command wants that works on a file alone.
 type tokenFile struct {
 	File string `required:"" env:"XPD_TOKENS" type:"path" help:"Token file: the hashes of the tokens, for xpd run --tokens."`
 	JSON bool   `help:"Print JSON for scripts."`
 }
 
+// tokenPlace is a file or a cluster.
+type tokenPlace struct {
+	File string `env:"XPD_TOKENS" type:"path" help:"Token file: the hashes of the tokens, for xpd run --tokens. Without it the cluster is asked, which needs the role admin."`
+
+	service
+}
+
 type tokenNewCmd struct {
-	tokenFile
+	tokenPlace
 
 	Name    string   `arg:"" help:"Whose token it is: a service or a person. Logs and the audit say it."`
 	Roles   []string `required:"" placeholder:"ROLE" help:"What it may do: assign, ingest, experimenter, owner:NAME, viewer, dba, admin, page, metrics."`
 	Expires lifetime `placeholder:"90d" help:"When it ends: in so many days (90d) or hours (12h), at a time like 2027-01-31T12:00:00Z, or never, which is the default."`
+	Person  string   `help:"Whose it is, if not NAME's: tokens of one person are no second person to each other. Not with --file."`
 }
 
 // tokenJSON is a token as scripts see it.
@@ -43,6 +51,13 @@ type tokenJSON struct {
 	Expires *time.Time    `json:"expires,omitempty"`
 	Expired bool          `json:"expired,omitempty"`
 	Token   string        `json:"token,omitempty"` // of a new one only
+
+	// Of a cluster's only:
+	Person     string `json:"person,omitempty"`
+	By         string `json:"by,omitempty"`
+	OnHost     bool   `json:"on_host,omitempty"`
+	Revoked    bool   `json:"revoked,omitempty"`
+	SigningKey string `json:"signing_key,omitempty"`
 }
 
 func describeToken(e access.Entry, now time.Time) tokenJSON {
@@ -67,6 +82,12 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
+	if c.File == "" {
+		return c.inCluster(ctx, s, expires)
+	}
+	if c.Person != "" {
+		return errors.New("--person: a token file cannot say that; leave --file out, so that the cluster keeps the token")
+	}
 	token, hash, err := access.NewToken()
 	if err != nil {
 		return err
@@ -87,16 +108,23 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	}
 	fmt.Fprintf(s.err, "%s may %s, %s. Only the hash is kept, in %s: copy that file to every node; they follow by themselves.\n",
 		c.Name, joinRoles(roles), validUntil(e, now), c.File)
-	if c.Expires == "" {
-		fmt.Fprintln(s.err, "Warning: this token never expires, nor does a stolen copy. Prefer --expires 90d, or say --expires never.")
-	}
+	c.warn(s)
 	return nil
 }
 
-type tokenListCmd struct{ tokenFile }
+func (c *tokenNewCmd) warn(s streams) {
+	if c.Expires == "" {
+		fmt.Fprintln(s.err, "Warning: this token never expires, nor does a stolen copy. Prefer --expires 90d, or say --expires never.")
+	}
+}
+
+type tokenListCmd struct{ tokenPlace }
 
 // Run lists the tokens in the order of the file.
-func (c *tokenListCmd) Run(s streams) error {
+func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
+	if c.File == "" {
+		return c.inCluster(ctx, s)
+	}
 	entries, err := access.ReadFile(c.File)
 	if err != nil {
 		return explainMissing(err)
@@ -122,13 +150,16 @@ func (c *tokenListCmd) Run(s streams) error {
 }
 
 type tokenRevokeCmd struct {
-	tokenFile
+	tokenPlace
 
 	Name string `arg:"" help:"Whose token it is."`
 }
 
 // Run prints the line that is gone, which brings the token back if it was the wrong one.
 func (c *tokenRevokeCmd) Run(ctx context.Context, s streams) error {
+	if c.File == "" {
+		return c.inCluster(ctx, s)
+	}
 	gone, err := access.Revoke(ctx, c.File, c.Name)
 	if err != nil {
 		return explainMissing(err)
@@ -146,7 +177,7 @@ func explainMissing(err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("%w: xpd token new makes it", err)
 	case errors.Is(err, access.ErrUnknown):
-		return fmt.Errorf("%w: xpd token list shows the names", err)
+		return fmt.Errorf("%w: xpd token list shows the names; for a token that the cluster keeps leave --file and XPD_TOKENS out", err)
 	}
 	return err
 }

@@ -52,10 +52,12 @@ func errNameless(domain string) error {
 // checkDomainRights leaves it to admins to do away with a second person: or whoever needs one would.
 func checkDomainRights(ctx context.Context, all []experiment.Domain, next experiment.Domain) error {
 	asker, _ := access.PrincipalOf(ctx)
-	if was, _ := byKey(all, next.Key); !was.SecondPerson || next.SecondPerson || asker.Name == "" || access.Has(asker.Roles, access.RoleAdmin) {
+	wanted := experiment.SecondPersonFor(next.Key, all)
+	after := append([]experiment.Domain{next}, all...) // the first of a key counts
+	if wanted == "" || experiment.SecondPersonFor(next.Key, after) != "" || asker.Name == "" || access.Has(asker.Roles, access.RoleAdmin) {
 		return nil
 	}
-	return access.Denied("the domain %s wants a second person, and only somebody who also has the role admin may end that: keep second_person: true", next.Key)
+	return access.Denied("the domain %s wants a second person, and only somebody who also has the role admin may end that for %s: keep its second_person and its parent", wanted, next.Key)
 }
 
 func secondPersonFor(ctx context.Context, q querier, e experiment.Experiment) (string, error) {

@@ -70,7 +70,7 @@ func (d Desk) Holders() pgcluster.Holders {
 		roster, _ = d.g.Tokens.WithoutReplaced(*r)
 	}
 	all := pgcluster.Holders{Tokens: []pgcluster.Holder{}, People: []pgcluster.Holder{}}
-	revoked := map[string]pgcluster.Grant{}
+	revoked := map[string]pgcluster.Admission{}
 	for _, g := range roster.Revoked {
 		revoked[g.Hash] = g
 	}
@@ -163,7 +163,7 @@ func (d Desk) AddToken(r pgcluster.Roster, want pgcluster.Holder) (pgcluster.Ros
 	if len(d.g.SigningSecret) > 0 {
 		made.SigningKey, _ = SigningKey(d.g.SigningSecret, Entry{Name: want.Name, Roles: roles, Hash: hash}) // none without the roles
 	}
-	r.Tokens = append(slices.Clip(r.Tokens), pgcluster.Grant{Holder: made.Holder, Hash: hash})
+	r.Tokens = append(slices.Clip(r.Tokens), pgcluster.Admission{Holder: made.Holder, Hash: hash})
 	return r, made, nil
 }
 
@@ -172,14 +172,14 @@ func (d Desk) AddToken(r pgcluster.Roster, want pgcluster.Holder) (pgcluster.Ros
 func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
 	next, file := r, d.g.Tokens.cur.Load()
 	var gone pgcluster.Holder
-	if i := slices.IndexFunc(r.Tokens, func(g pgcluster.Grant) bool { return g.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(r.Tokens, func(g pgcluster.Admission) bool { return g.Name == name }); i >= 0 {
 		gone, next.Tokens = r.Tokens[i].Holder, slices.Delete(slices.Clone(r.Tokens), i, i+1)
 	}
 	if i := slices.IndexFunc(file.entries, func(e Entry) bool { return e.Name == name }); i >= 0 {
 		e := file.entries[i]
 		gone = pgcluster.Holder{Name: e.Name, Roles: namesOf(e.Roles), Expires: e.Expires, OnHost: true, By: d.admin.Name, At: d.now}
-		if !slices.ContainsFunc(r.Revoked, func(g pgcluster.Grant) bool { return g.Hash == e.Hash }) {
-			next.Revoked = append(slices.Clip(r.Revoked), pgcluster.Grant{Holder: gone, Hash: e.Hash})
+		if !slices.ContainsFunc(r.Revoked, func(g pgcluster.Admission) bool { return g.Hash == e.Hash }) {
+			next.Revoked = append(slices.Clip(r.Revoked), pgcluster.Admission{Holder: gone, Hash: e.Hash})
 		}
 	}
 	if gone.Name == "" {
@@ -218,7 +218,7 @@ func (d Desk) SetPerson(r pgcluster.Roster, name string, names []string) (pgclus
 	if len(people) >= maxGrants {
 		return r, h, refusedf("there are %d people already: remove those who have left", maxGrants)
 	}
-	r.People = slices.Concat(people, []pgcluster.Grant{{Holder: h}})
+	r.People = slices.Concat(people, []pgcluster.Admission{{Holder: h}})
 	return r, h, nil
 }
 
@@ -246,6 +246,6 @@ func (d Desk) mayChangePerson(r pgcluster.Roster, name string) error {
 	return d.covers("take away", d.g.SignIn.rolesBy(&r, name))
 }
 
-func withoutName(grants []pgcluster.Grant, name string) []pgcluster.Grant {
-	return slices.DeleteFunc(slices.Clone(grants), func(g pgcluster.Grant) bool { return SameName(g.Name, name) })
+func withoutName(grants []pgcluster.Admission, name string) []pgcluster.Admission {
+	return slices.DeleteFunc(slices.Clone(grants), func(g pgcluster.Admission) bool { return SameName(g.Name, name) })
 }

@@ -92,7 +92,7 @@ func (t *Tokens) replaced(file *set, roster pgcluster.Roster) map[string]bool {
 func (t *Tokens) WithoutReplaced(roster pgcluster.Roster) (pgcluster.Roster, []string) {
 	var names []string
 	replaced := t.replaced(t.cur.Load(), roster)
-	roster.Tokens = slices.DeleteFunc(slices.Clone(roster.Tokens), func(g pgcluster.Grant) bool {
+	roster.Tokens = slices.DeleteFunc(slices.Clone(roster.Tokens), func(g pgcluster.Admission) bool {
 		if replaced[g.Hash] {
 			names = append(names, g.Name)
 		}
@@ -143,8 +143,8 @@ func (p *Proxy) names(name string) bool {
 	return false
 }
 
-func indexOf(grants []pgcluster.Grant, name string) int {
-	return slices.IndexFunc(grants, func(g pgcluster.Grant) bool { return SameName(g.Name, name) })
+func indexOf(grants []pgcluster.Admission, name string) int {
+	return slices.IndexFunc(grants, func(g pgcluster.Admission) bool { return SameName(g.Name, name) })
 }
 
 // rolesIn takes roles as they are: one that only a later version knows allows nothing here.

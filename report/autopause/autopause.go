@@ -1,17 +1,21 @@
 // Package autopause pauses experiments that should not take more units by themselves: while
 // traffic grows by a ramp, if the split does not match the weights or if a
-// guardrail is hurt, and in any case once an experiment has all the units that it wants.
+// guardrail is hurt, and in any case once an experiment has all the units that it wants. A guardrail
+// that says so pauses its experiment, or switches it off, at any time.
 //
 // Paused, an experiment takes nobody new and units keep their treatments, so that a false
-// alarm costs time only.
+// alarm costs time only. Whoever lets it go on has the last word on that harm, for that run.
 //
 // Its names are for xpd's own use and may change: see docs/compatibility.md.
 package autopause
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -32,12 +36,13 @@ const (
 // Experiments finds and pauses them.
 type Experiments interface {
 	Experiments(ctx context.Context) ([]experiment.Experiment, error)
-	MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error)
+	StepExperiment(ctx context.Context, key string, s experiment.Step, version int64) (experiment.Experiment, error)
 }
 
 // Options is what a watch is made of. All are required.
 type Options struct {
 	Experiments Experiments
+	Versions    func(ctx context.Context, key string) ([]experiment.Version, error)
 	Report      func(ctx context.Context, key string) (content.Report, error)
 	Here        func() bool // whether this node is the one that watches
 	Every       time.Duration
@@ -64,69 +69,63 @@ func (o Options) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var errs []error // one that cannot be looked at must not leave the others unwatched
 	for _, e := range all {
-		if e.State != experiment.StateRunning || len(e.Ramp) == 0 && e.MaxUnits == 0 {
+		bounded := e.State == experiment.StateRunning && (len(e.Ramp) > 0 || e.MaxUnits > 0)
+		if ctx.Err() != nil || !bounded && !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return onHarm(e, m) != "" }) {
 			continue
 		}
-		r, err := o.Report(ctx, e.Key)
+		if err := o.lookAt(ctx, e); err != nil && !errors.Is(err, experiment.ErrConflict) { // else somebody was faster
+			errs = append(errs, fmt.Errorf("%s: %w", e.Key, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (o Options) lookAt(ctx context.Context, e experiment.Experiment) error {
+	r, err := o.Report(ctx, e.Key)
+	if err != nil {
+		return err
+	}
+	harms := Harms(e, r)
+	if len(harms) > 0 {
+		versions, err := o.Versions(ctx, e.Key)
 		if err != nil {
-			return fmt.Errorf("report on %s: %w", e.Key, err)
+			return err
 		}
-		why := Why(e, r)
-		if why == "" {
-			continue
-		}
-		noted := experiment.WithNote(ctx, experiment.Note{Author: Author, Reason: why})
-		if _, err := o.Experiments.MoveExperiment(noted, e.Key, experiment.StatePaused, e.Version); err != nil {
-			return fmt.Errorf("pause %s: %w", e.Key, err)
-		}
+		harms = slices.DeleteFunc(harms, func(h Harm) bool { return overruled(h, e.Run, versions) })
+	}
+	step, why := experiment.Step{To: experiment.StatePaused}, cmp.Or(reasonOf(harms), Why(e, r))
+	if slices.ContainsFunc(harms, func(h Harm) bool { return h.Then == experiment.OnHarmSwitchOff }) {
+		step = experiment.Step{SwitchOff: true}
+	}
+	if why == "" {
+		return nil
+	}
+	noted := experiment.WithNote(ctx, experiment.Note{Author: Author, Reason: why})
+	if _, err := o.Experiments.StepExperiment(noted, e.Key, step, e.Version); err != nil {
+		return err
+	}
+	if step.SwitchOff {
+		o.Logger.WarnContext(ctx, "switched an experiment off", "experiment", e.Key, "reason", why)
+	} else {
 		o.Logger.WarnContext(ctx, "paused an experiment", "experiment", e.Key, "reason", why)
 	}
 	return nil
 }
 
-// Why returns what speaks against enrolling more units, or "".
+// Why returns what speaks against enrolling more units, apart from Harms, or "".
 func Why(e experiment.Experiment, r content.Report) string {
-	var assigned, exposed int64
+	var assigned int64
 	for _, t := range r.Treatments {
 		assigned += t.Assigned
-		exposed += t.Exposed
 	}
-	if e.MaxUnits > 0 && assigned >= e.MaxUnits {
+	switch s := r.SRM; {
+	case e.State != experiment.StateRunning:
+	case e.MaxUnits > 0 && assigned >= e.MaxUnits:
 		return fmt.Sprintf("it has %d units, and was to have %d", assigned, e.MaxUnits)
-	}
-	if len(e.Ramp) == 0 {
-		return ""
-	}
-	if s := r.SRM; s.Statistic.Defined && stats.Watched(s.Statistic.Value, s.DF, assigned) < splitAlpha {
+	case len(e.Ramp) > 0 && s.Statistic.Defined && stats.Watched(s.Statistic.Value, s.DF, assigned) < splitAlpha:
 		return "its split does not match the weights (sample ratio mismatch)"
-	}
-	for _, m := range e.Metrics {
-		if m.Guardrail {
-			if worse := hurt(m, r, exposed); worse != "" {
-				return worse
-			}
-		}
-	}
-	return ""
-}
-
-// hurt names the treatment by which a guardrail is worse than by the control, or "".
-func hurt(guardrail experiment.Metric, r content.Report, units int64) string {
-	for _, m := range r.Metrics {
-		if m.Metric != guardrail.Key || m.Problem != "" {
-			continue
-		}
-		bound := guardrailAlpha / float64(max(1, len(m.Results)-1))
-		for _, result := range m.Results {
-			c := result.Comparison
-			if c == nil || !c.Statistic.Defined || (c.Difference.Estimate.Value > 0) != m.LowerIsBetter {
-				continue
-			}
-			if stats.Watched(c.Statistic.Value*c.Statistic.Value, 1, units) < bound {
-				return fmt.Sprintf("%s is worse in %s than in the control", m.Metric, result.Treatment)
-			}
-		}
 	}
 	return ""
 }

@@ -1,5 +1,5 @@
 // Package lookout reads the reports of running experiments, so that nobody has to: it tells of a
-// split that broke, a pause by itself, and an answer.
+// split that broke, a pause or a switch-off by itself, and an answer.
 //
 // Its names are for xpd's own use and may change: see docs/compatibility.md.
 package lookout
@@ -100,12 +100,12 @@ func (l *lookout) lookAt(ctx context.Context, e experiment.Experiment, labelled 
 		return done, nil
 	}
 	var news []notify.Message
-	if e.State == experiment.StatePaused && now.Sub(e.UpdatedAt) < notify.Stale {
+	if (e.State == experiment.StatePaused || goesOn && e.SwitchedOff) && now.Sub(e.UpdatedAt) < notify.Stale {
 		versions, err := l.Versions(ctx, e.Key)
 		if err != nil {
 			return again, err
 		}
-		news = paused(e, versions)
+		news = append(paused(e, versions), switchedOff(e, versions)...)
 	}
 	r, err := l.Report(ctx, e.Key)
 	if err == nil {
@@ -132,16 +132,35 @@ func (l *lookout) lookAt(ctx context.Context, e experiment.Experiment, labelled 
 	return done, nil
 }
 
-// paused tells of a pause that xpd made.
-func paused(e experiment.Experiment, versions []experiment.Version) []notify.Message {
+// madeByItself returns the version since which something is so, if xpd made that one.
+func madeByItself(versions []experiment.Version, is func(experiment.Version) bool) (experiment.Version, bool) {
 	first := len(versions)
-	for first > 0 && versions[first-1].State == experiment.StatePaused {
+	for first > 0 && is(versions[first-1]) {
 		first--
 	}
-	if first == len(versions) || versions[first].Author != autopause.Author {
+	if first == len(versions) {
+		return experiment.Version{}, false
+	}
+	return versions[first], versions[first].Author == autopause.Author
+}
+
+func switchedOff(e experiment.Experiment, versions []experiment.Version) []notify.Message {
+	v, ok := madeByItself(versions, func(v experiment.Version) bool { return v.SwitchedOff })
+	if !ok {
 		return nil
 	}
-	v := versions[first]
+	return []notify.Message{{
+		Kind: notify.KindSwitchedOff, Severity: explain.SeverityCritical, Subject: fmt.Sprintf("experiment/%s/switched-off/%d", e.Key, v.Version),
+		Summary: fmt.Sprintf("experiment %s was switched off by itself: %s", e.Key, v.Reason),
+		Do:      "nobody gets its treatments now; xpd report " + e.Key + ", then stop it, or switch it on: the same harm does not switch this run off again",
+	}}
+}
+
+func paused(e experiment.Experiment, versions []experiment.Version) []notify.Message {
+	v, ok := madeByItself(versions, func(v experiment.Version) bool { return v.State == experiment.StatePaused })
+	if !ok {
+		return nil
+	}
 	return []notify.Message{{
 		Kind: notify.KindPaused, Severity: explain.SeverityWarning, Subject: fmt.Sprintf("experiment/%s/paused/%d", e.Key, v.Version),
 		Summary: fmt.Sprintf("experiment %s was paused by itself: %s", e.Key, v.Reason),
