@@ -120,6 +120,8 @@ func firstPage(roles []access.Role) string {
 		return Root + "experiments"
 	case slices.Contains(roles, access.RoleDBA):
 		return Root + "cluster"
+	case slices.Contains(roles, access.RoleAdmin):
+		return Root + "access"
 	}
 	return Root + "customers"
 }

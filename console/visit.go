@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
@@ -24,10 +26,15 @@ type visit struct {
 
 	token string // behind the session; "": there is none
 	roles []access.Role
+
+	name   string // of the token, or who
+	person string // whose it is
 }
 
 // handler answers a visit. It returns an error only if it has written nothing.
 type handler func(v *visit) error
+
+const maxUpload = 64 << 20
 
 // errNoPage is a path that nothing is at.
 var errNoPage = errors.New("there is no such page")
@@ -37,17 +44,18 @@ func (c *console) serve(h handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		who, named, problem := c.Proxy.Person(r)
 		if named {
+			who.Roles = c.Tokens.PersonRoles(c.Proxy, who.Name)
 			r = r.WithContext(access.Vouch(r.Context(), who))
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), reportTime)
 		defer cancel()
-		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), who: who.Name, roles: who.Roles}
+		v := &visit{c: c, w: w, r: r, ctx: ctx, zone: zoneOf(r), who: who.Name, name: who.Name, person: who.Name, roles: who.Roles}
 		if problem != nil {
 			v.fail(problem)
 			return
 		}
 		if r.Method == http.MethodPost {
-			r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+			r.Body = http.MaxBytesReader(w, r.Body, largestForm(r))
 		}
 		if v.follows() {
 			return
@@ -60,10 +68,21 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			_ = v.goTo(Root + "sign-in?next=" + url.QueryEscape(r.URL.RequestURI()))
 			return
 		}
-		if err := h(v); err != nil {
+		err := v.mayOpen()
+		if err == nil {
+			err = h(v)
+		}
+		if err != nil {
 			v.fail(err)
 		}
 	}
+}
+
+func largestForm(r *http.Request) int64 {
+	if strings.HasPrefix(r.URL.Path, Root+"upload") {
+		return maxUpload
+	}
+	return maxForm
 }
 
 // follows answers somebody who has followed a link from another site, as in a mail: browsers
@@ -71,7 +90,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 // more, from here.
 func (v *visit) follows() bool {
 	q := v.r.URL.Query()
-	if v.r.Method != http.MethodGet || v.r.Header.Get("Sec-Fetch-Site") != "cross-site" || q.Has("followed") {
+	if v.r.Method != http.MethodGet || v.r.URL.Path == Root+"shared" || v.r.Header.Get("Sec-Fetch-Site") != "cross-site" || q.Has("followed") {
 		return false
 	}
 	q.Set("followed", "1")
@@ -91,9 +110,9 @@ func (v *visit) enter() (err error) {
 	v.form = formToken(v.w, v.r)
 	if v.c.Tokens != nil && v.who == "" { // beside a proxy's name, a session may be somebody else's
 		token := v.c.Sessions.Token(v.ctx, valueOf(v.r, sessionCookie))
-		if v.roles = v.c.Tokens.Roles(token, v.c.Now()); len(v.roles) > 0 {
-			v.token = token
-		} else if v.r.URL.Path != Root+"sign-in" && v.r.URL.Path != Root+"sign-out" {
+		if holder := v.c.Tokens.Holder(token, v.c.Now()); len(holder.Roles) > 0 {
+			v.token, v.name, v.person, v.roles = token, holder.Name, holder.Who(), holder.Roles
+		} else if !slices.Contains([]string{Root + "sign-in", Root + "sign-out", Root + "shared"}, v.r.URL.Path) {
 			return nil
 		}
 	}
@@ -136,6 +155,8 @@ func (v *visit) fail(err error) {
 		status, f = http.StatusForbidden, failure{Text: "Nothing was done", Detail: sentence(err.Error())}
 	case errors.Is(err, access.ErrPerson):
 		status, f = http.StatusUnauthorized, failure{Text: "You are not signed in", Detail: sentence(err.Error())}
+	case errors.Is(err, errNoLink):
+		status, f = http.StatusNotFound, failure{Text: "This link shows nothing any more", Detail: sentence(err.Error())}
 	case errors.Is(err, errNoPage):
 		status, f = http.StatusNotFound, failure{Text: "There is no such page"}
 	case answered && p.Status == http.StatusUnauthorized && v.c.Tokens != nil:

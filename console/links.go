@@ -1,0 +1,131 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+var errNoLink = errors.New("it has ended, or was not copied whole: ask whoever sent it for a new one")
+
+type resultLinks struct {
+	client.Experiment
+
+	Links   []experiment.Link
+	Runs    []int // the latest first, if there are several
+	Made    *experiment.Link
+	Origin  string // as the browser has it
+	For     string
+	Ended   bool
+	Problem string
+}
+
+func linksPage(v *visit) error {
+	return showLinks(v, http.StatusOK, resultLinks{Ended: v.r.URL.Query().Has("ended")})
+}
+
+func showLinks(v *visit, status int, page resultLinks) (err error) {
+	ctx, cancel := v.soon()
+	defer cancel()
+	if page.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
+		return err
+	}
+	if page.Links, err = client.NewLinks(v.api).Of(ctx, page.Key); err != nil {
+		return err
+	}
+	if page.Run != nil && page.Run.No > 1 {
+		for no := page.Run.No; no > 0; no-- {
+			page.Runs = append(page.Runs, no)
+		}
+	}
+	return v.show(status, "links", "Share "+page.Title(), page)
+}
+
+func changeLinks(v *visit) error {
+	ctx, cancel := v.soon()
+	defer cancel()
+	key, links := v.r.PathValue("key"), client.NewLinks(v.api)
+	if id := v.r.PostFormValue("end"); id != "" {
+		err := links.End(ctx, key, id)
+		if p, ok := refused(err); err != nil && (!ok || p.Status != http.StatusNotFound) { // else it has ended before
+			return err
+		}
+		return v.goTo(Root + "experiments/" + url.PathEscape(key) + "/links?ended")
+	}
+	days, _ := strconv.ParseInt(v.r.PostFormValue("days"), 10, 16) // the API refuses what is no time to come
+	page := resultLinks{For: v.r.PostFormValue("for"), Origin: originOf(v.r)}
+	made, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.run(), For: page.For, ExpiresAt: v.c.Now().Add(time.Duration(days) * 24 * time.Hour)})
+	if p, ok := refused(err); ok && p.Status == http.StatusUnprocessableEntity {
+		subject := map[string]string{"experiment": "the experiment", "run": "the run", "for": "for whom it is", "expires_at": "its end"}
+		page.Problem = sentence(subject[p.Field] + " " + p.Detail)
+		return showLinks(v, p.Status, page)
+	}
+	if err != nil {
+		return err
+	}
+	page.Made = &made
+	return showLinks(v, http.StatusOK, page)
+}
+
+// originOf returns where the browser that has sent a form is, which a proxy may hide.
+func originOf(r *http.Request) string {
+	if origin := r.Header.Get("Origin"); origin != "" && origin != "null" {
+		return origin
+	}
+	if r.TLS != nil {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
+// sharedResult shows what a link is for. The console asks the API as a viewer here, so nothing of
+// the request but the link's secret may go into what it asks.
+func sharedResult(v *visit) error {
+	v.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
+	ctx := access.Vouch(v.ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
+	secret := v.r.URL.Query().Get("link")
+	link, err := client.NewLinks(v.api).Find(ctx, secret[:min(len(secret), 100)])
+	if p, ok := refused(err); ok && p.Status < http.StatusInternalServerError {
+		return errNoLink
+	}
+	if err != nil {
+		return err
+	}
+	page, err := resultAlone(ctx, v.api, link)
+	if err != nil {
+		return err
+	}
+	return v.show(http.StatusOK, "experiment", page.Title(), page)
+}
+
+func resultAlone(ctx context.Context, api *client.Client, link experiment.Link) (experimentPage, error) {
+	e, err := api.Experiment(ctx, link.Experiment)
+	if err != nil {
+		return experimentPage{}, err
+	}
+	layer, err := api.Layer(ctx, e.Layer)
+	if err != nil {
+		return experimentPage{}, err
+	}
+	r, err := api.ReportWith(ctx, e.Key, content.Settings{Run: link.Run})
+	if err != nil {
+		return experimentPage{}, err
+	}
+	for i := range r.Edits {
+		r.Edits[i].Author = "" // names of tokens are not for outsiders
+	}
+	if link.Run < e.Run.No {
+		e.State, e.SwitchedOff = experiment.StateStopped, false
+	}
+	unit := layer.UnitType
+	return experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Result: newResult(r, unit), Alone: true}, nil
+}
