@@ -16,7 +16,7 @@ func TestOpenAPI_namesEveryProblem(t *testing.T) {
 	want := []string{
 		problem.BadJSON().URI(), problem.UnknownField().URI(), problem.TooLarge().URI(),
 		problem.MediaType().URI(), problem.Invalid().URI(), problem.Internal().URI(),
-		access.Unauthorized().URI(), access.Forbidden().URI(), access.TooManyFailures().URI(),
+		access.Unauthorized().URI(), access.Forbidden().URI(), access.TooManyFailures().URI(), "/problems/not-found",
 	}
 	for k := kindRefused; k < kindEnd; k++ {
 		want = append(want, k.describe().URI())

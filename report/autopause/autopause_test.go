@@ -3,6 +3,7 @@ package autopause_test
 import (
 	"context"
 	"log/slog"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,8 @@ func ramped() experiment.Experiment {
 		State: experiment.StateRunning, Version: 3,
 		Definition: experiment.Definition{
 			Key: "button", Ramp: []experiment.RampStep{{Slots: 100}},
-			Metrics: []experiment.Metric{{Key: "sales"}, {Key: "returns", LowerIsBetter: true, Guardrail: true}},
+			Treatments: []experiment.Treatment{{Key: "blue", Control: true, Weight: 1}, {Key: "green", Weight: 1}},
+			Metrics:    []experiment.Metric{{Key: "sales"}, {Key: "returns", LowerIsBetter: true, Guardrail: true}},
 		},
 	}
 }
@@ -27,9 +29,9 @@ func ramped() experiment.Experiment {
 func found(chi, z float64) content.Report {
 	compared := func(key string, lower bool) content.Metric {
 		return content.Metric{Metric: key, LowerIsBetter: lower, Results: []content.Result{
-			{Treatment: "blue"},
-			{Treatment: "green", Comparison: &content.Comparison{
-				Statistic: figure.Of(z), Difference: figure.Effect{Estimate: figure.Of(z / 100)},
+			{Treatment: "blue", Units: 5000, Converted: 500},
+			{Treatment: "green", Units: 5000, Converted: 500, Comparison: &content.Comparison{
+				P: figure.Of(math.Erfc(math.Abs(z) / math.Sqrt2)), Difference: figure.Effect{Estimate: figure.Of(z / 100)},
 			}},
 		}}
 	}
@@ -62,7 +64,11 @@ func TestWhy(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if got := autopause.Why(tt.e, tt.r); (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
+			got := autopause.Why(tt.e, tt.r)
+			for _, h := range autopause.Harms(tt.e, tt.r) {
+				got += h.String()
+			}
+			if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 				t.Errorf("Why() = %q, want %q", got, tt.want)
 			}
 		})
@@ -78,8 +84,8 @@ func (o one) Experiments(context.Context) ([]experiment.Experiment, error) {
 	return []experiment.Experiment{o.Experiment}, nil
 }
 
-func (o one) MoveExperiment(_ context.Context, _ string, to experiment.State, version int64) (experiment.Experiment, error) {
-	if to == experiment.StatePaused {
+func (o one) StepExperiment(_ context.Context, _ string, s experiment.Step, version int64) (experiment.Experiment, error) {
+	if s.To == experiment.StatePaused {
 		o.paused <- version
 	}
 	return o.Experiment, nil

@@ -51,12 +51,13 @@ func TestRun(t *testing.T) {
 		all := map[string]experiment.Experiment{}
 		for key, state := range map[string]experiment.State{
 			"a-fails": "running", "open": "running", "wins": "running", "wins-edited": "running", "wins-aa": "running", "wins-broken": "running",
-			"by-xpd": "paused", "by-hand": "paused", "ended": "stopped", "ended-long-ago": "stopped",
+			"off-by-xpd": "paused", "off-by-hand": "paused", "by-xpd": "paused", "by-hand": "paused", "ended": "stopped", "ended-long-ago": "stopped",
 		} {
 			e := experiment.Experiment{State: state, Version: 3, Run: &experiment.Run{No: 1}, UpdatedAt: time.Now()}
 			if e.Key, e.AA = key, key == "wins-aa"; key == "ended" {
 				e.Run.StoppedAt = time.Now()
 			}
+			e.SwitchedOff = strings.HasPrefix(key, "off-")
 			all[key] = e
 		}
 		told, reports, registry := map[string]bool{}, map[string]int{}, prometheus.NewRegistry()
@@ -66,7 +67,12 @@ func TestRun(t *testing.T) {
 		_ = lookout.Run(ctx, lookout.Options{
 			Experiments: func(context.Context) ([]experiment.Experiment, error) { return slices.Collect(maps.Values(all)), nil },
 			Versions: func(_ context.Context, key string) ([]experiment.Version, error) {
-				return []experiment.Version{{Experiment: all["open"]}, {Experiment: all[key], Author: strings.TrimPrefix(key, "by-")}}, nil
+				before := all["open"]
+				if all[key].SwitchedOff {
+					before = all["by-hand"]
+				}
+				_, author, _ := strings.Cut(key, "by-")
+				return []experiment.Version{{Experiment: before}, {Experiment: all[key], Author: author}}, nil
 			},
 			Report: func(_ context.Context, key string) (content.Report, error) {
 				if reports[key]++; key == "a-fails" {
@@ -82,6 +88,7 @@ func TestRun(t *testing.T) {
 			Here: func() bool { return true }, Logger: slog.New(slog.DiscardHandler), Registry: registry,
 		})
 		want := map[string]bool{"experiment/wins/answer/1": true, "experiment/ended/answer/1": true, "experiment/wins-broken/split/1": true, "experiment/by-xpd/paused/3": true}
+		want["experiment/off-by-xpd/switched-off/3"] = true
 		if diff := cmp.Diff(want, told); diff != "" {
 			t.Errorf("told (-want +got):\n%s", diff)
 		}

@@ -1,0 +1,99 @@
+package autopause_test
+
+import (
+	"math"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/autopause"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// sales are those of a treatment's units.
+type sales struct{ units, buyers, sum, squares float64 }
+
+func (s sales) result(treatment string) content.Result {
+	mean := s.sum / s.units
+	return content.Result{
+		Treatment: treatment, Units: int64(s.units), Converted: int64(s.buyers),
+		Value: figure.Of(mean), Variance: figure.Of((s.squares - s.sum*mean) / (s.units - 1)),
+	}
+}
+
+func reportOn(control, treated sales) content.Report {
+	a, b := control.result("blue"), treated.result("green")
+	difference := b.Value.Value - a.Value.Value
+	z := difference / math.Sqrt(a.Variance.Value/control.units+b.Variance.Value/treated.units)
+	b.Comparison = &content.Comparison{
+		Test: content.TestWelchT, P: figure.Of(math.Erfc(math.Abs(z) / math.Sqrt2)),
+		Difference: figure.Effect{Estimate: figure.Of(difference)}, Lift: figure.Effect{Estimate: figure.Of(difference / a.Value.Value)},
+	}
+	return content.Report{Metrics: []content.Metric{{Metric: "sales", Results: []content.Result{a, b}}}}
+}
+
+// Sales are skewed: 5 % buy, for amounts that are log-normal. Each run is looked at 200 times.
+func TestHarms_holdHoweverOftenTheyAreLookedFor(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		share, factor, margin float64 // of the units that get green; of its buyers
+		runs                  int
+		least, most           float64 // share of the runs that are stopped
+	}{
+		"no harm":                    {0.5, 1, 0, 300, 0, 0.01},
+		"no harm, a small treatment": {0.02, 1, 0, 300, 0, 0.01},
+		"as much as the margin":      {0.5, 0.7, 0.3, 300, 0, 0.01},
+		"half of the buyers":         {0.5, 0.5, 0, 50, 0.9, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			e, rng, stopped := ramped(), rand.New(rand.NewPCG(1, 2)), 0.0
+			e.Ramp, e.Metrics = nil, []experiment.Metric{{Key: "sales", Guardrail: true, Margin: tt.margin, OnHarm: experiment.OnHarmSwitchOff}}
+			add := func(s *sales, units, rate float64) {
+				s.units += units
+				for at := rng.ExpFloat64() / rate; at < units; at += rng.ExpFloat64() / rate {
+					amount := math.Exp(rng.NormFloat64())
+					s.buyers, s.sum, s.squares = s.buyers+1, s.sum+amount, s.squares+amount*amount
+				}
+			}
+			for range tt.runs {
+				var control, treated sales
+				for range 200 {
+					add(&control, 100*(1-tt.share), 0.05)
+					add(&treated, 100*tt.share, 0.05*tt.factor)
+					if len(autopause.Harms(e, reportOn(control, treated))) > 0 {
+						stopped++
+						break
+					}
+				}
+			}
+			if got := stopped / float64(tt.runs); got < tt.least || got > tt.most {
+				t.Errorf("%.3f of the runs were stopped, want %v to %v", got, tt.least, tt.most)
+			}
+			t.Logf("%v of %d runs were stopped", stopped, tt.runs)
+		})
+	}
+}
+
+func TestHarms_leaveOutWhatSomebodyHasDealtWith(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		change func(*experiment.Experiment)
+		want   int
+	}{
+		"nothing": {func(*experiment.Experiment) {}, 1},
+		"emptied": {func(e *experiment.Experiment) { e.Treatments[1].Emptied = true }, 0},
+		"closed":  {func(e *experiment.Experiment) { e.Treatments[1].Weight = 0 }, 0},
+		"closed, but had": {func(e *experiment.Experiment) {
+			e.Treatments[1].Weight, e.Metrics[1].OnHarm = 0, experiment.OnHarmSwitchOff
+		}, 1},
+		"switched off": {func(e *experiment.Experiment) { e.SwitchedOff = true }, 0},
+	} {
+		e := ramped()
+		tt.change(&e)
+		if got := autopause.Harms(e, found(0, 6)); len(got) != tt.want {
+			t.Errorf("%s: Harms() = %v, want %d", name, got, tt.want)
+		}
+	}
+}
