@@ -50,6 +50,11 @@ func (c cache) get(key experiment.UnitKey, at period) (kept, bool) {
 	return hit.kept, true
 }
 
+func (c cache) has(key experiment.UnitKey, at period) bool {
+	hit, ok := c.units.Peek(key)
+	return ok && hit.at == at
+}
+
 // put remembers what began to be read when forgets was since. If anything was forgotten in
 // the meantime, this might be it, as it was before.
 func (c cache) put(key experiment.UnitKey, at period, k kept, since uint64) {

@@ -15,7 +15,8 @@
 // has returned. Every write is idempotent, so that a commit with an unknown
 // outcome is sent again: rows that the first try stored are then found and
 // answered as what they are, the caller's own. What is answered from rows that were
-// found waits for a commit too (prove.go).
+// found waits for a commit too (prove.go). A unit that a node does not remember is
+// enrolled and looked up in one transaction (strangers.go).
 //
 // Assignments are written once, so the cache of units is never invalidated by
 // another unit's request. An entry counts only for the version of definitions and

@@ -81,28 +81,11 @@ WHERE unit_key = ANY ($1::uuid[])`
 // enrol stores the enrolments of the newest version among es; those of an older
 // one are stale. Requests for one unit share its rows.
 func (s *Store) enrol(ctx context.Context, es []enrolment) ([]enrolled, error) {
-	all := enrolling{
-		units: map[experiment.UnitKey]experiment.Unit{}, wanted: map[rowKey]experiment.Assignment{},
-		ids: map[experiment.UnitKey]int64{},
-	}
+	var newest int64
 	for _, e := range es {
-		all.version = max(all.version, e.version)
+		newest = max(newest, e.version)
 	}
-	for _, e := range es {
-		if e.version != all.version {
-			continue
-		}
-		all.units[e.key] = e.unit
-		if e.ids != nil {
-			all.ids[e.key] = max(all.ids[e.key], *e.ids)
-		}
-		for _, a := range e.fresh {
-			k := rowKey{e.key, a.RunID}
-			if _, ok := all.wanted[k]; !ok {
-				all.wanted[k] = a
-			}
-		}
-	}
+	all := newEnrolling(es, newest)
 	db, err := all.store(ctx, s.db)
 	if err != nil {
 		return nil, err
@@ -133,6 +116,30 @@ type enrolling struct {
 	ids     map[experiment.UnitKey]int64 // as idState has them; none while nobody has several
 }
 
+// newEnrolling takes those of es that are of a version.
+func newEnrolling(es []enrolment, version int64) enrolling {
+	all := enrolling{
+		version: version, units: map[experiment.UnitKey]experiment.Unit{}, wanted: map[rowKey]experiment.Assignment{},
+		ids: map[experiment.UnitKey]int64{},
+	}
+	for _, e := range es {
+		if e.version != version {
+			continue
+		}
+		all.units[e.key] = e.unit
+		if e.ids != nil {
+			all.ids[e.key] = max(all.ids[e.key], *e.ids)
+		}
+		for _, a := range e.fresh {
+			k := rowKey{e.key, a.RunID}
+			if _, ok := all.wanted[k]; !ok {
+				all.wanted[k] = a
+			}
+		}
+	}
+	return all
+}
+
 // enrolledRows are what the database holds after that.
 type enrolledRows struct {
 	stored map[rowKey]experiment.Assignment
@@ -151,7 +158,7 @@ func (e enrolling) store(ctx context.Context, on DB) (db enrolledRows, err error
 		insert, args := insertAssignmentsSQL, []any{rows.units, rows.runs, rows.treatments, rows.versions, rows.ats}
 		// Statements up to the end of a batch are one transaction, which commits there.
 		var b pgx.Batch
-		b.Queue(byKeySQL)
+		b.Queue(plannedOnceSQL)
 		b.Queue(checkDefinitionsSQL, e.version)
 		if len(e.ids) > 0 {
 			db.joined = map[experiment.UnitKey]bool{}
@@ -191,7 +198,7 @@ func readAssignments(ctx context.Context, c *pgx.Conn, wanted, stored map[rowKey
 		}
 	}
 	var b pgx.Batch
-	b.Queue(byKeySQL)
+	b.Queue(plannedOnceSQL)
 	b.Queue(proveSQL)
 	b.Queue(readAssignmentsSQL, units).Query(func(r pgx.Rows) error {
 		var k rowKey

@@ -260,7 +260,7 @@ func insertExposures(ctx context.Context, on DB, first map[rowKey]time.Time, ove
 	err := on.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		db = exposureRows{inserted: map[rowKey]bool{}, stored: map[rowKey]time.Time{}}
 		var b pgx.Batch
-		b.Queue(byKeySQL)
+		b.Queue(plannedOnceSQL)
 		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&db.version) })
 		inserted := func(r pgx.Rows) error {
 			var k rowKey

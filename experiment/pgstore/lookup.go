@@ -35,19 +35,24 @@ const lookUpForcedSQL = `SELECT unit_key, experiment_id, treatment FROM forced W
 
 // lookUp reads what is stored about many units.
 func (s *Store) lookUp(ctx context.Context, keys []experiment.UnitKey) ([]lookedUp, error) {
+	return lookUpAfter(ctx, s.db, s.snapshot.Load(), keys, nil)
+}
+
+// lookUpAfter reads in the transaction of what first queues. Both first and snap may be nil.
+func lookUpAfter(ctx context.Context, db DB, snap *experiment.Snapshot, keys []experiment.UnitKey, first func(*pgx.Batch)) ([]lookedUp, error) {
 	var by reading
 	var of int64
-	if snap := s.snapshot.Load(); snap != nil {
+	if snap != nil {
 		by.lists, by.forced = snap.Lists()
 		by.aliased = snap.Aliased()
 		of = snap.Version()
 	}
 	var found reading
-	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		found = by
 		found.byUnit = make(map[experiment.UnitKey]*experiment.Known, len(keys))
 		found.people = map[experiment.UnitKey]*foundPerson{}
-		if err := found.read(ctx, c, keys); err != nil {
+		if err := found.read(ctx, c, keys, first); err != nil {
 			return err
 		}
 		others := found.others(keys)
@@ -55,7 +60,7 @@ func (s *Store) lookUp(ctx context.Context, keys []experiment.UnitKey) ([]looked
 			return nil
 		}
 		found.aliased = false // all their ids are known by now
-		return found.read(ctx, c, others)
+		return found.read(ctx, c, others, nil)
 	})
 	if err != nil {
 		return nil, err
@@ -129,11 +134,14 @@ func (r *reading) others(keys []experiment.UnitKey) []experiment.UnitKey {
 	return out
 }
 
-func (r *reading) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitKey) error {
+func (r *reading) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitKey, first func(*pgx.Batch)) error {
 	var b pgx.Batch
 	var version, after int64
-	b.Queue(byKeySQL)
-	if r.aliased { // first: who gets another id after this is found out when something is written
+	b.Queue(plannedOnceSQL)
+	if first != nil {
+		first(&b)
+	}
+	if r.aliased { // before the rows: who gets another id after this is found out when something is written
 		queuePeople(&b, keys, r.people)
 	}
 	queueAssignments(&b, keys, &version, r.known)

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -17,20 +18,17 @@ import (
 // every execution.
 const byKeySQL = `SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`
 
+// plannedOnceSQL is byKeySQL for statements that have only one good plan. Left to itself PostgreSQL
+// plans those with arrays anew for each execution, which takes longer than to run them.
+const plannedOnceSQL = byKeySQL + `, set_config('plan_cache_mode', 'force_generic_plan', true)`
+
 // Prepare prepares the statements of the hot path on c, which may be connected to
 // a standby: they run as soon as it is promoted. Each is known by its own text,
 // so that a connection without them still works and prepares on first use. A
 // database that Migrate has not reached yet is no error.
 func Prepare(ctx context.Context, c *pgx.Conn) error {
 	var prepared []*pgconn.StatementDescription
-	for _, sql := range []string{
-		byKeySQL, lookUpSQL, lookUpListsSQL, lookUpForcedSQL, versionSQL,
-		checkDefinitionsSQL, insertUnitsSQL, insertAssignmentsSQL, proveSQL, readAssignmentsSQL,
-		insertExposuresSQL, proveUnwrittenSQL, readExposuresSQL,
-		insertEventsSQL,
-		assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, personOfSQL,
-		lookUpPeopleSQL, sharePeopleSQL, joinedSQL, insertUnjoinedSQL,
-	} {
+	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, personOfSQL}) {
 		s, err := c.Prepare(ctx, sql, sql)
 		if hasCode(err, pgerrcode.UndefinedTable, pgerrcode.UndefinedFunction, pgerrcode.UndefinedColumn) {
 			return nil
@@ -50,7 +48,7 @@ func Prepare(ctx context.Context, c *pgx.Conn) error {
 // use of a statement in a session is slow, as it reads the catalogs. The sessions on a
 // standby have time for that; after its promotion, everybody would wait for all of them.
 func warmPlans(ctx context.Context, c *pgx.Conn, prepared []*pgconn.StatementDescription) error {
-	script := []string{byKeySQL, "SELECT check_definitions(version) FROM definitions"}
+	script := []string{plannedOnceSQL, "SELECT check_definitions(version) FROM definitions"}
 	for _, s := range prepared {
 		sql := "EXPLAIN EXECUTE " + s.Name
 		if n := len(s.ParamOIDs); n > 0 {

@@ -17,7 +17,7 @@ type Queue struct {
 
 // Queues returns where the requests about units are. It takes no lock, and asks nobody.
 func Queues(s *Store) []Queue {
-	all := []Queue{s.lookups.queueNow(), s.assignments.queueNow(), s.exposures.queueNow(), s.events.queueNow(), s.aliases.queueNow()}
+	all := []Queue{s.lookups.queueNow(), s.strangers.queueNow(), s.assignments.queueNow(), s.exposures.queueNow(), s.events.queueNow(), s.aliases.queueNow()}
 	all[0].Reads = true
 	return all
 }
@@ -32,13 +32,23 @@ func (g *group[Q, A]) queueNow() Queue {
 // the queues run, and whether it is that of a look-up.
 func OfQueues(sql string) (reads, ok bool) {
 	begins := func(whole string) bool { return sql != "" && strings.HasPrefix(whole, sql) }
-	if slices.ContainsFunc([]string{lookUpSQL, lookUpListsSQL, lookUpForcedSQL, lookUpPeopleSQL, versionSQL}, begins) {
+	if slices.ContainsFunc(readingSQL(), begins) {
 		return true, true
 	}
-	return false, slices.ContainsFunc([]string{
-		byKeySQL, checkDefinitionsSQL, insertUnitsSQL, insertAssignmentsSQL, proveSQL, readAssignmentsSQL,
+	return false, slices.ContainsFunc(writingSQL(), begins)
+}
+
+// readingSQL and writingSQL are all statements that requests about units may wait for.
+func readingSQL() []string {
+	return []string{lookUpSQL, lookUpListsSQL, lookUpForcedSQL, lookUpPeopleSQL, versionSQL}
+}
+
+func writingSQL() []string {
+	return []string{
+		plannedOnceSQL, byKeySQL, tryShareSQL, insertStrangersSQL, insertGuessesSQL,
+		checkDefinitionsSQL, insertUnitsSQL, insertAssignmentsSQL, proveSQL, readAssignmentsSQL,
 		insertExposuresSQL, proveUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, insertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
 		insertOverriddenSQL, sharePeopleSQL, joinedSQL, insertUnjoinedSQL,
 		shareSQL, lockAliasesSQL, readPeopleSQL, lockPeopleSQL, writeAliasesSQL, spoilJoinedSQL,
-	}, begins)
+	}
 }

@@ -69,7 +69,7 @@ func (s *Store) record(ctx context.Context, rs []recording) ([][]experiment.Even
 			return err
 		}
 		var b pgx.Batch
-		b.Queue(byKeySQL)
+		b.Queue(plannedOnceSQL)
 		b.Queue(insertUnitsSQL, units.keys, units.types, units.ids)
 		b.Queue(insertEventsSQL, columns.args()...).Query(accept)
 		b.Queue(proveUnwrittenSQL)

@@ -87,6 +87,7 @@ type Store struct {
 	newUnits, newAssignments, newEvents allNewGuess
 
 	lookups     *group[experiment.UnitKey, lookedUp]
+	strangers   *group[enrolment, lookedUp]
 	assignments *group[enrolment, enrolled]
 	exposures   *group[exposing, exposed]
 	events      *group[recording, []experiment.EventResult]
@@ -117,6 +118,7 @@ func New(o Options) (*Store, error) {
 	s.metrics = newMetrics(s, o.Registry)
 	limit := int64(o.MaxQueue)
 	s.lookups = newGroup(s, groupLookup, limit, s.lookUp)
+	s.strangers = newGroup(s, groupAssignment, limit, strangers{s}.flush)
 	s.assignments = newGroup(s, groupAssignment, limit, s.enrol)
 	s.exposures = newGroup(s, groupExposure, limit, s.expose)
 	s.events = newGroup(s, groupEvent, limit, s.record)
@@ -130,6 +132,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.follow(ctx) })
 	g.Go(func() error { return s.lookups.run(ctx) })
+	g.Go(func() error { return s.strangers.run(ctx) })
 	g.Go(func() error { return s.assignments.run(ctx) })
 	g.Go(func() error { return s.exposures.run(ctx) })
 	g.Go(func() error { return s.events.run(ctx) })

@@ -1,0 +1,143 @@
+package pgstore_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+)
+
+// trips counts batches, which are the round trips of the queues.
+type trips struct{ atomic.Int64 }
+
+func (*trips) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	return ctx
+}
+func (*trips) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData)     {}
+func (*trips) TraceBatchQuery(context.Context, *pgx.Conn, pgx.TraceBatchQueryData) {}
+func (*trips) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData)     {}
+func (n *trips) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
+	n.Add(1)
+	return ctx
+}
+
+// A request takes one round trip, of statements that were prepared before it came and are not
+// planned for it.
+func TestRequests_takeOneRoundTrip(t *testing.T) {
+	t.Parallel()
+	pool := newDB(t)
+	other := start(t, options(pool))
+	mustLayer(t, other, "page")
+	mustRun(t, other, half("button", "page", 0, experiment.SlotCount))
+	mustTreat(t, other, user(0), "button")
+	var made trips
+	config := pool.Config()
+	config.MaxConns, config.ConnConfig.Tracer, config.AfterConnect = 1, &made, pgstore.Prepare
+	one, err := pgxpool.NewWithConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(one.Close)
+	s := start(t, options(one))
+	mustTreat(t, s, user(9), "button") // it has the definitions
+	const preparedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE statement NOT LIKE '%pg_prepared_statements%'`
+	prepared := count(t, one, preparedSQL)
+	treat := func(u int) func() error {
+		return func() error { _, err := s.Treatments(t.Context(), user(u), nil); return err }
+	}
+	for _, tt := range []struct {
+		name string
+		do   func() error
+		want int64
+	}{
+		{"a new unit", treat(1), 1},
+		{"one that another node has enrolled", treat(0), 1},
+		{"one that comes back", treat(1), 0},
+		{"an exposure", func() error {
+			_, err := s.Expose(t.Context(), user(1), []experiment.ExposureRequest{{Experiment: "button"}})
+			return err
+		}, 1},
+		{"an event", func() error { _, err := s.Record(t.Context(), []experiment.Event{view(1, user(1))}); return err }, 1},
+	} {
+		made.Store(0)
+		if err := tt.do(); err != nil || made.Load() != tt.want {
+			t.Errorf("%s: %d round trips, %v; want %d", tt.name, made.Load(), err, tt.want)
+		}
+	}
+	if n := count(t, one, preparedSQL); n != prepared {
+		t.Errorf("%d statements were prepared on the way of a request", n-prepared)
+	}
+	const replannedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE custom_plans > 0 AND 'uuid[]'::regtype = ANY (parameter_types)`
+	if n := count(t, one, replannedSQL); n > 0 {
+		t.Errorf("%d statements were planned for one execution", n)
+	}
+}
+
+// What a node would decide for a new unit is not stored for one that is known in any way.
+func TestTreatments_storesNoWrongGuess(t *testing.T) {
+	t.Parallel()
+	pool := newDB(t)
+	first := start(t, options(pool))
+	mustLayer(t, first, "page")
+	mustRun(t, first, half("before", "page", 0, experiment.SlotCount))
+	mustTreat(t, first, user(1), "before")
+	narrow := half("before", "page", 0, 1)
+	if _, err := first.ReviseExperiment(t.Context(), narrow, 0); err != nil {
+		t.Fatal(err)
+	}
+	mustRun(t, first, half("after", "page", 1, experiment.SlotCount))
+	second := start(t, options(pool))
+	if got := mustTreat(t, second, user(2), "after"); got.Reason != experiment.ReasonAssigned {
+		t.Fatalf("a new unit: %+v, want it assigned", got)
+	}
+	if got := mustTreat(t, second, user(1), "after"); got.Reason == experiment.ReasonAssigned {
+		t.Errorf("a unit of another experiment of the layer: %+v", got)
+	}
+	if n := count(t, pool, `SELECT count(*) FROM assignment`); n != 2 {
+		t.Errorf("%d assignments, want one of each unit", n)
+	}
+}
+
+// While somebody holds the definitions, a known unit is answered and a new one is not enrolled.
+func TestTreatments_strangersDuringAChange(t *testing.T) {
+	t.Parallel()
+	pool := newDB(t)
+	first, second := start(t, options(pool)), start(t, options(pool))
+	mustLayer(t, first, "page")
+	mustRun(t, first, half("button", "page", 0, experiment.SlotCount))
+	want := mustTreat(t, first, user(1), "button")
+	mustTreat(t, second, user(0), "button") // it has the definitions
+	change, err := pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer change.Rollback(context.WithoutCancel(t.Context())) //nolint:errcheck // it has ended
+	if _, err := change.Exec(t.Context(), `SELECT lock_definitions()`); err != nil {
+		t.Fatal(err)
+	}
+	if got := mustTreat(t, second, user(1), "button"); got.Treatment != want.Treatment {
+		t.Errorf("a known unit: %+v, want %+v", got, want)
+	}
+	answered := make(chan error, 1)
+	go func() {
+		_, err := second.Treatments(t.Context(), user(2), nil)
+		answered <- err
+	}()
+	const waitsSQL = `SELECT count(*) FROM pg_locks WHERE NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
+	for len(answered) == 0 && count(t, pool, waitsSQL) == 0 {
+		runtime.Gosched()
+	}
+	if n := count(t, pool, `SELECT count(*) FROM unit`); n != 2 {
+		t.Errorf("%d units while the definitions are held, want the 2 from before", n)
+	}
+	if err := errors.Join(change.Commit(t.Context()), <-answered); err != nil {
+		t.Error(err)
+	}
+}
