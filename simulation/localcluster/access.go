@@ -186,10 +186,11 @@ func (d *door) writeTokens(keep func(access.Entry) bool, entries ...access.Entry
 	return replace(path, b.Bytes())
 }
 
-// roleSets returns all sets of roles but the empty one.
+// roleSets returns all sets of roles but the empty one. Viewer and admin are only alone and among
+// all: with them the sets would be four times as many.
 func roleSets() [][]access.Role {
-	all := access.TokenRoles()
-	var sets [][]access.Role
+	all := slices.DeleteFunc(access.TokenRoles(), func(r access.Role) bool { return r == access.RoleViewer || r == access.RoleAdmin })
+	sets := [][]access.Role{{access.RoleViewer}, {access.RoleAdmin}, access.TokenRoles()}
 	for bits := 1; bits < 1<<len(all); bits++ {
 		var set []access.Role
 		for i, r := range all {
@@ -209,6 +210,9 @@ func nameSet(roles []access.Role) string {
 		if len(roles) == 0 || slices.Contains(roles, r) {
 			parts = append(parts, string(r))
 		}
+	}
+	if len(parts) == len(access.TokenRoles()) {
+		return "all"
 	}
 	return strings.Join(parts, ".")
 }
