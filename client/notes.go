@@ -16,8 +16,8 @@ func Notes(ctx context.Context, c *Client, experimentKey string) ([]content.Note
 
 // PutNote keeps a note on an experiment, in the place of one with the same id.
 func PutNote(ctx context.Context, c *Client, experimentKey string, n content.Note) (content.Note, error) {
-	if err := n.Validate(); err != nil { // without an id there would be no such route
-		return content.Note{}, err
+	if n.ID == "" { // there would be no such route
+		return content.Note{}, n.Validate()
 	}
 	return fetch[content.Note](ctx, c, call{method: http.MethodPut, path: notePath(experimentKey, n.ID), in: n})
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -30,6 +31,12 @@ type chart struct {
 	Zero  string  // the line of 0, where there is less
 	Band  string  // an interval
 	Broke float64 // a mark for the day on which something went wrong; 0: none
+
+	Unfinished []chartLine // dots for a period that is not over: a line to it would look like a plunge
+	Marks      []chartMark
+
+	days    []string // of its periods
+	lastDay string   // of the last period, if that is another
 }
 
 // chartLine has a class that gives it a colour and a pattern of its own.
@@ -67,17 +74,26 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 	}
 	width := chartWidth / float64(periods)
 	at := func(i int, v float64) string { return fmt.Sprintf("%v %v", pixel((float64(i)+.5)*width), y(v)) }
+	whole := periods
+	if c.lastDay = lastDayOf(s); periods > 1 && !isOver(c.lastDay, s) {
+		whole, c.Note = periods-1, "the dot: "+cmp.Or(map[content.Period]string{content.ByWeek: "this week", content.ByMonth: "this month"}[s.By], "today")+" so far"
+	}
 	for j, treatment := range names {
 		var path []string
 		for i := range periods {
 			path = append(path, at(i, of(s.Points[i*len(names)+j])))
 		}
-		if periods == 1 {
+		class := fmt.Sprintf("line%d", j%6+1)
+		if whole < periods {
+			c.Unfinished, path = append(c.Unfinished, chartLine{class, treatment, "M" + path[whole] + "h0"}), path[:whole]
+		}
+		if whole == 1 {
 			path = append(path, path[0])
 		}
-		c.Lines = append(c.Lines, chartLine{fmt.Sprintf("line%d", j%6+1), treatment, "M" + strings.Join(path, "L")})
+		c.Lines = append(c.Lines, chartLine{class, treatment, "M" + strings.Join(path, "L")})
 	}
 	for i := range periods {
+		c.days = append(c.days, s.Points[i*len(names)].Date)
 		var texts []string
 		for j, treatment := range names {
 			texts = append(texts, strings.TrimSpace(treatment+" "+show(of(s.Points[i*len(names)+j]))))
@@ -93,6 +109,25 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 	}
 	c.Sum = fmt.Sprintf("%s from %s to %s: %s in all, at most %s at a time. The table below has each figure.", name, c.Dates[0], c.Dates[len(c.Dates)-1], show(sum), show(most))
 	return c
+}
+
+// lastDayOf returns that of the last period of s.
+func lastDayOf(s content.Series) string {
+	day, _ := time.Parse(time.DateOnly, s.Points[len(s.Points)-1].Date) // the API has written it
+	switch s.By {
+	case content.ByWeek:
+		day = day.AddDate(0, 0, (7-int(day.Weekday()))%7)
+	case content.ByMonth:
+		day = time.Date(day.Year(), day.Month()+1, 0, 0, 0, 0, 0, time.UTC)
+	case content.ByDay:
+	}
+	return day.Format(time.DateOnly)
+}
+
+// isOver reports whether a day had ended when s was made.
+func isOver(day string, s content.Series) bool {
+	zone, err := time.LoadLocation(s.TimeZone)
+	return err != nil || s.GeneratedAt.IsZero() || day < s.GeneratedAt.In(zone).Format(time.DateOnly)
 }
 
 // Many reports whether the lines need names.

@@ -48,7 +48,7 @@ func TestPages(t *testing.T) {
 		"/console/experiments/button":              {"green is ahead", "▲", "+30 %", "+10 % to +50 %", "12.35 EUR", "Started", "country == \"DE\"", "340 (34.5 %)", "43 % went on", "day by day"},
 		"/console/experiments/button/history":      {"by the end of 12 May 2026 it could not be chance", "24 May 2026: +30.7 %, +", "New users", "funnel"},
 		"/console/experiments/button/summary":      {"1,975 took part, 43 active today", "split is fine"},
-		"/console/experiments/button/result":       {"green is ahead"},
+		"/console/experiments/button?part=1":       {"green is ahead"},
 		"/console/experiments/button/edit":         {"See what it does", "view, cart", "Team <script>"},
 		"/console/experiments/button/steps/stop":   {"Everybody gets <b>green</b>"},
 		"/console/experiments/button/steps/pause":  {"Nobody new joins"},

@@ -12,29 +12,31 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 type experimentPage struct { //nolint:recvcheck // templates get it by value
 	client.Experiment
+	pending
 
-	Unit     string // what is treated: user
-	Units    string // the same for many
-	Share    string // of the layer
-	Beside   []string
-	Arms     []arm
-	Values   []string // names of what treatments set
-	Steps    []stepLink
-	Result   *result
-	Problem  string // why there is no result
-	Late     bool   // it is being made
-	Past     bool   // it has come about somehow
-	Soon     bool   // and that takes no longer to tell than the report
-	Versions []version
-	Asked    int    // the run whose result is shown; 0: the latest
-	Ask      string // how a shop asks for it
-	Alone    bool   // for somebody without a token: the result, and no link to anything else
-	Making   makingPart
-	Rights   rightsPart
+	Unit       string // what is treated: user
+	Units      string // the same for many
+	Share      string // of the layer
+	Beside     []string
+	Arms       []arm
+	Values     []string // names of what treatments set
+	Steps      []stepLink
+	Result     *result
+	Properties []string // that it can be broken down by
+	Notes      notesPart
+	Past       bool // it has come about somehow
+	Soon       bool // and that takes no longer to tell than the report
+	Versions   []version
+	Asked      int    // the run whose result is shown; 0: the latest
+	Ask        string // how a shop asks for it
+	Alone      bool   // for somebody without a token: the result, and no link to anything else
+	Making     makingPart
+	Rights     rightsPart
 }
 
 // Runs returns the numbers of all, if there are several.
@@ -73,36 +75,45 @@ type change struct {
 }
 
 func (c *console) experiment(v *visit) error {
+	if q := v.r.URL.Query(); q.Has(partParam) || isResultFile(q.Get(downloadParam)) {
+		return c.late(v)
+	}
+	page, err := v.experimentPage()
+	if err != nil {
+		return err
+	}
+	return v.show(http.StatusOK, "experiment", page.Title(), page)
+}
+
+func (v *visit) experimentPage() (page experimentPage, err error) {
 	ctx, cancel := v.soon()
 	defer cancel()
-	key := v.r.PathValue("key")
-	e, err := v.api.Experiment(ctx, key)
+	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
-		return err
+		return page, err
 	}
-	page := experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.run()}
+	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.run()}
 	if err := page.describe(ctx, v.api); err != nil {
-		return err
+		return page, err
 	}
-	versions, err := client.Versions(ctx, v.api, key)
+	versions, err := client.Versions(ctx, v.api, e.Key)
 	if err != nil {
-		return err
+		return page, err
 	}
 	for _, one := range versions {
 		page.Versions = append(page.Versions, newVersion(one))
 	}
+	if page.Notes, err = v.notesPart(ctx, e.Key); err != nil {
+		return page, err
+	}
 	if page.Making, err = newMakingPart(ctx, v, e); err != nil {
-		return err
+		return page, err
 	}
-	if page.Rights, err = newRightsPart(ctx, v, e); err != nil {
-		return err
+	if page.Rights, err = newRightsPart(ctx, v, e); err != nil || e.Run == nil {
+		return page, err
 	}
-	if e.Run != nil {
-		if err := page.report(v); err != nil {
-			return err
-		}
-	}
-	return v.show(http.StatusOK, "experiment", e.Key, page)
+	err = page.report(v)
+	return page, err
 }
 
 // describe says who gets what.
@@ -151,49 +162,32 @@ POST /v1/exposures
 
 // report adds the result, unless it takes long.
 func (p *experimentPage) report(v *visit) error {
-	all, time := v.ctx, quickly
-	if v.r.FormValue("wait") != "" {
-		time = reportTime
-	}
-	ctx, cancel := context.WithTimeout(all, time)
-	defer cancel()
-	v.ctx = ctx
-	r, problem, err := v.report(p.Key)
-	v.ctx = all
+	found, err := v.fetchReport(p.Key, content.Settings{Run: p.Asked, Outlook: true})
 	if err != nil {
 		return err
 	}
-	if p.Late = r == nil && ctx.Err() != nil; p.Late {
-		p.Past = true
-		return nil
-	}
-	if p.Problem = problem; r != nil {
-		p.Result = newResult(*r, p.Unit)
-		p.Past, p.Soon = !r.MovedOut && exposed(*r) > 0, !r.Watermark.Before(r.GeneratedAt) // else sums of it are kept, as it is large
+	p.pending, p.Properties = found.pending, found.preview.Properties
+	p.Past, p.Soon = p.Late, !found.preview.Large
+	if r := found.report; r != nil {
+		p.Result, p.Past = newNamedResult(*r, p.Definition, p.Unit), !r.MovedOut && r.Exposed() > 0
 	}
 	return nil
 }
 
-// late is the result alone, which the script puts into the page.
+// late is the result alone, which the script puts into the page, or a file of it.
 func (c *console) late(v *visit) error {
-	key := v.r.PathValue("key")
-	r, problem, err := v.report(key)
+	e, unit, err := v.experimentWithUnit()
 	if err != nil {
 		return err
 	}
-	e, err := v.api.Experiment(v.ctx, key)
-	if err != nil {
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.run()}
+	if err := page.report(v); err != nil {
 		return err
 	}
-	layer, err := v.api.Layer(v.ctx, e.Layer)
-	if err != nil {
-		return err
+	if file := v.r.FormValue(downloadParam); page.Result != nil && isResultFile(file) {
+		return v.sendSheet(file, page.Result.cells())
 	}
-	page := experimentPage{Experiment: e, Unit: layer.UnitType, Units: words.Plural(layer.UnitType), Problem: problem, Asked: v.run()}
-	if r != nil {
-		page.Result = newResult(*r, layer.UnitType)
-	}
-	return v.write(http.StatusOK, "experiment", "result", "", page)
+	return v.write(http.StatusOK, "experiment", "part", "", page)
 }
 
 func newVersion(v client.Version) version {
@@ -246,13 +240,19 @@ func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".")
 // fieldName is the name of a part of an experiment without what code needs.
 func fieldName(field string) string {
 	parts := strings.Split(field, ".")
-	if len(parts) == 3 && parts[0] == "treatments" {
-		return parts[2] + " of " + parts[1]
+	switch kind := strings.TrimSuffix(parts[0], "s"); {
+	case len(parts) == 3 && kind == "treatment":
+		return fieldName(parts[2]) + " of " + parts[1]
+	case len(parts) == 3:
+		return fieldName(parts[2]) + " of the " + kind + " " + parts[1]
+	case len(parts) == 2:
+		return kind + " " + parts[1]
 	}
-	if len(parts) == 2 && parts[0] == "treatments" {
-		return "treatment " + parts[1]
-	}
-	return strings.ReplaceAll(field, "_", " ")
+	return cmp.Or(map[string]string{
+		"eligible": "rule for who takes part", "slots": "share of the traffic", "requires": "required experiments", "aa": "A/A test",
+		"withhold_shipped": "keeping back of what is shipped", "max_units": "largest size", "planned_units": "planned size",
+		"expected_units": "expected size", "fixed_horizon": "way of judging", "emptied": "withdrawal", "start": "start date", "end": "end date",
+	}[field], strings.ReplaceAll(field, "_", " "))
 }
 
 func newChanges(all []experiment.Change) []change {

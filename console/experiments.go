@@ -2,8 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strconv"
@@ -35,8 +33,9 @@ type tab struct {
 type listed struct {
 	client.Experiment
 
-	Units string // what they are called
-	Share string // of the layer's units
+	Units string        // what they are called
+	Share string        // of the layer's units
+	Gist  *content.Gist // until the script has loaded the result
 }
 
 // Load reports whether there is a result to be loaded.
@@ -53,12 +52,16 @@ func (c *console) experiments(v *visit) error {
 	if err != nil {
 		return err
 	}
+	gists, err := v.gists()
+	if err != nil {
+		return err
+	}
 	page := experimentList{Query: strings.TrimSpace(v.r.FormValue("q")), State: v.r.FormValue("state"), Any: len(all) > 0}
 	all = slices.DeleteFunc(all, func(e client.Experiment) bool { return !matches(e, page.Query) })
 	page.Tabs = tabs(all, page.State)
 	for _, e := range all {
 		if inTab(e, page.State) {
-			page.Rows = append(page.Rows, listed{e, words.Plural(unitType(layers, e.Layer)), percent(share(e.Slots))})
+			page.Rows = append(page.Rows, listed{e, words.Plural(unitType(layers, e.Layer)), percent(share(e.Slots)), gists[e.Key]})
 		}
 	}
 	slices.SortFunc(page.Rows, func(a, b listed) int {
@@ -69,9 +72,9 @@ func (c *console) experiments(v *visit) error {
 
 // matches reports whether every word of query is in what people have written about e.
 func matches(e client.Experiment, query string) bool {
-	parts := []string{e.Key, e.Description, e.Owner, e.Layer, string(e.State)}
+	parts := []string{e.Key, e.Name, e.Description, e.Owner, e.Layer, string(e.State)}
 	for _, t := range e.Treatments {
-		parts = append(parts, t.Key)
+		parts = append(parts, t.Key, t.Name)
 	}
 	text := strings.ToLower(strings.Join(parts, "\n"))
 	for word := range strings.FieldsSeq(strings.ToLower(query)) {
@@ -83,11 +86,14 @@ func matches(e client.Experiment, query string) bool {
 }
 
 func inTab(e client.Experiment, state string) bool {
-	return string(e.State) == state || state == "" && e.State != experiment.StateArchived
+	return string(e.State) == state || state == "all" || state == "" && e.State != experiment.StateArchived
 }
 
 func tabs(all []client.Experiment, current string) []tab {
 	out := []tab{{Name: "All"}}
+	if current == "all" || slices.ContainsFunc(all, func(e client.Experiment) bool { return e.State == experiment.StateArchived }) {
+		out = []tab{{Name: "All", State: "all"}, {Name: "Not archived"}}
+	}
 	for _, s := range states() {
 		name := string(s)
 		out = append(out, tab{Name: strings.ToUpper(name[:1]) + name[1:], State: name})
@@ -128,14 +134,23 @@ type summaryPart struct {
 
 // summary is for the list, which does not wait for reports.
 func (c *console) summary(v *visit) error {
-	r, problem, err := v.report(v.r.PathValue("key"))
+	e, err := v.api.Experiment(v.ctx, v.r.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	part := summaryPart{Report: r, Problem: problem}
-	if r != nil {
-		part.Units = exposed(*r)
-		part.Today = v.today(r.Experiment)
+	found, err := v.fetchReport(e.Key, content.Settings{})
+	if err != nil {
+		return err
+	}
+	part := summaryPart{Report: found.report, Problem: found.Problem}
+	if found.Late {
+		part.Problem = "It is being worked out."
+	}
+	if r := found.report; r != nil {
+		content.NamesOf(e.Definition).Put(r)
+		if part.Units = r.Exposed(); !found.preview.Large && e.State.Live() { // today's figures are read from the events
+			part.Today = v.today(e.Key)
+		}
 	}
 	return v.fragment("summary", part)
 }
@@ -154,33 +169,8 @@ func (v *visit) today(key string) int64 {
 	return n
 }
 
-// report returns the report of an experiment, or in plain words why there is none now.
-func (v *visit) report(key string) (*content.Report, string, error) {
-	r, err := v.api.ReportWith(v.ctx, key, content.Settings{Run: v.run()})
-	p, answered := refused(err)
-	switch {
-	case err == nil:
-		return &r, "", nil
-	case answered && p.Status == http.StatusUnprocessableEntity:
-		return nil, sentence(map[string]string{"experiment": "it "}[p.Field] + p.Detail), nil
-	case answered && p.Status != http.StatusServiceUnavailable:
-		return nil, "", err
-	case errors.Is(err, context.DeadlineExceeded) || answered:
-		return nil, "The report takes too long at the moment: load the page again in a while.", nil
-	}
-	return nil, "", err
-}
-
 // run returns the number of the one that the viewer asks for; 0 is the latest.
 func (v *visit) run() int {
 	no, _ := strconv.Atoi(v.r.FormValue("run")) // what is no number asks for none
 	return max(no, 0)
-}
-
-func exposed(r content.Report) int64 {
-	n := int64(0)
-	for _, t := range r.Treatments {
-		n += t.Exposed
-	}
-	return n
 }

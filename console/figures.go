@@ -3,7 +3,7 @@ package console
 import (
 	"bytes"
 	"cmp"
-	"html/template"
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +14,7 @@ import (
 )
 
 type figuresPage struct {
+	pending
 	content.SeriesQuery
 
 	Keys     []string // of experiments that have run
@@ -22,11 +23,16 @@ type figuresPage struct {
 	Charts   []chart
 	Head     []string
 	Lines    [][]string
-	File     template.URL // the same as CSV
+	Dated    []note
 }
 
-// Invalid is what is wrong with a field of the form.
-func (p figuresPage) Invalid(name string) input { return input{Name: name, Problem: p.Problems[name]} }
+// File is where all of it is as CSV, also the currencies that the page leaves out.
+func (p figuresPage) File() string { return Root + "figures/series.csv?" + p.Query().Encode() }
+
+// Ask is a field of the form.
+func (p figuresPage) Ask(name, label, value, kind string) field {
+	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
+}
 
 func (c *console) figures(v *visit) error {
 	q := v.seriesQuery()
@@ -35,30 +41,51 @@ func (c *console) figures(v *visit) error {
 	if err != nil {
 		return err
 	}
+	var names content.Names
 	for _, e := range all {
+		if e.Key == q.Experiment {
+			names = content.NamesOf(e.Definition)
+		}
 		if e.Run != nil {
 			page.Keys = append(page.Keys, e.Key)
 		}
 	}
 	slices.Sort(page.Keys)
-	s, err := client.Series(v.ctx, v.api, q)
-	if p, ok := refused(err); ok && p.Field != "" {
-		page.Problems[p.Field] = sentence(p.Detail)
-		return v.show(http.StatusUnprocessableEntity, "figures", "Figures", page)
-	}
+	page.pending, err = v.within(v.patience(), func(ctx context.Context) error {
+		s, err := client.Series(ctx, v.api, q)
+		if err == nil {
+			page.fill(s.Shown(), names)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	s = s.Shown()
-	page.Series, page.Charts = &s, charts(s)
-	table := s.Table(words.PlainAmount)
-	page.Head, page.Lines = table[0], table[1:]
-	for i, name := range page.Head {
-		page.Head[i] = sentenceCase(strings.ReplaceAll(name, "_", " "))
+	if page.Field != "" && !v.r.URL.Query().Has(partParam) {
+		page.Problems[page.Field], page.Problem = page.Problem, ""
+		return v.show(http.StatusUnprocessableEntity, "figures", "Figures", page)
 	}
-	page.From, page.To = s.From, s.To
-	page.File = template.URL(Root + "figures/series.csv?" + page.Query().Encode()) //nolint:gosec // each part is escaped
-	return v.show(http.StatusOK, "figures", "Figures", page)
+	if q.Experiment != "" && page.Charts != nil {
+		notes, err := v.notes(v.ctx, q.Experiment)
+		if err != nil {
+			return err
+		}
+		page.Dated = markAll(page.Charts, notes, false)
+	}
+	return v.showOrPart("figures", "Figures", page)
+}
+
+func (p *figuresPage) fill(s content.Series, names content.Names) {
+	for i, point := range s.Points {
+		s.Points[i].Treatment = names.Treatment(point.Treatment)
+	}
+	p.Series, p.Charts = &s, charts(s)
+	table := s.Table(words.PlainAmount)
+	p.Head, p.Lines = table[0], table[1:]
+	for i, name := range p.Head {
+		p.Head[i] = sentenceCase(strings.ReplaceAll(name, "_", " "))
+	}
+	p.From, p.To = s.From, s.To
 }
 
 // seriesQuery is what the form asks for, in the viewer's zone unless it names another.

@@ -2,9 +2,7 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/xpd-platform/xpd/client"
@@ -16,31 +14,29 @@ import (
 
 // historyPage is how the result of an experiment came about.
 type historyPage struct {
+	pending
 	content.History
 
-	Key     string
-	Asked   int      // the run; 0: the latest
-	Metric  string   // that is shown
-	Names   []string // of all metrics
-	Problem string   // why there is nothing to see
-	Split   string   // when it broke
-	Notes   []string
-	Charts  []chart
-	Head    []string
-	Lines   [][]string
+	Key    string
+	Name   string
+	Dated  []note
+	Called content.Names
+	Asked  int      // the run; 0: the latest
+	Metric string   // that is shown
+	Names  []string // of all metrics
+	Split  string   // when it broke
+	Notes  []string
+	Charts []chart
+	Head   []string
+	Lines  [][]string
 }
 
 func (c *console) history(v *visit) error {
-	key := v.r.PathValue("key")
-	e, err := v.api.Experiment(v.ctx, key)
+	e, unit, err := v.experimentWithUnit()
 	if err != nil {
 		return err
 	}
-	layer, err := v.api.Layer(v.ctx, e.Layer)
-	if err != nil {
-		return err
-	}
-	page := historyPage{Key: key, Metric: v.r.FormValue("metric"), Asked: v.run()}
+	page := historyPage{Key: e.Key, Name: e.Title(), Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.run()}
 	if e.Run != nil && page.Asked != 0 && page.Asked != e.Run.No {
 		e.Metrics = nil // it may have had others: the history names them
 	}
@@ -54,22 +50,25 @@ func (c *console) history(v *visit) error {
 	for _, m := range e.Metrics {
 		page.Names = append(page.Names, m.Key)
 	}
-	h, err := client.ReportHistory(v.ctx, v.api, key, q)
-	p, answered := refused(err)
-	switch {
-	case answered && p.Status == http.StatusUnprocessableEntity:
-		page.Problem = sentence(p.Detail)
-	case answered && p.Status == http.StatusServiceUnavailable, errors.Is(err, context.DeadlineExceeded):
-		page.Problem = "This takes too long at the moment: load the page again in a while."
-	case err != nil:
+	notes, err := v.notes(v.ctx, e.Key)
+	if err != nil {
 		return err
-	default:
-		page.fill(h, words.Plural(layer.UnitType))
 	}
-	if v.r.FormValue("part") != "" { // of the experiment's page
+	page.pending, err = v.within(v.patience(), func(ctx context.Context) error {
+		h, err := client.ReportHistory(ctx, v.api, e.Key, q)
+		if err == nil {
+			page.fill(h, words.Plural(unit))
+			page.Dated = markAll(page.Charts, notes, true)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if v.r.FormValue(partParam) == "whole" { // for the experiment's page
 		return v.fragment("history", page)
 	}
-	return v.show(http.StatusOK, "history", "How "+key+" came about", page)
+	return v.showOrPart("history", "How "+page.Name+" came about", page)
 }
 
 // mainMetric returns the first goal.
@@ -115,7 +114,7 @@ func (p *historyPage) fill(h content.History, units string) {
 			continue
 		}
 		if m.Problem != "" {
-			p.Notes = append(p.Notes, sentence(m.Metric+": "+m.Problem))
+			p.Notes = append(p.Notes, sentence(p.Called.Metric(m.Metric)+": "+m.Problem))
 		}
 		if len(m.Days) > 0 {
 			p.compare(m)
@@ -125,14 +124,14 @@ func (p *historyPage) fill(h content.History, units string) {
 
 // countUnits draws how many units were new, and where their split broke.
 func (p *historyPage) countUnits(units string) {
-	s := content.Series{}
+	s := content.Series{TimeZone: p.TimeZone, GeneratedAt: p.GeneratedAt}
 	broke := -1
 	for i, day := range p.Days {
 		for _, t := range day.Treatments {
-			s.Points = append(s.Points, content.SeriesPoint{Date: day.Date, Treatment: t.Treatment, Units: t.New})
+			s.Points = append(s.Points, content.SeriesPoint{Date: day.Date, Treatment: p.Called.Treatment(t.Treatment), Units: t.New})
 			p.Lines[i] = append(p.Lines[i], words.Count(t.New))
 			if i == 0 {
-				p.Head = append(p.Head, "New in "+t.Treatment)
+				p.Head = append(p.Head, "New in "+p.Called.Treatment(t.Treatment))
 			}
 		}
 		if broke < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke {
@@ -157,7 +156,7 @@ func (p *historyPage) compare(m content.MetricHistory) {
 		if r.Difference == nil {
 			continue
 		}
-		name := m.Metric + ": " + r.Treatment + " against the control"
+		name := p.Called.Metric(m.Metric) + ": " + p.Called.Treatment(r.Treatment) + " against the control"
 		if m.Currency != "" {
 			name += ", in " + m.Currency
 		}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"path"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -17,6 +20,8 @@ const (
 	atOnce  = 80 * time.Millisecond // where the script can fetch them afterwards
 	quickly = 2 * time.Second       // where people would have to ask once more
 )
+
+const tooSlow = "This takes too long at the moment: load the page again in a while."
 
 // waits reports whether the viewer wants the figures, however long they take.
 func (v *visit) waits() bool {
@@ -38,6 +43,7 @@ func (v *visit) patience() time.Duration {
 // pending is why a page lacks its figures. Templates show it by "pending".
 type pending struct {
 	Late    bool   // they are on their way
+	Coming  string // their sums have to be worked out first, which takes about so long
 	Problem string // there are none
 	Field   string // of the question, that Problem is about
 }
@@ -54,13 +60,13 @@ func (v *visit) within(patience time.Duration, ask func(context.Context) error) 
 	case ctx.Err() != nil && !v.waits():
 		return pending{Late: true}, nil
 	case answered && p.Status == http.StatusUnprocessableEntity:
-		subject := map[string]string{"experiment": "it "}[p.Field]
-		if len(p.Detail) < 4 || p.Detail[:4] != "has " && p.Detail[:3] != "is " {
-			subject = ""
+		subject := ""
+		if verb, _, _ := strings.Cut(p.Detail, " "); p.Field == "experiment" && (verb == "has" || verb == "is") {
+			subject = "it "
 		}
 		return pending{Problem: sentence(subject + p.Detail), Field: p.Field}, nil
 	case answered && p.Status == http.StatusServiceUnavailable, errors.Is(err, context.DeadlineExceeded):
-		return pending{Problem: "This takes too long at the moment: load the page again in a while."}, nil
+		return pending{Problem: tooSlow}, nil
 	}
 	return pending{}, err
 }
@@ -74,4 +80,15 @@ func (v *visit) showOrPart(name, title string, data any) error {
 }
 
 // With returns the address of the page with other values of some parameters, given in pairs.
-func (f frame) With(pairs ...string) string { return changed(pageOf(*f.visit.r.URL), pairs...) }
+func (f frame) With(pairs ...string) string {
+	page := pageOf(*f.visit.r.URL)
+	if !f.Again { // it answers a form, which is sent to an address below it
+		page.Path, page.RawPath = path.Dir(page.Path), ""
+	}
+	return changed(page, pairs...)
+}
+
+// Asks reports whether the address of the page has one of some parameters.
+func (f frame) Asks(names ...string) bool {
+	return slices.ContainsFunc(names, f.visit.r.URL.Query().Has)
+}

@@ -127,5 +127,5 @@ func resultAlone(ctx context.Context, api *client.Client, link experiment.Link) 
 		e.State, e.SwitchedOff = experiment.StateStopped, false
 	}
 	unit := layer.UnitType
-	return experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Result: newResult(r, unit), Alone: true}, nil
+	return experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: link.Run, Result: newNamedResult(r, e.Definition, unit), Alone: true}, nil
 }

@@ -19,6 +19,7 @@ func places() []navEntry {
 	dba := []access.Role{access.RoleDBA}
 	all := slices.Concat([]navEntry{
 		{Path: "experiments", Name: "Experiments", Roles: readers(), Also: []string{"new-experiment"}, Order: 10},
+		{Path: "overview", Name: "Overview", Roles: readers(), Also: []string{"power"}, Order: 15},
 		{Path: "figures", Name: "Figures", Roles: readers(), Order: 30},
 		{Path: "sinks", Name: "Sinks", Roles: dba, Order: 70},
 		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
@@ -18,6 +20,9 @@ type result struct {
 	Split   string // what the test of it says
 	Metrics []metricView
 	Notes   []string // what does not count
+	Outlook []string // when there will be an answer
+
+	names content.Names
 }
 
 // unitsRow says how many units a treatment has, beside how many it should.
@@ -30,7 +35,9 @@ type unitsRow struct {
 
 // metricView is a metric in one currency.
 type metricView struct {
+	Key        string
 	Name, What string
+	Parts      string // what its rows are of, in a breakdown
 	Role       string
 	Problem    string
 	Currency   string
@@ -38,10 +45,15 @@ type metricView struct {
 	Rows       []resultRow
 	Notes      []string
 	Steps      []stepRow
+	Factors    []factorRow
+	FactorAxis axis
 }
 
 // resultRow is what a treatment comes to by a metric.
 type resultRow struct {
+	Part      string // of a breakdown
+	Order     int    // of parts that have one
+	First     bool   // of its part
 	Treatment string
 	Control   bool
 	Value     string
@@ -72,7 +84,14 @@ const stepWidth = 160.0
 
 // newResult arranges a report. Units is what its units are called.
 func newResult(r content.Report, units string) *result {
-	out := &result{Report: r, Answer: label{"open", "…", unbroken(r.Answer)}}
+	return newNamedResult(r, experiment.Definition{}, units)
+}
+
+// newNamedResult is newResult with the names that a definition has for people, which it writes into r.
+func newNamedResult(r content.Report, d experiment.Definition, units string) *result {
+	names := content.NamesOf(d)
+	names.Put(&r)
+	out := &result{Report: r, Answer: label{"open", "…", unbroken(r.Answer)}, Outlook: r.OutlookText(words.Plural(units)), names: names}
 	switch r.Standing() {
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
@@ -89,7 +108,7 @@ func newResult(r content.Report, units string) *result {
 			out.Notes = append(out.Notes, rest)
 		}
 		for _, in := range m.Currencies()[:1+len(shown)] {
-			out.Metrics = append(out.Metrics, newMetricView(r, in, units))
+			out.Metrics = append(out.Metrics, newMetricView(r, in, d.Factors, units))
 		}
 	}
 	for _, line := range append(r.Checks.Quiet(), r.UnitsLeftOut()...) {
@@ -126,8 +145,8 @@ func (out *result) countUnits(units string) {
 	}
 }
 
-func newMetricView(r content.Report, m content.Metric, unit string) metricView {
-	v := metricView{Name: m.Metric, What: m.Caption(unit), Problem: sentence(m.Problem), Currency: m.Currency}
+func newMetricView(r content.Report, m content.Metric, factors []experiment.Factor, unit string) metricView {
+	v := metricView{Key: keyOfMetric(m), Name: m.Metric, What: m.Caption(unit), Problem: sentence(m.Problem), Currency: m.Currency}
 	if d := m.DefinedAs; d != nil {
 		switch {
 		case d.Guardrail:
@@ -140,11 +159,28 @@ func newMetricView(r content.Report, m content.Metric, unit string) metricView {
 		v.Role = strings.TrimPrefix(v.Role+", lower is better", ", ")
 	}
 	scale := m.Scale(r.Method)
-	effects := make([]figure.Effect, len(m.Results))
+	rows, effects := resultRows(r, m, scale, unit)
+	v.Rows = rows
+	v.draw(effects, scale)
+	v.tellFactors(r, m, factors)
+	m.Factors = nil // they have a table, and need no notes
+	for _, note := range r.Notes(m) {
+		v.Notes = append(v.Notes, unbroken(note))
+	}
+	v.countSteps(m)
+	return v
+}
+
+// resultRows returns a row for each treatment, and its effect.
+func resultRows(r content.Report, m content.Metric, scale content.Scale, unit string) (rows []resultRow, effects []figure.Effect) {
+	effects = make([]figure.Effect, len(m.Results))
 	for i, o := range m.Results {
-		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: typeset(scale.Value(o.Shown()))}
-		if m.Kind.Traits().Share && o.Weighted == nil {
+		row := resultRow{Treatment: o.Treatment, Control: o.Comparison == nil, Value: typeset(scale.Value(o.Shown())), Of: words.Counted(o.Units, unit)}
+		if m.Kind.Traits().Share {
 			row.Of = words.Count(o.Converted) + " of " + words.Count(o.Units)
+		}
+		if o.Weighted != nil {
+			row.Of = "weighted; " + row.Of
 		}
 		if c := o.Comparison; c != nil {
 			difference, lift, p := c.Shown(r.Method)
@@ -152,17 +188,57 @@ func newMetricView(r content.Report, m content.Metric, unit string) metricView {
 			row.Change, row.Interval = changeOf(effects[i], scale)
 			row.Verdict, row.Chance, row.Likely = labelOf(r.Find(m, *c)), pValue(p), typeset(content.Likelihood(c.Likely))
 		}
-		v.Rows = append(v.Rows, row)
+		rows = append(rows, row)
 	}
+	return rows, effects
+}
+
+// draw puts the effect of each row on one axis.
+func (v *metricView) draw(effects []figure.Effect, scale content.Scale) {
 	v.Axis = newAxis(effects, scale)
 	for i, e := range effects {
 		v.Rows[i].Plot = v.Axis.interval(e, v.Rows[i].Verdict.Class)
 	}
-	for _, note := range r.Notes(m) {
-		v.Notes = append(v.Notes, unbroken(note))
+}
+
+// Edited names what was changed on the way.
+func (out *result) Edited(field string) string {
+	if parts := strings.Split(field, "."); len(parts) > 1 && parts[0] == "treatments" {
+		field = strings.Join(parts[2:], "")
+		return "The " + strings.TrimPrefix(fieldName(field)+" of ", " of ") + "treatment " + out.names.Treatment(parts[1])
 	}
-	v.countSteps(m)
-	return v
+	return "The " + strings.TrimPrefix(fieldName(field), "the ")
+}
+
+// Earlier returns when the first unit came, if that was before the run began, as imported ones do.
+func (out *result) Earlier() *time.Time {
+	if o := out.Report.Outlook; o != nil && o.FirstExposure != nil && o.FirstExposure.Before(out.Report.StartedAt.Add(-time.Hour)) {
+		return o.FirstExposure
+	}
+	return nil
+}
+
+func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
+
+// cells returns all metrics as one table, with the figures of the page.
+func (out *result) cells() [][]sheetCell {
+	text := func(s string) sheetCell { return sheetCell{text: s} }
+	number := func(s string) sheetCell { return sheetCell{strings.TrimPrefix(plainText(s), undefined), true} }
+	var head []sheetCell
+	for name := range strings.SplitSeq("Metric,Measures,Treatment,Control,Value,How many,Verdict,Against the control,Interval from,Interval to,p,Likely better", ",") {
+		head = append(head, text(name))
+	}
+	all := [][]sheetCell{head}
+	for _, m := range out.Metrics {
+		for _, r := range m.Rows {
+			low, high, _ := strings.Cut(r.Interval, " to ")
+			all = append(all, []sheetCell{
+				text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]), number(r.Value), text(r.Of),
+				text(r.Verdict.Text), number(r.Change), number(low), number(high), number(r.Chance), number(r.Likely),
+			})
+		}
+	}
+	return all
 }
 
 func labelOf(f content.Finding) label {

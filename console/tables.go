@@ -23,7 +23,7 @@ import (
 //	<table data-plain>      leave it alone; of a <th>: leave the column out
 //	<th data-more="Count">  in files, the <small> of its cells is a column of that name
 //	<td data-value="…">     what is saved and sorted by, if not the text; data-sort: only sorted by
-//	<td class="number">     in files a number, if it is one; all else stays text
+//	<td class="number">     or "figure": in files a number, if it is one; all else stays text
 const (
 	sortParam     = "sort"     // table.column, or table.column.down
 	rowsParam     = "rows"     // table.page
@@ -254,6 +254,7 @@ func pageOf(u url.URL) url.URL {
 	}
 	q := u.Query()
 	q.Del(partParam)
+	q.Del("after")
 	u.RawQuery = q.Encode()
 	return u
 }

@@ -39,7 +39,7 @@ func (c sheetCell) number() (digits, unit string, decimals int, ok bool) {
 
 // cells returns the headings of t, and below them all its rows.
 func (t table) cells() [][]sheetCell {
-	figures := slices.Contains(strings.Fields(attribute(t.node, "class")), "figures")
+	figures := isOf(t.node, "figures")
 	out := make([][]sheetCell, 1+len(t.rows))
 	for i, head := range t.heads {
 		if t.tells(i) {
@@ -59,8 +59,12 @@ func (t table) cells() [][]sheetCell {
 	return out
 }
 
+func isOf(n *html.Node, class string) bool {
+	return slices.Contains(strings.Fields(attribute(n, "class")), class)
+}
+
 func cellsOf(n *html.Node, more, figure bool) []sheetCell {
-	out := []sheetCell{{textOf(n), figure || slices.Contains(strings.Fields(attribute(n, "class")), "number")}}
+	out := []sheetCell{{textOf(n), figure || isOf(n, "number") || isOf(n, "figure")}}
 	if more {
 		var small []string
 		for c := range n.Descendants() {

@@ -45,7 +45,7 @@ func (t trend) draw() (chart, bool) {
 		high = step
 	}
 	y := func(v float64) float64 { return pixel(chartHeight * (high - min(max(v, low), high)) / (high - low)) }
-	c := chart{Name: t.name, Zero: fmt.Sprintf("M0 %vH%v", y(0), chartWidth)}
+	c := chart{days: t.dates, Name: t.name, Zero: fmt.Sprintf("M0 %vH%v", y(0), chartWidth)}
 	if t.decides {
 		c.Note = clearSince(t.dates, t.effects)
 	}

@@ -48,7 +48,7 @@ func (s shop) look(t *testing.T, key string) (v views) {
 	check(t, err)
 	check(t, v.history.WriteText(&days))
 	v.text, v.days = flat(text.String()), flat(days.String())
-	v.page, v.pageOfDays = s.read("/console/experiments/"+key+"/result"), s.read("/console/experiments/"+key+"/history")
+	v.page, v.pageOfDays = s.read("/console/experiments/"+key+"?part=1"), s.read("/console/experiments/"+key+"/history")
 	return v
 }
 
@@ -276,7 +276,7 @@ func viewsOfRefunds(t *testing.T, s shop) {
 	s.open(t, "refunds")
 	s.expose(t, "refunds", "old", daysAgo(2), "returner")
 	s.record(t, bought("returner", "", daysAgo(1), -5000, "EUR"))
-	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new 0.00 EUR -50.00 EUR")
+	has(t, s.read("/console/figures?experiment=refunds"), "Sales in EUR old new the dot: today so far 0.00 EUR -50.00 EUR")
 	has(t, s.get("/console/figures/series.csv?experiment=refunds").Body.String(), "EUR,0,-50.00,0.00,-50.00")
 }
 

@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
@@ -21,6 +22,8 @@ func functions(files static) template.FuncMap {
 		"sentence": sentence,
 		"unbroken": unbroken,
 		"state":    stateOf,
+		"counted":  words.Counted[int],
+		"brief":    brief,
 		"join":     strings.Join,
 		"add":      func(a, b int) int { return a + b },
 		"plot":     func(a axis, i *interval) drawing { return drawing{a, i} },
@@ -61,6 +64,34 @@ func (f frame) Clock(t time.Time) moment {
 func (f frame) Day(t time.Time) moment {
 	t = t.In(f.zone)
 	return moment{t.Format(dayLayout), t.Format(time.DateOnly)}
+}
+
+// Lately is the time of day of what was today, and else the day.
+func (f frame) Lately(t time.Time) moment {
+	if f.Day(t) == f.Day(f.Now) {
+		return f.Clock(t)
+	}
+	return f.Day(t)
+}
+
+// State is that of an experiment, as its dates make it now.
+func (f frame) State(e client.Experiment) label {
+	switch going := e.State == experiment.StateRunning && !e.SwitchedOff; {
+	case going && e.End != nil && !f.Now.Before(*e.End):
+		return label{"paused", "◷", "ended"}
+	case going && e.Start != nil && f.Now.Before(*e.Start):
+		return label{"draft", "◷", "scheduled"}
+	}
+	return stateOf(e.State, e.SwitchedOff)
+}
+
+// brief cuts what people wrote to a line or two.
+func brief(text string) string {
+	const most = 160
+	if all := []rune(text); len(all) > most {
+		return string(all[:most-1]) + "…"
+	}
+	return text
 }
 
 // Since says how long ago t was.

@@ -30,7 +30,7 @@ func until(ctx context.Context, tab *chromedp.Target, what, script string) error
 }
 
 // settled is true for a page that has all its parts, and is not being left.
-const settled = `document.readyState === "complete" && !window.leaving && !document.querySelector("[data-load], [aria-busy]")`
+const settled = `document.readyState === "complete" && !window.leaving && !document.querySelector("[data-load], [aria-busy], [data-again]")`
 
 func loaded(ctx context.Context, tab *chromedp.Target) error {
 	return until(ctx, tab, "the whole page", settled)

@@ -69,7 +69,7 @@ func (p Power) WriteText(w io.Writer) error {
 		writeParagraph(&b, "", fmt.Sprintf("With planned_units: %d it takes hardly more units than one look, and has a verdict at each quarter.", p.Planned))
 	}
 	b.WriteByte('\n')
-	writeParagraph(&b, "", p.Question.assumed(Scale{Currency: p.Currency}))
+	writeParagraph(&b, "", p.Assumed())
 	fmt.Fprintf(&b, "\n%-26s %12s %14s %14s\n", "smallest lift", "units", "any time", "judged once")
 	for _, a := range p.After {
 		fmt.Fprintf(&b, "%-26s %12s %14s %14s\n", "after "+weeksText(a.Days), words.Count(a.Units), percent(a.Watched), percent(a.FixedHorizon))
@@ -111,7 +111,9 @@ func (p Power) writePlans(b *strings.Builder, name string, of PowerPlans) {
 	fmt.Fprintf(b, "%-39s %14s %14s\n", name, cell(of.Watched), cell(of.FixedHorizon))
 }
 
-// assumed says for what the figures are.
+// Assumed says for what the figures are.
+func (p Power) Assumed() string { return p.Question.assumed(Scale{Currency: p.Currency}) }
+
 func (q PowerQuery) assumed(scale Scale) string {
 	var of []string
 	switch {

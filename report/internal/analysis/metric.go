@@ -15,10 +15,7 @@ func MetricsOf(e experiment.Experiment) []experiment.Metric {
 	if len(e.Metrics) > 0 {
 		return e.Metrics
 	}
-	return []experiment.Metric{
-		{Key: "conversion", Kind: experiment.MetricConversion, Event: experiment.EventPurchase},
-		{Key: "sales_per_unit", Kind: experiment.MetricSales, Event: experiment.EventPurchase},
-	}
+	return experiment.UsualMetrics()
 }
 
 // Tolerance returns by how much an event may be earlier than the exposure.

@@ -1,0 +1,172 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// breakdownPage is a result by a property, or by days since the exposure, one metric at a time.
+type breakdownPage struct {
+	pending
+
+	Experiment client.Experiment
+	Asked      int // the run; 0: the latest
+	By         string
+	Days       int
+	Properties []string
+	Units      string
+
+	Metrics  []metricTab
+	Metric   metricView // with the rows of all parts
+	Findings []label
+}
+
+// metricTab leads to the same page for another metric.
+type metricTab struct {
+	Key, Name string
+	Current   bool
+}
+
+// breakdownPart is a segment or a day.
+type breakdownPart struct {
+	name    string
+	order   int // of days
+	metrics []content.Metric
+}
+
+func breakdown(v *visit) error {
+	e, unit, err := v.experimentWithUnit()
+	if err != nil {
+		return err
+	}
+	page := breakdownPage{Experiment: e, Asked: v.run(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
+	if page.By == "" {
+		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // what is no number asks for none
+	}
+	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days}
+	var found fetched
+	if s.By == "" && s.Days == 0 { // there is only the choice
+		found.preview, err = client.PreviewReport(v.ctx, v.api, e.Key, s)
+	} else {
+		found, err = v.fetchReport(e.Key, s)
+	}
+	if err != nil {
+		return err
+	}
+	page.pending, page.Properties = found.pending, found.preview.Properties
+	if page.Field == "by" {
+		page.Problem = strings.ReplaceAll(page.Problem, "exposed units", page.Units+" who saw it") + " Your shop sends properties with its events."
+	}
+	if r := found.report; r != nil && len(r.Metrics) > 0 {
+		content.NamesOf(e.Definition).Put(r)
+		page.fill(*r, unit, v.r.FormValue("metric"))
+	}
+	return v.showOrPart("breakdown", e.Title()+" broken down", page)
+}
+
+// experimentWithUnit returns the experiment of the path, and what it treats.
+func (v *visit) experimentWithUnit() (client.Experiment, string, error) {
+	ctx, cancel := v.soon()
+	defer cancel()
+	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
+	if err != nil {
+		return e, "", err
+	}
+	layer, err := v.api.Layer(ctx, e.Layer)
+	return e, layer.UnitType, err
+}
+
+func keyOfMetric(m content.Metric) string {
+	if m.DefinedAs == nil {
+		return m.Metric
+	}
+	return m.DefinedAs.Key
+}
+
+func (p *breakdownPage) fill(r content.Report, unit, asked string) {
+	at := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return keyOfMetric(m) == asked })
+	if at < 0 {
+		at = max(0, slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.DefinedAs == nil || m.DefinedAs.IsGoal() }))
+	}
+	for i, m := range r.Metrics {
+		p.Metrics = append(p.Metrics, metricTab{keyOfMetric(m), m.Metric, i == at})
+	}
+	whole := r.Metrics[at]
+	p.Metric = metricView{Key: keyOfMetric(whole), Name: whole.Metric, What: whole.Caption(unit), Problem: sentence(whole.Problem), Parts: cmp.Or(p.By, "Since the exposure")}
+	var parts []breakdownPart
+	for _, part := range partsOf(r) {
+		if i := slices.IndexFunc(part.metrics, func(m content.Metric) bool { return m.Metric == whole.Metric }); i >= 0 {
+			part.metrics = []content.Metric{part.metrics[i].In(whole.Currency)}
+			parts = append(parts, part)
+		}
+	}
+	if parts == nil && whole.Problem == "" {
+		p.Metric.Problem = "This metric has no figures by day: it has a window of its own, or is no sum. Choose another one."
+	}
+	scale := scaleOfParts(r, whole, parts)
+	var effects []figure.Effect
+	for _, part := range parts {
+		rows, of := resultRows(r, part.metrics[0], scale, unit)
+		for i := range rows {
+			rows[i].Part, rows[i].Order, rows[i].First = part.name, part.order, i == 0
+		}
+		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, of...)
+	}
+	p.Metric.draw(effects, scale)
+	p.judge(r, whole)
+}
+
+func partsOf(r content.Report) (out []breakdownPart) {
+	for _, s := range r.Segments {
+		name := cmp.Or(s.Segment, "(not known)")
+		if s.Others > 0 {
+			name = "(" + words.Counted(s.Others, "other value") + ")"
+		}
+		out = append(out, breakdownPart{name: name, metrics: s.Metrics})
+	}
+	for _, d := range r.Days {
+		out = append(out, breakdownPart{fmt.Sprint("Day ", d.Day+1), d.Day + 1, d.Metrics})
+	}
+	return out
+}
+
+// scaleOfParts is one for all, so that they can be compared: lifts, if most of them have one.
+func scaleOfParts(r content.Report, whole content.Metric, parts []breakdownPart) content.Scale {
+	lead := 0
+	for _, part := range parts {
+		switch m := part.metrics[0]; {
+		case m.Scale(r.Method).Relative:
+			lead++
+		case slices.ContainsFunc(m.Comparisons(), func(c *content.Comparison) bool { return c.Decided() }):
+			lead--
+		}
+	}
+	return content.Scale{Kind: whole.Kind, Currency: whole.Currency, Relative: lead > 0}
+}
+
+// judge says whether the parts differ by more than chance.
+func (p *breakdownPage) judge(r content.Report, whole content.Metric) {
+	if r.Standing() == content.Invalid {
+		p.Findings = []label{{"bad", "⚠", r.Answer}}
+		return
+	}
+	for _, d := range r.Differing {
+		switch what := fmt.Sprintf("%s does to %s", d.Treatment, d.Metric); {
+		case d.Metric != whole.Metric:
+		case !d.P.Defined:
+			p.Findings = append(p.Findings, label{"", "…", fmt.Sprintf("It cannot be told yet whether what %s depends on %s.", what, p.By)})
+		case d.P.Value < r.Alpha:
+			p.Findings = append(p.Findings, label{"warn", "≠", fmt.Sprintf("What %s depends on %s (p %s).", what, p.By, pValue(d.P))})
+		default:
+			p.Findings = append(p.Findings, label{"", "=", fmt.Sprintf("There is no sign that what %s depends on %s (p %s).", what, p.By, pValue(d.P))})
+		}
+	}
+}

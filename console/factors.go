@@ -1,0 +1,50 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// factorRow is what a level of a factor does on average over the others, or what several do
+// together beyond that.
+type factorRow struct {
+	resultRow
+
+	Factor, Levels string
+}
+
+// tellFactors adds the effects of m's factors, which defined tells the first levels of.
+func (v *metricView) tellFactors(r content.Report, m content.Metric, defined []experiment.Factor) {
+	scale := content.Scale{Kind: m.Kind, Currency: m.Currency}
+	var effects []figure.Effect
+	for _, f := range m.Factors {
+		for _, c := range f.Contrasts {
+			levels := make([]string, len(c.Levels))
+			for i, level := range c.Levels {
+				levels[i] = fmt.Sprint(level.Any())
+			}
+			row := factorRow{Factor: strings.Join(f.Factors, " with "), Levels: strings.Join(levels, " with ")}
+			row.Change, row.Interval = changeOf(c.Difference, scale)
+			row.Chance, row.Verdict = pValue(c.P), labelOf(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P}))
+			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
+			switch {
+			case len(f.Factors) > 1:
+				row.Levels += ", beyond what each does alone"
+			case i >= 0:
+				row.Levels += fmt.Sprint(" against ", defined[i].Levels[0].Any())
+			default:
+				row.Levels += " against the first level"
+			}
+			v.Factors, effects = append(v.Factors, row), append(effects, c.Difference)
+		}
+	}
+	v.FactorAxis = newAxis(effects, scale)
+	for i, e := range effects {
+		v.Factors[i].Plot = v.FactorAxis.interval(e, v.Factors[i].Verdict.Class)
+	}
+}
