@@ -169,7 +169,7 @@ func makeToken(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return showAccess(v, http.StatusOK, accessPage{Made: &made}, nil)
+	return v.show(http.StatusOK, "tokens", "The token is made", accessPage{Made: &made}) // which asks nothing more that could fail
 }
 
 func revokeForm(v *visit) error { return askRevoke(v, http.StatusOK, "") }
