@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
@@ -80,12 +81,13 @@ func (v *visit) mayOpen() error {
 type rightsPart struct {
 	MayChange bool
 
-	Review   experiment.Review
-	Changes  []change               // that nobody has agreed to
-	Agreed   []experiment.Agreement // to the current version
-	Mine     bool                   // one of them is the viewer's
-	MayAgree bool
-	Nameless bool // nobody has to sign in, so nobody can be a second person
+	Review     experiment.Review
+	Changes    []change               // that nobody has agreed to
+	Agreed     []experiment.Agreement // to the current version
+	Mine       bool                   // one of them is the viewer's
+	MayAgree   bool
+	Definition string
+	Nameless   bool // nobody has to sign in, so nobody can be a second person
 }
 
 func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPart, error) {
@@ -94,7 +96,14 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	if p.Review, err = client.Review(ctx, v.api, e.Key); err != nil {
 		return p, err
 	}
-	p.Changes = newChanges(p.Review.Changes)
+	if p.Review.Domain == "" {
+		return p, nil
+	}
+	whole, err := json.MarshalIndent(e.Definition, "", "  ")
+	if err != nil {
+		return p, err
+	}
+	p.Changes, p.Definition = newChanges(p.Review.Changes), string(whole)
 	for _, a := range p.Review.Agreements {
 		if a.Version == e.Version {
 			p.Agreed = append(p.Agreed, a)
@@ -104,6 +113,13 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	author := access.SameName(p.Review.Author, v.name) || access.SameName(p.Review.Author, v.person)
 	p.MayAgree = p.MayChange && !p.Nameless && !p.Mine && !author
 	return p, nil
+}
+
+// Allows reports whether the viewer can take a step now, as far as rights go. A new run is offered all
+// the same: its page says whom to ask.
+func (p rightsPart) Allows(step client.Step) bool {
+	alone := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
+	return p.MayChange && (!alone || step != client.Start && step != client.Resume && step != client.SwitchOn)
 }
 
 // HeldBack says why xpd has paused the experiment or switched it off, if that was the last change.

@@ -63,7 +63,7 @@ func invalid(field, detail string) error {
 	return &problem.Problem{Kind: problem.Invalid(), Field: field, Detail: detail}
 }
 
-// Holders lists tokens and people by name, without hashes.
+// Holders lists tokens and people without hashes, by name, those of the roster first.
 func (d Desk) Holders() pgcluster.Holders {
 	var roster pgcluster.Roster
 	if r := d.g.Tokens.agreed(); r != nil {
@@ -93,7 +93,13 @@ func (d Desk) Holders() pgcluster.Holders {
 		}
 	}
 	byName := func(a, b pgcluster.Holder) int {
-		return strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name))
+		switch {
+		case a.OnHost == b.OnHost:
+			return strings.Compare(strings.ToLower(a.Name), strings.ToLower(b.Name))
+		case a.OnHost:
+			return 1
+		}
+		return -1
 	}
 	slices.SortStableFunc(all.Tokens, byName)
 	slices.SortStableFunc(all.People, byName)
