@@ -2,10 +2,13 @@ package console
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,10 +17,18 @@ import (
 )
 
 type customerPage struct {
-	Type, ID string
-	Types    []string
-	Found    *person
+	mistakes
+
+	Type, ID   string
+	Attributes string // that the shop would send, a line each
+	Types      []string
+	Found      *person
+	Asked      string   // the experiment that is told step by step
+	Steps      []option // of that
 }
+
+// maxMoments bounds the part of a timeline that a page shows.
+const maxMoments = 200
 
 // person is what is known of a customer, for people who have never seen the API.
 type person struct {
@@ -28,6 +39,7 @@ type person struct {
 	Knows  bool // the viewer may know what these are
 	Orders []order
 	Days   []day
+	Before int // where the part of the timeline before this one begins; 0: there is none
 }
 
 // Nothing reports whether nothing is known.
@@ -63,7 +75,7 @@ type timelineEntry struct {
 func (c *console) customer(v *visit) error {
 	ctx, cancel := v.soon()
 	defer cancel()
-	page := customerPage{Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"}}
+	page := &customerPage{mistakes: newMistakes(), Attributes: tidied(v.r.FormValue("attributes")), Asked: v.r.FormValue("why"), Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"}}
 	// A person who looks customers up need not be allowed to see experiments.
 	if layers, err := v.api.Layers(ctx); err == nil {
 		for _, l := range layers {
@@ -76,17 +88,42 @@ func (c *console) customer(v *visit) error {
 		return v.show(http.StatusOK, "customer", "Customers", page)
 	}
 	h, err := v.api.UnitHistory(ctx, client.Unit{Type: page.Type, ID: page.ID})
-	if err != nil {
+	if err == nil {
+		skip, _ := strconv.Atoi(v.r.FormValue("before")) // else from the newest
+		page.Found = newPerson(h, v.zone, max(0, skip))
+		err = page.explain(ctx, v)
+	}
+	if err := page.takeOfUnit(err, "attributes"); err != nil {
 		return err
 	}
-	page.Found = newPerson(h, v.zone)
-	if page.Found.Gets, page.Found.Knows, err = gets(ctx, v.api, h); err != nil {
-		return err
-	}
-	return v.show(http.StatusOK, "customer", page.ID, page)
+	return v.show(page.status(), "customer", page.ID, page)
 }
 
-func newPerson(h client.History, zone *time.Location) *person {
+// explain adds what the customer gets, and why.
+func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
+	attributes := map[string]any{}
+	for line := range strings.Lines(p.Attributes) {
+		name, text, _ := strings.Cut(line, ":")
+		var list []any // which no value of a treatment can be
+		if json.Unmarshal([]byte(text), &list) == nil {
+			attributes[strings.TrimSpace(name)] = list
+			continue
+		}
+		for name, value := range p.Problems.values("attributes", line) {
+			attributes[name] = value
+		}
+	}
+	if p.Found.Gets, p.Found.Knows, err = gets(ctx, v.api, p.Found.History, attributes); err != nil || p.Asked == "" || !p.Found.Knows {
+		return err
+	}
+	found, err := client.Explain(ctx, v.api, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
+	for _, step := range found.Steps {
+		p.Steps = append(p.Steps, option{stepName(step), step.Found})
+	}
+	return err
+}
+
+func newPerson(h client.History, zone *time.Location, skip int) *person {
 	overruled := overruledIn(h)
 	p := &person{History: h, Orders: orders(slices.DeleteFunc(slices.Clone(h.Events), overruled), h.Received)}
 	for _, id := range h.IDs {
@@ -113,6 +150,9 @@ func newPerson(h client.History, zone *time.Location) *person {
 		all = append(all, happened)
 	}
 	slices.SortStableFunc(all, func(a, b timelineEntry) int { return b.At.Compare(a.At) })
+	if all = all[min(skip, len(all)):]; len(all) > maxMoments {
+		all, p.Before = all[:maxMoments], skip+maxMoments
+	}
 	for _, one := range all {
 		y, m, d := one.At.In(zone).Date()
 		at := time.Date(y, m, d, 0, 0, 0, 0, zone)

@@ -34,6 +34,6 @@ func TestCustomer_gets(t *testing.T) {
 	}
 	s.expose(t, "again", "new", daysAgo(1), "ann")
 	gets, _, _ := strings.Cut(s.read("/console/customers?id=ann"), "What happened")
-	has(t, gets, "First seen again new was drawn", "shipped new shipped to everybody stopped nothing the experiment was stopped")
+	has(t, gets, "again new Was drawn into it by chance", "shipped new It is over, and this was shipped to everybody.", "stopped nothing It was stopped.")
 	lacks(t, gets, "old")
 }

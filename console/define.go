@@ -9,29 +9,78 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// definition makes base what the form says, but for its slots. What the form does not have stays as it is there.
+// formFields are those of a definition that the form has fields for. Its text box takes all others.
+func formFields() []string {
+	return []string{
+		"key", "name", "layer", "description", "owner", "slots", "treatments", "factors", "start", "end", "ramp", "eligible", "requires",
+		"max_units", "aa", "metrics", "fixed_horizon", "planned_units", "expected_units",
+	}
+}
+
+// definition returns what the fields of the form say, but for its slots. Times that are as in base keep
+// their seconds.
 func (d *draft) definition(base experiment.Definition, zone *time.Location) (experiment.Definition, problems) {
 	bad := problems{}
-	out := base
-	out.Key, out.Description, out.Owner, out.Layer = d.Key, d.Description, d.Owner, d.Layer
-	out.Eligible, out.AA, out.FixedHorizon = d.Eligible, d.AA, d.FixedHorizon
+	called := naming{d.Key, d.Name}.settled()
+	switch {
+	case called == naming{}:
+		bad["name"] = "Give it a name, such as Green button."
+	case called.Key == "":
+		bad["key"] = "No key can be made of this name: type one, of small Latin letters, digits and _."
+	}
+	out := experiment.Definition{Key: called.Key, Name: called.Name, Description: asItWas(d.Description, base.Description), Owner: d.Owner, Layer: d.Layer, Slots: base.Slots}
+	out.Eligible, out.AA, out.FixedHorizon = asItWas(d.Eligible, base.Eligible), d.AA, d.FixedHorizon
 	out.Start, out.End, out.MaxUnits = bad.time("start", d.Start, base.Start, zone), bad.time("end", d.End, base.End, zone), bad.whole("max_units", d.MaxUnits)
 	out.PlannedUnits, out.ExpectedUnits = bad.whole("planned_units", d.Planned), bad.whole("expected_units", d.Expected)
 	out.Factors, out.Ramp = d.factors(), d.ramp(bad, base.Ramp, zone)
-	out.Treatments, out.Requires, out.Metrics = nil, nil, nil
-	for i, t := range d.Treatments {
-		field := fmt.Sprintf("treatments[%d].", i)
-		out.Treatments = append(out.Treatments, experiment.Treatment{
-			Key: t.Key, Control: d.Control == strconv.Itoa(i), Weight: int(bad.whole(field+"weight", t.Weight)), Emptied: t.Emptied, Values: bad.values(field+"values", t.Values),
-		})
-	}
+	out.Treatments, out.Metrics = d.treatments(bad), d.metrics(bad)
 	for _, r := range d.Requires {
 		out.Requires = append(out.Requires, experiment.Requirement{Experiment: r.Experiment, Treatments: splitList(r.Treatments)})
 	}
-	for i, m := range d.Metrics {
-		out.Metrics = append(out.Metrics, m.metric(bad, fmt.Sprintf("metrics[%d].", i)))
-	}
 	return out, bad
+}
+
+// asItWas returns was if typed is what a form makes of it: blanks around a rule are no change of it.
+func asItWas(typed, was string) string {
+	if typed == tidied(was) {
+		return was
+	}
+	return typed
+}
+
+func (d *draft) treatments(bad problems) []experiment.Treatment {
+	typed := make([]naming, len(d.Treatments))
+	for i, t := range d.Treatments {
+		typed[i] = naming{t.Key, t.Name}
+	}
+	var out []experiment.Treatment
+	for i, called := range settleAll("treatment", typed) {
+		t, field := d.Treatments[i], fmt.Sprintf("treatments[%d].", i)
+		if called.Key == "" {
+			bad[field+"name"] = "Give the treatment a name, or remove it."
+		}
+		out = append(out, experiment.Treatment{
+			Key: called.Key, Name: called.Name, Control: d.Control == strconv.Itoa(i), Weight: int(bad.whole(field+"weight", t.Weight)),
+			Emptied: t.Emptied, Values: bad.values(field+"values", t.Values),
+		})
+	}
+	return out
+}
+
+func (d *draft) metrics(bad problems) []experiment.Metric {
+	typed := make([]naming, len(d.Metrics))
+	for i, m := range d.Metrics {
+		typed[i] = naming{m.Key, m.Name}
+	}
+	var out []experiment.Metric
+	for i, called := range settleAll("metric", typed) {
+		m, field := d.Metrics[i], fmt.Sprintf("metrics[%d].", i)
+		if m.Key, m.Name = called.Key, called.Name; m.Key == "" {
+			bad[field+"name"] = "Give the metric a name, or remove it."
+		}
+		out = append(out, m.metric(bad, field))
+	}
+	return out
 }
 
 func (d *draft) factors() []experiment.Factor {
@@ -56,28 +105,6 @@ func (d *draft) ramp(bad problems, was []experiment.RampStep, zone *time.Locatio
 			next.At = *at
 		}
 		out = append(out, next)
-	}
-	return out
-}
-
-func (m metricDraft) metric(bad problems, field string) experiment.Metric {
-	out := experiment.Metric{
-		Key: m.Key, Kind: experiment.MetricKind(m.Kind), Event: m.Event, LowerIsBetter: m.LowerIsBetter, Guardrail: m.Role == roleGuardrail, Observed: m.Role == roleObserved,
-		SkipUnsigned: m.SkipUnsigned,
-		Margin:       bad.number(field+"margin", m.Margin) / 100, Per: m.Per, Quantile: bad.number(field+"quantile", m.Quantile),
-		CapQuantile: bad.number(field+"cap_quantile", m.CapQuantile), BaselineDays: int(bad.whole(field+"baseline_days", m.BaselineDays)),
-	}
-	if steps := splitList(m.Steps); len(steps) > 0 {
-		out.Steps = (*experiment.Steps)(&steps)
-	}
-	if m.FromHours+m.ToHours != "" {
-		out.Window = &experiment.Window{FromHours: bad.number(field+"window.from_hours", m.FromHours), ToHours: bad.number(field+"window.to_hours", m.ToHours)}
-	}
-	if m.Cap != "" {
-		out.Cap = new(bad.number(field+"cap", m.Cap))
-	}
-	if where := bad.values(field+"where", m.Where); where != nil {
-		out.Where = (*experiment.Conditions)(&where)
 	}
 	return out
 }

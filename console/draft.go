@@ -2,7 +2,6 @@ package console
 
 import (
 	"fmt"
-	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -16,23 +15,24 @@ import (
 // draft is a form about an experiment, as people have filled it in. Its fields are called as
 // in the API, so that a message of the API finds the one that it is about.
 type draft struct {
-	Key, Description, Owner string
-	Layer                   string // "" for one of its own
-	UnitType                string // of that
-	Share                   string // of the layer's units, in percent
-	Treatments              []armDraft
-	Control                 string // index of a treatment
-	Factors                 []factorDraft
-	AA                      bool
-	Metrics                 []metricDraft
-	Eligible                string
-	Requires                []requirementDraft
-	Start, End              string // in the viewer's zone
-	Ramp                    []stepDraft
-	MaxUnits                string
-	Planned, Expected       string // units
-	Rate, Lift              string // in percent, for a proposal of Planned
-	FixedHorizon            bool
+	Key, Name, Description, Owner string
+	Layer                         string // "" for one of its own
+	UnitType, Domain              string // of that
+	Share                         string // of the layer's units, in percent
+	Treatments                    []armDraft
+	Control                       string // index of a treatment
+	Factors                       []factorDraft
+	AA                            bool
+	Metrics                       []metricDraft
+	Eligible                      string
+	Requires                      []requirementDraft
+	Start, End                    string // in the viewer's zone
+	Ramp                          []stepDraft
+	MaxUnits                      string
+	Planned, Expected             string // units
+	Rate, Lift                    string // in percent, for a proposal of Planned
+	FixedHorizon                  bool
+	More                          string // what has no field of its own, as YAML
 
 	Version    int64 // that is changed; 0 for a new one
 	Reason     string
@@ -40,8 +40,8 @@ type draft struct {
 }
 
 type armDraft struct {
-	Key, Weight, Values string
-	Emptied             bool
+	Key, Name, Weight, Values string
+	Emptied                   bool
 }
 
 type factorDraft struct{ Name, Levels string } // a level a line
@@ -51,34 +51,45 @@ type requirementDraft struct{ Experiment, Treatments string }
 // stepDraft is one of a ramp, with its share of the layer's units in percent.
 type stepDraft struct{ At, Share string }
 
-// metricDraft has as text what a metric has in several forms.
-type metricDraft struct {
-	Key, Kind, Event, Role, Margin                                           string
-	LowerIsBetter, SkipUnsigned                                              bool
-	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
-	Where                                                                    string
+// newDraft is what somebody begins with who has never made an experiment.
+func newDraft(shared ...experiment.SharedMetric) draft {
+	d := draft{
+		UnitType: "user", Share: "100", Control: "0",
+		Treatments: []armDraft{{Name: "old", Weight: "1"}, {Name: "new", Weight: "1"}},
+	}
+	if !slices.ContainsFunc(shared, func(s experiment.SharedMetric) bool { return s.Default && (s.IsGoal() || s.Key == "buyers") }) {
+		d.Metrics = []metricDraft{{Name: "buyers", Kind: string(experiment.MetricConversion), Event: experiment.EventPurchase, Role: roleGoal}}
+	}
+	return d
 }
 
-// Roles of metrics.
-const (
-	roleGoal      = "goal"
-	roleGuardrail = "guardrail"
-	roleObserved  = "observed"
-)
-
-// newDraft is what somebody begins with who has never made an experiment.
-func newDraft() draft {
-	return draft{
-		UnitType: "user", Share: "100", Control: "0",
-		Treatments: []armDraft{{Key: "old", Weight: "1"}, {Key: "new", Weight: "1"}},
-		Metrics:    []metricDraft{{Key: "buyers", Kind: string(experiment.MetricConversion), Event: experiment.EventPurchase, Role: roleGoal}},
+// copyOf is a new experiment like e. Its dates, what was withdrawn and how another system drew
+// are of the past of that one.
+func copyOf(e client.Experiment, zone *time.Location, s surroundings) draft {
+	e.Start, e.End, e.Ramp, e.Version = nil, nil, nil, 0
+	d := draftOf(e, zone)
+	d.Key, d.Name = "", "Copy of "+e.Title()
+	for i, t := range d.Treatments {
+		if t.Weight == "0" {
+			d.Treatments[i].Weight, d.Treatments[i].Emptied = strconv.Itoa(slices.MaxFunc(e.Treatments, byWeight).Weight), false
+		}
 	}
+	layer := s.layer(e.Layer)
+	d.UnitType, d.Domain = layer.UnitType, layer.Domain
+	if slotsIn(freeIn(e.Layer, "", s.all)) < slotsIn(e.Slots) {
+		d.Layer = ""
+	}
+	return d
+}
+
+func byWeight(a, b experiment.Treatment) int {
+	return a.Weight - b.Weight
 }
 
 // draftOf is an experiment as a form.
 func draftOf(e client.Experiment, zone *time.Location) draft {
 	d := draft{
-		Key: e.Key, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: shareText(slotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
+		Key: e.Key, Name: e.Name, Description: e.Description, Owner: e.Owner, Layer: e.Layer, Share: shareText(slotsIn(e.Slots)), Eligible: e.Eligible, AA: e.AA,
 		Start: localTime(e.Start, zone), End: localTime(e.End, zone), FixedHorizon: e.FixedHorizon, Version: e.Version,
 	}
 	if e.PlannedUnits > 0 {
@@ -112,52 +123,22 @@ func draftOf(e client.Experiment, zone *time.Location) draft {
 }
 
 func armDraftOf(t experiment.Treatment) armDraft {
-	return armDraft{t.Key, strconv.Itoa(t.Weight), valuesText(t.Values), t.Emptied}
-}
-
-func metricDraftOf(m experiment.Metric) metricDraft {
-	d := metricDraft{
-		Key: m.Key, Kind: string(m.Kind), Event: m.Event, Role: roleGoal, LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
-		Margin: numberText(math.Round(1e8*m.Margin) / 1e6), Quantile: numberText(m.Quantile), CapQuantile: numberText(m.CapQuantile), BaselineDays: numberText(float64(m.BaselineDays)),
-	}
-	switch {
-	case m.Guardrail:
-		d.Role = roleGuardrail
-	case m.Observed:
-		d.Role = roleObserved
-	}
-	if m.Steps != nil {
-		d.Steps = strings.Join(*m.Steps, ", ")
-	}
-	if m.Window != nil {
-		d.FromHours, d.ToHours = numberText(m.Window.FromHours), numberText(m.Window.ToHours)
-	}
-	if m.Cap != nil {
-		d.Cap = numberText(*m.Cap)
-	}
-	if m.Where != nil {
-		d.Where = valuesText(*m.Where)
-	}
-	return d
-}
-
-// More reports whether a metric has something that most have not.
-func (m metricDraft) More() bool {
-	return m.Steps+m.Per+m.FromHours+m.ToHours+m.Quantile+m.BaselineDays+m.Cap+m.CapQuantile+m.Where+m.Margin != ""
+	return armDraft{t.Key, t.Name, strconv.Itoa(t.Weight), valuesText(t.Values), t.Emptied}
 }
 
 // readDraft reads a form as it was sent.
 func readDraft(q url.Values) draft {
-	get := func(name string) string { return strings.TrimSpace(q.Get(name)) }
+	get := func(name string) string { return tidied(q.Get(name)) }
 	d := draft{
-		Key: get("key"), Description: get("description"), Owner: get("owner"), AA: q.Has("aa"), Layer: get("layer"), UnitType: get("unit_type"), Share: get("slots"), Control: get("control"),
+		Key: get("key"), Name: get("name"), Domain: get("domain"), Description: get("description"), Owner: get("owner"), AA: q.Has("aa"), Layer: get("layer"), UnitType: get("unit_type"), Share: get("slots"), Control: get("control"),
 		Eligible: get("eligible"), Start: get("start"), End: get("end"), MaxUnits: get("max_units"), FixedHorizon: q.Has("fixed_horizon"),
 		Planned: get("planned_units"), Expected: get("expected_units"), Rate: get("rate"), Lift: get("lift"),
+		More:   strings.TrimRight(strings.ReplaceAll(q.Get("more"), "\r\n", "\n"), " \n"), // its lines are counted
 		Reason: get("reason"), AcceptBias: q.Has("accept_bias"),
 	}
 	d.Version, _ = strconv.ParseInt(get("version"), 10, 64) // the API refuses what is no version
 	rows(q, "treatments", "key", func(at string) {
-		d.Treatments = append(d.Treatments, armDraft{get(at + "key"), get(at + "weight"), get(at + "values"), q.Has(at + "emptied")})
+		d.Treatments = append(d.Treatments, armDraft{get(at + "key"), get(at + "name"), get(at + "weight"), get(at + "values"), q.Has(at + "emptied")})
 	})
 	rows(q, "factors", "name", func(at string) { d.Factors = append(d.Factors, factorDraft{get(at + "name"), get(at + "levels")}) })
 	rows(q, "requires", "experiment", func(at string) {
@@ -165,12 +146,7 @@ func readDraft(q url.Values) draft {
 	})
 	rows(q, "ramp", "at", func(at string) { d.Ramp = append(d.Ramp, stepDraft{get(at + "at"), get(at + "slots")}) })
 	rows(q, "metrics", "key", func(at string) {
-		d.Metrics = append(d.Metrics, metricDraft{
-			Key: get(at + "key"), Kind: get(at + "kind"), Event: get(at + "event"), Role: get(at + "role"), LowerIsBetter: q.Has(at + "lower_is_better"),
-			SkipUnsigned: q.Has(at + "skip_unsigned"),
-			Margin:       get(at + "margin"), Steps: get(at + "steps"), Per: get(at + "per"), FromHours: get(at + "window.from_hours"), ToHours: get(at + "window.to_hours"),
-			Quantile: get(at + "quantile"), BaselineDays: get(at + "baseline_days"), Cap: get(at + "cap"), CapQuantile: get(at + "cap_quantile"), Where: get(at + "where"),
-		})
+		d.Metrics = append(d.Metrics, readMetricDraft(q, at))
 	})
 	return d
 }

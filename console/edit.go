@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,58 +11,71 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
 // formPage is the form about an experiment, with what is wrong in it or what it would do.
 type formPage struct {
 	draft
+	mistakes
 
-	Was      *client.Experiment // that is changed; nil: a new one is made
-	Places   []place
-	Types    []string // of units that are known
-	Kinds    []experiment.MetricTraits
-	Problems problems
-	General  []string // problems of no field
-	Bias     bool     // what is refused may be insisted on
-	Preview  *preview
-	Others   []string // experiments that this one may require
+	Was     *client.Experiment // that is changed; nil: a new one is made
+	Places  []option           // layers that it may share with others
+	Types   []string           // of units that are known
+	Domains []string           // but for everyone
+	Bias    string             // why it is refused, which may be insisted on
+	Notice  string             // what the form has done by itself
+	Preview *preview
+	Others  []string // experiments that this one may require
+
+	shared []experiment.SharedMetric
 }
+
+// maxOptions bounds a list to choose from. What is not in it can be typed.
+const maxOptions = 200
 
 // Ran reports whether units have treatments, which stay theirs.
 func (p *formPage) Ran() bool { return p.Was != nil && p.Was.Run != nil }
 
-// HasProblems reports whether something is wrong in a part of the form.
-func (p *formPage) HasProblems(fields ...string) bool {
-	return slices.ContainsFunc(p.Wrong(), func(name string) bool {
-		return slices.ContainsFunc(fields, func(part string) bool { return strings.HasPrefix(name, part) })
-	})
+// Settled reports whether a treatment has run, so that its key stays.
+func (p *formPage) Settled(key string) bool {
+	return p.Ran() && slices.ContainsFunc(p.Was.Treatments, func(t experiment.Treatment) bool { return t.Key == key })
 }
 
-// place is a layer that an experiment may share with others.
-type place struct{ Key, Text string }
-
-// preview is what saving a form would do.
-type preview struct {
-	Text     string
-	Changes  []change
-	Units    *int64
-	Warnings []string
-}
+// ManyPlaces reports whether there are more layers than a list can offer.
+func (p *formPage) ManyPlaces() bool { return len(p.Places) == maxOptions }
 
 // surroundings are what there is beside the experiment of a form.
 type surroundings struct {
-	layers []client.Layer
-	all    []client.Experiment
+	layers  []client.Layer
+	all     []client.Experiment
+	domains []experiment.Domain
+	shared  []experiment.SharedMetric
 }
 
 func (v *visit) surroundings(ctx context.Context) (s surroundings, err error) {
 	if s.layers, err = v.api.Layers(ctx); err != nil {
 		return s, err
 	}
+	if s.domains, err = client.NewTargets(v.api).Domains(ctx); err != nil {
+		return s, err
+	}
+	if s.shared, err = client.SharedMetrics(ctx, v.api); err != nil {
+		return s, err
+	}
 	s.all, err = v.api.Experiments(ctx, "")
 	return s, err
+}
+
+// layer returns the zero one if there is none with the key.
+func (s surroundings) layer(key string) client.Layer {
+	if i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.Key == key }); i >= 0 {
+		return s.layers[i]
+	}
+	return client.Layer{}
 }
 
 func (c *console) newExperiment(v *visit) error {
@@ -71,11 +85,24 @@ func (c *console) newExperiment(v *visit) error {
 	if err != nil {
 		return err
 	}
-	d := newDraft()
+	d, notice := newDraft(s.shared...), ""
 	if len(s.layers) > 0 && !slices.ContainsFunc(s.layers, func(l client.Layer) bool { return l.UnitType == d.UnitType }) {
 		d.UnitType = s.layers[0].UnitType
 	}
-	return v.showForm(http.StatusOK, newFormPage(d, nil, s))
+	if key := v.r.FormValue("copy"); key != "" {
+		e, err := v.api.Experiment(ctx, key)
+		if err != nil {
+			return err
+		}
+		d, notice = copyOf(e, v.zone, s), "This is a copy of "+e.Title()+", without its dates, its people and its result. Nothing is saved yet."
+	}
+	if owners := v.owners(); len(owners) > 0 && !v.mayChange(d.Owner) {
+		d.Owner = owners[0]
+	}
+	d.addDefaults(s.shared)
+	p := newFormPage(d, nil, s)
+	p.Notice = notice
+	return v.showForm(p)
 }
 
 func (c *console) edit(v *visit) error {
@@ -89,30 +116,45 @@ func (c *console) edit(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return v.showForm(http.StatusOK, newFormPage(draftOf(e, v.zone), &e, s))
+	d := draftOf(e, v.zone)
+	if d.More, err = manifest.Rest(e.Definition, formFields()...); err != nil {
+		return err
+	}
+	return v.showForm(newFormPage(d, &e, s))
 }
 
 func newFormPage(d draft, was *client.Experiment, s surroundings) *formPage {
-	p := &formPage{draft: d, Was: was, Problems: problems{}, Kinds: experiment.MetricKinds()}
+	p := &formPage{draft: d, Was: was, mistakes: newMistakes(), shared: s.shared}
+	inLayer := map[string][]client.Experiment{}
+	for _, e := range s.all {
+		inLayer[e.Layer] = append(inLayer[e.Layer], e)
+		if e.Key != d.Key && e.State != experiment.StateArchived && (was == nil || e.Layer != was.Layer) && len(p.Others) < maxOptions {
+			p.Others = append(p.Others, e.Key)
+		}
+	}
 	for _, l := range s.layers {
 		if !slices.Contains(p.Types, l.UnitType) {
 			p.Types = append(p.Types, l.UnitType)
 		}
-		free := share(freeIn(l.Key, d.Key, s.all))
-		p.Places = append(p.Places, place{l.Key, fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
+		if free := share(freeIn(l.Key, d.Key, inLayer[l.Key])); len(p.Places) < maxOptions {
+			p.Places = append(p.Places, option{l.Key, fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
+		}
 	}
-	for _, e := range s.all {
-		if e.Key != d.Key && e.State != experiment.StateArchived && (was == nil || e.Layer != was.Layer) {
-			p.Others = append(p.Others, e.Key)
+	for _, domain := range s.domains {
+		if domain.Key != experiment.EveryoneDomain {
+			p.Domains = append(p.Domains, domain.Key)
 		}
 	}
 	return p
 }
 
-func (v *visit) showForm(status int, p *formPage) error {
-	title := "New experiment"
+func (v *visit) showForm(p *formPage) error {
+	title, status := "New experiment", p.status()
 	if p.Was != nil {
-		title = "Edit " + p.Was.Key
+		title = "Edit " + p.Was.Title()
+	}
+	if p.Bias != "" {
+		status = http.StatusUnprocessableEntity
 	}
 	return v.show(status, "edit", title, p)
 }
@@ -142,48 +184,64 @@ func (v *visit) submit(was *client.Experiment) error {
 		return err
 	}
 	p := newFormPage(d, was, s)
-	button := v.r.PostFormValue("do")
-	if p.shape(button) {
-		return v.showForm(http.StatusOK, p)
-	}
-	if button == "cross" {
+	switch button := v.r.PostFormValue("do"); {
+	case p.shape(button), p.share(button, v.posted("shared")):
+	case button == "cross":
 		p.cross()
-		return v.showForm(http.StatusOK, p)
-	}
-	if button == "propose" {
-		if err := p.propose(ctx, v); err != nil {
-			return err
+	case button == "propose":
+		err = p.propose(ctx, v)
+	default:
+		if p.crossIfMeant() {
+			button = "preview"
 		}
-		return v.showForm(http.StatusOK, p)
-	}
-	def, layer := p.define(v, s)
-	if len(p.Problems)+len(p.General) > 0 {
-		return v.showForm(http.StatusUnprocessableEntity, p)
-	}
-	note := experiment.Note{Reason: d.Reason, AcceptBias: d.AcceptBias, DryRun: button != "save"}
-	e, err := v.save(experiment.WithNote(ctx, note), p, def, layer, s)
-	if problem, ok := refused(err); ok && problem.Type == client.ProblemStaleETag && was != nil {
-		// What the form would do now, so that nothing has to be typed again.
-		p.Version, note.DryRun, button = was.Version, true, "preview"
-		p.General = append(p.General, "Somebody else has changed the experiment meanwhile. Nothing is saved yet: see below what this form would change now, as it may take back what they did.")
-		e, err = v.save(experiment.WithNote(ctx, note), p, def, layer, s)
-	}
-	if problem, ok := refused(err); ok && problem.Status < http.StatusInternalServerError && problem.Status != http.StatusForbidden && problem.Status != http.StatusUnauthorized {
-		p.refuse(problem)
-		return v.showForm(http.StatusUnprocessableEntity, p)
+		var done string
+		if done, err = v.carryOut(ctx, p, s, button); done != "" {
+			return v.goTo(done)
+		}
 	}
 	if err != nil {
 		return err
 	}
-	if button == "save" {
-		done := "created"
-		if was != nil {
-			done = "changed"
-		}
-		return v.goTo(Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done)
+	return v.showForm(p)
+}
+
+// carryOut saves the form and returns where to go then, or leaves in p why not, or what it would do.
+func (v *visit) carryOut(ctx context.Context, p *formPage, s surroundings, button string) (next string, err error) {
+	def, layer := p.define(v, s)
+	if p.any() {
+		return "", nil
 	}
-	p.Preview = newPreview(p, def, e, layer)
-	return v.showForm(http.StatusOK, p)
+	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist"), DryRun: button != "save" && button != "insist"}
+	var e client.Experiment
+	done := "changed"
+	switch {
+	case button == "rerun" && p.Ran():
+		note.DryRun, done = false, string(client.NewRun)
+		e, err = v.rerun(ctx, p, def)
+	case p.Was == nil:
+		done = "created"
+		fallthrough
+	default:
+		e, err = v.save(experiment.WithNote(ctx, note), p, def, layer, s)
+	}
+	if problem, ok := refused(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
+		// What the form would do now, so that nothing has to be typed again.
+		p.Version, note.DryRun = p.Was.Version, true
+		p.General = append(p.General, "Somebody else has changed the experiment meanwhile. Nothing is saved yet: see below what this form would change now, as it may take back what they did.")
+		e, err = v.save(experiment.WithNote(ctx, note), p, def, layer, s)
+	}
+	if problem, ok := mendable(err); ok {
+		p.refuse(problem)
+		return "", nil
+	}
+	switch {
+	case err != nil:
+	case note.DryRun:
+		p.Preview = newPreview(p, def, e, *cmp.Or(layer, new(s.layer(def.Layer))), v.zone)
+	case !p.any():
+		next = Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done
+	}
+	return next, err
 }
 
 // cross makes a treatment for each combination of levels.
@@ -199,6 +257,29 @@ func (p *formPage) cross() {
 	}
 }
 
+// crossIfMeant is cross for somebody who has named factors and left the treatments alone, or has added a
+// factor since. It reports whether it has done so.
+func (p *formPage) crossIfMeant() bool {
+	factors, whole := p.factors(), true
+	if _, err := experiment.Cross(factors); len(factors) == 0 || p.Ran() || err != nil {
+		return false
+	}
+	for _, t := range p.treatments(problems{}) {
+		for name, value := range t.Values {
+			if !slices.ContainsFunc(factors, func(f experiment.Factor) bool { return f.Name == name && slices.Contains(f.Levels, value) }) {
+				return false // it would be lost
+			}
+		}
+		whole = whole && len(t.Values) == len(factors)
+	}
+	if whole && len(p.Treatments) > 0 {
+		return false
+	}
+	p.cross()
+	p.Notice = fmt.Sprintf("Each combination of the levels is a treatment now, %d in all. You may name and weigh them below.", len(p.Treatments))
+	return true
+}
+
 // define returns what the form says, and the layer that it needs if that is not there yet.
 func (p *formPage) define(v *visit, s surroundings) (experiment.Definition, *client.Layer) {
 	var base experiment.Definition
@@ -207,49 +288,86 @@ func (p *formPage) define(v *visit, s surroundings) (experiment.Definition, *cli
 	}
 	def, bad := p.definition(base, v.zone)
 	p.Problems = bad
+	if p.Was == nil && slices.ContainsFunc(s.all, func(e client.Experiment) bool { return e.Key == def.Key }) {
+		bad["key"] = fmt.Sprintf("There is an experiment %s already: choose another name, or another key.", def.Key)
+	}
 	var layer *client.Layer
 	if p.Layer == "" {
-		l := ownLayer(p.Key, p.UnitType, s)
-		layer, def.Layer = &l, l.Key
+		l := ownLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: keyFrom(p.UnitType), Domain: p.Domain}, s)
+		if layer, def.Layer = &l, l.Key; l.UnitType == "" {
+			bad["unit_type"] = "Say what is treated, such as user."
+		}
 	}
-	percents := bad.number("slots", p.Share)
-	want, free := slotsOf(percents), freeIn(def.Layer, p.Key, s.all)
-	switch {
+	p.allot(&def, base.Slots, freeIn(def.Layer, def.Key, s.all))
+	if strings.TrimSpace(p.More) != "" {
+		more, err := manifest.Extend(def, p.More)
+		if at, ok := errors.AsType[manifest.Problem](err); ok {
+			bad["more"] = lineText(at.Line, at.Field, at.Reason)
+		} else if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok { // in a field of the form, perhaps only beside the text
+			p.complain(invalid.Field, invalid.Reason)
+		} else if err != nil {
+			bad["more"] = sentence(err.Error())
+		} else {
+			def = more
+		}
+	}
+	for _, m := range def.Mistakes() {
+		p.complain(m.Field, m.Reason)
+	}
+	if p.any() && def.Eligible != "" && def.Eligible != base.Eligible { // else the API tells
+		if _, err := compileRule(def.Eligible); err != nil {
+			p.complain("eligible", err.Error())
+		}
+	}
+	return def, layer
+}
+
+// allot gives def the share that the form asks for.
+func (p *formPage) allot(def *experiment.Definition, has, free []experiment.SlotRange) {
+	bad := p.Problems
+	switch want := slotsOf(bad.number("slots", p.Share)); {
 	case bad["slots"] != "":
 	case want < 1 && p.Was == nil || want < 0 || want > experiment.SlotCount:
 		bad["slots"] = "Must be between 0.01 and 100."
-	case want > slotsIn(free) && want != slotsIn(base.Slots):
+	case want > slotsIn(free) && want != slotsIn(has):
 		bad["slots"] = fmt.Sprintf("Only %s of this layer is free: other experiments have the rest.", percent(share(free)))
 	default:
-		def.Slots = allot(base.Slots, free, want)
+		def.Slots = allot(has, free, want)
 		for i, step := range def.Ramp {
 			if step.Slots < 1 || step.Slots > want { // in percent, as the form has it
 				bad[fmt.Sprintf("ramp[%d].slots", i)] = fmt.Sprintf("Must be between 0.01 and %s, the share of all who take part.", shareText(want))
 			}
 		}
 	}
-	if invalid, ok := errors.AsType[*experiment.InvalidError](def.Validate()); ok && len(bad) == 0 {
-		p.complain(invalid.Field, invalid.Reason)
+}
+
+// compileRule compiles one that somebody has just written.
+func compileRule(text string) (experiment.Rule, error) {
+	if err := targeting.CheckLimits(text); err != nil {
+		return nil, err
 	}
-	return def, layer
+	return targeting.Rules()(text)
+}
+
+// lineText tells a mistake in a text.
+func lineText(line int, field, reason string) string {
+	return sentence(fmt.Sprintf("line %d: %s", line, strings.TrimPrefix(field+": "+reason, ": ")))
 }
 
 // ownLayer returns a layer for an experiment that shares none: one that nobody uses, such as
 // that of a try before, or a new one.
-func ownLayer(key, unitType string, s surroundings) client.Layer {
-	for n := 1; ; n++ {
-		name := key
-		if n > 1 {
-			name = fmt.Sprintf("%s_%d", key, n)
+func ownLayer(want client.Layer, s surroundings) client.Layer {
+	key := want.Key
+	for n := 2; ; n++ {
+		l := s.layer(want.Key)
+		if l.Key == "" {
+			return want
 		}
-		i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.Key == name })
-		if i < 0 {
-			return client.Layer{Key: name, UnitType: unitType}
-		}
-		used := slices.ContainsFunc(s.all, func(e client.Experiment) bool { return e.Layer == name })
-		if l := s.layers[i]; !used && l.UnitType == unitType && l.Domain == "" {
+		used := slices.ContainsFunc(s.all, func(e client.Experiment) bool { return e.Layer == l.Key })
+		if !used && l.UnitType == want.UnitType && l.Domain == want.Domain {
 			return l
 		}
+		want.Key = fmt.Sprintf("%.*s_%d", maxKey, key, n)
 	}
 }
 
@@ -261,7 +379,7 @@ func (v *visit) save(ctx context.Context, p *formPage, def experiment.Definition
 		return v.api.ReviseExperiment(ctx, def, p.Version)
 	case layer == nil:
 	case !dry:
-		if _, err := v.api.CreateLayer(ctx, layer.Key, layer.UnitType); err != nil {
+		if _, err := client.NewTargets(v.api).CreateLayer(ctx, experiment.Layer{Key: layer.Key, UnitType: layer.UnitType, Domain: layer.Domain}); err != nil {
 			return client.Experiment{}, err
 		}
 	case layer.CreatedAt.IsZero():
@@ -290,126 +408,3 @@ func (s surroundings) required(d experiment.Definition, layer string) bool {
 		return e.Layer == layer && slices.ContainsFunc(d.Requires, func(r experiment.Requirement) bool { return r.Experiment == e.Key })
 	})
 }
-
-func newPreview(p *formPage, def experiment.Definition, e client.Experiment, layer *client.Layer) *preview {
-	out := &preview{Changes: newChanges(e.Changes)}
-	if e.Units != nil && *e.Units > 0 {
-		out.Units = e.Units
-	}
-	for _, w := range e.Warnings {
-		if slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) }) {
-			continue // the change says so itself
-		}
-		out.Warnings = append(out.Warnings, sentence(w))
-	}
-	if p.Was != nil {
-		if len(out.Changes) == 0 {
-			out.Text = "This is as it was: there is nothing to save."
-		}
-		return out
-	}
-	out.Changes = nil // against nothing
-	units := "units"
-	if layer != nil {
-		units = words.Plural(layer.UnitType)
-	}
-	weights := 0
-	for _, t := range def.Treatments {
-		weights += t.Weight
-	}
-	var shares []string
-	for _, t := range def.Treatments {
-		shares = append(shares, fmt.Sprintf("%s get %s", percent(float64(t.Weight)/float64(weights)), t.Key))
-	}
-	out.Text = fmt.Sprintf("Once you start it, %s of all %s%s take part. Of those %s.", percent(share(def.Slots)), units, onlyWho(def), strings.Join(shares, ", "))
-	if len(def.Ramp) > 0 {
-		out.Text += fmt.Sprintf(" It opens step by step, with %s first.", percent(float64(def.Ramp[0].Slots)/experiment.SlotCount))
-	}
-	return out
-}
-
-// onlyWho says which units may take part, if not all.
-func onlyWho(d experiment.Definition) string {
-	var must []string
-	if d.Eligible != "" {
-		must = append(must, "match the rule")
-	}
-	for _, r := range d.Requires {
-		must = append(must, "are in "+r.Experiment)
-	}
-	if len(must) == 0 {
-		return ""
-	}
-	return " who " + strings.Join(must, " and ")
-}
-
-// refuse tells what the API has against the form.
-func (p *formPage) refuse(problem *client.Problem) {
-	if problem.Type == client.ProblemBias {
-		p.Bias = true
-		p.General = append(p.General, "This would bias the result: "+strings.TrimSuffix(problem.Detail, ". To change it all the same, say accept_bias=1")+".")
-		return
-	}
-	if problem.Field == "" || problem.Type == client.ProblemStaleETag {
-		p.General = append(p.General, problemText(problem))
-		return
-	}
-	p.complain(problem.Field, problem.Detail)
-}
-
-// complain puts a message at the field that it is about, or at the one nearest to it.
-func (p *formPage) complain(field, message string) {
-	names := p.names()
-	for at := field; at != ""; {
-		i := slices.IndexFunc(names, func(name string) bool { return name == at || strings.HasPrefix(name, at+".") })
-		if i >= 0 {
-			p.Problems[names[i]] = sentence(message)
-			return
-		}
-		at = at[:max(0, strings.LastIndexAny(at, ".["))]
-	}
-	p.General = append(p.General, sentence(field+": "+message))
-}
-
-// names are those of all fields, from top to bottom.
-func (p *formPage) names() []string {
-	all := []string{"key", "description", "owner", "treatments"}
-	list := func(name string, rows int, fields ...string) {
-		for i := range rows {
-			for _, field := range fields {
-				all = append(all, fmt.Sprintf("%s[%d].%s", name, i, field))
-			}
-		}
-	}
-	list("treatments", len(p.Treatments), "key", "weight", "values")
-	all = append(all, "aa", "factors")
-	list("factors", len(p.Factors), "name", "levels")
-	all = append(all, "slots", "unit_type", "layer", "eligible", "requires")
-	list("requires", len(p.Requires), "experiment", "treatments")
-	all = append(all, "start", "end", "max_units", "ramp")
-	list("ramp", len(p.Ramp), "at", "slots")
-	all = append(all, "metrics")
-	list("metrics", len(p.Metrics),
-		"key", "kind", "event", "role", "margin", "steps", "per", "window.from_hours", "window.to_hours", "quantile", "baseline_days", "cap", "cap_quantile", "where")
-	return append(all, "fixed_horizon", "planned_units", "rate", "lift", "expected_units")
-}
-
-// Wrong lists the fields that something is wrong with, from top to bottom.
-func (p *formPage) Wrong() []string {
-	return slices.DeleteFunc(p.names(), func(name string) bool { return p.Problems[name] == "" })
-}
-
-// input is a field with its label and what is wrong with it.
-type input struct{ Name, Label, Value, Hint, Problem, Type string }
-
-// Input returns a field for the template that draws it.
-func (p *formPage) Input(name, label, value, hint string) input {
-	in := input{name, label, value, hint, p.Problems[name], "text"}
-	if name == "start" || name == "end" || strings.HasSuffix(name, "].at") {
-		in.Type = "datetime-local"
-	}
-	return in
-}
-
-// Rows is how high a field for lines is.
-func (i input) Rows() int { return min(10, max(2, 1+strings.Count(i.Value, "\n"))) }

@@ -34,23 +34,32 @@ func TestCreate_problems(t *testing.T) {
 		field  string
 		text   string
 	}{
-		"no name":          {url.Values{"key": {""}}, "key", "Must"},
-		"a word as weight": {url.Values{"treatments[1].weight": {"many"}}, "treatments[1].weight", "Must be a whole number."},
-		"too heavy":        {url.Values{"treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between 0 and 1000000."},
-		"a name twice":     {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
-		"no control":       {url.Values{"control": {"7"}}, "treatments", "Exactly one must be the control."},
-		"a value's name":   {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "Name"},
-		"no window":        {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
-		"too much":         {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free: other experiments have the rest."},
-		"no share":         {url.Values{"slots": {"0"}}, "slots", "Must be between 0.01 and 100."},
-		"by the API":       {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: &#34;&lt;script&gt;&#34; does not belong here"},
-		"two lines":        {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
-		"a long step":      {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the share"},
-		"no time of it":    {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
-		"itself":           {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "Is the experiment itself."},
-		"one level":        {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must be at least 2."},
-		"no cell":          {url.Values{"factors[0].name": {"button"}, "factors[0].levels": {"1\n2"}}, "treatments[0].values", "Must be one of the factor"},
-		"a strange time":   {url.Values{"start": {"tomorrow"}}, "start", "Must be a day with a time"},
+		"no name":              {url.Values{"key": {""}}, "name", "Give it a name"},
+		"a word as weight":     {url.Values{"treatments[1].weight": {"many"}}, "treatments[1].weight", "Must be a whole number."},
+		"too heavy":            {url.Values{"treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between 0 and 1000000."},
+		"a name twice":         {url.Values{"treatments[1].key": {"old"}}, "treatments[1].key", "Is used twice."},
+		"no control":           {url.Values{"control": {"7"}}, "treatments", "Exactly one must be the control."},
+		"a value's name":       {url.Values{"treatments[0].values": {"a b: 1"}}, "treatments[0].values", "Name"},
+		"no window":            {url.Values{"metrics[0].kind": {"retention"}}, "metrics[0].window.from_hours", "Is required"},
+		"too much":             {url.Values{"layer": {"page"}}, "slots", "Only 50 % of this layer is free: other experiments have the rest."},
+		"no share":             {url.Values{"slots": {"0"}}, "slots", "Must be between 0.01 and 100."},
+		"by the API":           {url.Values{"eligible": {`beta "<script>"`}}, "eligible", "Line 1, column 6: &#34;&lt;script&gt;&#34; does not belong here"},
+		"two lines":            {url.Values{"owner": {"a\x00b"}}, "owner", "Must be one line"},
+		"a long step":          {url.Values{"ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"100.5"}}, "ramp[0].slots", "Must be between 0.01 and 100, the share"},
+		"no time of it":        {url.Values{"ramp[0].at": {""}, "ramp[0].slots": {"5"}}, "ramp[0].at", "Is required."},
+		"itself":               {url.Values{"requires[0].experiment": {"fresh"}}, "requires[0].experiment", "Is the experiment itself."},
+		"one level":            {url.Values{"factors[0].name": {"n"}, "factors[0].levels": {"1"}}, "factors[0].levels", "Must be at least 2."},
+		"no cell":              {url.Values{"factors[0].name": {"button"}, "factors[0].levels": {"1\n2"}}, "factors", "Each treatment must be one combination"},
+		"a key that is taken":  {url.Values{"key": {""}, "name": {"Button"}}, "key", "There is an experiment button already"},
+		"no Latin letter":      {url.Values{"key": {""}, "name": {"按钮"}}, "key", "No key can be made"},
+		"no number":            {url.Values{"slots": {"NaN"}}, "slots", "Must be a number."},
+		"an unknown field":     {url.Values{"more": {"\r\nbucketing:\r\n  method: unleash\r\n  sead: x"}}, "more", "Line 4: sead"},
+		"wrong in the text":    {url.Values{"more": {"aa: false\nmax_units: -1"}}, "more", "Line 2: max_units: must not be below 0."},
+		"wrong by the text":    {url.Values{"more": {"aa: true"}}, "treatments[1].values", "Must be the same"},
+		"no YAML":              {url.Values{"more": {"aa: false\n\tmax_units: 1"}}, "more", "Line 2: is indented with a tab"},
+		"the text, by the API": {url.Values{"more": {"aa: false\neligible: a b"}}, "more", "Line 2: eligible:"},
+		"beside the text":      {url.Values{"more": {"aa: false"}, "treatments[1].weight": {"9999999"}}, "treatments[1].weight", "Must be between"},
+		"a strange time":       {url.Values{"start": {"tomorrow"}}, "start", "Must be a day with a time"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -82,7 +91,7 @@ func TestCreate(t *testing.T) {
 	w = b.send("/console/new-experiment", filled(url.Values{
 		"do": {"preview"}, "eligible": {"age > 7"}, "requires[0].experiment": {"button"}, "ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"1"},
 	}))
-	shows(t, w.Body.String(), "100 % of all users who match the rule and are in button take part.", "with 1 % first.")
+	shows(t, w.Body.String(), "100 % of all users who match the rule and are in button take part.", "from 4 May 2026, 08:00, with 1 % first.")
 	w = b.send("/console/new-experiment", filled(nil))
 	if to := w.Header().Get("Location"); to != "/console/experiments/fresh?done=created" {
 		t.Errorf("sent to %q: %s", to, w.Body)
@@ -110,8 +119,8 @@ func TestChange_bias(t *testing.T) {
 	form := controls(t, b.get(path).Body.String())
 	maps.Copy(form, url.Values{"do": {"save"}, "eligible": {"age > 7"}, "reason": {"more"}})
 	w := b.send(path, form)
-	shows(t, w.Body.String(), `name="accept_bias"`, "7 units are enrolled")
-	form.Set("accept_bias", "on")
+	shows(t, w.Body.String(), "Change it all the same", "Save it and begin a new run", "7 units are enrolled")
+	form.Set("do", "insist")
 	if w := b.send(path, form); w.Code != http.StatusSeeOther {
 		t.Errorf("%d: %s", w.Code, w.Body)
 	}

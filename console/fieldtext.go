@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,18 +23,28 @@ func (p problems) number(field, text string) float64 {
 	if text == "" {
 		return 0
 	}
-	n, err := strconv.ParseFloat(strings.TrimSuffix(strings.ReplaceAll(text, ",", "."), "%"), 64)
-	if err != nil {
+	n, err := strconv.ParseFloat(withoutPercent(strings.ReplaceAll(text, ",", ".")), 64)
+	if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
 		p[field] = "Must be a number."
+		return 0
 	}
 	return n
 }
 
+func withoutPercent(text string) string { return strings.TrimSpace(strings.TrimSuffix(text, "%")) }
+
+// groupedDigits is a number with a mark between its thousands.
+var groupedDigits = regexp.MustCompile(`^[1-9]\d{0,2}([,.' \x{a0}\x{202f}]\d{3})+$`)
+
+// whole reads a whole number that may be left out, also as 10,000 or, of a weight, as 50 %.
 func (p problems) whole(field, text string) int64 {
 	if text == "" {
 		return 0
 	}
-	n, err := strconv.ParseInt(text, 10, 64)
+	if groupedDigits.MatchString(text) && !strings.HasSuffix(field, ".weight") { // 33.333 is a third
+		text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsDigit(r) }), "")
+	}
+	n, err := strconv.ParseInt(withoutPercent(text), 10, 64)
 	if err != nil {
 		p[field] = "Must be a whole number."
 	}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -12,65 +13,70 @@ import (
 
 // gotten is what an experiment gives a customer now.
 type gotten struct {
-	Experiment string
-	Treatment  string // "": nothing
-	Why        string
-	Drawn      *client.Assignment // of which that follows; may be nil
+	client.Account
+
+	Drawn *client.Assignment // of which that follows; may be nil
 }
 
-// gets returns what the shop would be answered, of the experiments that a customer was drawn into
-// and those that give something without a draw. It returns false if the viewer may not ask that.
-func gets(ctx context.Context, api *client.Client, h client.History) (out []gotten, allowed bool, err error) {
-	all, err := api.Experiments(ctx, "")
+// Title is what the experiment is called.
+func (g gotten) Title() string { return cmp.Or(g.Name, g.Decision.Experiment) }
+
+// Treatment is what the treatment is called; "" if there is none.
+func (g gotten) Treatment() string { return cmp.Or(g.TreatmentName, g.Decision.Treatment) }
+
+// Unsure reports whether it depends on what the shop sends.
+func (g gotten) Unsure() bool { return g.Decision.Reason == experiment.ReasonRuleFailed }
+
+// rank puts first what people look for.
+func (g gotten) rank() int {
+	switch {
+	case g.Decision.Treatment != "" && g.State.Live():
+		return 0
+	case g.State.Live():
+		return 1
+	case g.Decision.Treatment != "":
+		return 2
+	}
+	return 3
+}
+
+// gets returns what the shop would be answered, of every experiment but those in the archive that
+// the customer was never in. It returns false if the viewer may not ask that.
+func gets(ctx context.Context, api *client.Client, h client.History, attributes map[string]any) (out []gotten, allowed bool, err error) {
+	all, err := client.ExplainAll(ctx, api, h.Unit, attributes)
 	if p, ok := refused(err); ok && p.Status == http.StatusForbidden {
 		return nil, false, nil
 	} else if err != nil {
-		return nil, false, err
+		return nil, true, err
 	}
-	slices.SortFunc(all, func(a, b client.Experiment) int { return strings.Compare(a.Key, b.Key) })
-	for _, e := range all {
-		drawn := slices.ContainsFunc(h.Assignments, func(a client.Assignment) bool { return a.Experiment == e.Key })
-		if !drawn && e.State == experiment.StateArchived {
+	drawn := map[string][]client.Assignment{}
+	for _, a := range h.Assignments {
+		drawn[a.Experiment] = append(drawn[a.Experiment], a)
+	}
+	for _, a := range all {
+		one, d := gotten{Account: a}, a.Decision
+		if a.State == experiment.StateArchived && drawn[d.Experiment] == nil {
 			continue
 		}
-		found, err := client.Explain(ctx, api, e.Key, client.Question{Unit: h.Unit})
-		if err != nil {
-			return nil, false, err
+		for _, row := range drawn[d.Experiment] { // the earliest is last, and stands
+			if d.Reason == experiment.ReasonAssigned && row.Run == d.Run && row.Treatment == d.Treatment {
+				one.Drawn = &row
+			}
 		}
-		d := found.Decision
-		if drawn || d.Reason == experiment.ReasonShipped || d.Reason == experiment.ReasonForced {
-			out = append(out, gottenBy(h, e.Key, found))
-		}
+		out = append(out, one)
 	}
+	slices.SortStableFunc(out, func(a, b gotten) int { return a.rank() - b.rank() })
 	return out, true, nil
 }
 
-// gottenBy words a decision, with the draw that it follows from.
-func gottenBy(h client.History, key string, found client.Explanation) gotten {
-	d := found.Decision
-	one := gotten{Experiment: key, Treatment: d.Treatment, Why: reasonText(d.Reason)}
-	if d.Reason != experiment.ReasonAssigned {
-		return one
+// stepName says what a step of an explanation looks at.
+func stepName(f experiment.Finding) string {
+	name := cmp.Or(map[string]string{
+		"unit_type": "Kind of id", "switched_off": "Switched off", "tester": "Tries out", "assignment": "Drawn before", "schedule": "Dates",
+		"slot": "Share", "claim": "Taken", "requires": "Required experiment",
+	}[f.Check], sentenceCase(strings.ReplaceAll(f.Check, "_", " ")))
+	if f.Experiment != "" {
+		return name + ", in " + f.Experiment
 	}
-	for _, a := range h.Assignments { // the earliest is last, and stands
-		if a.Experiment == key && a.Run == d.Run && a.Treatment == d.Treatment {
-			one.Drawn = &a
-		}
-	}
-	if one.Drawn == nil {
-		one.Why = "will be drawn at the next visit"
-	}
-	return one
-}
-
-func reasonText(r experiment.Reason) string {
-	text, ok := map[experiment.Reason]string{ //nolint:exhaustive // the others are worded alike
-		experiment.ReasonAssigned: "was drawn", experiment.ReasonForced: "tries it out", experiment.ReasonShipped: "shipped to everybody",
-		experiment.ReasonStopped: "the experiment was stopped", experiment.ReasonArchived: "the experiment is archived",
-		experiment.ReasonSwitchedOff: "the experiment is switched off", experiment.ReasonEmptied: "the treatment was withdrawn",
-	}[r]
-	if !ok {
-		return "is not in this run (" + strings.ReplaceAll(string(r), "_", " ") + ")"
-	}
-	return text
+	return name
 }

@@ -19,6 +19,9 @@ func plainly(c experiment.Change) (from, to string) {
 	if c.Field == "slots" {
 		return slotsText(was), slotsText(is)
 	}
+	if c.Field == "holdout" {
+		return holdoutText(was), holdoutText(is)
+	}
 	a, isList := was.([]any)
 	b, both := is.([]any)
 	if isList && both && c.Field != "treatments" { // whose order it is that changed
@@ -32,6 +35,11 @@ func lacking(a, b []any) []any {
 	return slices.DeleteFunc(slices.Clone(a), func(x any) bool {
 		return slices.ContainsFunc(b, func(y any) bool { return reflect.DeepEqual(x, y) })
 	})
+}
+
+func holdoutText(v any) string {
+	slots, _ := v.(float64) // nothing is 0
+	return percent(slots / experiment.SlotCount)
 }
 
 func slotsText(v any) string {

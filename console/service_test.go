@@ -193,16 +193,16 @@ func wholeDefinition(key string) experiment.Definition {
 	text, number, most := experiment.StringValue("7"), experiment.IntValue(7), 5000.5
 	end, coverage := began.Add(900*time.Hour), 0.5
 	d := experiment.Definition{
-		Key: key, Layer: key, Description: nasty, Owner: "R&D", Slots: []experiment.SlotRange{{From: 100, To: 1100}, {From: 2000, To: 2001}},
+		Key: key, Name: nasty, Layer: key, Description: nasty + "\nand more", Owner: "R&D", Slots: []experiment.SlotRange{{From: 100, To: 1100}, {From: 2000, To: 2001}},
 		Treatments: []experiment.Treatment{
-			{Key: "old", Control: true, Weight: 3, Values: map[string]experiment.Value{"n": text}}, {Key: "new", Emptied: true, Values: map[string]experiment.Value{"n": number}},
+			{Key: "old", Name: "As it is", Control: true, Weight: 3, Values: map[string]experiment.Value{"n": text}}, {Key: "new", Emptied: true, Values: map[string]experiment.Value{"n": number}},
 		},
 		Factors: []experiment.Factor{{Name: "n", Levels: []experiment.Value{text, number, experiment.StringValue("")}}},
 		Start:   &began, End: &end, Ramp: []experiment.RampStep{{At: began.Add(time.Second), Slots: 7}, {At: began.Add(2 * time.Second), Slots: 1001}},
-		Eligible: `country == "DE"`, Requires: []experiment.Requirement{{Experiment: "button", Treatments: []string{"blue", "green"}}}, MaxUnits: 99,
+		Eligible: " country == \"DE\"\n  && age > 7\n", Requires: []experiment.Requirement{{Experiment: "button", Treatments: []string{"blue", "green"}}}, MaxUnits: 99,
 		Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "whole", Coverage: &coverage}, FixedHorizon: true,
 		Metrics: []experiment.Metric{
-			{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: &most},
+			{Key: "sales", Name: "Sales", OnHarm: experiment.OnHarmSwitchOff, Kind: experiment.MetricSales, Event: "purchase", LowerIsBetter: true, SkipUnsigned: true, Guardrail: true, Margin: 0.02, Cap: &most},
 			{
 				Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Observed: true, CapQuantile: 0.99, BaselineDays: 14,
 				Where: &experiment.Conditions{"device": experiment.StringValue("mobile")}, Window: &experiment.Window{FromHours: 24, ToHours: 48},

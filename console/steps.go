@@ -20,7 +20,7 @@ type stepLink struct {
 
 // stepWords say what a step does.
 type stepWords struct {
-	Name    string // on buttons
+	Button  string
 	Ask     string
 	Explain string
 	Done    string
@@ -64,9 +64,9 @@ func stepsFrom(e client.Experiment) []stepLink {
 	case experiment.StateDraft:
 		steps = []client.Step{client.Start, client.Archive}
 	case experiment.StateRunning:
-		steps = []client.Step{client.Stop, client.Pause}
+		steps = []client.Step{client.Stop, client.Pause, client.NewRun}
 	case experiment.StatePaused:
-		steps = []client.Step{client.Resume, client.Stop}
+		steps = []client.Step{client.Resume, client.Stop, client.NewRun}
 	case experiment.StateStopped:
 		steps = []client.Step{client.NewRun, client.Archive}
 	case experiment.StateArchived:
@@ -81,7 +81,7 @@ func stepsFrom(e client.Experiment) []stepLink {
 	var links []stepLink
 	for i, s := range steps {
 		texts, _ := wordsOf(s)
-		link := stepLink{Step: s, Name: texts.Name}
+		link := stepLink{Step: s, Name: texts.Button}
 		if i == 0 && (s == client.Start || s == client.Resume) {
 			link.Class = "primary"
 		}
@@ -120,6 +120,9 @@ func (v *visit) askStep(status int, problem string) error {
 	if page.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
 		return err
 	}
+	if at := page.Start; page.Step == client.Start && at != nil && at.After(v.c.Now()) {
+		page.Explain = "Nobody gets anything before " + dayAndTime(*at, v.zone) + ". From then on everybody who comes and is meant to take part gets a treatment, and keeps it."
+	}
 	if page.Step == client.Stop {
 		page.recommend(ctx, v)
 	} else if problem == "" {
@@ -131,7 +134,7 @@ func (v *visit) askStep(status int, problem string) error {
 		}
 		page.Preview = newChanges(would.Changes)
 	}
-	return v.show(status, "step", page.Name+" "+page.Key, page)
+	return v.show(status, "step", page.Button+" "+page.Title(), page)
 }
 
 // recommend chooses what the report speaks for.
@@ -202,6 +205,20 @@ func doneText(name string) string {
 		return "It is saved as a draft. Nobody gets anything until you start it."
 	case "changed":
 		return "The change is saved."
+	case "saved":
+		return "It is saved."
+	case "deleted":
+		return "It is deleted. Experiments that have it keep their copy."
+	case "listed":
+		return "The list is replaced."
+	case "tester":
+		return "The tester gets this treatment from now on."
+	case "untester":
+		return "The tester is an ordinary customer again."
+	case "excluded":
+		return "No report counts this customer any more."
+	case "included":
+		return "Reports count this customer again."
 	case "switchover":
 		return "The switchover has begun. This page shows how far it is."
 	}

@@ -129,7 +129,7 @@ func (d Definition) validateSize() error {
 		return invalid("expected_units", "must be at least %d, and no more than there are", least)
 	case d.PlannedUnits != 0 && d.FixedHorizon:
 		return invalid("planned_units", "contradicts fixed_horizon, which has one look: choose one")
-	case d.MaxUnits != 0 && d.PlannedUnits > d.MaxUnits:
+	case d.MaxUnits > 0 && d.PlannedUnits > d.MaxUnits:
 		return invalid("planned_units", "would never be reached, as max_units is less")
 	}
 	return nil

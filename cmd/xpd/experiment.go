@@ -30,6 +30,7 @@ type experimentCmd struct {
 	SwitchOn  stepCmd `cmd:"" help:"Give units their treatments again."`
 	NewRun    stepCmd `cmd:"" help:"Draw all units anew; the run before stays as it is."`
 
+	Agree  agreeCmd            `cmd:"" help:"Agree to a version as the second person; without one, say who has."`
 	Delete deleteExperimentCmd `cmd:"" help:"Delete one that never ran, with its versions."`
 }
 

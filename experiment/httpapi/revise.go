@@ -23,6 +23,9 @@ type revisionRequest struct {
 	Warnings  []string         `json:"warnings"`
 	Changes   json.RawMessage  `json:"changes"`
 	Units     int64            `json:"units"`
+
+	SwitchedOff *bool               `json:"switched_off"`
+	Outcome     *experiment.Outcome `json:"outcome"`
 }
 
 // changes returns an error if somebody tries to change with a definition what has ways of
@@ -36,6 +39,10 @@ func (in revisionRequest) changes(e experiment.Experiment) error {
 		return invalid("version", hint, e.Version)
 	case in.Run != nil && (e.Run == nil || in.Run.No != e.Run.No || !in.Run.StartedAt.Equal(e.Run.StartedAt)):
 		return invalid("run", "is not part of the definition: leave it out, or as it was")
+	case in.SwitchedOff != nil && *in.SwitchedOff != e.SwitchedOff:
+		return invalid("switched_off", hint+"; POST …/switch-off and switch-on change it", e.SwitchedOff)
+	case in.Outcome != nil && *in.Outcome != e.Outcome:
+		return invalid("outcome", "is not part of the definition: leave it out, or as it was; POST …/stop changes it")
 	case in.CreatedAt != nil && !in.CreatedAt.Equal(e.CreatedAt):
 		return invalid("created_at", hint, e.CreatedAt.UTC().Format(time.RFC3339Nano))
 	}

@@ -92,7 +92,8 @@ export function connect(options) {
   let shown;
   async function ask() {
     if ("treatments" in o) return (shown = o);
-    const { units, attributes, experiments, previews } = o;
+    const linked = new URLSearchParams(location.search).getAll("xpd_preview"); // as the console's links have them
+    const { units, attributes, experiments, previews = linked.length ? linked : undefined } = o;
     const question = { unit, units, experiments, previews, attributes: { user_agent: navigator.userAgent, ...attributes } };
     const key = text(question);
     const had = memory.question == key ? memory.answer : null;

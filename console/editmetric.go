@@ -1,0 +1,263 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// metricDraft has as text what a metric has in several forms.
+type metricDraft struct {
+	Key, Name, Kind, Event, Role, Margin                                     string
+	LowerIsBetter, SkipUnsigned                                              bool
+	Steps, Per, FromHours, ToHours, Quantile, BaselineDays, Cap, CapQuantile string
+	Where                                                                    string
+
+	Shared  bool
+	Version int64 // of the shared one
+	Newest  int64 // the version that is to be taken instead; 0: none
+}
+
+// Roles of metrics. What a guardrail does on harm follows its role after a colon.
+const (
+	roleGoal      = "goal"
+	roleGuardrail = "guardrail"
+	roleObserved  = "observed"
+)
+
+// option is one of a list to choose from.
+type option struct{ Key, Text string }
+
+func metricRoles() []option {
+	return []option{
+		{roleGoal, "a goal"},
+		{roleGuardrail, "must not get worse"},
+		{roleGuardrail + ":" + string(experiment.OnHarmPause), "pauses it on harm"},
+		{roleGuardrail + ":" + string(experiment.OnHarmSwitchOff), "switches it off on harm"},
+		{roleObserved, "shown only"},
+	}
+}
+
+func metricRole(m experiment.Metric) string {
+	switch {
+	case m.OnHarm != "":
+		return roleGuardrail + ":" + string(m.OnHarm)
+	case m.Guardrail:
+		return roleGuardrail
+	case m.Observed:
+		return roleObserved
+	}
+	return roleGoal
+}
+
+func metricDraftOf(m experiment.Metric) metricDraft {
+	d := metricDraft{
+		Key: m.Key, Name: m.Name, Kind: string(m.Kind), Event: m.Event, Role: metricRole(m), LowerIsBetter: m.LowerIsBetter, SkipUnsigned: m.SkipUnsigned, Per: m.Per,
+		Margin: numberText(math.Round(1e8*m.Margin) / 1e6), Quantile: numberText(m.Quantile), CapQuantile: numberText(m.CapQuantile), BaselineDays: numberText(float64(m.BaselineDays)),
+		Shared: m.Shared, Version: m.SharedVersion,
+	}
+	if m.Steps != nil {
+		d.Steps = strings.Join(*m.Steps, ", ")
+	}
+	if m.Window != nil {
+		d.FromHours, d.ToHours = numberText(m.Window.FromHours), numberText(m.Window.ToHours)
+	}
+	if m.Cap != nil {
+		d.Cap = numberText(*m.Cap)
+	}
+	if m.Where != nil {
+		d.Where = valuesText(*m.Where)
+	}
+	return d
+}
+
+// readMetricDraft reads the fields whose names begin with at.
+func readMetricDraft(q url.Values, at string) metricDraft {
+	get := func(name string) string { return tidied(q.Get(at + name)) }
+	d := metricDraft{
+		Key: get("key"), Name: get("name"), Kind: get("kind"), Event: get("event"), Role: get("role"), LowerIsBetter: q.Has(at + "lower_is_better"),
+		SkipUnsigned: q.Has(at + "skip_unsigned"), Shared: q.Has(at + "shared_version"),
+		Margin: get("margin"), Steps: get("steps"), Per: get("per"), FromHours: get("window.from_hours"), ToHours: get("window.to_hours"),
+		Quantile: get("quantile"), BaselineDays: get("baseline_days"), Cap: get("cap"), CapQuantile: get("cap_quantile"), Where: get("where"),
+	}
+	d.Version, _ = strconv.ParseInt(get("shared_version"), 10, 64) // 0 leaves it to the API
+	d.Newest, _ = strconv.ParseInt(get("newest"), 10, 64)
+	return d
+}
+
+// metricFields are those of a metric, from top to bottom.
+func metricFields() []string {
+	return []string{
+		"name", "event", "kind", "role", "key", "margin", "steps", "per", "window.from_hours", "window.to_hours", "quantile", "baseline_days", "cap", "cap_quantile", "where",
+	}
+}
+
+// More reports whether a metric has something that most have not.
+func (m metricDraft) More() bool {
+	return m.SkipUnsigned || m.Steps+m.Per+m.FromHours+m.ToHours+m.Quantile+m.BaselineDays+m.Cap+m.CapQuantile+m.Where+m.Margin != ""
+}
+
+// metric returns what m says; of a shared one only its role, as the API fills in the rest.
+func (m metricDraft) metric(bad problems, field string) experiment.Metric {
+	role, harm, _ := strings.Cut(m.Role, ":")
+	out := experiment.Metric{
+		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: bad.number(field+"margin", m.Margin) / 100,
+	}
+	if m.Shared {
+		out.Shared, out.SharedVersion = true, cmp.Or(m.Newest, m.Version)
+		return out
+	}
+	out.Name, out.Kind, out.Event, out.Per = m.Name, experiment.MetricKind(m.Kind), keyFrom(m.Event), keyFrom(m.Per)
+	out.LowerIsBetter, out.SkipUnsigned = m.LowerIsBetter, m.SkipUnsigned
+	out.Quantile, out.CapQuantile = bad.number(field+"quantile", m.Quantile), bad.number(field+"cap_quantile", m.CapQuantile)
+	out.BaselineDays = int(bad.whole(field+"baseline_days", m.BaselineDays))
+	if out.Event == "" && out.Kind.Traits().Money {
+		out.Event = experiment.EventPurchase
+	}
+	if out.Event == "" {
+		bad[field+"event"] = "Say which event it counts, as your shop calls it, such as purchase."
+	}
+	if steps := splitList(m.Steps); len(steps) > 0 {
+		out.Steps = (*experiment.Steps)(&steps)
+	}
+	if m.FromHours+m.ToHours != "" {
+		out.Window = &experiment.Window{FromHours: bad.number(field+"window.from_hours", m.FromHours), ToHours: bad.number(field+"window.to_hours", m.ToHours)}
+	}
+	if m.Cap != "" {
+		out.Cap = new(bad.number(field+"cap", m.Cap))
+	}
+	if where := bad.values(field+"where", m.Where); where != nil {
+		out.Where = (*experiment.Conditions)(&where)
+	}
+	return out
+}
+
+// measures says in a line what a metric is. It names all by which two definitions may differ.
+func measures(m experiment.Metric) string {
+	text := content.Metric{Kind: m.Kind, Event: m.Event, DefinedAs: &m}.Caption("customer")
+	if m.Steps != nil {
+		text += ", after " + strings.Join(*m.Steps, ", ")
+	}
+	if m.Cap != nil {
+		text += ", capped at " + numberText(*m.Cap)
+	}
+	if m.CapQuantile != 0 {
+		text += ", capped at the quantile " + numberText(m.CapQuantile)
+	}
+	if m.LowerIsBetter {
+		text += "; lower is better"
+	}
+	return text
+}
+
+// metricForm is the fields of one metric in a form.
+type metricForm struct {
+	metricDraft
+	*mistakes
+
+	At    string // what their names begin with
+	Fixed bool   // its key cannot be changed
+
+	// Of a shared one.
+	Is      experiment.Metric
+	Newer   *experiment.SharedMetric
+	Default bool // the experiment cannot begin without it
+}
+
+// Field returns one for the template that draws it.
+func (f metricForm) Field(name, label, value, hint string) input {
+	return f.Input(f.At+name, label, value, hint)
+}
+
+// Kinds are those that people choose from.
+func (metricForm) Kinds() []experiment.MetricTraits { return experiment.MetricKinds() }
+
+// Roles are those that people choose from.
+func (metricForm) Roles() []option { return metricRoles() }
+
+// Measures is measures for templates.
+func (metricForm) Measures(m experiment.Metric) string { return measures(m) }
+
+// Open reports whether the fields that few need are shown.
+func (f metricForm) Open() bool {
+	return f.More() || slices.ContainsFunc(metricFields()[4:], func(name string) bool { return f.Problems[f.At+name] != "" })
+}
+
+// MetricForms returns the metrics of the form.
+func (p *formPage) MetricForms() []metricForm {
+	out := make([]metricForm, len(p.Metrics))
+	for i, m := range p.Metrics {
+		f := metricForm{metricDraft: m, mistakes: &p.mistakes, At: fmt.Sprintf("metrics[%d].", i)}
+		if m.Shared {
+			f.Is = p.sharedAs(m)
+			if newer, ok := f.Is.Newer(p.shared); ok {
+				f.Newer = &newer
+			}
+			f.Default = p.Was == nil && slices.ContainsFunc(p.shared, func(s experiment.SharedMetric) bool { return s.Key == m.Key && s.Default })
+		}
+		out[i] = f
+	}
+	return out
+}
+
+// sharedAs returns what a shared metric of the form stands for now.
+func (p *formPage) sharedAs(m metricDraft) experiment.Metric {
+	var was *experiment.Experiment
+	if p.Was != nil {
+		was = &experiment.Experiment{Definition: p.Was.Definition}
+		if p.Ran() {
+			was.Run = &experiment.Run{}
+		}
+	}
+	named := experiment.Metric{Key: m.Key, Shared: true, SharedVersion: m.Version}
+	d, err := experiment.Definition{Metrics: []experiment.Metric{named}}.WithShared(p.shared, was)
+	if err != nil {
+		return named // it was deleted meanwhile, which saving will say
+	}
+	return d.Metrics[0]
+}
+
+// Unused returns the shared metrics that the form does not have.
+func (p *formPage) Unused() []experiment.SharedMetric {
+	return slices.DeleteFunc(slices.Clone(p.shared), func(s experiment.SharedMetric) bool {
+		return slices.ContainsFunc(p.Metrics, func(m metricDraft) bool { return m.Shared && m.Key == s.Key })
+	})
+}
+
+// share carries out a button about shared metrics, and reports whether it was one.
+func (p *formPage) share(button, chosen string) bool {
+	verb, at, _ := strings.Cut(button, " ")
+	i, _ := strconv.Atoi(at) // 0 for a button that needs none
+	switch {
+	case verb == "add-shared":
+		for _, s := range p.Unused() {
+			if s.Key == chosen {
+				p.Metrics = append(p.Metrics, metricDraftOf(s.Taken()))
+			}
+		}
+	case verb == "own-metric" && i >= 0 && i < len(p.Metrics):
+		own := metricDraftOf(p.sharedAs(p.Metrics[i]))
+		own.Shared, own.Role, own.Margin = false, p.Metrics[i].Role, p.Metrics[i].Margin
+		p.Metrics[i] = own
+	default:
+		return false
+	}
+	return true
+}
+
+// addDefaults gives a new experiment the metrics that all begin with.
+func (d *draft) addDefaults(shared []experiment.SharedMetric) {
+	for _, s := range shared {
+		has := func(m metricDraft) bool { return naming{m.Key, m.Name}.settled().Key == s.Key }
+		if s.Default && !slices.ContainsFunc(d.Metrics, has) {
+			d.Metrics = append(d.Metrics, metricDraftOf(s.Taken()))
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package console
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// rerun saves a change for a new run. The one before is stopped first, so that its result is of the
+// definition that it had; people keep their treatments until the new one has begun.
+func (v *visit) rerun(ctx context.Context, p *formPage, def experiment.Definition) (client.Experiment, error) {
+	note := experiment.Note{Reason: p.Reason, AcceptBias: true, DryRun: true}
+	e, err := v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, p.Version)
+	if err != nil {
+		return e, err
+	}
+	note.AcceptBias = false
+	if e, err = v.api.MoveExperiment(experiment.WithNote(ctx, note), def.Key, client.NewRun, p.Version); err != nil {
+		return e, err
+	}
+	note.DryRun = false
+	ctx = experiment.WithNote(ctx, note)
+	if e = *p.Was; e.State.Live() {
+		if e, err = v.api.StopExperiment(ctx, def.Key, experiment.Outcome{Keep: true}, p.Version); err != nil {
+			return e, err
+		}
+	}
+	note.AcceptBias = true
+	if e, err = v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, e.Version); err == nil {
+		e, err = v.api.MoveExperiment(ctx, def.Key, client.NewRun, e.Version)
+	}
+	if err != nil {
+		detail := err.Error()
+		if problem, ok := refused(err); ok {
+			detail = problemText(problem)
+		}
+		p.General = append(p.General, fmt.Sprintf("The run is stopped, but no new one has begun: %s Look at the experiment, and press “New run” there.", sentence(detail)))
+	}
+	return e, nil
+}

@@ -1,0 +1,162 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// segmentRow is a segment with the experiments whose rules ask for it, also by way of other segments.
+type segmentRow struct {
+	experiment.Segment
+
+	Users users
+}
+
+var askedSegment = regexp.MustCompile(`\bsegment\(\s*["']([a-z0-9_-]+)["']`)
+
+func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
+	segments, err := client.NewTargets(v.api).Segments(ctx)
+	if err != nil || len(segments) == 0 {
+		return nil, err
+	}
+	all, err := v.api.Experiments(ctx, "")
+	rules, asks := map[string]string{}, map[[2]string]bool{}
+	for _, g := range segments {
+		rules[g.Key] = g.Rule
+	}
+	for _, e := range all {
+		for texts := []string{e.Eligible}; len(texts) > 0; texts = texts[1:] {
+			for _, found := range askedSegment.FindAllStringSubmatch(texts[0], -1) {
+				if pair := [2]string{e.Key, found[1]}; !asks[pair] {
+					asks[pair], texts = true, append(texts, rules[found[1]])
+				}
+			}
+		}
+	}
+	rows := make([]segmentRow, len(segments))
+	for i, g := range segments {
+		rows[i] = segmentRow{g, usersAmong(all, func(e client.Experiment) bool { return asks[[2]string{e.Key, g.Key}] })}
+	}
+	return rows, err
+}
+
+func listSegments(v *visit) error {
+	ctx, cancel := v.soon()
+	defer cancel()
+	rows, err := segmentRows(ctx, v)
+	if err != nil {
+		return err
+	}
+	return v.show(http.StatusOK, "segments", "Segments", rows)
+}
+
+// segmentPage is a segment with its forms: one for its rule, one for its list.
+type segmentPage struct {
+	targetForm
+
+	Is                     segmentRow // as it is stored
+	Key, Description, Rule string
+	Type, IDs              string
+}
+
+func editSegment(v *visit) error {
+	rows, err := segmentRows(v.ctx, v)
+	if err != nil {
+		return err
+	}
+	find := func(key string) int { return slices.IndexFunc(rows, func(g segmentRow) bool { return g.Key == key }) }
+	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user"}, "New segment"
+	if key := v.r.PathValue("key"); !p.New {
+		if find(key) < 0 {
+			return noSuch("segment", key)
+		}
+		p.Is, p.Users, title = rows[find(key)], rows[find(key)].Users, key
+		if err := p.recall(v.ctx, v, experiment.TargetSegment, key); err != nil {
+			return err
+		}
+	}
+	p.Key, p.Description, p.Rule = p.Is.Key, p.Is.Description, p.Is.Rule
+	done := ""
+	switch button := v.posted("do"); {
+	case button == "list" || button == "empty":
+		p.Version = p.Is.Version
+		done, err = p.list(v, button == "empty")
+	case v.posts():
+		done, err = p.save(v, func(key string) bool { return find(key) >= 0 })
+	default:
+		p.Version = p.Is.Version
+	}
+	if err != nil {
+		return err
+	}
+	if done != "" {
+		return v.goTo(Root + "segments/" + url.PathEscape(p.Key) + "?done=" + done)
+	}
+	return v.show(p.status(), "segment", title, p)
+}
+
+// save returns what it has done, unless it has left in p why not, or what it would do.
+func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err error) {
+	p.Description, p.Rule = v.posted("description"), v.posted("rule")
+	if p.New {
+		p.Key = v.posted("key")
+		if key := p.freeKey("key", p.Key, taken); !p.any() {
+			p.Key = key
+		}
+	}
+	if p.any() {
+		return "", nil
+	}
+	g, ctx := experiment.Segment{Key: p.Key, Description: p.Description, Rule: asItWas(p.Rule, p.Is.Rule)}, p.noted(v.ctx, v)
+	if _, err := client.NewTargets(v.api).PutSegment(ctx, g, p.Version); err != nil {
+		return "", p.take(err, "key", "description", "rule", "reason")
+	}
+	if !experiment.NoteOf(ctx).DryRun {
+		return "saved", nil
+	}
+	who := "is on its list"
+	if g.Rule != "" {
+		who = "matches its rule or " + who
+	}
+	p.foresee(fmt.Sprintf("Whoever %s is in the segment. A rule asks for it as segment(%q).", who, g.Key), experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
+	return "", nil
+}
+
+// list replaces the list by the ids that were typed and those of a file.
+func (p *segmentPage) list(v *visit, empty bool) (done string, err error) {
+	p.Type, p.IDs = v.posted("type"), v.posted("ids")
+	text := p.IDs
+	if file, _, err := v.r.FormFile("file"); err == nil {
+		content, err := io.ReadAll(file)
+		if err := errors.Join(err, file.Close()); err != nil {
+			return "", err
+		}
+		text = strings.TrimSpace(string(content) + "\n" + text)
+	}
+	if empty {
+		text = ""
+	} else if text == "" {
+		p.Problems["ids"] = "Type an id a line, or choose a file that has them."
+		return "", nil
+	}
+	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})
+	_, err = client.NewTargets(v.api).ListUnits(ctx, p.Key, keyFrom(p.Type), []string{text})
+	if problem, ok := mendable(err); ok && strings.HasPrefix(problem.Field, "line ") {
+		p.Problems["ids"] = sentence(problem.Field + ": " + strings.Replace(problem.Detail, "the body", "the list", 1))
+		return "", nil
+	}
+	if err != nil {
+		return "", p.take(err, "type")
+	}
+	return "listed", nil
+}

@@ -1,0 +1,253 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/csvimport"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// How many lines a preview shows: of those that are understood, and of those that are left out.
+const (
+	shownLines   = 5
+	shownRejects = 20
+)
+
+// uploadPage is xpd import in a browser: a file, its columns, what --dry-run would print, and the import.
+type uploadPage struct {
+	mistakes
+
+	Assignments bool // else events
+	ID, File    string
+	Header      []string
+	Settings    url.Values
+	Others      []string // experiments that have been started
+
+	Seen            string // the settings of the preview, which alone can be imported
+	Lines, Rejected []csvimport.Line
+	Remarks         []string
+	Warnings        []string
+	Tried, Imported *csvimport.Result
+}
+
+// Columns are those that the form asks for.
+func (p *uploadPage) Columns() []uploadColumn { return uploadColumns(p.Assignments) }
+
+// Has reports whether a field has a value.
+func (p *uploadPage) Has(name, value string) bool { return slices.Contains(p.Settings[name], value) }
+
+// Where returns the label of a field.
+func (p *uploadPage) Where(name string) string {
+	labels := uploadSettings()
+	for _, c := range slices.Concat(uploadColumns(true), uploadColumns(false)) {
+		labels = append(labels, option{c.Name, c.Label})
+	}
+	if i := slices.IndexFunc(labels, func(o option) bool { return o.Key == name }); i >= 0 {
+		return labels[i].Text
+	}
+	return sentenceCase(name)
+}
+
+// Field returns one for the template that draws it.
+func (p *uploadPage) Field(name, hint string) input {
+	return p.Input(name, p.Where(name), p.Settings.Get(name), hint)
+}
+
+func (s *shelf) upload(v *visit) error {
+	if !v.may(access.RoleExperimenter, access.RoleIngest) {
+		return needsRole("experimenter or ingest")
+	}
+	p := &uploadPage{mistakes: newMistakes(), Assignments: v.posted("kind") == "assignments", Settings: url.Values{}}
+	if v.posts() {
+		f, err := s.fileOf(v, p)
+		if err == nil && f != nil {
+			err = p.work(v, f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return v.show(p.status(), "upload", "Upload data", p)
+}
+
+// fileOf returns the file that has come with the form or before it, or nil and why not in p.
+func (s *shelf) fileOf(v *visit, p *uploadPage) (*shelved, error) {
+	if id := v.posted("upload"); id != "" {
+		f := s.get(v.form, id)
+		if f == nil {
+			p.Problems["file"] = "It is kept for an hour, and only by the node that got it: choose it again."
+		}
+		return f, nil
+	}
+	file, about, err := v.r.FormFile("file")
+	if err != nil {
+		p.Problems["file"] = "Choose one."
+		return nil, nil //nolint:nilerr,nilnil // the page says it
+	}
+	defer file.Close()
+	if about.Size > maxShelvedBytes {
+		p.Problems["file"] = "It has more than 20 MB. Pack it as .zip or .gz, or load it by xpd import."
+		return nil, nil //nolint:nilnil // the page says it
+	}
+	return s.put(v.form, about.Filename, file)
+}
+
+// work reads the form, and imports the file if that is what was seen, or else tries it.
+func (p *uploadPage) work(v *visit, f *shelved) error {
+	f.busy.Lock()
+	defer f.busy.Unlock()
+	for _, c := range p.Columns() {
+		p.Settings.Set(c.Name, v.r.PostFormValue(c.Name))
+	}
+	for _, o := range uploadSettings() {
+		p.Settings.Set(o.Key, v.posted(o.Key))
+	}
+	p.Settings["property"] = v.r.PostForm["property"]
+	var err error
+	if p.Header, err = headerOf(f.path(), p.Settings); err != nil {
+		p.Problems["file"] = p.plain(err, f)
+		return nil
+	}
+	if p.ID, p.File = f.id, f.name; v.posted("upload") == "" {
+		guessColumns(p.Header, p.Assignments, p.Settings)
+		p.Settings.Set("unit-type", "user")
+		p.Settings.Set("time-zone", v.zone.String())
+	}
+	if err := p.surround(v); err != nil {
+		return err
+	}
+	run := p.runner(v)
+	if p.any() {
+		return nil
+	}
+	p.Seen = fmt.Sprintf("%x", sha256.Sum256([]byte(p.Settings.Encode())))
+	o := csvimport.Options{
+		File: f.path(), Rejects: f.rejects(), Restart: f.imported != p.Seen, Remark: func(text string) { p.Remarks = append(p.Remarks, text) },
+		Format: csvimport.Format{Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet")},
+	}
+	if o.DryRun = v.posted("do") != "import" || v.posted("seen") != p.Seen; o.DryRun {
+		o.Preview = p.note
+	} else {
+		f.imported = p.Seen
+	}
+	result, err := run(o)
+	_, answered := refused(err)
+	_, mends := mendable(err)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded) && !o.DryRun:
+		p.General = append(p.General, words.Count(result.Lines)+" lines are done so far. Press “Import” again for the rest: nothing is stored twice.")
+		p.Tried = &csvimport.Result{}
+	case answered && !mends, errors.Is(err, context.DeadlineExceeded):
+		return err
+	case err != nil:
+		p.General = append(p.General, p.plain(err, f))
+	case o.DryRun:
+		p.Tried = &result
+	default:
+		p.Imported = &result
+	}
+	return nil
+}
+
+// runner returns the import that the form describes, or leaves in p what it lacks.
+func (p *uploadPage) runner(v *visit) func(csvimport.Options) (csvimport.Result, error) {
+	for _, name := range []string{"unit-column", "treatment-column"} {
+		if p.Settings.Has(name) && p.Settings.Get(name) == "" {
+			p.Problems[name] = "Choose the column that has it."
+		}
+	}
+	if p.Assignments {
+		a := assignmentsOf(p.Settings)
+		if a.Experiment == "" {
+			p.Problems["experiment"] = "Say which one these are of. It must have been started."
+		}
+		if a.AssignedAtColumn == "" {
+			p.Warnings = append(p.Warnings, "Without a time they count as having seen their treatment since the run began, and what they did before does not count.")
+		}
+		return func(o csvimport.Options) (csvimport.Result, error) {
+			return csvimport.ImportAssignments(v.ctx, v.api, o, a)
+		}
+	}
+	e := eventsOf(p.Settings, p.Problems)
+	if e.OccurredAtColumn == "" {
+		p.Warnings = append(p.Warnings, "Without a time all events count as having happened now.")
+	}
+	return func(o csvimport.Options) (csvimport.Result, error) { return csvimport.ImportEvents(v.ctx, v.api, o, e) }
+}
+
+// surround holds the form against the experiments that there are, if the viewer may know them.
+func (p *uploadPage) surround(v *visit) error {
+	if !v.may(readers()...) {
+		return nil
+	}
+	s, err := v.surroundings(v.ctx)
+	if err != nil {
+		return err
+	}
+	key, unitType := p.Settings.Get("experiment"), p.Settings.Get("unit-type")
+	started := usersAmong(s.all, func(e client.Experiment) bool { return e.Run != nil })
+	for _, e := range started[:min(len(started), maxOptions)] {
+		p.Others = append(p.Others, e.Key)
+	}
+	if key != "" && !slices.ContainsFunc(started, func(e client.Experiment) bool { return e.Key == key }) {
+		p.Problems["experiment"] = "No experiment with this key has been started."
+	}
+	if !slices.ContainsFunc(s.layers, func(l client.Layer) bool { return l.UnitType == unitType }) {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("No experiment is for ids of a “%s”, so none counts these.", unitType))
+	}
+	return nil
+}
+
+// note keeps the first lines of a dry run.
+func (p *uploadPage) note(l csvimport.Line) {
+	const longest = 500
+	switch {
+	case l.Reason != "" && len(p.Rejected) < shownRejects:
+		p.Rejected = append(p.Rejected, csvimport.Line{Number: l.Number, Reason: fmt.Sprintf("%.*s", longest, p.unflagged(l.Reason))})
+	case l.Reason == "" && len(p.Lines) < shownLines:
+		told := cmp.Or(strings.Join(l.Rows, "; "), "nothing to store")
+		p.Lines = append(p.Lines, csvimport.Line{Number: l.Number, Rows: []string{fmt.Sprintf("%.*s", longest, told)}})
+	}
+}
+
+var importFlag = regexp.MustCompile(`--[a-z][a-z-]+`)
+
+// unflagged names the fields of the form where a message names flags of xpd import.
+func (p *uploadPage) unflagged(text string) string {
+	return importFlag.ReplaceAllStringFunc(text, func(flag string) string { return "“" + p.Where(flag[2:]) + "”" })
+}
+
+// plain tells an error without the place where the file is kept.
+func (p *uploadPage) plain(err error, f *shelved) string {
+	return sentence(strings.NewReplacer(f.path()+": ", "", f.path(), f.name).Replace(p.unflagged(err.Error())))
+}
+
+// rejects sends the lines that an import has left out.
+func (s *shelf) rejects(v *visit) error {
+	f := s.get(v.form, v.r.FormValue("upload"))
+	if f == nil {
+		return errNoPage
+	}
+	file, err := os.Open(f.rejects())
+	if err != nil {
+		return errNoPage
+	}
+	defer file.Close()
+	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": f.name + csvimport.RejectsSuffix}))
+	http.ServeContent(v.w, v.r, "", v.c.Now(), file)
+	return nil
+}

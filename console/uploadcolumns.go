@@ -1,0 +1,130 @@
+package console
+
+import (
+	"errors"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client/csvimport"
+	"github.com/xpd-platform/xpd/tabular"
+)
+
+// uploadColumn is something that a column of a file may hold. It is called as the flag of xpd import.
+type uploadColumn struct {
+	Name, Label string
+	usual       string // what files call it, as keys
+}
+
+func uploadColumns(assignments bool) []uploadColumn {
+	unit := uploadColumn{"unit-column", "Customer's id", "unit_id user_id userid customer_id customerid distinct_id visitor_id user customer unit id"}
+	times := "timestamp time date datetime created_at"
+	if assignments {
+		return []uploadColumn{
+			unit,
+			{"treatment-column", "Treatment", "treatment variant variation variation_id group arm version"},
+			{"assigned-at-column", "Time", "assigned_at exposed_at " + times},
+		}
+	}
+	return []uploadColumn{
+		unit,
+		{"type-column", "Kind of event", "event event_type event_name type action"},
+		{"occurred-at-column", "Time", "occurred_at event_time order_date " + times},
+		{"items-total-column", "Total of a purchase", "items_total total amount revenue order_total"},
+		{"discounts-column", "Discounts", "discounts discount"},
+		{"currency-column", "Currency", "currency"},
+		{"order-column", "Number of the order", "order_id order order_number"},
+		{"value-column", "Value of other events", "value"},
+		{"event-id-column", "Id of the line", "event_id"},
+	}
+}
+
+// uploadSettings are the other fields of the form, with their labels.
+func uploadSettings() []option {
+	return []option{
+		{"experiment", "Experiment"}, {"unit-type", "They are ids of a"}, {"type", "All lines are the event"}, {"currency", "All amounts are in"},
+		{"purchase-type", "Purchases are called"}, {"event", "Columns that are events"}, {"time-zone", "Time zone"}, {"date-order", "Order of dates"},
+		{"decimal-mark", "Decimal mark"}, {"whole-amounts", "Whole amounts are"}, {"separator", "Separator"}, {"encoding", "Encoding"}, {"sheet", "Sheet"},
+	}
+}
+
+// guessColumns chooses those whose names say what they hold.
+func guessColumns(header []string, assignments bool, into url.Values) {
+	for _, c := range uploadColumns(assignments) {
+		for usual := range strings.FieldsSeq(c.usual) {
+			if i := slices.IndexFunc(header, func(name string) bool { return keyFrom(name) == usual }); i >= 0 {
+				into.Set(c.Name, header[i])
+				break
+			}
+		}
+	}
+	for _, name := range header {
+		if key := keyFrom(name); key == "device" || key == "country" {
+			into.Add("property", name)
+		}
+	}
+}
+
+// headerOf returns the names of the columns of a file.
+func headerOf(path string, q url.Values) (header []string, err error) {
+	const titleRows = 10
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	t, err := tabular.Open(file, tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")})
+	if err != nil {
+		return nil, err
+	}
+	named := func(all []string) []string {
+		return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return tabular.Trim(name) == "" })
+	}
+	header = named(t.Header)
+	for i := 0; len(header) < 2 && i < titleRows; i++ { // a title may stand above it
+		if row, err := t.Peek(i); err == nil && len(named(row.Fields)) > 1 {
+			header = named(row.Fields)
+		}
+	}
+	return header, t.Close()
+}
+
+func readingOf(q url.Values) csvimport.Reading {
+	return csvimport.Reading{TimeZone: q.Get("time-zone"), DateOrder: q.Get("date-order"), DecimalMark: q.Get("decimal-mark"), WholeAmounts: q.Get("whole-amounts")}
+}
+
+func assignmentsOf(q url.Values) csvimport.Assignments {
+	return csvimport.Assignments{
+		Experiment: q.Get("experiment"), UnitType: q.Get("unit-type"), UnitColumn: q.Get("unit-column"), TreatmentColumn: q.Get("treatment-column"),
+		AssignedAtColumn: q.Get("assigned-at-column"), Reading: readingOf(q),
+	}
+}
+
+func eventsOf(q url.Values, bad problems) csvimport.Events {
+	e := csvimport.Events{
+		UnitType: q.Get("unit-type"), UnitColumn: q.Get("unit-column"), IDColumn: q.Get("event-id-column"), OccurredAtColumn: q.Get("occurred-at-column"),
+		PropertyColumns: q["property"], Type: q.Get("type"), TypeColumn: q.Get("type-column"), PurchaseType: q.Get("purchase-type"), ValueColumn: q.Get("value-column"),
+		ItemsTotalColumn: q.Get("items-total-column"), DiscountsColumn: q.Get("discounts-column"), CurrencyColumn: q.Get("currency-column"),
+		Currency: strings.ToUpper(q.Get("currency")), OrderColumn: q.Get("order-column"), Reading: readingOf(q),
+	}
+	for line := range strings.Lines(q.Get("event")) {
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		column, err := csvimport.ParseEventColumn(line)
+		if err != nil {
+			bad["event"] = sentence(err.Error())
+		}
+		e.Columns = append(e.Columns, column)
+	}
+	switch {
+	case e.Type != "" && e.TypeColumn != "":
+		bad["type"] = "Leave this out, as a column has the kind of event."
+	case e.Currency != "" && e.CurrencyColumn != "":
+		bad["currency"] = "Leave this out, as a column has the currency."
+	case len(e.Columns) == 0 && e.ItemsTotalColumn+e.Type+e.TypeColumn == "":
+		bad["type-column"] = "Choose the column that says what happened, or that with the total of a purchase, or say which event all lines are."
+	}
+	return e
+}
