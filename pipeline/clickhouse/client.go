@@ -20,8 +20,8 @@ import (
 	"unicode"
 
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/remote"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/pipeline/internal/remote"
 )
 
 const (
@@ -58,7 +58,7 @@ func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
 	}
 	options, err := remote.Options(u.RawQuery, "tls")
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("to: %w", err)
 	}
 	scheme, port := "http", "8123"
 	switch tls := options.Get("tls"); {

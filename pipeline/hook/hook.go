@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/remote"
 	"github.com/xpd-platform/xpd/internal/webhook"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/pipeline/internal/remote"
 )
 
 const (

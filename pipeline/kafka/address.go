@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/xpd-platform/xpd/internal/remote"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/pipeline/internal/remote"
 )
 
 var (
@@ -43,7 +43,7 @@ func parse(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	}
 	options, err := remote.Options(query, "tls", "sasl", "compression")
 	if err != nil {
-		return a, err
+		return a, fmt.Errorf("to: %w", err)
 	}
 	if user, password := keys("user"), keys("password"); user != "" || password != "" || options.Has("sasl") {
 		if user == "" || password == "" {

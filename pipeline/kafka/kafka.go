@@ -24,9 +24,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/xpd-platform/xpd/internal/remote"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pipeline"
-	"github.com/xpd-platform/xpd/pipeline/internal/remote"
 )
 
 const (

@@ -1,5 +1,5 @@
-// Package remote holds what sinks on other hosts have in common: options, TLS, and the words for
-// a connection that fails.
+// Package remote holds what sinks and feeds on other hosts have in common: options, TLS, buckets, and
+// the words for a connection that fails.
 package remote
 
 import (
@@ -23,7 +23,7 @@ func Options(query string, known ...string) (url.Values, error) {
 		ok = ok && slices.Contains(known, name) && len(all) == 1
 	}
 	if !ok {
-		return nil, fmt.Errorf("to: after the ? want only %s=…, each once", strings.Join(known, "=…&"))
+		return nil, fmt.Errorf("after the ? want only %s=…, each once", strings.Join(known, "=…&"))
 	}
 	return values, nil
 }
@@ -56,7 +56,7 @@ func Advise(err error) error {
 	var do string
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		do = "give the sink the certificate of who signed it, as its ca (--sink-ca FILE)"
+		do = "give it the certificate of who signed it, as its ca (of a sink: --sink-ca FILE)"
 	case errors.As(err, new(x509.HostnameError)):
 		do = "call the server by a name that its certificate has"
 	case errors.As(err, new(*net.DNSError)):
