@@ -1,5 +1,6 @@
 // Package tabular reads the rows of a table from the files in which people keep
-// one: text with any usual separator, encoding and line ends, JSON, workbooks, and
+// one: text with any usual separator, encoding and line ends, JSON, XML,
+// Parquet, workbooks, and
 // all of them compressed. What a file is it sees from its content, never from its
 // name. The header is the first row that has the columns which the caller looks
 // for, so that titles above it do no harm.

@@ -17,16 +17,11 @@ const sampleObjects = 1000
 
 const notObject = "is no JSON object"
 
-// jsonReader reads objects as rows, whose columns are the names in them.
-type jsonReader struct {
-	lines  *recordReader // of JSON lines
-	values *json.Decoder // or of an array, or of objects that span lines
-	array  bool
-	line   int64
-
+// objectReader reads objects as rows, whose columns are the names in them.
+type objectReader struct {
+	read   func() (object, error)
 	places map[string]int
 	names  []string
-	whole  []string // see Options.Objects
 	sample []object // read already
 	err    error    // what came after them
 }
@@ -38,21 +33,45 @@ type object struct {
 	names, values []string
 }
 
+type jsonReader struct {
+	lines  *recordReader // of JSON lines
+	values *json.Decoder // or of an array, or of objects that span lines
+	array  bool
+	line   int64
+	whole  []string // see Options.Objects
+}
+
 // openJSON reads JSON lines, an array of objects, or objects one after the other.
-func (t *Table) openJSON(text *bufio.Reader, head string, whole []string) error {
-	r := &jsonReader{places: map[string]int{}, whole: whole}
+func (t *Table) openJSON(text *bufio.Reader, head string, o Options) error {
+	r := &jsonReader{whole: o.Objects}
 	first, _, _ := strings.Cut(strings.TrimSpace(head), "\n")
 	switch {
-	case strings.HasPrefix(first, "["):
+	case strings.HasPrefix(first, "[") || o.Rows != "":
 		r.values, r.array = json.NewDecoder(text), true
-		if _, err := r.values.Token(); err != nil {
-			return err
+		if o.Rows != "" {
+			if err := descend(r.values, o.Rows); err != nil {
+				return err
+			}
+		}
+		switch start, err := r.values.Token(); {
+		case err != nil:
+			return errOr(err, io.ErrUnexpectedEOF)
+		case start == nil:
+			return fmt.Errorf("%w: %s is null", ErrNoRows, o.Rows)
+		case start != json.Delim('['):
+			return fmt.Errorf("has no list at %s", o.Rows)
 		}
 	case json.Valid([]byte(first)):
 		r.lines = newRecordReader(text, ',')
 	default:
 		r.values = json.NewDecoder(text)
 	}
+	return t.openObjects(r.read, o)
+}
+
+// openObjects learns the header from the first of them.
+func (t *Table) openObjects(read func() (object, error), o Options) error {
+	r := &objectReader{read: read, places: map[string]int{}}
 	for range sampleObjects {
 		o, err := r.read()
 		if err != nil {
@@ -62,16 +81,24 @@ func (t *Table) openJSON(text *bufio.Reader, head string, whole []string) error 
 		r.learn(o.names)
 		r.sample = append(r.sample, o)
 	}
-	if len(r.names) == 0 {
-		return fmt.Errorf("has no JSON objects: %w", errOr(r.err, io.ErrUnexpectedEOF))
+	switch {
+	case len(r.sample) == 0:
+		return errOr(r.err, ErrNoRows)
+	case len(r.names) == 0:
+		return fmt.Errorf("has no objects with values in them: %w", errOr(r.err, io.ErrUnexpectedEOF))
 	}
-	r.learn(whole) // which may come later
+	r.learn(o.Objects) // which may come later
+	for _, name := range o.Later {
+		if _, err := find(r.names, name); err != nil {
+			r.learn([]string{name})
+		}
+	}
 	t.Header, t.rows = r.names, r
 	return nil
 }
 
 // learn adds the names that are no columns yet.
-func (r *jsonReader) learn(names []string) {
+func (r *objectReader) learn(names []string) {
 	for _, name := range names {
 		if _, known := r.places[name]; !known {
 			r.places[name] = len(r.names)
@@ -87,7 +114,7 @@ func errOr(err, other error) error {
 	return err
 }
 
-func (r *jsonReader) next() (Row, error) {
+func (r *objectReader) next() (Row, error) {
 	var o object
 	switch {
 	case len(r.sample) > 0:

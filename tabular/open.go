@@ -4,6 +4,7 @@ import (
 	"archive/zip"
 	"bufio"
 	"bytes"
+	"compress/bzip2"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -12,10 +13,15 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // maxPacked is how many archives may lie in each other.
 const maxPacked = 3
+
+// ErrMarkup is for XML of which nobody has said where its rows are.
+var ErrMarkup = errors.New("is a web page or XML: save the table as CSV")
 
 // File is an input of which Open reads archives and workbooks in place. It must be at its
 // beginning. Of another input Open keeps a copy on the disk for them.
@@ -51,6 +57,21 @@ func (t *Table) open(in io.Reader, o Options, packed int) error {
 			return err
 		}
 		return t.open(plain, o, packed+1)
+	case bytes.HasPrefix(head, []byte("BZh")):
+		return t.open(bzip2.NewReader(buffered), o, packed+1)
+	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
+		plain, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(128<<20))
+		if err != nil {
+			return err
+		}
+		t.closeAll = append(t.closeAll, plain.IOReadCloser().Close)
+		return t.open(plain, o, packed+1)
+	case bytes.HasPrefix(head, []byte("PAR1")):
+		f, err := t.whole(in, buffered)
+		if err != nil {
+			return err
+		}
+		return t.openParquet(f)
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")), bytes.HasPrefix(head, []byte("PK\x05\x06")):
 		return t.openZip(in, buffered, o, packed)
 	}
@@ -64,14 +85,10 @@ func (t *Table) open(in io.Reader, o Options, packed int) error {
 func foreign(head []byte) string {
 	for _, f := range []struct{ magic, name string }{
 		{"\xd0\xcf\x11\xe0", "an old Excel workbook (.xls), or one with a password: save it as .xlsx without a password, or as CSV"},
-		{"PAR1", "a Parquet file: export it as CSV"},
 		{"%PDF", "a PDF: export the table as CSV"},
-		{"BZh", "packed by bzip2: unpack it first"},
 		{"\xfd7zXZ", "packed by xz: unpack it first"},
-		{"\x28\xb5\x2f\xfd", "packed by zstd: unpack it first"},
 		{"7z\xbc\xaf", "packed by 7-Zip: unpack it first"},
 		{"Rar!", "packed by RAR: unpack it first"},
-		{"<", "a web page or XML: save the table as CSV"},
 	} {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
 			return f.name
@@ -144,8 +161,12 @@ func (t *Table) whole(in, buffered io.Reader) (sized, error) {
 	return sized{f, size}, err
 }
 
-// openText reads JSON or separated fields.
+// openText reads JSON, XML or separated fields.
 func (t *Table) openText(in *bufio.Reader, o Options) error {
+	start, _ := in.Peek(200) // an error comes again
+	if m := declared.FindSubmatch(start); m != nil && o.Encoding == "" {
+		o.Encoding = string(m[1])
+	}
 	var err error
 	if t.decoding, err = newDecoding(in, o.Encoding); err != nil {
 		return err
@@ -158,9 +179,13 @@ func (t *Table) openText(in *bufio.Reader, o Options) error {
 	head := string(peeked)
 	switch start := Trim(head); {
 	case start == "":
-		return errors.New("is empty; its first line must name the columns")
+		return fmt.Errorf("%w; its first line must name the columns", ErrNoRows)
 	case start[0] == '{', start[0] == '[':
-		return t.openJSON(text, head, o.Objects)
+		return t.openJSON(text, head, o)
+	case start[0] == '<' && o.Rows != "":
+		return t.openXML(text, o)
+	case start[0] == '<':
+		return ErrMarkup
 	case !strings.Contains(head, "\n") && strings.Contains(head, "\r"):
 		head = strings.ReplaceAll(head, "\r", "\n")
 		text = bufio.NewReaderSize(oldMac{text}, maxRecord)

@@ -13,11 +13,16 @@ import (
 // shows.
 type Options struct {
 	Columns   []string // that the header has
+	Later     []string // that may first come far down in JSON or XML, or never
 	Objects   []string // names in JSON whose objects are columns by themselves, too, in every file
 	Separator string   // of the fields; "": recognised
 	Encoding  string   // such as windows-1252 or utf-16; "": recognised
 	Sheet     string   // of a workbook; "": the first with the columns
+	Rows      string   // where they are in JSON, such as data.orders; in XML the name of their element
 }
+
+// ErrNoRows is for a file that has not even a header.
+var ErrNoRows = errors.New("is empty")
 
 // Row is one row below the header.
 type Row struct {
@@ -33,6 +38,7 @@ type Table struct {
 	Header   []string
 	Workbook bool // cells may hold the serial number of a time, if they lack its format
 	Date1904 bool // which counts from 1904
+	Typed    bool // numbers were numbers in the file, and have a point before their fraction
 
 	rows      rowReader
 	ahead     []Row // read before they were asked for

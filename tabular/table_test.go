@@ -139,7 +139,7 @@ func TestOpen(t *testing.T) {
 		{"a JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},` + "\n" + `{"größe":"ü","id":"2","assigned_at":"y"}]`, "1 1 a x\n2 2 ü y\n"},
 		{"half a JSON array", `[{"id":1,"größe":"a","assigned_at":"x"},`, "EOF"},
 		{"an old workbook", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "save it as .xlsx"},
-		{"Parquet", "PAR1\x15\x04", "export it as CSV"},
+		{"Parquet", "PAR1\x15\x04", "cut off or spoilt"},
 		{"HTML", "<html><table>", "is a web page"},
 		{"nothing", " \n", "is empty"},
 	}

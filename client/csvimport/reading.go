@@ -38,15 +38,9 @@ func (r Reading) validate() error {
 
 // zone returns nil if none is given.
 func (r Reading) zone() (*time.Location, error) {
-	if r.TimeZone == "" {
-		return nil, nil //nolint:nilnil // a time without a zone stays in doubt
-	}
-	if at, err := time.Parse("-07:00", r.TimeZone); err == nil {
-		return at.Location(), nil
-	}
-	zone, err := time.LoadLocation(r.TimeZone)
+	zone, err := cells.Zone(r.TimeZone)
 	if err != nil {
-		return nil, fmt.Errorf("time zone: there is no %q; want a name such as UTC or Europe/Berlin, or an offset such as +01:00", r.TimeZone)
+		return nil, fmt.Errorf("time zone: %w", err)
 	}
 	return zone, nil
 }
@@ -108,18 +102,7 @@ func (c *unitColumn) remarks() []string {
 // isTotal reports whether a row sums up those above it.
 func (c *unitColumn) isTotal(fields []string) bool {
 	unit := tabular.Trim(fields[c.place])
-	return isTotal(unit) || unit == "" && slices.ContainsFunc(fields, isTotal)
-}
-
-func isTotal(cell string) bool {
-	if len(cell) > 16 {
-		return false
-	}
-	switch strings.ToLower(strings.TrimRight(tabular.Trim(cell), ": ")) {
-	case "total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "somme", "suma", "totale", "totaal":
-		return true
-	}
-	return false
+	return cells.IsTotal(unit) || unit == "" && slices.ContainsFunc(fields, cells.IsTotal)
 }
 
 // check judges an id as the service will, from which JSON would hide bytes that are no UTF-8.

@@ -291,3 +291,18 @@ func timeOfDay(text string) (time.Duration, error) {
 	}
 	return 0, ErrNotTime
 }
+
+// Zone returns the one with a name or an offset, and nil for "".
+func Zone(name string) (*time.Location, error) {
+	if name == "" {
+		return nil, nil //nolint:nilnil // a time without a zone stays in doubt
+	}
+	if at, err := time.Parse("-07:00", name); err == nil {
+		return at.Location(), nil
+	}
+	zone, err := time.LoadLocation(name)
+	if err != nil {
+		return nil, fmt.Errorf("there is no %q; want a name such as UTC or Europe/Berlin, or an offset such as +01:00", name)
+	}
+	return zone, nil
+}

@@ -106,3 +106,15 @@ func Bool(cell string) (yes, ok bool) {
 	}
 	return false, false
 }
+
+// IsTotal reports whether a cell has a word that begins a row of totals.
+func IsTotal(cell string) bool {
+	if len(cell) > 16 {
+		return false
+	}
+	switch strings.ToLower(strings.TrimRight(tabular.Trim(cell), ": ")) {
+	case "total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "somme", "suma", "totale", "totaal":
+		return true
+	}
+	return false
+}

@@ -1,0 +1,136 @@
+package tabular_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/xpd-platform/xpd/tabular"
+)
+
+// allOf returns the header and each row, a line each, and then the error, if any.
+func allOf(file []byte, o tabular.Options) string {
+	table, err := tabular.Open(bytes.NewReader(file), o)
+	if err != nil {
+		return err.Error()
+	}
+	defer table.Close()
+	text := strings.Join(table.Header, "|")
+	for {
+		row, err := table.Next()
+		if errors.Is(err, io.EOF) {
+			return text
+		} else if err != nil {
+			return text + "\n" + err.Error()
+		}
+		text += fmt.Sprintf("\n%d %s%s", row.Line, strings.Join(row.Fields, "|"), row.Bad)
+	}
+}
+
+func TestOpen_rowsWithin(t *testing.T) {
+	t.Parallel()
+	const soap = `<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>%s</s:Body></s:Envelope>`
+	for _, tt := range []struct{ name, rows, file, want string }{
+		{"JSON", "data.orders", `{"n":[1],"data":{"orders":[{"id":1},{"id":2,"a":{"b":3}}]},"next":1}`, "id|a.b\n1 1|\n2 2|3"},
+		{"a wrong path", "orders", `{"error":"no","code":1}`, "has nothing called orders, but: error, code"},
+		{"an empty list", "orders", `{"orders":[]}`, "is empty"},
+		{"no list", "orders", `{"orders":{}}`, "has no list at orders"},
+		{"XML", "order", "<all>\n<order id='1'><to><city> A &amp; B </city></to></order>\n<order id='2'/></all>", "id|to.city\n2 1|A & B\n3 2|"},
+		{
+			"lines in orders", "order/line", `<all><order id="1"><by>ann</by><line n="2"/><line n="3"/></order><order id="2"><line n="4"/></order></all>`,
+			"n|order.id|order.by\n1 2|1|ann\n1 3|1|ann\n1 4|2|",
+		},
+		{"declared encoding", "a", "<?xml version='1.0' encoding='ISO-8859-2'?><r><a><n>\xa3\xf3d\xbc</n></a></r>", "n\n1 Łódź"},
+		{"SOAP", "m:Item", fmt.Sprintf(soap, `<m:Item xmlns:m="x"><m:id>7</m:id></m:Item>`), "id\n1 7"},
+		{"a fault", "Item", fmt.Sprintf(soap, `<s:Fault><faultstring>wrong password</faultstring></s:Fault>`), "is a fault of SOAP: wrong password"},
+		{"another element", "Item", `<all><order id="1"/></all>`, "is empty: it has no element Item, but: order, all"},
+		{"cut off", "a", `<r><a n="1"/><a n=`, "n\n1 1\nXML syntax error on line 1: unexpected EOF"},
+		{"a page", "a", `<!DOCTYPE html><html><a href="x"/></html>`, "is a web page, such as one to sign in, and no data"},
+	} {
+		if got := allOf([]byte(tt.file), tabular.Options{Rows: tt.rows}); got != tt.want {
+			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestFind(t *testing.T) {
+	t.Parallel()
+	for _, tt := range [][3]string{
+		{`{"rows":[{"next":1}],"meta":{"next":"a b"}}`, "meta.next", "a b"},
+		{`{"@odata.nextLink":"x"}`, "@odata.nextLink", "x"},
+		{`{"meta":null}`, "meta.next", ""},
+		{`{"next":null}`, "next", ""},
+		{`<r><a:Token xmlns:a="x"> 12 </a:Token></r>`, "Token", "12"},
+		{`<r/>`, "Token", ""},
+	} {
+		if got, err := tabular.Find(strings.NewReader(tt[0]), tt[1]); got != tt[2] || err != nil {
+			t.Errorf("%s in %s is %q, %v; want %q", tt[1], tt[0], got, err, tt[2])
+		}
+	}
+}
+
+func parquetFile(t *testing.T) []byte {
+	t.Helper()
+	type order struct {
+		ID    uint64    `parquet:"id"`
+		Total int64     `parquet:"total,decimal(2:18)"`
+		Wide  [4]byte   `parquet:"wide,decimal(3:9)"`
+		At    time.Time `parquet:"at,timestamp(microsecond)"`
+		Day   int32     `parquet:"day,date"`
+		Score float64   `parquet:"score"`
+		Note  *string   `parquet:"note,optional"`
+		Tags  []string  `parquet:"tags,list"`
+	}
+	var file bytes.Buffer
+	at := time.Date(2026, 1, 31, 8, 0, 0, 5000, time.UTC)
+	err := parquet.Write(&file, []order{
+		{math.MaxUint64, -1999, [4]byte{255, 255, 255, 251}, at, 20484, 0.1, new("ü"), []string{"a", "b"}},
+		{ID: 2, At: at, Score: math.NaN()},
+	}, parquet.Compression(&parquet.Snappy))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return file.Bytes()
+}
+
+func TestOpen_parquet(t *testing.T) {
+	t.Parallel()
+	const want = `id|total|wide|at|day|score|note|tags
+1 18446744073709551615|-19.99|-0.005|2026-01-31T08:00:00.000005Z|2026-01-31|0.1|ü|["a","b"]
+2 2|0.00|0.000|2026-01-31T08:00:00.000005Z|1970-01-01|||`
+	file := parquetFile(t)
+	packer, err := zstd.NewWriter(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range [][]byte{file, packer.EncodeAll(file, nil)} {
+		if got := allOf(file, tabular.Options{}); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+// A node reads what others put into a folder.
+func TestOpen_spoiltParquetIsAnError(t *testing.T) {
+	t.Parallel()
+	file, r, refused := parquetFile(t), rand.New(rand.NewPCG(1, 2)), 0
+	for range 300 {
+		spoilt := bytes.Clone(file)
+		spoilt[4+r.IntN(len(file)-12)] ^= 1 << r.IntN(8)
+		if strings.Contains(allOf(spoilt, tabular.Options{}), "spoilt") {
+			refused++
+		}
+	}
+	if refused < 50 {
+		t.Errorf("only %d of 300 were refused", refused)
+	}
+}
