@@ -10,6 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
 // Cluster is a primary and its streaming standbys, numbered from 0, which is the
@@ -18,7 +20,7 @@ import (
 // for one server from several goroutines.
 type Cluster struct {
 	t       testing.TB
-	servers []*server
+	servers []*pgtemp.Server
 	ports   []int
 }
 
@@ -31,7 +33,7 @@ func NewCluster(tb testing.TB, n int) *Cluster {
 	c := &Cluster{t: tb, ports: FreePorts(tb, n)}
 	for i, port := range c.ports {
 		id := c.Name(i)
-		s, err := newServer(dir, id, c.dsn(i),
+		s, err := pgtemp.NewServer(dir, id, c.dsn(i),
 			"listen_addresses = '127.0.0.1'", "port = "+strconv.Itoa(port), "unix_socket_directories = ''",
 			"wal_keep_size = 128MB", "wal_retrieve_retry_interval = 100ms", "restart_after_crash = off",
 			"cluster_name = "+id, "primary_conninfo = '"+c.conninfo(0, i)+"'")
@@ -41,7 +43,7 @@ func NewCluster(tb testing.TB, n int) *Cluster {
 		c.servers = append(c.servers, s)
 		if i > 0 {
 			// A copy of a cleanly stopped primary is a standby.
-			if err := os.WriteFile(filepath.Join(s.data, "standby.signal"), nil, 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(s.Data, "standby.signal"), nil, 0o644); err != nil {
 				tb.Fatal(err)
 			}
 		}
@@ -50,7 +52,7 @@ func NewCluster(tb testing.TB, n int) *Cluster {
 	defer cancel()
 	var g errgroup.Group
 	for _, s := range c.servers {
-		g.Go(func() error { return s.start(ctx) })
+		g.Go(func() error { return s.Start(ctx) })
 	}
 	if err := g.Wait(); err != nil {
 		tb.Fatal(err)
@@ -67,14 +69,14 @@ func (c *Cluster) Ports() []int { return c.ports }
 
 // DSN returns a connection string for the superuser in server i's database
 // postgres.
-func (c *Cluster) DSN(i int) string { return c.servers[i].dsn }
+func (c *Cluster) DSN(i int) string { return c.servers[i].DSN }
 
 // Exec runs SQL on server i in a session of its own.
 func (c *Cluster) Exec(i int, sql string, args ...any) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
-	if err := c.servers[i].exec(ctx, sql, args...); err != nil {
+	if err := c.servers[i].Exec(ctx, sql, args...); err != nil {
 		c.t.Fatalf("%s: %s: %v", c.Name(i), sql, err)
 	}
 }
@@ -90,7 +92,7 @@ func (c *Cluster) WaitUntil(i int, sql string, args ...any) {
 		c.t.Fatalf("%s: %v", c.Name(i), err)
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	err = poll(ctx, func() (bool, error) {
+	err = pgtemp.Poll(ctx, func() (bool, error) {
 		var ok bool
 		err := conn.QueryRow(ctx, sql, args...).Scan(&ok)
 		return ok, err
@@ -122,18 +124,18 @@ func (c *Cluster) Follow(i, upstream int) {
 }
 
 // Kill9 kills all processes of server i with SIGKILL, its postmaster first.
-func (c *Cluster) Kill9(i int) { c.t.Helper(); c.do(i, (*server).kill9) }
+func (c *Cluster) Kill9(i int) { c.t.Helper(); c.do(i, (*pgtemp.Server).Kill9) }
 
 // Hang stops all processes of server i where they are: only Kill9 ends them.
-func (c *Cluster) Hang(i int) { c.t.Helper(); c.do(i, (*server).hang) }
+func (c *Cluster) Hang(i int) { c.t.Helper(); c.do(i, (*pgtemp.Server).Hang) }
 
 // Stop shuts server i down cleanly; its clients are disconnected.
-func (c *Cluster) Stop(i int) { c.t.Helper(); c.do(i, (*server).stop) }
+func (c *Cluster) Stop(i int) { c.t.Helper(); c.do(i, (*pgtemp.Server).Stop) }
 
 // Start starts server i again as what it was.
-func (c *Cluster) Start(i int) { c.t.Helper(); c.do(i, (*server).start) }
+func (c *Cluster) Start(i int) { c.t.Helper(); c.do(i, (*pgtemp.Server).Start) }
 
-func (c *Cluster) do(i int, f func(*server, context.Context) error) {
+func (c *Cluster) do(i int, f func(*pgtemp.Server, context.Context) error) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()

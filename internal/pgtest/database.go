@@ -11,6 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
 // patience bounds every wait of this package.
@@ -19,9 +21,9 @@ const patience = time.Minute
 // shared is the server that holds the databases of New. It listens on a socket
 // in its own folder, so it cannot collide with anything.
 type shared struct {
-	*server
+	*pgtemp.Server
 
-	dir       *watchedDir // ends with the process
+	dir       *pgtemp.Dir // ends with the process
 	databases atomic.Uint32
 }
 
@@ -29,17 +31,17 @@ type shared struct {
 var sharedServer = sync.OnceValues(func() (*shared, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	dir, err := newWatchedDir()
+	dir, err := pgtemp.NewDir()
 	if err != nil {
 		return nil, err
 	}
-	s, err := newServer(dir.path, "data", "host="+dir.path+" user=postgres dbname=postgres",
-		"listen_addresses = ''", "unix_socket_directories = '"+dir.path+"'",
+	s, err := pgtemp.NewServer(dir.Path, "data", "host="+dir.Path+" user=postgres dbname=postgres",
+		"listen_addresses = ''", "unix_socket_directories = '"+dir.Path+"'",
 		"shared_preload_libraries = pg_stat_statements", "pg_stat_statements.max = 50000") // of all tests
 	if err != nil {
 		return nil, err
 	}
-	return &shared{server: s, dir: dir}, s.start(ctx)
+	return &shared{Server: s, dir: dir}, s.Start(ctx)
 })
 
 // New returns a pool of connections to a new empty database, as its superuser.
@@ -53,10 +55,10 @@ func New(tb testing.TB) *pgxpool.Pool {
 	}
 	name := fmt.Sprintf("test%d", s.databases.Add(1))
 	quoted := pgx.Identifier{name}.Sanitize()
-	if err := s.exec(tb.Context(), "CREATE DATABASE "+quoted); err != nil {
+	if err := s.Exec(tb.Context(), "CREATE DATABASE "+quoted); err != nil {
 		tb.Fatalf("create a database: %v", err)
 	}
-	pool, err := pgxpool.New(tb.Context(), s.dsn+" dbname="+name)
+	pool, err := pgxpool.New(tb.Context(), s.DSN+" dbname="+name)
 	if err != nil {
 		tb.Fatalf("open the test's database: %v", err)
 	}
@@ -66,7 +68,7 @@ func New(tb testing.TB) *pgxpool.Pool {
 		if err := closePool(ctx, pool); err != nil {
 			tb.Error(err)
 		}
-		if err := s.exec(ctx, "DROP DATABASE "+quoted+" WITH (FORCE)"); err != nil {
+		if err := s.Exec(ctx, "DROP DATABASE "+quoted+" WITH (FORCE)"); err != nil {
 			tb.Errorf("drop the test's database: %v", err)
 		}
 	})

@@ -1,8 +1,6 @@
 package pgtest
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -15,14 +13,14 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/xpd-platform/xpd/internal/osuser"
+	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
 // BinDir returns the folder of PostgreSQL's programs. Without them, or without
 // an OS user that may run them, the test is skipped, or fails if CI=true.
 func BinDir(tb testing.TB) string {
 	tb.Helper()
-	dir, err := binDir()
+	dir, err := pgtemp.BinDir()
 	if err == nil {
 		_, err = Credential()
 	}
@@ -48,37 +46,11 @@ func Major(tb testing.TB) string {
 	return version[:2]
 }
 
-//nolint:gochecknoglobals // looked up once for each test process
-var binDir = sync.OnceValues(func() (string, error) {
-	major := cmp.Or(os.Getenv("XPD_PG"), "1[578]")
-	found, _ := filepath.Glob("/usr/lib/postgresql/" + major + "/bin/initdb") // a wrong pattern finds none
-	if len(found) > 0 {
-		return filepath.Dir(found[len(found)-1]), nil
-	}
-	if path, err := exec.LookPath("initdb"); err == nil && os.Getenv("XPD_PG") == "" {
-		return filepath.Dir(path), nil
-	}
-	return "", errors.New("PostgreSQL is not installed, or not the one that XPD_PG names: run make deps")
-})
+// OSUser is pgtemp.OSUser.
+func OSUser() string { return pgtemp.OSUser() }
 
-// OSUser returns the OS user that PostgreSQL must run as: "postgres" if this
-// process is root, whom PostgreSQL refuses, else "" for the user of this process.
-func OSUser() string {
-	if os.Geteuid() == 0 {
-		return "postgres"
-	}
-	return ""
-}
-
-// Credential returns the identity of OSUser for a child process, or nil if it is
-// the one of this process.
-func Credential() (*syscall.Credential, error) {
-	cred, err := osuser.Credential(OSUser())
-	if err != nil {
-		return nil, fmt.Errorf("%w: run make deps", err)
-	}
-	return cred, nil
-}
+// Credential is pgtemp.Credential.
+func Credential() (*syscall.Credential, error) { return pgtemp.Credential() }
 
 // Ports are handed out below the range that Linux takes for outgoing
 // connections, so that none of those is in the way later, and below those of

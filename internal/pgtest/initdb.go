@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
 // initdbScript runs initdb once for all that give it the same arguments.
@@ -33,25 +35,25 @@ func AgentBinDir(tb testing.TB) string {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return d.path
+	return d.Path
 }
 
 //nolint:gochecknoglobals // made once for each test process, with which it goes
-var agentBinDir = sync.OnceValues(func() (*watchedDir, error) {
-	bin, err := binDir()
+var agentBinDir = sync.OnceValues(func() (*pgtemp.Dir, error) {
+	bin, err := pgtemp.BinDir()
 	if err != nil {
 		return nil, err
 	}
-	d, err := newWatchedDir()
+	d, err := pgtemp.NewDir()
 	if err != nil {
 		return nil, err
 	}
 	programs, err := filepath.Glob(filepath.Join(bin, "*"))
 	for _, program := range programs {
 		if name := filepath.Base(program); name != "initdb" {
-			err = errors.Join(err, os.Symlink(program, filepath.Join(d.path, name)))
+			err = errors.Join(err, os.Symlink(program, filepath.Join(d.Path, name)))
 		}
 	}
-	script := strings.NewReplacer("REAL", filepath.Join(bin, "initdb"), "TEMPLATES", d.path).Replace(initdbScript)
-	return d, errors.Join(err, os.WriteFile(filepath.Join(d.path, "initdb"), []byte(script), 0o755))
+	script := strings.NewReplacer("REAL", filepath.Join(bin, "initdb"), "TEMPLATES", d.Path).Replace(initdbScript)
+	return d, errors.Join(err, os.WriteFile(filepath.Join(d.Path, "initdb"), []byte(script), 0o755))
 })

@@ -1,4 +1,4 @@
-package pgtest
+package pgtemp
 
 import (
 	"bytes"
@@ -24,16 +24,16 @@ const pollInterval = 5 * time.Millisecond
 // copied for every server: a copy takes a tenth of the time.
 //
 //nolint:gochecknoglobals // once for each test process
-var template = sync.OnceValues(func() (*watchedDir, error) {
-	bin, err := binDir()
+var template = sync.OnceValues(func() (*Dir, error) {
+	bin, err := BinDir()
 	if err != nil {
 		return nil, err
 	}
-	d, err := newWatchedDir()
+	d, err := NewDir()
 	if err != nil {
 		return nil, err
 	}
-	return d, run(d.path, filepath.Join(bin, "initdb"), "--pgdata=template", "--username=postgres", "--auth=trust",
+	return d, run(d.Path, filepath.Join(bin, "initdb"), "--pgdata=template", "--username=postgres", "--auth=trust",
 		"--encoding=UTF8", "--locale=C.UTF-8", "--no-sync", "--no-instructions", "--data-checksums")
 })
 
@@ -53,29 +53,29 @@ func run(dir, program string, args ...string) error {
 	return nil
 }
 
-// server is one PostgreSQL and its data directory.
-type server struct {
+// Server is one PostgreSQL and its data directory.
+type Server struct {
 	bin  string
-	data string
-	dsn  string // to its maintenance database
+	Data string
+	DSN  string // to its maintenance database
 	pid  int    // of the postmaster; 0 while it is stopped
 }
 
-// newServer makes a data directory inside dir without starting it.
-func newServer(dir, name, dsn string, settings ...string) (*server, error) {
+// NewServer makes a data directory inside dir without starting it.
+func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
 	tmpl, err := template()
 	if err != nil {
 		return nil, err
 	}
-	bin, err := binDir()
+	bin, err := BinDir()
 	if err != nil {
 		return nil, err
 	}
-	s := &server{bin: bin, data: filepath.Join(dir, name), dsn: dsn}
-	if err := run(dir, "cp", "-a", filepath.Join(tmpl.path, "template"), s.data); err != nil {
+	s := &Server{bin: bin, Data: filepath.Join(dir, name), DSN: dsn}
+	if err := run(dir, "cp", "-a", filepath.Join(tmpl.Path, "template"), s.Data); err != nil {
 		return nil, err
 	}
-	conf, err := os.OpenFile(filepath.Join(s.data, "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
+	conf, err := os.OpenFile(filepath.Join(s.Data, "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -87,19 +87,19 @@ func newServer(dir, name, dsn string, settings ...string) (*server, error) {
 	return s, errors.Join(err, conf.Close())
 }
 
-// start starts the server and returns once it answers queries.
-func (s *server) start(ctx context.Context) error {
+// Start starts the server and returns once it answers queries.
+func (s *Server) Start(ctx context.Context) error {
 	cred, err := Credential()
 	if err != nil {
 		return err
 	}
-	logPath := s.data + ".log"
+	logPath := s.Data + ".log"
 	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(filepath.Join(s.bin, "postgres"), "-D", s.data) //nolint:noctx // ended by the watcher
-	cmd.Dir = s.data
+	cmd := exec.Command(filepath.Join(s.bin, "postgres"), "-D", s.Data) //nolint:noctx // ended by the watcher
+	cmd.Dir = s.Data
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: cred}
 	err = cmd.Start()
@@ -108,11 +108,11 @@ func (s *server) start(ctx context.Context) error {
 	}
 	s.pid = cmd.Process.Pid
 	var last error
-	err = poll(ctx, func() (bool, error) {
+	err = Poll(ctx, func() (bool, error) {
 		if s.reaped() {
 			return false, errors.New("postgres ended")
 		}
-		last = s.exec(ctx, "")
+		last = s.Exec(ctx, "")
 		return last == nil, nil
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func (s *server) start(ctx context.Context) error {
 
 // reaped reports whether the postmaster has ended. It collects the exit status,
 // without a goroutine that waits for it: tests look for leaked ones.
-func (s *server) reaped() bool {
+func (s *Server) reaped() bool {
 	if s.pid == 0 {
 		return true
 	}
@@ -135,18 +135,19 @@ func (s *server) reaped() bool {
 	return s.pid == 0
 }
 
-// stop asks the server to shut down cleanly, without waiting for its clients.
-func (s *server) stop(ctx context.Context) error {
+// Stop asks the server to shut down cleanly, without waiting for its clients.
+func (s *Server) Stop(ctx context.Context) error {
 	if s.reaped() {
 		return nil
 	}
 	if err := syscall.Kill(s.pid, syscall.SIGINT); err != nil {
 		return fmt.Errorf("stop postgres: %w", err)
 	}
-	return poll(ctx, func() (bool, error) { return s.reaped(), nil })
+	return Poll(ctx, func() (bool, error) { return s.reaped(), nil })
 }
 
-func (s *server) hang(context.Context) error {
+// Hang stops all its processes where they are.
+func (s *Server) Hang(context.Context) error {
 	for _, pid := range s.processes() {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("have postgres hang: %w", err)
@@ -155,8 +156,8 @@ func (s *server) hang(context.Context) error {
 	return nil
 }
 
-// kill9 ends the postmaster and all its processes with no chance to tell anybody.
-func (s *server) kill9(ctx context.Context) error {
+// Kill9 ends the postmaster and all its processes with no chance to tell anybody.
+func (s *Server) Kill9(ctx context.Context) error {
 	if s.reaped() {
 		return nil
 	}
@@ -168,7 +169,7 @@ func (s *server) kill9(ctx context.Context) error {
 	if err := syscall.Kill(s.pid, syscall.SIGKILL); err != nil {
 		return fmt.Errorf("kill postgres: %w", err)
 	}
-	err = poll(ctx, func() (bool, error) {
+	err = Poll(ctx, func() (bool, error) {
 		for _, pid := range s.processes() {
 			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return false, fmt.Errorf("kill a backend: %w", err)
@@ -188,11 +189,11 @@ func (s *server) kill9(ctx context.Context) error {
 
 // processes returns the running processes of the server, known by their working
 // directory.
-func (s *server) processes() []int {
+func (s *Server) processes() []int {
 	links, _ := filepath.Glob("/proc/[0-9]*/cwd")
 	var pids []int
 	for _, link := range links {
-		if cwd, err := os.Readlink(link); err != nil || cwd != s.data {
+		if cwd, err := os.Readlink(link); err != nil || cwd != s.Data {
 			continue
 		}
 		if pid, err := strconv.Atoi(strings.Split(link, "/")[2]); err == nil {
@@ -204,8 +205,8 @@ func (s *server) processes() []int {
 
 // sharedMemory returns the id of the System V segment that the server uses as
 // its lock: the second number on line 7 of its pid file.
-func (s *server) sharedMemory() (int, error) {
-	b, err := os.ReadFile(filepath.Join(s.data, "postmaster.pid"))
+func (s *Server) sharedMemory() (int, error) {
+	b, err := os.ReadFile(filepath.Join(s.Data, "postmaster.pid"))
 	if err != nil {
 		return 0, err
 	}
@@ -220,9 +221,9 @@ func (s *server) sharedMemory() (int, error) {
 	return strconv.Atoi(fields[1])
 }
 
-// exec runs SQL in a connection of its own.
-func (s *server) exec(ctx context.Context, sql string, args ...any) error {
-	conn, err := pgx.Connect(ctx, s.dsn)
+// Exec runs SQL in a connection of its own.
+func (s *Server) Exec(ctx context.Context, sql string, args ...any) error {
+	conn, err := pgx.Connect(ctx, s.DSN)
 	if err != nil {
 		return err
 	}
@@ -230,8 +231,8 @@ func (s *server) exec(ctx context.Context, sql string, args ...any) error {
 	return errors.Join(err, conn.Close(context.WithoutCancel(ctx)))
 }
 
-// poll calls done until it returns true or an error, or ctx ends.
-func poll(ctx context.Context, done func() (bool, error)) error {
+// Poll calls done until it returns true or an error, or ctx ends.
+func Poll(ctx context.Context, done func() (bool, error)) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
