@@ -1,0 +1,104 @@
+package pgtest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/xpd-platform/xpd/internal/pgtemp"
+)
+
+// Schema is what a database begins with. The zero value is nothing.
+type Schema struct {
+	// SQL is any statements, such as what Snapshot or pg_dump --schema-only has written. The owners and
+	// grants of a dump are left out, as their roles are not here.
+	SQL string
+	// Tables, if there are any, are the only ones to keep, by names such as orders or shop.orders.
+	// Foreign keys, views and triggers that name others go with those.
+	Tables []string
+}
+
+// Snapshot returns the schema of the database at a URL, to be kept beside the tests.
+func Snapshot(ctx context.Context, url string) (string, error) {
+	bin, err := pgtemp.BinDir()
+	if err != nil {
+		return "", err
+	}
+	var said bytes.Buffer
+	dump := exec.CommandContext(ctx, filepath.Join(bin, "pg_dump"), "--schema-only", "--no-publications", "--no-subscriptions", "--no-tablespaces", "--dbname="+url) //nolint:gosec // the caller's own
+	dump.Stderr = &said
+	sql, err := dump.Output()
+	if err != nil {
+		return "", fmt.Errorf("pg_dump: %w: %s", err, bytes.TrimSpace(said.Bytes()))
+	}
+	return portable(string(sql)), nil
+}
+
+var ofItsServer = regexp.MustCompile(`(?m)^(\\(un)?restrict .*|(ALTER .* OWNER TO|GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SET transaction_timeout) .*;)\r?$`)
+
+// portable keeps the numbers of the lines.
+func portable(sql string) string {
+	if !strings.Contains(sql, "-- PostgreSQL database dump") {
+		return sql
+	}
+	return ofItsServer.ReplaceAllString(sql, "")
+}
+
+func (s *server) templateOf(ctx context.Context, schema Schema) (string, error) {
+	build, _ := s.templates.LoadOrStore(strings.Join(schema.Tables, "\x00")+"\x00\x00"+schema.SQL, sync.OnceValues(func() (string, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience) // others wait for it, too
+		defer cancel()
+		name, err := s.create(ctx, "template0")
+		if err != nil {
+			return "", err
+		}
+		conn, err := pgx.Connect(ctx, s.url(name))
+		if err != nil {
+			return "", err
+		}
+		return name, errors.Join(schema.build(ctx, conn), conn.Close(ctx))
+	}))
+	return build.(func() (string, error))()
+}
+
+// othersSQL drops the tables that are not among $1 or their partitions.
+const othersSQL = `
+WITH other AS (
+	SELECT c.oid::regclass AS whole, relname
+	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+	WHERE relkind IN ('r', 'p') AND nspname <> 'information_schema' AND nspname NOT LIKE 'pg\_%'
+		AND coalesce(pg_partition_root(c.oid), c.oid::regclass) <> ALL ($1::text[]::regclass[])
+		AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')
+)
+SELECT format('DROP TRIGGER IF EXISTS %I ON %s', tgname, tgrelid::regclass)
+FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+WHERE NOT tgisinternal AND tgparentid = 0 AND EXISTS (SELECT FROM other WHERE lower(relname) = ANY (regexp_split_to_array(lower(prosrc), '\W+')))
+UNION ALL
+SELECT format('DROP TABLE IF EXISTS %s CASCADE', whole) FROM other`
+
+func (s Schema) build(ctx context.Context, conn *pgx.Conn) error {
+	sql := portable(strings.TrimPrefix(s.SQL, "\ufeff"))
+	_, err := conn.Exec(ctx, sql+"\n;RESET ALL")
+	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && answer.Position > 0 {
+		runes := []rune(sql)
+		return fmt.Errorf("line %d: %w", 1+strings.Count(string(runes[:min(int(answer.Position), len(runes))]), "\n"), err)
+	}
+	if err != nil || len(s.Tables) == 0 {
+		return err
+	}
+	rows, _ := conn.Query(ctx, othersSQL, s.Tables) // its error is that of the rows
+	drops, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err == nil {
+		_, err = conn.Exec(ctx, strings.Join(drops, ";"))
+	}
+	return err
+}
