@@ -73,6 +73,8 @@ type History struct {
 	PageEvents map[string]string `json:"page_events"`
 	// Received has for the ID of each purchase that names an order when it arrived.
 	Received map[string]time.Time `json:"received"`
+	// Attributes are those that feeds have brought.
+	Attributes map[string]any `json:"attributes,omitempty"`
 }
 
 // Assignment is one treatment that a unit got.

@@ -239,7 +239,7 @@ func (a *assigning) eligible(e *entry) Decision {
 // facts are the same for every rule: there is one table of segments.
 func (a *assigning) facts(e *entry) Facts {
 	if a.asked.InSegment == nil {
-		a.asked = Facts{Unit: a.question.Unit, Attributes: a.question.Attributes, InSegment: a.inSegment(e.segments, nil, nil)}
+		a.asked = Facts{Unit: a.question.Unit, Attributes: a.question.Attributes, Stored: a.question.Stored, InSegment: a.inSegment(e.segments, nil, nil)}
 	}
 	return a.asked
 }

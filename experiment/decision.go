@@ -34,9 +34,10 @@ type Known struct {
 type Question struct {
 	Unit        Unit
 	Experiments []string
-	Attributes  map[string]any // as in Facts
-	Previews    []string       // as Snapshot.Preview made them
-	Forced      []Forced       // for this question alone; they come before what is stored
+	Attributes  map[string]any   // as in Facts
+	Stored      StoredAttributes // likewise
+	Previews    []string         // as Snapshot.Preview made them
+	Forced      []Forced         // for this question alone; they come before what is stored
 
 	Trace *Trace // of one experiment, to explain a decision; then nothing is stored
 }

@@ -41,6 +41,8 @@ type History struct {
 
 	// Received has when each of the Events arrived that names an order; nil if none does.
 	Received map[EventID]time.Time
+
+	Attributes map[string]Value // that feeds have brought
 }
 
 // PastAssignment is one assignment of a unit, of whatever state its experiment is in.

@@ -6,6 +6,7 @@ type Facts struct {
 
 	// Attributes came with the request: string, bool, int64, float64, or []any of these.
 	Attributes map[string]any
+	Stored     StoredAttributes // may be nil
 
 	// InSegment reports whether the unit is in a saved segment. Its error says that there is
 	// no such segment, or that its own rule failed.

@@ -80,6 +80,7 @@ func (a *assigning) inSegment(all map[string]*segmentTable, within []string, ans
 		in, err := s.rule.Match(Facts{
 			Unit:       a.question.Unit,
 			Attributes: a.question.Attributes,
+			Stored:     a.question.Stored,
 			InSegment:  a.inSegment(all, append(slices.Clip(within), key), below),
 		})
 		if err != nil {

@@ -137,8 +137,9 @@ func (a *assigning) sayRule(e *entry, match bool, err error) string {
 		}
 		return fmt.Sprint(match)
 	}
-	attributes, failed := json.Marshal(a.question.Attributes)
-	if failed != nil || len(a.question.Attributes) == 0 {
+	told := a.facts(e).told(e.rule)
+	attributes, failed := json.Marshal(told)
+	if failed != nil || len(told) == 0 {
 		attributes = []byte("none")
 	}
 	text := fmt.Sprintf("%s: %s, with the attributes %s", e.Eligible, said(match, err), attributes)

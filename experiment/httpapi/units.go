@@ -123,6 +123,8 @@ type historyJSON struct {
 
 	PageEvents map[string]string    `json:"page_events,omitempty"` // the sender, by the event's id
 	Received   map[string]time.Time `json:"received,omitempty"`    // of purchases that name an order, likewise
+
+	Attributes map[string]experiment.Value `json:"attributes,omitempty"`
 }
 
 type assignmentJSON struct {
@@ -149,7 +151,7 @@ func (s *server) history(w http.ResponseWriter, r *http.Request) error {
 
 func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 	resp := historyJSON{
-		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded, PageEvents: map[string]string{}, Received: map[string]time.Time{},
+		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded, Attributes: h.Attributes, PageEvents: map[string]string{}, Received: map[string]time.Time{},
 		Assignments: make([]assignmentJSON, len(h.Assignments)),
 		Events:      make([]pastEventJSON, len(h.Events)),
 	}

@@ -75,6 +75,7 @@ func queueForget(b *pgx.Batch, old [16]byte, secret string, found *experiment.Fo
 	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1`, old, nobody)
 	b.Queue(`UPDATE alias SET unit_key = $2 WHERE unit_key = $1`, old, nobody)
 	b.Queue(`UPDATE alias SET person = $2 WHERE person = $1`, old, nobody)
+	b.Queue(`DELETE FROM unit_attribute WHERE unit_key = $1`, old)
 	b.Queue(`DELETE FROM forced WHERE unit_key = $1`, old)
 	b.Queue(`UPDATE segment SET listed = listed - 1 WHERE list IN (SELECT list FROM segment_unit WHERE unit_key = $1 AND list = segment.list)`, old)
 	b.Queue(`DELETE FROM segment_unit WHERE list IN (SELECT list FROM segment) AND unit_key = $1`, old)

@@ -68,6 +68,7 @@ func historyOf(ctx context.Context, db DB, u experiment.Unit, events int) (exper
 			return err
 		})
 		queueHistory(&b, u, events, &h)
+		queueAttributes(&b, u, &h.Attributes)
 		if err := c.SendBatch(ctx, &b).Close(); err != nil || len(h.IDs) == 0 {
 			return err
 		}

@@ -94,6 +94,7 @@ type Store struct {
 	aliases     *group[aliasing, error]
 
 	people peopleFollower
+	fed    atomic.Pointer[fedNames]
 }
 
 // New returns a Store; its schema must have been brought up to date by Migrate

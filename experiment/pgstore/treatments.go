@@ -62,6 +62,8 @@ type deciding struct {
 func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err error) {
 	key, now := d.q.Unit.Key(), d.s.now()
 	at := period{d.snap.Version(), d.snap.Generation(now)}
+	var unread func() error
+	d.q, unread = withAttributes(ctx, d.s, d.snap, d.q)
 	for afresh := false; ; afresh = true {
 		since := d.s.cache.forgets.Load()
 		k, current, err := d.s.knownOf(ctx, key, at, afresh)
@@ -74,6 +76,9 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 			}
 		}
 		decisions, fresh := d.snap.Decide(d.q, k.known, now)
+		if err := unread(); err != nil {
+			return a, false, err
+		}
 		if d.q.Trace == nil && k.remembered && slices.ContainsFunc(decisions, dependsOnAttributes) {
 			continue
 		}
@@ -92,7 +97,7 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 		k.known.Assignments = append(slices.Clip(k.known.Assignments), stored.rows...)
 		d.s.cache.put(key, at, k, since)
 		decisions, _ = d.snap.Decide(d.q, k.known, now)
-		return d.snap.Answer(who, decisions), true, nil
+		return d.snap.Answer(who, decisions), true, unread()
 	}
 }
 

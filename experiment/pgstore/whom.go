@@ -78,7 +78,9 @@ func (t Targets) Accounts(ctx context.Context, q experiment.Question) ([]experim
 		}
 		if current {
 			q, _ = snap.Previewed(q, now)
-			return snap.Accounts(q, k.known, now), nil
+			q, unread := withAttributes(ctx, t.s, snap, q)
+			all := snap.Accounts(q, k.known, now)
+			return all, unread()
 		}
 		snap, err = t.s.refresh(ctx, snap.Version())
 	}

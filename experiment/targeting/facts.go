@@ -37,14 +37,14 @@ func (f *facts) ResolveName(variable string) (any, bool) {
 	name := variable[2:]
 	switch variable[0] {
 	case attribute:
-		if v, ok := f.Attributes[name]; ok {
+		if v, ok := f.Attribute(name); ok {
 			return v, true
 		}
 		return types.WrapErr(missing(name)), true
 	case condition:
 		return f.condition(name), true
 	case presence:
-		_, ok := f.Attributes[name]
+		_, ok := f.Attribute(name)
 		return ok, true
 	case segment:
 		return f.segment(name), true
@@ -58,7 +58,7 @@ func (f *facts) ResolveName(variable string) (any, bool) {
 }
 
 func (f *facts) condition(name string) any {
-	v, ok := f.Attributes[name]
+	v, ok := f.Attribute(name)
 	if !ok {
 		return types.WrapErr(missing(name))
 	}

@@ -1,6 +1,9 @@
 package eventsql
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // population is the SQL of whom a report counts.
 type population struct {
@@ -14,11 +17,13 @@ func (s Scope) population() population {
 	if s.domain != "" {
 		return populationOfDomain(s.domain)
 	}
-	return populationOf(s.Aliased, tablesAsOf(s.asOf))
+	t := tablesAsOf(s.asOf)
+	t.event = cmp.Or(s.events, "event")
+	return populationOf(s.Aliased, t)
 }
 
-// tables is the SQL of those that imports of assignments add to.
-type tables struct{ assignment, exposure, conflict string }
+// tables is the SQL of those that imports add to.
+type tables struct{ assignment, exposure, conflict, event string }
 
 // tablesAsOf leaves out what was imported after a time, if there is one.
 func tablesAsOf(at *time.Time) tables {
@@ -28,7 +33,7 @@ func tablesAsOf(at *time.Time) tables {
 		}
 		return `(SELECT * FROM ` + table + ` WHERE imported_at IS NULL OR imported_at <= ` + timeSQL(*at) + `)`
 	}
-	return tables{known("assignment"), known("exposure"), known("assignment_conflict")}
+	return tables{known("assignment"), known("exposure"), known("assignment_conflict"), "event"}
 }
 
 // populationOf returns units, or, while somebody has several ids, people: theirs is the
@@ -39,7 +44,7 @@ func populationOf(aliased bool, t tables) population {
 			assigned: t.assignment + ` a LEFT JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1`,
 			exposed: t.assignment + ` a
 		JOIN ` + t.exposure + ` x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
-		JOIN event e ON e.unit_key = a.unit_key
+		JOIN ` + t.event + ` e ON e.unit_key = a.unit_key
 		WHERE a.run_id = $1`,
 			excluded: `SELECT unit_key FROM exclusion`,
 			mixed:    `SELECT unit_key FROM ` + t.conflict + ` c WHERE run_id = $1`,
@@ -53,7 +58,7 @@ func populationOf(aliased bool, t tables) population {
 			SELECT p.*, m.unit_key FROM (` + peopleSQL(t) + `) p JOIN alias m ON m.person = p.unit_key WHERE p.exposed_at IS NOT NULL
 		) a
 		CROSS JOIN LATERAL (SELECT a.exposed_at) x
-		JOIN event e ON e.unit_key = a.id
+		JOIN ` + t.event + ` e ON e.unit_key = a.id
 		WHERE true`,
 		excluded: `SELECT unit_key FROM exclusion UNION ALL SELECT m.person FROM exclusion o JOIN alias m ON m.unit_key = o.unit_key`,
 		mixed: `

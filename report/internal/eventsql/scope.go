@@ -51,6 +51,7 @@ type Scope struct {
 	tolerance    time.Duration
 	Only         [][16]byte // these units; nil: all
 	domain       string     // SQL of the units of a domain, in the place of those of the run; may be empty
+	events       string     // SQL that stands in for the table of events; may be empty
 	Open         bool       // also units whose window is still open
 	Daily        bool       // what units did is told apart by days since their exposure
 

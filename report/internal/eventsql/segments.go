@@ -18,21 +18,40 @@ const (
 
 // SegmentsSQL tells the exposed units apart by properties of their events: by the last value
 // before the exposure, which no treatment can have changed, or else by the first one after it.
-// That of units without one is empty.
+// Where events do not tell, attributes from feeds do in the same way, also those that came after
+// the run. That of units without one is empty.
 func SegmentsSQL(q *Query, s Scope, properties []string) string {
 	of, names := s.population(), q.Arg(properties, "text[]")
+	fed := s
+	fed.events, fed.until = attributesAsEventsSQL, nil
 	return `
-	SELECT unit_key, property, coalesce(value, '') AS value
+	SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
 	FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + counted(q, s, of) + `) unit
 	CROSS JOIN unnest(` + names + `) property
+	LEFT JOIN (` + nearestValuesSQL(q, s, names) + `
+	) found USING (unit_key, property)
 	LEFT JOIN (
+		SELECT * FROM (` + nearestValuesSQL(q, fed, names) + `
+		) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY (` + names + `))
+	) fed USING (unit_key, property)`
+}
+
+const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute)`
+
+func nearestValuesSQL(q *Query, s Scope, names string) string {
+	return `
 		SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
 		FROM (` + exposedEventsSQL(q, s, choice{}, `, e.properties`) + ` AND e.properties ?| ` + names + `) seen
 		CROSS JOIN unnest(` + names + `) property
 		WHERE properties ->> property IS NOT NULL AND NOT late
 		ORDER BY unit_key, property, occurred_at > exposed,
-			CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
-	) found USING (unit_key, property)`
+			CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value`
+}
+
+// IsAttribute reports whether a feed has brought one of that name.
+func (v View) IsAttribute(ctx context.Context, name string) (is bool, err error) {
+	err = v.Tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1)`, name).Scan(&is)
+	return is, err
 }
 
 // Segments implements analysis.Source.
