@@ -1,0 +1,151 @@
+package loader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/xpd-platform/xpd/feed"
+)
+
+// afterLimit bounds the SQL of a feed, whose transaction keeps vacuum from its work.
+const afterLimit = 30 * time.Minute
+
+// after runs the feed's SQL, if something was loaded since it last did.
+func (r *run) after(ctx context.Context) error {
+	rows, err := collect[struct {
+		State state
+		Seen  int64
+	}](ctx, r.o.Store.DB, `SELECT state, coalesce((SELECT loads FROM feeds._after WHERE feed = id), 0) FROM feed WHERE id = $1`, r.id)
+	switch {
+	case err != nil:
+		return err
+	case len(rows) == 0:
+		return errOvertaken
+	case rows[0].State.Stopped != "":
+		return stopError{errors.New("it was stopped")}
+	case r.After == "" || rows[0].Seen >= rows[0].State.Loads:
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, afterLimit, fmt.Errorf("it has taken more than %s", afterLimit))
+	defer cancel()
+	for tries := 1; ; tries++ {
+		err = r.runSQL(ctx, rows[0].State.Loads)
+		if err == nil {
+			return nil
+		}
+		answer, answered := errors.AsType[*pgconn.PgError](err)
+		if tries == 5 || errors.Is(err, errEnded) || answered && answer.Severity == "ERROR" {
+			return fmt.Errorf("after: %w", Locate(r.After, err))
+		}
+		select { // the primary may be moving
+		case <-ctx.Done():
+			return fmt.Errorf("after: %w", context.Cause(ctx))
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// Locate adds to an error of PostgreSQL in which line of the SQL it is, and its hint.
+func Locate(sql string, err error) error {
+	answer, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		return err
+	}
+	text := answer.Message
+	if runes := []rune(sql); answer.Position > 0 && int(answer.Position) <= len(runes) {
+		text = fmt.Sprintf("line %d of the SQL: %s", 1+strings.Count(string(runes[:answer.Position-1]), "\n"), text)
+	}
+	if answer.Code == pgerrcode.InsufficientPrivilege {
+		answer.Hint = "it reads xpd's tables, and writes in the schema " + feed.Schema + " alone"
+	}
+	return errors.New(strings.TrimSuffix(text+"; "+answer.Hint, "; "))
+}
+
+var errEnded = errors.New("it runs in one transaction, which it must not end: leave out COMMIT and ROLLBACK")
+
+func (r *run) runSQL(ctx context.Context, loads int64) error {
+	conn, err := r.o.Session(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(context.WithoutCancel(ctx))
+	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, r.After); err != nil {
+			return err
+		}
+		if conn.PgConn().TxStatus() != 'T' {
+			return errEnded
+		}
+		// Last, so that nothing in the SQL can commit it early; one that comes second is taken back.
+		const note = `INSERT INTO feeds._after AS a VALUES ($1, $2) ON CONFLICT (feed) DO UPDATE SET loads = $2 WHERE a.loads < $2`
+		tag, err := tx.Exec(ctx, note, r.id, loads)
+		if err == nil && tag.RowsAffected() == 0 {
+			_, err = tx.Exec(ctx, "ROLLBACK AND CHAIN")
+		}
+		return err
+	})
+}
+
+// grantsSQL lists those that are missing: one that is given again has every session plan anew.
+const grantsSQL = `
+SELECT format('GRANT CONNECT, TEMPORARY ON DATABASE %I TO %I', current_database(), $1::text) WHERE NOT has_database_privilege($1, current_database(), 'TEMPORARY')
+UNION ALL
+SELECT format('GRANT USAGE, CREATE ON SCHEMA feeds TO %I', $1) WHERE NOT has_schema_privilege($1, 'feeds', 'CREATE')
+UNION ALL
+SELECT format('GRANT %s ON %I.%I TO %I', CASE schemaname WHEN 'feeds' THEN 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE' ELSE 'SELECT' END, schemaname, tablename, $1)
+FROM pg_tables
+WHERE tableowner = current_user AND CASE WHEN schemaname = 'feeds' OR schemaname = 'public' AND tablename IN (
+		'layer', 'experiment', 'experiment_version', 'run', 'treatment', 'unit', 'unit_attribute', 'alias',
+		'assignment', 'assignment_conflict', 'exposure', 'exclusion', 'event', 'segment', 'segment_unit')
+	THEN NOT has_table_privilege($1, format('%I.%I', schemaname, tablename), 'SELECT') END`
+
+// Session opens one of the feeds' role, which it makes if need be. It is a session of its own and
+// no SET ROLE, which the SQL could take back.
+func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
+	if err := o.makeRole(ctx); err != nil {
+		return nil, fmt.Errorf("make the role %s: %w", feed.Role, err)
+	}
+	err := o.Store.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `LOCK feeds._after IN SHARE UPDATE EXCLUSIVE MODE`); err != nil { // two grants at once fail
+			return err
+		}
+		rows, _ := tx.Query(ctx, grantsSQL, feed.Role) // its error is that of the rows
+		grants, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		if err == nil {
+			_, err = tx.Exec(ctx, strings.Join(grants, ";"))
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("give %s its rights: %w", feed.Role, err)
+	}
+	conn, err := o.Connect(ctx, feed.Role)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := conn.Exec(ctx, `SET search_path = feeds, public; SET timezone = 'UTC'; SET client_connection_check_interval = '1s'`); err != nil {
+		return nil, errors.Join(err, conn.Close(ctx))
+	}
+	return conn, nil
+}
+
+func (o Options) makeRole(ctx context.Context) error {
+	known, err := collect[struct{ Name string }](ctx, o.Store.DB, `SELECT rolname::text FROM pg_roles WHERE rolname = $1`, feed.Role)
+	if err != nil || len(known) > 0 {
+		return err
+	}
+	admin, err := o.Connect(ctx, "")
+	if err != nil {
+		return err
+	}
+	defer admin.Close(context.WithoutCancel(ctx))
+	_, err = admin.Exec(ctx, `DO $$ BEGIN CREATE ROLE `+feed.Role+` LOGIN; EXCEPTION WHEN duplicate_object OR unique_violation THEN NULL; END $$`)
+	return err
+}

@@ -1,0 +1,123 @@
+package feed
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/robfig/cron/v3"
+)
+
+// Span is a length of time, which may be written in days.
+type Span time.Duration
+
+// Never is a Span that does not end.
+const Never = Span(math.MaxInt64)
+
+const day = 24 * time.Hour
+
+var spanText = regexp.MustCompile(`^(?:(\d{1,4}) ?)?(?:(s|m|h|d)|(sec|min|hour|day|second|minute)s?)$`)
+
+func (s *Span) set(text string) error {
+	if text == "never" {
+		*s = Never
+		return nil
+	}
+	d, err := time.ParseDuration(text)
+	if m := spanText.FindStringSubmatch(text); m != nil {
+		n := 1
+		if m[1] != "" {
+			n, _ = strconv.Atoi(m[1])
+		}
+		d, err = time.Duration(n)*map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': day}[(m[2] + m[3])[0]], nil
+	}
+	if err != nil || d < 0 {
+		return errors.New("want a length of time, such as 30s, 5m, 26h or 8d")
+	}
+	*s = Span(d)
+	return nil
+}
+
+// Schedule says when a feed runs. The zero value: when somebody asks.
+type Schedule struct {
+	text string
+	next func(after time.Time) time.Time
+}
+
+func (s Schedule) String() string {
+	if s.next == nil {
+		return "manual"
+	}
+	return s.text
+}
+
+// Next returns the zero time if there is none.
+func (s Schedule) Next(after time.Time) time.Time {
+	if s.next == nil {
+		return time.Time{}
+	}
+	return s.next(after).UTC()
+}
+
+// Longest returns the longest time between two runs, of those in a year from then on.
+func (s Schedule) Longest(from time.Time) time.Duration {
+	var longest time.Duration
+	for at, n := s.Next(from), 0; !at.IsZero() && at.Sub(from) < 370*day && n < 2000; n++ {
+		next := s.Next(at)
+		longest, at = max(longest, next.Sub(at)), next
+	}
+	return longest
+}
+
+var errSchedule = errors.New(`want "every 5m", a time of each day such as "03:00 Europe/Berlin", five fields of cron such as "0 6 * * 1-5 UTC", or "manual"`)
+
+func (s *Schedule) set(text string) error {
+	s.text = text
+	if text == "manual" {
+		return nil
+	}
+	var every Span
+	if every.set(strings.TrimPrefix(text, "every ")) == nil && every != Never {
+		if every < Span(time.Second) {
+			return errors.New("want a second at least")
+		}
+		s.next = func(after time.Time) time.Time { return after.Truncate(time.Duration(every)).Add(time.Duration(every)) }
+		return nil
+	}
+	fields, zone := strings.Fields(strings.TrimPrefix(strings.TrimPrefix(text, "daily "), "at ")), time.UTC
+	if n := len(fields); n == 2 || n == 6 {
+		var err error
+		if zone, err = time.LoadLocation(fields[n-1]); err != nil || zone == time.Local {
+			return fmt.Errorf("%q is no time zone: %w", fields[n-1], errSchedule)
+		}
+		fields = fields[:n-1]
+	}
+	if clock, err := time.Parse("15:04", strings.Join(fields, " ")); err == nil {
+		s.next = daily(clock, zone)
+		return nil
+	}
+	if len(fields) != 5 {
+		return errSchedule
+	}
+	times, err := cron.ParseStandard("CRON_TZ=" + zone.String() + " " + strings.Join(fields, " "))
+	if err != nil || times.Next(time.Unix(0, 0)).IsZero() {
+		return errSchedule
+	}
+	s.next = times.Next
+	return nil
+}
+
+// daily comes once a day, also when clocks skip or repeat that hour, which cron does not.
+func daily(clock time.Time, zone *time.Location) func(time.Time) time.Time {
+	return func(after time.Time) time.Time {
+		for y, m, d := after.In(zone).Date(); ; d++ {
+			if at := time.Date(y, m, d, clock.Hour(), clock.Minute(), 0, 0, zone); at.After(after) {
+				return at
+			}
+		}
+	}
+}

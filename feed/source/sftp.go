@@ -1,0 +1,164 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/pkg/sftp"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/xpd-platform/xpd/internal/remote"
+)
+
+// server are the folders of one that speaks SFTP.
+type server struct {
+	o          Options
+	user, host string
+
+	conn   net.Conn
+	client *sftp.Client
+}
+
+func newSFTP(o Options) (*tree, error) {
+	authority, folder, _ := strings.Cut(strings.TrimPrefix(o.Feed.From.Address, "sftp://"), "/")
+	at := strings.LastIndex(authority, "@")
+	u, err := url.Parse("sftp://" + authority[at+1:])
+	if err != nil || at <= 0 || u.Hostname() == "" {
+		return nil, errors.New("want sftp://USER@HOST:PORT/FOLDER, where /~/FOLDER is below the user's own")
+	}
+	s := &server{o: o, user: authority[:at], host: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "22"))}
+	if plain, err := url.PathUnescape(s.user); err == nil {
+		s.user = plain
+	}
+	if below, home := strings.CutPrefix(folder, "~"); home || folder == "" {
+		return newTree(s, "."+below, o.Feed.From.Marker), nil
+	}
+	return newTree(s, "/"+folder, o.Feed.From.Marker), nil
+}
+
+// do connects again if the server has hung up meanwhile, as many do while a file is being loaded.
+func (s *server) do(ctx context.Context, work func() error) error {
+	if s.client != nil && s.cutOff(ctx, func() error { _, err := s.client.Getwd(); return err }) != nil {
+		s.close()
+	}
+	if s.client == nil {
+		if err := s.connect(ctx); err != nil {
+			return fmt.Errorf("%s: %w", s.host, err)
+		}
+	}
+	return s.cutOff(ctx, work)
+}
+
+func (s *server) cutOff(ctx context.Context, work func() error) error {
+	conn := s.conn
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // which work notices
+	return work()
+}
+
+// connect asks for each kind of host key in turn: a fingerprint does not say of which it is.
+func (s *server) connect(ctx context.Context) error {
+	auth, err := s.auth()
+	if err != nil {
+		return err
+	}
+	var shown string
+	for _, kinds := range [][]string{
+		{ssh.KeyAlgoED25519}, {ssh.KeyAlgoECDSA256, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}, {ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256, ssh.KeyAlgoRSA},
+	} {
+		if s.conn, err = new(net.Dialer).DialContext(ctx, "tcp", s.host); err != nil {
+			return remote.Advise(err)
+		}
+		known := false
+		err = s.cutOff(ctx, func() error {
+			return s.greet(&ssh.ClientConfig{User: s.user, Auth: auth, HostKeyAlgorithms: kinds, HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
+				if shown, known = cmp.Or(shown, ssh.FingerprintSHA256(key)), s.knows(key); !known {
+					return errors.New("another key")
+				}
+				return nil
+			}})
+		})
+		if err == nil {
+			return nil
+		}
+		s.close()
+		if known && strings.Contains(err.Error(), "unable to authenticate") { // the library has no type for it
+			return fmt.Errorf("it does not let %s in: correct %s or %s", s.user, s.o.Feed.KeyName("password"), s.o.Feed.KeyName("ssh_key"))
+		} else if known {
+			return err
+		}
+		if shown != "" && s.o.Feed.From.HostKey == "" {
+			break
+		}
+	}
+	if shown == "" {
+		return err
+	}
+	return fmt.Errorf("its key is not the one that from.host_key names; if its owner confirms it, write host_key: %s", shown)
+}
+
+// knows takes fingerprints, and lines of known_hosts or ssh-keyscan.
+func (s *server) knows(key ssh.PublicKey) bool {
+	named := strings.Fields(s.o.Feed.From.HostKey)
+	return slices.Contains(named, ssh.FingerprintSHA256(key)) || slices.Contains(named, base64.StdEncoding.EncodeToString(key.Marshal()))
+}
+
+func (s *server) greet(config *ssh.ClientConfig) error {
+	conn, channels, requests, err := ssh.NewClientConn(s.conn, s.host, config)
+	if err != nil {
+		return err
+	}
+	s.client, err = sftp.NewClient(ssh.NewClient(conn, channels, requests))
+	return err
+}
+
+func (s *server) auth() ([]ssh.AuthMethod, error) {
+	var all []ssh.AuthMethod
+	name := s.o.Feed.KeyName
+	if file := s.o.Keys("ssh_key"); file != "" {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return nil, fmt.Errorf("%s must be the path of a private key that xpd can read: %w", name("ssh_key"), plainly(err))
+		}
+		signer, err := ssh.ParsePrivateKey(text)
+		if _, locked := errors.AsType[*ssh.PassphraseMissingError](err); locked {
+			signer, err = ssh.ParsePrivateKeyWithPassphrase(text, []byte(s.o.Keys("passphrase")))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s is no private key of OpenSSH, or %s does not open it: %w", name("ssh_key"), name("passphrase"), err)
+		}
+		all = append(all, ssh.PublicKeys(signer))
+	}
+	if password := s.o.Keys("password"); password != "" {
+		all = append(all, ssh.Password(password), ssh.KeyboardInteractive(func(_, _ string, questions []string, _ []bool) ([]string, error) {
+			return slices.Repeat([]string{password}, len(questions)), nil
+		}))
+	}
+	if len(all) == 0 {
+		return nil, fmt.Errorf("write %s = … or %s = /PATH/OF/A/PRIVATE/KEY into each host's file of keys", name("password"), name("ssh_key"))
+	}
+	return all, nil
+}
+
+func (s *server) readDir(name string) ([]fs.FileInfo, error) { return s.client.ReadDir(name) }
+func (s *server) stat(name string) (fs.FileInfo, error)      { return s.client.Stat(name) }
+func (s *server) open(name string) (io.ReadCloser, error)    { return s.client.Open(name) }
+
+func (s *server) close() {
+	if s.conn != nil {
+		_ = s.conn.Close() // nothing was written
+	}
+	if s.client != nil {
+		_ = s.client.Close() // waits for its goroutine
+	}
+	s.conn, s.client = nil, nil
+}
