@@ -85,7 +85,7 @@ PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./stats/...
 ALWAYS := ./ansible ./docs ./internal/archtest ./internal/mutants ./internal/released ./terraform
 
 # Tests that need another program's server or another Debian.
-SERVERS := ./simulation/alerts ./simulation/backups ./simulation/generated ./simulation/hosts ./simulation/lake ./simulation/sinks ./simulation/versions ./simulation/warehouse
+SERVERS := ./simulation/alerts ./simulation/backups ./simulation/feeds ./simulation/generated ./simulation/hosts ./simulation/lake ./simulation/sinks ./simulation/versions ./simulation/warehouse
 
 # The packages whose tests need PostgreSQL, and nothing else that a root of Debian lacks.
 WITH_POSTGRES = $(filter-out $(addprefix %,$(patsubst ./%,%,$(SERVERS)) internal/released),$(shell go list -tags=e2e \
@@ -175,10 +175,15 @@ vuln: ## report known vulnerabilities that the code can reach; needs the network
 	@scripts/install-tool.sh '$(TOOLS)' golang.org/x/vuln/cmd/govulncheck $(GOVULNCHECK)
 	'$(TOOLS)'/govulncheck ./...
 
+BENCH_ALL   := idle,runs,tail,table,curves,statements,bytes,growth,pauses,import
+BENCH_PARTS := $(or $(ONLY),$(BENCH_ALL))
+
 .PHONY: bench
-bench: deps build ## measure pauses and latencies of a whole cluster, then run the Go benchmarks; ROUNDS=5 to choose
-	@$(REACHABLE) bin/xpd bench $(if $(ROUNDS),--rounds=$(ROUNDS))
-	@$(REACHABLE) { grep -rlE --include='*_test.go' --exclude-dir='.?*' '^func Benchmark' . || true; } | \
+bench: deps build ## measure a whole cluster (docs/performance.md), then run the Go benchmarks; ONLY=table EACH=10s RUNS= RATE= ROUNDS= LINES_IN= ASSIGNMENTS= to choose
+	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/peers' .
+	@$(REACHABLE) bin/xpd bench --peers=bin/peers --only=$(BENCH_PARTS) $(if $(findstring curves,$(BENCH_PARTS)),--svg=bin/latency.svg) --rate=$(or $(RATE),500) \
+		$(if $(EACH),--each=$(EACH)) $(if $(RUNS),--runs=$(RUNS)) $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(LINES_IN),--lines=$(LINES_IN)) $(if $(ASSIGNMENTS),--assignments=$(ASSIGNMENTS))
+	@$(if $(ONLY),exit 0;) $(REACHABLE) { grep -rlE --include='*_test.go' --exclude-dir='.?*' '^func Benchmark' . || true; } | \
 		xargs -r dirname | sort -u | xargs -r go test -run '^$$' -bench . -benchmem
 
 .PHONY: bench-failover
@@ -194,6 +199,14 @@ bench-versions: ## as root, the pauses of a failover and a switchover with Postg
 .PHONY: bench-report
 bench-report: deps ## measure reports of a large experiment, from its events and from kept sums; UNITS=10000000, EVENTS=10 of each to choose
 	@XPD_BENCH=report UNITS=$(UNITS) EVENTS=$(EVENTS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./report
+
+.PHONY: bench-console
+bench-console: deps ## measure time and size of each page of the console; EXPERIMENTS=1000, UNITS=10000000 to choose
+	@XPD_BENCH=console EXPERIMENTS=$(EXPERIMENTS) UNITS=$(UNITS) go test -count=1 -v -timeout 2h -run '^TestSpeed$$' ./console
+
+.PHONY: bench-feed
+bench-feed: deps ## measure a feed beside xpd import of the same file; LINES=500000 to choose
+	@$(REACHABLE) XPD_BENCH=feed LINES=$(LINES) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/feeds
 
 .PHONY: bench-warehouse
 bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; UNITS=10000,1000000 to choose the sizes

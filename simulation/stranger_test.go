@@ -166,7 +166,7 @@ func operations(ctx context.Context, t *testing.T, v *visitor) []operation {
 	if err := json.Unmarshal([]byte(got.body), &doc); err != nil {
 		t.Fatalf("GET /openapi.json: status %d, %v", got.status, err)
 	}
-	fill := strings.NewReplacer("{type}", "user", "{id}", "n1", "{key}", "checkout", "{version}", "1")
+	fill := strings.NewReplacer("{type}", "user", "{id}", "n1", "{key}", "checkout", "{version}", "1", "{note}", "n1")
 	var all []operation
 	for path, item := range doc.Paths {
 		for method := range item {
@@ -203,7 +203,7 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 		return []access.Role{access.RoleIngest}
 	case at("/v1/experiments"), at("/v1/layers"), at("/v1/domains"), at("/v1/segments"), at("/v1/units"), at("/v1/export"), at("/v1/series"), at("/v1/outliers"), at("/v1/power"):
 		return []access.Role{access.RoleExperimenter}
-	case o.path == "/v1/sinks":
+	case o.path == "/v1/sinks", at("/v1/feeds") && o.method == http.MethodGet:
 		return []access.Role{access.RoleDBA, access.RoleExperimenter}
 	case at("/v1/node"):
 		return []access.Role{access.RoleNode}

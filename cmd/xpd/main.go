@@ -35,6 +35,8 @@ type cli struct {
 	Restore       restoreCmd       `cmd:"" help:"Give a new cluster the data of a backup, when all hosts are lost."`
 	Certs         certsCmd         `cmd:"" help:"Make and renew the certificates of a cluster."`
 	Token         tokenCmd         `cmd:"" help:"Make, list and revoke tokens of services and people."`
+	Person        personCmd        `cmd:"" help:"Say what people may do who sign in by a proxy."`
+	Link          linkCmd          `cmd:"" help:"Show a result to somebody without a token, for a while."`
 	Import        importCmd        `cmd:"" help:"Load assignments or events from a file."`
 	Archive       archiveCmd       `cmd:"" help:"Move old events out of the database into files, month by month."`
 	Sink          sinkCmd          `cmd:"" help:"Send all that happens to Parquet files, Kafka, ClickHouse or a webhook."`

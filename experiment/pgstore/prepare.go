@@ -28,7 +28,7 @@ const plannedOnceSQL = byKeySQL + `, set_config('plan_cache_mode', 'force_generi
 // database that Migrate has not reached yet is no error.
 func Prepare(ctx context.Context, c *pgx.Conn) error {
 	var prepared []*pgconn.StatementDescription
-	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, personOfSQL}) {
+	for _, sql := range slices.Concat(readingSQL(), writingSQL(), []string{assignmentsOfSQL, eventsOfSQL, exclusionOfSQL, personOfSQL, attributesOfSQL}) {
 		s, err := c.Prepare(ctx, sql, sql)
 		if hasCode(err, pgerrcode.UndefinedTable, pgerrcode.UndefinedFunction, pgerrcode.UndefinedColumn) {
 			return nil

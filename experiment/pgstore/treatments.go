@@ -66,7 +66,12 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 	d.q, unread = withAttributes(ctx, d.s, d.snap, d.q)
 	for afresh := false; ; afresh = true {
 		since := d.s.cache.forgets.Load()
-		k, current, err := d.s.knownOf(ctx, key, at, afresh)
+		k, current, err := d.known(ctx, key, at, afresh, func() []experiment.Assignment {
+			if _, fresh := d.snap.Decide(d.q, experiment.Known{}, now); unread() == nil {
+				return fresh
+			}
+			return nil
+		})
 		if err != nil || !current {
 			return a, false, err
 		}

@@ -22,7 +22,7 @@ const module = "github.com/xpd-platform/xpd"
 // floors are the top-level folders, the lowest first. Nobody imports upward: a package imports
 // from its own folder and from those before it.
 var floors = []string{
-	"internal", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "console", "simulation", "cmd",
+	"internal", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "console", "simulation", "cmd",
 }
 
 // pure are the domain packages. They import each other, gonum and the standard library without

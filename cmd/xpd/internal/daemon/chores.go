@@ -25,7 +25,8 @@ func (c chores) here() bool {
 // watch pauses experiments that should not go on.
 func (c chores) watch(ctx context.Context) error {
 	return autopause.Run(ctx, autopause.Options{
-		Experiments: c.service.Store, Report: c.service.Reporter.Report, Every: watchEvery, Logger: c.Logger, Here: c.here,
+		Experiments: c.service.Store, Versions: pgstore.NewPast(c.service.Store).Versions, Report: c.service.Reporter.Report,
+		Every: watchEvery, Logger: c.Logger, Here: c.here,
 	})
 }
 
