@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
@@ -25,7 +26,12 @@ type shop struct {
 
 func newShop(t *testing.T) shop {
 	t.Helper()
-	node := apitest.Serve(t, pgtest.New(t))
+	return newShopOn(t, pgtest.New(t))
+}
+
+func newShopOn(t *testing.T, pool *pgxpool.Pool) shop {
+	t.Helper()
+	node := apitest.Serve(t, pool)
 	f := &service{store: node.Store}
 	f.Handle("/", node.Routes)
 	api, err := client.New([]string{node.URL}, nil)

@@ -2,11 +2,226 @@ package simulation_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/chromedp"
+	"github.com/google/uuid"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-func resultRows(t *testing.T, _ context.Context, _ *localcluster.Cluster, _ string) {
+// resultRows are what people do with results in their first month.
+func resultRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, root string) {
 	t.Helper()
+	c, err := cluster.Client()
+	if err == nil {
+		err = furnishResults(tab, c)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	day, page, files := time.Now().AddDate(0, 0, -6).Format(time.DateOnly), root+"experiments/", t.TempDir()
+	for _, row := range []struct {
+		name string
+		acts []act
+	}{
+		{"how many of how many, and when there will be an answer", []act{
+			chromedp.Navigate(page + "delivery"), see("No winner yet by Buyers"), see("140 of 700"), see("with imported users from"),
+			see("there is an answer with a chance of 80 % at about"), see("new ones a day"), see("(its power)"),
+		}},
+		{"a note with its day in the charts", []act{
+			press("Write a note"), fill("What happened", "The newsletter went out"), fill("First day", day), press("Add the note"), see("Remove"), accessible(t),
+			chromedp.Navigate(page + "delivery/history"), see("The newsletter went out"), holds(`document.querySelector("figure .noted") !== null`),
+			chromedp.Navigate(root + "figures?experiment=delivery"), see("the dot: today so far"), see("The newsletter went out"),
+		}},
+		{"download a result", []act{
+			saveTo(files), chromedp.Navigate(page + "delivery"), press("as CSV"), saved(files, "delivery-result.csv", "Tomorrow,,23%,161 of 700"),
+			press("Excel file of buyers"), saved(files, "delivery-buyers.xlsx", "PK"),
+		}},
+		{"by device, by country, by any property, by days", []act{
+			press("device"), see("The result by device"), see("mobile"), see("112 of 350"), see("What Tomorrow does to Buyers depends on device"), accessible(t),
+			press("Value"), holds(`document.querySelector("tbody tr").innerText.includes("49 of 350")`),
+			press("country"), see("There is no sign that what Tomorrow does to Buyers depends on country"),
+			fill("Any property", "planet"), press("Break down"), see(`has the property "planet"`),
+			press("first 7 days"), see("Day 7"), press("Sales"), see("EUR"), accessible(t),
+		}},
+		{"which colour is better", []act{chromedp.Navigate(page + "look"), see("What each factor does"), see("green against blue"), see("+15 points"), accessible(t)}},
+		{"power", []act{
+			chromedp.Navigate(root + "overview"), press("How long to run"), fill("Lift to see", "ten"), press("Work it out"), see("Write a number"),
+			fill("Lift to see", "10 %"), fill("New people a day", "5,000"), fill("Share who convert", "4"), press("Work it out"), see("78,950"), accessible(t),
+			fill("New people a day", ""), fill("Share who convert", ""), fill("As in", "delivery"), press("Work it out"), see("20 % of the control convert"),
+		}},
+		{"all running experiments, and last year's", []act{
+			press("Running now"), see("The value delivery"), see("in about"), see("edited on the way"), accessible(t),
+			press("Last year"), see("gave an answer"), see("Bigger pictures"), see("conversion: +"), accessible(t),
+		}},
+		{"a holdout's result", []act{press("By the holdout of outlet"), see("With experiments is ahead"), see("Held out"), accessible(t)}},
+		{"the answer after an edit", []act{
+			chromedp.Navigate(page + "narrowed"), see("No sure answer"), see("The rule for who takes part was changed"), holds(`!/It holds|eligible/.test(document.body.innerText)`),
+		}},
+		{"after the end date", []act{chromedp.Navigate(page + "over"), holds(`/ended/.test(document.querySelector("h1").innerText)`)}},
+		{"counts above the list", []act{
+			chromedp.Navigate(root + "experiments?q=Team+Results"), see("All 6"), see("Not archived 5"), press("All 6"), see("Bigger pictures"),
+			press("Experiment"), holds(`document.querySelector("tbody tr").innerText.startsWith("Bigger pictures")`), accessible(t),
+		}},
+	} {
+		if err := chromedp.Do(tab, row.acts...); err != nil {
+			t.Fatalf("%s: %v", row.name, err)
+		}
+	}
+}
+
+// holds waits until something is true of the whole page.
+func holds(script string) act {
+	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		return until(ctx, tab, script, settled+" && "+script)
+	})
+}
+
+func saveTo(dir string) act {
+	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		_, err := cdp.Call(ctx, tab, browser.SetDownloadBehavior, browser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
+		return err
+	})
+}
+
+// saved waits for a file that has a text.
+func saved(dir, name, text string) act {
+	return chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		var has []byte
+		if poll.Until(ctx, 30*time.Millisecond, func(context.Context) (bool, error) {
+			has, _ = os.ReadFile(filepath.Join(dir, name)) // it is not there yet
+			return strings.Contains(string(has), text), nil
+		}) != nil {
+			return fmt.Errorf("%s has no %q, but %q", name, text, has)
+		}
+		return nil
+	})
+}
+
+// trial is an experiment whose users came in the last two weeks, every other one by phone.
+type trial struct {
+	client.Definition
+
+	each   int      // users in a treatment
+	buyers [][2]int // of each treatment: among a hundred by phone, and among a hundred others
+}
+
+func newTrial(key, name string, each int, buyers ...[2]int) trial {
+	value := func(text string) map[string]experiment.Value {
+		return map[string]experiment.Value{key: experiment.StringValue(text)}
+	}
+	return trial{client.Definition{
+		Key: key, Name: name, Layer: key, Owner: "Team Results", Slots: []client.Slots{{To: experiment.SlotCount}}, Eligible: `shop == "results"`,
+		Treatments: []client.Arm{
+			{Key: "old", Name: "As it was", Control: true, Weight: 1, Values: value("old")}, {Key: "new", Name: "Tomorrow", Weight: 1, Values: value("new")},
+		},
+		Metrics: []client.Metric{
+			{Key: "buyers", Name: "Buyers", Kind: experiment.MetricConversion, Event: "purchase"}, {Key: "sales", Name: "Sales", Kind: experiment.MetricSales, Event: "purchase"},
+		},
+	}, each, buyers}
+}
+
+func (e trial) run(ctx context.Context, c *client.Client) error {
+	if err := simulation.Install(ctx, c, []client.Definition{e.Definition}); err != nil || e.each == 0 {
+		return err
+	}
+	in, did := client.AssignmentImport{Experiment: e.Key, UnitType: "user", Exposed: true}, client.EventImport{UnitType: "user"}
+	for j, treatment := range e.Treatments {
+		for i := range e.each {
+			who, at := fmt.Sprint(e.Key, "-", j, "-", i), time.Now().Add(-time.Hour-time.Duration(i*37%e.each)*14*24*time.Hour/time.Duration(e.each))
+			in.Rows = append(in.Rows, client.ImportedAssignment{Unit: who, Treatment: treatment.Key, AssignedAt: at})
+			with := map[string]experiment.Value{
+				"device": experiment.StringValue([]string{"mobile", "desktop"}[i%2]), "country": experiment.StringValue([]string{"DE", "FR", "PL"}[i%3]),
+			}
+			did.Rows = append(did.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "session", OccurredAt: at, Properties: with})
+			if i/2%50*2 < e.buyers[j][i%2] {
+				did.Rows = append(did.Rows, purchaseOf(who, at.Add(time.Minute), 1500+i*13%3000))
+			}
+		}
+	}
+	_, err := c.ImportAssignments(ctx, in)
+	_, errEvents := c.ImportEvents(ctx, did)
+	return errors.Join(err, errEvents)
+}
+
+func purchaseOf(who string, at time.Time, cents int) client.ImportedEvent {
+	return client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "purchase", OccurredAt: at, ItemsTotal: new(int64(cents)), Currency: "EUR"}
+}
+
+// furnishResults makes an experiment in each state that results can be in, and a holdout.
+func furnishResults(ctx context.Context, c *client.Client) error {
+	delivery := newTrial("delivery", "Promise of delivery", 700, [2]int{14, 26}, [2]int{32, 14})
+	narrowed, won := newTrial("narrowed", "Free returns", 200, [2]int{10, 10}, [2]int{40, 40}), newTrial("pictures", "Bigger pictures", 200, [2]int{10, 10}, [2]int{40, 40})
+	over, rival := newTrial("over", "Autumn banner", 0), newTrial("rival", "Delivery by the hour", 0)
+	over.End, rival.Treatments = new(time.Now().Add(-time.Hour)), delivery.Treatments
+	look := newTrial("look", "Look of the button", 200, [2]int{10, 10}, [2]int{12, 12}, [2]int{24, 24}, [2]int{28, 28})
+	look.Treatments, look.Metrics, look.Factors = nil, look.Metrics[:1], []experiment.Factor{{Name: "colour"}, {Name: "size"}}
+	for i, levels := range [][]string{{"blue", "green"}, {"small", "large"}} {
+		look.Factors[i].Levels = []experiment.Value{experiment.StringValue(levels[0]), experiment.StringValue(levels[1])}
+	}
+	for i := range 4 {
+		colour, size := look.Factors[0].Levels[i/2], look.Factors[1].Levels[i%2]
+		look.Treatments = append(look.Treatments, client.Arm{
+			Key: fmt.Sprint(colour.Any(), "_", size.Any()), Control: i == 0, Weight: 1, Values: map[string]experiment.Value{"colour": colour, "size": size},
+		})
+	}
+	for _, e := range []trial{delivery, narrowed, won, over, rival, look} {
+		if err := e.run(ctx, c); err != nil {
+			return fmt.Errorf("%s: %w", e.Key, err)
+		}
+	}
+	narrowed.Eligible += ` && country == "DE"`
+	_, errEdit := c.ReviseExperiment(experiment.WithNote(ctx, experiment.Note{AcceptBias: true}), narrowed.Definition, 2)
+	_, errStop := c.StopExperiment(ctx, won.Key, experiment.Outcome{Ship: "new"}, 0)
+	_, errArchive := c.MoveExperiment(ctx, won.Key, client.Archive, 0)
+	return errors.Join(errEdit, errStop, errArchive, holdOut(ctx, c))
+}
+
+// holdOut has a domain hold out half of its users. Those who get its experiment buy more often.
+func holdOut(ctx context.Context, c *client.Client) error {
+	targets, e := client.NewTargets(c), newTrial("outlet", "Outlet prices", 0)
+	e.Owner, e.Eligible = "", ""
+	_, errDomain := targets.PutDomain(experiment.WithNote(ctx, experiment.Note{AcceptBias: true}), experiment.Domain{
+		Key: "outlet", Parent: experiment.EveryoneDomain, Slots: []client.Slots{{From: 7000, To: 9500}}, Holdout: 5000,
+	}, 0)
+	_, errLayer := targets.CreateLayer(ctx, experiment.Layer{Key: e.Layer, UnitType: "user", Domain: "outlet"})
+	_, errCreate := c.CreateExperiment(ctx, e.Definition)
+	_, errStart := c.MoveExperiment(ctx, e.Key, client.Start, 0)
+	if err := errors.Join(errDomain, errLayer, errCreate, errStart); err != nil {
+		return err
+	}
+	did := client.EventImport{UnitType: "user"}
+	for batch := range 4 {
+		var questions []client.Question
+		for i := range 400 {
+			questions = append(questions, client.Question{Unit: client.Unit{Type: "user", ID: fmt.Sprint("outlet-", batch, "-", i)}, Experiments: []string{e.Key}})
+		}
+		answers, err := client.TreatmentsOfMany(ctx, c, questions)
+		if err != nil {
+			return err
+		}
+		for i, a := range answers {
+			who := questions[i].Unit.ID
+			if did.Rows = append(did.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "session", OccurredAt: time.Now()}); i%5 == 0 || len(a.Treatments) > 0 && i%2 == 0 {
+				did.Rows = append(did.Rows, purchaseOf(who, time.Now(), 2000+i))
+			}
+		}
+	}
+	_, err := c.ImportEvents(ctx, did)
+	return err
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,9 @@ func accessible(t *testing.T) act {
 		if err != nil {
 			return chromedp.Void{}, err
 		}
+		if err := picture(ctx, tab, at); err != nil {
+			return chromedp.Void{}, err
+		}
 		for _, scheme := range []string{"dark", "light"} {
 			for _, width := range []int64{320, 640, 1200} { // the last ones stay
 				if err := chromedp.Do(ctx, colours(scheme), chromedp.EmulateViewport(width, 900)); err != nil {
@@ -127,6 +131,24 @@ func accessible(t *testing.T) act {
 		}
 		return chromedp.Void{}, err
 	}
+}
+
+// picture leaves the whole page as on a phone and on a desk in the folder that XPD_PICTURES names.
+func picture(ctx context.Context, tab *chromedp.Target, address string) error {
+	dir := os.Getenv("XPD_PICTURES")
+	if dir == "" {
+		return nil
+	}
+	_, name, _ := strings.Cut(address, "/console/")
+	name = time.Now().Format("150405-") + regexp.MustCompile(`\W+`).ReplaceAllString(name[:min(len(name), 60)], "-")
+	for _, width := range []int64{400, 1400} {
+		err := chromedp.Do(ctx, colours("light"), chromedp.EmulateViewport(width, 700))
+		image, errImage := chromedp.FullScreenshot(100)(ctx, tab)
+		if err := errors.Join(err, errImage, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.png", name, width)), image, 0o600)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // byKeyboard presses Tab until every control has had the focus.

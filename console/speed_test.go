@@ -1,0 +1,173 @@
+package console_test
+
+import (
+	"fmt"
+	"log/slog"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// What a page may take.
+const (
+	slowest = 200 * time.Millisecond
+	largest = 150_000
+)
+
+// TestSpeed measures each page as a browser with its script asks for it, with many experiments of
+// which one has very many units. make bench-console runs it.
+func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+	if os.Getenv("XPD_BENCH") != "console" {
+		t.Skip("make bench-console runs it")
+	}
+	number := func(name string, otherwise int) int {
+		if n, err := strconv.Atoi(os.Getenv(name)); err == nil && n > 0 {
+			return n
+		}
+		return otherwise
+	}
+	pool := pgtest.New(t)
+	b := bench{newShopOn(t, pool), t, pool}
+	experiments, units := number("EXPERIMENTS", 1000), number("UNITS", 10_000_000)
+	b.timed(fmt.Sprintf("%d experiments are made", experiments), func() { b.define(experiments) })
+	b.timed(fmt.Sprintf("%d units are loaded, each with an event, a tenth with a purchase", units), func() { b.load(units) })
+	b.cookies["xpd_zone"] = "Europe%2FBerlin"
+
+	b.page("experiments/large", "")
+	b.keep(content.Settings{}, `INSERT INTO kept_run SELECT run_id, '', now() FROM experiment WHERE key = 'large'`)
+	for _, page := range [][2]string{
+		{"experiments", "Rows 1 to 50"}, {"experiments?state=all&sort=experiments.0.down&rows=experiments.2", "Rows 51 to"}, {"experiments?q=team+3", "Team 3"},
+		{"experiments/large", "The split is as it should be"}, {"experiments/large/summary?part=1", "took part"}, {"experiments/experiment_0", "Who gets what"},
+		{"experiments/large/breakdown", "country"}, {"experiments/large/breakdown?by=device", "not kept up yet"}, {"experiments/large/history", ""},
+		{"experiments/large/edit", ""}, {"experiments/large/steps/stop", ""}, {"experiments/large/testers", ""}, {"experiments/large/links", ""},
+		{"new-experiment", ""}, {"new-experiment?copy=large", ""}, {"overview", "In common"}, {"overview/lessons", "gave an answer"},
+		{"power", ""}, {"power?lift=10&rate=4&units_per_day=5000", "78,9"}, {"power?lift=1&experiment=large", ""}, {"domains/everyone/result", ""},
+		{"figures", ""}, {"figures?experiment=large", ""}, {"customers?type=user&id=somebody", ""},
+		{"metrics", ""}, {"domains", ""}, {"segments", ""}, {"excluded", ""}, {"upload", ""},
+	} {
+		b.page(page[0], page[1])
+	}
+	b.keep(content.Settings{By: "country"}, `INSERT INTO kept_breakdown SELECT run_id, 'country', 0 FROM experiment WHERE key = 'large'`)
+	b.page("experiments/large/breakdown?by=country", "other values")
+
+	say("What the script fetches afterwards, and is read from the events each time:")
+	for _, path := range []string{"experiments/experiment_0?", "experiments/large/history?", "figures?", "power?lift=1&experiment=large&"} {
+		began := time.Now()
+		page := b.get("/console/" + path + "part=1").Body.String()
+		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "gives up"}[strings.Contains(page, "takes too long")])
+	}
+}
+
+type bench struct {
+	shop
+
+	t    *testing.T
+	pool *pgxpool.Pool
+}
+
+// say prints at once, as people wait for it.
+func say(format string, args ...any) { fmt.Fprintf(os.Stdout, format+"\n", args...) }
+
+func (b bench) timed(what string, do func()) {
+	began := time.Now()
+	do()
+	say("%-70s %8s", what, time.Since(began).Round(100*time.Millisecond))
+}
+
+// page measures one, which has to show a text.
+func (b bench) page(path, text string) {
+	took, size := make([]time.Duration, 7), 0
+	for i := range took {
+		began := time.Now()
+		w := b.get("/console/" + path)
+		if took[i], size = time.Since(began), w.Body.Len(); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), text) {
+			b.t.Errorf("%s: status %d, or no %q", path, w.Code, text)
+		}
+	}
+	slices.Sort(took)
+	median := took[len(took)/2]
+	say("%-70s %8s, at most %6s %4d kB", path, median.Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond), size/1000)
+	if median > slowest || size > largest {
+		b.t.Errorf("%s takes %s and has %d bytes", path, median, size)
+	}
+}
+
+// keep has sums worked out, beside what the console says that this takes.
+func (b bench) keep(s content.Settings, ask string) {
+	preview, err := client.PreviewReport(b.t.Context(), b.api, "large", s)
+	check(b.t, err)
+	b.exec(ask)
+	keeper := report.Keeper{DB: pgtest.DB{Pool: b.pool}, Experiments: b.store, Logger: slog.New(slog.DiscardHandler)}
+	b.timed(fmt.Sprintf("sums are worked out (by %q), foretold as %.1fs", s.By, preview.Seconds), func() { check(b.t, keeper.Step(b.t.Context())) })
+	b.exec(`VACUUM ANALYZE kept_unit, kept_total, kept_count, kept_sum`)
+}
+
+func (b bench) exec(sql string, args ...any) {
+	_, err := b.pool.Exec(b.t.Context(), sql, args...)
+	check(b.t, err)
+}
+
+// define makes experiments, ten in a layer: a fifth of them run, the others have ended.
+func (b bench) define(n int) {
+	ctx := b.t.Context()
+	_, err := client.NewTargets(b.api).PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
+	check(b.t, err)
+	metrics := []experiment.Metric{
+		{Key: "buyers", Name: "Buyers", Kind: experiment.MetricConversion, Event: "purchase"}, {Key: "sales", Name: "Sales", Kind: experiment.MetricSales, Event: "purchase"},
+	}
+	for i := n - 2; i >= 0; i-- {
+		d := experiment.Definition{
+			Key: fmt.Sprint("experiment_", i), Name: fmt.Sprint("The experiment number ", i), Layer: fmt.Sprint("layer_", i/10), Owner: fmt.Sprint("Team ", i%7),
+			Description: "Whether more people buy if the page tells them early what shipping costs.", Metrics: metrics,
+			Slots: []experiment.SlotRange{{From: i % 10 * 1000, To: i%10*1000 + 1000}},
+			Treatments: []experiment.Treatment{
+				{Key: "old", Control: true, Weight: 1}, {Key: "new", Name: "The new one", Weight: 1, Values: map[string]experiment.Value{fmt.Sprint("value_", i): experiment.IntValue(1)}},
+			},
+		}
+		if i == n-2 || i%10 == 9 {
+			_, err = b.store.CreateLayer(ctx, experiment.Layer{Key: d.Layer, UnitType: "user"})
+			check(b.t, err)
+		}
+		_, err = b.store.CreateExperiment(ctx, d)
+		check(b.t, err)
+		_, err = b.store.MoveExperiment(ctx, d.Key, experiment.StateRunning, 0)
+		if check(b.t, err); i >= n/5 {
+			_, err = b.store.MoveExperiment(ctx, d.Key, experiment.StateStopped, 0)
+			check(b.t, err)
+		}
+		_, err = client.Gist(ctx, b.api, d.Key)
+		check(b.t, err)
+	}
+	b.open(b.t, "large", metrics...)
+}
+
+// load has units come in the last 50 days. Their keys are spread as hashes are, and come in order,
+// which only makes the loading quick.
+func (b bench) load(units int) {
+	const crowd = `
+WITH unit AS (
+	SELECT (lpad(to_hex(i * (4294967295 / $1::bigint)), 8, '0') || repeat('0', 24))::uuid AS key, hashint8(i) & 2147483647 AS luck,
+		date_trunc('day', now()) - i * 7919 % (50 * 86400) * interval '1 second' AS at, i
+	FROM generate_series(1, $1::bigint) i
+)`
+	b.exec(crowd+`INSERT INTO assignment (unit_key, assigned_at, version, run_id, treatment)
+SELECT unit.key, at, version, run_id, i % 2 FROM unit, experiment WHERE experiment.key = 'large'`, units)
+	b.exec(`INSERT INTO exposure (unit_key, exposed_at, run_id) SELECT unit_key, assigned_at, run_id FROM assignment`)
+	b.exec(crowd+`INSERT INTO event (id, unit_key, occurred_at, received_at, type, properties)
+SELECT key, key, at, at, 'session', jsonb_build_object('device', 'd' || luck % 3, 'country', 'c' || luck / 3 % 30) FROM unit`, units)
+	b.exec(crowd+`INSERT INTO event (id, unit_key, occurred_at, received_at, type, items_total, discounts, currency)
+SELECT overlay(key::text PLACING '1' FROM 36)::uuid, key, at, at, 'purchase', 1000 + luck % 997, 0, 'EUR' FROM unit WHERE luck / 90 % 1000 < 100 + i % 2`, units)
+	b.exec(`VACUUM ANALYZE`)
+}
