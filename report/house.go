@@ -61,7 +61,11 @@ func (r *Reporter) fromHouse(ctx context.Context, a afresh, fill func(analysis.S
 	instead := func(why string) (*content.Source, error) {
 		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: why}, nil
 	}
-	switch {
+	switch fed, err := a.events.IsAttribute(ctx, q.By); {
+	case err != nil:
+		return nil, err
+	case fed:
+		return instead("it does not have the attributes of feeds")
 	case whyNot(sink) != "":
 		return instead(whyNot(sink))
 	case a.e.PlannedUnits > 0:
