@@ -159,7 +159,7 @@ func (p *breakdownPage) judge(r content.Report, whole content.Metric) {
 		return
 	}
 	for _, d := range r.Differing {
-		switch what := fmt.Sprintf("%s does to %s", d.Treatment, d.Metric); {
+		switch what := fmt.Sprintf("“%s” does to %s", d.Treatment, d.Metric); {
 		case d.Metric != whole.Metric:
 		case !d.P.Defined:
 			p.Findings = append(p.Findings, label{"", "…", fmt.Sprintf("It cannot be told yet whether what %s depends on %s.", what, p.By)})

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -57,6 +58,10 @@ func holdoutResult(v *visit) error {
 		r, err := client.Holdout(ctx, v.api, page.HoldoutQuery)
 		if err == nil {
 			judged.Treatments = []client.Arm{{Key: "holdout", Name: "Held out"}, {Key: "experiments", Name: "With experiments"}}
+			if len(judged.Metrics) == 0 {
+				judged.Metrics = experiment.UsualMetrics()
+				judged.Metrics[0].Name, judged.Metrics[1].Name = "Buyers", "Sales"
+			}
 			page.Result = newNamedResult(r, judged.Definition, unit)
 			page.Result.Notes = append(page.Result.Notes, "Here all "+words.Plural(unit)+" count from their first event on, in an experiment or not.")
 		}

@@ -50,6 +50,11 @@ func (s summed) Change() string {
 	return typeset(s.Gist.Change)
 }
 
+// Shows reports whether that change is more than chance explains.
+func (s summed) Shows() bool {
+	return !s.AA && (s.Gist.Outcome == content.OutcomeWon || s.Gist.Outcome == content.OutcomeLost)
+}
+
 // Wait orders experiments by how soon they have an answer.
 func (s summed) Wait() int {
 	const unknown = 1 << 20
@@ -135,6 +140,7 @@ type overviewPage struct {
 
 	Troubled, Answered int
 	Common             []common
+	Titles             map[string]string // by key
 }
 
 // common is something that experiments have in common.
@@ -160,7 +166,9 @@ func overview(v *visit) (err error) {
 		}
 		return 0
 	}
+	page.Titles = map[string]string{}
 	for _, row := range page.Rows {
+		page.Titles[row.Key] = row.Title()
 		if page.Troubled += troubled(row); row.Wait() == 0 {
 			page.Answered++
 		}

@@ -40,7 +40,7 @@ type frame struct {
 	Done   string // what the viewer has just done
 	Form   string
 	SignIn bool   // there is somebody to sign out
-	Who    string // whom a proxy has had sign in
+	Who    string // is signed in
 	Zone   string
 	Wanted string // the zone that the browser has asked for; Zone is another if that is not known
 	Again  bool   // the page may be loaded again
@@ -64,7 +64,7 @@ func (v *visit) fragment(name string, data any) error {
 func (v *visit) write(status int, name, part, title string, data any) error {
 	f := frame{
 		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.form,
-		SignIn: v.token != "" && name != "sign-in", Who: v.who,
+		SignIn: v.token != "" && name != "sign-in", Who: v.name,
 		Zone: v.zone.String(), Wanted: wantedZone(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
 	}
 	var b bytes.Buffer

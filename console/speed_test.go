@@ -119,7 +119,8 @@ func (b bench) exec(sql string, args ...any) {
 	check(b.t, err)
 }
 
-// define makes experiments, ten in a layer: a fifth of them run, the others have ended.
+// define makes experiments, each in a layer of its own: a fifth of them run, the others have ended.
+// Two are made as people do and then copied, as each change takes the longer the more there are.
 func (b bench) define(n int) {
 	ctx := b.t.Context()
 	_, err := client.NewTargets(b.api).PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
@@ -127,29 +128,31 @@ func (b bench) define(n int) {
 	metrics := []experiment.Metric{
 		{Key: "buyers", Name: "Buyers", Kind: experiment.MetricConversion, Event: "purchase"}, {Key: "sales", Name: "Sales", Kind: experiment.MetricSales, Event: "purchase"},
 	}
-	for i := n - 2; i >= 0; i-- {
-		d := experiment.Definition{
-			Key: fmt.Sprint("experiment_", i), Name: fmt.Sprint("The experiment number ", i), Layer: fmt.Sprint("layer_", i/10), Owner: fmt.Sprint("Team ", i%7),
-			Description: "Whether more people buy if the page tells them early what shipping costs.", Metrics: metrics,
-			Slots: []experiment.SlotRange{{From: i % 10 * 1000, To: i%10*1000 + 1000}},
-			Treatments: []experiment.Treatment{
-				{Key: "old", Control: true, Weight: 1}, {Key: "new", Name: "The new one", Weight: 1, Values: map[string]experiment.Value{fmt.Sprint("value_", i): experiment.IntValue(1)}},
-			},
-		}
-		if i == n-2 || i%10 == 9 {
-			_, err = b.store.CreateLayer(ctx, experiment.Layer{Key: d.Layer, UnitType: "user"})
+	for i, key := range []string{"experiment_0", "experiment_1"} {
+		d := b.open(b.t, key, metrics...)
+		d.Name, d.Owner, d.Description = "The name of "+key, "Team 3", "Whether more people buy if the page tells them early what shipping costs."
+		d.Slots, d.Treatments[1].Name, d.Treatments[1].Values = []experiment.SlotRange{{To: 5000}}, "The new one", map[string]experiment.Value{key: experiment.IntValue(1)}
+		_, err = b.store.ReviseExperiment(ctx, d, 0)
+		if check(b.t, err); i == 1 {
+			_, err = b.store.MoveExperiment(ctx, key, experiment.StateStopped, 0)
 			check(b.t, err)
 		}
-		_, err = b.store.CreateExperiment(ctx, d)
-		check(b.t, err)
-		_, err = b.store.MoveExperiment(ctx, d.Key, experiment.StateRunning, 0)
-		if check(b.t, err); i >= n/5 {
-			_, err = b.store.MoveExperiment(ctx, d.Key, experiment.StateStopped, 0)
-			check(b.t, err)
-		}
-		_, err = client.Gist(ctx, b.api, d.Key)
+		_, err = client.Gist(ctx, b.api, key)
 		check(b.t, err)
 	}
+	b.exec(fmt.Sprintf(`
+CREATE TABLE copy AS
+SELECT 1000 + i AS id, 'experiment_' || i AS key, e.id AS model, e.key AS was
+FROM generate_series(2, %d) i JOIN experiment e ON e.key = 'experiment_' || (i %% 5 > 0)::integer;
+INSERT INTO layer (id, key, unit_type, salt, created_at) OVERRIDING SYSTEM VALUE SELECT id, key, 'user', sha256(key::bytea), now() FROM copy;
+INSERT INTO experiment (id, key, layer_id, state, version, created_at, updated_at) OVERRIDING SYSTEM VALUE
+SELECT c.id, c.key, c.id, state, version, created_at, updated_at FROM copy c JOIN experiment e ON e.id = model;
+INSERT INTO run (id, experiment_id, no, salt, started_at) OVERRIDING SYSTEM VALUE SELECT c.id, c.id, no, salt, started_at FROM copy c JOIN run ON experiment_id = model;
+UPDATE experiment SET run_id = id WHERE id > 1000;
+INSERT INTO experiment_version SELECT id, version, replace(definition::text, was, key)::jsonb, state, gen_random_uuid(), at FROM copy JOIN experiment_version ON experiment_id = model;
+INSERT INTO treatment SELECT id, no, t.key, control FROM copy JOIN treatment t ON experiment_id = model;
+INSERT INTO report_gist SELECT id, at, replace(gist::text, was, key)::jsonb FROM copy JOIN report_gist ON experiment_id = model;
+SELECT bump_definitions()`, n-2))
 	b.open(b.t, "large", metrics...)
 }
 

@@ -72,7 +72,8 @@ func cellsOf(n *html.Node, more, figure bool) []sheetCell {
 				small = append(small, textOf(c))
 			}
 		}
-		out[0].text, out = textOf(n, atom.Small), append(out, sheetCell{text: strings.Join(small, " ")})
+		out[0].text = textOf(n, atom.Small)
+		out = append(out, sheetCell{text: strings.Join(small, " ")})
 	}
 	if has(n, "data-value") {
 		out[0].text = attribute(n, "data-value")

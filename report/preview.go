@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -24,6 +25,7 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 		return out, err
 	}
 	var rows int64
+	var fed []string
 	err = r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		if out, err = kept.Preview(ctx, c, e.Run.ID, s); err != nil {
 			return err
@@ -31,10 +33,15 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 		if err := c.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {
 			return err
 		}
-		return c.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties)
+		return c.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &fed)
 	})
 	if err != nil {
 		return out, fmt.Errorf("preview the report on experiment %q: %w", key, err)
+	}
+	for _, name := range fed {
+		if !slices.Contains(out.Properties, name) {
+			out.Properties = append(out.Properties, name)
+		}
 	}
 	passes := len(analysis.MetricsOf(e)) * (1 + s.Days)
 	if s.By != "" {

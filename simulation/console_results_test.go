@@ -51,9 +51,9 @@ func resultRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster
 			press("Excel file of buyers"), saved(files, "delivery-buyers.xlsx", "PK"),
 		}},
 		{"by device, by country, by any property, by days", []act{
-			press("device"), see("The result by device"), see("mobile"), see("112 of 350"), see("What Tomorrow does to Buyers depends on device"), accessible(t),
+			press("device"), see("The result by device"), see("mobile"), see("112 of 350"), see("What “Tomorrow” does to Buyers depends on device"), accessible(t),
 			press("Value"), holds(`document.querySelector("tbody tr").innerText.includes("49 of 350")`),
-			press("country"), see("There is no sign that what Tomorrow does to Buyers depends on country"),
+			press("country"), see("There is no sign that what “Tomorrow” does to Buyers depends on country"),
 			fill("Any property", "planet"), press("Break down"), see(`has the property "planet"`),
 			press("first 7 days"), see("Day 7"), press("Sales"), see("EUR"), accessible(t),
 		}},
@@ -65,9 +65,9 @@ func resultRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster
 		}},
 		{"all running experiments, and last year's", []act{
 			press("Running now"), see("The value delivery"), see("in about"), see("edited on the way"), accessible(t),
-			press("Last year"), see("gave an answer"), see("Bigger pictures"), see("conversion: +"), accessible(t),
+			press("Last year"), see("gave an answer"), see("Bigger pictures"), see("Buyers: +"), accessible(t),
 		}},
-		{"a holdout's result", []act{press("By the holdout of outlet"), see("With experiments is ahead"), see("Held out"), accessible(t)}},
+		{"a holdout's result", []act{press("By the holdout of outlet"), see("“With experiments” is ahead"), see("Held out"), accessible(t)}},
 		{"the answer after an edit", []act{
 			chromedp.Navigate(page + "narrowed"), see("No sure answer"), see("The rule for who takes part was changed"), holds(`!/It holds|eligible/.test(document.body.innerText)`),
 		}},
@@ -206,7 +206,7 @@ func holdOut(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	did := client.EventImport{UnitType: "user"}
-	for batch := range 4 {
+	for batch := range 6 {
 		var questions []client.Question
 		for i := range 400 {
 			questions = append(questions, client.Question{Unit: client.Unit{Type: "user", ID: fmt.Sprint("outlet-", batch, "-", i)}, Experiments: []string{e.Key}})
@@ -217,7 +217,7 @@ func holdOut(ctx context.Context, c *client.Client) error {
 		}
 		for i, a := range answers {
 			who := questions[i].Unit.ID
-			if did.Rows = append(did.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "session", OccurredAt: time.Now()}); i%5 == 0 || len(a.Treatments) > 0 && i%2 == 0 {
+			if did.Rows = append(did.Rows, client.ImportedEvent{ID: uuid.NewString(), Unit: who, Type: "session", OccurredAt: time.Now()}); i%5 == 0 || a.Treatment(e.Key).Treatment != "" && i%4 != 0 {
 				did.Rows = append(did.Rows, purchaseOf(who, time.Now(), 2000+i))
 			}
 		}

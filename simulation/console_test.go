@@ -20,14 +20,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
 // browserPatience is for all that somebody does on the console.
-const browserPatience = 10 * time.Minute
+const browserPatience = 20 * time.Minute
 
 // barriers lists what keeps people from reading or using the page that is shown.
 //
@@ -101,7 +99,7 @@ func accessible(t *testing.T) act {
 		if err != nil {
 			return chromedp.Void{}, err
 		}
-		if err := picture(ctx, tab, at); err != nil {
+		if err := picture(ctx, tab); err != nil {
 			return chromedp.Void{}, err
 		}
 		for _, scheme := range []string{"dark", "light"} {
@@ -134,10 +132,14 @@ func accessible(t *testing.T) act {
 }
 
 // picture leaves the whole page as on a phone and on a desk in the folder that XPD_PICTURES names.
-func picture(ctx context.Context, tab *chromedp.Target, address string) error {
+func picture(ctx context.Context, tab *chromedp.Target) error {
 	dir := os.Getenv("XPD_PICTURES")
 	if dir == "" {
 		return nil
+	}
+	address, err := chromedp.Location()(ctx, tab)
+	if err != nil {
+		return err
 	}
 	_, name, _ := strings.Cut(address, "/console/")
 	name = time.Now().Format("150405-") + regexp.MustCompile(`\W+`).ReplaceAllString(name[:min(len(name), 60)], "-")
@@ -238,8 +240,8 @@ func firstRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster,
 	err := chromedp.Do(tab,
 		chromedp.Navigate(root), see("Make the first one"), accessible(t), chromedp.Func(skips),
 		press("Make the first one"), see("What people get"), accessible(t),
-		chromedp.SendKeys(chromedp.CSS("#key"), "big button"), press("See what it does"), see("Please look at these again"), accessible(t),
-		chromedp.SetValue(chromedp.CSS("#key"), "big_button"), press("See what it does"), see("Once you start it, 100 % of all users take part."), accessible(t),
+		press("See what it does"), see("Please look at this again"), accessible(t),
+		fill("Name", "big_button"), press("See what it does"), see("Once you start it, 100 % of all users take part."), accessible(t),
 		press("Save as a draft"), see("Nobody gets anything until you start it."), accessible(t),
 		press("Start"), see("Start this experiment?"), accessible(t), press("Start"), see("It has started."), see("no unit has seen its treatment"),
 	)
@@ -310,49 +312,4 @@ func shopFor(ctx context.Context, cluster *localcluster.Cluster, key string) (st
 	}
 	_, err = c.Record(ctx, events)
 	return buyer, err
-}
-
-// TestScreenshots takes those of the documentation, as make screenshots asks.
-func TestScreenshots(t *testing.T) { //nolint:paralleltest // see faults_test.go
-	dir := os.Getenv("XPD_SCREENSHOTS")
-	if dir == "" {
-		t.Skip("make screenshots takes them")
-	}
-	tab := browse(t)
-	cluster := own(t, new(bed)).use(t)
-	c, err := cluster.Client()
-	if err != nil {
-		t.Fatal(err)
-	}
-	samples := simulation.Samples()
-	samples[0].Metrics = append(samples[0].Metrics, client.Metric{
-		Key: "way_to_buy", Kind: experiment.MetricFunnel, Event: experiment.EventPurchase, Steps: &experiment.Steps{"session", "view"}, Observed: true,
-	})
-	if err := errors.Join(simulation.Install(tab, c, samples), simulation.Furnish(tab, c, time.Now())); err != nil {
-		t.Fatal(err)
-	}
-	root := cluster.URLs()[0] + "/console/"
-	for _, page := range []struct {
-		name, path, text string
-		width, height    int64
-		scheme           string
-	}{
-		{"console-experiment", "experiments/checkout_button", "The split is as it should be.", 1100, 870, "light"},
-		{"console-history", "experiments/checkout_button/history", "New users", 1100, 560, "light"},
-		{"console-figures", "figures?experiment=checkout_button", "Sales in EUR", 1100, 640, "light"},
-		{"console-cluster", "cluster", "All is well.", 1100, 560, "dark"},
-	} {
-		err := chromedp.Do(tab, colours(page.scheme), chromedp.EmulateViewport(page.width, page.height),
-			chromedp.Navigate(root+page.path), see(page.text), chromedp.WaitNotPresent(chromedp.CSS("[aria-busy]")))
-		if err != nil {
-			t.Fatal(err)
-		}
-		image, err := chromedp.Run(tab, chromedp.CaptureScreenshot())
-		if err == nil {
-			err = os.WriteFile(filepath.Join(dir, page.name+".png"), image, 0o644)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 }

@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -108,8 +109,9 @@ func (p *past) draw(treatments []client.Arm) string {
 
 func (p *past) did(who, what string, at time.Time, device experiment.Value) *client.ImportedEvent {
 	id := uuid.NewSHA1(uuid.Nil, fmt.Appendf(nil, "%s %s %d", who, what, len(p.events)))
+	country := experiment.StringValue([]string{"DE", "DE", "DE", "FR", "FR", "PL"}[crc32.ChecksumIEEE([]byte(who))%6])
 	p.events = append(p.events, client.ImportedEvent{
-		ID: id.String(), Unit: who, Type: what, OccurredAt: at, Properties: map[string]experiment.Value{"device": device},
+		ID: id.String(), Unit: who, Type: what, OccurredAt: at, Properties: map[string]experiment.Value{"device": device, "country": country},
 	})
 	return &p.events[len(p.events)-1]
 }

@@ -55,7 +55,19 @@ func (n Names) Put(r *Report) {
 		return
 	}
 	answer, _ := Decide(*r)
-	n.putInto(r.Treatments, r.Metrics)
+	quoted, unquoted := Names{map[string]string{}, n.metrics}, Names{treatments: map[string]string{}}
+	for key, name := range n.treatments { // a sentence has to show where such a name ends
+		quoted.treatments[key], unquoted.treatments["“"+name+"”"] = "“"+name+"”", name
+	}
+	quoted.putInto(r.Treatments, r.Metrics)
+	if r.Checks != nil {
+		r.Checks.Metric = n.Metric(r.Checks.Metric)
+	}
+	if r.Answer == answer {
+		r.Answer, _ = Decide(*r)
+		r.Warnings = Warn(*r)
+	}
+	unquoted.putInto(r.Treatments, r.Metrics)
 	for _, s := range r.Segments {
 		n.putInto(s.Treatments, s.Metrics)
 	}
@@ -64,13 +76,6 @@ func (n Names) Put(r *Report) {
 	}
 	for i, d := range r.Differing {
 		r.Differing[i].Metric, r.Differing[i].Treatment = n.Metric(d.Metric), n.Treatment(d.Treatment)
-	}
-	if r.Checks != nil {
-		r.Checks.Metric = n.Metric(r.Checks.Metric)
-	}
-	if r.Answer == answer {
-		r.Answer, _ = Decide(*r)
-		r.Warnings = Warn(*r)
 	}
 }
 

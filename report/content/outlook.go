@@ -91,7 +91,7 @@ func (o Outlook) wait(units string) string {
 	case o.Days > mostDays:
 		return ": in more than a year, as they come now"
 	case o.Days > 0:
-		return fmt.Sprintf(": in about %s, at %s new ones a day", daysText(o.Days), words.Compact(math.Max(o.PerDay.Value, 0.1), 3))
+		return fmt.Sprintf(": in about %s, at %s new ones a day", daysText(o.Days), words.Count(int64(math.Ceil(o.PerDay.Value))))
 	case o.PerDay.Defined:
 		return ", but no new " + units + " are coming"
 	}

@@ -137,6 +137,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	}}
 	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
+	full.Outlook = &content.Outlook{FirstExposure: new(time.Unix(1, 0)), Needed: 9, Days: 1}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}
 	full.Differing, full.Days = []report.Differing{{Metric: "m", Treatment: "blue"}}, []report.Day{{Metrics: full.Metrics}}
 	full.MovedOut, full.AsOf, full.Segments = true, new(time.Unix(2, 0)), []report.Segment{{Segment: "mobile", Others: 2, Treatments: full.Treatments, Metrics: full.Metrics}}
@@ -184,8 +185,10 @@ func TestOpenAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	answers := map[string]string{"/v1/experiments/{key}/report": "Report", "/v1/experiments/{key}/report/history": "ReportHistory", "/v1/domains/{key}/report": "Report", "/v1/series": "Series", "/v1/power": "Power"}
-	answers["/v1/outliers"] = "Outliers"
-	delete(doc.Paths, "/v1/experiments/{key}/report/sums") // answers without a body
+	answers["/v1/outliers"], answers["/v1/gists"], answers["/v1/experiments/{key}/notes"] = "Outliers", "ReportGists", "Notes"
+	answers["/v1/experiments/{key}/report/gist"], answers["/v1/experiments/{key}/report/preview"] = "ReportGist", "ReportPreview"
+	delete(doc.Paths, "/v1/experiments/{key}/notes/{note}") // answers with one of the list
+	delete(doc.Paths, "/v1/experiments/{key}/report/sums")  // answers without a body
 	if !maps.EqualFunc(answers, doc.Paths, func(string, any) bool { return true }) {
 		t.Errorf("paths = %v, want those of reports, series and power", slices.Collect(maps.Keys(doc.Paths)))
 	}

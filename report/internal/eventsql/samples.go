@@ -28,7 +28,8 @@ func (v View) Pace(ctx context.Context, run int32, now time.Time) (p power.Pace,
 	return p, nil
 }
 
-// PropertiesSQL lists those of some hundred pages of events that are good for a breakdown, the most common first.
+// PropertiesSQL lists those of some hundred pages of events that are good for a breakdown, the most common first,
+// and attributes that feeds have brought.
 const PropertiesSQL = `
 SELECT ARRAY(
 	SELECT p.key
@@ -36,7 +37,7 @@ SELECT ARRAY(
 	GROUP BY p.key
 	HAVING count(DISTINCT p.value) <= greatest(5, count(*) / 5)
 	ORDER BY count(*) DESC, p.key
-	LIMIT 12)`
+	LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8)`
 
 // RowsSQL guesses how many rows a report has to read for each metric.
 const RowsSQL = `SELECT pg_relation_size('event') / 110 + pg_relation_size('exposure') / 30`

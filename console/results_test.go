@@ -1,0 +1,267 @@
+package console_test
+
+import (
+	"encoding/csv"
+	"fmt"
+	"log/slog"
+	"math"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/xuri/excelize/v2"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+func TestResults(t *testing.T) { //nolint:tparallel // they share a service
+	t.Parallel()
+	pool := pgtest.New(t)
+	s := newShopOn(t, pool)
+	s.get("/console/experiments")   // for the token of forms
+	for _, test := range []struct { //nolint:paralleltest // see above
+		name string
+		run  func(*testing.T, shop)
+	}{
+		{"overview", overviewOfAll}, {"outlook", outlookAsPlanned}, {"files", filesOfTables}, {"notes", notesOfPeople}, {"list", listInPages},
+		{"kept", func(t *testing.T, s shop) { t.Helper(); breakdownOfALargeRun(t, s, pool) }},
+	} {
+		t.Run(test.name, func(t *testing.T) { test.run(t, s) })
+	}
+}
+
+func buyers() experiment.Metric {
+	return experiment.Metric{Key: "buyers", Kind: experiment.MetricConversion, Event: "purchase"}
+}
+
+// file returns the lines of a table as CSV.
+func (s shop) file(t *testing.T, path string) [][]string {
+	t.Helper()
+	w := s.get(path)
+	text, marked := strings.CutPrefix(w.Body.String(), "\ufeff")
+	if w.Code != http.StatusOK || !marked {
+		t.Fatalf("%s: %d %s", path, w.Code, text)
+	}
+	lines, err := csv.NewReader(strings.NewReader(text)).ReadAll()
+	check(t, err)
+	return lines
+}
+
+func column(lines [][]string, i int) (out []string) {
+	for _, line := range lines[1:] {
+		out = append(out, line[i])
+	}
+	return out
+}
+
+// come has users come with a value of a property.
+func (s shop) come(t *testing.T, at time.Time, property, value string, ids []string) {
+	t.Helper()
+	var events []experiment.Event
+	for _, id := range ids {
+		events = append(events, experiment.Event{
+			ID: experiment.EventID(uuid.New()), Unit: user(id), Type: "session", OccurredAt: at, Properties: map[string]experiment.Value{property: experiment.StringValue(value)},
+		})
+	}
+	s.record(t, events...)
+}
+
+func overviewOfAll(t *testing.T, s shop) {
+	t.Helper()
+	for key, bought := range map[string][2]int{"wins": {20, 90}, "loses": {90, 20}, "even": {50, 52}, "goes_on": {20, 90}} {
+		s.open(t, key, buyers())
+		s.crowd(t, key, "old", daysAgo(3), 200, bought[0])
+		s.crowd(t, key, "new", daysAgo(3), 200, bought[1])
+		if key != "goes_on" {
+			_, err := s.api.MoveExperiment(t.Context(), key, client.Stop, 0)
+			check(t, err)
+		}
+	}
+	s.open(t, "broken", buyers())
+	s.crowd(t, "broken", "old", daysAgo(3), 200, 20)
+	s.crowd(t, "broken", "new", daysAgo(3), 60, 20)
+
+	s.cookies["xpd_zone"] = "UTC" // as the script sets it: the page does not wait for reports
+	has(t, s.read("/console/overview"), "2 results still to be brought up to date", "not worked out yet")
+	delete(s.cookies, "xpd_zone")
+	has(t, s.read("/console/overview?part=1&after=broken"), "not worked out yet", "+35 points")
+	has(t, s.read("/console/overview?wait=1"), "running or paused 2 with an answer 1 to look into 1", "the split is off 260 ⚠ cannot be trusted not in this run", "400 ▲ better +35 points buyers there is one")
+	has(t, s.read("/console/overview/lessons?wait=1"), "ended in the last 12 months 3 gave an answer 2 won 1", "better 1 33.3 %", "worse 1 33.3 %", "no difference 1 33.3 %")
+	if got := column(s.file(t, "/console/overview/lessons?download=ended.csv&sort=ended.4"), 4); !slices.Equal(got, []string{"-77.8%", "4%", "'+35 points"}) {
+		t.Errorf("changes = %q", got)
+	}
+}
+
+// What a report foretells is what a plan says for the same figures.
+func outlookAsPlanned(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "pace", buyers())
+	for _, ago := range []int{12, 5} {
+		s.crowd(t, "pace", "old", daysAgo(ago), 350, 70)
+		s.crowd(t, "pace", "new", daysAgo(ago), 350, 84)
+	}
+	r, err := s.api.ReportWith(t.Context(), "pace", content.Settings{Outlook: true})
+	check(t, err)
+	plan, err := client.Power(t.Context(), s.api, content.PowerQuery{Lift: 0.2, Rate: new(0.2), UnitsPerDay: 100})
+	check(t, err)
+	now, err := client.Power(t.Context(), s.api, content.PowerQuery{Days: 14, Rate: new(0.2), UnitsPerDay: 100})
+	check(t, err)
+	o, want := r.Outlook, *plan.Plan.Watched.Units
+	if o.Needed < want-1 || o.Needed > want || o.Days != *plan.Plan.Watched.Days-14 || math.Abs(o.Detectable.Value-now.Plan.Watched.Lift.Value) > 1e-6 || !o.FirstExposure.Equal(daysAgo(12)) {
+		t.Errorf("outlook %+v, want %d units after %d days in all, and a lift of %v", o, want, *plan.Plan.Watched.Days, now.Plan.Watched.Lift)
+	}
+	has(t, s.read("/console/experiments/pace?wait=1"), "If the lift is the +20 % that it seems to be", "at 100 new ones a day", "with imported users from")
+
+	for key, want := range map[string]string{"planned": "The next verdict comes at 1,000 users: in about 7 days", "once": "The answer comes when you stop it."} {
+		d := s.open(t, key, buyers())
+		if d.FixedHorizon = key == "once"; !d.FixedHorizon {
+			d.PlannedUnits = 4000
+		}
+		_, err = s.store.ReviseExperiment(t.Context(), d, 0)
+		check(t, err)
+		s.crowd(t, key, "old", time.Now().Add(-73*time.Hour), 160, 32)
+		s.crowd(t, key, "new", time.Now().Add(-73*time.Hour), 160, 64)
+		page := s.read("/console/experiments/" + key + "?part=1")
+		has(t, page, want, "(its power)")
+		lacks(t, page, "+100 %") // which is judged later
+	}
+}
+
+// What people or shops have written stays text in both kinds of file, and figures are numbers.
+func filesOfTables(t *testing.T, s shop) {
+	t.Helper()
+	d := s.open(t, "files", buyers())
+	d.Treatments[1].Name = `=HYPERLINK("x")`
+	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+	check(t, err)
+	for i, value := range []string{"007", "1,001", "</table>" + nasty, "Köln"} {
+		at := daysAgo(2).Add(time.Duration(i) * time.Minute)
+		s.come(t, at, "store", value, slices.Concat(s.crowd(t, "files", "old", at, 40, 20), s.crowd(t, "files", "new", at, 40, 2+8*i)))
+	}
+	const page = "/console/experiments/files/breakdown?by=store&sort=buyers.2.down"
+	if body := s.get(page + "&wait=1").Body.String(); inline.MatchString(body) || !strings.Contains(body, `aria-sort="descending"`) {
+		t.Errorf("page: %s", body)
+	}
+	lines := s.file(t, page+"&download=buyers.csv")
+	if got := column(lines, 2); !slices.Equal(got, []string{"65%", "50%", "50%", "50%", "50%", "45%", "25%", "5%"}) || !slices.Equal(lines[1][:4], []string{"Köln", `'=HYPERLINK("x")`, "65%", "26 of 40"}) {
+		t.Errorf("lines = %q", lines)
+	}
+	book, err := excelize.OpenReader(s.get(page + "&download=buyers.xlsx").Body)
+	check(t, err)
+	defer book.Close()
+	for cell, want := range map[string]string{"A9": "007", "A8": "1,001", "A7": "</table>" + nasty, "B2": `=HYPERLINK("x")`, "C2": "0.65"} {
+		got, err := book.GetCellValue("Sheet1", cell, excelize.Options{RawCellValue: true})
+		check(t, err)
+		kind, err := book.GetCellType("Sheet1", cell)
+		check(t, err)
+		if got != want || (kind == excelize.CellTypeInlineString) != (cell != "C2") {
+			t.Errorf("%s is %q of type %d, want %q", cell, got, kind, want)
+		}
+	}
+	if whole := s.file(t, "/console/experiments/files?download=result.csv"); len(whole) != 3 || whole[2][5] != "56 of 160" || whole[2][4] != "35%" {
+		t.Errorf("the whole result is %q", whole)
+	}
+	for _, file := range []string{"nothing.csv", "buyers.exe"} {
+		if w := s.get(page + "&download=" + file); w.Code != http.StatusNotFound {
+			t.Errorf("%s: %d", file, w.Code)
+		}
+	}
+}
+
+func notesOfPeople(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "noted", buyers())
+	s.crowd(t, "noted", "old", daysAgo(9), 20, 5)
+	const form = "/console/experiments/noted/notes"
+	first, last := daysAgo(7).Format(time.DateOnly), daysAgo(5).Format(time.DateOnly)
+	if w := s.send(form, url.Values{"id": {"a"}, "text": {"kept as typed"}, "first_day": {last}, "last_day": {first}}); w.Code != http.StatusUnprocessableEntity {
+		t.Errorf("days in the wrong order: %d", w.Code)
+	} else {
+		shows(t, w.Body.String(), "Must not be before the first day.", "kept as typed")
+	}
+	for range 2 {
+		s.send(form, url.Values{"id": {"a"}, "text": {nasty}, "first_day": {first}, "last_day": {last}})
+	}
+	s.send(form, url.Values{"id": {"b"}, "text": {"long ago"}, "first_day": {"2001-01-01"}})
+	if all, err := client.Notes(t.Context(), s.api, "noted"); err != nil || len(all) != 2 {
+		t.Errorf("notes = %+v, %v", all, err)
+	}
+	// Of ten days, the third to the fifth.
+	for _, path := range []string{"/console/experiments/noted/history?wait=1", "/console/figures?experiment=noted&wait=1"} {
+		body := s.get(path).Body.String()
+		marks := slices.Compact(regexp.MustCompile(`class="noted" x="[^>]*`).FindAllString(body, -1))
+		if len(marks) != 1 || !strings.Contains(marks[0], `x="200" width="300"`) || inline.MatchString(body) {
+			t.Errorf("%s marks %q", path, marks)
+		}
+	}
+	s.send(form, url.Values{"remove": {"a"}})
+	page := s.read("/console/experiments/noted")
+	has(t, page, "1 Jan 2001 : long ago")
+	lacks(t, page, daysAgo(7).Format("2 Jan 2006")+" to")
+
+	draft := experiment.Definition{Key: "draft", Layer: "noted", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}}}
+	_, err := s.api.CreateExperiment(t.Context(), draft)
+	check(t, err)
+	_, err = client.PutNote(t.Context(), s.api, "draft", content.Note{ID: "a", Text: "an idea"})
+	check(t, err)
+	check(t, client.DeleteExperiment(t.Context(), s.api, "draft"))
+}
+
+func listInPages(t *testing.T, s shop) {
+	t.Helper()
+	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: "many", UnitType: "user"})
+	check(t, err)
+	for i := range 52 {
+		_, err := s.store.CreateExperiment(t.Context(), experiment.Definition{Key: fmt.Sprintf("many_%02d", i), Layer: "many", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}}})
+		check(t, err)
+	}
+	const list = "/console/experiments?q=many&sort=experiments.0.down"
+	first, second := s.read(list), s.read(list+"&rows=experiments.9")
+	has(t, first, "many_51", "many_02", "Rows 1 to 50 of 52 Next")
+	has(t, second, "many_01", "Rows 51 to 52 of 52 Previous")
+	lacks(t, first, "many_01")
+	if got := column(s.file(t, list+"&rows=experiments.2&download=experiments.csv"), 0); len(got) != 52 || got[0] != "many_51" {
+		t.Errorf("the file has %q", got)
+	}
+}
+
+// A breakdown of a run whose sums are kept says at once that it is not among them yet. A new name
+// leaves the sums as they are.
+func breakdownOfALargeRun(t *testing.T, s shop, pool *pgxpool.Pool) {
+	t.Helper()
+	d := s.open(t, "large", buyers())
+	s.come(t, daysAgo(2), "device", "phone", slices.Concat(s.crowd(t, "large", "old", daysAgo(2), 30, 6), s.crowd(t, "large", "new", daysAgo(2), 30, 9)))
+	ask := func(sql string) {
+		t.Helper()
+		_, err := pool.Exec(t.Context(), sql+` FROM experiment WHERE key = 'large'`)
+		check(t, err)
+	}
+	keeper := report.Keeper{DB: pgtest.DB{Pool: pool}, Experiments: s.store, Logger: slog.New(slog.DiscardHandler)}
+	ask(`INSERT INTO kept_run SELECT run_id, '', now()`)
+	has(t, s.read("/console/experiments/large"), "not kept up yet")
+	check(t, keeper.Step(t.Context()))
+	const page = "/console/experiments/large/breakdown?by=device"
+	has(t, s.read(page), "not kept up yet", "takes roughly 10 seconds")
+	ask(`INSERT INTO kept_breakdown SELECT run_id, 'device', 0`)
+	has(t, s.get(page+"&part=1").Body.String(), "data-again")
+	check(t, keeper.Step(t.Context()))
+	has(t, s.read(page+"&part=1"), "phone new 30 % 9 of 30")
+
+	d.Metrics[0].Name = "People who buy"
+	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+	check(t, err)
+	r, err := s.api.Report(t.Context(), "large")
+	if check(t, err); r.Watermark.Equal(r.GeneratedAt) || r.Metrics[0].DefinedAs.Name != d.Metrics[0].Name {
+		t.Errorf("after a new name the report is made from the events, or has %+v", r.Metrics[0].DefinedAs)
+	}
+}
