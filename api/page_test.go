@@ -221,6 +221,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share
 		{"all nodes hang", allNodesHang},
 		{"goes back, and signs in", backAndSignIn},
 		{"mistakes", mistakes},
+		{"a link with a preview", followsAPreview},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			s.t = t
@@ -241,6 +242,15 @@ func theManualsPage(s *site) {
 	s.equal("the colour", s.run(`document.querySelector("button").style.background`), "green")
 	s.run(`document.querySelector("button").click()`)
 	s.untilStored("u7", "exposed cart")
+}
+
+func followsAPreview(s *site) {
+	preview, err := s.Store.Targets().PreviewTreatment(s.t.Context(), "checkout_button", "blue", time.Now().AddDate(10, 0, 0))
+	check(s.t, err)
+	defer func(plain string) { s.url = plain }(s.url)
+	s.url += "/?xpd_preview=" + preview
+	s.visit("colleague", nil)
+	s.equal("what nobody is drawn into", s.run(`xpd.treatment("checkout_button")`), "blue")
 }
 
 func asksOnce(s *site) {

@@ -44,7 +44,7 @@ type person struct {
 
 // Nothing reports whether nothing is known.
 func (p person) Nothing() bool {
-	return len(p.Assignments)+len(p.Events)+len(p.Others) == 0 && p.Excluded == ""
+	return len(p.Assignments)+len(p.Events)+len(p.Others)+len(p.Attributes) == 0 && p.Excluded == ""
 }
 
 // order is what purchases of one order_id have come to.
@@ -118,7 +118,7 @@ func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
 	}
 	found, err := client.Explain(ctx, v.api, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
 	for _, step := range found.Steps {
-		p.Steps = append(p.Steps, option{stepName(step), step.Found})
+		p.Steps = append(p.Steps, option{stepName(step), cmp.Or(map[string]string{"true": "yes", "false": "no"}[step.Found], step.Found)})
 	}
 	return err
 }

@@ -74,6 +74,9 @@ func copyOf(e client.Experiment, zone *time.Location, s surroundings) draft {
 			d.Treatments[i].Weight, d.Treatments[i].Emptied = strconv.Itoa(slices.MaxFunc(e.Treatments, byWeight).Weight), false
 		}
 	}
+	for i, m := range d.Metrics { // one that is shared no longer is the copy's own
+		d.Metrics[i].Shared = m.Shared && slices.ContainsFunc(s.shared, func(o experiment.SharedMetric) bool { return o.Key == m.Key })
+	}
 	layer := s.layer(e.Layer)
 	d.UnitType, d.Domain = layer.UnitType, layer.Domain
 	if slotsIn(freeIn(e.Layer, "", s.all)) < slotsIn(e.Slots) {

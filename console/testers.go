@@ -53,7 +53,17 @@ func tryOut(v *visit) (err error) {
 	if p.Testers, err = client.NewTargets(v.api).Testers(ctx, p.Experiment.Key); err != nil {
 		return err
 	}
+	p.Testers = fewIfPosted(v, p.Testers)
 	return v.show(p.status(), "testers", "Try out "+p.Experiment.Title(), p)
+}
+
+// fewIfPosted cuts a list below a form that is shown again, where tables are not divided into pages.
+func fewIfPosted(v *visit, list client.Apart) client.Apart {
+	const rows = 50
+	if v.posts() && len(list.Units) > rows {
+		return client.Apart{Units: list.Units[:rows], More: true}
+	}
+	return list
 }
 
 // act carries out a button, and returns what it has done if the page has nothing more to say about it.
@@ -149,5 +159,6 @@ func excludedUnits(v *visit) (err error) {
 	if p.Excluded, err = targets.Exclusions(ctx); err != nil {
 		return err
 	}
+	p.Excluded = fewIfPosted(v, p.Excluded)
 	return v.show(p.status(), "excluded", "Left out of all reports", p)
 }

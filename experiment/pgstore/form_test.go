@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -28,7 +29,7 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 		{Key: "returned", Kind: experiment.MetricConversion, Event: "returned", LowerIsBetter: true, SkipUnsigned: true},
 		{Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Cap: new(60.0)},
 	}
-	d.Owner = "Checkout"
+	d.Owner, d.Name, d.Treatments[1].Name, d.Metrics[1].Name = "Checkout", "Green button", "Green", "Returns"
 	mustRun(t, s, d)
 	before := func(definition string) {
 		t.Helper()
@@ -45,8 +46,8 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 		if diff := cmp.Diff(want, e.Metrics); diff != "" {
 			t.Errorf("metrics of version %d (-want +got):\n%s", e.Version, diff)
 		}
-		if e.Owner != d.Owner {
-			t.Errorf("the owner of version %d is %q", e.Version, e.Owner)
+		if e.Owner != d.Owner || e.Name != d.Name || e.Treatments[1].Name != "Green" {
+			t.Errorf("version %d has lost its owner or a name: %+v", e.Version, e.Definition)
 		}
 	}
 	const begin = `{"slots": [[0, 5000]], "treatments": [{"no": 0, "key": "control", "control": true, "weight": 1}, {"no": 1, "key": "green", "weight": 2}], "metrics": [`
@@ -56,7 +57,7 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 	before(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}, {"key": "minutes", "kind": "mean", "event": "play"}]}`)
 	metrics(d.Metrics[1], experiment.Metric{Key: "minutes", Kind: experiment.MetricMean, Event: "play"})
 	before(strings.Replace(begin, "{", `{"form": 4, "fixed_horizon": true, `, 1) + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
-	metrics(experiment.Metric{Key: "returned", Kind: experiment.MetricConversion, Event: "returned", SkipUnsigned: true})
+	metrics(experiment.Metric{Key: "returned", Name: "Returns", Kind: experiment.MetricConversion, Event: "returned", SkipUnsigned: true})
 
 	// What a node that knows the fields leaves out is gone.
 	d.Metrics = []experiment.Metric{{Key: "returned", Kind: experiment.MetricConversion, Event: "returned"}}
@@ -65,4 +66,44 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 	}
 	before(begin + `{"key": "returned", "kind": "conversion", "event": "returned"}]}`)
 	metrics(d.Metrics...)
+
+	// What a guardrail does stays while it is one; a shared metric that was changed is the experiment's own.
+	_, err := s.Targets().PutSharedMetric(t.Context(), experiment.SharedMetric{Metric: d.Metrics[0]}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain := d.Metrics[0]
+	guard := plain
+	guard.Shared, guard.SharedVersion, guard.Guardrail, guard.OnHarm = true, 1, true, experiment.OnHarmPause
+	d.Metrics = []experiment.Metric{guard}
+	if _, err := s.ReviseExperiment(t.Context(), d, 0); err != nil {
+		t.Fatal(err)
+	}
+	seventh := strings.Replace(begin, "{", `{"form": 7, "owner": "Checkout", `, 1) + `{"key": "returned", "kind": "conversion", "event": "returned", `
+	before(seventh + `"guardrail": true}]}`)
+	metrics(guard)
+	before(seventh + `"lower_is_better": true}]}`)
+	plain.LowerIsBetter = true
+	metrics(plain)
+}
+
+// A node of the release before would start experiments without the second person.
+func TestForm_secondPersonWaitsForAllNodes(t *testing.T) {
+	t.Parallel()
+	pool := newDB(t)
+	s := start(t, options(pool))
+	older, err := pgx.ConnectConfig(t.Context(), pool.Config().ConnConfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = older.Close(t.Context()) })
+	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 3 */"); err != nil {
+		t.Fatal(err)
+	}
+	for asks, want := range map[bool]string{true: "second_person", false: ""} {
+		_, err := s.Targets().PutDomain(t.Context(), experiment.Domain{Key: "everyone", Holdout: 100, SecondPerson: asks}, 0)
+		if invalidField(err) != want || (err != nil) != asks {
+			t.Errorf("with a second person %v: %v", asks, err)
+		}
+	}
 }

@@ -1,0 +1,114 @@
+package manifest_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/manifest"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+const sharing = `
+layers: [{key: page, unit_type: user}]
+metrics:
+  - {key: orders, name: Orders, kind: %s, event: purchase}
+  - {key: returns, kind: count, event: returned, default: true, guardrail: true, on_harm: pause}
+experiments:
+  - {key: live, layer: page, slots: [], state: running, metrics: [{key: orders, shared: true}], treatments: &two [{key: a, control: true, weight: 1}, {key: b, weight: 1}]}
+  - {key: plain, layer: page, slots: [], treatments: *two}
+`
+
+// A shared metric from its file through API and PostgreSQL into runs, which keep what they began with.
+func TestSharedMetrics(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	c, err := client.New([]string{apitest.Serve(t, pgtest.New(t)).URL}, nil)
+	must(nil, err)
+	apply := func(kind, want string) {
+		t.Helper()
+		set, wrong := manifest.Parse("shop.yaml", fmt.Appendf(nil, sharing, kind), nil)
+		steps, err := manifest.Plan(ctx, c, set)
+		must(nil, err)
+		var did []string
+		for _, s := range steps {
+			must(s.Take(ctx))
+			did = append(did, s.What)
+		}
+		if got := strings.Join(did, ", "); got != want || len(wrong) > 0 {
+			t.Fatalf("steps: %s, want %s; %v", got, want, wrong)
+		}
+	}
+	has := func(key, want string) client.Experiment {
+		t.Helper()
+		e, err := c.Experiment(ctx, key)
+		must(nil, err)
+		var got []string
+		for _, m := range e.Metrics {
+			got = append(got, strings.TrimSpace(fmt.Sprint(m.Title(), " ", m.Kind, " ", m.SharedVersion, " ", m.OnHarm)))
+		}
+		if strings.Join(got, ", ") != want {
+			t.Fatalf("%s has %q, want %s", key, got, want)
+		}
+		return e
+	}
+	refused := func(field string) func(any, error) {
+		return func(_ any, err error) {
+			t.Helper()
+			if p, ok := errors.AsType[*client.Problem](err); !ok || p.Field != field {
+				t.Errorf("%v, want a refusal of %s", err, field)
+			}
+		}
+	}
+
+	apply("conversion", "create layer page, create metric orders, create metric returns, create experiment live, start experiment live, create experiment plain")
+	apply("conversion", "")
+	live := has("live", "Orders conversion 1, returns count 1 pause")
+	has("plain", "conversion conversion 0, sales_per_unit sales 0, returns count 1 pause")
+	draft := live.Definition
+	draft.Key, draft.Metrics = "draft", []client.Metric{{Key: "orders", Shared: true}}
+	must(c.CreateExperiment(ctx, draft))
+	must(c.CreateExperiment(ctx, draft)) // as after a lost answer
+
+	apply("count", "change metric orders")
+	live.Description = "An edit takes no newer definition"
+	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	live = has("live", "Orders conversion 1, returns count 1 pause")
+	must(c.MoveExperiment(ctx, "draft", client.Start, 0))
+	has("draft", "Orders count 2, returns count 1 pause")
+	must(c.MoveExperiment(ctx, "live", client.NewRun, live.Version))
+	live = has("live", "Orders count 2, returns count 1 pause")
+	first, err := c.ReportWith(ctx, "live", content.Settings{Run: 1})
+	if err != nil || first.Metrics[0].Kind != experiment.MetricConversion {
+		t.Errorf("the run before is reported by %+v: %v", first.Metrics, err)
+	}
+
+	live.Metrics[0].Event = "view"
+	refused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	live.Metrics[0] = client.Metric{Key: "odres", Shared: true}
+	refused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	orders := client.SharedMetric{Metric: client.Metric{Key: "orders", Kind: experiment.MetricSales, Event: "view"}}
+	refused("event")(client.PutSharedMetric(ctx, c, orders, 0))
+
+	// One that is deleted stays in its runs, and its versions are not given again.
+	must(nil, client.DeleteSharedMetric(ctx, c, "orders", 2))
+	live.Metrics[0] = client.Metric{Key: "orders", Shared: true}
+	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	live = has("live", "Orders count 2, returns count 1 pause")
+	orders.Event = "purchase"
+	must(client.PutSharedMetric(ctx, c, orders, 0))
+	live.Metrics[0].SharedVersion = 4
+	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
+	has("live", "orders sales 4, returns count 1 pause")
+}
