@@ -57,7 +57,7 @@ func settleAll(kind string, all []naming) []naming {
 	out := slices.Clone(all)
 	for i, typed := range all {
 		n := typed.settled()
-		if n.Key != typed.Key && n.Name != "" {
+		if !validKey.MatchString(typed.Key) && n.Name != "" {
 			base := cmp.Or(n.Key, fmt.Sprintf("%s_%d", kind, i+1))
 			n.Key = base
 			for no := 2; slices.ContainsFunc(out, func(o naming) bool { return o.Key == n.Key }); no++ {

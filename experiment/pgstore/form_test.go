@@ -100,9 +100,9 @@ func TestForm_secondPersonWaitsForAllNodes(t *testing.T) {
 	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 3 */"); err != nil {
 		t.Fatal(err)
 	}
-	for asks, want := range map[bool]string{true: "second_person", false: ""} {
+	for _, asks := range []bool{true, false} {
 		_, err := s.Targets().PutDomain(t.Context(), experiment.Domain{Key: "everyone", Holdout: 100, SecondPerson: asks}, 0)
-		if invalidField(err) != want || (err != nil) != asks {
+		if asks && invalidField(err) != "second_person" || !asks && err != nil {
 			t.Errorf("with a second person %v: %v", asks, err)
 		}
 	}
