@@ -123,6 +123,7 @@ func resultAlone(ctx context.Context, api *client.Client, link experiment.Link) 
 	for i := range r.Edits {
 		r.Edits[i].Author = "" // names of tokens are not for outsiders
 	}
+	e.Description, e.Owner = "", "" // written for colleagues
 	if link.Run < e.Run.No {
 		e.State, e.SwitchedOff = experiment.StateStopped, false
 	}
