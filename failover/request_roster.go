@@ -14,7 +14,7 @@ func SetRoster(s State, v View, next pgcluster.Roster, letsIn bool) (State, erro
 		o, heard := v.Reports[m.ID]
 		switch {
 		case heard && !o.Report.Roster && (letsIn || s.Roster == nil):
-			return s, &RefusedError{Reason: fmt.Sprintf("the xpd of %s is too old to keep tokens and people: upgrade all nodes first, and use the token file until then", m.ID)}
+			return s, TooOldForRoster(m.ID)
 		case !heard && s.Roster == nil:
 			return s, &RefusedError{Reason: fmt.Sprintf("it is not known whether the xpd of %s keeps tokens and people: start it or remove it, and use the token file until then", m.ID)}
 		}
@@ -25,4 +25,9 @@ func SetRoster(s State, v View, next pgcluster.Roster, letsIn bool) (State, erro
 	}
 	s.Roster = &next
 	return s, nil
+}
+
+// TooOldForRoster is the refusal for a node that keeps no roster.
+func TooOldForRoster(id pgcluster.NodeID) error {
+	return &RefusedError{Reason: fmt.Sprintf("the xpd of %s is too old to keep tokens and people: upgrade all nodes first, and use the token file until then", id)}
 }

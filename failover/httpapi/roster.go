@@ -141,6 +141,10 @@ func holderName(r *http.Request) string {
 func (x roster) applied(next handler) handler {
 	const patience, step = time.Second, 2 * time.Millisecond
 	return func(w http.ResponseWriter, r *http.Request) error {
+		leader := x.s.Leader()
+		if o, heard := x.s.View().Reports[leader]; heard && !o.Report.Roster { // it would say that there is no such route
+			return failover.TooOldForRoster(leader)
+		}
 		version := func() uint64 { st, _ := x.s.State(); return rosterOf(st).Version }
 		before := version()
 		w.Header().Set("Cache-Control", "no-store")

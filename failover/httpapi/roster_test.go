@@ -62,6 +62,7 @@ func newGate(t *testing.T) *gate {
 	g.o = httpapi.Options{
 		Self: "n1", Guard: guard(access.Options{Tokens: tokens, SignIn: proxy, SigningSecret: []byte("secret")}), Logger: logger,
 		State:  func() (failover.State, uint64) { return *g.state.Load(), 1 },
+		View:   func() failover.View { return failover.View{Reports: g.reports} },
 		Leader: func() pgcluster.NodeID { return "n1" },
 		Change: func(_ context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
 			next, err := f(*g.state.Load(), failover.View{Reports: g.reports})
