@@ -3,12 +3,17 @@ package simulation_test
 import (
 	"context"
 	"errors"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/released"
+	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
@@ -59,5 +64,64 @@ func TestSecured_roster(t *testing.T) { //nolint:paralleltest // see faults_test
 	}
 	if people := xpd(0, "person", "list"); !strings.Contains(people, "ann@shop.example") {
 		t.Errorf("the people are\n%s", people)
+	}
+}
+
+// No token is kept while a node has the released xpd. One that goes back to it later takes the
+// entries about tokens in its stride, and knows them once it is upgraded again.
+func TestCompat_roster(t *testing.T) { //nolint:paralleltest // see faults_test.go
+	slow(t)
+	u := newUpgrade(t, released.All()[1], func(o *localcluster.Options) { o.Secure, o.KeepPostgres = true, true })
+	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	defer cancel()
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(u.startNew(ctx))
+	c := u.use(t)
+	api, err := c.NodeClient("n1")
+	must(err)
+	admin := client.NewAccess(api)
+	goBack := func() {
+		t.Helper()
+		// It starts with no file that has roles which it does not know.
+		file := filepath.Join(c.Dir(), "tokens")
+		text, err := os.ReadFile(file)
+		known := regexp.MustCompile(`(?m)^\S+ (metrics|viewer|admin) .*\n|,(metrics|viewer|admin)`).ReplaceAll(text, nil)
+		must(err, os.WriteFile(file, known, 0o600), u.start(filepath.Join(u.old, "xpd")), c.RestartXPD(ctx, "n3"), c.WaitReady(ctx))
+		must(os.WriteFile(file, text, 0o600))
+		var refusal error
+		must(soonish(ctx, "the admin to be let in again", func() bool {
+			_, refusal = admin.AddToken(ctx, pgcluster.Holder{Name: "early", Roles: []string{"dba"}})
+			return refusal == nil || !strings.Contains(refusal.Error(), "admin")
+		}))
+		if refusal == nil || !strings.Contains(refusal.Error(), "upgrade all nodes first") {
+			t.Fatalf("a token beside an old node: %v", refusal)
+		}
+	}
+	upgrade := func() {
+		t.Helper()
+		must(u.startNew(ctx), c.RestartXPD(ctx, "n3"), c.WaitReady(ctx))
+	}
+	goBack()
+	upgrade()
+	made, err := admin.AddToken(ctx, pgcluster.Holder{Name: "dan", Roles: []string{"dba"}})
+	must(err)
+	gone, err := admin.AddToken(ctx, pgcluster.Holder{Name: "gone", Roles: []string{"dba"}})
+	must(err)
+	goBack()
+	_, err = admin.RevokeToken(ctx, "gone")
+	revoked := err == nil // unless the old node leads
+	upgrade()
+	t.Logf("revoked beside the old node: %t", revoked)
+	for _, url := range c.URLs() {
+		for token, valid := range map[string]bool{made.Token: true, gone.Token: !revoked} {
+			if _, err := pgctl(ctx, []string{"PGCTL_SERVER=" + url, "PGCTL_CA=" + c.CAFile(), "PGCTL_TOKEN=" + token}, "audit"); (err == nil) != valid {
+				t.Errorf("pgctl at %s, with a token that is valid: %t: %v", url, valid, err)
+			}
+		}
 	}
 }
