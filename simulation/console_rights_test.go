@@ -2,11 +2,184 @@ package simulation_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/cdproto/security"
+	"github.com/chromedp/chromedp"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-func rightsRows(t *testing.T, _ context.Context, _ *localcluster.Cluster, _ string) {
+// colleagues use a cluster that asks for tokens, one after the other in one tab.
+type colleagues struct {
+	t       *testing.T
+	tab     context.Context //nolint:containedctx // it is the browser
+	cluster *localcluster.Cluster
+	root    string
+}
+
+func (c colleagues) do(acts ...act) {
+	c.t.Helper()
+	if err := chromedp.Do(c.tab, acts...); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// check looks for barriers and, where XPD_PICTURES names a folder, leaves pictures of the page there.
+func (c colleagues) check(name string) act {
+	return chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		for _, width := range []int64{400, 1400} {
+			if dir := os.Getenv("XPD_PICTURES"); dir != "" {
+				err := chromedp.Do(ctx, chromedp.Func(loaded), chromedp.EmulateViewport(width, 700))
+				picture, errShot := chromedp.FullScreenshot(100)(ctx, tab)
+				if err := errors.Join(err, errShot, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%d.png", name, width)), picture, 0o600)); err != nil {
+					return err
+				}
+			}
+		}
+		return chromedp.Do(ctx, chromedp.Func(loaded), accessible(c.t))
+	})
+}
+
+func forgetCookies(ctx context.Context, tab *chromedp.Target) error {
+	_, err := cdp.Call(ctx, tab, network.ClearBrowserCookies, cdp.Empty{})
+	return err
+}
+
+// signIn leads to a page, which shows a text.
+func (c colleagues) signIn(token, page, text string) {
+	c.t.Helper()
+	c.do(chromedp.Func(forgetCookies), chromedp.Navigate(c.root+page), see("Times are in Europe/Berlin."), fill("Token", token), press("Sign in"), see(text))
+}
+
+func (c colleagues) read(script string) string {
+	c.t.Helper()
+	var text string
+	c.do(chromedp.Func(loaded), chromedp.Func(func(ctx context.Context, tab *chromedp.Target) (err error) {
+		text, err = chromedp.Evaluate[string](script)(ctx, tab)
+		return err
+	}))
+	return text
+}
+
+// offers checks the names of all links and buttons of the page.
+func (c colleagues) offers(wanted bool, names ...string) {
+	c.t.Helper()
+	all := c.read(`"|" + [...document.querySelectorAll(":is(a, button):not(thead *)")].map((e) => e.textContent.trim()).join("|") + "|"`)
+	for _, name := range names {
+		if strings.Contains(all, "|"+name+"|") != wanted {
+			c.t.Errorf("%q is offered: %t, among %s", name, !wanted, all)
+		}
+	}
+}
+
+func (c colleagues) makeToken(name string, choose act) string {
+	c.t.Helper()
+	c.do(press("New token"), fill("Name", name), choose, press("Make the token"), see("The token of "+name+" is made"))
+	defer c.do(press("I have copied it"))
+	return c.read(`document.activeElement.value`)
+}
+
+func rightsRows(t *testing.T, tab context.Context, _ *localcluster.Cluster, _ string) {
 	t.Helper()
+	cluster := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t)
+	c := colleagues{t, tab, cluster, cluster.URLs()[0] + "/console/"}
+	c.do(chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error { // the browser does not have the cluster's own CA
+		_, err := cdp.Call(ctx, tab, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
+		return err
+	}))
+	defer c.do(chromedp.Navigate("about:blank"), chromedp.Func(forgetCookies)) // they know no ports
+	c.draftPrices()
+
+	c.signIn(cluster.Token(), "access", "New token")
+	viewer := c.makeToken("vic", tick("See all results"))
+	owner := c.makeToken("olga", fill("Change only the experiments of", "Pricing team"))
+	experimenter := c.makeToken("eva", tick("Change all experiments"))
+	c.do(press("New token"), c.check("tokens"), press("People"), press("Say what somebody may do"), fill("Name", "ann@shop.example"), tick("See all results"),
+		press("Save"), see("It is saved"), see("ann@shop.example"), c.check("people"))
+
+	c.signIn(owner, "experiments/dearer", "It waits for a second person")
+	c.do(c.check("second-person"), fill("What you have checked", "the price is right"), press("Agree to version 1"), see("olga has agreed to version 1"),
+		chromedp.Navigate(c.root+"experiments/dearer/steps/start"), see("only once another person than you has agreed"), chromedp.Navigate(c.root+"experiments/banner"), see("Owner: Marketing"))
+	c.offers(false, "Start", "Edit")
+
+	c.signIn(experimenter, "experiments/dearer", "the price is right")
+	c.do(press("Start"), see("Start this experiment?"), press("Start"), see("It has started."))
+	c.offers(true, "Customers", "Stop", "Edit")
+	c.offers(false, "Cluster", "Top", "Sinks", "Access")
+	buyer, err := shopFor(tab, cluster, "dearer")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.do(chromedp.Navigate(c.root+"customers?type=user&id="+buyer), see("Ordered for 17.99 EUR"),
+		chromedp.Navigate(c.root+"experiments/dearer"), press("Share"), fill("For whom", "the board"), press("Make a link"), see("The link is made"))
+	link := c.read(`document.activeElement.value`)
+	c.do(c.check("links"))
+
+	c.signIn(viewer, "experiments/dearer", "new is ahead by buyers")
+	c.offers(false, "Stop", "Pause", "Switch off", "Edit", "Copy", "Share", "Customers", "Cluster", "Access")
+	c.do(chromedp.Navigate(c.root+"experiments/dearer/steps/stop"), see("You may not see or do this"),
+		chromedp.Func(forgetCookies), chromedp.Navigate(link), see("new is ahead by buyers"), see("Times are in Europe/Berlin."), c.check("shared"))
+	c.offers(false, "Experiments", "Figures", "Stop")
+
+	c.signIn(cluster.Token(), "experiments/dearer/links", "the board")
+	c.do(press("End now: the board"), see("The link has ended."), chromedp.Navigate(link), see("This link shows nothing any more"))
+	c.withoutPostgres()
+}
+
+// draftPrices makes a draft in a domain that wants a second person, and one of another owner.
+func (c colleagues) draftPrices() {
+	c.t.Helper()
+	api, err := c.cluster.Client(access.RoleExperimenter)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	all := []experiment.SlotRange{{From: 0, To: experiment.SlotCount}}
+	_, err = client.NewTargets(api).PutDomain(c.tab, experiment.Domain{Key: "prices", Slots: all, SecondPerson: true}, 0)
+	for key, owner := range map[string]string{"dearer": "Pricing team", "banner": "Marketing"} {
+		_, errLayer := client.NewTargets(api).CreateLayer(c.tab, experiment.Layer{Key: key, UnitType: "user", Domain: "prices"})
+		_, errDraft := api.CreateExperiment(c.tab, experiment.Definition{
+			Key: key, Layer: key, Owner: owner, Slots: all,
+			Treatments: []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 1}},
+			Metrics:    []experiment.Metric{{Key: "buyers", Kind: experiment.MetricConversion, Event: experiment.EventPurchase}},
+		})
+		err = errors.Join(err, errLayer, errDraft)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// withoutPostgres makes and revokes a DBA's token while the primary is stopped, and nobody takes over.
+func (c colleagues) withoutPostgres() {
+	c.t.Helper()
+	primary, err := c.cluster.Primary(c.tab)
+	if err == nil {
+		_, err = pgctl(c.tab, c.cluster.Env(), "fence", string(primary), "--yes")
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	if conn, err := c.cluster.Admin(c.tab, primary); err == nil {
+		c.t.Fatalf("PostgreSQL still runs: %v", conn.Close(c.tab))
+	}
+	c.do(chromedp.Navigate(c.root + "access"))
+	env := []string{"PGCTL_SERVER=" + c.cluster.URLs()[0], "PGCTL_CA=" + c.cluster.CAFile(), "PGCTL_TOKEN=" + c.makeToken("dan", tick("See and change the cluster"))}
+	if said, err := pgctl(c.tab, env, "audit"); err != nil || !strings.Contains(said, "make the token dan") {
+		c.t.Errorf("pgctl audit with the new token: %v\n%s", err, said)
+	}
+	c.do(press("Revoke dan"), see("Revoke the token dan?"), c.check("revoke"), press("Revoke"), see("The token is revoked."))
+	if said, err := pgctl(c.tab, env, "audit"); err == nil || !strings.Contains(said, "revoked") {
+		c.t.Errorf("pgctl audit with the revoked token: %v\n%s", err, said)
+	}
 }
