@@ -54,9 +54,6 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			v.fail(problem)
 			return
 		}
-		if r.Method == http.MethodPost {
-			r.Body = http.MaxBytesReader(w, r.Body, largestForm(r))
-		}
 		if v.follows() {
 			return
 		}
@@ -78,8 +75,9 @@ func (c *console) serve(h handler) http.HandlerFunc {
 	}
 }
 
-func largestForm(r *http.Request) int64 {
-	if strings.HasPrefix(r.URL.Path, Root+"upload") {
+// largestForm lets nobody send a file who could do nothing with it.
+func (v *visit) largestForm() int64 {
+	if strings.HasPrefix(v.r.URL.Path, Root+"upload") && v.may(access.RoleIngest, access.RoleExperimenter, access.RoleOwner) {
 		return maxUpload
 	}
 	return maxForm
@@ -102,19 +100,22 @@ func (v *visit) follows() bool {
 
 // enter leaves v.api nil if somebody has to sign in first.
 func (v *visit) enter() (err error) {
+	asked := v.c.Tokens != nil && v.who == "" // beside a proxy's name, a session may be somebody else's
+	if asked {
+		token := v.c.Sessions.Token(v.ctx, valueOf(v.r, sessionCookie))
+		if holder := v.c.Tokens.Holder(token, v.c.Now()); len(holder.Roles) > 0 {
+			v.token, v.name, v.person, v.roles = token, holder.Name, holder.Who(), holder.Roles
+		}
+	}
 	if v.r.Method == http.MethodPost {
+		v.r.Body = http.MaxBytesReader(v.w, v.r.Body, v.largestForm())
 		if err := v.c.checkForm(v.r); err != nil {
 			return err
 		}
 	}
 	v.form = formToken(v.w, v.r)
-	if v.c.Tokens != nil && v.who == "" { // beside a proxy's name, a session may be somebody else's
-		token := v.c.Sessions.Token(v.ctx, valueOf(v.r, sessionCookie))
-		if holder := v.c.Tokens.Holder(token, v.c.Now()); len(holder.Roles) > 0 {
-			v.token, v.name, v.person, v.roles = token, holder.Name, holder.Who(), holder.Roles
-		} else if !slices.Contains([]string{Root + "sign-in", Root + "sign-out", Root + "shared"}, v.r.URL.Path) {
-			return nil
-		}
+	if asked && v.token == "" && !slices.Contains([]string{Root + "sign-in", Root + "sign-out", Root + "shared"}, v.r.URL.Path) {
+		return nil
 	}
 	v.api, err = v.c.ask(v.r, v.token)
 	return err

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// fewestActs is how many units with the metric's event the smaller of two treatments would have if
-// they were alike. Means of fewer are far from normal.
+// fewestActs is how many units with the metric's event the smaller of two treatments must have, or would
+// have if they were alike. Means of fewer are far from normal.
 const fewestActs = 20
 
 // between parts the harms in the reason of a version, from which they are read again.
@@ -92,7 +92,12 @@ func chance(g experiment.Metric, control, treated content.Result) float64 {
 	if c.Adjusted != nil {
 		difference, lift, p = c.Adjusted.Difference.Estimate, c.Adjusted.Lift.Estimate, c.Adjusted.P
 	}
-	if !p.Defined || (difference.Value > 0) != g.LowerIsBetter || min(a, b)*float64(control.Converted+treated.Converted)/(a+b) < fewestActs {
+	smaller := treated
+	if a < b {
+		smaller = control
+	}
+	acts := max(float64(smaller.Converted), min(a, b)*float64(control.Converted+treated.Converted)/(a+b))
+	if !p.Defined || (difference.Value > 0) != g.LowerIsBetter || acts < fewestActs {
 		return 1
 	}
 	z := -mathext.NormalQuantile(max(p.Value, 1e-300) / 2)

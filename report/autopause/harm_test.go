@@ -97,3 +97,15 @@ func TestHarms_leaveOutWhatSomebodyHasDealtWith(t *testing.T) {
 		}
 	}
 }
+
+func TestHarms_ofASmallTreatment(t *testing.T) {
+	t.Parallel()
+	for returns, want := range map[int64]int{1: 0, 25: 1} {
+		r := found(0, 10)
+		results := r.Metrics[1].Results
+		results[0].Units, results[0].Converted, results[1].Units, results[1].Converted = 20_000, 0, 200, returns
+		if got := autopause.Harms(ramped(), r); len(got) != want {
+			t.Errorf("with %d returns against none: Harms() = %v, want %d", returns, got, want)
+		}
+	}
+}
