@@ -54,6 +54,11 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			v.fail(problem)
 			return
 		}
+		defer func() {
+			if v.r.MultipartForm != nil { // the server removes the files of its own request only, not of a copy
+				_ = v.r.MultipartForm.RemoveAll()
+			}
+		}()
 		if v.follows() {
 			return
 		}

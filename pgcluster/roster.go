@@ -5,7 +5,7 @@ import "time"
 // Roster is whom admins have let in and shut out, beside the nodes' token files. It is shared
 // between readers and never changed in place. It has hashes of tokens: no route gives it out.
 type Roster struct {
-	Version uint64  `json:"version"` // grows with every change
+	Version uint64      `json:"version"` // grows with every change
 	Tokens  []Admission `json:"tokens,omitempty"`
 	People  []Admission `json:"people,omitempty"`  // whom a sign-in proxy names
 	Revoked []Admission `json:"revoked,omitempty"` // tokens of the files
