@@ -164,7 +164,8 @@ func unchanged(a, b *failover.State) bool {
 		slices.Equal(a.Lineage, b.Lineage) && slices.Equal(a.Members, b.Members) && slices.Equal(a.Gone, b.Gone) &&
 		maps.Equal(a.Absent, b.Absent) && maps.Equal(a.Aside, b.Aside) && maps.Equal(a.Folders, b.Folders) && reflect.DeepEqual(a.Paused, b.Paused) &&
 		reflect.DeepEqual(a.Op, b.Op) && reflect.DeepEqual(a.Trial, b.Trial) && reflect.DeepEqual(a.LogicalSlots, b.LogicalSlots) &&
-		sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings) && a.Restored == b.Restored && reflect.DeepEqual(a.Backups, b.Backups)
+		sameSync(&a.Sync, &b.Sync) && sameSettings(&a.Settings, &b.Settings) && a.Restored == b.Restored && reflect.DeepEqual(a.Backups, b.Backups) &&
+		a.Roster == b.Roster
 }
 
 func sameSync(a, b *failover.Sync) bool {
