@@ -67,6 +67,9 @@ func breakdown(v *visit) error {
 	}
 	if r := found.report; r != nil && len(r.Metrics) > 0 {
 		content.NamesOf(e.Definition).Put(r)
+		if file := v.r.FormValue(downloadParam); isResultFile(file) {
+			return v.sendSheet(file, page.cells(*r, unit))
+		}
 		page.fill(*r, unit, v.r.FormValue("metric"))
 	}
 	return v.showOrPart("breakdown", e.Title()+" broken down", page)
@@ -122,6 +125,16 @@ func (p *breakdownPage) fill(r content.Report, unit, asked string) {
 	}
 	p.Metric.draw(effects, scale)
 	p.judge(r, whole)
+}
+
+// cells returns all metrics as one table.
+func (p *breakdownPage) cells(r content.Report, unit string) [][]sheetCell {
+	var all result
+	for _, m := range r.Metrics {
+		p.fill(r, unit, keyOfMetric(m))
+		all.Metrics = append(all.Metrics, p.Metric)
+	}
+	return all.cells(p.Metric.Parts)
 }
 
 func partsOf(r content.Report) (out []breakdownPart) {

@@ -185,7 +185,7 @@ func (c *console) late(v *visit) error {
 		return err
 	}
 	if file := v.r.FormValue(downloadParam); page.Result != nil && isResultFile(file) {
-		return v.sendSheet(file, page.Result.cells())
+		return v.sendSheet(file, page.Result.cells(""))
 	}
 	return v.write(http.StatusOK, "experiment", "part", "", page)
 }

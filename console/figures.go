@@ -51,7 +51,7 @@ func (c *console) figures(v *visit) error {
 		}
 	}
 	slices.Sort(page.Keys)
-	page.pending, err = v.within(v.patience(), func(ctx context.Context) error {
+	page.pending, err = v.later(func(ctx context.Context) error {
 		s, err := client.Series(ctx, v.api, q)
 		if err == nil {
 			page.fill(s.Shown(), names)

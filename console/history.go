@@ -54,7 +54,7 @@ func (c *console) history(v *visit) error {
 	if err != nil {
 		return err
 	}
-	page.pending, err = v.within(v.patience(), func(ctx context.Context) error {
+	page.pending, err = v.later(func(ctx context.Context) error {
 		h, err := client.ReportHistory(ctx, v.api, e.Key, q)
 		if err == nil {
 			page.fill(h, words.Plural(unit))

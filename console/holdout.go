@@ -54,7 +54,7 @@ func holdoutResult(v *visit) error {
 		}
 		unit = layer.UnitType
 	}
-	page.pending, err = v.within(v.patience(), func(ctx context.Context) error {
+	page.pending, err = v.later(func(ctx context.Context) error {
 		r, err := client.Holdout(ctx, v.api, page.HoldoutQuery)
 		if err == nil {
 			judged.Treatments = []client.Arm{{Key: "holdout", Name: "Held out"}, {Key: "experiments", Name: "With experiments"}}
@@ -71,7 +71,7 @@ func holdoutResult(v *visit) error {
 	case err != nil:
 		return err
 	case page.Result != nil && isResultFile(file):
-		return v.sendSheet(file, page.Result.cells())
+		return v.sendSheet(file, page.Result.cells(""))
 	case get(partParam) == "brief":
 		return v.write(http.StatusOK, "holdout", "brief", "", page)
 	}

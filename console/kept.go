@@ -37,9 +37,11 @@ func (v *visit) fetchReport(key string, s content.Settings) (out fetched, err er
 	case toKeep && (!v.waits() || byScript && p.Asked):
 		out.pending = coming
 		return out, nil
+	case p.Kept: // it is slow only while its sums are worked out anew
+		patience = max(patience, quickly/4)
 	case toKeep && byScript:
 		patience = asking
-	case !p.Kept && !v.waits() && p.Seconds > patience.Seconds():
+	case !v.waits() && p.Seconds > patience.Seconds():
 		out.Late = true
 		return out, nil
 	}

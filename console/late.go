@@ -48,6 +48,15 @@ type pending struct {
 	Field   string // of the question, that Problem is about
 }
 
+// later runs what reads events, and so takes the longer the more there are. Where the script can
+// ask for it afterwards it is not begun: to call it off takes a while, too.
+func (v *visit) later(ask func(context.Context) error) (pending, error) {
+	if v.patience() == atOnce {
+		return pending{Late: true}, nil
+	}
+	return v.within(reportTime, ask)
+}
+
 // within runs what may take long. It returns the errors that leave nothing of a page.
 func (v *visit) within(patience time.Duration, ask func(context.Context) error) (pending, error) {
 	ctx, cancel := context.WithTimeout(v.ctx, patience)

@@ -88,13 +88,18 @@ func power(v *visit) error {
 	}
 	slices.Sort(page.Keys)
 	if q := page.question(); len(page.problems) == 0 && page.typed.Has("lift") {
-		page.pending, err = v.within(v.patience(), func(ctx context.Context) error {
+		ask := func(ctx context.Context) error {
 			found, err := client.Power(ctx, v.api, q)
 			if err == nil {
 				page.Power = &found
 			}
 			return err
-		})
+		}
+		if q.Experiment == "" {
+			page.pending, err = v.within(pageTime, ask)
+		} else {
+			page.pending, err = v.later(ask)
+		}
 	}
 	if err != nil {
 		return err

@@ -220,11 +220,12 @@ func (out *result) Earlier() *time.Time {
 
 func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
 
-// cells returns all metrics as one table, with the figures of the page.
-func (out *result) cells() [][]sheetCell {
+// cells returns all metrics as one table, with the figures of the page. Parts heads a first column
+// for those of a breakdown.
+func (out *result) cells(parts string) [][]sheetCell {
 	text := func(s string) sheetCell { return sheetCell{text: s} }
 	number := func(s string) sheetCell { return sheetCell{strings.TrimPrefix(plainText(s), undefined), true} }
-	var head []sheetCell
+	head := []sheetCell{text(parts)}
 	for name := range strings.SplitSeq("Metric,Measures,Treatment,Control,Value,How many,Verdict,Against the control,Interval from,Interval to,p,Likely better", ",") {
 		head = append(head, text(name))
 	}
@@ -233,10 +234,13 @@ func (out *result) cells() [][]sheetCell {
 		for _, r := range m.Rows {
 			low, high, _ := strings.Cut(r.Interval, " to ")
 			all = append(all, []sheetCell{
-				text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]), number(r.Value), text(r.Of),
+				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]), number(r.Value), text(r.Of),
 				text(r.Verdict.Text), number(r.Change), number(low), number(high), number(r.Chance), number(r.Likely),
 			})
 		}
+	}
+	for i := 0; parts == "" && i < len(all); i++ {
+		all[i] = all[i][1:]
 	}
 	return all
 }

@@ -171,6 +171,9 @@ func filesOfTables(t *testing.T, s shop) {
 	if whole := s.file(t, "/console/experiments/files?download=result.csv"); len(whole) != 3 || whole[2][5] != "56 of 160" || whole[2][4] != "35%" {
 		t.Errorf("the whole result is %q", whole)
 	}
+	if whole := s.file(t, page+"&download=result.csv"); len(whole) != 9 || whole[0][0] != "store" || whole[1][0] != "007" {
+		t.Errorf("the whole breakdown is %q", whole)
+	}
 	for _, file := range []string{"nothing.csv", "buyers.exe"} {
 		if w := s.get(page + "&download=" + file); w.Code != http.StatusNotFound {
 			t.Errorf("%s: %d", file, w.Code)

@@ -15,7 +15,7 @@ import (
 )
 
 // eachRow is what it takes to read one for one metric, as make bench-console measures it.
-const eachRow = time.Microsecond
+const eachRow = 3 * time.Microsecond
 
 // Preview says at once how long a report would take, and what it can be broken down by. It waits
 // for no other report, and returns the errors of ReportWith.

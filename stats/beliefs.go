@@ -94,11 +94,14 @@ type posterior struct {
 	ends        []float64                      // of panels where the density is close to a polynomial
 	left, right []float64                      // its integrals to both sides of the ends
 	total       float64
+	at, weights []float64 // of the quadrature from 0 to 1: to find them takes longer than to use them
 }
 
 // newPosterior takes roughly the mean and the standard deviation.
 func newPosterior(center, scale float64, log func(distance float64) float64) posterior {
 	p := posterior{center: center, log: log, ends: []float64{center}}
+	p.at, p.weights = make([]float64, quadraturePoints), make([]float64, quadraturePoints)
+	quad.Legendre{}.FixedLocations(p.at, p.weights, 0, 1)
 	// The last ones are for the tails of log odds after no conversion.
 	for _, span := range []float64{1, 2, 3, 4.5, 7, 11, 18, 40} {
 		p.ends = append(p.ends, center-span*scale, center+span*scale)
@@ -137,13 +140,11 @@ func (p posterior) panel(from, to float64) float64 {
 	if from >= to {
 		return 0
 	}
-	var at, weights [quadraturePoints]float64
-	quad.Legendre{}.FixedLocations(at[:], weights[:], from, to)
 	var sum float64
-	for i, x := range at {
-		sum += weights[i] * math.Exp(p.log(x-p.center))
+	for i, x := range p.at {
+		sum += p.weights[i] * math.Exp(p.log(from-p.center+x*(to-from)))
 	}
-	return sum
+	return sum * (to - from)
 }
 
 func (p posterior) below(x float64) float64 {

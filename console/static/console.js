@@ -50,6 +50,8 @@ async function load() {
   for (const place of places) {
     await fill(place, place.dataset.load);
     place.removeAttribute("data-load");
+    const meant = document.getElementById(location.hash.slice(1));
+    if (place.contains(meant)) meant.scrollIntoView();
   }
 }
 
