@@ -21,7 +21,7 @@ func places() []navEntry {
 		{Path: "experiments", Name: "Experiments", Roles: readers(), Also: []string{"new-experiment"}, Order: 10},
 		{Path: "overview", Name: "Overview", Roles: readers(), Also: []string{"power"}, Order: 15},
 		{Path: "figures", Name: "Figures", Roles: readers(), Order: 30},
-		{Path: "sinks", Name: "Sinks", Roles: dba, Order: 70},
+		{Path: "sinks", Name: "Sinks", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 70},
 		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},
 		{Path: "top", Name: "Top", Roles: dba, Order: 81},
 	}, makingPlaces(), rightsPlaces(), feedPlaces())

@@ -59,8 +59,6 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 	} {
 		b.page(page[0], page[1])
 	}
-	b.keep(content.Settings{By: "country"}, `INSERT INTO kept_breakdown SELECT run_id, 'country', 0 FROM experiment WHERE key = 'large'`)
-	b.page("experiments/large/breakdown?by=country", "other values")
 
 	say("What the script fetches afterwards, and is read from the events each time:")
 	for _, path := range []string{"experiments/experiment_0?", "experiments/large/history?", "figures?", "power?lift=1&experiment=large&"} {
@@ -68,6 +66,8 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		page := b.get("/console/" + path + "part=1").Body.String()
 		say("%-70s %8s %s", path, time.Since(began).Round(time.Millisecond), map[bool]string{true: "gives up"}[strings.Contains(page, "takes too long")])
 	}
+	b.keep(content.Settings{By: "country"}, `INSERT INTO kept_breakdown SELECT run_id, 'country', 0 FROM experiment WHERE key = 'large'`)
+	b.page("experiments/large/breakdown?by=country", "other values")
 }
 
 type bench struct {
