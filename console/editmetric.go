@@ -141,7 +141,11 @@ func (m metricDraft) metric(bad problems, field string) experiment.Metric {
 
 // measures says in a line what a metric is. It names all by which two definitions may differ.
 func measures(m experiment.Metric) string {
-	text := content.Metric{Kind: m.Kind, Event: m.Event, DefinedAs: &m}.Caption("customer")
+	event := m.Event
+	if event != experiment.EventPurchase { // which alone is known to be a noun
+		event = "“" + event + "” event"
+	}
+	text := content.Metric{Kind: m.Kind, Event: event, DefinedAs: &m}.Caption("customer")
 	if m.Steps != nil {
 		text += ", after " + strings.Join(*m.Steps, ", ")
 	}

@@ -223,6 +223,12 @@ func makingEvents(t *testing.T, s shop) {
 	}
 	has(t, s.read("/console/customers?id=e1"), "3 Apr 2024", "Ordered for 19.99 EUR device: <i>")
 	shows(t, s.answer(path, w, url.Values{"upload": {"gone"}}).Body.String(), "choose it again")
+	for _, file := range []string{
+		"Customer ID;Total\nc1;19,99\n", "Orders, by day\nCustomer ID\tTotal\nc1\t19.99\n", "Customer ID,Total\nc1,\"19,99\"\n", `[{"Customer ID": "c1", "Total": 19.99}]`,
+	} {
+		w := s.answer(path, s.sendFile(path, "orders", file, nil), url.Values{"currency": {"eur"}})
+		shows(t, w.Body.String(), "1 lines, of which 0 would be left out", "19.99")
+	}
 	shows(t, s.sendFile(path, "empty.csv", "", nil).Body.String(), `id="file-problem"`)
 }
 

@@ -66,28 +66,63 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 	}
 }
 
-// headerOf returns the names of the columns of a file.
-func headerOf(path string, q url.Values) (header []string, err error) {
-	const titleRows = 10
-	file, err := os.Open(path)
+// headerOf returns the names of the columns of a file. An import knows which it looks for, and finds
+// them below any title and between any separators; here nobody has named one yet.
+func headerOf(path string, q url.Values) ([]string, error) {
+	o := tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")}
+	rows, workbook, err := firstRows(path, o)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, file.Close()) }()
-	t, err := tabular.Open(file, tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")})
-	if err != nil {
-		return nil, err
-	}
-	named := func(all []string) []string {
-		return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return tabular.Trim(name) == "" })
-	}
-	header = named(t.Header)
-	for i := 0; len(header) < 2 && i < titleRows; i++ { // a title may stand above it
-		if row, err := t.Peek(i); err == nil && len(named(row.Fields)) > 1 {
-			header = named(row.Fields)
+	readings := [][][]string{rows}
+	for _, o.Separator = range []string{"semicolon", "tab", "|"} {
+		if q.Get("separator") != "" || workbook {
+			break
+		}
+		if other, _, err := firstRows(path, o); err == nil {
+			readings = append(readings, other)
 		}
 	}
-	return header, t.Close()
+	best, most := rows[0], 0
+	for _, rows := range readings {
+		for line, row := range rows {
+			if score := likeHeader(row, line); score > most {
+				best, most = row, score
+			}
+		}
+	}
+	return best, nil
+}
+
+// likeHeader is highest for a row with usual names, then for the first that has several cells, then for the widest.
+func likeHeader(row []string, line int) int {
+	if len(row) < 2 {
+		return 0
+	}
+	usual := url.Values{}
+	guessColumns(row, false, usual)
+	guessColumns(row, true, usual)
+	return max(0, len(usual)-1)<<20 + (titleRows+1-line)<<10 + min(len(row), 1<<10-1)
+}
+
+// titleRows may stand above a header.
+const titleRows = 10
+
+// firstRows returns the cells that have something in them, of at least one row.
+func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, err error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, false, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	t, err := tabular.Open(file, o)
+	if err != nil {
+		return nil, false, err
+	}
+	for row := (tabular.Row{Fields: t.Header}); err == nil && len(rows) <= titleRows; row, err = t.Next() {
+		rows = append(rows, slices.DeleteFunc(slices.Clone(row.Fields), func(name string) bool { return tabular.Trim(name) == "" }))
+	}
+	return rows, t.Workbook, t.Close() // what is wrong further down, the import tells
 }
 
 func readingOf(q url.Values) csvimport.Reading {

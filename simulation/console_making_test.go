@@ -110,7 +110,7 @@ func (m maker) create(t *testing.T) {
 
 	// The run keeps its definition of a shared metric. No later experiment of this test begins with it.
 	m.do(t, "metrics/returns", fill("Measures", "how often"), tick("Every new experiment begins with it"), press("See what it does"), press("Save"), see("It is saved."))
-	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Here: Share of customers with a returned"), accessible(t))
+	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Here: Share of customers with a “returned” event"), accessible(t))
 }
 
 func (m maker) tryOut(t *testing.T) {
@@ -138,7 +138,9 @@ func (m maker) retarget(t *testing.T) {
 	t.Helper()
 	m.do(t, "experiments/free_shipping_banner", press("Edit"), fill("Only who matches this rule", `country = "DE"`), press("See what it does"), see("Please look at"),
 		fill("Only who matches this rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("See what it does"), see("Change it all the same"), accessible(t),
-		press("Save it and begin a new run"), see("A new run has begun."))
+		press("Save it and begin a new run"), see("A new run has begun."),
+		press("Edit"), press("See what it does"), see("This is as it was"), // with the line break in its rule
+		press("Add a treatment"), fillAt("treatments[2].name", "Large banner"), press("See what it does"), see("only for those who come from now on"), press("Save the change"), see("The change is saved."))
 	m.gets(t, "maker-1", "FR", experiment.ReasonNotEligible)
 	if got := m.gets(t, "maker-2", "DE", experiment.ReasonAssigned); got.Run != 2 {
 		t.Errorf("drawn in run %d, want 2", got.Run)
@@ -167,9 +169,11 @@ func (m maker) ship(t *testing.T) {
 
 func (m maker) factorial(t *testing.T) {
 	t.Helper()
-	m.do(t, "new-experiment", fill("Name", "Tiles"), press("Several things at once, or all the same"), press("Add a factor"), fill("Value that varies", "tile_colour"),
+	m.do(t, "new-experiment", fill("Name", "Tiles"), fill("Share in percent", "50"), press("Several things at once, or all the same"), press("Add a factor"), fill("Value that varies", "tile_colour"),
 		fill("Its levels", "red\nblue"), press("Add a factor"), fillAt("factors[1].name", "tile_columns"), fillAt("factors[1].levels", "2\n3\n4"),
-		press("See what it does"), see("a treatment now, 6 in all"), see("16.7 % get blue-4"), press("Save as a draft"), see("It is saved as a draft."))
+		press("See what it does"), see("a treatment now, 6 in all"), see("16.7 % get blue-4"), press("Save as a draft"), press("Start"), see("Start this experiment?"), press("Start"),
+		press("Edit"), fill("Share in percent", "80"), press("Only some of them, or only for a time"), fill("Until", "2024-01-31T18:00"),
+		press("See what it does"), see("50 % of the units → 80 % of the units"), press("Save the change"), see("Its time is over: nobody has joined since 31 Jan 2024, 18:00"))
 }
 
 func (m maker) upload(t *testing.T) {
