@@ -11,8 +11,7 @@ import (
 // ownedImports keeps an owner who may import from the assignments of others' experiments, which
 // these routes name in the body or the query.
 type ownedImports struct {
-	*pgstore.Store
-
+	store *pgstore.Store
 	guard *access.Guard
 }
 
@@ -21,7 +20,7 @@ func (o ownedImports) ImportAssignments(ctx context.Context, in experiment.Assig
 	if err := o.guard.CheckExperiment(ctx, in.Experiment); err != nil {
 		return experiment.ImportResult{}, err
 	}
-	return o.Store.ImportAssignments(ctx, in)
+	return o.store.ImportAssignments(ctx, in)
 }
 
 // LoadAssignments implements httpapi.Loader.
@@ -29,5 +28,15 @@ func (o ownedImports) LoadAssignments(ctx context.Context, part experiment.Impor
 	if err := o.guard.CheckExperiment(ctx, in.Experiment); err != nil {
 		return experiment.ImportResult{}, err
 	}
-	return o.Store.LoadAssignments(ctx, part, in)
+	return o.store.LoadAssignments(ctx, part, in)
+}
+
+// ImportEvents implements httpapi.Importer. Events belong to no experiment.
+func (o ownedImports) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
+	return o.store.ImportEvents(ctx, events)
+}
+
+// LoadEvents implements httpapi.Loader.
+func (o ownedImports) LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error) {
+	return o.store.LoadEvents(ctx, part, events)
 }

@@ -54,7 +54,7 @@ func (v *visit) owners() []string {
 }
 
 // mayOpen refuses a form that the viewer could fill in, and the API would then refuse.
-func (v *visit) mayOpen() error {
+func mayOpen(v *visit) error {
 	ends := func(suffixes ...string) bool {
 		return slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(v.r.Pattern, s) })
 	}

@@ -87,7 +87,7 @@ func (c *console) signIn(v *visit) error {
 	token, next := strings.TrimSpace(v.r.PostFormValue("token")), here(v.r.PostFormValue("next"))
 	roles := c.Tokens.Roles(token, c.Now())
 	if !slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage && r != access.RoleMetrics }) {
-		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: v.whyRefused(token)})
+		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: whyRefused(v, token)})
 	}
 	if next == Root {
 		next = firstPage(roles)
@@ -98,7 +98,7 @@ func (c *console) signIn(v *visit) error {
 }
 
 // whyRefused asks the API, which also counts and logs wrong tokens.
-func (v *visit) whyRefused(token string) string {
+func whyRefused(v *visit, token string) string {
 	if token == "" {
 		return "Paste the token that you were given."
 	}

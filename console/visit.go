@@ -59,10 +59,10 @@ func (c *console) serve(h handler) http.HandlerFunc {
 				_ = v.r.MultipartForm.RemoveAll()
 			}
 		}()
-		if v.follows() {
+		if follows(v) {
 			return
 		}
-		if err := v.enter(); err != nil {
+		if err := enter(v); err != nil {
 			v.fail(err)
 			return
 		}
@@ -70,7 +70,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			_ = v.goTo(Root + "sign-in?next=" + url.QueryEscape(r.URL.RequestURI()))
 			return
 		}
-		err := v.mayOpen()
+		err := mayOpen(v)
 		if err == nil {
 			err = h(v)
 		}
@@ -81,7 +81,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 }
 
 // largestForm lets nobody send a file who could do nothing with it.
-func (v *visit) largestForm() int64 {
+func largestForm(v *visit) int64 {
 	if strings.HasPrefix(v.r.URL.Path, Root+"upload") && v.may(access.RoleIngest, access.RoleExperimenter, access.RoleOwner) {
 		return maxUpload
 	}
@@ -91,7 +91,7 @@ func (v *visit) largestForm() int64 {
 // follows answers somebody who has followed a link from another site, as in a mail: browsers
 // send no cookies then, so that the page would ask them to sign in again. It has them come once
 // more, from here.
-func (v *visit) follows() bool {
+func follows(v *visit) bool {
 	q := v.r.URL.Query()
 	if v.r.Method != http.MethodGet || v.r.URL.Path == Root+"shared" || v.r.Header.Get("Sec-Fetch-Site") != "cross-site" || q.Has("followed") {
 		return false
@@ -104,7 +104,7 @@ func (v *visit) follows() bool {
 }
 
 // enter leaves v.api nil if somebody has to sign in first.
-func (v *visit) enter() (err error) {
+func enter(v *visit) (err error) {
 	asked := v.c.Tokens != nil && v.who == "" // beside a proxy's name, a session may be somebody else's
 	if asked {
 		token := v.c.Sessions.Token(v.ctx, valueOf(v.r, sessionCookie))
@@ -113,7 +113,7 @@ func (v *visit) enter() (err error) {
 		}
 	}
 	if v.r.Method == http.MethodPost {
-		v.r.Body = http.MaxBytesReader(v.w, v.r.Body, v.largestForm())
+		v.r.Body = http.MaxBytesReader(v.w, v.r.Body, largestForm(v))
 		if err := v.c.checkForm(v.r); err != nil {
 			return err
 		}

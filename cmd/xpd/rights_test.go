@@ -1,0 +1,79 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+// An owner applies a file that a colleague has to agree to, and shares the result.
+func TestAgreeAndLink(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	write := func(name, text string) string {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(dir, name)
+	}
+	for name, roles := range map[string]string{"olga": "owner:Team A", "eva": "experimenter"} {
+		token, _, err := runToken(t, "new", name, "--roles", roles, "--file", filepath.Join(dir, "tokens"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(name, token)
+	}
+	node := apitest.Serve(t, pgtest.New(t), func(o *api.Options) {
+		tokens, err := access.Open(filepath.Join(dir, "tokens"), o.Logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
+	})
+	says := func(who, command, want string) string {
+		t.Helper()
+		var out strings.Builder
+		args := append(strings.Fields(command), "--server", node.URL, "--token-file", filepath.Join(dir, who))
+		if err := run(t.Context(), args, streams{strings.NewReader(""), &out, &out}); err != nil {
+			out.WriteString("failed: " + err.Error())
+		}
+		found := regexp.MustCompile(want).FindStringSubmatch(out.String())
+		if found == nil {
+			t.Fatalf("%s: xpd %s says\n%s\nwant %s", who, command, &out, want)
+		}
+		return found[len(found)-1]
+	}
+	domain := write("domain.yaml", "domains:\n- {key: everyone, second_person: true}\n")
+	const file = `layers:
+- {key: price, unit_type: user}
+experiments:
+- key: price
+  layer: price
+  owner: Team A
+  state: running
+  treatments: [{key: old, control: true, weight: 1}, {key: new, weight: 1}]
+`
+	mine, others := write("mine.yaml", file), write("others.yaml", strings.Replace(file, "Team A", "Team B", 1))
+	says("olga", "apply --yes -f "+domain, `(?s)failed.*experimenter`)
+	says("eva", "apply --yes -f "+domain, "everyone")
+	says("olga", "apply --yes -f "+others, `(?s)failed.*only experiments with the owner "Team A"`)
+	says("olga", "apply --yes -f "+mine, `(?s)failed.*xpd experiment agree price 1`)
+	says("eva", "experiment agree price", "nobody has agreed to version 1")
+	says("eva", "experiment agree price 1 --reason read", "eva has agreed to version 1")
+	says("olga", "apply --yes -f "+mine, "price")
+	says("eva", "experiment list", `price +running`)
+
+	says("olga", "link new price --expires never", "failed.*ends by itself")
+	id := says("olga", "link new price --for board", `(?s)/console/shared\?link=\w+\n.*xpd link end price (\w+)`)
+	says("eva", "link list price", id+` +1 .* olga +board`)
+	says("eva", "link end price "+id, "has ended")
+	says("eva", "link list price --json", `^\[\]`)
+}
