@@ -59,6 +59,7 @@ experiments:
   layer: price
   owner: Team A
   state: running
+  slots: [{from: 0, to: 10000}]
   treatments: [{key: old, control: true, weight: 1}, {key: new, weight: 1}]
 `
 	mine, others := write("mine.yaml", file), write("others.yaml", strings.Replace(file, "Team A", "Team B", 1))
@@ -68,7 +69,7 @@ experiments:
 	says("olga", "apply --yes -f "+mine, `(?s)failed.*xpd experiment agree price 1`)
 	says("eva", "experiment agree price", "nobody has agreed to version 1")
 	says("eva", "experiment agree price 1 --reason read", "eva has agreed to version 1")
-	says("olga", "apply --yes -f "+mine, "price")
+	says("olga", "apply --yes -f "+mine, "done: start")
 	says("eva", "experiment list", `price +running`)
 
 	says("olga", "link new price --expires never", "failed.*ends by itself")
