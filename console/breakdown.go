@@ -107,12 +107,15 @@ func (p *breakdownPage) fill(r content.Report, unit, asked string) {
 	var parts []breakdownPart
 	for _, part := range partsOf(r) {
 		if i := slices.IndexFunc(part.metrics, func(m content.Metric) bool { return m.Metric == whole.Metric }); i >= 0 {
-			part.metrics = []content.Metric{part.metrics[i].In(whole.Currency)}
+			part.metrics = []content.Metric{inCurrency(part.metrics[i], whole.Currency)}
 			parts = append(parts, part)
 		}
 	}
 	if parts == nil && whole.Problem == "" {
 		p.Metric.Problem = "This metric has no figures by day: it has a window of its own, or is no sum. Choose another one."
+	}
+	if len(whole.Others) > 0 {
+		p.Metric.Notes = []string{"What was sold in other currencies is not broken down here."}
 	}
 	scale := scaleOfParts(r, whole, parts)
 	var effects []figure.Effect
@@ -125,6 +128,25 @@ func (p *breakdownPage) fill(r content.Report, unit, asked string) {
 	}
 	p.Metric.draw(effects, scale)
 	p.judge(r, whole)
+}
+
+// inCurrency is m.In, but a part that has sold nothing in it keeps its rows.
+func inCurrency(m content.Metric, currency string) content.Metric {
+	in := m.In(currency)
+	if len(in.Results) > 0 {
+		return in
+	}
+	for _, r := range m.Results {
+		none := content.Result{Treatment: r.Treatment}
+		if m.DefinedAs == nil || m.DefinedAs.Per == "" { // of no orders there is no mean
+			none.Units, none.Value = r.Units, figure.Number{Defined: r.Units > 0}
+		}
+		if r.Comparison != nil {
+			none.Comparison = &content.Comparison{}
+		}
+		in.Results = append(in.Results, none)
+	}
+	return in
 }
 
 // cells returns all metrics as one table.

@@ -154,7 +154,9 @@ func amount(minor float64, currency string) string {
 }
 
 // unbroken keeps the numbers of a report's answer with their units.
-func unbroken(answer string) string { return strings.ReplaceAll(answer, " %", gap+"%") }
+func unbroken(answer string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(answer, " %", gap+"%"), "(p ", "(p"+gap)
+}
 
 // label is a word with a sign that tells it from others without colour.
 type label struct{ Class, Sign, Text string }
