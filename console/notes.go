@@ -75,7 +75,7 @@ func changeNotes(v *visit) error {
 	ctx, cancel := v.soon()
 	defer cancel()
 	key, get := v.r.PathValue("key"), v.r.PostFormValue
-	n := content.Note{ID: get("id"), Text: strings.TrimSpace(strings.ReplaceAll(get("text"), "\r\n", "\n")), FirstDay: get("first_day"), LastDay: get("last_day")}
+	n := content.Note{ID: cmp.Or(get("id"), rand.Text()), Text: strings.TrimSpace(strings.ReplaceAll(get("text"), "\r\n", "\n")), FirstDay: get("first_day"), LastDay: get("last_day")}
 	var err error
 	if id := get("remove"); id != "" {
 		err = client.DeleteNote(ctx, v.api, key, id)

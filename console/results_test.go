@@ -174,6 +174,7 @@ func filesOfTables(t *testing.T, s shop) {
 	if whole := s.file(t, page+"&download=result.csv"); len(whole) != 9 || whole[0][0] != "store" || whole[1][0] != "007" {
 		t.Errorf("the whole breakdown is %q", whole)
 	}
+	has(t, s.read("/console/experiments/files/breakdown?by=%00"), "Must be the name of a property.")
 	for _, file := range []string{"nothing.csv", "buyers.exe"} {
 		if w := s.get(page + "&download=" + file); w.Code != http.StatusNotFound {
 			t.Errorf("%s: %d", file, w.Code)

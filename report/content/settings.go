@@ -3,7 +3,9 @@ package content
 import (
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -71,7 +73,9 @@ func ParseSettings(q url.Values) (Settings, error) {
 			return s, &experiment.InvalidError{Field: runParam, Reason: "must be the number of a run, from 1 on"}
 		}
 	}
-	s.By = q.Get(propertyParam)
+	if s.By = q.Get(propertyParam); !utf8.ValidString(s.By) || strings.ContainsRune(s.By, 0) {
+		return s, &experiment.InvalidError{Field: propertyParam, Reason: "must be the name of a property"}
+	}
 	if text := q.Get(daysParam); text != "" {
 		if s.Days, err = strconv.Atoi(text); err != nil || s.Days < 1 || s.Days > maxDays {
 			return s, &experiment.InvalidError{Field: daysParam, Reason: "must be a whole number from 1 to " + strconv.Itoa(maxDays)}
