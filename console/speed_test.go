@@ -55,7 +55,7 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 		{"new-experiment", ""}, {"new-experiment?copy=large", ""}, {"overview", "In common"}, {"overview/lessons", "gave an answer"},
 		{"power", ""}, {"power?lift=10&rate=4&units_per_day=5000", "78,9"}, {"power?lift=1&experiment=large", ""}, {"domains/everyone/result", ""},
 		{"figures", ""}, {"figures?experiment=large", ""}, {"customers?type=user&id=somebody", ""},
-		{"metrics", ""}, {"domains", ""}, {"segments", ""}, {"excluded", ""}, {"upload", ""},
+		{"metrics", ""}, {"domains", ""}, {"domains/everyone", ""}, {"segments", ""}, {"excluded", ""}, {"upload", ""},
 	} {
 		b.page(page[0], page[1])
 	}
