@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/xpd-platform/xpd/simulation/localcluster"
@@ -23,6 +24,7 @@ type speedFlags struct {
 	Assignments int           `default:"20000000" help:"That growth compares with a twentieth of them; a million need 1 GB of disk."`
 	Peers       string        `type:"existingfile" help:"The program of simulation/peers, to measure a plain INSERT and flagd's evaluator as well."`
 	SVG         string        `name:"svg" type:"path" help:"Draw the curves, latency against throughput, into this file."`
+	Young       bool          `help:"Measure a cluster as it is in its first hour, while PostgreSQL still makes new files for its WAL."`
 	PGSetting   []string      `name:"pg-setting" sep:"none" placeholder:"NAME=VALUE" help:"Try a setting of PostgreSQL, but for pauses and import."`
 }
 
@@ -89,14 +91,23 @@ func (m *speedMeter) onBench(ctx context.Context, settings []string, use func(co
 	return inFolder(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
 		fmt.Fprintf(m.err, "Starting %d nodes in %s …\n", localNodes, dir)
 		nodes := nodesIn(dir, m.pgFlags, m.secureFlag)
-		nodes.Settings = append(settings, m.PGSetting...) //nolint:gocritic // nobody else has them
+		if !m.Young {
+			nodes.Settings = []string{speed.AgeSetting}
+		}
+		nodes.Settings = slices.Concat(nodes.Settings, settings, m.PGSetting)
 		return onNodesOf(ctx, m.streams, nodes, func(ctx context.Context, cluster *localcluster.Cluster) error {
 			b, err := speed.New(ctx, cluster, speed.Options{Rate: m.Rate, Mix: m.mix(), Each: m.Each, Seed: m.Seed, Progress: m.err})
 			if err != nil {
 				return err
 			}
 			m.report.Machine = b.Machine()
-			return errors.Join(use(ctx, b), b.Close(ctx))
+			if !m.Young {
+				err = b.Age(ctx)
+			}
+			if err == nil {
+				err = use(ctx, b)
+			}
+			return errors.Join(err, b.Close(ctx))
 		})
 	})
 }
@@ -104,7 +115,9 @@ func (m *speedMeter) onBench(ctx context.Context, settings []string, use func(co
 // latencies begins with what needs a calm cluster.
 func (m *speedMeter) latencies(ctx context.Context, b *speed.Bench) (err error) {
 	if m.wants("idle") {
-		m.report.Idle, err = b.Idle(ctx)
+		if m.report.Idle, err = b.Idle(ctx); err == nil {
+			m.report.IdleFloor, err = b.IdleFloor(ctx)
+		}
 	}
 	if err == nil && m.wants("runs") {
 		m.report.Runs, err = b.Runs(ctx, m.Runs)

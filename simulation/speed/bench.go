@@ -37,6 +37,7 @@ type Report struct {
 	Mix     Mix     `json:"mix"`
 
 	Idle       []Idle      `json:"idle,omitempty"`
+	IdleFloor  float64     `json:"idle_floor_processors,omitempty"`
 	Runs       []Run       `json:"runs,omitempty"`
 	Table      []Row       `json:"table,omitempty"`
 	Tail       *Tail       `json:"slowest_thousandth,omitempty"`

@@ -3,7 +3,6 @@ package speed
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/simulation"
 )
@@ -116,32 +114,8 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 	if _, err := b.admin.Exec(ctx, fmt.Sprintf(looseSQL, "RESET (fillfactor)")); err != nil {
 		return err
 	}
-	return b.rest(ctx)
-}
-
-// rest does now what PostgreSQL would do in the minutes after so many rows.
-func (b *Bench) rest(ctx context.Context) error {
-	for _, sql := range []string{`VACUUM (ANALYZE) unit, assignment`, `CHECKPOINT`} {
-		if _, err := b.admin.Exec(ctx, sql); err != nil {
-			return err
-		}
-	}
-	err := poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (replayed bool, err error) {
-		err = b.admin.QueryRow(ctx, `SELECT bool_and(replay_lsn > checkpoint_lsn) FROM pg_stat_replication, pg_control_checkpoint()`).Scan(&replayed)
-		return replayed, err
-	})
-	if err != nil {
+	if _, err := b.admin.Exec(ctx, `VACUUM (ANALYZE) unit, assignment`); err != nil { // as PostgreSQL would in the next minutes
 		return err
 	}
-	for _, m := range b.Cluster.Members() {
-		conn, err := b.Cluster.Admin(ctx, m.ID)
-		if err != nil {
-			return err
-		}
-		_, err = conn.Exec(ctx, `CHECKPOINT`)
-		if err := errors.Join(err, conn.Close(ctx)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return b.checkpoint(ctx, func(*pgx.Conn) error { return nil })
 }

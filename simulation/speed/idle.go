@@ -2,7 +2,10 @@ package speed
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,7 +13,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"golang.org/x/sys/unix"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -64,6 +69,32 @@ func (b *Bench) Idle(ctx context.Context) ([]Idle, error) {
 		}
 	}
 	return all, nil
+}
+
+// floorRate is about how many messages an idle node sends and gets in a second.
+const floorRate = 25
+
+// IdleFloor returns how much of a processor this process takes to answer itself so many empty
+// requests, for each of which it wakes once: what waking costs on this machine.
+func (b *Bench) IdleFloor(ctx context.Context) (float64, error) {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, err
+	}
+	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: patience}
+	defer server.Close()
+	go server.Serve(l) //nolint:errcheck // the caller notices
+	c := newCaller("this process", []string{"http://" + l.Addr().String()}, nil, "", nil)
+	defer c.close()
+	var before, after unix.Rusage
+	err = unix.Getrusage(unix.RUSAGE_SELF, &before)
+	began := time.Now()
+	err = errors.Join(err, poll.Until(ctx, time.Second/floorRate, func(ctx context.Context) (bool, error) {
+		_, err := c.servers[0].send(ctx, request{path: "/"})
+		return time.Since(began) >= b.Each/4, err
+	}), unix.Getrusage(unix.RUSAGE_SELF, &after))
+	spent := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
+	return float64(spent) / float64(time.Since(began)), err
 }
 
 // use is what the processes of a node have taken so far.

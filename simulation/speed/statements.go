@@ -16,8 +16,7 @@ import (
 // nothing else is timed there. pg_stat_statements has no percentiles: the log counts what is slow.
 func StatementSettings() []string {
 	return []string{
-		"shared_preload_libraries=pg_stat_statements", "pg_stat_statements.track_planning=on",
-		"log_min_duration_statement=3", "log_parameter_max_length=0", "log_line_prefix=%m [%p] <%Q> ",
+		"pg_stat_statements.track_planning=on", "log_min_duration_statement=3", "log_parameter_max_length=0", "log_line_prefix=%m [%p] <%Q> ",
 	}
 }
 
@@ -52,7 +51,7 @@ func (b *Bench) Statements(ctx context.Context) ([]Statement, error) {
 	if err := b.xpd.times(ctx, mix, 10*crowd); err != nil {
 		return nil, err
 	}
-	if _, err := b.admin.Exec(ctx, `CREATE EXTENSION IF NOT EXISTS pg_stat_statements; SELECT pg_stat_statements_reset()`); err != nil {
+	if _, err := b.admin.Exec(ctx, `SELECT pg_stat_statements_reset()`); err != nil {
 		return nil, fmt.Errorf("begin to count statements: %w", err)
 	}
 	log := filepath.Join(b.Cluster.Dir(), string(primary), "pg", "log", "postgres.log")

@@ -131,5 +131,8 @@ func (r *Report) idle() (title string, rows []string) {
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%.2f %%\t%.2f %%\t%.2f\t%s", name, 100*n.XPD, 100*n.Postgres, n.Connections, words.Size(n.Memory)))
 	}
+	if len(r.Idle) > 0 {
+		rows = append(rows, fmt.Sprintf("%d empty requests a second\t%.2f %%", floorRate, 100*r.IdleFloor))
+	}
 	return "What an idle node takes of a processor", rows
 }

@@ -1,0 +1,77 @@
+package speed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/poll"
+)
+
+// AgeSetting is what a cluster needs for Age: else PostgreSQL keeps half a gigabyte before it uses
+// a file again.
+const AgeSetting = "wal_keep_size=0"
+
+// Age gives a new cluster what one has that has run for an hour: files of WAL that PostgreSQL uses
+// again. Until then a commit now and then waits for a new one to be written, on each node.
+func (b *Bench) Age(ctx context.Context) error {
+	const files = 32
+	b.say("Writing WAL until its files are used again …")
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	for range files {
+		if _, err := b.admin.Exec(ctx, `SELECT pg_logical_emit_message(true, 'xpd.bench', ''), pg_switch_wal()`); err != nil {
+			return fmt.Errorf("begin a file of WAL: %w", err)
+		}
+	}
+	// A file's name is its timeline, and its position in two parts.
+	const spareSQL = `
+SELECT count(*) FROM pg_ls_waldir()
+WHERE CASE WHEN name ~ '^[0-9A-F]{24}$' THEN ('x' || substr(name, 9, 8))::bit(32)::int8 * 4294967296 + ('x' || substr(name, 17))::bit(32)::int8 * size END
+	> CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0'`
+	err := poll.Until(ctx, time.Second, func(ctx context.Context) (bool, error) { // slots let go within seconds
+		fewest := files
+		err := b.checkpoint(ctx, func(conn *pgx.Conn) error {
+			var spare int
+			err := conn.QueryRow(ctx, spareSQL).Scan(&spare)
+			fewest = min(fewest, spare)
+			return err
+		})
+		return fewest >= files*3/4, err
+	})
+	if err != nil {
+		return fmt.Errorf("wait for files of WAL to be used again (--young does without): %w", err)
+	}
+	return nil
+}
+
+// checkpoint has every node write what it has in memory, and then asks each.
+func (b *Bench) checkpoint(ctx context.Context, ask func(*pgx.Conn) error) error {
+	if _, err := b.admin.Exec(ctx, `CHECKPOINT`); err != nil {
+		return err
+	}
+	err := poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (replayed bool, err error) {
+		const sql = `SELECT coalesce(bool_and(replay_lsn > checkpoint_lsn), false) FROM pg_stat_replication, pg_control_checkpoint()`
+		err = b.admin.QueryRow(ctx, sql).Scan(&replayed)
+		return replayed, err
+	})
+	if err != nil {
+		return err
+	}
+	for _, m := range b.Cluster.Members() {
+		conn, err := b.Cluster.Admin(ctx, m.ID)
+		if err != nil {
+			return err
+		}
+		if _, err = conn.Exec(ctx, `CHECKPOINT`); err == nil {
+			err = ask(conn)
+		}
+		if err := errors.Join(err, conn.Close(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
