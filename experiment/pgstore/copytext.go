@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"math"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -17,17 +19,25 @@ import (
 
 // copyText is rows in the binary form of COPY. The driver's own way costs several times as
 // much for each value as PostgreSQL does to store it.
-type copyText struct{ b []byte }
-
-func newCopyText(size int) *copyText {
-	c := &copyText{make([]byte, 0, size+32)}
-	c.b = append(c.b, "PGCOPY\n\xff\r\n\x00"...)
-	c.b = append(c.b, make([]byte, 8)...) // no flags, no extension
-	return c
+type copyText struct {
+	b      []byte
+	rows   int
+	slices []int // where each begins in b
 }
 
+// The header has no flags and no extension.
+const copyHeader, copyTrailer = "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00\x00\x00\x00\x00", "\xff\xff"
+
+func newCopyText(size int) *copyText { return &copyText{b: make([]byte, 0, size)} }
+
 // begin begins a row of n columns, whose values follow.
-func (c *copyText) begin(n uint16) { c.b = binary.BigEndian.AppendUint16(c.b, n) }
+func (c *copyText) begin(n uint16) {
+	if c.rows%sliceRows == 0 {
+		c.slices = append(c.slices, len(c.b))
+	}
+	c.rows++
+	c.b = binary.BigEndian.AppendUint16(c.b, n)
+}
 
 func (c *copyText) size(n int) { c.b = binary.BigEndian.AppendUint32(c.b, uint32(n)) } //nolint:gosec // rows are small
 
@@ -163,11 +173,20 @@ func found(ctx context.Context, q querier, sql string, keys [][16]byte, args ...
 	return all, nil
 }
 
-// copyTo ends the rows and copies them into a table, named with its columns.
+// copyTo copies the rows into a table, named with its columns, in the caller's transaction.
 func (c *copyText) copyTo(ctx context.Context, conn *pgx.Conn, table string) error {
-	c.b = binary.BigEndian.AppendUint16(c.b, math.MaxUint16)
-	if _, err := conn.PgConn().CopyFrom(ctx, bytes.NewReader(c.b), "COPY "+table+" FROM STDIN (FORMAT binary)"); err != nil {
-		return fmt.Errorf("copy the rows: %w", err)
+	for i, from := range c.slices {
+		to := len(c.b)
+		if i+1 < len(c.slices) {
+			to = c.slices[i+1]
+		}
+		slice := io.MultiReader(strings.NewReader(copyHeader), bytes.NewReader(c.b[from:to]), strings.NewReader(copyTrailer))
+		if _, err := conn.PgConn().CopyFrom(ctx, slice, "COPY "+table+" FROM STDIN (FORMAT binary)"); err != nil {
+			return fmt.Errorf("copy the rows: %w", err)
+		}
+		if to < len(c.b) {
+			keepPace(ctx)
+		}
 	}
 	return nil
 }

@@ -177,6 +177,7 @@ func (s *Store) storeOnce(
 	store func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error),
 ) (result experiment.ImportResult, err error) {
 	err = s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		ctx = paced(ctx, s.db)
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) (err error) {
 			found, err := readPart(ctx, tx, part)
 			switch {

@@ -207,7 +207,7 @@ func (s *Store) storeUnits(
 			return fmt.Errorf("ask which server it is: %w", err)
 		}
 		stored = partUnits{u, started}
-		return s.copyNewUnits(ctx, c, part, u)
+		return s.copyNewUnits(paced(ctx, s.db), c, part, u)
 	})
 	return stored, err
 }
