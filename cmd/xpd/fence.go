@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"syscall"
 
 	"github.com/xpd-platform/xpd/failover/lease"
 	"github.com/xpd-platform/xpd/pgcluster/fence"
@@ -17,6 +18,7 @@ type fenceCmd struct {
 
 // Run guards until ctx ends, or neither xpd nor PostgreSQL is left.
 func (c *fenceCmd) Run(ctx context.Context, s streams) error {
+	_ = syscall.SetNonblock(fence.BeatsFD, true) // a read that blocks keeps Go's runtime awake, but works too
 	return fence.Run(ctx, fence.Options{
 		Beats: os.NewFile(fence.BeatsFD, "beats"), PIDFile: c.PIDFile, Watchdog: c.Watchdog, Now: lease.Boottime,
 		Logger: slog.New(slog.NewJSONHandler(s.err, nil)),

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
 )
 
 const (
@@ -136,8 +137,6 @@ func (s *Store) follow(ctx context.Context) error {
 		s.listenUntil(ctx, notified)
 	}()
 	defer func() { <-stopped }()
-	poll := time.NewTicker(pollInterval)
-	defer poll.Stop()
 	failing := false
 	for {
 		err := s.check(ctx)
@@ -154,7 +153,7 @@ func (s *Store) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-notified:
-		case <-poll.C:
+		case <-poll.Tick(pollInterval):
 		}
 	}
 }

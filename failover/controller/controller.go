@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -154,8 +155,6 @@ func (c *Controller) decide(ctx context.Context, term uint64) {
 		c.metrics.leading.Set(0)
 		c.o.Logger.InfoContext(ctx, "this node leads no more", "term", term)
 	}()
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	for ctx.Err() == nil && c.o.Leadership.Term() == term {
 		index, changed, err := c.step(ctx, term, orders)
 		switch {
@@ -168,11 +167,18 @@ func (c *Controller) decide(ctx context.Context, term uint64) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-tick.C:
+		case <-c.nextLook():
 		case <-c.observer.wake:
 		case <-c.o.Log.Changed(index):
 		}
 	}
+}
+
+func (c *Controller) nextLook() <-chan time.Time {
+	if s, _ := c.o.Log.State(); c.observer.calm(s) {
+		return poll.Tick(calmInterval)
+	}
+	return time.After(interval)
 }
 
 // step observes, decides, records and then acts, in that order. It returns the

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -17,9 +18,9 @@ import (
 const (
 	longPoll   = 250 * time.Millisecond // how long a node keeps a question open
 	shortPoll  = 25 * time.Millisecond  // the same for the node that decides, during an operation, where positions count, too
-	askTimeout = time.Second            // then the connection is given up
+	askTimeout = 750 * time.Millisecond // after that, or after longPoll, the connection is given up
 	askAgain   = 50 * time.Millisecond  // after an error
-	heartbeat  = 100 * time.Millisecond // of the observer itself
+	heartbeat  = 250 * time.Millisecond // of the observer itself
 	maxOpened  = 30                     // failovers that are remembered
 	longAgo    = time.Hour              // long after they count for anything
 	starved    = 700 * time.Millisecond // without a beat for so long, this process did not run
@@ -75,8 +76,6 @@ func (o *observer) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	following := map[pgcluster.NodeID]context.CancelFunc{}
-	tick := time.NewTicker(heartbeat)
-	defer tick.Stop()
 	for {
 		s, index := o.log.State()
 		members := s.Members
@@ -104,7 +103,7 @@ func (o *observer) run(ctx context.Context) {
 			}
 			return
 		case <-o.log.Changed(index):
-		case <-tick.C:
+		case <-poll.Tick(heartbeat):
 		}
 		s, _ = o.log.State()
 		o.mu.Lock()
@@ -144,8 +143,10 @@ func (o *observer) follow(ctx context.Context, id pgcluster.NodeID) {
 		wait := longPoll
 		if s.Op != nil && o.leads.Load() {
 			wait = shortPoll
+		} else if o.calm(s) {
+			wait = calmPoll
 		}
-		askCtx, cancel := context.WithTimeout(ctx, askTimeout)
+		askCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+askTimeout)
 		r, err := o.nodes.Report(askCtx, id, seq, wait)
 		cancel()
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -73,11 +74,9 @@ func New(o Options) *Keeper {
 // the agreed state changes.
 func (k *Keeper) Run(ctx context.Context) error {
 	held := true // so that the first failure is told
-	tick := time.NewTicker(Interval)
-	defer tick.Stop()
 	for ctx.Err() == nil {
 		_, index := k.o.State()
-		changed := k.o.Changed(index)
+		changed, next := k.o.Changed(index), poll.Tick(Interval)
 		err := k.renew(ctx)
 		if now := k.Left() > 0; now != held && ctx.Err() == nil {
 			held = now
@@ -85,7 +84,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-tick.C:
+		case <-next:
 		case <-changed:
 			k.wake() // whether writes need the lease may have changed
 		}

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -20,12 +21,15 @@ type patient struct {
 // AppendEntries implements raft.Transport.
 func (p patient) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !isHeartbeat(args) {
+		p.disk.lull.await(id, args, p.gates.done)
 		p.gates.await(id, args.Term)
 	}
 	if p.disk.stalled() {
 		return errStalled
 	}
+	sent := time.Now()
 	err := p.NetworkTransport.AppendEntries(id, target, args, resp)
+	p.disk.lull.note(id, args, err == nil && resp.Success && time.Since(sent) < nearPeer)
 	p.gates.note(id, args.Term, err == nil)
 	return err
 }

@@ -27,6 +27,8 @@ type disk struct {
 	start   time.Time
 	since   atomic.Int64 // when the log began to wait for it, 0 while nothing waits
 	refused atomic.Int64 // when it refused entries, 0 if it has stored any since
+
+	lull lull // ends with what is stored
 }
 
 func newDisk() *disk { return &disk{start: time.Now()} }
@@ -70,10 +72,14 @@ type watched struct {
 
 // StoreLog implements raft.LogStore.
 func (w watched) StoreLog(l *raft.Log) error {
+	w.disk.lull.storing(l.Index)
 	return w.disk.store(func() error { return w.LogStore.StoreLog(l) })
 }
 
 // StoreLogs implements raft.LogStore.
 func (w watched) StoreLogs(l []*raft.Log) error {
+	if len(l) > 0 {
+		w.disk.lull.storing(l[len(l)-1].Index)
+	}
 	return w.disk.store(func() error { return w.LogStore.StoreLogs(l) })
 }

@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -205,12 +206,10 @@ func (s *Store) Snapshot() error {
 // Run blocks until ctx ends and then leaves the group cleanly: a leader hands
 // over first, so that the others need no election timeout.
 func (s *Store) Run(ctx context.Context) error {
-	tick := time.NewTicker(touchEvery)
-	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-tick.C:
+		case <-poll.Tick(touchEvery):
 			s.touch.see(time.Now(), s.Leader() != "")
 			s.detours.settle(s.fsm.current().State, s.Servers)
 		}

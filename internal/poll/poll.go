@@ -37,6 +37,10 @@ func Every(ctx context.Context, every time.Duration, rest int, work func(context
 		}
 		begun := time.Now()
 		work(ctx)
-		timer.Reset(max(every, time.Duration(rest)*time.Since(begun)))
+		wait := max(every, time.Duration(rest)*time.Since(begun))
+		if wait == every && every >= 2*beat {
+			wait -= into(beat) // see Tick
+		}
+		timer.Reset(wait)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/osuser"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
@@ -327,11 +328,15 @@ func (a *Agent) reconcile(ctx context.Context) {
 	defer a.work.closeWork(ctx)
 	pause := reviewInterval
 	for {
+		next := time.After(pause)
+		if pause == reviewInterval {
+			next = poll.Tick(pause)
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-a.orders.wake:
-		case <-time.After(pause):
+		case <-next:
 		}
 		pause = a.attempt(ctx)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
@@ -56,7 +57,7 @@ func (sg *storage) watchDisks(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(diskInterval):
+		case <-poll.Tick(diskInterval):
 		}
 	}
 }

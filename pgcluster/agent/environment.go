@@ -4,10 +4,10 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
@@ -52,7 +52,7 @@ func (m *environmentMover) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(reviewInterval):
+		case <-poll.Tick(reviewInterval):
 		}
 		ad := m.choices.EnvironmentInData()
 		if ad == nil || !m.allUpgraded(ctx) || !m.publisher.Report().Running() {

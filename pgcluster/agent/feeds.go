@@ -45,12 +45,12 @@ func (k *slotKeeper) serveFeeds(ctx context.Context) error {
 	if n.Version.DecodesOnStandby && n.Decodes() {
 		ctx, cancel := context.WithTimeout(ctx, slots.Timeout)
 		defer cancel()
-		if err := k.dialer.askLocal(ctx, func(ctx context.Context, conn *pgx.Conn) error { return readFeeds(ctx, conn, &now) }); err != nil {
+		if err := k.local.ask(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error { return readFeeds(ctx, conn, &now) }); err != nil {
 			return err
 		}
 		if st.Settings.Upstream != "" && !now.Failover {
 			var theirs pgconf.Feeds
-			if err := k.askPrimary(ctx, func(ctx context.Context, conn *pgx.Conn) error { return readFeeds(ctx, conn, &theirs) }); err != nil {
+			if err := k.upstream.ask(ctx, k.dialer, st.Settings.Upstream, func(ctx context.Context, conn *pgx.Conn) error { return readFeeds(ctx, conn, &theirs) }); err != nil {
 				return err
 			}
 			now.Failover = theirs.Failover

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
@@ -37,7 +38,7 @@ func (h *hostFinder) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(lookupInterval):
+		case <-poll.Tick(lookupInterval):
 		}
 	}
 }

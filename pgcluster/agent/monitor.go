@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
@@ -35,13 +36,11 @@ func (m *monitor) heartbeat(ctx context.Context) {
 			closeConn(ctx, conn)
 		}
 	}()
-	tick := time.NewTicker(heartbeatInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-poll.Tick(heartbeatInterval):
 		}
 		s := m.postmaster.Server()
 		if conn != nil && (s != of || conn.IsClosed()) {

@@ -58,7 +58,7 @@ func (ob *observer) probe(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(interval):
+		case <-ob.publisher.nextProbe(interval):
 		case <-ob.publisher.kick:
 		}
 		s := ob.postmaster.Server()
@@ -142,6 +142,9 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 		return
 	}
 	ob.publisher.probed = time.Now()
+	if o.position.LSN > ob.publisher.report.Position.LSN+ownWAL {
+		ob.publisher.stirred = ob.publisher.probed
+	}
 	ob.confirmed.note(ob.publisher.probed, o.position.LSN, o.senders)
 	ob.publisher.vitals.streamed.received(o.receiver.Streaming, o.written, o.flushed)
 	ob.publisher.publishLocked(func(r *pgcluster.Report) {

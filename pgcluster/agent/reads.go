@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
@@ -27,8 +28,6 @@ type diskReads struct{ dead atomic.Int64 }
 //
 // Time is counted in looks: what the node sleeps through is none.
 func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) {
-	tick := time.NewTicker(readInterval)
-	defer tick.Stop()
 	answers := make(chan uint64, 1)
 	asked := false
 	var disk, before uint64
@@ -46,7 +45,7 @@ func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) 
 			asked = false
 			r.dead.Store(0)
 			continue
-		case <-tick.C:
+		case <-poll.Tick(readInterval):
 		}
 		now, counts := answered(disk)
 		switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
@@ -69,8 +70,6 @@ func (f *refusals) now() *pgcluster.Refusal {
 // tryWrites finds out, until ctx ends, whether a primary that is open to clients takes
 // writes: by writing.
 func (m *monitor) tryWrites(ctx context.Context) {
-	tick := time.NewTicker(tryInterval)
-	defer tick.Stop()
 	var conn *pgx.Conn
 	var of *postmaster.Server
 	var opened time.Time
@@ -85,7 +84,7 @@ func (m *monitor) tryWrites(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-poll.Tick(tryInterval):
 		}
 		s, r := m.postmaster.Server(), m.publisher.Report()
 		open := s != nil && !s.Stopping() && r.Running() && r.Role == pgcluster.RolePrimary && r.Open != 0

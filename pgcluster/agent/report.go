@@ -29,6 +29,7 @@ type publisher struct {
 	report  pgcluster.Report
 	probed  time.Time     // when the server last answered; before that, when it came
 	tried   time.Time     // when probe last asked it
+	stirred time.Time     // when there last was news, or a reason to expect some
 	changed chan struct{} // closed when report.Seq grows
 }
 
@@ -68,16 +69,18 @@ func (p *publisher) snapshot() pgcluster.Report {
 
 // Changed returns a report whose Seq is above after, as soon as there is one, or
 // the latest report when ctx ends. The caller waits for news: the server is looked
-// at at once unless that was done a moment ago.
+// at at once unless that was done a moment ago, or it rests and the caller has time.
 func (a *Agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	return a.publisher.Changed(ctx, after)
 }
 
 func (p *publisher) Changed(ctx context.Context, after uint64) pgcluster.Report {
+	until, bounded := ctx.Deadline()
+	patient := bounded && time.Until(until) > restingInterval
 	for {
 		p.mu.Lock()
 		r, changed := p.snapshot(), p.changed
-		if time.Since(p.tried) >= askedInterval {
+		if time.Since(p.tried) >= askedInterval && (!patient || !p.resting()) {
 			p.probeNow()
 		}
 		p.mu.Unlock()
@@ -100,6 +103,9 @@ func (p *publisher) await(ctx context.Context, check func(pgcluster.Report) (boo
 		if done || err != nil {
 			return err
 		}
+		p.mu.Lock()
+		p.stirred = time.Now()
+		p.mu.Unlock()
 		r = p.Changed(ctx, r.Seq)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -119,6 +125,7 @@ func (p *publisher) publishLocked(change func(*pgcluster.Report)) {
 	change(&next)
 	if !reflect.DeepEqual(steady(p.report), steady(next)) {
 		next.Seq++
+		p.stirred = time.Now()
 		close(p.changed)
 		p.changed = make(chan struct{})
 	}

@@ -25,6 +25,8 @@ type slotKeeper struct {
 	storage   *storage
 	slots     *slots.Slots
 	log       *slog.Logger
+
+	local, upstream lastingSession // of retain
 }
 
 // serve lets standbys stream from this node on the orders of epoch, and of no
@@ -57,14 +59,14 @@ const retainInterval = 3 * time.Second
 // the epoch after the standby's: should it be promoted, they are there, and clients wait for
 // none to be made. Until then nobody streams through them: nobody may replicate from a standby.
 func (k *slotKeeper) retain(ctx context.Context) {
-	tick := time.NewTicker(retainInterval)
-	defer tick.Stop()
+	defer k.local.close(ctx)
+	defer k.upstream.close(ctx)
 	last := ""
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(retainInterval):
 		}
 		err := k.keepUp(ctx)
 		text := ""
@@ -79,6 +81,9 @@ func (k *slotKeeper) retain(ctx context.Context) {
 }
 
 func (k *slotKeeper) keepUp(ctx context.Context) error {
+	if !k.orders.retains() {
+		k.upstream.close(ctx)
+	}
 	if k.orders.leadsByOrder() && k.publisher.Report().Running() {
 		return k.serveFeeds(ctx)
 	}
@@ -96,29 +101,27 @@ func (k *slotKeeper) keepUp(ctx context.Context) error {
 func (k *slotKeeper) retainOnce(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*slots.Timeout)
 	defer cancel()
-	conn, err := k.dialer.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer closeConn(ctx, conn)
 	s := k.state.get().Settings
-	if err := k.slots.Retain(ctx, conn, s.Stream+1); err != nil {
-		return err
-	}
-	if !k.choices.Node().CopiesSlots() {
-		if err := k.slots.DropCopies(ctx, conn); err != nil {
+	err := k.local.ask(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
+		if err := k.slots.Retain(ctx, conn, s.Stream+1); err != nil || k.choices.Node().CopiesSlots() {
 			return err
 		}
+		return k.slots.DropCopies(ctx, conn)
+	})
+	if err != nil || s.Upstream == "" {
+		return err
 	}
 	var on slots.Progress
-	err = k.dialer.askMember(ctx, s.Upstream, func(ctx context.Context, primary *pgx.Conn) error {
+	err = k.upstream.ask(ctx, k.dialer, s.Upstream, func(ctx context.Context, primary *pgx.Conn) (err error) {
 		on, err = slots.ReadProgress(ctx, primary, s.Stream)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return k.slots.Release(ctx, conn, s.Stream+1, on, k.publisher.Report().Replayed)
+	return k.local.ask(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
+		return k.slots.Release(ctx, conn, s.Stream+1, on, k.publisher.Report().Replayed)
+	})
 }
 
 // askMember runs a question on a connection to another member.

@@ -8,12 +8,13 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
 const (
-	lookInterval    = 100 * time.Millisecond
+	lookInterval    = 250 * time.Millisecond
 	connectInterval = 2 * time.Second // at least so often, whatever a look shows
 	knockTimeout    = 2 * time.Second
 	// What takes less long is no stall but a busy machine.
@@ -77,15 +78,13 @@ func (s *stall) lasts() time.Duration {
 // Each attempt costs the server a process, so a postmaster that runs, or waits for
 // connections, is asked seldom, and one that is stopped or stuck in the kernel at once.
 func (m *monitor) tryConnections(ctx context.Context) {
-	tick := time.NewTicker(lookInterval)
-	defer tick.Stop()
 	var of *postmaster.Server
 	var let time.Time // when it last let us in
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-poll.Tick(lookInterval):
 		}
 		s := m.postmaster.Server()
 		if s != of {
@@ -95,8 +94,12 @@ func (m *monitor) tryConnections(ctx context.Context) {
 		if s == nil || s.Foreign || s.Stopping() {
 			continue
 		}
-		ok := time.Since(let) < connectInterval && s.Responsive()
+		responsive := !let.IsZero() && s.Responsive()
+		ok := responsive && time.Since(let) < connectInterval-lookInterval
 		if !ok {
+			if responsive { // all was well until now
+				m.publisher.vitals.connects.end(true)
+			}
 			m.publisher.vitals.connects.try()
 			if ok = m.tryConnection(ctx); ok {
 				let = time.Now()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
@@ -25,11 +27,10 @@ func walSettings(disks []pgcluster.Disk) map[string]string {
 func (k *slotKeeper) recycleWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*fastStop)
 	defer cancel()
-	conn, err := k.dialer.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer closeConn(ctx, conn)
+	return k.local.ask(ctx, k.dialer, "", k.checkpointIfTight)
+}
+
+func (k *slotKeeper) checkpointIfTight(ctx context.Context, conn *pgx.Conn) error {
 	_, redo, err := slots.LatestCheckpoint(ctx, conn)
 	if err != nil {
 		return err

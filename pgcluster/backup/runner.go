@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
@@ -122,7 +123,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				step(ctx, r.Goal())
 				select {
 				case <-ctx.Done():
-				case <-time.After(tick):
+				case <-poll.Tick(tick):
 				}
 			}
 		})

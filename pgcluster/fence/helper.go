@@ -73,7 +73,11 @@ func Run(ctx context.Context, o Options) error {
 				continue
 			}
 			h.beat, h.heard, h.closed, h.stuck = b, o.Now(), false, false
+			// Nothing is due so soon after a beat: while they come, they are all that wakes this process.
+			h.step(ctx)
+			ticker.Reset(Every + tick)
 		case <-ticker.C:
+			ticker.Reset(tick)
 			// What is there to be read is read first.
 			if len(beats) > 0 {
 				continue

@@ -90,7 +90,7 @@ func Retire(ctx context.Context, path string) error {
 func awaitFree(ctx context.Context, f *os.File) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, retirement)
 	defer cancel()
-	ticker := time.NewTicker(poll)
+	ticker := time.NewTicker(lookAgain)
 	defer ticker.Stop()
 	for {
 		pid, err := holder(f)

@@ -16,7 +16,7 @@ const (
 	fastStop      = 5 * time.Second
 	immediateStop = 3 * time.Second
 	kill          = 2 * time.Second
-	poll          = 10 * time.Millisecond
+	lookAgain     = 10 * time.Millisecond
 )
 
 // shutDown ends the PostgreSQL of a data directory within bounds: it asks the
@@ -51,7 +51,7 @@ func shutDown(data string) error {
 func gone(data string, wait time.Duration, sig syscall.Signal) bool {
 	deadline := time.NewTimer(wait)
 	defer deadline.Stop()
-	ticker := time.NewTicker(poll)
+	ticker := time.NewTicker(lookAgain)
 	defer ticker.Stop()
 	for {
 		pids, err := processesIn(data)

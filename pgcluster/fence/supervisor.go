@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/poll"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -78,8 +80,6 @@ func (s Supervisor) keep(ctx context.Context) (pid int, err error) {
 		return pid, err
 	}
 	s.Logger.InfoContext(ctx, "started the fence", "pid", pid)
-	ticker := time.NewTicker(Every)
-	defer ticker.Stop()
 	for {
 		line, err := s.Beat().encode()
 		if err == nil {
@@ -94,7 +94,7 @@ func (s Supervisor) keep(ctx context.Context) (pid int, err error) {
 		select {
 		case <-ctx.Done():
 			return pid, nil
-		case <-ticker.C:
+		case <-poll.Tick(Every):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -227,12 +228,14 @@ func (n *node) tend(ctx context.Context) {
 		} else {
 			wait = min(2*wait, maxTendInterval)
 		}
-		timer := time.NewTimer(wait)
+		next := time.After(wait)
+		if err == nil && n.size() >= n.min {
+			next = poll.Tick(tendInterval)
+		}
 		select {
 		case <-ctx.Done():
-		case <-timer.C:
+		case <-next:
 		}
-		timer.Stop()
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/internal/errand"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -28,13 +29,11 @@ type holding struct {
 
 // watchUse notes how often callers find no connection free, until ctx ends.
 func (p *Pools) watchUse(ctx context.Context) {
-	tick := time.NewTicker(lookInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-poll.Tick(lookInterval):
 		}
 		seen := p.exhausted.Load() << 1 & (1<<looks - 1)
 		if n := p.openNode(p.state.Load()); n != nil && len(n.slots) == cap(n.slots) && p.waiting.Load() > 0 {

@@ -65,14 +65,12 @@ func (a *Archive) Await(ctx context.Context, deadline time.Time) error {
 
 // Run archives what was saved, until ctx ends.
 func (a *Archive) Run(ctx context.Context) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	var l leftovers
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-poll.Tick(interval):
 		}
 		names := a.left()
 		if len(names) == 0 || !a.Running() {

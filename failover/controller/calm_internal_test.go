@@ -1,0 +1,61 @@
+package controller
+
+import (
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// The quick pace is back before anything counts for a failover, though the question that was under
+// way by then takes all its time.
+func TestCalm_endsInTime(t *testing.T) {
+	t.Parallel()
+	p := failover.DefaultPolicy()
+	const stallShows = 1250 * time.Millisecond // in an agent's report
+	for name, tt := range map[string]struct{ ends, counts time.Duration }{
+		"a silent node":          {overdue + calmPoll, p.Silence},
+		"an unheard primary":     {unheard + calmPoll, p.Heard},
+		"refused writes":         {calmPoll, p.Unwritable},
+		"refused connections":    {stallShows + calmPoll, p.Refused},
+		"a stalled disk, a hang": {stallShows + calmPoll, p.Hung},
+	} {
+		if tt.ends+calmInterval > tt.counts {
+			t.Errorf("%s counts after %v, and is looked at slowly for %v", name, tt.counts, tt.ends+calmInterval)
+		}
+	}
+}
+
+func TestCalm(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(s *failover.State, standby *failover.Observation){
+		"":               nil,
+		"an operation":   func(s *failover.State, _ *failover.Observation) { s.Op = &failover.Operation{} },
+		"a new sync set": func(s *failover.State, _ *failover.Observation) { s.Sync.Pending = &pgcluster.SyncSet{} },
+		"a new member": func(s *failover.State, _ *failover.Observation) {
+			s.Members = append(s.Members, pgcluster.Member{ID: "n3"})
+		},
+		"a late report":   func(_ *failover.State, o *failover.Observation) { o.At = -time.Hour },
+		"no stream":       func(_ *failover.State, o *failover.Observation) { o.Report.Receiver.Streaming = false },
+		"a quiet primary": func(_ *failover.State, o *failover.Observation) { o.Report.Receiver.HeardAgo = unheard },
+		"no answer":       func(_ *failover.State, o *failover.Observation) { o.Report.AnsweredAgo = unheard },
+		"a stall":         func(_ *failover.State, o *failover.Observation) { o.Report.ConnectStalled = time.Second },
+		"a refusal":       func(_ *failover.State, o *failover.Observation) { o.Report.WriteRefused = &pgcluster.Refusal{} },
+	} {
+		s := failover.State{Members: []pgcluster.Member{{ID: "n1"}, {ID: "n2"}}}
+		s.Primary.Access = failover.AccessOpen
+		primary := failover.Observation{At: time.Hour, Report: pgcluster.Report{Process: pgcluster.ProcessRunning, Role: pgcluster.RolePrimary}}
+		primary.Report.Order.Done = true
+		standby := primary
+		standby.Report.Role, standby.Report.Receiver.Streaming = pgcluster.RoleStandby, true
+		if change != nil {
+			change(&s, &standby)
+		}
+		o := newObserver(Options{})
+		o.reports["n1"], o.reports["n2"] = primary, standby
+		if got := o.calm(s); got != (change == nil) {
+			t.Errorf("calm with %q: %t", name, got)
+		}
+	}
+}
