@@ -141,3 +141,54 @@ func TestTreatments_strangersDuringAChange(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// notOn is a rule that leaves out who is on the list of a segment.
+type notOn string
+
+func (segment notOn) Match(f experiment.Facts) (bool, error) {
+	on, err := f.InSegment(string(segment))
+	return !on, err
+}
+
+// Nor for one that has no assignment of its own, but is known otherwise.
+func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
+	t.Parallel()
+	for name, know := range map[string]func(*testing.T, *pgstore.Store) error{
+		"a tester": func(t *testing.T, s *pgstore.Store) error {
+			t.Helper()
+			return s.Targets().ForceTreatment(t.Context(), "button", user(1), "green")
+		},
+		"on a list": func(t *testing.T, s *pgstore.Store) error {
+			t.Helper()
+			_, err := s.Targets().ListUnits(t.Context(), "staff", []experiment.UnitKey{user(1).Key()})
+			return err
+		},
+		"another id of somebody": func(t *testing.T, s *pgstore.Store) error {
+			t.Helper()
+			return pgstore.AliasesOf(s).Alias(t.Context(), user(0), user(1))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			pool := newDB(t)
+			o := options(pool)
+			o.Compile = func(text string) (experiment.Rule, error) { return notOn(text), nil }
+			s := start(t, o)
+			mustLayer(t, s, "page")
+			if _, err := s.Targets().PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
+				t.Fatal(err)
+			}
+			d := half("button", "page", 0, experiment.SlotCount)
+			d.Eligible = "staff"
+			mustRun(t, s, d)
+			mustTreat(t, s, user(0), "button")
+			if err := know(t, s); err != nil {
+				t.Fatal(err)
+			}
+			mustTreat(t, s, user(1), "button")
+			if n := count(t, pool, `SELECT count(*) FROM assignment`); n != 1 {
+				t.Errorf("%d assignments, want that of the other unit alone", n)
+			}
+		})
+	}
+}
