@@ -27,16 +27,16 @@ func makingRoutes(*console) map[string]handler {
 		"POST new-segment":               editSegment,
 		"GET segments/{key}":             editSegment,
 		"POST segments/{key}":            editSegment,
-		"POST upload/segments/{key}":     editSegment,
+		"POST upload/segments/{key}":     withFile(editSegment),
 		"GET excluded":                   excludedUnits,
 		"POST excluded":                  excludedUnits,
 		"GET experiments/{key}/testers":  tryOut,
 		"POST experiments/{key}/testers": tryOut,
 		"GET upload":                     files.upload,
-		"POST upload":                    files.upload,
+		"POST upload":                    withFile(files.upload),
 		"GET upload/rejects":             files.rejects,
 		"GET upload/definitions":         uploadDefinitions,
-		"POST upload/definitions":        uploadDefinitions,
+		"POST upload/definitions":        withFile(uploadDefinitions),
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,18 @@ const (
 	maxShelved      = 8
 	shelfTime       = time.Hour
 )
+
+// withFile is h for a form that may bring a file: its time began with the first byte of that, and
+// what did not fit into memory is on the disk.
+func withFile(h handler) handler {
+	return func(v *visit) error {
+		_ = http.NewResponseController(v.w).SetWriteDeadline(time.Now().Add(reportTime + pageTime)) // on a closed connection it changes nothing
+		if form := v.r.MultipartForm; form != nil {
+			defer func() { _ = form.RemoveAll() }() // as in drop
+		}
+		return h(v)
+	}
+}
 
 // shelf keeps files between their preview and their import, as no browser sends one twice unasked.
 type shelf struct {

@@ -68,6 +68,15 @@ func fillAt(id, text string) act {
 	})
 }
 
+// withAxe is accessible for pages that are made of the same parts as others: each check takes seconds.
+func withAxe(t *testing.T) act {
+	t.Helper()
+	if os.Getenv("XPD_AXE") == "" {
+		return chromedp.Func(loaded)
+	}
+	return accessible(t)
+}
+
 // pick gives a file to a field, as the system's own dialogue does.
 func pick(t *testing.T, name, content string) act {
 	t.Helper()
@@ -82,16 +91,16 @@ func (m maker) library(t *testing.T) {
 	t.Helper()
 	m.do(t, "metrics", press("New metric"), fill("Metric", "Returns"), fill("Event", "returned"), tick("lower is better"),
 		tick("Every new experiment begins with it"), fill("Counts as", "pauses it on harm"), press("See what it does"), see("Every new experiment begins with it."), accessible(t),
-		press("Save"), see("yes: pauses it on harm"), accessible(t),
+		press("Save"), see("yes: pauses it on harm"), withAxe(t),
 
 		press("Domains and holdouts"), press("New domain"), fill("Name", "Autumn sale"), fill("Share in percent", "20 %"), fill("Held out, in percent", "5"),
 		tick("They do not get what is shipped"), press("See what it does"), see("The domain autumn_sale is 20 % of everyone. 5 % of them are held out"),
-		press("Save"), see("It is saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), accessible(t),
+		press("Save"), see("It is saved."), accessible(t), press("Domains and holdouts"), see("20 % of everyone"), withAxe(t),
 
 		press("Segments"), press("New segment"), fill("Name", "Our staff"), press("See what it does"), press("Save"),
-		fill("Ids, a line each", "anna\nbob"), press("Replace the list"), see("the 2 on its list"), accessible(t), press("Segments"), see("our_staff"), accessible(t),
+		fill("Ids, a line each", "anna\nbob"), press("Replace the list"), see("the 2 on its list"), accessible(t), press("Segments"), see("our_staff"), withAxe(t),
 
-		press("Left out"), fill("Id", "crawler-7"), fill("Why", "a bot"), press("Leave out"), see("No report counts this customer any more."), accessible(t),
+		press("Left out"), fill("Id", "crawler-7"), fill("Why", "a bot"), press("Leave out"), see("No report counts this customer any more."), withAxe(t),
 		press("Count again crawler-7"), see("Reports count this customer again."),
 	)
 }
@@ -110,7 +119,7 @@ func (m maker) create(t *testing.T) {
 
 	// The run keeps its definition of a shared metric. No later experiment of this test begins with it.
 	m.do(t, "metrics/returns", fill("Measures", "how often"), tick("Every new experiment begins with it"), press("See what it does"), press("Save"), see("It is saved."))
-	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Here: Share of customers with a “returned” event"), accessible(t))
+	m.do(t, "experiments/free_shipping_banner", see("has a newer definition"), see("Here: Share of customers with a “returned” event"), withAxe(t))
 }
 
 func (m maker) tryOut(t *testing.T) {
@@ -137,7 +146,7 @@ func (m maker) tryOut(t *testing.T) {
 func (m maker) retarget(t *testing.T) {
 	t.Helper()
 	m.do(t, "experiments/free_shipping_banner", press("Edit"), fill("Only who matches this rule", `country = "DE"`), press("See what it does"), see("Please look at"),
-		fill("Only who matches this rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("See what it does"), see("Change it all the same"), accessible(t),
+		fill("Only who matches this rule", "country == \"DE\"\n&& !segment(\"our_staff\")"), press("See what it does"), see("Change it all the same"), withAxe(t),
 		press("Save it and begin a new run"), see("A new run has begun."),
 		press("Edit"), press("See what it does"), see("This is as it was"), // with the line break in its rule
 		press("Add a treatment"), fillAt("treatments[2].name", "Large banner"), press("See what it does"), see("only for those who come from now on"), press("Save the change"), see("The change is saved."))
@@ -161,7 +170,7 @@ func (m maker) ship(t *testing.T) {
 	t.Helper()
 	m.do(t, "experiments/free_shipping_banner", press("Stop"), tick("Everybody gets Banner"), press("Stop"), see("All users get Banner now"), see("While it ran, 100 %"),
 		press("Copy"), see("This is a copy of Free Shipping Banner"), fill("Name", "Banner, once more"), fill("From", "2090-05-04T08:00"),
-		press("Anything else, as text"), fill("Further fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("See what it does"), see("Line 3: metod"), accessible(t),
+		press("Anything else, as text"), fill("Further fields", "max_units: 5000\nbucketing:\n  metod: unleash"), press("See what it does"), see("Line 3: metod"), withAxe(t),
 		fill("Further fields", "max_units: 5000"), press("See what it does"), see("but not before 4 May 2090, 08:00, until there are 5,000"),
 		press("Save as a draft"), press("Start"), see("Nobody gets anything before 4 May 2090, 08:00."))
 	m.gets(t, "maker-1", "FR", experiment.ReasonShipped)
@@ -179,13 +188,13 @@ func (m maker) factorial(t *testing.T) {
 func (m maker) upload(t *testing.T) {
 	t.Helper()
 	const orders = "Customer ID;Date;Total;Order ID\nmaker-2;31.01.2024 12:00;19,99;M1\n;31.01.2024 13:00;5,00;M2\n"
-	m.do(t, "upload", accessible(t), pick(t, "orders.csv", orders), press("See how it is understood"), see("The columns of orders.csv"),
+	m.do(t, "upload", withAxe(t), pick(t, "orders.csv", orders), press("See how it is understood"), see("The columns of orders.csv"),
 		fill("All amounts are in", "chf"), press("See how it is understood"), see("2 lines, of which 1 would be left out"), accessible(t),
 		press("Import"), see("1 events stored"), see("Download these lines"))
 	m.do(t, "customers?id=maker-2", see("Ordered M1 for 19.99 CHF"))
 
 	const file = "segments:\n  - key: our_staff\n    description: %s\n"
 	m.do(t, "upload/definitions", pick(t, "shop.yaml", fmt.Sprintf(file, "All of us\n    rules: x")), press("See what it does"), see("Line 4: rules"),
-		fill("Or its text", fmt.Sprintf(file, "All of us")), press("See what it does"), see(`+ description: "All of us"`), accessible(t), press("Make it so"), see("Done"))
+		fill("Or its text", fmt.Sprintf(file, "All of us")), press("See what it does"), see(`+ description: "All of us"`), withAxe(t), press("Make it so"), see("Done"))
 	m.do(t, "segments/our_staff", see("All of us"))
 }
