@@ -40,6 +40,8 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machi
 	}
 	pool := pgtest.New(t)
 	b := bench{newShopOn(t, pool), t, pool}
+	b.exec(`ALTER SYSTEM SET jit = off`) // as a cluster has it
+	b.exec(`SELECT pg_reload_conf()`)
 	experiments, units := number("EXPERIMENTS", 1000), number("UNITS", 10_000_000)
 	b.timed(fmt.Sprintf("%d experiments are made", experiments), func() { b.define(experiments) })
 	b.timed(fmt.Sprintf("%d units are loaded, each with an event, a tenth with a purchase", units), func() { b.load(units) })
