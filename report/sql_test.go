@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
@@ -25,6 +26,7 @@ func TestSQL(t *testing.T) {
 	s.fromEvents()
 	s.fromKeptSums()
 	s.ofPeople()
+	s.aroundReports()
 	s.archive()
 	s.besideAnother()
 	s.log.checkComplete(t)
@@ -196,6 +198,26 @@ func (s sqlStory) ofPeople() {
 	s.must(s.f.Targets().PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
 	s.must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))
 	s.log.golden(s.t, "holdout")
+}
+
+func (s sqlStory) aroundReports() {
+	ctx := s.t.Context()
+	r, err := report.New(report.Options{DB: s.db, Writer: s.db, Experiments: s, Timeout: time.Hour, Now: func() time.Time { return s.at.AddDate(1, 0, 0) }})
+	s.must(nil, err)
+	s.must(r.Gist(ctx, "button"))
+	s.must(r.Gists(ctx))
+	s.must(r.Preview(ctx, "button", report.Settings{By: "device"}))
+	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
+		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
+			_, err := eventsql.View{Tx: tx}.IsAttribute(ctx, "device")
+			return err
+		})
+	}))
+	s.log.golden(s.t, "gists_and_preview")
+	s.must(r.PutNote(ctx, "button", content.Note{ID: "a", Text: "a note"}))
+	s.must(r.Notes(ctx, "button"))
+	s.must(nil, r.DeleteNote(ctx, "button", "a"))
+	s.log.golden(s.t, "notes")
 }
 
 // besideAnother has units in a second experiment, of which one is left out.

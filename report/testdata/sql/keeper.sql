@@ -3,7 +3,7 @@ UPDATE kept_run SET scope = '' WHERE run_id = $1 AND NOT frozen;
 
 WITH run AS (INSERT INTO kept_run (run_id, scope, through) VALUES ($1, '', now()) ON CONFLICT DO NOTHING)
 INSERT INTO kept_breakdown (run_id, property, days)
-SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND 10 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
+SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND $4 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
 ON CONFLICT DO NOTHING;
 
 SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND scope <> '');

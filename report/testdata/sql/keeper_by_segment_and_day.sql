@@ -1,4 +1,4 @@
--- $3 = 0s
+-- $3 = 0s, $5 = 0s
 WITH changed AS (
   INSERT INTO kept_unit (run_id, unit_key, treatment, version, exposed_at, excluded, conflicting, segments)
   SELECT $1::integer, unit_key, treatment, version, exposed_at, excluded, conflicting, segments FROM (
@@ -11,7 +11,7 @@ WITH changed AS (
       FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1) member
     LEFT JOIN (
       SELECT unit_key, jsonb_object_agg(property, value) AS segments FROM (
-        SELECT unit_key, property, coalesce(value, '') AS value
+        SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
         FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
         CROSS JOIN unnest($2::text[]) property
         LEFT JOIN (
@@ -28,7 +28,24 @@ WITH changed AS (
           WHERE properties ->> property IS NOT NULL AND NOT late
           ORDER BY unit_key, property, occurred_at > exposed,
             CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
-        ) found USING (unit_key, property)) found GROUP BY unit_key
+        ) found USING (unit_key, property)
+        LEFT JOIN (
+          SELECT * FROM (
+            SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+            FROM (
+              SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $5::interval AS since,
+                'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($6::timestamptz, 'infinity') AS late,
+                (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+              FROM assignment a
+              JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+              JOIN (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute) e ON e.unit_key = a.unit_key
+              WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ?| $2::text[]) seen
+            CROSS JOIN unnest($2::text[]) property
+            WHERE properties ->> property IS NOT NULL AND NOT late
+            ORDER BY unit_key, property, occurred_at > exposed,
+              CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+          ) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY ($2::text[]))
+        ) fed USING (unit_key, property)) found GROUP BY unit_key
     ) told USING (unit_key)) found
   RETURNING *
 )
@@ -37,13 +54,13 @@ SELECT $1::integer, property, segment, hour, treatment, version, assigned, expos
 FROM (
   SELECT property, segment, hour, treatment, version,
     count(*) FILTER (WHERE counts) AS assigned,
-    count(*) FILTER (WHERE counts AND exposed_at <= coalesce($6::timestamptz, 'infinity')) AS exposed,
-    count(*) FILTER (WHERE counts AND exposed_at > $6::timestamptz) AS late,
+    count(*) FILTER (WHERE counts AND exposed_at <= coalesce($8::timestamptz, 'infinity')) AS exposed,
+    count(*) FILTER (WHERE counts AND exposed_at > $8::timestamptz) AS late,
     count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
     count(*) FILTER (WHERE excluded) AS excluded
   FROM (
-    SELECT property, segment, hour, treatment, version, exposed_at, excluded, NOT excluded AND ($7::boolean OR NOT conflicting) AS counts
-    FROM (SELECT changed.*, part.*, coalesce(date_bin('1 hour', exposed_at, $5::timestamptz), '-infinity') AS hour FROM changed, LATERAL (SELECT '' AS property, '' AS segment UNION ALL SELECT * FROM jsonb_each_text(changed.segments)) part) found
+    SELECT property, segment, hour, treatment, version, exposed_at, excluded, NOT excluded AND ($9::boolean OR NOT conflicting) AS counts
+    FROM (SELECT changed.*, part.*, coalesce(date_bin('1 hour', exposed_at, $7::timestamptz), '-infinity') AS hour FROM changed, LATERAL (SELECT '' AS property, '' AS segment UNION ALL SELECT * FROM jsonb_each_text(changed.segments)) part) found
   ) unit
   GROUP BY property, segment, hour, treatment, version) difference
 ON CONFLICT (run_id, property, segment, hour, treatment, version) DO UPDATE SET assigned = k.assigned + excluded.assigned, exposed = k.exposed + excluded.exposed, late = k.late + excluded.late, conflicting = k.conflicting + excluded.conflicting, excluded = k.excluded + excluded.excluded;

@@ -1,6 +1,6 @@
 SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]));
 
--- $5 = 0s
+-- $5 = 0s, $8 = 0s
 SELECT unit_key FROM (
   SELECT member.*, segments
   FROM (
@@ -11,7 +11,7 @@ SELECT unit_key FROM (
     FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND a.unit_key = ANY ($2::uuid[])) member
   LEFT JOIN (
     SELECT unit_key, jsonb_object_agg(property, value) AS segments FROM (
-      SELECT unit_key, property, coalesce(value, '') AS value
+      SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
       FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
       CROSS JOIN unnest($3::text[]) property
       LEFT JOIN (
@@ -28,7 +28,24 @@ SELECT unit_key FROM (
         WHERE properties ->> property IS NOT NULL AND NOT late
         ORDER BY unit_key, property, occurred_at > exposed,
           CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
-      ) found USING (unit_key, property)) found GROUP BY unit_key
+      ) found USING (unit_key, property)
+      LEFT JOIN (
+        SELECT * FROM (
+          SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+          FROM (
+            SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $8::interval AS since,
+              'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($9::timestamptz, 'infinity') AS late,
+              (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+            FROM assignment a
+            JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+            JOIN (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute) e ON e.unit_key = a.unit_key
+            WHERE a.run_id = $1 AND a.unit_key = ANY ($10::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ?| $3::text[]) seen
+          CROSS JOIN unnest($3::text[]) property
+          WHERE properties ->> property IS NOT NULL AND NOT late
+          ORDER BY unit_key, property, occurred_at > exposed,
+            CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+        ) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY ($3::text[]))
+      ) fed USING (unit_key, property)) found GROUP BY unit_key
   ) told USING (unit_key)) now JOIN kept_unit was USING (unit_key)
 WHERE was.run_id = $1::integer AND was.segments IS DISTINCT FROM now.segments;
 
@@ -51,7 +68,7 @@ FROM (
   GROUP BY property, segment, hour, treatment, version) difference
 ON CONFLICT (run_id, property, segment, hour, treatment, version) DO UPDATE SET assigned = k.assigned + excluded.assigned, exposed = k.exposed + excluded.exposed, late = k.late + excluded.late, conflicting = k.conflicting + excluded.conflicting, excluded = k.excluded + excluded.excluded;
 
--- $5 = 0s
+-- $5 = 0s, $8 = 0s
 WITH changed AS (
   INSERT INTO kept_unit (run_id, unit_key, treatment, version, exposed_at, excluded, conflicting, segments)
   SELECT $1::integer, unit_key, treatment, version, exposed_at, excluded, conflicting, segments FROM (
@@ -64,7 +81,7 @@ WITH changed AS (
       FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND a.unit_key = ANY ($2::uuid[])) member
     LEFT JOIN (
       SELECT unit_key, jsonb_object_agg(property, value) AS segments FROM (
-        SELECT unit_key, property, coalesce(value, '') AS value
+        SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
         FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key = ANY ($4::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
         CROSS JOIN unnest($3::text[]) property
         LEFT JOIN (
@@ -81,7 +98,24 @@ WITH changed AS (
           WHERE properties ->> property IS NOT NULL AND NOT late
           ORDER BY unit_key, property, occurred_at > exposed,
             CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
-        ) found USING (unit_key, property)) found GROUP BY unit_key
+        ) found USING (unit_key, property)
+        LEFT JOIN (
+          SELECT * FROM (
+            SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+            FROM (
+              SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $8::interval AS since,
+                'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($9::timestamptz, 'infinity') AS late,
+                (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+              FROM assignment a
+              JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+              JOIN (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute) e ON e.unit_key = a.unit_key
+              WHERE a.run_id = $1 AND a.unit_key = ANY ($10::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ?| $3::text[]) seen
+            CROSS JOIN unnest($3::text[]) property
+            WHERE properties ->> property IS NOT NULL AND NOT late
+            ORDER BY unit_key, property, occurred_at > exposed,
+              CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+          ) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY ($3::text[]))
+        ) fed USING (unit_key, property)) found GROUP BY unit_key
     ) told USING (unit_key)) found
   RETURNING *
 )
@@ -90,13 +124,13 @@ SELECT $1::integer, property, segment, hour, treatment, version, assigned, expos
 FROM (
   SELECT property, segment, hour, treatment, version,
     count(*) FILTER (WHERE counts) AS assigned,
-    count(*) FILTER (WHERE counts AND exposed_at <= coalesce($9::timestamptz, 'infinity')) AS exposed,
-    count(*) FILTER (WHERE counts AND exposed_at > $9::timestamptz) AS late,
+    count(*) FILTER (WHERE counts AND exposed_at <= coalesce($12::timestamptz, 'infinity')) AS exposed,
+    count(*) FILTER (WHERE counts AND exposed_at > $12::timestamptz) AS late,
     count(*) FILTER (WHERE NOT counts AND NOT excluded) AS conflicting,
     count(*) FILTER (WHERE excluded) AS excluded
   FROM (
-    SELECT property, segment, hour, treatment, version, exposed_at, excluded, NOT excluded AND ($10::boolean OR NOT conflicting) AS counts
-    FROM (SELECT changed.*, part.*, coalesce(date_bin('1 hour', exposed_at, $8::timestamptz), '-infinity') AS hour FROM changed, LATERAL (SELECT '' AS property, '' AS segment UNION ALL SELECT * FROM jsonb_each_text(changed.segments)) part) found
+    SELECT property, segment, hour, treatment, version, exposed_at, excluded, NOT excluded AND ($13::boolean OR NOT conflicting) AS counts
+    FROM (SELECT changed.*, part.*, coalesce(date_bin('1 hour', exposed_at, $11::timestamptz), '-infinity') AS hour FROM changed, LATERAL (SELECT '' AS property, '' AS segment UNION ALL SELECT * FROM jsonb_each_text(changed.segments)) part) found
   ) unit
   GROUP BY property, segment, hour, treatment, version) difference
 ON CONFLICT (run_id, property, segment, hour, treatment, version) DO UPDATE SET assigned = k.assigned + excluded.assigned, exposed = k.exposed + excluded.exposed, late = k.late + excluded.late, conflicting = k.conflicting + excluded.conflicting, excluded = k.excluded + excluded.excluded;

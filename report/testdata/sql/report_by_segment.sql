@@ -1,8 +1,8 @@
 SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2);
 
--- $4 = 0s
+-- $4 = 0s, $7 = 0s
 SELECT unit_key, value FROM (
-  SELECT unit_key, property, coalesce(value, '') AS value
+  SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
   FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key = ANY ($3::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   CROSS JOIN unnest($2::text[]) property
   LEFT JOIN (
@@ -19,11 +19,28 @@ SELECT unit_key, value FROM (
     WHERE properties ->> property IS NOT NULL AND NOT late
     ORDER BY unit_key, property, occurred_at > exposed,
       CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
-  ) found USING (unit_key, property)) found LIMIT $7::bigint;
+  ) found USING (unit_key, property)
+  LEFT JOIN (
+    SELECT * FROM (
+      SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+      FROM (
+        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $7::interval AS since,
+          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($8::timestamptz, 'infinity') AS late,
+          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+        FROM assignment a
+        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+        JOIN (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute) e ON e.unit_key = a.unit_key
+        WHERE a.run_id = $1 AND a.unit_key = ANY ($9::uuid[]) AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ?| $2::text[]) seen
+      CROSS JOIN unnest($2::text[]) property
+      WHERE properties ->> property IS NOT NULL AND NOT late
+      ORDER BY unit_key, property, occurred_at > exposed,
+        CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+    ) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY ($2::text[]))
+  ) fed USING (unit_key, property)) found LIMIT $10::bigint;
 
--- $3 = 0s
+-- $3 = 0s, $5 = 0s
 SELECT unit_key, value FROM (
-  SELECT unit_key, property, coalesce(value, '') AS value
+  SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
   FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
   CROSS JOIN unnest($2::text[]) property
   LEFT JOIN (
@@ -40,7 +57,24 @@ SELECT unit_key, value FROM (
     WHERE properties ->> property IS NOT NULL AND NOT late
     ORDER BY unit_key, property, occurred_at > exposed,
       CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
-  ) found USING (unit_key, property)) found LIMIT $5::bigint;
+  ) found USING (unit_key, property)
+  LEFT JOIN (
+    SELECT * FROM (
+      SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
+      FROM (
+        SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $5::interval AS since,
+          'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($6::timestamptz, 'infinity') AS late,
+          (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.properties
+        FROM assignment a
+        JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+        JOIN (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute) e ON e.unit_key = a.unit_key
+        WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ?| $2::text[]) seen
+      CROSS JOIN unnest($2::text[]) property
+      WHERE properties ->> property IS NOT NULL AND NOT late
+      ORDER BY unit_key, property, occurred_at > exposed,
+        CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value
+    ) nearest WHERE EXISTS (SELECT FROM attribute_name WHERE name = ANY ($2::text[]))
+  ) fed USING (unit_key, property)) found LIMIT $7::bigint;
 
 SELECT treatment, version,
   count(*) FILTER (WHERE counts) AS assigned,
