@@ -22,7 +22,7 @@ type speedFlags struct {
 	Exposures   float64       `help:"Share of requests that confirm an exposure."`
 	Events      float64       `help:"Share of requests that report a purchase. What the three leave asks for units that come back."`
 	Assignments int           `default:"20000000" help:"That growth compares with a twentieth of them; a million need 1 GB of disk."`
-	Peers       string        `type:"existingfile" help:"The program of simulation/peers, to measure a plain INSERT and flagd's evaluator as well."`
+	Peers       string        `type:"existingfile" help:"The program of simulation/peers, to measure the disk, a plain INSERT and flagd's evaluator as well."`
 	SVG         string        `name:"svg" type:"path" help:"Draw the curves, latency against throughput, into this file."`
 	Young       bool          `help:"Measure a cluster as it is in its first hour, while PostgreSQL still makes new files for its WAL."`
 	PGSetting   []string      `name:"pg-setting" sep:"none" placeholder:"NAME=VALUE" help:"Try a setting of PostgreSQL, but for pauses and import."`

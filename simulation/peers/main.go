@@ -1,6 +1,6 @@
-// Command peers serves what xpd bench compares xpd with: the plainest service that stores who
-// gets what, and flagd's evaluator, which stores nothing. It is a module of its own, so that
-// nobody who uses xpd depends on flagd.
+// Command peers serves what xpd bench compares xpd with: the disk alone, the plainest service that
+// stores who gets what, and flagd's evaluator, which stores nothing. It is a module of its own, so
+// that nobody who uses xpd depends on flagd.
 //
 // It takes the address of a PostgreSQL as its argument, prints its services as one line of JSON,
 // and ends with its input.
@@ -16,6 +16,9 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -57,8 +60,12 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	if err != nil {
 		return err
 	}
-	peers := []peer{{Name: "one INSERT a request"}, {Name: "flagd's evaluator"}}
-	for i, t := range []treat{stored, evaluated} {
+	flushed, err := flushing()
+	if err != nil {
+		return err
+	}
+	peers := []peer{{Name: "two flushes, no database"}, {Name: "one INSERT a request"}, {Name: "flagd's evaluator"}}
+	for i, t := range []treat{flushed, stored, evaluated} {
 		l, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
 			return err
@@ -92,6 +99,37 @@ func (t treat) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = append(answer, map[string]string{"experiment": experiment, "treatment": treatment})
 	}
 	_ = json.NewEncoder(w).Encode(answer) // the caller has gone
+}
+
+// flushing does for a new unit what no answer that is on two hosts can do without: it writes a page
+// to the disk, and then another, into files that are there already.
+func flushing() (treat, error) {
+	const page, pages = 8 << 10, 512
+	var files [2]*os.File
+	for i := range files {
+		f, err := os.CreateTemp("", "xpd-peers-") // where the cluster is
+		if err != nil {
+			return nil, err
+		}
+		_, err = f.Write(make([]byte, page*pages))
+		if err := errors.Join(err, f.Sync(), os.Remove(f.Name())); err != nil {
+			return nil, err
+		}
+		files[i] = f
+	}
+	var seen sync.Map
+	var written atomic.Int64
+	content := make([]byte, page)
+	return func(_ context.Context, unit string) (_ map[string]string, err error) {
+		if _, known := seen.LoadOrStore(unit, true); !known {
+			at := written.Add(1) % pages * page
+			for _, f := range files {
+				_, failed := f.WriteAt(content, at)
+				err = errors.Join(err, failed, syscall.Fdatasync(int(f.Fd())))
+			}
+		}
+		return map[string]string{"checkout_button": "blue", "search_columns": "three"}, err
+	}, nil
 }
 
 // inserting writes one row for a unit, and so less than xpd, which writes three. Its commits wait

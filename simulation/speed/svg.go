@@ -20,7 +20,7 @@ const (
 
 // WriteSVG draws latency against throughput.
 func (r *Report) WriteSVG(w io.Writer) error {
-	colours := []string{"#666666", "#d55e00", "#009e73", "#0072b2"} // which the colour-blind tell apart
+	colours := []string{"#666666", "#cc79a7", "#d55e00", "#009e73", "#0072b2"} // which the colour-blind tell apart
 	most := 2.0 * firstRate
 	for _, c := range r.Curves {
 		for _, p := range c.Points {
@@ -37,8 +37,8 @@ func (r *Report) WriteSVG(w io.Writer) error {
 	text := func(x, y float64, more, s string) {
 		fmt.Fprintf(&b, `<text x="%.0f" y="%.0f" %s>%s</text>`+"\n", x, y, more, html.EscapeString(s))
 	}
-	b.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 760 430" font-family="sans-serif" font-size="13" role="img">
-<title>Latency against throughput</title><rect width="760" height="430" fill="#fff"/>` + "\n")
+	b.WriteString(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 790 430" font-family="sans-serif" font-size="13" role="img">
+<title>Latency against throughput</title><rect width="790" height="430" fill="#fff"/>` + "\n")
 	text(left, 22, `font-weight="bold"`, "Milliseconds at p99 (line) and p50 (dashes), "+r.Mix.String())
 	text(left, 42, "", r.Machine)
 	text((left+right)/2, bottom+40, `text-anchor="middle"`, "requests a second")
