@@ -154,6 +154,9 @@ func (r *reading) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitK
 	if r.lists != nil || r.forced {
 		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&after) })
 	}
+	if first != nil {
+		b.Queue(guessedSQL)
+	}
 	if err := c.SendBatch(ctx, &b).Close(); err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func readingSQL() []string {
 
 func writingSQL() []string {
 	return []string{
-		plannedOnceSQL, byKeySQL, tryShareSQL, insertStrangersSQL, insertGuessesSQL,
+		plannedOnceSQL, byKeySQL, tryShareSQL, insertStrangersSQL, insertGuessesSQL, guessedSQL,
 		checkDefinitionsSQL, insertUnitsSQL, insertAssignmentsSQL, proveSQL, readAssignmentsSQL,
 		insertExposuresSQL, proveUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, insertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
 		insertOverriddenSQL, sharePeopleSQL, joinedSQL, insertUnjoinedSQL,

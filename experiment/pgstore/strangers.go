@@ -42,6 +42,10 @@ WHERE ` + unknownSQL + `
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
+// guessedSQL comes last, and so is what PostgreSQL shows while the commit waits: pgctl top must not
+// take that for the time of a look-up.
+const guessedSQL = `SELECT 'strangers are stored'`
+
 // known is knownOf, but that a stranger who turns out to be new has been enrolled by then. guess
 // returns what to store for a unit of which nothing is known.
 func (d deciding) known(
