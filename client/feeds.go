@@ -34,6 +34,28 @@ type Feed struct {
 	Files []FeedFile `json:"files,omitempty"` // the latest; likewise
 }
 
+// Remarks tell people what the state leaves out, and what to do.
+func (f Feed) Remarks() []string {
+	var all []string
+	last := f.LastRun
+	switch {
+	case f.State == "stopped":
+		all = append(all, f.Trouble, "xpd feed rejects "+f.Name+" shows them. Mend the feed's file and apply it, or the source's and xpd feed resume "+f.Name+"; with --skip it passes over that file")
+	case last != nil && last.Error != "":
+		all = append(all, "its last run has failed: "+last.Error)
+	}
+	if f.State == "late" {
+		all = append(all, f.Trouble)
+	}
+	if last != nil && last.Waiting > 0 {
+		all = append(all, "it waits for files that were written to a moment ago ("+strconv.Itoa(last.Waiting)+"), and loads them by itself")
+	}
+	if last != nil && last.Error == "" && last.Waiting == 0 && f.LastLoad == nil {
+		all = append(all, "it has found no line yet at "+f.From)
+	}
+	return all
+}
+
 // FeedCounts account for lines. Several may be one row, and some none.
 type FeedCounts struct {
 	Lines    int64 `json:"lines"`

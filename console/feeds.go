@@ -1,5 +1,91 @@
 package console
 
-func feedRoutes(*console) map[string]handler { return nil }
+import (
+	"net/http"
+	"net/url"
 
-func feedPlaces() []navEntry { return nil }
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+func feedRoutes(*console) map[string]handler {
+	return map[string]handler{"GET feeds": feedsPage, "GET feeds/{name}": feedPage, "POST feeds/{name}": changeFeed}
+}
+
+func feedPlaces() []navEntry {
+	return []navEntry{{Path: "feeds", Name: "Feeds", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 65}}
+}
+
+type feedRow struct {
+	client.Feed
+
+	Label label
+}
+
+func newFeedRow(f client.Feed) feedRow {
+	switch {
+	case f.Trouble != "" || f.State == "failing":
+		return feedRow{f, label{"critical", "⚠", f.State}}
+	case f.State == "paused":
+		return feedRow{f, label{"", "…", f.State}}
+	}
+	return feedRow{f, label{"ok", "✓", f.State}}
+}
+
+func feedsPage(v *visit) error {
+	ctx, cancel := v.soon()
+	defer cancel()
+	all, err := client.Feeds{Client: v.api}.List(ctx)
+	if err != nil {
+		return err
+	}
+	var rows []feedRow
+	for _, f := range all {
+		rows = append(rows, newFeedRow(f))
+	}
+	return v.show(http.StatusOK, "feeds", "Feeds", rows)
+}
+
+func feedPage(v *visit) error { return showFeed(v, http.StatusOK, "") }
+
+func showFeed(v *visit, status int, problem string) error {
+	ctx, cancel := v.soon()
+	defer cancel()
+	feeds, name := client.Feeds{Client: v.api}, v.r.PathValue("name")
+	f, err := feeds.Get(ctx, name)
+	if err != nil {
+		return err
+	}
+	rejects, err := feeds.Rejects(ctx, name, 0)
+	if err != nil {
+		return err
+	}
+	return v.show(status, "feed", name, struct {
+		feedRow
+
+		First   []client.FeedReject
+		Problem string
+	}{newFeedRow(f), rejects, problem})
+}
+
+func changeFeed(v *visit) (err error) {
+	feeds, name := client.Feeds{Client: v.api}, v.r.PathValue("name")
+	switch do := v.r.PostFormValue("do"); do {
+	case "run":
+		_, err = feeds.Run(v.ctx, name, client.FeedRange{})
+	case "pause":
+		_, err = feeds.Pause(v.ctx, name)
+	case "resume", "skip":
+		_, err = feeds.Resume(v.ctx, name, client.FeedResumption{Skip: do == "skip"})
+	case "give-back":
+		_, err = feeds.GiveBack(v.ctx, name, nil)
+	default:
+		return errNoPage
+	}
+	if p, answered := refused(err); answered && p.Status == http.StatusUnprocessableEntity {
+		return showFeed(v, p.Status, "Nothing was done: "+p.Detail)
+	} else if err != nil {
+		return err
+	}
+	return v.goTo(Root + "feeds/" + url.PathEscape(name) + "?done=changed")
+}

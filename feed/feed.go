@@ -184,6 +184,19 @@ func (t To) String() string {
 	return ""
 }
 
+// Unit returns the column with the ids of units, if there is one.
+func (t To) Unit() string {
+	switch {
+	case t.Events != nil:
+		return t.Events.Unit
+	case t.Assignments != nil:
+		return t.Assignments.Unit
+	case t.Attributes != nil:
+		return t.Attributes.Unit
+	}
+	return ""
+}
+
 // Overwrites reports whether a row takes the place of one from another file, so that their order matters.
 func (t To) Overwrites() bool { return t.Attributes != nil || t.Table != nil && len(t.Table.Key) > 0 }
 

@@ -76,6 +76,7 @@ missing_packages() {
   fi
   [[ -z $purpose || $purpose == clickhouse ]] || ((EUID != 0)) || command -v debootstrap >/dev/null || echo debootstrap
   [[ $purpose != servers ]] || command -v pgbackrest >/dev/null || echo pgbackrest
+  [[ $purpose != servers || -x /usr/sbin/sshd && -x /usr/lib/openssh/sftp-server ]] || printf '%s\n' openssh-server openssh-sftp-server
   if lacks_clickhouse; then
     is_installed clickhouse-common || echo clickhouse-common
   fi

@@ -38,6 +38,7 @@ type cli struct {
 	Person        personCmd        `cmd:"" help:"Say what people may do who sign in by a proxy."`
 	Link          linkCmd          `cmd:"" help:"Show a result to somebody without a token, for a while."`
 	Import        importCmd        `cmd:"" help:"Load assignments or events from a file."`
+	Feed          feedCmd          `cmd:"" help:"Load other systems' data on a schedule, as a file says."`
 	Archive       archiveCmd       `cmd:"" help:"Move old events out of the database into files, month by month."`
 	Sink          sinkCmd          `cmd:"" help:"Send all that happens to Parquet files, Kafka, ClickHouse or a webhook."`
 	Report        reportCmd        `cmd:"" help:"Print which treatment of an experiment won."`

@@ -91,19 +91,22 @@ type sinkSince struct {
 	From string `placeholder:"TIME" help:"Of assignments, exposures and events only those stored since: 2026-12-01 (in UTC), '2026-12-01 14:05+01:00', or 36h ago as 36h."`
 }
 
-func (f sinkSince) time() (*time.Time, error) {
-	if f.From == "" {
-		return nil, nil //nolint:nilnil // all rows
+func (f sinkSince) time() (*time.Time, error) { return momentOf("--from", f.From) }
+
+// momentOf reads a day, a time, or how long ago it was.
+func momentOf(flag, text string) (*time.Time, error) {
+	if text == "" {
+		return nil, nil //nolint:nilnil // none is given
 	}
-	if ago, err := time.ParseDuration(f.From); err == nil {
+	if ago, err := time.ParseDuration(text); err == nil {
 		return new(time.Now().Add(-ago.Abs())), nil
 	}
-	if day, err := time.Parse(time.DateOnly, f.From); err == nil {
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
 		return &day, nil
 	}
-	t, err := pgcluster.ParseMoment(f.From, time.Local)
+	t, err := pgcluster.ParseMoment(text, time.Local)
 	if err != nil {
-		return nil, fmt.Errorf("--from %w", err)
+		return nil, fmt.Errorf("%s %w", flag, err)
 	}
 	return &t, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
@@ -73,7 +74,7 @@ func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan,
 			return nil
 		} else if reason != nil {
 			if p.Rejected++; len(p.Sample) < sampleRejects {
-				p.Sample = append(p.Sample, Reject{Line: l, Reason: inFeedsWords(reason.Error())})
+				p.Sample = append(p.Sample, Reject{Line: l, Reason: p.say(reason)})
 			}
 		}
 		return p.orders.take(l, p.cursor.fields, scratch.Events, reason)
@@ -174,6 +175,15 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 	return do(no, part, true)
 }
 
+// say names the column of units as the feed does.
+func (p *Plan) say(reason error) string {
+	text := inFeedsWords(reason.Error())
+	if rest, ok := strings.CutPrefix(text, "unit.id"); ok {
+		return p.cursor.feed.To.Unit() + rest
+	}
+	return text
+}
+
 // put adds a line's rows to a part, or the line to its rejects.
 func (p *Plan) put(part *Part, l Line, reason error) {
 	n := len(part.Events)
@@ -191,6 +201,6 @@ func (p *Plan) put(part *Part, l Line, reason error) {
 		}
 	}
 	if reason != nil {
-		part.Rejects = append(part.Rejects, Reject{l, inFeedsWords(reason.Error()), tabular.Trim(order)})
+		part.Rejects = append(part.Rejects, Reject{l, p.say(reason), tabular.Trim(order)})
 	}
 }

@@ -92,7 +92,9 @@ func (r *run) close(ctx context.Context, tx pgx.Tx, st *state, failure error) er
 	}
 	now := r.o.Store.Now().UTC()
 	st.Running.File, st.Running.Waiting, st.Answered = r.at, r.waiting, r.Asked
-	st.end(r.Feed, now, failure)
+	if st.end(r.Feed, now, failure); st.Stopped != "" {
+		st.Answered = st.Asked // or they would wait for ever
+	}
 	var b pgx.Batch
 	b.Queue(`DELETE FROM feed_reject WHERE feed = $1 AND at < $2`, r.id, now.Add(-keptFor))
 	if r.From.Uses("since") { // nobody asks for these again

@@ -31,7 +31,7 @@ type state struct {
 func (s *state) halted() bool { return s.Paused || s.Stopped != "" }
 
 func (s *state) due(now time.Time) bool {
-	return !s.halted() && (s.Running != nil || s.Asked > s.Answered || !s.Next.IsZero() && !now.Before(s.Next))
+	return s.Running != nil && !s.Paused || !s.halted() && (s.Asked > s.Answered || !s.Next.IsZero() && !now.Before(s.Next))
 }
 
 func add(sum *client.FeedCounts, more client.FeedCounts) {

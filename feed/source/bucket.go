@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -23,14 +24,14 @@ func newBucket(o Options) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	whole := named.Folder
-	if before, _, _ := strings.Cut(from.Address, "?"); strings.HasSuffix(before, "/") && whole != "" {
-		whole += "/" // a folder, even if it is called orders.parquet
-	}
-	b := &bucket{Bucket: named, pattern: newPattern(whole, from.Marker)}
-	b.Folder = strings.TrimSuffix(b.root, "/")
-	b.prefix = strings.TrimPrefix(b.Folder+"/", "/")
+	b := &bucket{Bucket: named}
+	b.look(newPattern(named.Folder, from.Marker))
 	return b, b.Open(o.Keys, from.CA)
+}
+
+func (b *bucket) look(at pattern) {
+	b.pattern, b.Folder = at, strings.TrimSuffix(at.root, "/")
+	b.prefix = strings.TrimPrefix(b.Folder+"/", "/")
 }
 
 func (b *bucket) list(ctx context.Context, alive func()) ([]File, error) {
@@ -44,6 +45,10 @@ func (b *bucket) list(ctx context.Context, alive func()) ([]File, error) {
 			return nil, errTooMany
 		}
 		all = append(all, File{Name: strings.TrimPrefix(object.Key, b.prefix), Stamp: object.ETag, Modified: object.LastModified, size: object.Size})
+	}
+	if folder := b.single() + "/"; slices.ContainsFunc(all, func(f File) bool { return f.Name == folder }) { // as Spark's orders.parquet is
+		b.look(newPattern(b.prefix+folder, b.marker))
+		return b.list(ctx, alive)
 	}
 	return b.choose(all), ctx.Err()
 }

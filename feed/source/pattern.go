@@ -32,6 +32,14 @@ func newPattern(whole, marker string) pattern {
 	return p
 }
 
+// single returns the name of the one file that is meant, which may turn out to be a folder; or "".
+func (p pattern) single() string {
+	if len(p.parts) > 1 || strings.ContainsAny(p.parts[0], "*[") {
+		return ""
+	}
+	return p.parts[0]
+}
+
 // matches reports whether a path is that of a file that is meant, or, if it is a folder's, may lead to one.
 func matches(pattern, parts []string, folder bool) bool {
 	switch {

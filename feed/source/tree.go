@@ -37,7 +37,13 @@ func newTree(in folders, whole, marker string) *tree {
 
 func (t *tree) list(ctx context.Context, alive func()) ([]File, error) {
 	w := &walk{tree: t, alive: alive, paths: map[string]string{}}
-	if err := t.do(ctx, func() error { return w.below("") }); err != nil {
+	err := t.do(ctx, func() error {
+		if info, err := t.stat(path.Join(t.root, t.single())); err == nil && t.single() != "" && info.IsDir() {
+			t.pattern = newPattern(path.Join(t.root, t.single())+"/", t.marker)
+		}
+		return w.below("")
+	})
+	if err != nil {
 		return nil, err
 	}
 	t.paths = w.paths

@@ -27,6 +27,8 @@ import (
 	clusterapi "github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/failover/lease"
 	"github.com/xpd-platform/xpd/failover/raftstore"
+	feedapi "github.com/xpd-platform/xpd/feed/httpapi"
+	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/notify/courier"
 	notifyapi "github.com/xpd-platform/xpd/notify/httpapi"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -59,6 +61,7 @@ type daemon struct {
 	courier    *courier.Courier
 	figures    figures
 	sinks      *outbox.Runner
+	feeds      *loader.Runner
 	protection
 }
 
@@ -112,6 +115,7 @@ func Run(ctx context.Context, o Options) error {
 		{"watch", chores{d}.watch},
 		{"sums", chores{d}.keepSums},
 		{"sinks", d.sinks.Run},
+		{"feeds", d.feeds.Run},
 		{"backups", d.backups.run},
 		{"lookout", func(ctx context.Context) error { return lookOut(ctx, chores{d}) }},
 	}, d.serving(listeners), []stage{
@@ -176,6 +180,9 @@ func (d *daemon) experiments() (err error) {
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.keysOf,
 	})
+	if err == nil {
+		d.feeds = newFeeds(chores{d})
+	}
 	return err
 }
 
@@ -240,11 +247,12 @@ func (d *daemon) handler() http.Handler {
 			tuningapi.ActivityRoutes(onlooker(d), d.guard, d.Logger),
 			notifyapi.Routes(d.courier, d.guard, d.Logger),
 			sinkRoutes(d),
+			feedapi.Routes(feedStore(d), d.guard, d.Logger),
 			func(r chi.Router) { r.With(d.guard.Nodes).Post(session.Path, d.sessions.ServeHTTP) },
 		},
 		OpenAPI: []json.RawMessage{
 			clusterapi.OpenAPI(), clusterapi.BackupOpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(), session.OpenAPI(),
-			notifyapi.OpenAPI(), sinkapi.OpenAPI(), tuningapi.ActivityOpenAPI(),
+			notifyapi.OpenAPI(), sinkapi.OpenAPI(), feedapi.OpenAPI(), tuningapi.ActivityOpenAPI(),
 		},
 	})
 }

@@ -1,0 +1,167 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+
+	xunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/convert"
+	"github.com/xpd-platform/xpd/feed/trial"
+)
+
+// printable keeps what other systems have written from steering a terminal.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, s)
+}
+
+// readFeed takes the path of its file, or its name if that is NAME.feed.yaml.
+func readFeed(path string) (f feed.Feed, dir string, err error) {
+	if _, err := os.Stat(path + ".feed.yaml"); err == nil {
+		path += ".feed.yaml"
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return f, "", err
+	}
+	defer in.Close()
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(in, xunicode.BOMOverride(transform.Nop)), feed.MaxBytes+1))
+	if err != nil {
+		return f, "", err
+	}
+	if f, err = feed.Parse(string(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")))); err == nil {
+		_, err = convert.Compile(f)
+	}
+	if err != nil {
+		return f, "", fmt.Errorf("%s: %w", path, err)
+	}
+	return f, filepath.Dir(path), nil
+}
+
+type newFeedCmd struct {
+	Name string `arg:"" help:"Name of the feed."`
+	To   string `default:"events" enum:"events,assignments,attributes,table" help:"Where its rows go: events, assignments, attributes or table."`
+}
+
+// Run writes NAME.feed.yaml and NAME.sample.csv.
+func (c *newFeedCmd) Run(s streams) error {
+	if err := feed.CheckName(c.Name); err != nil {
+		return err
+	}
+	text, sample, err := trial.Example(c.Name, c.To)
+	if err != nil {
+		return err
+	}
+	names := []string{c.Name + ".feed.yaml", c.Name + ".sample.csv"}
+	for _, name := range names {
+		if _, err := os.Lstat(name); err == nil {
+			return fmt.Errorf("%s is there already: choose another name, or remove it", name)
+		}
+	}
+	if err := errors.Join(os.WriteFile(names[0], []byte(text), 0o644), os.WriteFile(names[1], []byte(sample), 0o644)); err != nil { //nolint:gosec // they hold no keys
+		return err
+	}
+	_, err = fmt.Fprintf(s.out, "Wrote %s and %s. Make them yours, then: xpd feed test %[1]s\n", names[0], names[1])
+	return err
+}
+
+type testFeedCmd struct {
+	Feed string   `arg:"" help:"The feed's file."`
+	File []string `sep:"none" type:"existingfile" help:"Load this in the place of its samples, and compare with nothing."`
+	Rows int      `default:"10" help:"How many rows and rejects to show."`
+	JSON bool     `help:"Print JSON for scripts."`
+}
+
+// Run ends with 1 unless all is as the test says.
+func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
+	f, dir, err := readFeed(c.Feed)
+	if err != nil {
+		return err
+	}
+	for i, name := range f.Test.Files {
+		if !filepath.IsAbs(name) {
+			f.Test.Files[i] = filepath.Join(dir, name)
+		}
+	}
+	if len(c.File) > 0 {
+		f.Test = feed.Test{Files: c.File, Treatments: f.Test.Treatments, Before: f.Test.Before}
+	}
+	if len(f.Test.Files) == 0 {
+		return fmt.Errorf("%s: %w", c.Feed, f.Wrong("test.files", "is missing: name samples there, or one by --file"))
+	}
+	r, err := trial.Run(ctx, f, c.Rows)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Feed, err)
+	}
+	if r.Rejects = r.Rejects[:min(len(r.Rejects), max(c.Rows, 0))]; c.JSON {
+		err = printJSON(s.out, r)
+	} else {
+		err = printTrial(s.out, r, f.Test)
+	}
+	if err == nil && len(r.Failures) > 0 {
+		return exitError{1}
+	}
+	return err
+}
+
+func printTrial(out io.Writer, r trial.Result, test feed.Test) error {
+	printFiles(out, r.Files)
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, row := range r.Rows {
+		for i := range row {
+			row[i] = printable(row[i])
+		}
+		fmt.Fprintln(w, strings.Join(row, "\t"))
+	}
+	err := w.Flush()
+	for _, total := range r.Totals {
+		fmt.Fprintln(out, total)
+	}
+	for _, j := range r.Rejects {
+		fmt.Fprintf(out, "rejected: line %d: %s\n", j.Line, printable(j.Reason))
+	}
+	for _, failure := range r.Failures {
+		fmt.Fprintln(out, "FAILED:", printable(failure))
+	}
+	if len(r.Failures) == 0 && (cmp.Or(test.Rows, test.Rejects) != nil || len(test.Checks) > 0) {
+		fmt.Fprintln(out, "The test has passed.")
+	}
+	return err
+}
+
+type applyFeedCmd struct {
+	Feed string `arg:"" help:"The feed's file."`
+
+	waiting
+	service
+}
+
+// Run sends it.
+func (c *applyFeedCmd) Run(ctx context.Context, s streams) error {
+	def, _, err := readFeed(c.Feed)
+	if err != nil {
+		return err
+	}
+	return onFeeds(c.service, s, func(f feeding) error {
+		return f.change(ctx, c.waiting, func(ctx context.Context) (client.Feed, error) {
+			return f.Apply(ctx, def.Name, client.FeedText{Text: def.Text})
+		})
+	})
+}

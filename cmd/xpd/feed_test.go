@@ -1,0 +1,38 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/feed/trial"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+func TestFeedTest_examplesPassAndCanFail(t *testing.T) {
+	t.Parallel()
+	pgtest.BinDir(t)
+	for _, tt := range []struct{ to, old, changed, want string }{
+		{to: "events", want: "2 purchases, with refunds taken off 57.48 EUR"},
+		{to: "assignments", want: "rejected: line 5: customer must not be empty"},
+		{to: "attributes", want: `{"plan": "gold", "loyal": true, "orders": 12}`},
+		{to: "table", want: "The test has passed"},
+		{"table", "[broken, 1]", "[broken, 2]", `FAILED: SELECT * FROM reasons ORDER BY reason: gives [["broken" "1"]`},
+	} {
+		text, sample, err := trial.Example("a", tt.to)
+		dir := t.TempDir()
+		text = strings.ReplaceAll(strings.Replace(text, tt.old, tt.changed, 1), "\n", "\r\n") // as Notepad saves it
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, "a.feed.yaml"), []byte("\ufeff"+text), 0o600), os.WriteFile(filepath.Join(dir, "a.sample.csv"), []byte(sample), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out bytes.Buffer
+		err = run(t.Context(), []string{"feed", "test", filepath.Join(dir, "a")}, streams{out: &out, err: &out})
+		if (err != nil) != (tt.old != "") || !strings.Contains(out.String(), tt.want) {
+			t.Errorf("%s: %v; want %s in:\n%s", tt.to, err, tt.want, &out)
+		}
+	}
+}

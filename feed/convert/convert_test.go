@@ -1,0 +1,147 @@
+package convert_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/convert"
+)
+
+func survey(t *testing.T, text, name, file string) (*convert.Plan, error) {
+	t.Helper()
+	f, err := feed.Parse("name: a\nfrom: /a\nschedule: manual\n" + text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := convert.Compile(f)
+	if err != nil {
+		return nil, err
+	}
+	return c.Survey(t.Context(), c.File(name, time.Time{}, []*io.SectionReader{io.NewSectionReader(strings.NewReader(file), 0, int64(len(file)))}), time.Now())
+}
+
+// outcome has a line for each row and reject, or the error.
+func outcome(t *testing.T, text, file string) string {
+	t.Helper()
+	plan, err := survey(t, text, "day=2026-01-31/a.csv", file)
+	if err != nil {
+		return err.Error()
+	}
+	var lines []string
+	var rejected int64
+	err = plan.Parts(t.Context(), 2, 0, func(_ int, p *convert.Part, _ bool) error {
+		for _, row := range p.Table {
+			var cells []string
+			for _, cell := range row {
+				if cell == nil {
+					cell = new("NULL")
+				}
+				cells = append(cells, *cell)
+			}
+			lines = append(lines, strings.Join(cells, "|"))
+		}
+		for _, e := range p.Events {
+			lines = append(lines, fmt.Sprint(e.Order, " ", e.Unit.ID, " ", *e.ItemsTotal, " ", e.OccurredAt.Format("15:04")))
+		}
+		for _, r := range p.Rejects {
+			lines, rejected = append(lines, fmt.Sprint(r.No, ": ", r.Reason)), rejected+1
+		}
+		return nil
+	})
+	if err != nil || rejected != plan.Rejected {
+		t.Errorf("%d are rejected, and %d were to be: %v", rejected, plan.Rejected, err)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func TestFormulas(t *testing.T) {
+	t.Parallel()
+	const file = `{"n": 3, "Unit Price": "1,10 €", "id": "12923.0", "type": "A", "at": "2026-01-31T23:00:00-02:00", "who": {"name": "Ann"}, "items": [{"p": "0.1"}, {"p": 0.2}]}`
+	for formula, want := range map[string]string{
+		`number(n) * number(row["unit price"])`:       "3.3",
+		`number(n) * 100 / 8`:                         "37.5",
+		`round(1.005, 2)`:                             "1.01",
+		`int(n) % 2 == 1`:                             "true",
+		`id(id)`:                                      "12923",
+		`type.lowerAscii() + who.name.substring(0,1)`: "aA",
+		`sum(json(items).map(i, i.p))`:                "0.3",
+		`regex.replace(who.name, "n+", "l")`:          "Al",
+		`time(at) + duration("1h")`:                   "2026-02-01T00:00:00-02:00",
+		`day + " " + file.name`:                       "2026-01-31 day=2026-01-31/a.csv",
+		`number(type)`:                                `1: x: "A" is no number`,
+		`number(n) / 0`:                               "1: x: comes to no finite number",
+		`n * n`:                                       "line 5: columns.x: at character 3: found no matching overload for '_*_' applied to '(string, string)'; cells are text",
+		`Unit Price`:                                  `a column with blanks in its name is row["Unit Price"]`,
+		`price`:                                       `there is no column "price", but: n, Unit Price`,
+	} {
+		if got := outcome(t, "columns:\n  x: |-\n    "+formula+"\nto: {table: {name: t, columns: {x: text}}}", file); got != want && (len(want) < 36 || !strings.Contains(got, want)) {
+			t.Errorf("%s is %s, want %s", formula, got, want)
+		}
+	}
+}
+
+func TestLines(t *testing.T) {
+	t.Parallel()
+	const sums = "read: {time_zone: UTC}\nto: {events: {unit: u, occurred_at: at, items_total: sum, amounts: major, currency: EUR, order: o, sum_lines: true}}"
+	for _, tt := range []struct{ name, feed, file, want string }{
+		{
+			"lines of an order anywhere, also two alike", sums,
+			"o,u,at,sum\n1,a,2026-01-01 10:01,5\n2,b,2026-01-01 11:00,-1.50\n1,a,2026-01-01 10:00,2.25\n1,a,2026-01-01 10:00,2.25\nTotal,,,8\n",
+			"1 a 950 10:00\n2 b -150 11:00",
+		},
+		{
+			"an order goes as a whole", sums, "o,u,at,sum\n1,a,2026-01-01 10:00,5\n2,b,2026-01-01 11:00,1\n1,a,2026-01-01 10:00,\n,c,2026-01-01 10:00,1\n",
+			"2: line 4 of the same order is rejected\n4: sum is empty\n5: o is empty\n2 b 100 11:00",
+		},
+		{"cents have no fraction", strings.Replace(sums, "major", "minor", 1), "o,u,at,sum\n1,a,2026-01-01,19.99\n", "2: sum: 19.99 has a fraction, and amounts are said to be minor"},
+		{"a doubt names the field", sums, "o,u,at,sum\n1,a,03/04/2026,1\n", "read.date_order dmy or mdy"},
+		{
+			"types", "read: {optional: [gone], date_order: dmy}\nwhere: b != 'skip'\nto: {table: {name: t, columns: {i: integer, b: bool, d: date, gone: text}}}",
+			"I;B;D\n17.0;ja;03.04.2026\n1;skip;\nN/A;0;\n1,5;1;\n1;2\n",
+			"17|true|2026-04-03|NULL\nNULL|false|NULL|NULL\n5: i: \"1,5\" is no whole number of 64 bits\n6: has 2 fields, the header has 3",
+		},
+		{"nothing", sums, "[]", ""},
+		{"a header alone is judged", sums, "o,u,at\n", `there is no column "sum"`},
+		{"XML", sums, "<a/>", "name the element of a row by read.rows"},
+	} {
+		if got := outcome(t, tt.feed, tt.file); got != tt.want && (strings.Contains(tt.want, "\n") || tt.want == "" || !strings.Contains(got, tt.want)) {
+			t.Errorf("%s:\n%s\nwant\n%s", tt.name, got, tt.want)
+		}
+	}
+}
+
+// The file is "Online Retail" by D. Chen (UCI Machine Learning Repository, CC BY 4.0).
+func TestRealShop(t *testing.T) {
+	t.Parallel()
+	file, err := os.ReadFile("../../../shared/data/online_retail.csv.gz")
+	if errors.Is(err, fs.ErrNotExist) {
+		t.Skip("the shop's orders are not beside the checkout")
+	}
+	plan, err := survey(t, `
+read: {time_zone: Europe/London}
+columns:
+  buyer: id(CustomerID)
+  total: number(Quantity) * number(UnitPrice)
+to:
+  events: {unit: buyer, occurred_at: InvoiceDate, items_total: total, amounts: major, currency: GBP, order: InvoiceNo, sum_lines: true}`, "a", string(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var orders, pence int64
+	err = plan.Parts(t.Context(), 5000, 0, func(_ int, p *convert.Part, _ bool) error {
+		for _, e := range p.Events {
+			orders, pence = orders+1, pence+*e.ItemsTotal
+		}
+		return nil
+	})
+	if got := fmt.Sprint(plan.Lines-plan.Rejected, plan.Rejected, orders, pence); err != nil || got != "28000 2000 11727 55593910" {
+		t.Errorf("lines, rejects, orders and pence are %s: %v", got, err)
+	}
+}

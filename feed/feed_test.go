@@ -1,0 +1,99 @@
+package feed_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/feed"
+)
+
+const orders = `name: orders
+from: /srv/orders
+to:
+  events:
+    unit: buyer
+    occurred_at: at
+    items_total: total
+    amounts: major
+    currency: EUR
+schedule: every 5m
+`
+
+func TestParse_namesLineAndCause(t *testing.T) {
+	t.Parallel()
+	if _, err := feed.Parse(orders); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range [][3]string{
+		{"name: orders", "name: My Orders", "line 1: name: the name of a feed is"},
+		{"    unit:", "    user:", "line 5: to.events.user: there is no such field here, but: unit, unit_type, occurred_at"},
+		{"    unit:", "\tunit:", "line 5: found character that cannot start any token; indent by blanks"},
+		{"    amounts: major\n", "", "line 4: to.events.amounts: is missing: major if"},
+		{"EUR", "currency", "line 9: to.events.currency: want a code such as EUR; a column is named by currency_column"},
+		{"every 5m", "often", `line 10: schedule: want "every 5m"`},
+		{"every 5m", "03:00 Berlin", `"Berlin" is no time zone`},
+		{"every 5m", "0 0 30 2 *", "schedule: want"},
+		{"schedule: every 5m\n", "", "schedule: is missing"},
+		{"every 5m", "every 5m\nmax_rejects: 0.05", "line 11: max_rejects: want a share with its sign"},
+		{"every 5m", "every 5m\nname: twice", "line 11: name: is given twice"},
+		{"every 5m", "every 5m\nafter: BEGIN; SELECT 1; COMMIT;", "after: runs in one transaction"},
+		{"every 5m", "every 5m\n---\nname: other", "a file has one feed"},
+		{"/srv/orders", "orders/*.csv", "line 2: from: want /a/folder"},
+		{"/srv/orders", "sftp://shop:hush@host/out", "from: keys stand in each host's file of keys, not here: feed.orders.password"},
+		{"/srv/orders", "https://host/?api_key=hush", "keys stand in each host's"},
+		{"/srv/orders", "\n  address: https://host/\n  headers:\n    Authorization: Bearer hush", "line 5: from.headers.Authorization: keys stand"},
+		{"/srv/orders", "\n  address: https://host/\n  headers:\n    X-Key: {{key.token}}", "want a text; put one that begins with { or [ in 'quotes'"},
+		{"/srv/orders", "https://host/?from={{since}}", "from.start: goes with {{since}}"},
+		{"/srv/orders", "https://host/?day={{today}}", "there is no {{today}}"},
+		{"to:\n", "to:\n  table: {name: t, columns: {a: text}}\n", "to: want just one"},
+	} {
+		_, err := feed.Parse(strings.Replace(orders, tt[0], tt[1], 1))
+		if err == nil || !strings.Contains(err.Error(), tt[2]) || strings.Contains(err.Error(), "hush") {
+			t.Errorf("with %q: %v; want %s", tt[1], err, tt[2])
+		}
+	}
+}
+
+func TestSchedule(t *testing.T) {
+	t.Parallel()
+	for _, tt := range [][3]string{
+		{"every minute", "2026-03-28T10:00:30Z", "2026-03-28T10:01:00Z"},
+		{"every 2 hours", "2026-03-28T10:00:00Z", "2026-03-28T12:00:00Z"},
+		{"1d", "2026-03-28T10:00:00Z", "2026-03-29T00:00:00Z"},
+		{"03:00", "2026-03-28T03:00:00Z", "2026-03-29T03:00:00Z"},
+		{"02:30 Europe/Berlin", "2026-03-28T10:00:00Z", "2026-03-29T01:30:00Z"}, // which clocks skip
+		{"02:30 Europe/Berlin", "2026-10-25T01:30:00Z", "2026-10-26T01:30:00Z"}, // and show twice
+		{"0 6 * * 1-5 America/New_York", "2026-03-28T10:00:00Z", "2026-03-30T10:00:00Z"},
+		{"manual", "2026-03-28T10:00:00Z", "0001-01-01T00:00:00Z"},
+	} {
+		f, err := feed.Parse(strings.Replace(orders, "every 5m", tt[0], 1))
+		after, _ := time.Parse(time.RFC3339, tt[1])
+		if got := f.Schedule.Next(after).Format(time.RFC3339); err != nil || got != tt[2] {
+			t.Errorf("%s after %s: %s, %v; want %s", tt[0], tt[1], got, err, tt[2])
+		}
+	}
+}
+
+func TestRejects_stayTextAndComeBack(t *testing.T) {
+	t.Parallel()
+	var file bytes.Buffer
+	err := feed.WriteRejects(&file, []client.FeedReject{
+		{ID: 1, Reason: "=why", Names: []string{"a", "b"}, Cells: []string{"=1+1", "-2"}},
+		{ID: 2, Raw: `"open`, Names: []string{"a", "b"}},
+		{ID: 3, Names: []string{"c", "a"}, Cells: []string{"x\ny", "z"}},
+	})
+	if err != nil || strings.Contains(file.String(), ",=") {
+		t.Fatalf("%v:\n%s", err, &file)
+	}
+	names := []string{"a", "b", "c"}
+	want := []client.FeedReject{{ID: 1, Names: names, Cells: []string{"=1+1", "-2", ""}}, {ID: 3, Names: names, Cells: []string{"z", "", "x\ny"}}}
+	got, err := feed.ReadRejects(strings.NewReader("\ufeff" + strings.ReplaceAll(file.String(), ",", ";")))
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
+		t.Errorf("%v (-want +got):\n%s", err, diff)
+	}
+}

@@ -1,0 +1,151 @@
+package loader_test
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/loader"
+	"github.com/xpd-platform/xpd/feed/source"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+)
+
+// bed is a database with the feed "f", which reads a folder in parts of two lines.
+type bed struct {
+	loader.Store
+
+	t     *testing.T
+	pool  *pgxpool.Pool
+	node  apitest.Server
+	dir   string
+	ahead atomic.Int64 // of its clock
+}
+
+// twice does all work twice, as a cluster does when the answer to a commit is lost.
+type twice struct{ pgtest.DB }
+
+func (d twice) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
+	if err := d.DB.Do(ctx, fn); err != nil {
+		return err
+	}
+	return d.DB.Do(ctx, fn)
+}
+
+func newBed(t *testing.T) *bed {
+	t.Helper()
+	b := &bed{t: t, pool: pgtest.New(t), dir: t.TempDir()}
+	b.Store = loader.Store{DB: pgtest.DB{Pool: b.pool}, Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }}
+	b.node = apitest.Serve(t, b.pool, func(o *api.Options) { o.DB = twice{pgtest.DB{Pool: b.pool}} })
+	return b
+}
+
+func (b *bed) must(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// start returns a node's runner, and what ends it.
+func (b *bed) start() (*loader.Runner, func()) {
+	r := loader.New(loader.Options{
+		Store: loader.Store{DB: twice{pgtest.DB{Pool: b.pool}}, Now: b.Now},
+		Rows: pgstore.FeedingOf(b.node.Store), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
+		Open: func(o source.Options) (loader.Source, error) {
+			o.Dir, o.Patience, o.Keys = b.dir, time.Minute, func(string) string { return "" }
+			return source.Open(o)
+		},
+		Connect: func(ctx context.Context, role string) (*pgx.Conn, error) {
+			c := b.pool.Config().ConnConfig
+			c.User = cmp.Or(role, c.User)
+			return pgx.ConnectConfig(ctx, c)
+		},
+		Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
+	})
+	ctx, cancel := context.WithCancel(b.t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() { _ = r.Run(ctx) })
+	b.t.Cleanup(wg.Wait)
+	return r, func() { cancel(); wg.Wait() }
+}
+
+func (b *bed) apply(text string) {
+	b.t.Helper()
+	for field, usual := range map[string]string{"from:": "{address: " + b.dir + "/*.csv, settle: 0s}", "schedule:": "manual", "max_rejects:": "50%"} {
+		if !strings.Contains(text, field) {
+			text += "\n" + field + " " + usual
+		}
+	}
+	f, err := feed.Parse("name: f\nread: {time_zone: UTC}\n" + text)
+	b.must(err)
+	b.must(b.Apply(b.t.Context(), f))
+}
+
+// put writes a file whose lines are parted by blanks.
+func (b *bed) put(name, lines string) {
+	b.t.Helper()
+	b.must(os.WriteFile(filepath.Join(b.dir, name), []byte(strings.ReplaceAll(lines, " ", "\n")+"\n"), 0o600))
+}
+
+func (b *bed) await(what string, ok func(client.Feed) bool) (f client.Feed) {
+	b.t.Helper()
+	ctx, cancel := context.WithTimeout(b.t.Context(), 2*time.Minute)
+	defer cancel()
+	err := poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
+		f, err = b.Get(context.WithoutCancel(ctx), "f")
+		return err == nil && ok(f), err
+	})
+	if err != nil {
+		b.t.Fatalf("waiting for %s: %v; the feed is %+v", what, err, f)
+	}
+	return f
+}
+
+// over returns the feed once the runs are over that a call has asked for.
+func (b *bed) over(call error) client.Feed {
+	b.t.Helper()
+	b.must(call)
+	return b.await("the run", func(f client.Feed) bool { return f.Answered >= f.Asked })
+}
+
+func (b *bed) run() client.Feed {
+	b.t.Helper()
+	return b.over(b.Run(b.t.Context(), "f", client.FeedRange{}))
+}
+
+func (b *bed) query(sql string) (text string) {
+	b.t.Helper()
+	b.must(b.pool.QueryRow(b.t.Context(), `SELECT coalesce(string_agg(q::text, ' '), '') FROM (`+sql+`) q`).Scan(&text))
+	return strings.NewReplacer("(", "", ")", "").Replace(text)
+}
+
+func (b *bed) expect(sql, want string) {
+	b.t.Helper()
+	if got := b.query(sql); got != want {
+		b.t.Errorf("%s:\n got %s\nwant %s", sql, got, want)
+	}
+}
+
+func (b *bed) says(got, want string) {
+	b.t.Helper()
+	if !strings.Contains(got, want) || want == "" && got != "" {
+		b.t.Errorf("got %q, want %q", got, want)
+	}
+}

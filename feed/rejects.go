@@ -1,0 +1,83 @@
+package feed
+
+import (
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/sheet"
+	"github.com/xpd-platform/xpd/tabular"
+)
+
+func rejectColumns() []string {
+	return []string{"reject_id", "reject_file", "reject_line", "reject_reason", "reject_raw"}
+}
+
+// WriteRejects writes CSV for a spreadsheet, with the columns of all their files behind its own.
+func WriteRejects(out io.Writer, all []client.FeedReject) error {
+	header := rejectColumns()
+	own := len(header)
+	for _, r := range all {
+		for _, name := range r.Names {
+			if !slices.Contains(header[own:], name) {
+				header = append(header, name)
+			}
+		}
+	}
+	w := csv.NewWriter(out)
+	_ = w.Write(sheet.EscapeFormulas(slices.Clone(header))) // Error tells
+	for _, r := range all {
+		line := make([]string, len(header))
+		if copy(line, []string{strconv.FormatInt(r.ID, 10), r.File, strconv.FormatInt(r.Line, 10), r.Reason}); len(r.Cells) == 0 {
+			line[own-1] = r.Raw
+		}
+		for i, cell := range r.Cells {
+			line[own+slices.Index(header[own:], r.Names[i])] = cell
+		}
+		_ = w.Write(sheet.EscapeFormulas(line))
+	}
+	w.Flush()
+	return w.Error()
+}
+
+// ReadRejects reads such a file as it was saved again, but for the lines that have no cells.
+func ReadRejects(in io.Reader) ([]client.FeedReject, error) {
+	own := rejectColumns()
+	t, err := tabular.Open(in, tabular.Options{Columns: own[:1]})
+	if err != nil {
+		return nil, err
+	}
+	defer t.Close()
+	id, err := t.Column(own[0])
+	if err != nil {
+		return nil, fmt.Errorf("want a file that xpd feed rejects has written: %w", err)
+	}
+	names := sheet.UnescapeFormulas(slices.Clone(t.Header))
+	var all []client.FeedReject
+	for {
+		row, err := t.Next()
+		if errors.Is(err, io.EOF) {
+			return all, nil
+		} else if err != nil {
+			return nil, err
+		} else if len(row.Fields) != len(names) {
+			return nil, fmt.Errorf("line %d has not the %d fields of the header, or a quote that is open", row.Line, len(names))
+		}
+		var r client.FeedReject
+		if r.ID, err = strconv.ParseInt(tabular.Trim(row.Fields[id]), 10, 64); err != nil {
+			return nil, fmt.Errorf("line %d: %s must stay the number that it was", row.Line, own[0])
+		}
+		for i, cell := range sheet.UnescapeFormulas(row.Fields) {
+			if !slices.Contains(own, names[i]) {
+				r.Names, r.Cells = append(r.Names, names[i]), append(r.Cells, cell)
+			}
+		}
+		if slices.ContainsFunc(r.Cells, func(cell string) bool { return cell != "" }) {
+			all = append(all, r)
+		}
+	}
+}

@@ -1,0 +1,23 @@
+package trial
+
+import (
+	"embed"
+	"strings"
+)
+
+//go:embed examples
+var examples embed.FS
+
+// Example returns the file of a feed to events, assignments, attributes or table, and its sample.
+func Example(name, to string) (text, sample string, err error) {
+	var parts [4]string
+	for i, file := range []string{"from.yaml", to + ".yaml", "when.yaml", to + ".csv"} {
+		part, err := examples.ReadFile("examples/" + file)
+		if err != nil {
+			return "", "", err
+		}
+		parts[i] = string(part)
+	}
+	what, test, _ := strings.Cut(parts[1], "test:\n")
+	return strings.ReplaceAll(parts[0]+what+parts[2]+test, "FEED", name), parts[3], nil
+}

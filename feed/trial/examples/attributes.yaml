@@ -1,0 +1,18 @@
+# More columns, by formulas in CEL. Cells are text until number(…) or time(…) reads them.
+columns:
+  loyal: number(orders) >= 10
+
+to:
+  attributes: # for rules such as plan == "gold", and for xpd report --by plan
+    unit: customer
+    values: # text, number or bool. An empty cell takes the attribute away
+      plan: text
+      orders: number
+      loyal: bool
+
+test:
+  rows: 3
+  rejects: 1
+  checks:
+    - query: SELECT id FROM unit JOIN unit_attribute ON unit_key = key WHERE attributes @> '{"loyal":true}'
+      gives: [[c1]]

@@ -1,0 +1,146 @@
+package feeds_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func await(t *testing.T, what string, ok func(context.Context) bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	if poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) { return ok(ctx), nil }) != nil {
+		t.Fatalf("no %s", what)
+	}
+}
+
+type bed struct {
+	*localcluster.Cluster
+
+	t      *testing.T
+	binary string
+}
+
+func startCluster(t *testing.T, keys string) *bed {
+	t.Helper()
+	pgtest.BinDir(t)
+	binary, err := filepath.Abs("../../bin/feeds/xpd")
+	must(t, err)
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "../../cmd/xpd").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	top, err := faulttest.MakeDir("")
+	must(t, err)
+	c, err := localcluster.Open(localcluster.Options{Dir: filepath.Join(top, "c"), Binary: binary, Nodes: 3, PGUser: "postgres", Settings: []string{faulttest.Buffers}})
+	must(t, err)
+	t.Cleanup(func() {
+		for _, m := range c.Members() {
+			if t.Failed() {
+				t.Logf("end of the log of %s:\n%s", m.ID, c.Log(m.ID))
+			}
+		}
+		must(t, errors.Join(c.Stop(context.WithoutCancel(t.Context())), os.RemoveAll(top)))
+	})
+	must(t, errors.Join(os.WriteFile(filepath.Join(c.Dir(), "keys"), []byte(keys), 0o600), c.Start()))
+	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
+	defer cancel()
+	must(t, c.WaitReady(ctx))
+	return &bed{c, t, binary}
+}
+
+// xpd returns what a command prints, and fails the test unless it ends with that code.
+func (b *bed) xpd(code int, args ...string) string {
+	b.t.Helper()
+	cmd := exec.CommandContext(b.t.Context(), b.binary, append(args, "--timeout=3m", "--server", strings.Join(b.URLs(), ","))...)
+	out, _ := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code {
+		b.t.Fatalf("xpd %s ends with %d, want %d:\n%s", args, cmd.ProcessState.ExitCode(), code, out)
+	}
+	return string(out)
+}
+
+func (b *bed) apply(code int, text string, flags ...string) string {
+	b.t.Helper()
+	path := filepath.Join(b.t.TempDir(), "feed.yaml")
+	must(b.t, os.WriteFile(path, []byte(text), 0o600))
+	return b.xpd(code, append([]string{"feed", "apply", path}, flags...)...)
+}
+
+// connect opens a session in xpd's database on the primary.
+func (b *bed) connect() *pgx.Conn {
+	b.t.Helper()
+	ctx := b.t.Context()
+	primary, err := b.Primary(ctx)
+	must(b.t, err)
+	admin, err := b.Admin(ctx, primary)
+	must(b.t, err)
+	conf := admin.Config()
+	conf.Database = "xpd"
+	must(b.t, admin.Close(ctx))
+	conn, err := pgx.ConnectConfig(ctx, conf)
+	must(b.t, err)
+	b.t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
+	return conn
+}
+
+// startSFTP returns the address of a new folder on OpenSSH's server, that folder, and a key that gets in.
+func startSFTP(t *testing.T) (address, folder, key string) {
+	t.Helper()
+	me, err := user.Current()
+	if _, errServer := os.Stat("/usr/lib/openssh/sftp-server"); errors.Join(err, errServer) != nil {
+		t.Skip("there is no server of SFTP: make test-servers installs one")
+	}
+	dir, folder, port := t.TempDir(), t.TempDir(), pgtest.FreePorts(t, 1)[0]
+	for name, kind := range map[string]string{"host": "ecdsa", "user": "ed25519"} {
+		must(t, exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", kind, "-N", "", "-f", filepath.Join(dir, name)).Run())
+	}
+	_ = os.MkdirAll("/run/sshd", 0o755) // which it wants as root
+	sshd := exec.CommandContext(t.Context(), "/usr/sbin/sshd", "-D", "-e", "-f", "/dev/null", "-h", dir+"/host", "-o", fmt.Sprint("ListenAddress 127.0.0.1:", port),
+		"-o", "AuthorizedKeysFile "+dir+"/user.pub", "-o", "StrictModes no", "-o", "PidFile none", "-o", "UsePAM yes", "-o", "Subsystem sftp /usr/lib/openssh/sftp-server")
+	sshd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	must(t, sshd.Start())
+	t.Cleanup(func() { _ = sshd.Wait() })
+	await(t, "server of SFTP", func(ctx context.Context) bool {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", fmt.Sprint("127.0.0.1:", port))
+		return err == nil && conn.Close() == nil
+	})
+	return fmt.Sprintf("sftp://%s@127.0.0.1:%d%s", me.Username, port, folder), folder, dir + "/user"
+}
+
+// orderLines returns so many orders from a number on, each of one line and 1.50.
+func orderLines(from, n int) []byte {
+	text := []byte("order,customer,at,total\n")
+	for i := from; i < from+n; i++ {
+		text = fmt.Appendf(text, "o%d,c%d,2026-01-01T00:00:%02dZ,1.50\n", i, i/3, i%60)
+	}
+	return text
+}
+
+const toOrders = `
+to:
+  events: {unit: customer, occurred_at: at, items_total: total, amounts: major, currency: EUR, order: order}
+`

@@ -1,0 +1,106 @@
+package feeds_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/simulation/s3test"
+)
+
+const (
+	ordersEach = 30_000 // in a file: six parts
+	files      = 3      // of each feed
+)
+
+func putReturns(t *testing.T, s3 *s3test.Server, day int) {
+	t.Helper()
+	type row struct {
+		No    int64 `parquet:"no"`
+		Total int64 `parquet:"total,decimal(2:18)"`
+	}
+	rows := make([]row, ordersEach)
+	for i := range rows {
+		rows[i] = row{int64(day*ordersEach + i), 250}
+	}
+	folder := filepath.Join(s3.Files, "lake", "returns.parquet", fmt.Sprint("day=2026-01-0", day+1))
+	must(t, os.MkdirAll(folder, 0o700))
+	must(t, parquet.WriteFile(filepath.Join(folder, "part-0.parquet"), rows, parquet.Compression(&parquet.Zstd)))
+}
+
+// Events and tables have keys, which would hide a part that is stored twice: the feeds' own counts
+// would not, as they are written with the rows.
+func TestFeeds_eachRowOnceWhileThePrimaryIsKilled(t *testing.T) { //nolint:paralleltest // it has both processors
+	s3 := s3test.Start(t, "127.0.0.1")
+	address, folder, key := startSFTP(t)
+	b := startCluster(t, fmt.Sprintf("feed.orders.ssh_key = %s\nfeed.returns.id = %s\nfeed.returns.secret = %s\n", key, s3test.ID, s3test.Secret))
+	c, err := b.Client()
+	must(t, err)
+	feeds := client.Feeds{Client: c}
+
+	orders := "name: orders\nschedule: every 1m\nretries: 0" + toOrders + "from:\n  settle: 0s\n  address: " + address + "/*.csv\n"
+	told := regexp.MustCompile(`host_key: \S+`).FindString(b.apply(1, orders))
+	await(t, "finding", func(ctx context.Context) bool {
+		_, text := b.Get(ctx, b.Members()[0].ID, "/metrics")
+		return regexp.MustCompile(`xpd_finding\{[^}]*XPD-D053`).MatchString(text)
+	})
+	for i := range files {
+		putReturns(t, s3, i)
+		if i < files-1 {
+			must(t, os.WriteFile(filepath.Join(folder, fmt.Sprint(i, ".csv")), orderLines(i*ordersEach, ordersEach), 0o600))
+		}
+	}
+	ca, err := os.ReadFile(s3.CA)
+	must(t, err)
+	b.apply(0, orders+"  "+told, "--no-wait")
+	b.apply(0, fmt.Sprintf(`
+name: returns
+from: {address: "%s", ca: %q}
+to: {table: {name: returns, columns: {no: integer, total: number, day: date}}}
+after: CREATE TABLE IF NOT EXISTS seen (n int); INSERT INTO seen SELECT count(*) FROM returns
+schedule: every 1m`, s3.URL("lake/returns.parquet"), ca), "--no-wait")
+
+	for _, name := range []string{"orders", "returns"} {
+		var f client.Feed
+		await(t, "load of "+name, func(ctx context.Context) bool {
+			f, _ = feeds.Get(ctx, name)
+			return f.Running != nil && f.Running.Rows > 0 || f.LastLoad != nil
+		})
+		primary, err := b.Primary(t.Context())
+		must(t, err)
+		must(t, b.KillNode(t.Context(), primary))
+		t.Logf("%s is killed while %s is at %+v", primary, name, f.Running)
+		await(t, "new primary", func(ctx context.Context) bool { now, err := b.Primary(ctx); return err == nil && now != primary })
+		must(t, b.StartNode(primary))
+		must(t, b.WaitReady(t.Context()))
+	}
+	last := filepath.Join(folder, "last.csv") // which the schedule finds
+	must(t, os.WriteFile(last+".part", orderLines((files-1)*ordersEach, ordersEach), 0o600))
+	must(t, os.Rename(last+".part", last))
+	for _, name := range []string{"orders", "returns"} {
+		await(t, "end of "+name, func(ctx context.Context) bool {
+			f, _ := feeds.Get(ctx, name)
+			return len(f.Files) == files && f.Running == nil && f.LastRun.Error == ""
+		})
+	}
+
+	var got string
+	must(t, b.connect().QueryRow(t.Context(), `SELECT concat_ws(' ',
+		(SELECT (count(*), count(DISTINCT order_id), sum(items_total)) FROM event),
+		(SELECT (count(*), count(DISTINCT no), sum(total), count(DISTINCT day)) FROM feeds.returns),
+		(SELECT array_agg(n) FROM feeds.seen),
+		(SELECT array_agg(concat_ws('/', state #>> '{total,lines}', state #>> '{total,rows}', state #>> '{total,present}')) FROM feed))`).Scan(&got))
+	if want := "(90000,90000,13500000) (90000,90000,225000.00,3) {90000} {90000/90000/0,90000/90000/0}"; got != want {
+		t.Errorf("events, returns, what the SQL saw, and what the feeds counted:\n got %s\nwant %s", got, want)
+	}
+	if list := b.xpd(0, "feed", "list"); strings.Contains(list, "fail") {
+		t.Error(list)
+	}
+}
