@@ -195,7 +195,7 @@ func (v *visit) submit(was *client.Experiment) error {
 			button = "preview"
 		}
 		var done string
-		if done, err = v.carryOut(ctx, p, s, button); done != "" {
+		if done, err = p.carryOut(ctx, v, s, button); done != "" {
 			return v.goTo(done)
 		}
 	}
@@ -206,7 +206,7 @@ func (v *visit) submit(was *client.Experiment) error {
 }
 
 // carryOut saves the form and returns where to go then, or leaves in p why not, or what it would do.
-func (v *visit) carryOut(ctx context.Context, p *formPage, s surroundings, button string) (next string, err error) {
+func (p *formPage) carryOut(ctx context.Context, v *visit, s surroundings, button string) (next string, err error) {
 	def, layer := p.define(v, s)
 	if p.any() {
 		return "", nil
@@ -217,18 +217,18 @@ func (v *visit) carryOut(ctx context.Context, p *formPage, s surroundings, butto
 	switch {
 	case button == "rerun" && p.Ran():
 		note.DryRun, done = false, string(client.NewRun)
-		e, err = v.rerun(ctx, p, def)
+		e, err = p.rerun(ctx, v, def)
 	case p.Was == nil:
 		done = "created"
 		fallthrough
 	default:
-		e, err = v.save(experiment.WithNote(ctx, note), p, def, layer, s)
+		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
 	if problem, ok := refused(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
 		// What the form would do now, so that nothing has to be typed again.
 		p.Version, note.DryRun = p.Was.Version, true
 		p.General = append(p.General, "Somebody else has changed the experiment meanwhile. Nothing is saved yet: see below what this form would change now, as it may take back what they did.")
-		e, err = v.save(experiment.WithNote(ctx, note), p, def, layer, s)
+		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
 	if problem, ok := mendable(err); ok {
 		p.refuse(problem)
@@ -372,7 +372,7 @@ func ownLayer(want client.Layer, s surroundings) client.Layer {
 }
 
 // save creates or changes the experiment, or says what that would do.
-func (v *visit) save(ctx context.Context, p *formPage, def experiment.Definition, layer *client.Layer, s surroundings) (client.Experiment, error) {
+func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s surroundings) (client.Experiment, error) {
 	dry := experiment.NoteOf(ctx).DryRun
 	switch {
 	case p.Was != nil:

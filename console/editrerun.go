@@ -10,7 +10,7 @@ import (
 
 // rerun saves a change for a new run. The one before is stopped first, so that its result is of the
 // definition that it had; people keep their treatments until the new one has begun.
-func (v *visit) rerun(ctx context.Context, p *formPage, def experiment.Definition) (client.Experiment, error) {
+func (p *formPage) rerun(ctx context.Context, v *visit, def experiment.Definition) (client.Experiment, error) {
 	note := experiment.Note{Reason: p.Reason, AcceptBias: true, DryRun: true}
 	e, err := v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, p.Version)
 	if err != nil {

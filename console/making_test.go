@@ -218,7 +218,7 @@ func makingEvents(t *testing.T, s shop) {
 	shows(t, w.Body.String(), "“Order of dates” dmy or mdy")
 	lacks(t, w.Body.String(), "xpd-upload-", "--date")
 	w = s.answer(path, w, url.Values{"date-order": {"dmy"}, "property": {"device"}})
-	for _, want := range []string{"1 events stored", "1 were stored before"} {
+	for _, want := range []string{"1 event stored", "1 stored before"} {
 		shows(t, s.answer(path, w, url.Values{"do": {"import"}, "property": {"device"}}).Body.String(), want)
 	}
 	has(t, s.read("/console/customers?id=e1"), "3 Apr 2024", "Ordered for 19.99 EUR device: <i>")
@@ -227,7 +227,7 @@ func makingEvents(t *testing.T, s shop) {
 		"Customer ID;Total\nc1;19,99\n", "Orders, by day\nCustomer ID\tTotal\nc1\t19.99\n", "Customer ID,Total\nc1,\"19,99\"\n", `[{"Customer ID": "c1", "Total": 19.99}]`,
 	} {
 		w := s.answer(path, s.sendFile(path, "orders", file, nil), url.Values{"currency": {"eur"}})
-		shows(t, w.Body.String(), "1 lines, of which 0 would be left out", "19.99")
+		shows(t, w.Body.String(), "1 line, of which 0 would be left out", "19.99")
 	}
 	shows(t, s.sendFile(path, "empty.csv", "", nil).Body.String(), `id="file-problem"`)
 }

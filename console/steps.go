@@ -9,6 +9,7 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
 )
 
 // stepLink leads to the page that asks whether to take a step.
@@ -143,6 +144,7 @@ func (p *stepPage) recommend(ctx context.Context, v *visit) {
 	defer cancel()
 	r, err := v.api.Report(ctx, p.Key)
 	if err == nil { // otherwise nothing is recommended
+		content.NamesOf(p.Definition).Put(&r)
 		p.Answer = r.Answer
 	}
 	if p.Outcome == "" {

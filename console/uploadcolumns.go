@@ -158,6 +158,8 @@ func eventsOf(q url.Values, bad problems) csvimport.Events {
 		bad["type"] = "Leave this out, as a column has the kind of event."
 	case e.Currency != "" && e.CurrencyColumn != "":
 		bad["currency"] = "Leave this out, as a column has the currency."
+	case e.ItemsTotalColumn != "" && e.Currency+e.CurrencyColumn == "":
+		bad["currency"] = "Say it, such as EUR, or choose the column that has it."
 	case len(e.Columns) == 0 && e.ItemsTotalColumn+e.Type+e.TypeColumn == "":
 		bad["type-column"] = "Choose the column that says what happened, or that with the total of a purchase, or say which event all lines are."
 	}

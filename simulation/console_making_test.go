@@ -190,7 +190,7 @@ func (m maker) upload(t *testing.T) {
 	const orders = "Customer ID;Date;Total;Order ID\nmaker-2;31.01.2024 12:00;19,99;M1\n;31.01.2024 13:00;5,00;M2\n"
 	m.do(t, "upload", withAxe(t), pick(t, "orders.csv", orders), press("See how it is understood"), see("The columns of orders.csv"),
 		fill("All amounts are in", "chf"), press("See how it is understood"), see("2 lines, of which 1 would be left out"), accessible(t),
-		press("Import"), see("1 events stored"), see("Download these lines"))
+		press("Import"), see("1 event stored"), see("Download these lines"))
 	m.do(t, "customers?id=maker-2", see("Ordered M1 for 19.99 CHF"))
 
 	const file = "segments:\n  - key: our_staff\n    description: %s\n"

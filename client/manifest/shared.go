@@ -59,7 +59,9 @@ func (p *planner) revision(old client.Experiment, d experiment.Definition) (send
 			began = append(began, experiment.SharedMetric{Metric: m, Version: m.SharedVersion, Default: true})
 		}
 	}
-	send = d.WithDefaults(began)
+	if send = d.WithDefaults(began); send.Slots == nil {
+		send.Slots = []experiment.SlotRange{} // as the cluster has it, or the two would differ for ever
+	}
 	was := experiment.Experiment{Definition: old.Definition}
 	if old.Run != nil {
 		was.Run = &experiment.Run{}

@@ -21,7 +21,7 @@ metrics:
   - {key: returns, kind: count, event: returned, default: true, guardrail: true, on_harm: pause}
 experiments:
   - {key: live, layer: page, slots: [], state: running, metrics: [{key: orders, shared: true}], treatments: &two [{key: a, control: true, weight: 1}, {key: b, weight: 1}]}
-  - {key: plain, layer: page, slots: [], treatments: *two}
+  - {key: plain, layer: page, treatments: *two}
 `
 
 // A shared metric from its file through API and PostgreSQL into runs, which keep what they began with.
