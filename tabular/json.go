@@ -161,7 +161,9 @@ func (r *jsonReader) read() (object, error) {
 	}
 	var raw json.RawMessage
 	if err := r.values.Decode(&raw); err != nil {
-		if r.array {
+		if _, wrong := errors.AsType[*json.SyntaxError](err); wrong {
+			err = fmt.Errorf("object %d is no JSON: %w", r.line+1, err)
+		} else if r.array {
 			err = errOr(err, io.ErrUnexpectedEOF)
 		}
 		return object{}, err

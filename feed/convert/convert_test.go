@@ -67,6 +67,7 @@ func TestFormulas(t *testing.T) {
 	for formula, want := range map[string]string{
 		`number(n) * number(row["unit price"])`:       "3.3",
 		`number(n) * 100 / 8`:                         "37.5",
+		`number("1.275E+01") + number("４．５")`:         "17.25",
 		`round(1.005, 2)`:                             "1.01",
 		`int(n) % 2 == 1`:                             "true",
 		`id(id)`:                                      "12923",

@@ -67,7 +67,7 @@ func (b *bed) must(err error) {
 func (b *bed) start() (*loader.Runner, func()) {
 	r := loader.New(loader.Options{
 		Store: loader.Store{DB: twice{pgtest.DB{Pool: b.pool}}, Now: b.Now},
-		Rows: pgstore.FeedingOf(b.node.Store), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
+		Rows:  pgstore.FeedingOf(b.node.Store), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
 		Open: func(o source.Options) (loader.Source, error) {
 			o.Dir, o.Patience, o.Keys = b.dir, time.Minute, func(string) string { return "" }
 			return source.Open(o)

@@ -190,7 +190,7 @@ func (g registration) around(ctx context.Context, tx pgx.Tx, st *state, store fu
 		return errOvertaken
 	case err != nil, f.Parts > g.no:
 		return err
-	case g.no == 0 && g.replaces():
+	case g.no == 0 && g.replaces() && f.Sum != fmt.Sprintf("%x", sha256.Sum256(nil)): // not a byte is what a failed export leaves
 		if err := g.table().clear(ctx, tx, f.Name); err != nil {
 			return err
 		}

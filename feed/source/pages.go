@@ -96,10 +96,15 @@ func (p *pages) fetch(ctx context.Context, _ File, to *Copy) error {
 			return err
 		}
 		key := [sha256.Size]byte(sum.Sum(nil))
-		if seen[key] {
-			return fmt.Errorf("page %d is the same as an earlier one: see how the server wants to be asked for the next", at.page)
+		switch {
+		case !seen[key]:
+			seen[key] = true
+		case at.page == 2 && p.from.Next == "":
+			return errors.New("page 2 is the same as the first: see how the server wants to be asked for the next")
+		default: // many repeat their last page for ever
+			to.Pages = to.Pages[:len(to.Pages)-1]
+			return nil
 		}
-		seen[key] = true
 	}
 	return fmt.Errorf("there are more than %d pages: ask for larger ones", maxPages)
 }
@@ -126,8 +131,11 @@ func (p *pages) turn(at *place, answer *http.Response, page *io.SectionReader) (
 			next = m[1]
 		}
 	}
-	if next == "" || p.from.Uses("cursor") {
-		at.cursor = next
+	if next != "" && next == at.cursor { // either the end, or a server that knows by itself how far it is
+		n, err := p.o.Count(page)
+		return n > 0, err
+	}
+	if at.cursor = next; next == "" || p.from.Uses("cursor") {
 		return next != "", nil
 	}
 	first := answer.Request

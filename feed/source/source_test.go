@@ -107,6 +107,8 @@ func TestPages(t *testing.T) {
 			fmt.Fprint(w, `{"meta":{"next":"a+b"}}`)
 		case "/cursor?a+b":
 			fmt.Fprint(w, `{"meta":{}}`)
+		case "/endless?", "/endless?1", "/endless?2":
+			fmt.Fprintf(w, `{"next":%d,"n":%d}`, min(2, len(at)-len("/endless?")+1), len(at))
 		case "/away?":
 			fmt.Fprint(w, `{"next":"http://localhost:1/x"}`)
 		case "/soap?":
@@ -129,11 +131,12 @@ func TestPages(t *testing.T) {
 	for from, want := range map[string]string{
 		"/page?at={{page}}": "answer p1 p2", "/offset?at={{offset}}": "answer p0 p2", "/link": "answer p2",
 		"/cursor?at={{cursor}}\nnext: meta.next": `answer {"meta":{"next":"a+b"}} {"meta":{}}`,
+		"/endless?at={{cursor}}\nnext: next":     `answer {"next":1,"n":9} {"next":2,"n":10}`,
 		"/cursor\nnext: meta.next":               "meta.next is no address: write {{cursor}} where the request is to have it",
 		"/away\nnext: next":                      "its next page is on localhost:1, which does not get this feed's keys",
 		"/soap\nstart: 2026-01-01\nbody: <a k='{{key.token}}'>{{since.date}} {{until.unix}}</a>": "POST text/xml; charset=utf-8 <a k='hush &amp; &lt;hush&gt;'>2026-01-01 1800000000</a>",
 		"/fault" + key: "answers 500 Internal Server Error: bad key …", "/download" + key: "answer key:", "/cut": "unexpected EOF",
-		"/same?page={{page}}": "page 2 is the same as an earlier one: see how the server wants to be asked for the next",
+		"/same?page={{page}}": "page 2 is the same as the first: see how the server wants to be asked for the next",
 		"/?k={{key.other}}":   "write feed.a.other = … into each host's file of keys",
 	} {
 		if got := read(t, server.URL+from); !strings.HasSuffix(got, want) {

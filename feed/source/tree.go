@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -108,10 +109,10 @@ func (t *tree) fetch(ctx context.Context, f File, to *Copy) error {
 			return plainly(err)
 		}
 		defer in.Close()
-		if err := to.Add(in); err != nil {
+		// The limit also hides a WriteTo that asks for the size, for which some servers take the file away.
+		if err := to.Add(bufio.NewReaderSize(io.LimitReader(in, f.size+1), 1<<20)); err != nil {
 			return err
 		}
-		// Some servers take a file away once it was read.
 		if now, err := t.stat(name); to.size != f.size || err == nil && now.Size() != f.size {
 			return ErrMoving
 		}

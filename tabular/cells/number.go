@@ -38,7 +38,7 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 			return -1 // between thousands
 		case r == '−':
 			return '-'
-		case r >= '０' && r <= '９': // full width
+		case r >= '０' && r <= '９', r == '．': // full width
 			return r - '０' + '0'
 		}
 		return r
@@ -52,6 +52,9 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 		d.Negative, s = true, rest
 	}
 	mantissa, exponent, hasExponent := strings.Cut(strings.ToUpper(s), "E")
+	if last := strings.LastIndexAny(mantissa, ".,"); hasExponent && last >= 0 { // nobody parts thousands there
+		mark = Mark(mantissa[last])
+	}
 	found, err := markOf(mantissa, mark)
 	if err != nil {
 		return d, &DoubtError{Text: cell, Readings: err.Error(), Decide: "--decimal-mark point or comma"}
