@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/dblock"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/simulation"
 )
@@ -89,6 +90,10 @@ func (b *Bench) fill(ctx context.Context, units int) error {
 	var treatments []int16
 	const runsSQL = `SELECT array_agg(run_id ORDER BY run_id), array_agg(no ORDER BY run_id) FROM experiment e JOIN treatment ON experiment_id = e.id AND control`
 	if err := b.admin.QueryRow(ctx, runsSQL).Scan(&runs, &treatments); err != nil {
+		return err
+	}
+	// Sums for reports would be made of all these rows at once, for longer than the bench takes.
+	if _, err := b.admin.Exec(ctx, `SELECT pg_advisory_lock(`+dblock.Sums+`)`); err != nil {
 		return err
 	}
 	// As full as keys that come at random leave their pages: else each would split at its next key.
