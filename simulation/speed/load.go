@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// maxUnderWay stays below the connections that the nodes take. Later requests wait here, which
-	// counts as their time.
-	maxUnderWay = 1500
+	// maxUnderWay stays below the connections that a node takes from one caller without a token, as that
+	// of empty requests is. Later requests wait here, which counts as their time.
+	maxUnderWay = 200
 	// crowd is how many callers ask again as soon as they have their answer.
 	crowd = 96
 	// warmUp is how many requests open the connections before any is timed.
