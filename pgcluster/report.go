@@ -194,6 +194,7 @@ type Report struct {
 
 	Backups  *BackupReport `json:"backups,omitempty"`
 	Sinks    []string      `json:"sinks,omitempty"`    // that it feeds and somebody should see to, and why
+	Feeds    []string      `json:"feeds,omitempty"`    // that it runs, likewise
 	Untold   []string      `json:"untold,omitempty"`   // receivers of messages that it does not reach, and why
 	Delaying bool          `json:"delaying,omitempty"` // its replay waits on purpose
 

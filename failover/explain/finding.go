@@ -64,6 +64,7 @@ const (
 	CodeSink         Code = "XPD-D050"
 	CodeSlowStandby  Code = "XPD-D051"
 	CodePool         Code = "XPD-D052"
+	CodeFeed         Code = "XPD-D053"
 )
 
 // causes are the codes of what leads to other findings. They come first among findings of

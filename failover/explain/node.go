@@ -134,6 +134,7 @@ func (x *examination) report(n Node) {
 		{CodeUnready, r.Unready, "a change of primary would fail", "fix what it says, in PostgreSQL there; xpd looks again every few seconds"},
 		{CodeUntold, r.Untold, "cannot send messages to", "mend the address, the keys or the way there; pgctl notify test --all tries, and what waits is sent by itself"},
 		{CodeSink, r.Sinks, "cannot keep these sinks up to date", "xpd sink list says more; mend the sink, its keys or the way there, and it goes on from its place; xpd sink remove forgets one"},
+		{CodeFeed, r.Feeds, "runs feeds that bring no data", "xpd feed list says why; mend the source or the feed's file, then xpd feed resume NAME; xpd feed pause silences one"},
 		{CodeUncopied, r.UncopiedSlots, "copies logical slots of the primary when it is restarted", restart},
 	} {
 		if len(l.items) > 0 {

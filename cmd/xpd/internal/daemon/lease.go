@@ -45,6 +45,7 @@ type leased struct {
 	peers   func() []failover.Peer
 	untold  func() []string
 	sinks   func() []string
+	feeds   func() []string
 	pools   *pool.Pools
 }
 
@@ -54,7 +55,7 @@ func (d *daemon) reporting() leased {
 		s, _ := d.raft.State()
 		return failover.Peers(d.Node, s, d.controller.View(), d.pools.Lost())
 	}
-	return leased{d.agent, d.lease, d.raft.Touch, d.folderName, d.certs, &d.served, &d.backups, peers, d.courier.Failing, d.sinks.Troubles, d.pools}
+	return leased{d.agent, d.lease, d.raft.Touch, d.folderName, d.certs, &d.served, &d.backups, peers, d.courier.Failing, d.sinks.Troubles, d.feeds.Troubles, d.pools}
 }
 
 // Changed is the agent's.
@@ -64,7 +65,7 @@ func (a leased) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r.LeaderFor, r.Leaderless = a.touch()
 	r.Folder, r.AnyName, r.Roster = a.folder(), true, true
 	r.Tries, r.Requests = true, a.served.recent(time.Now())
-	r.Backups, r.Untold, r.Sinks = a.backups.status(), a.untold(), a.sinks()
+	r.Backups, r.Untold, r.Sinks, r.Feeds = a.backups.status(), a.untold(), a.sinks(), a.feeds()
 	if a.pools.Exhausted() {
 		r.Pool = new(a.pools.Use())
 	}
