@@ -19,24 +19,25 @@ type experimentPage struct { //nolint:recvcheck // templates get it by value
 	client.Experiment
 	pending
 
-	Unit       string // what is treated: user
-	Units      string // the same for many
-	Share      string // of the layer
-	Beside     []string
-	Arms       []arm
-	Values     []string // names of what treatments set
-	Steps      []stepLink
-	Result     *result
-	Properties []string // that it can be broken down by
-	Notes      notesPart
-	Past       bool // it has come about somehow
-	Soon       bool // and that takes no longer to tell than the report
-	Versions   []version
-	Asked      int    // the run whose result is shown; 0: the latest
-	Ask        string // how a shop asks for it
-	Alone      bool   // for somebody without a token: the result, and no link to anything else
-	Making     makingPart
-	Rights     rightsPart
+	Unit         string // what is treated: user
+	Units        string // the same for many
+	Share        string // of the layer
+	Beside       []string
+	Arms         []arm
+	Values       []string // names of what treatments set
+	Steps        []stepLink
+	Result       *result
+	Properties   []string // that it can be broken down by
+	VersionsLate bool     // the script fetches them
+	Notes        notesPart
+	Past         bool // it has come about somehow
+	Soon         bool // and that takes no longer to tell than the report
+	Versions     []version
+	Asked        int    // the run whose result is shown; 0: the latest
+	Ask          string // how a shop asks for it
+	Alone        bool   // for somebody without a token: the result, and no link to anything else
+	Making       makingPart
+	Rights       rightsPart
 }
 
 // Runs returns the numbers of all, if there are several.
@@ -75,6 +76,13 @@ type change struct {
 }
 
 func (c *console) experiment(v *visit) error {
+	if v.r.FormValue(partParam) == "versions" {
+		versions, err := v.versions(v.r.PathValue("key"))
+		if err != nil {
+			return err
+		}
+		return v.write(http.StatusOK, "experiment", "versions", "", experimentPage{Versions: versions})
+	}
 	if q := v.r.URL.Query(); q.Has(partParam) || isResultFile(q.Get(downloadParam)) {
 		return c.late(v)
 	}
@@ -96,24 +104,32 @@ func (v *visit) experimentPage() (page experimentPage, err error) {
 	if err := page.describe(ctx, v.api); err != nil {
 		return page, err
 	}
-	versions, err := client.Versions(ctx, v.api, e.Key)
-	if err != nil {
-		return page, err
-	}
-	for _, one := range versions {
-		page.Versions = append(page.Versions, newVersion(one))
-	}
 	if page.Notes, err = v.notesPart(ctx, e.Key); err != nil {
 		return page, err
 	}
 	if page.Making, err = newMakingPart(ctx, v, e); err != nil {
 		return page, err
 	}
-	if page.Rights, err = newRightsPart(ctx, v, e); err != nil || e.Run == nil {
+	if page.Rights, err = newRightsPart(ctx, v, e); err != nil {
 		return page, err
 	}
-	err = page.report(v)
+	if e.Run != nil {
+		err = page.report(v)
+	}
+	if err == nil && !page.VersionsLate {
+		page.Versions, err = v.versions(e.Key)
+	}
 	return page, err
+}
+
+func (v *visit) versions(key string) (out []version, err error) {
+	ctx, cancel := v.soon()
+	defer cancel()
+	all, err := client.Versions(ctx, v.api, key)
+	for _, one := range all {
+		out = append(out, newVersion(one))
+	}
+	return out, err
 }
 
 // describe says who gets what.
@@ -167,6 +183,8 @@ func (p *experimentPage) report(v *visit) error {
 		return err
 	}
 	p.pending, p.Properties = found.pending, found.preview.Properties
+	// To tell whether an edit biased the result, the API may have to count units.
+	p.VersionsLate = v.patience() == atOnce && found.preview.Seconds > quickly.Seconds()
 	p.Past, p.Soon = p.Late, !found.preview.Large
 	if r := found.report; r != nil {
 		p.Result, p.Past = newNamedResult(*r, p.Definition, p.Unit), !r.MovedOut && r.Exposed() > 0

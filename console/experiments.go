@@ -14,12 +14,16 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
+// listedAtOnce is how many rows the list shows.
+const listedAtOnce = 50
+
 type experimentList struct {
-	Query string
-	State string // "" is all but archived ones
-	Tabs  []tab
-	Rows  []listed
-	Any   bool // there are some, whatever is looked for
+	Unseen int // rows beyond the first ones, which need only be counted
+	Query  string
+	State  string // "" is all but archived ones
+	Tabs   []tab
+	Rows   []listed
+	Any    bool // there are some, whatever is looked for
 }
 
 // tab is a filter with how many it leaves.
@@ -67,6 +71,9 @@ func (c *console) experiments(v *visit) error {
 	slices.SortFunc(page.Rows, func(a, b listed) int {
 		return cmp.Or(cmp.Compare(rank(a.State), rank(b.State)), b.UpdatedAt.Compare(a.UpdatedAt), strings.Compare(a.Key, b.Key))
 	})
+	if q := v.r.URL.Query(); !q.Has(sortParam) && !q.Has(rowsParam) && !q.Has(downloadParam) && len(page.Rows) > listedAtOnce {
+		page.Rows, page.Unseen = page.Rows[:listedAtOnce], len(page.Rows)-listedAtOnce
+	}
 	return v.show(http.StatusOK, "experiments", "Experiments", page)
 }
 

@@ -234,6 +234,8 @@ func listInPages(t *testing.T, s shop) {
 	has(t, first, "many_51", "many_02", "Rows 1 to 50 of 52 Next")
 	has(t, second, "many_01", "Rows 51 to 52 of 52 Previous")
 	lacks(t, first, "many_01")
+	has(t, s.read("/console/experiments?q=many"), "Rows 1 to 50 of 52 Next")
+	has(t, s.read("/console/experiments/many_00?part=versions"), "Created")
 	if got := column(s.file(t, list+"&rows=experiments.2&download=experiments.csv"), 0); len(got) != 52 || got[0] != "many_51" {
 		t.Errorf("the file has %q", got)
 	}
