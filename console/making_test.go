@@ -61,11 +61,20 @@ func TestMaking(t *testing.T) { //nolint:tparallel // and so they take turns
 		name string
 		test func(*testing.T, shop)
 	}{
-		{"names", makingNames}, {"all mistakes at once", makingMistakes}, {"a new run", makingNewRun}, {"dates", makingDates}, {"domains", makingDomains},
-		{"shared metrics", makingShared}, {"segments", makingSegments}, {"assignments", makingAssignments}, {"events", makingEvents}, {"definitions", makingDefinitions},
+		{"names", makingNames},
+		{"all mistakes at once", makingMistakes},
+		{"a new run", makingNewRun},
+		{"dates", makingDates},
+		{"domains", makingDomains},
+		{"shared metrics", makingShared},
+		{"segments", makingSegments},
+		{"left out", makingExcluded},
+		{"assignments", makingAssignments},
+		{"events", makingEvents},
+		{"definitions", makingDefinitions},
 	} {
 		t.Run(part.name, func(t *testing.T) {
-			s.browser.t = t
+			s.t = t
 			part.test(t, s)
 		})
 	}
@@ -192,6 +201,16 @@ func makingSegments(t *testing.T, s shop) {
 	shows(t, s.sendFile(list, "ids.csv", "anna\r\nbob;Berlin\r\n", form).Body.String(), "Line 2: has several columns")
 	saved(t, s.sendFile(list, "ids.csv", "\ufeffid\r\nanna\r\nbob\r\n", form))
 	has(t, s.read("/console/segments/staff"), "all who match age > 7 , and the 3 on its list")
+}
+
+func makingExcluded(t *testing.T, s shop) {
+	t.Helper()
+	const path = "/console/excluded"
+	shows(t, s.send(path, url.Values{"id": {"bot/7"}}).Body.String(), "Say why")
+	saved(t, s.send(path, url.Values{"id": {" bot/7 "}, "reason": {"a crawler"}}))
+	has(t, s.read(path), "bot/7 user a crawler")
+	saved(t, s.send(path, url.Values{"id": {"bot/7"}, "do": {"include"}}))
+	has(t, s.read(path), "Nobody is left out.")
 }
 
 func makingAssignments(t *testing.T, s shop) {

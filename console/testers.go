@@ -134,25 +134,14 @@ func excludedUnits(v *visit) (err error) {
 	p := &excludedPage{mistakes: newMistakes(), ID: v.r.PostFormValue("id"), Type: cmp.Or(v.posted("type"), "user"), Reason: v.posted("reason")}
 	targets := client.NewTargets(v.api)
 	if v.posts() {
-		done, reason := "included", ""
-		if v.posted("do") != "include" {
-			done, reason, p.ID = "excluded", p.Reason, strings.TrimSpace(p.ID)
-			if reason == "" {
-				p.Problems["reason"] = "Say why, such as bot: colleagues will wonder."
-			}
-		}
-		if p.ID == "" {
-			p.Problems["id"] = "Type the id by which your shop knows the customer."
-		}
-		if !p.any() {
-			if err := p.takeOfUnit(targets.Exclude(ctx, client.Unit{Type: p.Type, ID: p.ID}, reason), "reason"); err != nil {
-				return err
-			}
-		}
-		if !p.any() && v.posted("from") == "customer" {
+		done, err := p.change(ctx, targets, v.posted("do") == "include")
+		switch {
+		case err != nil:
+			return err
+		case p.any():
+		case v.posted("from") == "customer":
 			return v.goTo(Root + "customers?" + url.Values{"type": {p.Type}, "id": {p.ID}, "done": {done}}.Encode())
-		}
-		if !p.any() {
+		default:
 			return v.goTo(Root + "excluded?done=" + done)
 		}
 	}
@@ -161,4 +150,21 @@ func excludedUnits(v *visit) (err error) {
 	}
 	p.Excluded = fewIfPosted(v, p.Excluded)
 	return v.show(p.status(), "excluded", "Left out of all reports", p)
+}
+
+// change leaves the unit of the form out, or has it counted again, unless it leaves in p why not.
+func (p *excludedPage) change(ctx context.Context, targets client.Targets, include bool) (done string, err error) {
+	done, reason := "included", ""
+	if !include {
+		if done, reason, p.ID = "excluded", p.Reason, strings.TrimSpace(p.ID); reason == "" {
+			p.Problems["reason"] = "Say why, such as bot: colleagues will wonder."
+		}
+	}
+	if p.ID == "" {
+		p.Problems["id"] = "Type the id by which your shop knows the customer."
+	}
+	if p.any() {
+		return "", nil
+	}
+	return done, p.takeOfUnit(targets.Exclude(ctx, client.Unit{Type: p.Type, ID: p.ID}, reason), "reason")
 }

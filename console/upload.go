@@ -95,7 +95,7 @@ func (s *shelf) fileOf(v *visit, p *uploadPage) (*shelved, error) {
 	file, about, err := v.r.FormFile("file")
 	if err != nil {
 		p.Problems["file"] = "Choose one."
-		return nil, nil //nolint:nilerr,nilnil // the page says it
+		return nil, nil //nolint:nilnil // the page says it
 	}
 	defer file.Close()
 	if about.Size > maxShelvedBytes {

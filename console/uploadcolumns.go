@@ -43,9 +43,19 @@ func uploadColumns(assignments bool) []uploadColumn {
 // uploadSettings are the other fields of the form, with their labels.
 func uploadSettings() []option {
 	return []option{
-		{"experiment", "Experiment"}, {"unit-type", "They are ids of a"}, {"type", "All lines are the event"}, {"currency", "All amounts are in"},
-		{"purchase-type", "Purchases are called"}, {"event", "Columns that are events"}, {"time-zone", "Time zone"}, {"date-order", "Order of dates"},
-		{"decimal-mark", "Decimal mark"}, {"whole-amounts", "Whole amounts are"}, {"separator", "Separator"}, {"encoding", "Encoding"}, {"sheet", "Sheet"},
+		{"experiment", "Experiment"},
+		{"unit-type", "They are ids of a"},
+		{"type", "All lines are the event"},
+		{"currency", "All amounts are in"},
+		{"purchase-type", "Purchases are called"},
+		{"event", "Columns that are events"},
+		{"time-zone", "Time zone"},
+		{"date-order", "Order of dates"},
+		{"decimal-mark", "Decimal mark"},
+		{"whole-amounts", "Whole amounts are"},
+		{"separator", "Separator"},
+		{"encoding", "Encoding"},
+		{"sheet", "Sheet"},
 	}
 }
 

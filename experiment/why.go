@@ -127,8 +127,12 @@ func (t telling) prerequisite() string {
 	var needs []string
 	for _, r := range t.e.requires {
 		need := "in “" + r.entry.Title() + "”"
-		for i, key := range r.treatments {
-			need += []string{" with ", " or "}[min(i, 1)] + r.entry.TreatmentTitle(key)
+		var titles []string
+		for _, key := range r.treatments {
+			titles = append(titles, r.entry.TreatmentTitle(key))
+		}
+		if len(titles) > 0 {
+			need += " with " + strings.Join(titles, " or ")
 		}
 		needs = append(needs, need)
 	}

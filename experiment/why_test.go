@@ -49,7 +49,9 @@ func TestAccounts(t *testing.T) {
 		"match its rule: young":     {change: func(e *exp) { e.Eligible = "young" }},
 		"needs the attribute rich":  {change: func(e *exp) { e.Eligible = "rich" }},
 		"in “other” with green": {
-			change: func(e *exp) { e.Requires = []experiment.Requirement{{Experiment: "other", Treatments: []string{"green"}}} }, others: []exp{required},
+			change: func(e *exp) {
+				e.Requires = []experiment.Requirement{{Experiment: "other", Treatments: []string{"green"}}}
+			}, others: []exp{required},
 		},
 	} {
 		all := append([]exp{whole(tt.change), running(3, "for_devices", "wifi", 0, 1)}, tt.others...)

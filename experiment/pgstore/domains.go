@@ -125,13 +125,7 @@ func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int
 		if version != 0 && old.Version != version {
 			return false, experiment.ErrConflict
 		}
-		if err := d.CheckDomain(all); err != nil {
-			return false, err
-		}
-		if err := checkDomainRights(ctx, all, d); err != nil {
-			return false, err
-		}
-		if err := everyNodeServes(ctx, tx, d); err != nil {
+		if err := admitDomain(ctx, tx, d, all); err != nil {
 			return false, err
 		}
 		if stored, err = writeDomain(ctx, tx, d, found, salts, t.s.stamp()); err != nil {
@@ -146,6 +140,17 @@ func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int
 		return experiment.Domain{}, fmt.Errorf("domain %q: %w", d.Key, err)
 	}
 	return stored, nil
+}
+
+// admitDomain returns why d cannot be stored beside the others, or not by whoever asks, or not yet.
+func admitDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, all []experiment.Domain) error {
+	if err := d.CheckDomain(all); err != nil {
+		return err
+	}
+	if err := checkDomainRights(ctx, all, d); err != nil {
+		return err
+	}
+	return everyNodeServes(ctx, tx, d)
 }
 
 func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, exists bool, salts [4][]byte, at time.Time) (experiment.Domain, error) {
