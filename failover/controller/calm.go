@@ -13,6 +13,8 @@ import (
 const (
 	calmPoll     = 500 * time.Millisecond // in place of longPoll
 	calmInterval = 250 * time.Millisecond // in place of interval
+	alertPoll    = 100 * time.Millisecond // while a failover may wait for what standbys say next
+	alertFor     = 3 * time.Second
 	overdue      = calmPoll + 150*time.Millisecond
 	unheard      = 750 * time.Millisecond // a primary with its xpd is heard more often
 )
@@ -32,6 +34,15 @@ func (o *observer) calm(s failover.State) bool {
 		}
 	}
 	return true
+}
+
+// fallsSilent reports whether the report of a node is overdue, but not for long yet.
+func (o *observer) fallsSilent(id pgcluster.NodeID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	seen, ok := o.reports[id]
+	age := time.Since(o.start) - seen.At
+	return ok && age > overdue && age < alertFor
 }
 
 func well(r pgcluster.Report) bool {

@@ -145,6 +145,8 @@ func (o *observer) follow(ctx context.Context, id pgcluster.NodeID) {
 			wait = shortPoll
 		} else if o.calm(s) {
 			wait = calmPoll
+		} else if o.leads.Load() && o.fallsSilent(s.Primary.Node) {
+			wait = alertPoll
 		}
 		askCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+askTimeout)
 		r, err := o.nodes.Report(askCtx, id, seq, wait)
