@@ -11,6 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
+	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/internal/house"
 	"github.com/xpd-platform/xpd/report/internal/kept"
 )
@@ -61,7 +62,7 @@ func (r *Reporter) fromHouse(ctx context.Context, a afresh, fill func(analysis.S
 	instead := func(why string) (*content.Source, error) {
 		return &content.Source{From: content.FromPostgreSQL, Sink: sink.Name, Why: why}, nil
 	}
-	switch fed, err := a.events.IsAttribute(ctx, q.By); {
+	switch fed, err := eventsql.IsAttribute(ctx, a.events.View, q.By); {
 	case err != nil:
 		return nil, err
 	case fed:

@@ -144,7 +144,7 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 			return err
 		}
 		if by.Outlook {
-			if pace, err = v.Pace(ctx, e.Run.ID, out.GeneratedAt); err != nil {
+			if pace, err = eventsql.Pace(ctx, v, e.Run.ID, out.GeneratedAt); err != nil {
 				return err
 			}
 		}

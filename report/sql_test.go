@@ -209,7 +209,7 @@ func (s sqlStory) aroundReports() {
 	s.must(r.Preview(ctx, "button", report.Settings{By: "device"}))
 	s.must(nil, s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error { // as a report asks that a sink may answer
 		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			_, err := eventsql.View{Tx: tx}.IsAttribute(ctx, "device")
+			_, err := eventsql.IsAttribute(ctx, eventsql.View{Tx: tx}, "device")
 			return err
 		})
 	}))

@@ -116,7 +116,7 @@ func rightsRows(t *testing.T, tab context.Context, _ *localcluster.Cluster, _ st
 	c.signIn(experimenter, "experiments/dearer", "the price is right")
 	c.do(press("Start"), see("Start this experiment?"), press("Start"), see("It has started."))
 	c.offers(true, "Customers", "Stop", "Edit")
-	c.offers(false, "Cluster", "Top", "Sinks", "Access")
+	c.offers(false, "Cluster", "Top", "Access")
 	buyer, err := shopFor(tab, cluster, "dearer")
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ FROM (
 ) sample`
 
 // Pace says when the units of a run came.
-func (v View) Pace(ctx context.Context, run int32, now time.Time) (p power.Pace, err error) {
+func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, err error) {
 	if err := v.Tx.QueryRow(ctx, paceSQL, run, now.Add(-power.PaceSpan)).Scan(&p.First, &p.Units, &p.Recent); err != nil {
 		return p, fmt.Errorf("see how fast units come: %w", err)
 	}

@@ -49,7 +49,7 @@ func nearestValuesSQL(q *Query, s Scope, names string) string {
 }
 
 // IsAttribute reports whether a feed has brought one of that name.
-func (v View) IsAttribute(ctx context.Context, name string) (is bool, err error) {
+func IsAttribute(ctx context.Context, v View, name string) (is bool, err error) {
 	err = v.Tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1)`, name).Scan(&is)
 	return is, err
 }
