@@ -31,7 +31,7 @@
     document.removeEventListener("keydown", look, true);
     if (!reached[0]?.matches(".skip")) found.add("the first is not the link that skips to the content");
     for (const e of controls) {
-      if (!reached.includes(e)) found.add("not reached: " + name(e));
+      if (e.isConnected && !reached.includes(e)) found.add("not reached: " + name(e)); // else its part of the page was renewed meanwhile
     }
     document.activeElement.blur();
     scrollTo(0, 0);
