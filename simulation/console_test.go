@@ -231,7 +231,13 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	}{
 		{"first", firstRows}, {"making", makingRows}, {"results", resultRows}, {"rights", rightsRows}, {"feeds", feedRows}, {"cluster", clusterRows},
 	} {
-		t.Run(part.name, func(t *testing.T) { part.rows(t, tab, cluster, root) })
+		t.Run(part.name, func(t *testing.T) {
+			// Without the cookie of the zone a page loads itself again, which Navigate takes for a failure.
+			if err := chromedp.Do(tab, follow(root+"power"), see("Work it out"), see("Times are in Europe/Berlin."), chromedp.Func(loaded)); err != nil {
+				t.Fatal(err)
+			}
+			part.rows(t, tab, cluster, root)
+		})
 	}
 }
 
