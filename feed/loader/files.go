@@ -173,8 +173,7 @@ func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan) error {
 
 // registration is that of one part.
 type registration struct {
-	*run
-
+	run  *run
 	file file
 	plan *convert.Plan
 	no   int
@@ -183,15 +182,15 @@ type registration struct {
 }
 
 func (g registration) around(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
-	f := g.file
-	err := tx.QueryRow(ctx, `SELECT parts, counts FROM feed_file WHERE feed = $1 AND name = $2 AND load = $3`, g.id, f.Name, f.Load).Scan(&f.Parts, &f.Counts)
+	r, f := g.run, g.file
+	err := tx.QueryRow(ctx, `SELECT parts, counts FROM feed_file WHERE feed = $1 AND name = $2 AND load = $3`, r.id, f.Name, f.Load).Scan(&f.Parts, &f.Counts)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows), err == nil && f.Parts < g.no:
 		return errOvertaken
 	case err != nil, f.Parts > g.no:
 		return err
-	case g.no == 0 && g.replaces() && f.Sum != fmt.Sprintf("%x", sha256.Sum256(nil)): // not a byte is what a failed export leaves
-		if err := g.table().clear(ctx, tx, f.Name); err != nil {
+	case g.no == 0 && r.replaces() && f.Sum != fmt.Sprintf("%x", sha256.Sum256(nil)): // not a byte is what a failed export leaves
+		if err := r.table().clear(ctx, tx, f.Name); err != nil {
 			return err
 		}
 	}
@@ -199,18 +198,18 @@ func (g registration) around(ctx context.Context, tx pgx.Tx, st *state, store fu
 	if err != nil {
 		return err
 	}
-	if before := f.Counts.Rejected; !g.tooMany(before, g.plan) && g.tooMany(before+counts.Rejected, g.plan) { // by what only the database knows
-		st.Stopped = clean(f.Name + ": " + g.stop(before+counts.Rejected, g.plan, rejects[len(rejects)-1:], "and the lines before are loaded").Error())
+	if before := f.Counts.Rejected; !r.tooMany(before, g.plan) && r.tooMany(before+counts.Rejected, g.plan) { // by what only the database knows
+		st.Stopped = clean(f.Name + ": " + r.stop(before+counts.Rejected, g.plan, rejects[len(rejects)-1:], "and the lines before are loaded").Error())
 	}
-	if err := keepRejects(ctx, tx, g.id, f, rejects[:min(int64(len(rejects)), max(0, keptRejects-f.Counts.Rejected))]); err != nil {
+	if err := keepRejects(ctx, tx, r.id, f, rejects[:min(int64(len(rejects)), max(0, keptRejects-f.Counts.Rejected))]); err != nil {
 		return err
 	}
 	add(&f.Counts, counts)
-	if st.count(counts, g.o.Store.Now()); g.last {
+	if st.count(counts, r.o.Store.Now()); g.last {
 		f.State = "loaded"
 		st.Running.Files++
 	}
-	_, err = tx.Exec(ctx, `UPDATE feed_file SET parts = parts + 1, counts = $3, state = $4 WHERE feed = $1 AND name = $2`, g.id, f.Name, f.Counts, f.State)
+	_, err = tx.Exec(ctx, `UPDATE feed_file SET parts = parts + 1, counts = $3, state = $4 WHERE feed = $1 AND name = $2`, r.id, f.Name, f.Counts, f.State)
 	return err
 }
 
