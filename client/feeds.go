@@ -43,6 +43,11 @@ func (f Feed) Remarks() []string {
 		all = append(all, f.Trouble, "xpd feed rejects "+f.Name+" shows them. Mend the feed's file and apply it, or the source's and xpd feed resume "+f.Name+"; with --skip it passes over that file")
 	case last != nil && last.Error != "":
 		all = append(all, "its last run has failed: "+last.Error)
+		if last.File != "" {
+			all = append(all, "no later file is loaded until that is mended, or xpd feed resume "+f.Name+" --skip passes over it")
+		}
+	case last == nil && f.Running == nil && f.Asked == 0:
+		all = append(all, "it has no schedule: xpd feed run "+f.Name+" runs it")
 	}
 	if f.State == "late" {
 		all = append(all, f.Trouble)
@@ -62,6 +67,8 @@ type FeedCounts struct {
 	Rows     int64 `json:"rows"`    // that were new or changed
 	Present  int64 `json:"present"` // rows that were there already
 	Rejected int64 `json:"rejected"`
+
+	Corrected int64 `json:"corrected,omitempty"` // of the rows: sums of orders that had another before
 }
 
 // FeedRun is one look at the source, and the load of what was new.

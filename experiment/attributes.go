@@ -1,12 +1,16 @@
 package experiment
 
-import "maps"
+import (
+	"maps"
+	"time"
+)
 
 // UnitAttributes is what another system knows of a unit. A zero Value takes that attribute away;
 // those that are not named stay.
 type UnitAttributes struct {
 	Unit   Unit
 	Values map[string]Value
+	AsOf   time.Time // if it is late, it does not replace values that have changed since
 }
 
 // StoredAttributes are asked for one that a rule needs and the request does not have.

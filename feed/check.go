@@ -72,7 +72,7 @@ func (f Feed) checkFrom() error {
 			f.KeyName("password"), f.KeyName("token")),
 		f.must(kind == SFTP || from.HostKey == "", "from.host_key", "is for SFTP"),
 		f.must(kind != HTTP || from.Marker == "" && from.Settle == nil, "from", "marker and settle are for files, not for HTTP"),
-		f.must(kind == HTTP || from.Headers == nil && from.Body+from.Next == "" && !Placeholder.MatchString(from.Address), "from", "headers, body, next and {{…}} are for HTTP"),
+		f.must(kind == HTTP || from.Headers == nil && from.Expect == nil && from.Body+from.Next == "" && !Placeholder.MatchString(from.Address), "from", "headers, body, next, expect and {{…}} are for HTTP"),
 		f.must(!from.Uses("cursor") || from.Next != "", "from.next", "is missing: say where an answer has the cursor, such as meta.next"),
 		f.must(from.Uses("since") == !from.Start.IsZero(), "from.start", "goes with {{since}}, and is where the first run begins, such as 2026-01-01"),
 		f.must(from.Overlap == 0 || from.Uses("since") && from.Overlap != Never, "from.overlap", "goes with {{since}}, such as 10m"),

@@ -37,6 +37,7 @@ type From struct {
 	Headers Pairs     `yaml:"headers"`
 	Body    string    `yaml:"body"`
 	Next    string    `yaml:"next"`
+	Expect  Pairs     `yaml:"expect"` // values that each page has, by their paths
 	Start   time.Time `yaml:"start"`
 	Overlap Span      `yaml:"overlap"`
 }
@@ -127,6 +128,7 @@ type Events struct {
 	CurrencyColumn string `yaml:"currency_column"`
 	Order          string `yaml:"order"`
 	SumLines       bool   `yaml:"sum_lines"`
+	OwnRefunds     bool   `yaml:"own_refunds"`
 }
 
 // Assignments names columns, but for Experiment.

@@ -97,3 +97,15 @@ func TestRejects_stayTextAndComeBack(t *testing.T) {
 		t.Errorf("%v (-want +got):\n%s", err, diff)
 	}
 }
+
+func TestCheckMended(t *testing.T) {
+	t.Parallel()
+	one := func(cell string) []client.FeedReject {
+		return []client.FeedReject{{ID: 1, Names: []string{"k"}, Cells: []string{cell}}}
+	}
+	for pair, spoilt := range map[[2]string]bool{{"007", "7"}: true, {"123456789012345", "1,23457E+14"}: true, {"007", "008"}: false, {"0", ""}: false} {
+		if err := feed.CheckMended(one(pair[0]), one(pair[1])); (err != nil) != spoilt {
+			t.Errorf("%s: %v", pair, err)
+		}
+	}
+}

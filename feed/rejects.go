@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/sheet"
@@ -80,4 +82,27 @@ func ReadRejects(in io.Reader) ([]client.FeedReject, error) {
 			all = append(all, r)
 		}
 	}
+}
+
+var rounded = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)
+
+// CheckMended returns an error for the first cell that has changed as a spreadsheet changes ids.
+func CheckMended(kept, mended []client.FeedReject) error {
+	byID := make(map[int64]client.FeedReject, len(kept))
+	for _, r := range kept {
+		byID[r.ID] = r
+	}
+	for _, m := range mended {
+		was := byID[m.ID]
+		for i, old := range was.Cells {
+			j := slices.Index(m.Names, was.Names[i])
+			if j < 0 || m.Cells[j] == old || old == "" || strings.Trim(old, "0123456789") != "" {
+				continue
+			}
+			if cell := m.Cells[j]; cell != "" && cell == strings.TrimLeft(old, "0") || rounded.MatchString(cell) {
+				return fmt.Errorf("%s of reject %d was %s and is %s, as a spreadsheet makes it: open the file with that column as text", was.Names[i], m.ID, old, cell)
+			}
+		}
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ type feedCmd struct {
 	List     listFeedsCmd   `cmd:"" default:"withargs" help:"Show last run, rows, rejects and next run of each."`
 	New      newFeedCmd     `cmd:"" help:"Write a commented file, with a sample and a test."`
 	Test     testFeedCmd    `cmd:"" help:"Run a file's test on a temporary database, without a cluster."`
-	Apply    applyFeedCmd   `cmd:"" aliases:"add" help:"Make or change the feed of a file, and wait for its first run."`
+	Apply    applyFeedCmd   `cmd:"" aliases:"add" help:"Make or change the feed of a file; one with a schedule runs at once."`
 	Show     showFeedCmd    `cmd:"" help:"Show one with the files that it has met last."`
 	Run      runFeedCmd     `cmd:"" help:"Run one now, or a range of it again."`
 	Pause    pauseFeedCmd   `cmd:"" help:"Let one load nothing for now."`
@@ -95,7 +95,11 @@ func fromNow(t time.Time) string {
 }
 
 func sayCounts(c client.FeedCounts) string {
-	return fmt.Sprintf("%s: %s new, %s there already, %s rejected", words.Counted(c.Lines, "line"), words.Counted(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
+	text := fmt.Sprintf("%s: %s new, %s there already, %s rejected", words.Counted(c.Lines, "line"), words.Counted(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
+	if c.Corrected > 0 {
+		text += "; the totals of " + words.Counted(c.Corrected, "order") + " replace those of an earlier file"
+	}
+	return text
 }
 
 func printFiles(out io.Writer, files []client.FeedFile) {

@@ -10,20 +10,25 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
+func (f feeding) allRejects(ctx context.Context, name string) ([]client.FeedReject, error) {
+	all := []client.FeedReject{}
+	for after := int64(0); ; after = all[len(all)-1].ID {
+		more, err := within(ctx, f, func(ctx context.Context) ([]client.FeedReject, error) { return f.Rejects(ctx, name, after) })
+		if err != nil || len(more) == 0 {
+			return all, err
+		}
+		all = append(all, more...)
+	}
+}
+
 type feedRejectsCmd struct{ namedFeed }
 
 // Run prints all.
 func (c *feedRejectsCmd) Run(ctx context.Context, s streams) error {
 	return onFeeds(c.service, s, func(f feeding) error {
-		all := []client.FeedReject{}
-		for after := int64(0); ; after = all[len(all)-1].ID {
-			more, err := within(ctx, f, func(ctx context.Context) ([]client.FeedReject, error) { return f.Rejects(ctx, c.Name, after) })
-			if err != nil {
-				return err
-			} else if len(more) == 0 {
-				break
-			}
-			all = append(all, more...)
+		all, err := f.allRejects(ctx, c.Name)
+		if err != nil {
+			return err
 		}
 		if c.JSON {
 			return printJSON(s.out, client.FeedRejects{Rejects: all})
@@ -36,7 +41,8 @@ type giveBackCmd struct {
 	namedFeed
 	waiting
 
-	File string `arg:"" optional:"" type:"existingfile" help:"What xpd feed rejects has printed, mended. Without it: all as they are, for a feed that was mended."`
+	File  string `arg:"" optional:"" type:"existingfile" help:"What xpd feed rejects has printed, mended. Without it: all as they are, for a feed that was mended."`
+	Force bool   `help:"Also if ids have lost their zeros or digits."`
 }
 
 func (c *giveBackCmd) read() ([]client.FeedReject, error) {
@@ -63,6 +69,15 @@ func (c *giveBackCmd) Run(ctx context.Context, s streams) (err error) {
 		}
 	}
 	return onFeeds(c.service, s, func(f feeding) error {
+		if len(mended) > 0 && !c.Force {
+			kept, err := f.allRejects(ctx, c.Name)
+			if err != nil {
+				return err
+			}
+			if err := feed.CheckMended(kept, mended); err != nil {
+				return fmt.Errorf("%s: %w, or say --force", c.File, err)
+			}
+		}
 		return f.change(ctx, c.waiting, func(ctx context.Context) (client.Feed, error) {
 			given, err := f.GiveBack(ctx, c.Name, mended)
 			if err == nil && given.Taken < max(int64(len(mended)), 1) {

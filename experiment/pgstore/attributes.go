@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -113,10 +114,13 @@ func (f Feeding) NameAttributes(ctx context.Context, names []string) error {
 const mergeAttributesSQL = `
 INSERT INTO unit_attribute (unit_key, since, attributes)
 SELECT told.key, greatest($3, was.since + interval '1 microsecond'), merged
-FROM unnest($1::uuid[], $2::text[]) told (key, patch)
+FROM unnest($1::uuid[], $2::text[], $4::timestamptz[]) told (key, patch, as_of)
 LEFT JOIN LATERAL (SELECT since, attributes FROM unit_attribute WHERE unit_key = told.key ORDER BY since DESC LIMIT 1) was ON true
 CROSS JOIN jsonb_strip_nulls(coalesce(was.attributes, '{}') || told.patch::jsonb) merged
-WHERE merged <> coalesce(was.attributes, '{}')`
+WHERE merged <> coalesce(was.attributes, '{}') AND (told.as_of IS NULL OR NOT EXISTS (
+	SELECT FROM jsonb_object_keys(told.patch::jsonb) name
+	WHERE was.attributes -> name IS DISTINCT FROM
+		(SELECT attributes -> name FROM unit_attribute WHERE unit_key = told.key AND since <= told.as_of ORDER BY since DESC LIMIT 1)))`
 
 // Attributes stores those that differ from what units have; the others are Present. Of two rows of
 // one unit the last counts.
@@ -128,6 +132,7 @@ func (f Feeding) Attributes(ctx context.Context, rows []experiment.UnitAttribute
 	sortRows(sorted)
 	var units unitColumns
 	var patches []string
+	var times []pgtype.Timestamptz
 	for i, r := range sorted {
 		if i+1 < len(sorted) && sorted[i+1].key == r.key {
 			continue
@@ -138,13 +143,13 @@ func (f Feeding) Attributes(ctx context.Context, rows []experiment.UnitAttribute
 			return fmt.Errorf("encode attributes: %w", err)
 		}
 		units.keys, units.types, units.ids = append(units.keys, r.key), append(units.types, row.Unit.Type), append(units.ids, row.Unit.ID)
-		patches = append(patches, string(patch))
+		patches, times = append(patches, string(patch)), append(times, pgtype.Timestamptz{Time: row.AsOf, Valid: !row.AsOf.IsZero()})
 	}
 	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
 		if _, err := tx.Exec(ctx, insertUnitsSQL, units.keys, units.types, units.ids); err != nil {
 			return experiment.ImportResult{}, fmt.Errorf("insert units: %w", err)
 		}
-		tag, err := tx.Exec(ctx, mergeAttributesSQL, units.keys, patches, f.s.stamp())
+		tag, err := tx.Exec(ctx, mergeAttributesSQL, units.keys, patches, f.s.stamp(), times)
 		return experiment.ImportResult{Inserted: int(tag.RowsAffected()), Present: len(rows) - int(tag.RowsAffected())}, err
 	})
 }

@@ -121,6 +121,8 @@ func (c *cursor) bind(shape *Shape) error {
 		switch {
 		case err == nil:
 			c.places[i] = place
+		case strings.HasSuffix(err.Error(), "twice"):
+			return err
 		case !slices.Contains(c.feed.Read.Optional, s.name):
 			return fmt.Errorf("%.600w; read.optional names columns that may be missing, read.rows a list within JSON", err)
 		}

@@ -131,7 +131,7 @@ columns:
   buyer: id(CustomerID)
   total: number(Quantity) * number(UnitPrice)
 to:
-  events: {unit: buyer, occurred_at: InvoiceDate, items_total: total, amounts: major, currency: GBP, order: InvoiceNo, sum_lines: true}`, "a", string(file))
+  events: {unit: buyer, occurred_at: InvoiceDate, items_total: total, amounts: major, currency: GBP, order: InvoiceNo, sum_lines: true, own_refunds: true}`, "a", string(file))
 	if err != nil {
 		t.Fatal(err)
 	}

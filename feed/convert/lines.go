@@ -26,6 +26,7 @@ type Line struct {
 type Shape struct {
 	File     string
 	Modified time.Time
+	Met      time.Time // of rejects that come back: what was stored since is newer than they
 	Names    []string
 
 	workbook, date1904, typed bool

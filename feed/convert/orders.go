@@ -97,7 +97,21 @@ func (o *orders) whole() []experiment.Event {
 		e.ID, _ = experiment.ParseEventID(o.of.how.ID(client.ImportedEvent{ // which is a UUID
 			Unit: e.Unit.ID, Type: e.Type, OccurredAt: e.OccurredAt, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order,
 		}))
+		o.of.detach(&e)
 		all = append(all, e)
 	}
 	return all
+}
+
+// refunds returns how many will name an order.
+func (o *orders) refunds() (n int) {
+	if o == nil || o.of.ownRefunds {
+		return 0
+	}
+	for _, e := range o.sums {
+		if *e.ItemsTotal < 0 {
+			n++
+		}
+	}
+	return n
 }

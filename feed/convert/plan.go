@@ -14,8 +14,10 @@ import (
 
 // Part is what is stored in one transaction. One of its kinds of rows may be there.
 type Part struct {
-	Lines   int64
-	Rejects []Reject
+	Lines          int64
+	After, Through int64 // the numbers of the line before it, and of its last
+	Rejects        []Reject
+	Corrected      int64 // for whoever stores it to say
 
 	Events      []experiment.Event
 	Assignments []experiment.ImportedAssignment
@@ -86,6 +88,9 @@ func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan,
 	for _, text := range append(remarks, p.target.remarks()...) {
 		p.Remarks = append(p.Remarks, inFeedsWords(text))
 	}
+	if n := p.orders.refunds(); n > 0 {
+		p.Remarks = append(p.Remarks, fmt.Sprintf("refunds (%d) come off the orders that they name, and count nowhere without those: if they have numbers of their own, say own_refunds: true", n))
+	}
 	if passedOver > 0 {
 		p.Remarks = append(p.Remarks, fmt.Sprintf("where has left out %d of %d lines", passedOver, p.Lines))
 	}
@@ -150,14 +155,14 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 			if no >= first {
 				err = do(no, part, false)
 			}
-			no, part = no+1, &Part{}
+			no, part = no+1, &Part{After: part.Through, Through: part.Through}
 		}
 		return err
 	}
 	if p.Lines > 0 {
 		_, err := p.each(ctx, func(l Line, reason error) error {
 			err := room()
-			if part.Lines++; !errors.Is(reason, errPassedOver) {
+			if part.Lines, part.Through = part.Lines+1, l.No; !errors.Is(reason, errPassedOver) {
 				p.put(part, l, reason)
 			}
 			return err
@@ -199,6 +204,9 @@ func (p *Plan) put(part *Part, l Line, reason error) {
 				reason = errors.New(why)
 			}
 		}
+	}
+	if e, ok := p.target.(*events); ok && len(part.Events) > n {
+		e.detach(&part.Events[n])
 	}
 	if reason != nil {
 		part.Rejects = append(part.Rejects, Reject{l, p.say(reason), tabular.Trim(order)})

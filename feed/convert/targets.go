@@ -45,7 +45,7 @@ func newTarget(f feed.Feed, r *reading) target {
 	case to.Attributes != nil:
 		return &attributes{Attributes: to.Attributes, reading: r, exact: f.Read.ExactIDs}
 	}
-	return &table{Table: f.To.Table, reading: r}
+	return &table{Table: f.To.Table, reading: r, exact: f.Read.ExactIDs}
 }
 
 func readingOf(f feed.Feed) csvimport.Reading {
@@ -73,8 +73,9 @@ type events struct {
 
 	how     csvimport.Events
 	names   []string
-	sums    bool
 	reading *reading
+
+	sums, ownRefunds bool
 }
 
 func newEvents(f feed.Feed, r *reading) *events {
@@ -88,7 +89,7 @@ func newEvents(f feed.Feed, r *reading) *events {
 		how.Type = experiment.EventPurchase // so that a line without a total is rejected
 	}
 	names := []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order}
-	return &events{how: how, names: named(append(names, e.Properties...)...), sums: e.SumLines, reading: r}
+	return &events{how: how, names: named(append(names, e.Properties...)...), sums: e.SumLines, ownRefunds: e.OwnRefunds, reading: r}
 }
 
 func (e *events) columns() []string { return e.names }
@@ -143,6 +144,13 @@ func (e *events) add(to *Part, _ Line, fields []string, now time.Time) error {
 		to.Events = append(to.Events, event)
 	}
 	return err
+}
+
+// detach has a refund that has a number of its own count by itself.
+func (e *events) detach(event *experiment.Event) {
+	if e.ownRefunds && event.ItemsTotal != nil && *event.ItemsTotal < 0 {
+		event.Order = ""
+	}
 }
 
 // checkMinor refuses 19.99 where amounts are said to be cents: an import would take it for euros.

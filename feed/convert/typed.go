@@ -108,7 +108,7 @@ func (a *attributes) add(to *Part, l Line, fields []string, _ time.Time) (err er
 			return fmt.Errorf("%s: %w", a.Unit, err)
 		}
 	}
-	row := experiment.UnitAttributes{Values: make(map[string]experiment.Value, len(a.Values))}
+	row := experiment.UnitAttributes{Values: make(map[string]experiment.Value, len(a.Values)), AsOf: l.Shape.Met}
 	if row.Unit, err = experiment.AdmitUnit(a.UnitType, id); err != nil {
 		return err
 	}
@@ -149,6 +149,7 @@ type table struct {
 	declared
 
 	reading *reading
+	exact   bool
 }
 
 func (t *table) columns() []string { return t.Columns.Names() }
@@ -164,6 +165,9 @@ func (t *table) add(to *Part, l Line, fields []string, _ time.Time) error {
 		if slices.Contains(t.Key, column.Name) {
 			if keyBytes += len(text); text == "" || keyBytes > maxKey {
 				return fmt.Errorf("%s is empty, or too long for a key", column.Name)
+			}
+			if _, err := cells.ID(text); err != nil && column.Value == "text" && !t.exact {
+				return fmt.Errorf("%s: %w", column.Name, err)
 			}
 		}
 		if text != "" {

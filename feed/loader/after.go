@@ -130,7 +130,14 @@ func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := conn.Exec(ctx, `SET search_path = feeds, public; SET timezone = 'UTC'; SET client_connection_check_interval = '1s'`); err != nil {
+	const setUp = `
+		SET search_path = feeds, public; SET timezone = 'UTC'; SET client_connection_check_interval = '1s';
+		DO $$ BEGIN -- so that people read what it makes as they read all else
+			IF NOT EXISTS (SELECT FROM pg_default_acl WHERE defaclrole = current_user::regrole) THEN
+				EXECUTE 'ALTER DEFAULT PRIVILEGES IN SCHEMA feeds GRANT SELECT ON TABLES TO ' || (SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'feeds');
+			END IF;
+		EXCEPTION WHEN unique_violation THEN NULL; END $$`
+	if _, err := conn.Exec(ctx, setUp); err != nil {
 		return nil, errors.Join(err, conn.Close(ctx))
 	}
 	return conn, nil

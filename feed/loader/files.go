@@ -78,6 +78,9 @@ func (r *run) load(ctx context.Context, from Source, listed source.File, was fil
 			return err
 		})
 	}
+	if renamed, err := r.rename(ctx, f, was); renamed || err != nil {
+		return err
+	}
 	goesOn := was.Sum == f.Sum && was.Reading == f.Reading && was.State == "loading"
 	if goesOn {
 		f = was
@@ -91,12 +94,46 @@ func (r *run) load(ctx context.Context, from Source, listed source.File, was fil
 	case plan.Lines == 0 && r.From.Uses("since"):
 		return nil
 	case !goesOn:
-		f.State, f.Remarks = "loading", plan.Remarks
+		f.State, f.Remarks = "loading", slices.Concat(copied.Remarks, plan.Remarks, r.outOfOrder(f))
 		if err := r.begin(ctx, f, was, nil); err != nil {
 			return err
 		}
 	}
-	return r.storeAll(ctx, f, plan)
+	return r.storeAll(ctx, f, plan, r.again || was.Stamp+was.Sum == "" && was.State == "loaded")
+}
+
+// rename follows a file that has only got another name, and returns false for any other.
+func (r *run) rename(ctx context.Context, f, was file) (bool, error) {
+	if was.Name != "" || f.Stamp == "" {
+		return false, nil
+	}
+	alike, err := collect[struct{ Name string }](ctx, r.o.Store.DB,
+		`SELECT name FROM feed_file WHERE feed = $1 AND sum = $2 AND stamp = $3 AND modified = $4 AND state = 'loaded'`, r.id, f.Sum, f.Stamp, f.Modified)
+	for _, old := range alike {
+		if _, there := r.listed[old.Name]; there {
+			continue
+		}
+		return true, r.change(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {
+			var b pgx.Batch
+			b.Queue(`UPDATE feed_file SET name = $3 WHERE feed = $1 AND name = $2`, r.id, old.Name, f.Name)
+			b.Queue(`UPDATE feed_reject SET file = $3 WHERE feed = $1 AND file = $2`, r.id, old.Name, f.Name)
+			if err := tx.SendBatch(ctx, &b).Close(); err != nil || !r.replaces() {
+				return err
+			}
+			return r.table().rename(ctx, tx, old.Name, f.Name)
+		})
+	}
+	return false, err
+}
+
+// outOfOrder remarks on a file whose rows may replace newer ones.
+func (r *run) outOfOrder(f file) []string {
+	for name, loaded := range r.listed {
+		if loaded && name > f.Name && (r.To.Overwrites() || r.To.Events != nil && r.To.Events.SumLines) {
+			return []string{"it comes after files with later names, and what it says replaces what they did"}
+		}
+	}
+	return nil
 }
 
 func (r *run) tooMany(rejected int64, plan *convert.Plan) bool {
@@ -154,7 +191,7 @@ func (r *run) begin(ctx context.Context, f, was file, sample []convert.Reject) e
 }
 
 // storeAll makes each part while the one before is being stored.
-func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan) error {
+func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan, again bool) error {
 	stored := make(chan error, 1)
 	stored <- nil
 	err := plan.Parts(ctx, r.o.PartLines, f.Parts, func(no int, part *convert.Part, last bool) error {
@@ -162,7 +199,7 @@ func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan) error {
 			stored <- nil
 			return err
 		}
-		go func() { stored <- r.store(ctx, part, registration{r, f, plan, no, part, last}.around) }()
+		go func() { stored <- r.store(ctx, part, again, registration{r, f, plan, no, part, last}.around) }()
 		return nil
 	})
 	if failed := <-stored; failed != nil {
@@ -189,8 +226,8 @@ func (g registration) around(ctx context.Context, tx pgx.Tx, st *state, store fu
 		return errOvertaken
 	case err != nil, f.Parts > g.no:
 		return err
-	case g.no == 0 && r.replaces() && f.Sum != fmt.Sprintf("%x", sha256.Sum256(nil)): // not a byte is what a failed export leaves
-		if err := r.table().clear(ctx, tx, f.Name); err != nil {
+	case r.replaces() && f.Sum != fmt.Sprintf("%x", sha256.Sum256(nil)): // not a byte is what a failed export leaves
+		if err := r.table().clear(ctx, tx, f.Name, g.part, g.last); err != nil {
 			return err
 		}
 	}
@@ -220,5 +257,5 @@ func account(part *convert.Part, store func() (experiment.ImportResult, error)) 
 	for _, r := range result.Rejected {
 		rejects = append(rejects, convert.Reject{Line: part.From[r.Row], Reason: r.Reason})
 	}
-	return client.FeedCounts{Lines: part.Lines, Rows: int64(result.Inserted), Present: int64(result.Present), Rejected: int64(len(rejects))}, rejects, err
+	return client.FeedCounts{Lines: part.Lines, Rows: int64(result.Inserted), Present: int64(result.Present), Rejected: int64(len(rejects)), Corrected: part.Corrected}, rejects, err
 }

@@ -114,14 +114,14 @@ func (r *run) readGiven(ctx context.Context) (given, error) {
 	rows, err := collect[struct {
 		ID, Line       int64
 		File, Sum, Raw string
-		Modified       time.Time
+		Modified, At   time.Time
 		Names, Cells   []string
-	}](ctx, r.o.Store.DB, `SELECT id, line, file, sum, raw, modified, names, cells FROM feed_reject WHERE feed = $1 AND back ORDER BY id`, r.id)
+	}](ctx, r.o.Store.DB, `SELECT id, line, file, sum, raw, modified, at, names, cells FROM feed_reject WHERE feed = $1 AND back ORDER BY id`, r.id)
 	g := given{ids: map[lineOf]int64{}}
 	var shape *convert.Shape
 	for i, row := range rows {
 		if i == 0 || row.File != shape.File || row.Sum != rows[i-1].Sum || !slices.Equal(row.Names, shape.Names) {
-			shape = &convert.Shape{File: row.File, Modified: row.Modified, Names: row.Names}
+			shape = &convert.Shape{File: row.File, Modified: row.Modified, Met: row.At, Names: row.Names}
 		}
 		g.lines, g.ids[lineOf{shape, row.Line}] = append(g.lines, convert.Line{Shape: shape, No: row.Line, Raw: row.Raw, Cells: row.Cells}), row.ID
 	}
@@ -147,7 +147,7 @@ func (r *run) takeBack(ctx context.Context) error {
 		}))
 	}
 	return plan.Parts(ctx, 2*len(ids)+1, 0, func(_ int, part *convert.Part, _ bool) error {
-		return r.store(ctx, part, func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
+		return r.store(ctx, part, false, func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
 			if tag, err := tx.Exec(ctx, keep, ids); err != nil || tag.RowsAffected() == 0 {
 				return err
 			}

@@ -14,9 +14,12 @@ import (
 // around is pgstore.Around with the state of the feed.
 type around func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error
 
-// store stores a part where the feed's rows go.
-func (r *run) store(ctx context.Context, part *convert.Part, register around) error {
+// store stores a part where the feed's rows go; again says that somebody has its file run again.
+func (r *run) store(ctx context.Context, part *convert.Part, again bool, register around) (err error) {
 	if err := r.prepare(ctx); err != nil {
+		return err
+	}
+	if part.Corrected, err = r.correct(ctx, part.Events, again); err != nil {
 		return err
 	}
 	within := func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error {
@@ -41,7 +44,7 @@ func (r *run) store(ctx context.Context, part *convert.Part, register around) er
 			if len(part.Table) == 0 {
 				return experiment.ImportResult{}, nil
 			}
-			return r.table().insert(ctx, tx, part)
+			return r.table().insert(ctx, tx, part, r.o.Store.Now())
 		})
 	})
 }

@@ -25,7 +25,9 @@ type run struct {
 	prepared  bool // where its rows go
 
 	until   time.Time
-	at      string // the file
+	again   bool            // it asks HTTP for a range of the past
+	listed  map[string]bool // whether each file at the source was loaded before
+	at      string          // the file
 	waiting int
 }
 
@@ -151,6 +153,11 @@ func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string
 	known, err := r.unsettledOf(ctx, listed)
 	if err != nil {
 		return err
+	}
+	r.again, r.listed = suffix != "", make(map[string]bool, len(listed))
+	for _, f := range listed {
+		_, toDo := known[f.Name]
+		r.listed[f.Name] = !toDo
 	}
 	for _, f := range listed {
 		was, toDo := known[f.Name]

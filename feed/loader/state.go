@@ -36,6 +36,7 @@ func (s *state) due(now time.Time) bool {
 
 func add(sum *client.FeedCounts, more client.FeedCounts) {
 	sum.Lines, sum.Rows, sum.Present, sum.Rejected = sum.Lines+more.Lines, sum.Rows+more.Rows, sum.Present+more.Present, sum.Rejected+more.Rejected
+	sum.Corrected += more.Corrected
 }
 
 // count notes a part that is stored.

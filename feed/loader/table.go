@@ -1,11 +1,14 @@
 package loader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -85,19 +88,34 @@ func (t table) ensure(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-func (t table) clear(ctx context.Context, tx pgx.Tx, file string) error {
-	_, err := tx.Exec(ctx, `DELETE FROM `+t.name()+` WHERE _feed = $1 AND _file = $2`, t.feed, file)
+// clear deletes what an earlier content of a file had in those lines of a part that have no row now.
+// So a file is replaced part by part, and readers never find it gone.
+func (t table) clear(ctx context.Context, tx pgx.Tx, file string, part *convert.Part, last bool) error {
+	kept, through := make([]int64, len(part.From)), part.Through
+	for i, l := range part.From {
+		kept[i] = l.No
+	}
+	if last {
+		through = math.MaxInt64
+	}
+	_, err := tx.Exec(ctx, `DELETE FROM `+t.name()+` WHERE _feed = $1 AND _file = $2 AND _line > $3 AND _line <= $4 AND _line NOT IN (SELECT unnest($5::bigint[]))`,
+		t.feed, file, part.After, through, kept)
 	return err
 }
 
-// insert lets the last of the rows with one key count.
-func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part) (experiment.ImportResult, error) {
+func (t table) rename(ctx context.Context, tx pgx.Tx, from, to string) error {
+	_, err := tx.Exec(ctx, `UPDATE `+t.name()+` SET _file = $3 WHERE _feed = $1 AND _file = $2`, t.feed, from, to)
+	return err
+}
+
+// insert lets the last of the rows with one key count. One that was given back replaces none that came after it.
+func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part, now time.Time) (experiment.ImportResult, error) {
 	n := len(part.Table)
-	files, lines := make([]string, n), make([]int64, n)
+	files, lines, times, late := make([]string, n), make([]int64, n), make([]time.Time, n), false
 	for i, l := range part.From {
-		files[i], lines[i] = l.Shape.File, l.No
+		files[i], lines[i], times[i], late = l.Shape.File, l.No, cmp.Or(l.Shape.Met, now), !l.Shape.Met.IsZero()
 	}
-	args, arrays, values := []any{t.feed, files, lines}, "$2::text[], $3::bigint[]", ""
+	args, arrays, values := []any{t.feed, late, files, lines, times}, "$3::text[], $4::bigint[], $5::timestamptz[]", ""
 	for j, c := range t.Columns {
 		column := make([]*string, n)
 		for i, row := range part.Table {
@@ -113,11 +131,11 @@ func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part) (exper
 		INSERT INTO `+t.name()+` AS was (`+list("", all)+`)
 		SELECT DISTINCT ON (`+list("", t.key())+`) `+list("", all)+`
 		FROM (
-			SELECT `+values+`$1::text AS _feed, _file, _line, now() AS _loaded, _no
-			FROM unnest(`+arrays+`) WITH ORDINALITY told (_file, _line, `+list("", names)+`, _no)
+			SELECT `+values+`$1::text AS _feed, _file, _line, _loaded, _no
+			FROM unnest(`+arrays+`) WITH ORDINALITY told (_file, _line, _loaded, `+list("", names)+`, _no)
 		) typed
 		ORDER BY `+list("", t.key())+`, _no DESC
 		ON CONFLICT (`+list("", t.key())+`) DO UPDATE SET (`+list("", all)+`) = ROW (`+list("excluded.", all)+`)
-		WHERE ROW (`+list("was.", names)+`) IS DISTINCT FROM ROW (`+list("excluded.", names)+`)`, args...)
+		WHERE ROW (`+list("was.", names)+`) IS DISTINCT FROM ROW (`+list("excluded.", names)+`) AND (NOT $2 OR was._loaded <= excluded._loaded)`, args...)
 	return experiment.ImportResult{Inserted: int(tag.RowsAffected()), Present: n - int(tag.RowsAffected())}, err
 }

@@ -92,8 +92,14 @@ func (p *pages) fetch(ctx context.Context, _ File, to *Copy) error {
 			return err
 		}
 		more, err := p.turn(&at, answer, page)
-		if !more || err != nil {
-			return err
+		if err != nil {
+			return fmt.Errorf("page %d: %w", at.page, err)
+		}
+		if !more && at.page == 1 && p.from.Next != "" {
+			to.Remarks = append(to.Remarks, "it is one page, which has nothing at "+p.from.Next+": if there should be more, correct from.next")
+		}
+		if !more {
+			return nil
 		}
 		key := [sha256.Size]byte(sum.Sum(nil))
 		switch {
@@ -113,6 +119,11 @@ var nextLink = regexp.MustCompile(`<([^>]*)>[^<]*;\s*rel="?next"?(?:[,; ]|$)`)
 
 // turn returns false after the last page.
 func (p *pages) turn(at *place, answer *http.Response, page *io.SectionReader) (more bool, err error) {
+	for _, want := range p.from.Expect {
+		if got, err := tabular.Find(io.NewSectionReader(page, 0, page.Size()), want.Name); got != want.Value && page.Size() > 0 {
+			return false, errors.Join(fmt.Errorf("%s is %.100q, not %q", want.Name, got, want.Value), err)
+		}
+	}
 	var next string
 	switch {
 	case p.from.Next != "":

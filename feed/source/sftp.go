@@ -103,6 +103,9 @@ func (s *server) connect(ctx context.Context) error {
 	if shown == "" {
 		return err
 	}
+	if s.o.Feed.From.HostKey == "" {
+		return fmt.Errorf("from.host_key is missing; if its owner confirms the key, write host_key: %s", shown)
+	}
 	return fmt.Errorf("its key is not the one that from.host_key names; if its owner confirms it, write host_key: %s", shown)
 }
 

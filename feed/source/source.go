@@ -148,7 +148,8 @@ const MaxBytes = 4 << 30
 
 // Copy is a file on this host that has no name, and so goes with the process.
 type Copy struct {
-	Pages []*io.SectionReader
+	Pages   []*io.SectionReader
+	Remarks []string
 
 	file       *os.File
 	sum        hash.Hash

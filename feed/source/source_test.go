@@ -132,6 +132,7 @@ func TestPages(t *testing.T) {
 		"/page?at={{page}}": "answer p1 p2", "/offset?at={{offset}}": "answer p0 p2", "/link": "answer p2",
 		"/cursor?at={{cursor}}\nnext: meta.next": `answer {"meta":{"next":"a+b"}} {"meta":{}}`,
 		"/endless?at={{cursor}}\nnext: next":     `answer {"next":1,"n":9} {"next":2,"n":10}`,
+		"/cursor\nexpect: {meta.next: ok}":       `page 1: meta.next is "a+b", not "ok"`,
 		"/cursor\nnext: meta.next":               "meta.next is no address: write {{cursor}} where the request is to have it",
 		"/away\nnext: next":                      "its next page is on localhost:1, which does not get this feed's keys",
 		"/soap\nstart: 2026-01-01\nbody: <a k='{{key.token}}'>{{since.date}} {{until.unix}}</a>": "POST text/xml; charset=utf-8 <a k='hush &amp; &lt;hush&gt;'>2026-01-01 1800000000</a>",

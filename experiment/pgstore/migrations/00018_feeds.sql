@@ -40,6 +40,7 @@ CREATE TABLE feed_file (
 );
 
 CREATE INDEX feed_file_began ON feed_file (feed, began);
+CREATE INDEX feed_file_sum ON feed_file (feed, sum);
 
 CREATE TABLE feed_reject (
     id       bigint      GENERATED ALWAYS AS IDENTITY PRIMARY KEY,

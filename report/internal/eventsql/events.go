@@ -59,7 +59,7 @@ func exposedEventsSQL(q *Query, s Scope, c choice, columns string) string {
 		till = exposedSQL + ` + ` + q.Arg(c.to, "interval")
 	}
 	sql := `
-		SELECT a.unit_key, ` + s.cellSQL(q) + `, ` + exposedSQL + ` AS exposed, ` + exposedSQL + ` + ` + q.Arg(c.from, "interval") + ` AS since,
+		SELECT a.unit_key, ` + cellSQL(q, s) + `, ` + exposedSQL + ` AS exposed, ` + exposedSQL + ` + ` + q.Arg(c.from, "interval") + ` AS since,
 			` + till + ` AS till, e.occurred_at, e.occurred_at > coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity') AS late,
 			` + unsignedSQL() + ` AS unsigned` + columns + `
 		FROM ` + of.exposed + counted(q, s, of)

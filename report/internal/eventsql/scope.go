@@ -91,7 +91,7 @@ func (s Scope) Stratified(by analysis.Strata) Scope {
 func (s Scope) Strata() analysis.Strata { return s.strata }
 
 // cellSQL is what the sums of the unit a are added up by, in the place of its treatment.
-func (s Scope) cellSQL(q *Query) string {
+func cellSQL(q *Query, s Scope) string {
 	if len(s.strata) == 0 {
 		return `a.treatment`
 	}

@@ -59,7 +59,7 @@ func (s Scope) Segments(ctx context.Context, property string) ([]analysis.Segmen
 	if err := s.CheckValues(ctx, property); err != nil {
 		return nil, err
 	}
-	return s.readUnits(ctx, property)
+	return readUnits(ctx, s, property)
 }
 
 // OfSegment implements analysis.Source.
@@ -78,7 +78,7 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 	if err := s.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2)`, s.Run, sampledUnits).Scan(&s.Only); err != nil {
 		return err
 	}
-	found, err := s.readUnits(ctx, property)
+	found, err := readUnits(ctx, s, property)
 	common := func(of analysis.Segment) bool { return of.Values[0] != "" && 100*of.Count >= len(s.Only) }
 	if err == nil && len(found) > maxValues && !slices.ContainsFunc(found, common) {
 		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("the property %q has more than %d values, and none that 1 %% of the units share", property, maxValues)}
@@ -86,7 +86,7 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 	return err
 }
 
-func (s Scope) readUnits(ctx context.Context, property string) ([]analysis.Segment, error) {
+func readUnits(ctx context.Context, s Scope, property string) ([]analysis.Segment, error) {
 	q := s.Query()
 	sql := `SELECT unit_key, value FROM (` + SegmentsSQL(q, s, []string{property}) + `) found LIMIT ` + q.Arg(MaxSegmentUnits+1, "bigint")
 	type found struct {
