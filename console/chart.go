@@ -18,7 +18,7 @@ const (
 )
 
 // chart is a figure over time, with a line for each treatment.
-type chart struct {
+type chart struct { //nolint:recvcheck // templates get it by value
 	Name   string
 	Scale  []string // from top to bottom
 	Grid   string   // a line for each of them
@@ -76,7 +76,7 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 	at := func(i int, v float64) string { return fmt.Sprintf("%v %v", pixel((float64(i)+.5)*width), y(v)) }
 	whole := periods
 	if c.lastDay = lastDayOf(s); periods > 1 && !isOver(c.lastDay, s) {
-		whole, c.Note = periods-1, "the dot: "+cmp.Or(map[content.Period]string{content.ByWeek: "this week", content.ByMonth: "this month"}[s.By], "today")+" so far"
+		whole, c.Note = periods-1, "the dot: "+cmp.Or(map[content.Period]string{content.ByDay: "today", content.ByWeek: "this week", content.ByMonth: "this month"}[s.By], "today")+" so far"
 	}
 	for j, treatment := range names {
 		var path []string

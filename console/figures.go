@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-type figuresPage struct {
+type figuresPage struct { //nolint:recvcheck // templates get it by value
 	pending
 	content.SeriesQuery
 

@@ -187,13 +187,7 @@ func inCommon(rows []summed, layers []client.Layer) (out []common) {
 		layerOf[s.Key], inLayer[s.Layer] = s.Layer, append(inLayer[s.Layer], s.Key)
 	}
 	for _, s := range rows {
-		for _, t := range s.Treatments {
-			for name := range t.Values {
-				if of := unitType(layers, s.Layer) + " " + name; !slices.Contains(values[of], s.Key) {
-					values[of] = append(values[of], s.Key)
-				}
-			}
-		}
+		noteValues(values, unitType(layers, s.Layer), s)
 		if i := slices.IndexFunc(s.Metrics, experiment.Metric.IsGoal); i >= 0 {
 			goals[s.Metrics[i].Title()] = append(goals[s.Metrics[i].Title()], s.Key)
 		}
@@ -288,7 +282,7 @@ func lessons(v *visit) (err error) {
 }
 
 func (p *lessonsPage) count() {
-	counts := map[content.Outcome]int{}
+	counts := make(map[content.Outcome]int)
 	for _, row := range p.Rows {
 		if row.Gist != nil {
 			counts[row.Gist.Outcome]++
@@ -303,5 +297,16 @@ func (p *lessonsPage) count() {
 		share := float64(counts[outcome]) / float64(max(1, p.Known))
 		ended := summed{client.Experiment{Run: &client.Run{StoppedAt: &time.Time{}}}, &content.Gist{Outcome: outcome}}
 		p.Counts = append(p.Counts, lessonCount{ended.Verdict(), counts[outcome], percent(share), pixel(stepWidth * share)})
+	}
+}
+
+// noteValues adds an experiment to those that set each of its values, for its type of unit.
+func noteValues(values map[string][]string, unit string, s summed) {
+	for _, t := range s.Treatments {
+		for name := range t.Values {
+			if of := unit + " " + name; !slices.Contains(values[of], s.Key) {
+				values[of] = append(values[of], s.Key)
+			}
+		}
 	}
 }

@@ -82,12 +82,8 @@ type stepUnits struct {
 
 const stepWidth = 160.0
 
-// newResult arranges a report. Units is what its units are called.
-func newResult(r content.Report, units string) *result {
-	return newNamedResult(r, experiment.Definition{}, units)
-}
-
-// newNamedResult is newResult with the names that a definition has for people, which it writes into r.
+// newNamedResult arranges a report, into which it writes the names that a definition has for people.
+// Units is what its units are called.
 func newNamedResult(r content.Report, d experiment.Definition, units string) *result {
 	names := content.NamesOf(d)
 	names.Put(&r)

@@ -33,7 +33,11 @@ func TestResults(t *testing.T) { //nolint:tparallel // they share a service
 		name string
 		run  func(*testing.T, shop)
 	}{
-		{"overview", overviewOfAll}, {"outlook", outlookAsPlanned}, {"files", filesOfTables}, {"notes", notesOfPeople}, {"list", listInPages},
+		{"overview", overviewOfAll},
+		{"outlook", outlookAsPlanned},
+		{"files", filesOfTables},
+		{"notes", notesOfPeople},
+		{"list", listInPages},
 		{"kept", func(t *testing.T, s shop) { t.Helper(); breakdownOfALargeRun(t, s, pool) }},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, s) })

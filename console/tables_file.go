@@ -29,12 +29,13 @@ type sheetCell struct {
 var oneFigure = regexp.MustCompile(`^\+?(-?\d[\d,]*(?:\.(\d+))?(?:e[+-]?\d+)?)(?: (%|[A-Z]{3}))?$`)
 
 // number returns a figure as programs read it, with its unit and how many decimals it has.
-func (c sheetCell) number() (digits, unit string, decimals int, ok bool) {
+// What is none has no digits.
+func (c sheetCell) number() (digits, unit string, decimals int) {
 	found := oneFigure.FindStringSubmatch(c.text)
 	if !c.figure || found == nil {
-		return "", "", 0, false
+		return "", "", 0
 	}
-	return strings.ReplaceAll(found[1], ",", ""), found[3], len(found[2]), true
+	return strings.ReplaceAll(found[1], ",", ""), found[3], len(found[2])
 }
 
 // cells returns the headings of t, and below them all its rows.
@@ -135,10 +136,10 @@ func writeCSV(b *bytes.Buffer, cells [][]sheetCell) error {
 	for _, row := range cells {
 		line := make([]string, len(row))
 		for i, c := range row {
-			switch digits, unit, _, ok := c.number(); {
-			case ok && (unit == "" || unit == "%"):
+			switch digits, unit, _ := c.number(); {
+			case digits != "" && (unit == "" || unit == "%"):
 				line[i] = digits + unit
-			case ok:
+			case digits != "":
 				line[i] = sheet.EscapeFormulas([]string{digits + " " + unit})[0]
 			default:
 				line[i] = sheet.EscapeFormulas([]string{c.text})[0]
@@ -194,7 +195,7 @@ func (w workbook) cell(c sheetCell) (out excelize.Cell, err error) {
 	if c.text != "" {
 		out.Value = c.text
 	}
-	if digits, unit, decimals, ok := c.number(); ok {
+	if digits, unit, decimals := c.number(); digits != "" {
 		format = strings.TrimSuffix("#,##0."+strings.Repeat("0", decimals), ".")
 		switch {
 		case strings.Contains(digits, "e"):

@@ -140,13 +140,11 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 	figures := func(ctx context.Context, v eventsql.View) error {
 		*out, lost, mixed = blank, nil, nil // of a try that was given up
 		weights, err := v.Weights(ctx, e.ID)
+		if err == nil && by.Outlook {
+			pace, err = eventsql.Pace(ctx, v, e.Run.ID, out.GeneratedAt)
+		}
 		if err != nil {
 			return err
-		}
-		if by.Outlook {
-			if pace, err = eventsql.Pace(ctx, v, e.Run.ID, out.GeneratedAt); err != nil {
-				return err
-			}
 		}
 		strata := analysis.StrataOf(e, weights)
 		sums, err := kept.Read(ctx, v, e, strata, by)

@@ -61,12 +61,8 @@ func ParseSettings(q url.Values) (Settings, error) {
 	if s.AfterStop, _, err = seconds(q, afterStopParam, maxAfterStop); err != nil {
 		return s, err
 	}
-	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, afreshParam: &s.Afresh, outlookParam: &s.Outlook} {
-		if text := q.Get(name); text != "" {
-			if *into, err = strconv.ParseBool(text); err != nil {
-				return s, &experiment.InvalidError{Field: name, Reason: "must be true or false"}
-			}
-		}
+	if err := parseSwitches(q, &s); err != nil {
+		return s, err
 	}
 	if text := q.Get(runParam); text != "" {
 		if s.Run, err = strconv.Atoi(text); err != nil || s.Run < 1 {
@@ -137,3 +133,14 @@ func (s Settings) Query() url.Values {
 }
 
 func secondsText(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
+
+func parseSwitches(q url.Values, s *Settings) (err error) {
+	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, afreshParam: &s.Afresh, outlookParam: &s.Outlook} {
+		if text := q.Get(name); text != "" {
+			if *into, err = strconv.ParseBool(text); err != nil {
+				return &experiment.InvalidError{Field: name, Reason: "must be true or false"}
+			}
+		}
+	}
+	return nil
+}

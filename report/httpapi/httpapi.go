@@ -51,12 +51,7 @@ func Routes(reporter Reporter, guard *access.Guard, logger *slog.Logger) func(ch
 		if m, ok := reporter.(maintainer); ok {
 			upkeepRoutes(r, m, guard, logger)
 		}
-		if a, ok := reporter.(annotator); ok {
-			noteRoutes(r, a, guard, logger)
-		}
-		if s, ok := reporter.(summariser); ok {
-			summaryRoutes(r, s, guard, logger)
-		}
+		routesAround(r, reporter, guard, logger)
 		if p, ok := reporter.(planner); ok {
 			powerRoute(r, p, guard, logger)
 		}

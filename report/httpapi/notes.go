@@ -89,3 +89,13 @@ func summaryRoutes(r chi.Router, s summariser, guard *access.Guard, logger *slog
 		return problem.WriteJSON(w, http.StatusOK, all)
 	}))
 }
+
+// routesAround adds those of notes and of reports in short, if reporter has them.
+func routesAround(r chi.Router, reporter Reporter, guard *access.Guard, logger *slog.Logger) {
+	if a, ok := reporter.(annotator); ok {
+		noteRoutes(r, a, guard, logger)
+	}
+	if s, ok := reporter.(summariser); ok {
+		summaryRoutes(r, s, guard, logger)
+	}
+}
