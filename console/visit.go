@@ -70,7 +70,7 @@ func (c *console) serve(h handler) http.HandlerFunc {
 			_ = v.goTo(Root + "sign-in?next=" + url.QueryEscape(r.URL.RequestURI()))
 			return
 		}
-		err := mayOpen(v)
+		err := mayOpen(v) //nolint:contextcheck // the visit has it
 		if err == nil {
 			err = h(v)
 		}

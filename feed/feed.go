@@ -6,7 +6,7 @@ import (
 )
 
 // Feed is what its file says.
-type Feed struct {
+type Feed struct { //nolint:recvcheck // only Parse changes one
 	Name    string `yaml:"name"`
 	From    From   `yaml:"from"`
 	Read    Read   `yaml:"read"`

@@ -43,7 +43,7 @@ func (s *Span) set(text string) error {
 }
 
 // Schedule says when a feed runs. The zero value: when somebody asks.
-type Schedule struct {
+type Schedule struct { //nolint:recvcheck // only Parse changes one
 	text string
 	next func(after time.Time) time.Time
 }

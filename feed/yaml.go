@@ -131,7 +131,7 @@ func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 }
 
 func wanted(k reflect.Kind) string {
-	if text, ok := map[reflect.Kind]string{
+	if text, ok := map[reflect.Kind]string{ //nolint:exhaustive // those that a feed has
 		reflect.String: "a text; put one that begins with { or [ in 'quotes'", reflect.Bool: "true or false",
 		reflect.Slice: "a list, such as [a, b]", reflect.Struct: "a day or a time, such as 2026-01-31",
 	}[k]; ok {

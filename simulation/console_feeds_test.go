@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-func feedRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, root string) {
+func feedRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	api, err := cluster.Client()
 	if err != nil {
@@ -28,7 +28,10 @@ func feedRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, 
 	if _, err := feeds.Apply(tab, "returns", client.FeedText{Text: text}); err != nil {
 		t.Fatal(err)
 	}
-	over := chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error {
+	over := chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		if err := loaded(ctx, tab); err != nil {
+			return err
+		}
 		return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 			f, err := feeds.Get(ctx, "returns")
 			return f.Asked == f.Answered, err

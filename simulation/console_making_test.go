@@ -22,7 +22,7 @@ type maker struct {
 	root string
 }
 
-func makingRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, root string) {
+func makingRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	api, err := cluster.Client()
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 )
 
 // resultRows are what people do with results in their first month.
-func resultRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, root string) {
+func resultRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	c, err := cluster.Client()
 	if err == nil {

@@ -90,9 +90,9 @@ func (c colleagues) makeToken(name string, choose act) string {
 	return c.read(`document.activeElement.value`)
 }
 
-func rightsRows(t *testing.T, tab context.Context, _ *localcluster.Cluster, _ string) {
+func rightsRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, _ string) {
 	t.Helper()
-	cluster := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t)
+	cluster := own(t, &bed{tune: func(o *localcluster.Options) { o.Secure, o.Nodes = true, 2 }}).use(t) //nolint:contextcheck // it is stopped after the test
 	c := colleagues{t, tab, cluster, cluster.URLs()[0] + "/console/"}
 	c.do(chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error { // the browser does not have the cluster's own CA
 		_, err := cdp.Call(ctx, tab, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})

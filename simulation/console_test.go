@@ -225,9 +225,9 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	tab := browse(t)
 	cluster := own(t, new(bed)).use(t)
 	root := cluster.URLs()[0] + "/console/"
-	for _, part := range []struct {
+	for _, part := range []struct { //nolint:paralleltest // in one browser
 		name string
-		rows func(*testing.T, context.Context, *localcluster.Cluster, string)
+		rows func(context.Context, *testing.T, *localcluster.Cluster, string)
 	}{
 		{"first", firstRows}, {"making", makingRows}, {"results", resultRows}, {"rights", rightsRows}, {"feeds", feedRows}, {"cluster", clusterRows},
 	} {
@@ -236,12 +236,12 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 			if err := chromedp.Do(tab, follow(root+"power"), see("Work it out"), see("Times are in Europe/Berlin."), chromedp.Func(loaded)); err != nil {
 				t.Fatal(err)
 			}
-			part.rows(t, tab, cluster, root)
+			part.rows(tab, t, cluster, root)
 		})
 	}
 }
 
-func firstRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster, root string) {
+func firstRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
 	err := chromedp.Do(tab,
 		chromedp.Navigate(root), see("Make the first one"), accessible(t), chromedp.Func(skips),
@@ -270,7 +270,7 @@ func firstRows(t *testing.T, tab context.Context, cluster *localcluster.Cluster,
 	}
 }
 
-func clusterRows(t *testing.T, tab context.Context, _ *localcluster.Cluster, root string) {
+func clusterRows(tab context.Context, t *testing.T, _ *localcluster.Cluster, root string) {
 	t.Helper()
 	err := chromedp.Do(tab,
 		chromedp.Navigate(root+"top"), see("connections are taken"), accessible(t),

@@ -194,13 +194,15 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 	case at("/v1/treatments"), at("/ofrep/v1/evaluate"):
 		return []access.Role{access.RoleAssign, access.RolePage}
 	case at("/v1/units") && o.method == http.MethodGet && !strings.HasSuffix(o.path, "/data"):
-		return []access.Role{access.RoleAssign}
+		return []access.Role{access.RoleAssign, access.RoleExperimenter}
 	case at("/v1/exposures"):
 		return []access.Role{access.RoleAssign, access.RoleIngest, access.RolePage}
 	case at("/v1/events") && o.method == http.MethodPost:
 		return []access.Role{access.RoleIngest, access.RolePage}
 	case at("/v1/import"), at("/v1/events"):
 		return []access.Role{access.RoleIngest}
+	case rightsRolesOf(o) != nil:
+		return rightsRolesOf(o)
 	case at("/v1/experiments"), at("/v1/layers"), at("/v1/domains"), at("/v1/segments"), at("/v1/units"), at("/v1/export"), at("/v1/series"), at("/v1/outliers"), at("/v1/power"):
 		return []access.Role{access.RoleExperimenter}
 	case o.path == "/v1/sinks", at("/v1/feeds") && o.method == http.MethodGet:

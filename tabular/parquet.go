@@ -20,7 +20,7 @@ import (
 
 // parquetReader reads the rows of a Parquet file as the text that a CSV file would hold.
 type parquetReader struct {
-	in      *parquet.Reader
+	in      *parquet.GenericReader[any]
 	columns []parquetColumn
 	room    []parquet.Row
 	ahead   []parquet.Row
@@ -38,7 +38,7 @@ func (t *Table) openParquet(f sized) (err error) {
 	if err != nil {
 		return fmt.Errorf("is a Parquet file that is cut off or spoilt: %w", err)
 	}
-	r := &parquetReader{in: parquet.NewReader(file), room: make([]parquet.Row, 256)}
+	r := &parquetReader{in: parquet.NewGenericReader[any](file), room: make([]parquet.Row, 256)}
 	t.closeAll = append(t.closeAll, r.in.Close)
 	var add func(c *parquet.Column)
 	add = func(c *parquet.Column) {

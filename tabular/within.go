@@ -15,33 +15,30 @@ var errAbsent = errors.New("has nothing called")
 
 // descend reads up to the value at a path such as data.orders.
 func descend(d *json.Decoder, path string) error {
+	if start, err := d.Token(); err != nil {
+		return errOr(err, io.ErrUnexpectedEOF)
+	} else if start != json.Delim('{') {
+		return fmt.Errorf("%w %s", errAbsent, path)
+	}
 	var others []string
-	for rest := path; ; {
-		if start, err := d.Token(); err != nil {
+	for {
+		token, err := d.Token()
+		if err != nil {
 			return errOr(err, io.ErrUnexpectedEOF)
-		} else if start != json.Delim('{') {
-			return fmt.Errorf("%w %s", errAbsent, path)
 		}
-		for others = nil; ; {
-			token, err := d.Token()
-			if err != nil {
-				return errOr(err, io.ErrUnexpectedEOF)
-			}
-			name, more := token.(string)
-			if !more {
-				return fmt.Errorf("%w %s, but: %s", errAbsent, path, strings.Join(others[:min(len(others), 20)], ", "))
-			}
-			if rest == name { // which may have points in it, as @odata.nextLink
-				return nil
-			}
-			if below, ok := strings.CutPrefix(rest, name+"."); ok {
-				rest = below
-				break
-			}
-			others = append(others, name)
-			if err := d.Decode(new(json.RawMessage)); err != nil {
-				return err
-			}
+		name, more := token.(string)
+		if !more {
+			return fmt.Errorf("%w %s, but: %s", errAbsent, path, strings.Join(others[:min(len(others), 20)], ", "))
+		}
+		if path == name { // which may have points in it, as @odata.nextLink
+			return nil
+		}
+		if below, ok := strings.CutPrefix(path, name+"."); ok {
+			return descend(d, below)
+		}
+		others = append(others, name)
+		if err := d.Decode(new(json.RawMessage)); err != nil {
+			return err
 		}
 	}
 }

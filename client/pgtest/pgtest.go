@@ -67,7 +67,7 @@ func New(tb TB, s Schema) *Database {
 
 // Open is New for programs that are no tests.
 func Open(ctx context.Context, s Schema) (*Database, error) {
-	server, err := theServer() //nolint:contextcheck // it is everybody's, whose context may end
+	server, err := theServer()
 	if err != nil {
 		return nil, fmt.Errorf("start a temporary PostgreSQL: %w", err)
 	}

@@ -34,7 +34,7 @@ func Snapshot(ctx context.Context, url string) (string, error) {
 		return "", err
 	}
 	var said bytes.Buffer
-	dump := exec.CommandContext(ctx, filepath.Join(bin, "pg_dump"), "--schema-only", "--no-publications", "--no-subscriptions", "--no-tablespaces", "--dbname="+url) //nolint:gosec // the caller's own
+	dump := exec.CommandContext(ctx, filepath.Join(bin, "pg_dump"), "--schema-only", "--no-publications", "--no-subscriptions", "--no-tablespaces", "--dbname="+url)
 	dump.Stderr = &said
 	sql, err := dump.Output()
 	if err != nil {

@@ -239,7 +239,7 @@ func (c *runFeedCmd) Run(ctx context.Context, s streams) error {
 	}
 	return onFeeds(c.service, s, func(f feeding) error {
 		return f.change(ctx, c.waiting, func(ctx context.Context) (client.Feed, error) {
-			return f.Feeds.Run(ctx, c.Name, client.FeedRange{From: *cmp.Or(from, &time.Time{}), To: *cmp.Or(to, &time.Time{})})
+			return f.Run(ctx, c.Name, client.FeedRange{From: *cmp.Or(from, &time.Time{}), To: *cmp.Or(to, &time.Time{})})
 		})
 	})
 }

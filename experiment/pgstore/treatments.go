@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -64,14 +65,10 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 	at := period{d.snap.Version(), d.snap.Generation(now)}
 	var unread func() error
 	d.q, unread = withAttributes(ctx, d.s, d.snap, d.q)
+	guess := func() []experiment.Assignment { return d.guess(now, unread) }
 	for afresh := false; ; afresh = true {
 		since := d.s.cache.forgets.Load()
-		k, current, err := d.known(ctx, key, at, afresh, func() []experiment.Assignment {
-			if _, fresh := d.snap.Decide(d.q, experiment.Known{}, now); unread() == nil {
-				return fresh
-			}
-			return nil
-		})
+		k, current, err := d.known(ctx, key, at, afresh, guess)
 		if err != nil || !current {
 			return a, false, err
 		}
@@ -104,6 +101,14 @@ func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err 
 		decisions, _ = d.snap.Decide(d.q, k.known, now)
 		return d.snap.Answer(who, decisions), true, unread()
 	}
+}
+
+// guess returns what to store for the unit if it is new.
+func (d deciding) guess(now time.Time, unread func() error) []experiment.Assignment {
+	if _, fresh := d.snap.Decide(d.q, experiment.Known{}, now); unread() == nil {
+		return fresh
+	}
+	return nil
 }
 
 // dependsOnAttributes reports whether other attributes might have led to another decision. Then

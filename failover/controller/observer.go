@@ -134,20 +134,26 @@ func (o *observer) setMembers(members []pgcluster.Member) {
 	}
 }
 
+// pollOf returns how long a node may keep a question open.
+func (o *observer) pollOf(s failover.State) time.Duration {
+	switch {
+	case s.Op != nil && o.leads.Load():
+		return shortPoll
+	case o.calm(s):
+		return calmPoll
+	case o.leads.Load() && o.fallsSilent(s.Primary.Node):
+		return alertPoll
+	}
+	return longPoll
+}
+
 // follow keeps the report of one node fresh.
 func (o *observer) follow(ctx context.Context, id pgcluster.NodeID) {
 	var seq uint64
 	reachable := true
 	for ctx.Err() == nil {
 		s, _ := o.log.State()
-		wait := longPoll
-		if s.Op != nil && o.leads.Load() {
-			wait = shortPoll
-		} else if o.calm(s) {
-			wait = calmPoll
-		} else if o.leads.Load() && o.fallsSilent(s.Primary.Node) {
-			wait = alertPoll
-		}
+		wait := o.pollOf(s)
 		askCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+askTimeout)
 		r, err := o.nodes.Report(askCtx, id, seq, wait)
 		cancel()

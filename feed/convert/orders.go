@@ -37,7 +37,7 @@ func (o *orders) take(l Line, fields []string, events []experiment.Event, reject
 		o.spoilt[order] = fmt.Sprintf("line %d of the same order is rejected", l.No)
 	}
 	if rejected != nil || events[0].Order == "" {
-		return nil
+		return nil //nolint:nilerr // it is the line's reason, and no failure
 	}
 	e := events[0]
 	e.Order, e.Unit.ID = order, strings.Clone(e.Unit.ID)

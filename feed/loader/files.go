@@ -90,7 +90,7 @@ func (r *run) load(ctx context.Context, from Source, listed source.File, was fil
 	case err != nil:
 		return r.refuse(ctx, f, was, nil, err)
 	case r.tooMany(plan.Rejected, plan):
-		return r.refuse(ctx, f, was, plan, r.stop(plan.Rejected, plan, plan.Sample[:min(1, len(plan.Sample))], "so nothing of it is loaded"))
+		return r.refuse(ctx, f, was, plan, r.stop(plan.Rejected, plan, plan.Sample, "so nothing of it is loaded"))
 	case plan.Lines == 0 && r.From.Uses("since"):
 		return nil
 	case !goesOn:
@@ -143,8 +143,8 @@ func (r *run) tooMany(rejected int64, plan *convert.Plan) bool {
 func (r *run) stop(rejected int64, plan *convert.Plan, first []convert.Reject, then string) error {
 	text := fmt.Sprintf("%s of %s are rejected, more than max_rejects (%g%%), %s",
 		words.Count(rejected), words.Counted(plan.Lines, "line"), float32(100**r.MaxRejects), then)
-	for _, f := range first {
-		text += fmt.Sprintf("; line %d: %s", f.No, f.Reason)
+	if len(first) > 0 {
+		text += fmt.Sprintf("; line %d: %s", first[0].No, first[0].Reason)
 	}
 	return stopError{errors.New(text)}
 }

@@ -48,8 +48,7 @@ func newPages(o Options) (*pages, error) {
 	}
 	p := &pages{o: o, from: o.Feed.From, client: &http.Client{Transport: transport}}
 	p.client.CheckRedirect = p.redirect
-	_, err = p.request(context.Background(), place{page: 1})
-	return p, err
+	return p, nil
 }
 
 // redirect follows to another host, as to a download, without the headers that hold keys.
@@ -81,7 +80,7 @@ func (p *pages) list(context.Context, func()) ([]File, error) {
 func (p *pages) fetch(ctx context.Context, _ File, to *Copy) error {
 	seen := map[[sha256.Size]byte]bool{}
 	for at := (place{page: 1}); at.page <= maxPages; at.page++ {
-		answer, err := p.ask(ctx, at, to)
+		answer, err := p.ask(ctx, at, to) //nolint:bodyclose // ask has
 		if err != nil && at.page > 1 {
 			return fmt.Errorf("page %d: %w", at.page, err)
 		} else if err != nil {

@@ -114,7 +114,7 @@ func TestPages(t *testing.T) {
 		case "/soap?":
 			fmt.Fprint(w, r.Method, " ", r.Header.Get("Content-Type"), " ", string(body))
 		case "/fault?":
-			http.Error(w, "<Envelope><Body><Fault><faultstring>bad key "+strings.NewReplacer("&", "&amp;", "<", "&lt;").Replace(r.Header.Get("X-Key"))+"</faultstring></Fault></Body></Envelope>", 500)
+			http.Error(w, "<Envelope><Body><Fault><faultstring>bad key "+strings.NewReplacer("&", "&amp;", "<", "&lt;").Replace(r.Header.Get("X-Key"))+"</faultstring></Fault></Body></Envelope>", http.StatusInternalServerError)
 		case "/download?":
 			http.Redirect(w, r, elsewhere.URL, http.StatusFound)
 		case "/cut?":

@@ -53,7 +53,7 @@ func NewDir() (*Dir, error) {
 	if err := d.watcher.Start(); err != nil {
 		return nil, fmt.Errorf("watch %s: %w", path, err)
 	}
-	if err := os.Chmod(path, 0o755); err != nil {
+	if err := os.Chmod(path, 0o755); err != nil { //nolint:gosec // a folder
 		return nil, err
 	}
 	if cred != nil {

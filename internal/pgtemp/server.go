@@ -94,7 +94,7 @@ func (s *Server) Start(ctx context.Context) error {
 		return err
 	}
 	logPath := s.Data + ".log"
-	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}

@@ -97,20 +97,24 @@ func (m *monitor) tryConnections(ctx context.Context) {
 		responsive := !let.IsZero() && s.Responsive()
 		ok := responsive && time.Since(let) < connectInterval-lookInterval
 		if !ok {
-			if responsive { // all was well until now
-				m.publisher.vitals.connects.end(true)
-			}
-			m.publisher.vitals.connects.try()
-			if ok = m.tryConnection(ctx); ok {
-				let = time.Now()
-			} else {
-				let = time.Time{}
-			}
+			let = m.knock(ctx, responsive)
+			ok = !let.IsZero()
 		}
 		if ctx.Err() == nil && m.postmaster.Server() == s {
 			m.publisher.vitals.connects.end(ok)
 		}
 	}
+}
+
+// knock returns when the server has let us in, and the zero time if it has not.
+func (m *monitor) knock(ctx context.Context, wasWell bool) time.Time {
+	if wasWell {
+		m.publisher.vitals.connects.end(true)
+	}
+	if m.publisher.vitals.connects.try(); m.tryConnection(ctx) {
+		return time.Now()
+	}
+	return time.Time{}
 }
 
 // tryConnection reports whether the server has let us in or said why not: one that is

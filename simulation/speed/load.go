@@ -67,7 +67,7 @@ func (c *caller) at(ctx context.Context, l load) (all []sample, err error) {
 	g.SetLimit(maxUnderWay)
 	due := time.Now()
 	for n, end := 0, due.Add(l.time); due.Before(end) && running.Err() == nil && err == nil; n++ {
-		due = due.Add(time.Duration(rand.ExpFloat64() / l.rate * float64(time.Second))) //nolint:gosec // no secret
+		due = due.Add(time.Duration(rand.ExpFloat64() / l.rate * float64(time.Second)))
 		err = clock.sleepUntil(due)
 		s := sample{due: due}
 		g.Go(func() (err error) {

@@ -50,7 +50,7 @@ type people struct {
 }
 
 func newPeople(seed uint64) *people {
-	return &people{prefix: fmt.Sprintf("bench-%d-", seed), rng: rand.New(rand.NewPCG(seed, 0x7370656564))} //nolint:gosec // to be repeated
+	return &people{prefix: fmt.Sprintf("bench-%d-", seed), rng: rand.New(rand.NewPCG(seed, 0x7370656564))}
 }
 
 func (p *people) id(unit int) string { return p.prefix + strconv.Itoa(unit) }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -54,11 +55,8 @@ func TestCaller(t *testing.T) {
 func TestTailOf(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
-	at := func(n time.Duration) time.Time { return time.Unix(0, 0).Add(n * ms) }
-	samples := make([]sample, 999)
-	for i := range samples {
-		samples[i] = sample{due: at(0), sent: at(0), answered: at(1), timing: errand.Timing{}.String()}
-	}
+	at := time.UnixMilli
+	samples := slices.Repeat([]sample{{due: at(0), sent: at(0), answered: at(1), timing: errand.Timing{}.String()}}, 999)
 	// It is in PostgreSQL from 8 to 28.
 	told := errand.Timing{Turn: 4 * ms, Connection: ms, Database: 20 * ms, After: ms, Total: 27 * ms}
 	samples = append(samples, sample{due: at(0), sent: at(1), answered: at(30), timing: told.String()}, sample{answered: at(99)})

@@ -168,7 +168,7 @@ SELECT coalesce(wait_event_type, ''), coalesce(wait_event, ''), left(query, 200)
 WHERE state = 'active' AND usesysid = '` + agent.ServiceRole + `'::regrole`
 
 func lookAt(ctx context.Context, conn *pgx.Conn) (l look, err error) {
-	rows, err := conn.Query(ctx, lookSQL)
+	rows, err := conn.Query(ctx, lookSQL) //nolint:rowserrcheck // ForEachRow does
 	if err != nil {
 		return l, err
 	}

@@ -62,10 +62,7 @@ func (r *Report) tail() (title string, rows []string) {
 	if r.Tail == nil {
 		return "", nil
 	}
-	head := "\ttook\tturn"
-	for _, p := range activity.Parts() {
-		head += "\t" + p
-	}
+	head := "\ttook\tturn\t" + strings.Join(activity.Parts(), "\t")
 	line := func(name string, s Slow) string {
 		name += fmt.Sprintf("\t%s\t%s", s.Took, s.Turn)
 		for _, p := range activity.Parts() {

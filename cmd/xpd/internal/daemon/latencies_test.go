@@ -19,7 +19,7 @@ func TestLatencies_nameTheRouteWithDelayedAcks(t *testing.T) {
 	if err != nil || len(served) != 1 {
 		t.Fatalf("latencies() = %v, %v; want those of one route", served, err)
 	}
-	took := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "xpd_http_request_duration_seconds", Buckets: served[0].Upper}, []string{"route", "method", "code"})
+	took := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "xpd_http_request_duration_seconds", Help: "Of a test.", Buckets: served[0].Upper}, []string{"route", "method", "code"})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(took)
 	for i := range 300 {
