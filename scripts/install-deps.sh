@@ -5,9 +5,9 @@
 # all are there. Installs Debian packages as root or with passwordless sudo;
 # otherwise it names what to install and exits 1. Go is never installed, only
 # checked. With the argument clickhouse also its server, where Debian has one, and
-# without a service; with servers that, pgBackRest, and what root needs, beside
-# Docker, to make hosts; with hosts Ansible as well; with roots what makes a root of
-# another Debian.
+# without a service; with servers that, OpenSSH's server likewise, pgBackRest, and what
+# root needs, beside Docker, to make hosts; with hosts Ansible as well; with roots
+# what makes a root of another Debian.
 set -euo pipefail
 umask 022 # a private umask would make what is installed unreadable to user postgres
 
@@ -126,6 +126,10 @@ echo "install-deps: installing ${packages[*]:-clickhouse-server}"
 apt update
 mapfile -t packages < <(missing_packages) # by what apt knows now
 has_postgres || keep_default_cluster_away
+if [[ " ${packages[*]} " == *" openssh-server "* && ! -x /usr/sbin/sshd ]]; then # tests start their own, on loopback
+  echo "install-deps: /etc/ssh/sshd_not_to_be_run keeps OpenSSH's server from running as a service"
+  "${as_root[@]}" install -D -m 644 /dev/null /etc/ssh/sshd_not_to_be_run
+fi
 apt install --no-install-recommends "${packages[@]}"
 if lacks_clickhouse; then # its own package would start it as a service
   "${as_root[@]}" "$(dirname "$0")/unpack-deb.sh" /usr/local/bin clickhouse-server clickhouse-server
