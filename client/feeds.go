@@ -143,13 +143,13 @@ func feedPath(name, more string) string { return "/v1/feeds/" + url.PathEscape(n
 
 // List changes nothing.
 func (f Feeds) List(ctx context.Context) ([]Feed, error) {
-	all, err := fetch[FeedList](ctx, f.Client, call{method: http.MethodGet, path: "/v1/feeds", patient: true})
+	all, err := fetch[FeedList](ctx, f.Client, call{method: http.MethodGet, path: "/v1/feeds", slow: true})
 	return all.Feeds, err
 }
 
 // Get returns one with its text and its latest files.
 func (f Feeds) Get(ctx context.Context, name string) (Feed, error) {
-	return fetch[Feed](ctx, f.Client, call{method: http.MethodGet, path: feedPath(name, ""), patient: true})
+	return fetch[Feed](ctx, f.Client, call{method: http.MethodGet, path: feedPath(name, ""), slow: true})
 }
 
 // Apply makes or changes one, and has it run.
@@ -179,7 +179,7 @@ func (f Feeds) Resume(ctx context.Context, name string, how FeedResumption) (Fee
 
 // Rejects returns up to a thousand that come after an id.
 func (f Feeds) Rejects(ctx context.Context, name string, after int64) ([]FeedReject, error) {
-	some, err := fetch[FeedRejects](ctx, f.Client, call{method: http.MethodGet, path: feedPath(name, "/rejects?after="+strconv.FormatInt(after, 10)), patient: true})
+	some, err := fetch[FeedRejects](ctx, f.Client, call{method: http.MethodGet, path: feedPath(name, "/rejects?after="+strconv.FormatInt(after, 10)), slow: true})
 	return some.Rejects, err
 }
 

@@ -13,7 +13,7 @@ type Sinks struct{ Client *Client }
 
 // List changes nothing.
 func (s Sinks) List(ctx context.Context) (pipeline.Sinks, error) {
-	return fetch[pipeline.Sinks](ctx, s.Client, call{method: http.MethodGet, path: "/v1/sinks", patient: true})
+	return fetch[pipeline.Sinks](ctx, s.Client, call{method: http.MethodGet, path: "/v1/sinks", slow: true})
 }
 
 // Add has a sink get what is there, and all that follows.

@@ -288,6 +288,9 @@ func (p *formPage) define(v *visit, s surroundings) (experiment.Definition, *cli
 	}
 	def, bad := p.definition(base, v.zone)
 	p.Problems = bad
+	if owners := v.owners(); len(owners) > 0 && !v.mayChange(def.Owner) {
+		bad["owner"] = "You may make and change only the experiments of " + strings.Join(owners, " and ") + "."
+	}
 	if p.Was == nil && slices.ContainsFunc(s.all, func(e client.Experiment) bool { return e.Key == def.Key }) {
 		bad["key"] = fmt.Sprintf("There is an experiment %s already: choose another name, or another key.", def.Key)
 	}
@@ -327,7 +330,7 @@ func (p *formPage) allot(def *experiment.Definition, has, free []experiment.Slot
 	bad := p.Problems
 	switch want := slotsOf(bad.number("slots", p.Share)); {
 	case bad["slots"] != "":
-	case want < 1 && p.Was == nil || want < 0 || want > experiment.SlotCount:
+	case want < 1 && p.Was == nil && p.Share != "0" || want < 0 || want > experiment.SlotCount:
 		bad["slots"] = "Must be between 0.01 and 100."
 	case want > slotsIn(free) && want != slotsIn(has):
 		bad["slots"] = fmt.Sprintf("Only %s of this layer is free: other experiments have the rest.", percent(share(free)))

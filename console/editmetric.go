@@ -132,6 +132,9 @@ func (m metricDraft) metric(bad problems, field string) experiment.Metric {
 	}
 	if m.Cap != "" {
 		out.Cap = new(bad.number(field+"cap", m.Cap))
+		if out.Kind.Traits().Money && m.Cap != numberText(*out.Cap) { // 500.00 is meant as euros
+			bad[field+"cap"] = "Write money in cents, in digits alone: 50000 for 500.00."
+		}
 	}
 	if where := bad.values(field+"where", m.Where); where != nil {
 		out.Where = (*experiment.Conditions)(&where)
@@ -151,6 +154,9 @@ func measures(m experiment.Metric) string {
 	}
 	if m.Cap != nil {
 		text += ", capped at " + numberText(*m.Cap)
+		if m.Kind.Traits().Money {
+			text += " cents (minor units)"
+		}
 	}
 	if m.CapQuantile != 0 {
 		text += ", capped at the quantile " + numberText(m.CapQuantile)

@@ -23,6 +23,10 @@ func (p problems) number(field, text string) float64 {
 	if text == "" {
 		return 0
 	}
+	if strings.Contains(text, ",") && groupedDigits.MatchString(text) {
+		p[field] = "Write it without a comma: " + strings.ReplaceAll(text, ",", "") + ", or with a point before its fraction."
+		return 0
+	}
 	n, err := strconv.ParseFloat(withoutPercent(strings.ReplaceAll(text, ",", ".")), 64)
 	if err != nil || math.IsNaN(n) || math.IsInf(n, 0) {
 		p[field] = "Must be a number."

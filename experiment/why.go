@@ -60,7 +60,7 @@ func (t telling) why(a Account) string {
 		if a.Pending {
 			return "Is not in it yet, and will be drawn into this treatment when the shop next asks."
 		}
-		return "Was drawn into it by chance, and keeps it."
+		return "Was drawn into it by chance, unless a file brought it, and keeps it."
 	case ReasonNotStarted:
 		return "It takes people in from " + e.Start.UTC().Format(toldTime) + " on."
 	case ReasonEnded:

@@ -28,8 +28,8 @@ func TestAccounts(t *testing.T) {
 		others  []exp
 		domains []experiment.Domain
 	}{
-		"will be drawn":             {change: func(*exp) {}},
-		"by chance, and keeps it":   {change: func(*exp) {}, known: green},
+		"will be drawn": {change: func(*exp) {}},
+		"by chance, unless a file brought it, and keeps it": {change: func(*exp) {}, known: green},
 		"Is a tester":               {change: func(*exp) {}, known: experiment.Known{Forced: []experiment.Forced{{Experiment: 1, Treatment: "green"}}}},
 		"a draft":                   {change: func(e *exp) { e.State, e.Run = experiment.StateDraft, nil }},
 		"paused":                    {change: func(e *exp) { e.State = experiment.StatePaused }},

@@ -11,8 +11,8 @@ CREATE PUBLICATION everything FOR ALL TABLES;
 DO $$
 DECLARE name text;
 BEGIN
-	FOR name IN SELECT tablename FROM pg_publication_tables LOOP
-		EXECUTE format('DELETE FROM %I WHERE false', name);
+	FOR name IN SELECT format('%I.%I', schemaname, tablename) FROM pg_publication_tables LOOP
+		EXECUTE format('DELETE FROM %s WHERE false', name);
 	END LOOP;
 END $$`)
 	if err != nil {

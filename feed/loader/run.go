@@ -17,8 +17,10 @@ import (
 
 // run is one of a feed, as that stood when it began.
 type run struct {
-	entry
+	*parsed
 
+	id        int32
+	was       state
 	o         Options
 	seen      sightings
 	converter *convert.Converter
@@ -89,11 +91,11 @@ func (r *run) close(ctx context.Context, tx pgx.Tx, st *state, failure error) er
 			st.Stopped = text
 		}
 		failure = errors.New(text)
-	} else if st.Through = r.until; st.Again == r.Again {
+	} else if st.Through = r.until; st.Again == r.was.Again {
 		st.Again = client.FeedRange{}
 	}
 	now := r.o.Store.Now().UTC()
-	st.Running.File, st.Running.Waiting, st.Answered = r.at, r.waiting, r.Asked
+	st.Running.File, st.Running.Waiting, st.Answered = r.at, r.waiting, r.was.Asked
 	if st.end(r.Feed, now, failure); st.Stopped != "" {
 		st.Answered = st.Asked // or they would wait for ever
 	}
@@ -120,14 +122,14 @@ func (r *run) work(ctx context.Context) (err error) {
 	if err := r.takeBack(ctx); err != nil {
 		return err
 	}
-	if !r.Again.From.IsZero() {
-		if err := r.loadAll(ctx, r.Again.From, cmp.Or(r.Again.To, r.until), fmt.Sprint(" again, by request ", r.Asked)); err != nil {
+	if !r.was.Again.From.IsZero() {
+		if err := r.loadAll(ctx, r.was.Again.From, cmp.Or(r.was.Again.To, r.until), fmt.Sprint(" again, by request ", r.was.Asked)); err != nil {
 			return err
 		}
 	}
 	since := r.From.Start
-	if !r.Through.IsZero() {
-		since = r.Through.Add(-time.Duration(r.From.Overlap))
+	if !r.was.Through.IsZero() {
+		since = r.was.Through.Add(-time.Duration(r.From.Overlap))
 	}
 	if err := r.loadAll(ctx, since, r.until, ""); err != nil {
 		return err

@@ -137,7 +137,7 @@ func (r *Runner) follow(ctx context.Context, rows []row) {
 	for _, e := range slices.SortedStableFunc(slices.Values(all), func(a, b entry) int { return a.Next.Compare(b.Next) }) {
 		if w := r.workers[e.id]; w.done == nil && running < atOnce && e.due(now) {
 			running++
-			w.start(ctx, &run{o: r.o, entry: e, seen: w.seen})
+			w.start(ctx, &run{o: r.o, parsed: e.parsed, id: e.id, was: e.state, seen: w.seen})
 		}
 	}
 }

@@ -55,6 +55,9 @@ func TestChecks_ownSchema(t *testing.T) {
 func grow(d *checks.Database, times int64) {
 	for i := range d.Tables {
 		t := &d.Tables[i]
+		if t.Name == "public.goose_db_version" { // which grows with releases, not with a shop
+			continue
+		}
 		t.Rows *= float64(times)
 		for _, n := range []*int64{&t.Size, &t.Scans, &t.Lookups, &t.Updates, &t.HotUpdates, &t.Live} {
 			*n *= times
