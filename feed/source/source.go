@@ -81,8 +81,8 @@ func Open(o Options) (s *Source, err error) {
 	return s, err
 }
 
-// Hide takes the keys that were used out of a text, as a server may repeat them.
-func (s *Source) Hide(text string) string {
+// hide takes the keys that were used out of a text, as a server may repeat them.
+func (s *Source) hide(text string) string {
 	for _, key := range s.secrets {
 		text = strings.ReplaceAll(text, key, "…")
 	}
@@ -103,7 +103,7 @@ func (s *Source) watched(ctx context.Context, work func(ctx context.Context, ali
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	default:
-		return errors.New(s.Hide(err.Error()))
+		return errors.New(s.hide(err.Error()))
 	}
 }
 
