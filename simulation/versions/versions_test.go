@@ -29,7 +29,7 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 	run := func(t *testing.T, name string, args ...string) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), name, args...)
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "DEBIAN_FRONTEND=noninteractive", program+"="+dir+"/xpd")
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", program+"="+dir+"/xpd")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 		}
@@ -41,9 +41,6 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 		t.Run(major, func(t *testing.T) { run(t, in, major, dir+"/test", "-test.run=^TestInRoot$") })
 	}
 	t.Run("15 on Debian 13", func(t *testing.T) {
-		run(t, in, "17", "sh", "-ec", `[ ! -x /usr/lib/postgresql/15/bin/postgres ] || exit 0
-../../ansible/roles/postgresql/files/debian-12-packages.sh
-apt-get install -qy --no-install-recommends postgresql-15`)
 		run(t, in, "17", dir+"/test", "-test.run=^TestInRoot_takesTheClustersVersion$")
 	})
 }
