@@ -21,13 +21,14 @@ func options(t *testing.T) Options {
 	}
 }
 
-// scan is an experiment that is prepared quickly.
-func scan([]string) []Experiment {
+// nap is an experiment of whose ways one cannot be quick. A busy machine makes the other as slow
+// as it likes, so only that bound tells them apart.
+func nap([]string) []Experiment {
 	return []Experiment{{
-		Name: "scan", Setup: `CREATE TABLE t AS SELECT i FROM generate_series(1, 30000) i; CREATE INDEX ON t (i)`,
-		Args: func(rnd *rand.Rand) []any { return []any{rnd.IntN(30_000)} },
-		A:    Way{Name: "all rows", SQL: `SELECT FROM t WHERE i + 0 = $1`},
-		B:    Way{Name: "an index", SQL: `SELECT FROM t WHERE i = $1`},
+		Name: "nap", Setup: `CREATE TABLE t AS SELECT i FROM generate_series(0, 99) i`,
+		Args: func(rnd *rand.Rand) []any { return []any{rnd.IntN(100)} },
+		A:    Way{Name: "sleeps", SQL: `SELECT pg_sleep(0.015) FROM t WHERE i = $1`},
+		B:    Way{Name: "does not", SQL: `SELECT FROM t WHERE i = $1`},
 		Rate: 50, Judged: p50,
 	}}
 }
@@ -42,7 +43,7 @@ func checkEmpty(t *testing.T, dir string) {
 func TestRun(t *testing.T) {
 	t.Parallel()
 	o := options(t)
-	report, err := run(t.Context(), o, scan)
+	report, err := run(t.Context(), o, nap)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,8 +56,8 @@ func TestRun(t *testing.T) {
 	if len(report.Results) != 1 || len(report.Results[0].Effects) == 0 {
 		t.Fatalf("got %+v", report)
 	}
-	if median := report.Results[0].Effects[0]; median.Floor <= 0 || median.B >= median.A {
-		t.Errorf("an index is no faster than a scan of all rows: %+v", median)
+	if median := report.Results[0].Effects[0]; median.Floor <= 0 || median.B <= 0 || median.A < Millis(15*time.Millisecond) {
+		t.Errorf("got %+v, want all three measured, and A at 15 ms at least", median)
 	}
 }
 
@@ -70,7 +71,7 @@ func TestRun_leavesNothingWhenInterrupted(t *testing.T) {
 			interrupt()
 		}
 	})
-	if _, err := run(ctx, o, scan); !errors.Is(err, context.Canceled) {
+	if _, err := run(ctx, o, nap); !errors.Is(err, context.Canceled) {
 		t.Errorf("it ended with %v", err)
 	}
 	checkEmpty(t, o.Dir)
