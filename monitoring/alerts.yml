@@ -219,9 +219,9 @@ groups:
       - alert: XpdRequestsFail
         expr: |
           sum by (cluster) (
-            rate(xpd_http_request_duration_seconds_count{route=~"/v1/(treatments|exposures|events).*|/ofrep/.*", code=~"5.."}[5m])
+            rate(xpd_http_request_duration_seconds_count{route=~"/v1/(treatments|exposures|events).*|/ofrep/v1/evaluate.*", code=~"5.."}[5m])
             unless on (cluster, instance) instance:xpd_maintenance:on
-          ) > 0.01 * sum by (cluster) (rate(xpd_http_request_duration_seconds_count{route=~"/v1/(treatments|exposures|events).*|/ofrep/.*"}[5m]))
+          ) > 0.01 * sum by (cluster) (rate(xpd_http_request_duration_seconds_count{route=~"/v1/(treatments|exposures|events).*|/ofrep/v1/evaluate.*"}[5m]))
         for: 2m
         labels: {severity: critical}
         annotations:

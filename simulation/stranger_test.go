@@ -191,7 +191,7 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 		return nil
 	case at("/v1/aliases"):
 		return []access.Role{access.RoleAssign}
-	case at("/v1/treatments"), at("/ofrep/v1/evaluate"):
+	case at("/v1/treatments"), at("/ofrep/v1"):
 		return []access.Role{access.RoleAssign, access.RolePage}
 	case at("/v1/units") && o.method == http.MethodGet && !strings.HasSuffix(o.path, "/data"):
 		return []access.Role{access.RoleAssign, access.RoleExperimenter}

@@ -27,7 +27,7 @@ func pages(origins []string) func(http.Handler) http.Handler {
 		}
 		shared := cors.Handler(cors.Options{
 			AllowedOrigins: origins,
-			AllowedMethods: []string{http.MethodPost},
+			AllowedMethods: []string{http.MethodPost, http.MethodGet},
 			AllowedHeaders: []string{"*"}, // each library for tracing adds its own
 			ExposedHeaders: []string{"Retry-After", "ETag"},
 			MaxAge:         pageMaxAge,

@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -83,22 +81,17 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 	}
 }
 
-// writeTagged answers v, or 304 if the client has it. The tag is that of the whole answer, so
+// isKnown tags an answer, and reports whether the client has it. The tag is that of all flags, so
 // that it changes with the context too: clients keep theirs when only attributes change.
-func writeTagged(w http.ResponseWriter, r *http.Request, v any) error {
-	body, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
-	}
-	sum := sha256.Sum256(body)
+func isKnown(w http.ResponseWriter, r *http.Request, flags []byte, token string) bool {
+	sum := sha256.Sum256(append([]byte(token), flags...))
 	tag := hex.EncodeToString(sum[:16])
 	w.Header().Set("ETag", `"`+tag+`"`)
 	for given := range strings.SplitSeq(r.Header.Get("If-None-Match"), ",") {
 		// Proxies that pack answers make tags weak, and some clients lose the quotes.
 		if strings.Trim(strings.TrimPrefix(strings.TrimSpace(given), "W/"), `"`) == tag {
-			w.WriteHeader(http.StatusNotModified)
-			return nil
+			return true
 		}
 	}
-	return problem.WriteJSON(w, http.StatusOK, json.RawMessage(body))
+	return false
 }

@@ -18,6 +18,7 @@ import (
 	"context"
 	_ "embed" // for the fragment of OpenAPI
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
@@ -58,6 +59,7 @@ type Server struct {
 	Options
 
 	exposures *exposures
+	streams   *streams
 }
 
 // New returns a Server. Exposures are confirmed while its Run runs.
@@ -65,7 +67,7 @@ func New(o Options) *Server {
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
 	}
-	return &Server{o, newExposures(o.Store, o.Registry)}
+	return &Server{o, newExposures(o.Store, o.Registry), newStreams(o.Registry)}
 }
 
 // Run confirms exposures until ctx ends. End it after the last request.
@@ -73,6 +75,7 @@ func (s *Server) Run(ctx context.Context) error { return s.exposures.run(ctx) }
 
 // Routes adds the routes, for the Extra of experiment/httpapi.Options.
 func (s *Server) Routes(r chi.Router) {
+	r.Get(changesPath, s.changes)
 	r = r.With(keyAsToken, s.Guard.Require(access.RoleAssign, access.RolePage))
 	r.Post("/ofrep/v1/evaluate/flags", s.handle(s.evaluateAll))
 	r.Post("/ofrep/v1/evaluate/flags/{key}", s.handle(s.evaluate))
@@ -120,7 +123,8 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 }
 
 type evaluations struct {
-	Flags []evaluation `json:"flags"`
+	Flags   json.RawMessage `json:"flags"`
+	Streams []eventStream   `json:"eventStreams,omitempty"`
 }
 
 // evaluateAll leaves out what is not for everybody's eyes yet: in browsers all can read it.
@@ -129,20 +133,29 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	definitions, err := s.Store.Definitions(r.Context())
+	definitions, err := s.definitionsFor(r)
 	if err != nil {
 		return err
 	}
-	flags := definitions.Flags()
+	flags, since := definitions.Flags(), markOf(definitions, s.Now())
 	found, err := s.decide(r.Context(), p, definitions.DomainUnits(), flags)
 	if err != nil {
 		return err
 	}
-	all := evaluations{Flags: make([]evaluation, 0, len(flags))}
+	all := make([]evaluation, 0, len(flags))
 	for _, flag := range flags {
 		if e := found.evaluate(flag); !flag.Draft || e.Value != nil {
-			all.Flags = append(all.Flags, e)
+			all = append(all, e)
 		}
 	}
-	return writeTagged(w, r, all)
+	body, err := json.Marshal(all)
+	if err != nil {
+		return fmt.Errorf("encode answer: %w", err)
+	}
+	// Who keeps an old answer keeps an old mark, and only asks once more. An old token would end.
+	if isKnown(w, r, body, r.Header.Get("Authorization")) {
+		w.WriteHeader(http.StatusNotModified)
+		return nil
+	}
+	return problem.WriteJSON(w, http.StatusOK, evaluations{body, streamsFor(r, since)})
 }

@@ -24,6 +24,8 @@ type memStore struct {
 }
 
 func (m *memStore) Definitions(context.Context) (*experiment.Snapshot, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	return m.definitions, nil
 }
 

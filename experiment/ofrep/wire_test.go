@@ -26,6 +26,7 @@ import (
 type served struct {
 	url, token string
 	store      *memStore
+	server     *http.Server
 }
 
 func serve(t *testing.T) served {
@@ -64,7 +65,7 @@ func serveFrom(t *testing.T, store *memStore) served {
 			t.Errorf("Run() = %v, want nil", err)
 		}
 	})
-	return served{server.URL, token, store}
+	return served{server.URL, token, store, server.Config}
 }
 
 // post sends a body to the path below that of all flags.
@@ -252,7 +253,7 @@ func TestEvaluateAll_nothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if status, text, _ := serveFrom(t, &memStore{definitions: empty}).post(t, "", ann); status != 200 || text != `{"flags":[]}` {
+	if status, text, _ := serveFrom(t, &memStore{definitions: empty}).post(t, "", ann); status != 200 || !strings.HasPrefix(text, `{"flags":[],`) {
 		t.Errorf("%d %s, want an empty list", status, text)
 	}
 }

@@ -41,7 +41,7 @@ type second struct {
 // ofUnits reports whether a route or path is one that people's pages wait for.
 func ofUnits(path string) bool {
 	begins := func(prefix string) bool { return strings.HasPrefix(path, prefix) }
-	return slices.ContainsFunc([]string{"/v1/treatments", "/v1/exposures", "/v1/events", "/ofrep/"}, begins)
+	return slices.ContainsFunc([]string{"/v1/treatments", "/v1/exposures", "/v1/events", "/ofrep/v1/evaluate"}, begins)
 }
 
 // observe counts an answer.
