@@ -23,7 +23,7 @@ func TestPage_hearsOfChanges(t *testing.T) {
 		stream.onmessage = (e) => ask("?flagConfigEtag=" + JSON.parse(e.data).etag);
 		</script>`, s.doors[0].url, s.sign("ann")))
 	s.until(`[window.button, window.stream?.readyState]`, "green,1")
-	s.want(server, "/v1/experiments/checkout_button/stop", " ", 200, "")
+	s.want(server, "/v1/experiments/checkout_button/stop", "{}", 200, "")
 	s.until(`button`, "default")
 }
 
