@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/flags"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
@@ -33,10 +34,6 @@ type failure struct {
 
 func (f *failure) Error() string { return f.Code + ": " + f.Details }
 
-func notFound() error {
-	return &failure{status: http.StatusNotFound, Code: codeNoFlag, Details: "no experiment, treatment or domain has this name"}
-}
-
 // failureOf is the table from errors to the protocol. Its clients know no other status than
 // these: with 503 they would say that the answer is broken. After 429 they wait.
 func failureOf(err error) *failure {
@@ -50,6 +47,10 @@ func failureOf(err error) *failure {
 		return &failure{status: http.StatusBadRequest, Code: codeContext, Details: e.Field + " " + e.Reason}
 	}
 	switch {
+	case errors.Is(err, flags.ErrNoFlag):
+		return &failure{status: http.StatusNotFound, Code: codeNoFlag, Details: err.Error()}
+	case errors.Is(err, flags.ErrNoTarget):
+		return &failure{status: http.StatusBadRequest, Code: codeNoTarget, Details: err.Error()}
 	case errors.Is(err, experiment.ErrOverloaded):
 		return &failure{status: http.StatusTooManyRequests, Code: codeGeneral, Details: "too many requests are waiting: try again, or at another node"}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
@@ -83,8 +84,8 @@ func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.H
 
 // isKnown tags an answer, and reports whether the client has it. The tag is that of all flags, so
 // that it changes with the context too: clients keep theirs when only attributes change.
-func isKnown(w http.ResponseWriter, r *http.Request, flags []byte, token string) bool {
-	sum := sha256.Sum256(append([]byte(token), flags...))
+func isKnown(w http.ResponseWriter, r *http.Request, all []byte, token string) bool {
+	sum := sha256.Sum256(append([]byte(token), all...))
 	tag := hex.EncodeToString(sum[:16])
 	w.Header().Set("ETag", `"`+tag+`"`)
 	for given := range strings.SplitSeq(r.Header.Get("If-None-Match"), ",") {

@@ -1,12 +1,5 @@
 // Package ofrep serves the OpenFeature Remote Evaluation Protocol (OFREP) 0.3, so that every
-// OpenFeature SDK is a client of xpd.
-//
-// A flag is an experiment, whose value is the key of the unit's treatment, or one of the values
-// that treatments and domains set. Who gets nothing of a flag that is there is answered with the
-// reason DISABLED and without a value, whatever xpd's own reason; that is in the metadata. By the
-// protocol SDKs then return the default that the caller's code names. Without that reason the Go
-// provider takes a missing value for one of the wrong type, and a value of the control instead
-// would count as a treatment that the unit does not have.
+// OpenFeature SDK is a client of xpd. Package flags says what a flag is.
 //
 // OpenFeature has no call by which a program says that a treatment was seen. So being asked for
 // one flag confirms the exposure, unless the context says otherwise. That takes a commit, which
@@ -27,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/flags"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
@@ -106,20 +100,18 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	}
 	flag, ok := definitions.Flag(flagKey(r))
 	if !ok {
-		return notFound()
+		return flags.ErrNoFlag
 	}
-	found, err := s.decide(r.Context(), p, definitions.DomainUnits(), []experiment.Flag{flag})
+	found, err := s.decide(r.Context(), p, definitions, []experiment.Flag{flag})
 	if err != nil {
 		return err
 	}
-	// Of all that decide about the flag, also where another one covers the value or a treatment
-	// has none: exposures that depend on the treatment would break the experiment.
-	for _, d := range found.decisions {
-		if p.exposes && d.Reason == experiment.ReasonAssigned {
-			s.exposures.note(exposure{found.units[d.Experiment], d.Experiment, d.RunID, s.Now()})
+	if p.Exposes {
+		for u, d := range found.Seen() {
+			s.exposures.note(exposure{u, d.Experiment, d.RunID, s.Now()})
 		}
 	}
-	return problem.WriteJSON(w, http.StatusOK, found.evaluate(flag))
+	return problem.WriteJSON(w, http.StatusOK, found.Evaluate(flag))
 }
 
 type evaluations struct {
@@ -137,14 +129,14 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	flags, since := definitions.Flags(), markOf(definitions, s.Now())
-	found, err := s.decide(r.Context(), p, definitions.DomainUnits(), flags)
+	current, since := definitions.Flags(), markOf(definitions, s.Now())
+	found, err := s.decide(r.Context(), p, definitions, current)
 	if err != nil {
 		return err
 	}
-	all := make([]evaluation, 0, len(flags))
-	for _, flag := range flags {
-		if e := found.evaluate(flag); !flag.Draft || e.Value != nil {
+	all := make([]flags.Evaluation, 0, len(current))
+	for _, flag := range current {
+		if e := found.Evaluate(flag); !flag.Draft || e.Value != nil {
 			all = append(all, e)
 		}
 	}

@@ -28,7 +28,7 @@ var floors = []string{
 // pure are the domain packages. They import each other, gonum and the standard library without
 // its effects.
 var pure = []string{
-	"experiment", "experiment/internal/bucketing", "failover", "failover/explain", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
+	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/sent", "failover", "failover/explain", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet",
 }

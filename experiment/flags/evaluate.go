@@ -1,16 +1,15 @@
-package ofrep
+package flags
 
 import (
 	"cmp"
-	"context"
+	"iter"
 	"maps"
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// Reasons of the protocol. It has more in OpenFeature, but these alone may be sent.
+// Reasons of OFREP. OpenFeature has more, but these alone may be sent.
 const (
 	reasonStatic   = "STATIC"          // everybody gets it
 	reasonMatch    = "TARGETING_MATCH" // this unit was given it by name
@@ -18,17 +17,17 @@ const (
 	reasonDisabled = "DISABLED"        // the default of the code counts
 )
 
-// evaluation is what a flag is for a person. Without a value it is the default of the code.
-type evaluation struct {
+// Evaluation is what a flag is for a person. Without a value it is the default of the code.
+type Evaluation struct {
 	Key      string            `json:"key"`
 	Reason   string            `json:"reason"`
 	Variant  string            `json:"variant,omitempty"`
 	Value    *experiment.Value `json:"value,omitempty"`
-	Metadata metadata          `json:"metadata"` // the Java provider fails without one
+	Metadata Metadata          `json:"metadata"` // the Java provider fails without one
 }
 
-// metadata tells what xpd itself says. The telemetry of OpenFeature wants its version as a text.
-type metadata struct {
+// Metadata tells what xpd itself says. The telemetry of OpenFeature wants its version as a text.
+type Metadata struct {
 	Experiment string            `json:"experiment,omitempty"`
 	Reason     experiment.Reason `json:"reason,omitempty"`
 	Detail     string            `json:"detail,omitempty"`
@@ -37,31 +36,31 @@ type metadata struct {
 	Warning    string            `json:"warning,omitempty"`
 }
 
-// found is what was decided about a person.
-type found struct {
+// Found is what was decided about a person.
+type Found struct {
 	decisions []experiment.Decision       // sorted by experiment
 	units     map[string]experiment.Unit  // that the experiments decided about
 	domains   map[string]experiment.Value // where no treatment sets a value, what domains say
 }
 
-// decide asks all that decide about flags. A person is a unit of each type, and has the values
+// Decide asks all that decide about flags. A person is a unit of each type, and has the values
 // that domains give to the one of type domainUnits.
-func (s *Server) decide(ctx context.Context, p person, domainUnits string, flags []experiment.Flag) (found, error) {
+func Decide(p Person, domainUnits string, flags []experiment.Flag, ask func(experiment.Question) (experiment.Answer, error)) (Found, error) {
 	questions := map[string][]string{}
 	for _, f := range flags {
 		for unitType, keys := range f.Deciders {
 			questions[unitType] = append(questions[unitType], keys...)
 		}
 	}
-	out := found{units: map[string]experiment.Unit{}}
+	out := Found{units: map[string]experiment.Unit{}}
 	for _, unitType := range slices.Sorted(maps.Keys(questions)) {
-		u, err := p.unit(unitType)
+		u, err := p.Unit(unitType)
 		if err != nil {
 			return out, err
 		}
 		keys := append([]string{}, questions[unitType]...) // not nil, which would ask for all
 		slices.Sort(keys)
-		a, err := s.ask(ctx, experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
+		a, err := ask(experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
 		if err != nil {
 			return out, err
 		}
@@ -77,23 +76,21 @@ func (s *Server) decide(ctx context.Context, p person, domainUnits string, flags
 	return out, nil
 }
 
-// ask gives a signed page nothing for a unit that is not its own. That is no error: SDKs ask for
-// all flags at once, also those of unit types that the page has no id of.
-func (s *Server) ask(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
-	if access.PageOf(ctx).SpeaksFor(q.Unit.Type, q.Unit.ID) {
-		return s.Store.Decide(ctx, q)
+// Seen returns what the person is exposed to, with the unit of each. That is all that decides about
+// the flags, also where another one covers the value or a treatment has none: exposures that depend
+// on the treatment would break the experiment.
+func (a Found) Seen() iter.Seq2[experiment.Unit, experiment.Decision] {
+	return func(yield func(experiment.Unit, experiment.Decision) bool) {
+		for _, d := range a.decisions {
+			if d.Reason == experiment.ReasonAssigned && !yield(a.units[d.Experiment], d) {
+				return
+			}
+		}
 	}
-	var a experiment.Answer
-	for _, key := range q.Experiments {
-		a.Decisions = append(a.Decisions, experiment.Decision{
-			Experiment: key, Reason: experiment.ReasonWrongUnitType, Detail: "the " + q.Unit.Type + " " + notSigned,
-		})
-	}
-	return a, nil
 }
 
-// evaluate returns what f is for the person.
-func (a found) evaluate(f experiment.Flag) evaluation {
+// Evaluate returns what f is for the person.
+func (a Found) Evaluate(f experiment.Flag) Evaluation {
 	by := a.by(f)
 	value, ok := by.Values[f.Key]
 	switch {
@@ -104,9 +101,9 @@ func (a found) evaluate(f experiment.Flag) evaluation {
 			by = experiment.Decision{}
 		}
 	}
-	e := evaluation{
+	e := Evaluation{
 		Key: f.Key, Reason: reasonDisabled, Variant: by.Treatment,
-		Metadata: metadata{by.Experiment, by.Reason, by.Detail, by.Run, by.Version, a.units[by.Experiment].Doubt()},
+		Metadata: Metadata{by.Experiment, by.Reason, by.Detail, by.Run, by.Version, a.units[by.Experiment].Doubt()},
 	}
 	if !ok {
 		return e
@@ -123,7 +120,7 @@ func (a found) evaluate(f experiment.Flag) evaluation {
 
 // by returns the decision that f follows from. Of several that set a value it is the one whose
 // values experiment.Overlay puts on top; if none does, one with a treatment says most.
-func (a found) by(f experiment.Flag) (by experiment.Decision) {
+func (a Found) by(f experiment.Flag) (by experiment.Decision) {
 	rank := func(d experiment.Decision) int {
 		_, sets := d.Values[f.Key]
 		switch {
