@@ -119,7 +119,7 @@ elif sudo -n true 2>/dev/null; then
   as_root=(sudo -n)
 else
   die "packages are missing, and this is neither root nor passwordless sudo." \
-    $XX
+    $'As root run:\n\n    apt-get install' "${packages[*]}"
 fi
 
 echo "install-deps: installing ${packages[*]:-clickhouse-server}"
