@@ -1,0 +1,242 @@
+package logical_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtemp"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/logical"
+)
+
+type server struct {
+	t    *testing.T
+	port int
+}
+
+func start(t *testing.T) server {
+	t.Helper()
+	s := server{t, pgtest.FreePorts(t, 1)[0]}
+	pg, err := pgtemp.NewServer(pgtest.Dir(t), "data", s.source("postgres"), "listen_addresses = '127.0.0.1'", fmt.Sprint("port = ", s.port),
+		"unix_socket_directories = ''", "wal_level = logical", "wal_retrieve_retry_interval = 100ms", "max_prepared_transactions = 1")
+	if err == nil {
+		err = pg.Start(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.must("postgres", "CREATE ROLE clerk", "CREATE DATABASE shop OWNER clerk")
+	s.must("shop", shop)
+	return s
+}
+
+const shop = `SET ROLE clerk;
+CREATE TABLE item (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text NOT NULL, loud text GENERATED ALWAYS AS (upper(name)) STORED);
+CREATE TABLE "it's ""odd""" (id serial PRIMARY KEY, item int REFERENCES item);
+CREATE TABLE keyless (n int, more json);
+CREATE UNLOGGED TABLE scratch (n int PRIMARY KEY);
+CREATE TABLE sale (day int, n int, PRIMARY KEY (day, n)) PARTITION BY RANGE (day);
+CREATE TABLE sale_1 PARTITION OF sale FOR VALUES FROM (0) TO (10);
+CREATE TABLE grows (n int PRIMARY KEY, old text, small smallint);
+CREATE TABLE rewritten (n int PRIMARY KEY, m int);
+CREATE TABLE loses_key (n int PRIMARY KEY);
+CREATE TABLE goes (n serial PRIMARY KEY);
+CREATE TABLE comes_again (n int PRIMARY KEY);
+CREATE TYPE mood AS ENUM ('good');
+CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM item;
+CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.keyless VALUES (NEW.id); RETURN NEW; END';
+CREATE TRIGGER note AFTER INSERT ON item FOR EACH ROW EXECUTE FUNCTION note();
+INSERT INTO item (name) VALUES ('first'); INSERT INTO grows VALUES (1, 'x', 1); INSERT INTO rewritten VALUES (1, 1);
+INSERT INTO loses_key VALUES (1); INSERT INTO comes_again VALUES (1)`
+
+func (s server) source(database string) string {
+	return fmt.Sprintf("host=127.0.0.1 port=%d user=postgres sslmode=disable dbname=%s", s.port, database)
+}
+
+func (s server) connect(ctx context.Context, database string) (*pgx.Conn, error) {
+	return pgx.Connect(ctx, s.source(database))
+}
+
+// must runs statements, each in a transaction of its own, and returns the first column of all their rows.
+func (s server) must(database string, statements ...string) []string {
+	s.t.Helper()
+	conn, err := s.connect(s.t.Context(), database)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer conn.Close(s.t.Context())
+	var all []string
+	for _, sql := range statements {
+		results, err := conn.PgConn().Exec(s.t.Context(), sql).ReadAll()
+		if err != nil {
+			s.t.Fatalf("%s: %v", sql, err)
+		}
+		for _, r := range results {
+			for _, row := range r.Rows {
+				all = append(all, string(row[0]))
+			}
+		}
+	}
+	return all
+}
+
+// dump is what pg_dump makes of the shop, in an order that does not depend on that of the rows.
+func (s server) dump() []string {
+	s.t.Helper()
+	lines := strings.Split(pgDump(s.t, s.source("shop")), "\n")
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "restrict ") }) // a random key
+	lines = append(lines, s.must("shop", "SELECT count FROM counted", "SELECT (rolname, rolcanlogin, rolpassword) FROM pg_authid")...)
+	slices.Sort(lines)
+	return lines
+}
+
+func streaming(t *testing.T) (from, to server, s logical.Stream) {
+	t.Helper()
+	from, to = start(t), start(t)
+	s = logical.Stream{Name: "back", From: from.connect, To: to.connect, Source: from.source}
+	for range 2 {
+		if _, err := s.Publish(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return from, to, s
+}
+
+func must(t *testing.T, steps ...func(context.Context) error) {
+	t.Helper()
+	for _, step := range steps {
+		for range 2 { // each may be repeated
+			if err := step(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func subscribe(s logical.Stream, after pgcluster.LSN) func(context.Context) error {
+	return func(ctx context.Context) error { return s.Subscribe(ctx, after) }
+}
+
+func TestStream_carriesAll(t *testing.T) {
+	t.Parallel()
+	from, to, s := streaming(t)
+	const early = `INSERT INTO item (name) VALUES ('in the copy')`
+	from.must("shop", early)
+	to.must("shop", early)
+	after, _ := pgcluster.ParseLSN(from.must("shop", "SELECT pg_current_wal_lsn()")[0])
+	from.must("shop", `INSERT INTO item (name) VALUES ('before the subscription')`)
+	must(t, subscribe(s, after))
+
+	from.must("postgres", "CREATE ROLE reader LOGIN PASSWORD 'a'", "GRANT clerk TO reader", "DO $$ BEGIN FOR i IN 1..500 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$")
+	from.must("shop", "SET ROLE clerk",
+		`INSERT INTO item (name) SELECT 'item ' || generate_series(1, 100)`, `UPDATE item SET name = 'é\' WHERE id = 7`, `DELETE FROM item WHERE id = 9`,
+		`INSERT INTO "it's ""odd""" (item) VALUES (7)`, `INSERT INTO scratch VALUES (1)`, `INSERT INTO sale VALUES (1, 1)`,
+		`UPDATE keyless SET more = '{}' WHERE n = 5`, `DELETE FROM keyless WHERE n = 6`,
+		`CREATE TABLE sale_2 PARTITION OF sale FOR VALUES FROM (10) TO (20)`, `UPDATE sale SET day = 11`,
+		`CREATE TABLE passing (n int); INSERT INTO passing VALUES (1); UPDATE passing SET n = 2`, `DROP TABLE passing`,
+		`CREATE SCHEMA feeds; CREATE TABLE feeds.fresh (id bigint GENERATED BY DEFAULT AS IDENTITY PRIMARY KEY, no serial, item int REFERENCES item, t text COLLATE "C" DEFAULT 'a' CHECK (t <> ''))`,
+		`INSERT INTO feeds.fresh (item) VALUES (7), (8); CREATE INDEX ON feeds.fresh (t); GRANT SELECT ON feeds.fresh, item TO reader`,
+		`CREATE VIEW feeds.seen AS SELECT t FROM feeds.fresh; CREATE FUNCTION feeds.one() RETURNS int LANGUAGE sql AS 'SELECT 1'; REVOKE ALL ON FUNCTION feeds.one FROM PUBLIC`,
+		`INSERT INTO grows VALUES (2); ALTER TABLE grows ADD at timestamptz NOT NULL DEFAULT clock_timestamp(), DROP old, ALTER small TYPE bigint; INSERT INTO grows VALUES (3, 1e12)`,
+		`ALTER TABLE rewritten ALTER m TYPE int USING m * 2`,
+		`ALTER TABLE loses_key DROP CONSTRAINT loses_key_pkey; INSERT INTO loses_key VALUES (1); UPDATE loses_key SET n = 2`,
+		`INSERT INTO goes DEFAULT VALUES`, `DROP TABLE goes`,
+		`DROP TABLE comes_again; CREATE TABLE comes_again (n int PRIMARY KEY); INSERT INTO comes_again VALUES (2)`,
+		`REFRESH MATERIALIZED VIEW counted`)
+	must(t, s.CatchUp)
+	if got := to.must("shop", "SELECT count(*) FROM item"); got[0] != "102" {
+		t.Errorf("%s items have streamed, want 102", got)
+	}
+	if st, err := s.Check(t.Context()); err != nil || len(st.Gaps) > 0 || st.Copied == 0 {
+		t.Errorf("Check() = %+v, %v, want something to copy and no gap", st, err)
+	}
+	must(t, s.Settle)
+	from.must("shop", `INSERT INTO item (name) VALUES ('after all'); REFRESH MATERIALIZED VIEW counted`) // it was given up, and is tried again
+	next := from.must("shop", "SELECT pg_current_xact_id()")[0]
+	must(t, s.Settle, s.Unsubscribe, s.Unpublish)
+
+	if got := to.must("shop", "SELECT pg_current_xact_id() > '"+next+"'"); got[0] != "t" {
+		t.Errorf("the numbers of transactions are not past %s", next)
+	}
+	want, got := from.dump(), to.dump()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("dumps (-from +to):\n%s", diff)
+	}
+	left := append(from.must("shop", "SELECT slot_name FROM pg_replication_slots"), to.must("shop", "SELECT subname FROM pg_subscription")...)
+	if len(left) > 0 || strings.Contains(strings.Join(want, "\n"), logical.SlotPrefix) {
+		t.Errorf("something of the stream is left: %v", left)
+	}
+}
+
+func TestStream_noticesWhatItCannotCarry(t *testing.T) {
+	t.Parallel()
+	from, to, s := streaming(t)
+	must(t, subscribe(s, 0))
+	const addValue = `ALTER TYPE mood ADD VALUE 'bad'`
+	from.must("shop", addValue, `SELECT lo_from_bytea(4711, 'x')`, `CREATE DATABASE other`, `BEGIN; INSERT INTO scratch VALUES (1); PREPARE TRANSACTION 'p'`)
+	want := []string{
+		"database other is new",
+		"in database shop, large objects have changed",
+		"in database shop, the transaction 'p' is prepared, and neither committed nor rolled back",
+		"in database shop, type public.mood has changed",
+	}
+	refused := func(want ...string) {
+		t.Helper()
+		err := s.Settle(t.Context())
+		if gap, ok := errors.AsType[*logical.GapError](err); !ok || !slices.Equal(gap.Gaps, want) {
+			t.Fatalf("Settle() = %v, want gaps %q", err, want)
+		}
+	}
+	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, want) {
+		t.Errorf("Check() = %q, %v, want %q", st.Gaps, err, want)
+	}
+	refused(want...)
+
+	to.must("shop", addValue)
+	from.must("shop", `SELECT lo_unlink(4711)`, `DROP DATABASE other`, `ROLLBACK PREPARED 'p'`, `ALTER TABLE grows RENAME old TO new`)
+	refused("in database shop, the order of the columns of public.grows has changed")
+	if got := to.must("shop", "SELECT old FROM grows"); !slices.Equal(got, []string{"x"}) {
+		t.Errorf("after the refusal the table has %q", got)
+	}
+	to.must("shop", `ALTER TABLE grows RENAME old TO new`)
+	must(t, s.Settle)
+
+	to.must("shop", `INSERT INTO sale VALUES (1, 1)`)
+	from.must("shop", `INSERT INTO sale VALUES (1, 1), (1, 2)`, `UPDATE rewritten SET m = 5`)
+	if err := s.CatchUp(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot be applied") {
+		t.Errorf("CatchUp() over a conflict = %v", err)
+	}
+
+	// As after a failover, where slots do not follow.
+	must(t, s.Unsubscribe)
+	from.must("shop", `DO $$ BEGIN LOOP BEGIN PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots; EXIT; EXCEPTION WHEN object_in_use THEN END; END LOOP; END $$`)
+	_, published := s.Publish(t.Context())
+	_, checked := s.Check(t.Context())
+	for _, err := range []error{published, checked, s.Subscribe(t.Context(), 0), s.Settle(t.Context())} {
+		if !errors.Is(err, logical.ErrBroken) {
+			t.Errorf("without the slot a step returns %v", err)
+		}
+	}
+	if n, err := s.Written(t.Context()); n != 3 || err != nil {
+		t.Errorf("Written() = %d, %v, want 3", n, err)
+	}
+}
+
+func pgDump(t *testing.T, source string) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pg_dump"), source).CombinedOutput()
+	if err != nil {
+		t.Fatalf("pg_dump: %v: %s", err, out)
+	}
+	return string(out)
+}
