@@ -91,6 +91,10 @@ SERVERS := ./simulation/alerts ./simulation/backups ./simulation/feeds ./simulat
 WITH_POSTGRES = $(filter-out $(addprefix %,$(patsubst ./%,%,$(SERVERS)) internal/released),$(shell go list -tags=e2e \
 	-f '{{range .TestImports}}{{.}} {{end}}{{range .XTestImports}}{{.}} {{end}}:{{.ImportPath}}' ./... | grep 'internal/pgtest ' | cut -d: -f2))
 
+# Runs tests of simulation/versions where both versions are: with the variables $(1), those that match $(2).
+UPGRADES = $(REACHABLE) export CGO_ENABLED=0; go build -o bin/versions/ ./cmd/... && go test -c -o bin/versions/test ./simulation/versions && \
+	scripts/in-debian.sh $(or $(TO),17) env $(1) XPD_TEST_PROGRAM='$(CURDIR)/bin/versions/xpd' bin/versions/test -test.v -test.timeout 2h -test.run '$(2)'
+
 # Go does not see which PostgreSQL a result was for, and races are the same with each.
 .PHONY: test-postgres
 test-postgres: deps
@@ -155,6 +159,10 @@ hosts: deps build s3-server ## as root, with Docker: take a cluster on hosts of 
 	@scripts/install-tool.sh '$(TOOLS)' github.com/goreleaser/nfpm/v2/cmd/nfpm $(NFPM)
 	@XPD_HOSTS=all PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 2h -run '^Test($(or $(RUN),Journey|Deploy|Debian13|AllHostsLost))$$' ./simulation/hosts
 
+.PHONY: upgrades
+upgrades: ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RUN=killed to choose
+	@$(call UPGRADES,XPD_FAULTS=all UNITS=$(or $(UNITS),1000000),^TestUpgrade.*$(RUN))
+
 .PHONY: mutants
 mutants: deps ## break each invariant on purpose and show which test notices; RUN=pattern to choose
 	@$(REACHABLE) go build -o bin/mutants ./internal/mutants && exec bin/mutants -run '$(RUN)'
@@ -195,6 +203,10 @@ bench-versions: ## as root, the pauses of a failover and a switchover with Postg
 	@for pg in 15 17 18; do echo "PostgreSQL $$pg"; \
 		if [ -d /usr/lib/postgresql/$$pg ]; then XPD_PG_BIN=/usr/lib/postgresql/$$pg/bin $(MAKE) -s bench-failover ONLY=F1,switchover; \
 		else $(MAKE) -s bench-failover ONLY=F1,switchover PG=$$pg; fi; done
+
+.PHONY: bench-upgrade
+bench-upgrade: ## as root, the pauses of an upgrade from PostgreSQL 15 to 17 and of its undoing, under load; GB=1 to choose
+	@$(call UPGRADES,XPD_BENCH=upgrade GB=$(or $(GB),1),^TestSpeed)
 
 .PHONY: bench-report
 bench-report: deps ## measure reports of a large experiment, from its events and from kept sums; UNITS=10000000, EVENTS=10 of each to choose

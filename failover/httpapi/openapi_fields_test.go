@@ -28,7 +28,7 @@ func TestOpenAPI_namesEveryField(t *testing.T) {
 			Schemas map[string]schema `json:"schemas"`
 		} `json:"components"`
 	}
-	if err := errors.Join(json.Unmarshal(OpenAPI(), &doc), json.Unmarshal(BackupOpenAPI(), &doc)); err != nil {
+	if err := errors.Join(json.Unmarshal(OpenAPI(), &doc), json.Unmarshal(SurveyOpenAPI(), &doc), json.Unmarshal(BackupOpenAPI(), &doc)); err != nil {
 		t.Fatal(err)
 	}
 	c := comparison{t, doc.Components.Schemas}
@@ -49,6 +49,7 @@ func TestOpenAPI_namesEveryField(t *testing.T) {
 		"NewToken":          pgcluster.NewToken{},
 		"NewTokenRequest":   newTokenJSON{},
 		"PersonRequest":     personJSON{},
+		"SurveyAnswer":      pgcluster.SurveyAnswer{},
 		"NodeView":          failover.Sight{},
 		"NodeSettings":      nodeSettingsJSON{},
 		"AddMemberRequest":  addMemberJSON{},

@@ -30,6 +30,7 @@ const (
 type Ack struct {
 	ID       int64
 	Node     pgcluster.NodeID
+	System   int64 // an upgrade begins another, with timelines and LSNs of its own
 	Timeline pgcluster.Timeline
 	LSN      pgcluster.LSN // between the row and its commit
 	Began    time.Time
@@ -111,6 +112,7 @@ type writer struct {
 	l        *Ledger
 	member   pgcluster.Member
 	conn     *pgx.Conn
+	system   int64
 	doubtful atomic.Bool // the server warned: the commit may be here only
 }
 
@@ -135,7 +137,12 @@ func (w *writer) connect(ctx context.Context) error {
 			w.doubtful.Store(true)
 		}
 	}
-	w.conn, err = pgx.ConnectConfig(ctx, c)
+	if w.conn, err = pgx.ConnectConfig(ctx, c); err != nil {
+		return err
+	}
+	if err = w.conn.QueryRow(ctx, `SELECT system_identifier FROM pg_control_system()`).Scan(&w.system); err != nil {
+		w.hangUp(ctx)
+	}
 	return err
 }
 
@@ -150,7 +157,7 @@ func (w *writer) commit(ctx context.Context) {
 		}
 	}
 	w.doubtful.Store(false)
-	a := Ack{ID: w.l.last.Add(1), Node: w.member.ID, Began: time.Now()}
+	a := Ack{ID: w.l.last.Add(1), Node: w.member.ID, System: w.system, Began: time.Now()}
 	var file, lsn string
 	err := w.conn.QueryRow(ctx, `
 INSERT INTO ledger (run, id) VALUES ($1, $2)
@@ -190,7 +197,14 @@ func (l *Ledger) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs := []error{InOrder(acks)}
+	systems := map[int64][]Ack{}
+	for _, a := range acks {
+		systems[a.System] = append(systems[a.System], a)
+	}
+	var errs []error
+	for _, of := range systems {
+		errs = append(errs, InOrder(of))
+	}
 	missing := 0
 	for _, a := range acks {
 		if !stored[a.ID] {

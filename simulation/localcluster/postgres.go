@@ -179,11 +179,18 @@ func (c *Cluster) processes(dir string) []int {
 		}
 		exe, err := os.Readlink(filepath.Join("/proc", e.Name(), "exe"))
 		exe = strings.TrimSuffix(exe, " (deleted)")
-		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin) {
+		if err == nil && (exe == c.o.Binary || filepath.Dir(exe) == bin || ofPostgres(exe)) {
 			pids = append(pids, pid)
 		}
 	}
 	return pids
+}
+
+// ofPostgres reports whether a program is one of any PostgreSQL's: an upgrade brings in another.
+func ofPostgres(program string) bool {
+	dir := filepath.Dir(program)
+	_, err := os.Stat(filepath.Join(dir, "pg_upgrade"))
+	return err == nil && dir != "/usr/bin"
 }
 
 // poll calls check until it returns nil. If ctx ends first it returns what check

@@ -2,6 +2,7 @@ package versions_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,7 +35,7 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 			t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 		}
 	}
-	run(t, "go", "build", "-o", dir+"/", "../../cmd/xpd")
+	run(t, "go", "build", "-o", dir+"/", "../../cmd/...")
 	run(t, "go", "test", "-c", "-o", dir+"/test", ".")
 	const in = "../../scripts/in-debian.sh"
 	for _, major := range []string{"17", "18"} { //nolint:paralleltest // see above
@@ -43,6 +44,7 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 	t.Run("15 on Debian 13", func(t *testing.T) {
 		run(t, in, "17", dir+"/test", "-test.run=^TestInRoot_takesTheClustersVersion$")
 	})
+	t.Run("15 to 17", func(t *testing.T) { run(t, in, "17", dir+"/test", "-test.run=^TestUpgrade$") })
 }
 
 // start returns a ready cluster, all of whose nodes run that version.
@@ -66,7 +68,7 @@ func start(t *testing.T, major string, o localcluster.Options) *localcluster.Clu
 				t.Logf("end of the log of %s:\n%s", m.ID, c.Log(m.ID))
 			}
 		}
-		if err := c.Stop(context.WithoutCancel(t.Context())); err != nil {
+		if err := errors.Join(faulttest.KeepLogs(c), c.Stop(context.WithoutCancel(t.Context()))); err != nil {
 			t.Error(err)
 		}
 		_ = os.RemoveAll(o.Dir) // it is in the root's /tmp

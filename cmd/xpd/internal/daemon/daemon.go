@@ -241,6 +241,7 @@ func (d *daemon) handler() http.Handler {
 		Routes: []func(chi.Router){
 			clusterapi.New(d.clusterOptions()),
 			clusterapi.BackupRoutes(d.clusterOptions(), d.backups.repositories()),
+			clusterapi.SurveyRoutes(d.clusterOptions(), d.agent),
 			tuningapi.Routes(d.facts, d.guard, d.Logger),
 			tuningapi.QueriesRoutes(d.queries, d.guard, d.Logger),
 			tuningapi.StatisticsRoutes(d.statistics, d.guard, d.Logger),
@@ -252,7 +253,7 @@ func (d *daemon) handler() http.Handler {
 		},
 		OpenAPI: []json.RawMessage{
 			clusterapi.OpenAPI(), clusterapi.BackupOpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(), session.OpenAPI(),
-			notifyapi.OpenAPI(), sinkapi.OpenAPI(), feedapi.OpenAPI(), tuningapi.ActivityOpenAPI(),
+			notifyapi.OpenAPI(), sinkapi.OpenAPI(), feedapi.OpenAPI(), tuningapi.ActivityOpenAPI(), clusterapi.SurveyOpenAPI(),
 		},
 	})
 }

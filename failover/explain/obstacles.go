@@ -1,0 +1,194 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// UpgradePlan is what an upgrade of PostgreSQL would do and meet.
+type UpgradePlan struct {
+	From      int                `json:"from"`
+	To        int                `json:"to"`
+	Possible  bool               `json:"possible"`
+	Pause     time.Duration      `json:"pause_ns"` // of writes, as expected; 0 without a rehearsal
+	Steps     []string           `json:"steps"`
+	Obstacles []Obstacle         `json:"obstacles"` // those that block first
+	Surveys   []pgcluster.Survey `json:"surveys"`
+}
+
+// Obstacle is all snags of one kind, and what to do about them.
+type Obstacle struct {
+	Kind   pgcluster.SnagKind `json:"kind"`
+	Blocks bool               `json:"blocks"`
+	What   string             `json:"what"`
+	Items  []string           `json:"items"`
+	Do     string             `json:"do"`
+}
+
+// obstacles are the words for each kind of snag; {from} and {to} stand for the versions.
+func obstacles() []Obstacle {
+	blocks := func(kind pgcluster.SnagKind, what, do string) Obstacle {
+		return Obstacle{Kind: kind, Blocks: true, What: what, Do: do}
+	}
+	warns := func(kind pgcluster.SnagKind, what, do string) Obstacle {
+		return Obstacle{Kind: kind, What: what, Do: do}
+	}
+	return []Obstacle{
+		blocks(pgcluster.SnagUnanswered, "Not every node could be looked at", "bring it back, or upgrade its xpd; pgctl doctor says what is wrong"),
+		blocks(pgcluster.SnagRefused, "The cluster would refuse it now", "see to that first"),
+		blocks(pgcluster.SnagPrograms, "PostgreSQL {to} is not ready on every node", "install it beside {from}, host by host (docs/upgrade.md)"),
+		blocks(pgcluster.SnagExtension, "Extensions are not installed for {to}", "apt-get install postgresql-{to}-NAME on these nodes, or DROP EXTENSION"),
+		blocks(pgcluster.SnagLibrary, "Libraries are not installed for {to}", "install them on these nodes, or drop the functions and settings that name them"),
+		blocks(pgcluster.SnagSystemSetting, "{to} would not start with what ALTER SYSTEM has set", "on these nodes: ALTER SYSTEM RESET name"),
+		blocks(pgcluster.SnagRoleSetting, "{to} does not take settings of roles or databases", "on the primary: ALTER ROLE or ALTER DATABASE … RESET name"),
+		blocks(pgcluster.SnagRoom, "There is too little disk space", "make room or enlarge the disk; the primary keeps {from} beside a copy of {to}, so a switchover to a larger disk helps too"),
+		blocks(pgcluster.SnagTablespace, "xpd upgrades no cluster with tablespaces", "ALTER TABLE ALL IN TABLESPACE name SET TABLESPACE pg_default, likewise INDEX, then DROP TABLESPACE"),
+		blocks(pgcluster.SnagSlot, "Logical slots would be lost", "let their readers catch up, drop the slots by pg_drop_replication_slot, and make them again afterwards"),
+		blocks(pgcluster.SnagSubscription, "Subscriptions would lose their place", "DROP SUBSCRIPTION, and subscribe again afterwards"),
+		blocks(pgcluster.SnagPrepared, "Transactions are prepared", "COMMIT PREPARED or ROLLBACK PREPARED"),
+		blocks(pgcluster.SnagClosedDatabase, "pg_upgrade must get into every database but template0, and not into that", "ALTER DATABASE name ALLOW_CONNECTIONS, or DROP DATABASE"),
+		blocks(pgcluster.SnagBackupTool, "pgBackRest is too old to back {to} up", "install a newer one on all nodes"),
+		blocks(pgcluster.SnagRehearsal, "pg_upgrade fails on a copy of the schema", "change or drop what it names, on the primary"),
+		warns(pgcluster.SnagIndex, "The order of text has changed with the system's libraries, so that these indexes may miss rows",
+			"once all hosts have the same system, and before the upgrade, which forgets the old order's version: REINDEX INDEX CONCURRENTLY each, "+
+				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION"),
+		warns(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows: ALTER TABLE name SET LOGGED"),
+		warns(pgcluster.SnagSetting, "{to} will run without these settings", "pgctl settings set name=, or take it out of xpd.yaml"),
+		warns(pgcluster.SnagCopy, "The copy of the schema is not complete, so the rehearsal may have missed something", "if pg_upgrade fails, the upgrade is given up and {from} opens again"),
+		warns(pgcluster.SnagKeyless, "Tables without a key are copied whole while --undo holds writes up", "for a shorter pause give large ones a primary key before the upgrade"),
+		warns(pgcluster.SnagLargeObjects, "Large objects come along, but --undo is refused once one has changed", "keep them as they are until --finish, or do without the way back"),
+		warns(pgcluster.SnagRoomToUndo, "--undo would lack room for a copy of {from} on a standby", "make room, or do without the way back"),
+		warns(pgcluster.SnagOldExtension, "Extensions stay at their version", "after --finish: ALTER EXTENSION name UPDATE"),
+	}
+}
+
+// PlanUpgrade judges what the nodes with data have found.
+func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
+	p := UpgradePlan{To: to, Possible: true, Surveys: surveys, Steps: []string{}, Obstacles: []Obstacle{}}
+	var primary pgcluster.Survey
+	for _, s := range surveys {
+		if p.From = max(p.From, s.From); s.Primary {
+			primary = s
+		}
+		if s.Rehearsal > 0 {
+			p.Pause = expectedPause(s)
+		}
+	}
+	versions := strings.NewReplacer("{from}", fmt.Sprint(p.From), "{to}", fmt.Sprint(to))
+	for _, o := range obstacles() {
+		if o.Items = snagItems(o.Kind, surveys); len(o.Items) > 0 {
+			o.What, o.Do = versions.Replace(o.What), versions.Replace(o.Do)
+			p.Obstacles, p.Possible = append(p.Obstacles, o), p.Possible && !o.Blocks
+		}
+	}
+	if primary.Primary {
+		p.Steps = []string{
+			fmt.Sprintf("While clients are served, a standby prepares PostgreSQL %d beside its data.", to),
+			fmt.Sprintf("Writes wait: %s stops, that standby runs pg_upgrade --link, and the others take its new catalogs (%s). Its %s, with %s in %s, are not copied.",
+				primary.Node, words.Size(primary.CatalogBytes), words.Size(primary.DataBytes), words.Counted(primary.Tables, "table"), words.Counted(primary.Databases, "database")),
+			fmt.Sprintf("%d opens, with rough statistics for the planner; full ones follow.", to),
+			fmt.Sprintf("%s copies the new primary, and keeps %d up to date beside it for pgctl upgrade --undo, until pgctl upgrade --finish.", primary.Node, p.From),
+		}
+	}
+	return p
+}
+
+// expectedPause adds to the rehearsal what it does not measure. The figures are fitted to make bench-upgrade.
+func expectedPause(s pgcluster.Survey) time.Duration {
+	const (
+		stopAndStart    = 1500 * time.Millisecond
+		perDatabase     = 100 * time.Millisecond
+		perTable        = 2 * time.Millisecond
+		perPage         = 20 * time.Microsecond
+		catalogsASecond = 50 << 20
+	)
+	return (s.Rehearsal + stopAndStart + time.Duration(s.Databases)*perDatabase + time.Duration(s.Tables)*perTable +
+		time.Duration(s.SampledPages)*perPage + time.Duration(s.CatalogBytes/(catalogsASecond/1000))*time.Millisecond).Round(100 * time.Millisecond)
+}
+
+// snagItems names the snags of a kind, the largest first, each once and with its nodes unless that is all of them.
+func snagItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string {
+	var all []pgcluster.Snag
+	nodes, sizes := map[pgcluster.Snag][]string{}, map[pgcluster.Snag]int64{}
+	for _, s := range surveys {
+		for _, n := range append(roomSnags(s), s.Snags...) {
+			size := n.Bytes
+			if n.Bytes = 0; n.Kind != kind || slices.Contains(nodes[n], string(s.Node)) || slight(n, size) {
+				continue
+			}
+			if nodes[n] == nil {
+				all = append(all, n)
+			}
+			nodes[n], sizes[n] = append(nodes[n], string(s.Node)), max(sizes[n], size)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b pgcluster.Snag) int { return cmp.Compare(sizes[b], sizes[a]) })
+	items := make([]string, len(all))
+	for i, n := range all {
+		items[i] = snagText(n, sizes[n])
+		if ofNode(kind) && len(nodes[n]) < len(surveys) {
+			items[i] = strings.Join(nodes[n], ", ") + ": " + items[i]
+		}
+	}
+	return items
+}
+
+// slight is true of xpd's own tables without a key while they are small: nobody can do anything about them.
+func slight(n pgcluster.Snag, bytes int64) bool {
+	return n.Kind == pgcluster.SnagKeyless && n.Database == "xpd" && (n.Name == "public.touched" || n.Name == "public.kept_total") && bytes < 64<<20
+}
+
+// ofNode reports whether snags of a kind are a node's own, and not of the data that all have.
+func ofNode(kind pgcluster.SnagKind) bool {
+	return slices.Contains([]pgcluster.SnagKind{
+		pgcluster.SnagUnanswered, pgcluster.SnagPrograms, pgcluster.SnagExtension, pgcluster.SnagLibrary, pgcluster.SnagSetting,
+		pgcluster.SnagSystemSetting, pgcluster.SnagRoom, pgcluster.SnagRoomToUndo, pgcluster.SnagBackupTool, pgcluster.SnagIndex,
+	}, kind)
+}
+
+func snagText(n pgcluster.Snag, bytes int64) string {
+	var more []string
+	switch {
+	case n.Kind == pgcluster.SnagRoleSetting:
+		more = append(more, "of "+n.Database)
+	case n.Database != "":
+		more = append(more, "database "+n.Database)
+	}
+	if bytes > 0 {
+		more = append(more, words.Size(bytes))
+	}
+	text := strings.Trim(n.Name+" "+n.Detail, " ")
+	if len(more) > 0 {
+		text += " (" + strings.Join(more, ", ") + ")"
+	}
+	return text
+}
+
+// roomSnags holds what a node needs against what is free.
+func roomSnags(s pgcluster.Survey) []pgcluster.Snag {
+	if s.DataBytes == 0 {
+		return nil
+	}
+	const forWAL = 256 << 20
+	catalogs := 3*s.CatalogBytes + forWAL
+	whole := int64(pgcluster.RoomToRestore(uint64(s.DataBytes))) + forWAL //nolint:gosec // sizes
+	lacks := func(kind pgcluster.SnagKind, needs int64) []pgcluster.Snag {
+		if s.FreeBytes >= needs {
+			return nil
+		}
+		return []pgcluster.Snag{{Kind: kind, Detail: fmt.Sprintf("needs %s, and has %s free", words.Size(needs), words.Size(s.FreeBytes))}}
+	}
+	switch {
+	case s.Primary:
+		return lacks(pgcluster.SnagRoom, whole)
+	case s.FreeBytes < catalogs:
+		return lacks(pgcluster.SnagRoom, catalogs)
+	}
+	return lacks(pgcluster.SnagRoomToUndo, whole)
+}

@@ -1,0 +1,232 @@
+package versions_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// bed is a cluster that began with 15, on hosts that also have the root's own version.
+type bed struct {
+	*localcluster.Cluster
+
+	t      *testing.T
+	to     string
+	report content.Report // of the past
+	rows   string
+}
+
+func on15(t *testing.T, o localcluster.Options) *bed {
+	t.Helper()
+	o.PGBin = "/usr/lib/postgresql/15/bin"
+	return &bed{Cluster: start(t, "15", o), t: t, to: os.Getenv("XPD_PG")}
+}
+
+func (b *bed) must(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *bed) patience() context.Context {
+	ctx, cancel := context.WithTimeout(b.t.Context(), 2*faulttest.Patience)
+	b.t.Cleanup(cancel)
+	return ctx
+}
+
+// try returns what a program has printed, and its exit code.
+func (b *bed) try(name string, args ...string) (stdout, all string, code int) {
+	cmd := exec.CommandContext(b.t.Context(), filepath.Join(filepath.Dir(os.Getenv(program)), name), args...)
+	cmd.Env = slices.Concat(os.Environ(), b.Env(), []string{"XPD_SERVER=" + b.URLs()[0], "XPD_CA=" + b.CAFile(), "XPD_TOKEN_FILE=" + b.TokenFile()})
+	var out, errOut strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &errOut
+	err := cmd.Run()
+	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
+		return "", err.Error(), -1
+	}
+	return out.String(), errOut.String() + out.String(), cmd.ProcessState.ExitCode()
+}
+
+// expect runs pgctl, which has to succeed or fail, and to say these things.
+func (b *bed) expect(succeeds bool, args string, says ...string) string {
+	b.t.Helper()
+	stdout, all, code := b.try("pgctl", strings.Fields(args)...)
+	b.t.Logf("$ pgctl %s\n%s", args, all)
+	if (code == 0) != succeeds {
+		b.t.Fatalf("exit code %d", code)
+	}
+	for _, words := range says {
+		if !strings.Contains(strings.Join(strings.Fields(all), " "), words) {
+			b.t.Errorf("it does not say %q", words)
+		}
+	}
+	return stdout
+}
+
+func (b *bed) await(what string, ok func() bool) {
+	b.t.Helper()
+	if err := poll.Until(b.patience(), 200*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }); err != nil {
+		_, doctor, _ := b.try("pgctl", "doctor")
+		_, upgrade, _ := b.try("pgctl", "upgrade")
+		b.t.Fatalf("waiting for %s: %v\n%s\n%s", what, err, doctor, upgrade)
+	}
+}
+
+func (b *bed) client() *client.Client {
+	b.t.Helper()
+	c, err := b.Client()
+	b.must(err)
+	return c
+}
+
+func (b *bed) primary() pgcluster.NodeID {
+	b.t.Helper()
+	id, err := b.Primary(b.patience())
+	b.must(err)
+	return id
+}
+
+// on runs statements on a node, each by itself, and returns the first value of the last.
+func (b *bed) on(id pgcluster.NodeID, statements ...string) (value string) {
+	b.t.Helper()
+	conn, err := b.Admin(b.patience(), id)
+	b.must(err)
+	defer conn.Close(b.t.Context())
+	for _, sql := range statements {
+		results, err := conn.PgConn().Exec(b.t.Context(), sql).ReadAll()
+		if err != nil {
+			b.t.Fatalf("on %s: %s: %v", id, sql, err)
+		}
+		if rows := results[len(results)-1].Rows; len(rows) > 0 && len(rows[0]) > 0 {
+			value = string(rows[0][0])
+		}
+	}
+	return value
+}
+
+func (b *bed) sql(statements ...string) string {
+	b.t.Helper()
+	return b.on(b.primary(), statements...)
+}
+
+// past is an experiment with units of a type that shoppers are not of, so that its report stays as it is.
+const past = "old_prices"
+
+// furnish imports it, and notes what must stay.
+func (b *bed) furnish(units int) {
+	b.t.Helper()
+	c, d := b.client(), simulation.Samples()[0]
+	d.Key, d.Layer = past, past
+	d.Treatments[0].Values, d.Treatments[1].Values = nil, nil
+	_, err := c.CreateLayer(b.patience(), past, "customer")
+	b.must(err)
+	_, err = c.CreateExperiment(b.patience(), d)
+	b.must(err)
+	_, err = c.MoveExperiment(b.patience(), past, client.Start, 0)
+	b.must(err)
+	at := time.Now().Add(-72 * time.Hour)
+	for first := 0; first < units; first += client.MaxImportRows {
+		assigned, bought := client.AssignmentImport{Experiment: past, UnitType: "customer", Exposed: true}, client.EventImport{UnitType: "customer"}
+		for i := first; i < min(units, first+client.MaxImportRows); i++ {
+			who := "c-" + strconv.Itoa(i)
+			assigned.Rows = append(assigned.Rows, client.ImportedAssignment{Unit: who, Treatment: d.Treatments[i%2].Key, AssignedAt: at})
+			if i%11 == 0 {
+				bought.Rows = append(bought.Rows, client.ImportedEvent{
+					ID: who, Unit: who, Type: experiment.EventPurchase, OccurredAt: at.Add(time.Hour), ItemsTotal: new(int64(100 + i%9973)), Currency: "EUR",
+				})
+			}
+		}
+		_, err = c.ImportAssignments(b.patience(), assigned)
+		b.must(err)
+		_, err = c.ImportEvents(b.patience(), bought)
+		b.must(err)
+	}
+	b.report, b.rows = b.reportNow(), b.sql(rowsSQL)
+	if got := b.report.Exposed(); got != int64(units) {
+		b.t.Fatalf("the report has %d units of %d", got, units)
+	}
+}
+
+// rowsSQL sums up the rows of the past, from a table and through an index.
+const rowsSQL = `SET enable_seqscan = off; SET enable_indexscan = off; SET jit = off;
+SELECT (SELECT (count(*), sum(hashtext(a::text)))::text FROM assignment a WHERE unit_key >= '00000000-0000-0000-0000-000000000000' AND assigned_at < now() - interval '2 days')
+	|| (SELECT (count(*), sum(hashtext(e::text)))::text FROM event e WHERE occurred_at < now() - interval '2 days')`
+
+func (b *bed) reportNow() (r content.Report) {
+	b.t.Helper()
+	c := b.client()
+	b.await("a report", func() bool {
+		var err error
+		r, err = c.Report(b.patience(), past)
+		return err == nil
+	})
+	return content.Report{Treatments: r.Treatments, SRM: r.SRM, Metrics: r.Metrics, LeftOut: r.LeftOut}
+}
+
+// runs checks that every node has that version and the rows of the past, and that its report is the same.
+func (b *bed) runs(major string) {
+	b.t.Helper()
+	b.must(b.WaitReady(b.patience()))
+	for _, m := range b.Members() {
+		if got := b.on(m.ID, "SHOW server_version"); !strings.HasPrefix(got, major+".") {
+			b.t.Fatalf("%s runs %s, want %s", m.ID, got, major)
+		}
+		if got := b.on(m.ID, rowsSQL); got != b.rows {
+			b.t.Errorf("the rows on %s come to %s, want %s", m.ID, got, b.rows)
+		}
+	}
+	if diff := cmp.Diff(b.report, b.reportNow(), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
+		b.t.Errorf("the report (-before +now):\n%s", diff)
+	}
+}
+
+// changes runs pgctl under load, to a cluster that has healed.
+func (b *bed) changes(ctx context.Context, s *simulation.Session, args string) {
+	b.t.Helper()
+	b.must(s.Disturb(ctx, args, func(context.Context) error {
+		b.expect(true, args)
+		return nil
+	}))
+}
+
+// folder makes one that PostgreSQL's user may write to.
+func (b *bed) folder(name string) string {
+	b.t.Helper()
+	dir := filepath.Join(b.Dir(), name)
+	b.must(errors.Join(os.Mkdir(dir, 0o700), os.Chmod(dir, 0o777)))
+	return dir
+}
+
+// size is a number that a make target gives.
+func size(t *testing.T, name string, otherwise float64) float64 {
+	t.Helper()
+	if os.Getenv(name) == "" {
+		return otherwise
+	}
+	var n float64
+	if _, err := fmt.Sscan(os.Getenv(name), &n); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return n
+}

@@ -1,0 +1,58 @@
+package versions_test
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// TestUpgrade_dryRun puts obstacles in the way, and takes them away as it is told to.
+func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+	faulttest.Slow(t)
+	b := on15(t, localcluster.Options{Settings: []string{"wal_level=logical", "max_prepared_transactions=1", "vacuum_defer_cleanup_age=0"}})
+	dry := "upgrade --dry-run --to " + b.to
+	b.expect(false, "upgrade --dry-run --to 15", "the cluster runs PostgreSQL 15")
+	b.expect(false, "upgrade --dry-run --to 16", "apt-get install postgresql-16")
+
+	b.on("n3", "ALTER SYSTEM SET old_snapshot_threshold = -1")
+	b.sql("CREATE EXTENSION adminpack", "CREATE ROLE clerk", "ALTER ROLE clerk SET force_parallel_mode = on",
+		"CREATE DATABASE closed ALLOW_CONNECTIONS false", "SELECT pg_create_logical_replication_slot('reader', 'pgoutput')",
+		"CREATE SUBSCRIPTION other CONNECTION 'dbname=none' PUBLICATION p WITH (connect = false, slot_name = NONE)",
+		`CREATE TABLE visits (page text COLLATE "de-x-icu"); CREATE INDEX by_page ON visits (page); CREATE UNLOGGED TABLE carts (n int)`,
+		`UPDATE pg_collation SET collversion = '1.0' WHERE collname = 'de-x-icu'`, // as if it were from the system before
+		"SELECT lo_create(0)", "BEGIN; INSERT INTO visits VALUES ('a'); PREPARE TRANSACTION 'half'")
+	b.expect(false, dry,
+		"adminpack 2.1 (database xpd)", "$libdir/adminpack", "n3: old_snapshot_threshold is gone", "force_parallel_mode is gone (of ROLE clerk)",
+		"vacuum_defer_cleanup_age is gone", "reader (database xpd)", "other (database xpd)", "half (database xpd)", "- closed",
+		"public.by_page de-x-icu, built with 1.0", "public.visits (database xpd", "public.carts", "Large objects", "cannot begin")
+
+	b.on("n3", "ALTER SYSTEM RESET old_snapshot_threshold")
+	b.sql("ROLLBACK PREPARED 'half'", "DROP EXTENSION adminpack", "ALTER ROLE clerk RESET force_parallel_mode", "DROP DATABASE closed",
+		"SELECT pg_drop_replication_slot('reader')", "DROP SUBSCRIPTION other", "CREATE TABLE rights (who aclitem)")
+	b.expect(false, dry, "pg_upgrade fails", "public.rights.who")
+
+	// What pg_upgrade --check does not see.
+	b.sql("DROP TABLE rights", "CREATE VIEW checkpoints AS SELECT checkpoints_timed FROM pg_stat_bgwriter")
+	b.expect(false, dry, "pg_upgrade fails", `VIEW "public.checkpoints"`, "checkpoints_timed does not exist")
+
+	b.sql("DROP VIEW checkpoints")
+	var plan explain.UpgradePlan
+	b.must(json.Unmarshal([]byte(b.expect(true, "--json "+dry)), &plan))
+	rehearsed := slices.IndexFunc(plan.Surveys, func(s pgcluster.Survey) bool { return s.Rehearsal > 0 })
+	if !plan.Possible || plan.From != 15 || rehearsed < 0 || plan.Surveys[rehearsed].Primary || plan.Pause <= plan.Surveys[rehearsed].Rehearsal {
+		t.Errorf("the plan is %+v, want one with a rehearsal on a standby", plan)
+	}
+	if left, _ := filepath.Glob(filepath.Join(b.Dir(), "*", "pg", "*dry")); len(left) > 0 {
+		t.Errorf("%s is left", left)
+	}
+
+	away := plan.Surveys[rehearsed].Node
+	b.must(b.StopNode(b.patience(), away))
+	b.expect(false, dry, "Not every node could be looked at: - "+string(away))
+}
