@@ -119,6 +119,7 @@ func (s *Service) Handler(n Node) http.Handler {
 			r.Group(httpapi.TargetRoutes(store.Targets(), o.Guard, o.Logger))
 			r.Group(httpapi.AliasRoutes(pgstore.AliasesOf(store), o.Guard, o.Logger))
 			r.Group(httpapi.RightsRoutes(pgstore.Reviews{Store: store}, pgstore.Links{Store: store}, o.Guard, o.Now, o.Logger))
+			r.Group(httpapi.LeaseRoutes(pgstore.LeasesOf(store), o.Guard, o.Logger))
 			r.Group(s.flags.Routes)
 			r.Group(reportapi.Routes(s.Reporter, o.Guard, o.Logger))
 			r.Group(reportapi.ArchiveRoutes(report.Archive{DB: o.DB, Experiments: store, Past: pgstore.NewPast(store), Now: o.Now}, o.Guard, o.Logger))
@@ -128,7 +129,7 @@ func (s *Service) Handler(n Node) http.Handler {
 		},
 		OpenAPI: append([]json.RawMessage{
 			httpapi.ImportOpenAPI(), httpapi.DataOpenAPI(), httpapi.TargetOpenAPI(), httpapi.AliasOpenAPI(), httpapi.RightsOpenAPI(),
-			ofrep.OpenAPI(), reportapi.OpenAPI(), reportapi.ArchiveOpenAPI(),
+			httpapi.LeaseOpenAPI(), ofrep.OpenAPI(), reportapi.OpenAPI(), reportapi.ArchiveOpenAPI(),
 		}, n.OpenAPI...),
 	})
 }

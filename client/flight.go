@@ -91,6 +91,7 @@ func (c *Client) try(ctx context.Context, q call, body []byte) ([]byte, error) {
 			if f.over(o) {
 				return o.answer, o.err
 			}
+			tellWaiting(ctx, o.err)
 			f.retry(attempts)
 		case <-ctx.Done():
 			return f.end(ctx)

@@ -34,6 +34,7 @@ const (
 	ProblemTooManyConnections = "/problems/too-many-connections"
 	ProblemOverloaded         = "/problems/overloaded"
 	ProblemUnavailable        = "/problems/unavailable"
+	ProblemLeased             = "/problems/leased"
 	ProblemRefused            = "/problems/refused"
 	ProblemNoLeader           = "/problems/no-leader"
 	ProblemUncertain          = "/problems/uncertain"

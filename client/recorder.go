@@ -50,6 +50,8 @@ type Recorder struct {
 	end  chan struct{}      // closed by Close
 	done chan struct{}      // closed once nothing more is sent
 
+	flushing places // taken by whoever sends decisions
+
 	taken  *recent[exposureKey, int] // the run of each exposure
 	warned *recent[string, bool]     // properties that were left out
 	ahead  atomic.Bool               // this host's clock is, so requests say what it shows
@@ -57,7 +59,9 @@ type Recorder struct {
 	mu        sync.Mutex
 	events    []entry
 	exposures []entry
-	folder    *folder // nil: there is none
+	decisions []entry
+	adopted   time.Time // when Decisions.Flush last looked into the folder
+	folder    *folder   // nil: there is none
 	closed    bool
 	lost      int
 	why       error // the latest was lost
@@ -101,7 +105,7 @@ func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return &Recorder{
-		c: c, o: o, full: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{}),
+		c: c, o: o, full: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{}), flushing: make(places, 1),
 		taken: newRecent[exposureKey, int](c.exposures.size, rememberFor), warned: newRecent[string, bool](warnedNames, time.Hour),
 	}
 }
@@ -179,6 +183,10 @@ func (r *Recorder) take(queue *[]entry, kind string, v any) error {
 	if err != nil {
 		return fmt.Errorf("client: record an %s: %w", kind, err)
 	}
+	return r.takeText(queue, kind, text)
+}
+
+func (r *Recorder) takeText(queue *[]entry, kind string, text []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -200,11 +208,11 @@ func (r *Recorder) take(queue *[]entry, kind string, v any) error {
 	return nil
 }
 
-// Waiting returns how many events and exposures the service does not have yet.
+// Waiting returns how many events, exposures and decisions the service does not have yet.
 func (r *Recorder) Waiting() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.events) + len(r.exposures)
+	return len(r.events) + len(r.exposures) + len(r.decisions)
 }
 
 // Close sends what waits, until ctx ends. It returns an error if anything was lost since the

@@ -22,6 +22,7 @@ import (
 const (
 	kindEvent    = "event"
 	kindExposure = "exposure"
+	kindDecision = "decision"
 )
 
 const (
@@ -118,8 +119,9 @@ func (f *folder) remove(s *segment) {
 	_ = os.Remove(s.Name()) // or it is sent once more
 }
 
-// adopt returns the entries of the files that nobody holds, the oldest first.
-func (f *folder) adopt() (events, exposures []entry) {
+// adopt returns the entries of the files that nobody holds by their kind, the oldest first.
+func (f *folder) adopt() map[string][]entry {
+	found := map[string][]entry{}
 	files, err := os.ReadDir(f.dir)
 	if err != nil {
 		f.logger.Error("xpd: the folder of events cannot be read", "error", err)
@@ -137,14 +139,11 @@ func (f *folder) adopt() (events, exposures []entry) {
 		}
 		for line := range bytes.Lines(text) {
 			kind, value, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" "))
-			switch whole := json.Valid(value); {
-			case whole && string(kind) == kindEvent:
-				events, s.waiting = append(events, entry{value, s}), s.waiting+1
-			case whole && string(kind) == kindExposure:
-				exposures, s.waiting = append(exposures, entry{value, s}), s.waiting+1
-			default:
+			if !json.Valid(value) || !slices.Contains([]string{kindEvent, kindExposure, kindDecision}, string(kind)) {
 				f.logger.Warn("xpd: a line is left out that was not written to its end", "file", s.Name())
+				continue
 			}
+			found[string(kind)], s.waiting = append(found[string(kind)], entry{value, s}), s.waiting+1
 		}
 		f.mu.Lock()
 		if f.held[s] = false; s.waiting == 0 {
@@ -152,7 +151,7 @@ func (f *folder) adopt() (events, exposures []entry) {
 		}
 		f.mu.Unlock()
 	}
-	return events, exposures
+	return found
 }
 
 // claim locks and reads a file. It returns none if that is another's.

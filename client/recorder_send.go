@@ -66,9 +66,15 @@ func (r *Recorder) drain(ctx context.Context) error {
 		// In turns, so that neither kind holds up the other.
 		events, eventsErr := r.sendEvents(ctx, r.head(&r.events, recorderBatch))
 		r.finish(&r.events, events)
-		exposures, exposuresErr := r.sendExposures(ctx, r.head(&r.exposures, exposuresAtOnce))
+		seen, exposures := r.head(&r.exposures, exposuresAtOnce), 0
+		exposuresErr := Decisions{r}.send(ctx) // an exposure needs its assignment
+		if exposuresErr == nil {
+			exposures, exposuresErr = r.sendExposures(ctx, seen)
+		}
 		r.finish(&r.exposures, exposures)
-		left -= events + exposures
+		if left -= events + exposures; events+exposures == 0 && eventsErr == nil && exposuresErr == nil {
+			left = 0 // they were decisions
+		}
 		err := errors.Join(eventsErr, exposuresErr)
 		switch {
 		case err == nil && stuck:
@@ -281,22 +287,26 @@ func (r *Recorder) count(lost int, why error) {
 
 // adopt takes over what ended Recorders have left in the folder, whatever room there is.
 func (r *Recorder) adopt() {
-	events, exposures := r.folder.adopt()
+	found := r.folder.adopt()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.events, r.exposures = append(r.events, events...), append(r.exposures, exposures...)
+	r.events, r.exposures = append(r.events, found[kindEvent]...), append(r.exposures, found[kindExposure]...)
+	r.decisions = append(r.decisions, found[kindDecision]...)
 }
 
 // leave gives up what still waits and is in no file.
 func (r *Recorder) leave(ctx context.Context, why error) {
+	r.flushing <- struct{}{}
+	defer r.flushing.release()
 	r.mu.Lock()
-	events, exposures := r.events, r.exposures
-	r.events, r.exposures = nil, nil
+	events, exposures, decisions := r.events, r.exposures, r.decisions
+	r.events, r.exposures, r.decisions = nil, nil, nil
 	r.mu.Unlock()
 	if r.folder != nil {
 		r.folder.close()
 	}
 	kept := func(e entry) bool { return e.file != nil }
+	Decisions{r}.lose(ctx, len(slices.DeleteFunc(decisions, kept)), why)
 	r.loseEvents(ctx, slices.DeleteFunc(events, kept), why)
 	for _, e := range slices.DeleteFunc(exposures, kept) {
 		var s sighting

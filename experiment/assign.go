@@ -23,17 +23,18 @@ func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []D
 	if q.Trace != nil {
 		*q.Trace = Trace{} // of an earlier try
 	}
-	if q.Experiments == nil {
-		entries := s.byUnitType[q.Unit.Type]
-		decisions = make([]Decision, 0, len(entries))
-		for _, e := range entries {
-			decisions = append(decisions, a.decide(e))
-		}
-		return decisions, a.fresh
+	decisions = s.decideAll(&a)
+	return decisions, a.fresh
+}
+
+func (s *Snapshot) decideAll(a *assigning) []Decision {
+	keys := a.question.Experiments
+	if keys == nil {
+		return convert(s.byUnitType[a.question.Unit.Type], a.decide)
 	}
-	decisions = make([]Decision, 0, len(q.Experiments))
-	for i, key := range q.Experiments {
-		if slices.Contains(q.Experiments[:i], key) {
+	decisions := make([]Decision, 0, len(keys))
+	for i, key := range keys {
+		if slices.Contains(keys[:i], key) {
 			continue
 		}
 		if e, ok := s.entries[key]; ok {
@@ -42,7 +43,7 @@ func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []D
 			decisions = append(decisions, Decision{Experiment: key, Reason: ReasonUnknownExperiment})
 		}
 	}
-	return decisions, a.fresh
+	return decisions
 }
 
 // assigning is one call of Decide.
@@ -51,13 +52,21 @@ type assigning struct {
 	known    Known
 	now      time.Time
 	fresh    []Assignment
-	asked    Facts // what rules are told, once one was asked
+	asked    Facts  // what rules are told, once one was asked
+	alone    *alone // nil where all that is stored is known
 }
 
-// decide goes through the rules in their fixed order. A stored assignment comes
+func (a *assigning) decide(e *entry) Decision {
+	if a.alone != nil {
+		return a.alone.decide(e)
+	}
+	return a.byRules(e)
+}
+
+// byRules goes through the rules in their fixed order. A stored assignment comes
 // before the schedule and everything else that only gates enrolment, so that no
 // edit of a live experiment takes a treatment away.
-func (a *assigning) decide(e *entry) Decision {
+func (a *assigning) byRules(e *entry) Decision {
 	a.addTrace(e, "unit_type", func() string { return "layer " + e.Layer + " divides units of type " + e.layer.UnitType })
 	if e.layer.UnitType != a.question.Unit.Type {
 		return e.refuse(ReasonWrongUnitType)

@@ -202,6 +202,31 @@ type Answer struct {
 	Warnings  []string         // about the question
 }
 
+// Merge adds the answer about another unit of the same person, to a question for all experiments or not.
+func (a *Answer) Merge(other Answer, all bool) {
+	a.Warnings = append(a.Warnings, other.Warnings...)
+	a.Decisions = merged(a.Decisions, other.Decisions, all)
+	maps.Copy(a.Values, other.Values)
+	Overlay(a.Values, a.Decisions) // over what the domains of either say
+}
+
+// merged returns the decisions about two units of one person. Where all experiments were asked
+// for, each is about one of them; where some were named, both lists have all of these, and the
+// one with the right type of unit counts.
+func merged(a, b []Decision, all bool) []Decision {
+	if all {
+		out := slices.Concat(a, b)
+		slices.SortFunc(out, func(x, y Decision) int { return cmp.Compare(x.Experiment, y.Experiment) })
+		return out
+	}
+	for i, d := range b {
+		if a[i].Reason == ReasonWrongUnitType {
+			a[i] = d
+		}
+	}
+	return a
+}
+
 // Answer returns decisions about u with the values that follow from them.
 func (s *Snapshot) Answer(u Unit, decisions []Decision) Answer {
 	return Answer{Decisions: decisions, Values: s.Values(u, decisions)}

@@ -12,7 +12,7 @@ import (
 )
 
 // Preview returns a text that gives a treatment to everybody who sends it with a Question,
-// until it expires. Its signature needs a salt that never leaves the cluster. It returns
+// until it expires. Its signature needs a salt that only nodes and processes with a lease have. It returns
 // ErrNotFound for an experiment that does not exist, and an *InvalidError for a treatment.
 func (s *Snapshot) Preview(key, treatment string, expires time.Time) (string, error) {
 	e, ok := s.entries[key]

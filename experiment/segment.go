@@ -60,6 +60,9 @@ type segmentAnswer struct {
 func (a *assigning) inSegment(all map[string]*segmentTable, within []string, answers map[string]segmentAnswer) func(key string) (bool, error) {
 	return func(key string) (bool, error) {
 		s, ok := all[key]
+		if ok && a.alone != nil {
+			a.alone.asksFor(s)
+		}
 		switch {
 		case !ok:
 			return false, fmt.Errorf("there is no segment %q", key)

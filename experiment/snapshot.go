@@ -40,6 +40,10 @@ type Snapshot struct {
 	current    []Flag           // those that somebody may get
 
 	domainUnits string
+
+	source Definitions
+	byRun  map[int32]*entry // those whose units keep their treatments
+	fed    []string         // as Portable has them
 }
 
 // entry is one experiment with what Decide looks up per unit.
@@ -93,6 +97,8 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 		byUnitType: map[string][]*entry{},
 		trying:     d.Trying,
 		aliased:    d.Aliased,
+		source:     d,
+		byRun:      map[int32]*entry{},
 	}
 	if err := s.addDomains(d.Domains); err != nil {
 		return nil, err
@@ -149,6 +155,7 @@ func (s *Snapshot) add(e Experiment, layer *layerTable, compile func(string) (Ru
 	}
 	if e.State.Live() || en.keepsUnits() {
 		layer.claiming = append(layer.claiming, en)
+		s.byRun[e.Run.ID] = en
 	}
 	if e.State.Live() || en.keepsUnits() || en.shipped != nil {
 		s.byUnitType[layer.UnitType] = append(s.byUnitType[layer.UnitType], en)

@@ -189,7 +189,7 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 	switch {
 	case slices.Contains([]string{"/healthz", "/readyz", "/openapi.json", "/xpd.js", "/live", "/ready", "/primary", "/replica", "/sync"}, o.path):
 		return nil
-	case at("/v1/aliases"):
+	case at("/v1/aliases"), at("/v1/decisions"), at("/v1/leases") && o.method == http.MethodPut:
 		return []access.Role{access.RoleAssign}
 	case at("/v1/treatments"), at("/ofrep/v1"):
 		return []access.Role{access.RoleAssign, access.RolePage}

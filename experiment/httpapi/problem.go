@@ -30,6 +30,7 @@ const (
 	kindUnavailable
 	kindBias
 	kindAgreement
+	kindLeased
 	kindEnd // not a kind: bounds the list for tests
 )
 
@@ -64,6 +65,8 @@ func (k kind) describe() problem.Kind {
 		d.Slug, d.Title, d.Status = "bias", "The change would bias the result", http.StatusConflict
 	case kindAgreement:
 		d.Slug, d.Title, d.Status = "second-person", "A second person must agree first", http.StatusConflict
+	case kindLeased:
+		d.Slug, d.Title, d.Status = "leased", "Shops still decide by the definitions as they are", http.StatusServiceUnavailable
 	case kindEnd:
 		return problem.Internal()
 	}
@@ -104,6 +107,9 @@ func Classify(err error) *problem.Problem {
 	}
 	if e, ok := errors.AsType[*experiment.AgreementError](err); ok {
 		return kindAgreement.problem(e.Reason, "")
+	}
+	if e, ok := errors.AsType[*experiment.LeasedError](err); ok {
+		return kindLeased.problem(e.Error()+"; nothing was changed yet: send it again", "")
 	}
 	switch {
 	case errors.Is(err, experiment.ErrNotFound):

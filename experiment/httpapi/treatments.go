@@ -1,11 +1,9 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -156,10 +154,7 @@ func (s *server) decide(ctx context.Context, units []experiment.Unit, q experime
 			whole = a
 			continue
 		}
-		whole.Warnings = append(whole.Warnings, a.Warnings...)
-		whole.Decisions = merged(whole.Decisions, a.Decisions, q.Experiments == nil)
-		maps.Copy(whole.Values, a.Values)
-		experiment.Overlay(whole.Values, whole.Decisions) // over what the domains of either say
+		whole.Merge(a, q.Experiments == nil)
 	}
 	return whole, nil
 }
@@ -170,21 +165,4 @@ func (s *server) ask(ctx context.Context, q experiment.Question) (experiment.Ans
 	}
 	decisions, err := s.Assigner.Treatments(ctx, q.Unit, q.Experiments)
 	return experiment.Answer{Decisions: decisions, Values: map[string]experiment.Value{}}, err
-}
-
-// merged returns the decisions about two units of one person. Where all experiments were asked
-// for, each is about one of them; where some were named, both lists have all of these, and the
-// one with the right type of unit counts.
-func merged(a, b []experiment.Decision, all bool) []experiment.Decision {
-	if all {
-		out := slices.Concat(a, b)
-		slices.SortFunc(out, func(x, y experiment.Decision) int { return cmp.Compare(x.Experiment, y.Experiment) })
-		return out
-	}
-	for i, d := range b {
-		if a[i].Reason == experiment.ReasonWrongUnitType {
-			a[i] = d
-		}
-	}
-	return a
 }

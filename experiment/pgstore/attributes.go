@@ -82,13 +82,15 @@ func (a *storedAttributes) Attribute(name string) (any, bool) {
 	return v.Any(), ok
 }
 
+const fedNamesSQL = `SELECT ARRAY(SELECT name FROM attribute_name)`
+
 func (a *storedAttributes) names() []string {
 	if known := a.s.fed.Load(); known != nil && known.version == a.of {
 		return known.names
 	}
 	found := fedNames{version: a.of}
 	a.err = a.read(func(b *pgx.Batch) {
-		b.Queue(`SELECT ARRAY(SELECT name FROM attribute_name)`).QueryRow(func(r pgx.Row) error { return r.Scan(&found.names) })
+		b.Queue(fedNamesSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&found.names) })
 	})
 	if a.err == nil {
 		a.s.fed.Store(&found)

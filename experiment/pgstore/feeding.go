@@ -52,12 +52,12 @@ func (f Feeding) Assignments(ctx context.Context, in experiment.AssignmentImport
 	}
 	start := s.now()
 	defer func() { s.imported.begin(s.now().Sub(start)) }()
-	return s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	return changing{s: s, imports: in.Experiment, patient: true, fn: func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		im := assignmentImport{AssignmentImport: in, rows: sortByUnit(in), now: s.now()}
 		err = around(ctx, tx, func() (experiment.ImportResult, error) {
 			err := im.run(ctx, tx)
 			return im.result(), err
 		})
 		return im.inserted == 0 || !im.target.State.Live(), err
-	})
+	}}.run(ctx)
 }

@@ -61,7 +61,7 @@ func (s *Store) importAssignments(ctx context.Context, in experiment.AssignmentI
 	)
 	rows := sortByUnit(in)
 	start := time.Now()
-	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err := changing{s: s, imports: in.Experiment, fn: func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		im := assignmentImport{AssignmentImport: in, rows: rows, now: s.now()}
 		if err := im.run(ctx, tx); err != nil {
 			return false, err
@@ -70,7 +70,7 @@ func (s *Store) importAssignments(ctx context.Context, in experiment.AssignmentI
 		// Nodes answer the same as before if nothing came in, or nobody is answered.
 		matters = im.inserted > 0 && im.target.State.Live()
 		return !matters, nil
-	})
+	}}.run(ctx)
 	if err != nil {
 		return experiment.ImportResult{}, err
 	}

@@ -143,8 +143,17 @@ func (s *Store) CreateLayer(ctx context.Context, l experiment.Layer) (experiment
 // change runs fn in a transaction that holds the definitions alone, and then
 // tells every node; this one answers from the new definitions before change
 // returns. fn may run again; done says that an earlier try has been committed. In a dry
-// run nothing of it stays.
-func (s *Store) change(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx) (done bool, err error)) error {
+// run nothing of it stays. Where it redraws a layer that processes hold, it waits a while for
+// them, and then returns an *experiment.LeasedError.
+func (s *Store) change(ctx context.Context, fn changeFunc) error {
+	return changing{s: s, fn: fn}.run(ctx)
+}
+
+type changeFunc = func(ctx context.Context, tx pgx.Tx) (done bool, err error)
+
+// try makes the change unless a lease is in its way.
+func (ch changing) try(ctx context.Context) error {
+	s := ch.s
 	if err := s.changing.take(ctx); err != nil {
 		return err
 	}
@@ -156,15 +165,21 @@ func (s *Store) change(ctx context.Context, fn func(ctx context.Context, tx pgx.
 			if err := lockExclusive(ctx, tx); err != nil {
 				return err
 			}
-			done, err := fn(ctx, tx)
+			before, err := ch.before(ctx, tx)
+			if err != nil {
+				return err
+			}
+			done, err := ch.fn(ctx, tx)
 			if err == nil && dry {
 				err = errDryRun
 			}
 			if err != nil {
 				return err
 			}
-			version, err = newVersion(ctx, tx, done)
-			return err
+			if version, err = newVersion(ctx, tx, done); err != nil || before == nil {
+				return err
+			}
+			return ch.fence(ctx, tx, before, version)
 		}))
 	})
 	if err != nil || dry {

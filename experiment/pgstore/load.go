@@ -315,6 +315,11 @@ func (l *assignmentLoad) run(ctx context.Context, tx pgx.Tx) error {
 			return fmt.Errorf("look for people with several ids: %w", err)
 		}
 	}
+	if !enrol { // processes may enrol them by themselves
+		if err := tx.QueryRow(ctx, isFilteredSQL, l.target.LayerID).Scan(&enrol); err != nil {
+			return fmt.Errorf("look for leases: %w", err)
+		}
+	}
 	if enrol {
 		return errOthersEnrol
 	}

@@ -12,7 +12,7 @@ import (
 
 // listenSQL tells the others by its comment which form of definitions this program reads.
 // One without a comment reads forms 1 and 2.
-const listenSQL = `LISTEN xpd_definitions /* form 8 */`
+const listenSQL = `LISTEN xpd_definitions /* form 8, leases */`
 
 const olderNodesSQL = `
 SELECT DISTINCT coalesce(host(client_addr), 'this host')
@@ -24,6 +24,7 @@ ORDER BY 1`
 const (
 	listenOfForm2 = `LISTEN xpd_definitions`
 	listenOfForm3 = `LISTEN xpd_definitions /* form 3 */` // up to form 7
+	listenOfForm8 = `LISTEN xpd_definitions /* form 8 */` // without leases
 )
 
 // everyNodeServes is everyNodeTargets for a domain. An older xpd would also start experiments
@@ -47,7 +48,7 @@ func everyNodeKnows(ctx context.Context, tx pgx.Tx, field, known string) error {
 	return noNodeListens(ctx, tx, field, known, listenOfForm2)
 }
 
-func noNodeListens(ctx context.Context, tx pgx.Tx, field, known string, listens ...string) error {
+func noNodeListens(ctx context.Context, tx querier, field, known string, listens ...string) error {
 	rows, err := tx.Query(ctx, olderNodesSQL, listens)
 	if err != nil {
 		return err

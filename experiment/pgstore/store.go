@@ -94,6 +94,7 @@ type Store struct {
 	aliases     *group[aliasing, error]
 
 	people peopleFollower
+	unmade chan struct{} // a lease lacks a filter
 	fed    atomic.Pointer[fedNames]
 }
 
@@ -114,7 +115,7 @@ func New(o Options) (*Store, error) {
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
 		loading: newSemaphore(), changing: newSemaphore(), importing: newSemaphore(), imports: make(chan struct{}, maxImports),
-		loads: make(chan struct{}, maxLoads), people: peopleFollower{db: o.DB, cache: units},
+		loads: make(chan struct{}, maxLoads), people: peopleFollower{db: o.DB, cache: units}, unmade: make(chan struct{}, 1),
 	}
 	s.metrics = newMetrics(s, o.Registry)
 	limit := int64(o.MaxQueue)
@@ -138,6 +139,7 @@ func (s *Store) Run(ctx context.Context) error {
 	g.Go(func() error { return s.exposures.run(ctx) })
 	g.Go(func() error { return s.events.run(ctx) })
 	g.Go(func() error { return s.aliases.run(ctx) })
+	g.Go(func() error { return filters{s}.run(ctx) })
 	return g.Wait()
 }
 

@@ -13,10 +13,10 @@ import (
 // only what rules ask for.
 const MaxAttributes = 1000
 
-const (
-	maxList  = 100
-	maxBytes = 1024 // which patterns of rules can still go through in no time
-)
+// MaxAttributeBytes bounds a text, so that patterns of rules can still go through it in no time.
+const MaxAttributeBytes = 1024
+
+const maxList = 100
 
 // Attributes reads what rules can ask for: texts, numbers, truths, and lists of them. One that is
 // null is not there.
@@ -42,7 +42,7 @@ func attribute(text json.RawMessage) (any, error) {
 	var v experiment.Value
 	if v.UnmarshalJSON(text) == nil {
 		if long(v) {
-			return nil, fmt.Errorf("must be at most %d bytes long", maxBytes)
+			return nil, fmt.Errorf("must be at most %d bytes long", MaxAttributeBytes)
 		}
 		return v.Any(), nil
 	}
@@ -53,7 +53,7 @@ func attribute(text json.RawMessage) (any, error) {
 	list := make([]any, len(values))
 	for i, v := range values {
 		if long(v) {
-			return nil, fmt.Errorf("must have no text of more than %d bytes", maxBytes)
+			return nil, fmt.Errorf("must have no text of more than %d bytes", MaxAttributeBytes)
 		}
 		list[i] = v.Any()
 	}
@@ -62,5 +62,5 @@ func attribute(text json.RawMessage) (any, error) {
 
 func long(v experiment.Value) bool {
 	text, ok := v.Any().(string)
-	return ok && len(text) > maxBytes
+	return ok && len(text) > MaxAttributeBytes
 }

@@ -1,0 +1,160 @@
+package experiment
+
+import (
+	"slices"
+	"time"
+)
+
+// Portable is what of the definitions decides about treatments, in the form in which a process
+// with a lease gets it: with the salts, and without what is there for people and reports.
+type Portable struct {
+	Domains     []PortableDomain     `json:"domains"`
+	Layers      []PortableLayer      `json:"layers"`
+	Segments    []PortableSegment    `json:"segments"`
+	Experiments []PortableExperiment `json:"experiments"`
+	Fed         []string             `json:"fed,omitempty"` // attributes that feeds have brought
+}
+
+// PortableDomain is a Domain of Portable.
+type PortableDomain struct {
+	Key         string           `json:"key"`
+	Parent      string           `json:"parent,omitempty"`
+	Slots       []SlotRange      `json:"slots,omitempty"`
+	Holdout     int              `json:"holdout,omitempty"`
+	Withhold    bool             `json:"withhold_shipped,omitempty"`
+	Values      map[string]Value `json:"values,omitempty"`
+	Salt        []byte           `json:"salt,omitempty"`
+	HoldoutSalt []byte           `json:"holdout_salt,omitempty"`
+}
+
+// PortableLayer is a Layer of Portable.
+type PortableLayer struct {
+	ID       int32  `json:"id"`
+	Key      string `json:"key"`
+	UnitType string `json:"unit_type"`
+	Domain   string `json:"domain,omitempty"`
+	Salt     []byte `json:"salt"`
+}
+
+// PortableSegment is a Segment of Portable.
+type PortableSegment struct {
+	Key    string `json:"key"`
+	Rule   string `json:"rule,omitempty"`
+	Listed bool   `json:"listed,omitempty"` // it has a list, which only the nodes know
+}
+
+// PortableExperiment is an Experiment of Portable.
+type PortableExperiment struct {
+	ID          int32               `json:"id"`
+	Key         string              `json:"key"`
+	Layer       string              `json:"layer"`
+	Version     int64               `json:"version"`
+	State       State               `json:"state"`
+	SwitchedOff bool                `json:"switched_off,omitempty"`
+	Outcome     Outcome             `json:"outcome,omitzero"`
+	Run         *PortableRun        `json:"run,omitempty"`
+	Slots       []SlotRange         `json:"slots,omitempty"`
+	Treatments  []PortableTreatment `json:"treatments"`
+	Start       *time.Time          `json:"start,omitempty"`
+	End         *time.Time          `json:"end,omitempty"`
+	Ramp        []RampStep          `json:"ramp,omitempty"`
+	Eligible    string              `json:"eligible,omitempty"`
+	Requires    []Requirement       `json:"requires,omitempty"`
+	MaxUnits    int64               `json:"max_units,omitempty"`
+	Bucketing   *Bucketing          `json:"bucketing,omitempty"`
+}
+
+// PortableRun is a Run of Portable.
+type PortableRun struct {
+	ID   int32  `json:"id"`
+	No   int    `json:"no"`
+	Salt []byte `json:"salt"`
+}
+
+// PortableTreatment is a Treatment of Portable.
+type PortableTreatment struct {
+	No      int16            `json:"no"`
+	Key     string           `json:"key"`
+	Control bool             `json:"control,omitempty"`
+	Weight  int              `json:"weight"`
+	Emptied bool             `json:"emptied,omitempty"`
+	Values  map[string]Value `json:"values,omitempty"`
+}
+
+// Portable returns the definitions that s was made of. Fed is left to the caller.
+func (s *Snapshot) Portable() *Portable {
+	d := s.source
+	return &Portable{
+		Domains: convert(d.Domains, portableDomain), Segments: convert(d.Segments, portableSegment), Experiments: convert(d.Experiments, portableExperiment),
+		Layers: convert(d.Layers, func(l Layer) PortableLayer { return PortableLayer{l.ID, l.Key, l.UnitType, l.Domain, l.Salt} }),
+	}
+}
+
+func portableDomain(d Domain) PortableDomain {
+	return PortableDomain{d.Key, d.Parent, d.Slots, d.Holdout, d.Withhold, d.Values, d.Salt, d.HoldoutSalt}
+}
+
+func portableSegment(g Segment) PortableSegment { return PortableSegment{g.Key, g.Rule, g.List != 0} }
+
+func portableExperiment(e Experiment) PortableExperiment {
+	p := PortableExperiment{
+		ID: e.ID, Key: e.Key, Layer: e.Layer, Version: e.Version, State: e.State, SwitchedOff: e.SwitchedOff, Outcome: e.Outcome, Slots: e.Slots,
+		Start: e.Start, End: e.End, Ramp: e.Ramp, Eligible: e.Eligible, Requires: e.Requires, MaxUnits: e.MaxUnits, Bucketing: e.Bucketing,
+		Treatments: convert(e.Treatments, func(t Treatment) PortableTreatment {
+			return PortableTreatment{t.No, t.Key, t.Control, t.Weight, t.Emptied, t.Values}
+		}),
+	}
+	if e.Run != nil {
+		p.Run = &PortableRun{e.Run.ID, e.Run.No, e.Run.Salt}
+	}
+	return p
+}
+
+// Snapshot arranges p for DecideAlone.
+func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
+	s, err := Definitions{
+		Version: version, Compile: compile, Experiments: convert(p.Experiments, PortableExperiment.experiment),
+		Domains: convert(p.Domains, func(d PortableDomain) Domain {
+			return Domain{
+				Key: d.Key, Parent: d.Parent, Slots: d.Slots, Holdout: d.Holdout, Withhold: d.Withhold, Values: d.Values, Salt: d.Salt, HoldoutSalt: d.HoldoutSalt,
+			}
+		}),
+		Layers: convert(p.Layers, func(l PortableLayer) Layer {
+			return Layer{ID: l.ID, Key: l.Key, UnitType: l.UnitType, Domain: l.Domain, Salt: l.Salt}
+		}),
+		Segments: convert(p.Segments, func(g PortableSegment) Segment {
+			out := Segment{Key: g.Key, Rule: g.Rule}
+			if g.Listed {
+				out.List = 1 // whichever
+			}
+			return out
+		}),
+	}.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	s.fed = slices.Clone(p.Fed)
+	return s, nil
+}
+
+func (p PortableExperiment) experiment() Experiment {
+	e := Experiment{ID: p.ID, State: p.State, SwitchedOff: p.SwitchedOff, Outcome: p.Outcome, Version: p.Version, Definition: Definition{
+		Key: p.Key, Layer: p.Layer, Slots: p.Slots,
+		Start: p.Start, End: p.End, Ramp: p.Ramp, Eligible: p.Eligible, Requires: p.Requires, MaxUnits: p.MaxUnits, Bucketing: p.Bucketing,
+		Treatments: convert(p.Treatments, func(t PortableTreatment) Treatment {
+			return Treatment{No: t.No, Key: t.Key, Control: t.Control, Weight: t.Weight, Emptied: t.Emptied, Values: t.Values}
+		}),
+	}}
+	if p.Run != nil {
+		e.Run = &Run{ID: p.Run.ID, No: p.Run.No, Salt: p.Run.Salt}
+	}
+	return e
+}
+
+func convert[A, B any](all []A, f func(A) B) []B {
+	out := make([]B, len(all))
+	for i, a := range all {
+		out[i] = f(a)
+	}
+	return out
+}
