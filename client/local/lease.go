@@ -46,7 +46,7 @@ func (k *lease) begin(ctx context.Context) error {
 // keep renews until ctx ends.
 func (k *lease) keep(ctx context.Context) {
 	failing := false
-	for wait := renewEvery; rest(ctx, wait); {
+	for wait := k.o.every; rest(ctx, wait); {
 		began := time.Now()
 		recalled, err := k.renew(ctx)
 		switch {
@@ -56,7 +56,7 @@ func (k *lease) keep(ctx context.Context) {
 		case err == nil && failing:
 			k.o.Logger.InfoContext(ctx, "xpd: the lease is renewed again")
 		}
-		if failing, wait = err != nil, renewEvery-time.Since(began); recalled {
+		if failing, wait = err != nil, k.o.every-time.Since(began); recalled {
 			wait = 0 // an edit waits to hear that the layer is free
 		}
 	}

@@ -42,6 +42,8 @@ type Options struct {
 	Recorder client.RecorderOptions
 	// Logger is told when the lease is in trouble; nil: slog.Default().
 	Logger *slog.Logger
+
+	every time.Duration // between two renewals; tests are in a hurry
 }
 
 // Status is how a Client stands.
@@ -49,6 +51,7 @@ type Status struct {
 	Version int64         // of the definitions
 	Age     time.Duration // since they were last known to be current
 	Alone   bool          // the lease has ended, and no node renews it
+	Stored  time.Time     // all that it has decided before is stored
 
 	// Asking has the layers about which nodes are asked for now, as they are being edited or their
 	// filters made, and experiment.Catalogue while an experiment is being started.
@@ -74,6 +77,7 @@ type Client struct {
 	memory  memory
 	taken   uint64 // counts decisions
 	written uint64 // of those, how many the service has
+	stored  time.Time
 	changed chan struct{}
 	alone   bool
 	closed  bool
@@ -94,6 +98,7 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 		host, _ := os.Hostname() // the number alone will do
 		o.Name = fmt.Sprintf("%s[%d]", host, os.Getpid())
 	}
+	o.every = cmp.Or(o.every, renewEvery)
 	if o.Units <= 0 {
 		o.Units = defaultUnits
 	}
@@ -149,14 +154,16 @@ func (l *Client) Record(e client.Event) error { return l.recorder.Record(e) }
 // program is about to ask for the same unit with other attributes, or to confirm its exposure.
 func (l *Client) Flush(ctx context.Context) error {
 	l.mu.Lock()
-	taken := l.taken
+	taken, now := l.taken, time.Now()
 	l.mu.Unlock()
 	if err := l.recorder.Decisions().Flush(ctx); err != nil {
 		return fmt.Errorf("store decisions: %w", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.written = max(l.written, taken)
+	if l.written = max(l.written, taken); now.After(l.stored) {
+		l.stored = now
+	}
 	return nil
 }
 
@@ -181,10 +188,10 @@ func (l *Client) Definitions() *experiment.Snapshot {
 // Status returns how it stands now.
 func (l *Client) Status() Status {
 	l.mu.Lock()
-	v, alone := l.view, l.alone
+	v, alone, stored := l.view, l.alone, l.stored
 	l.mu.Unlock()
 	return Status{
-		Version: v.snap.Version(), Age: time.Since(v.heard), Alone: alone, Asking: v.asking(),
+		Version: v.snap.Version(), Age: time.Since(v.heard), Alone: alone, Stored: stored, Asking: v.asking(),
 		Answered: l.answered.Load(), Asked: l.asked.Load(),
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
@@ -28,6 +29,7 @@ type cli struct {
 	Local         localCmd         `cmd:"" help:"Run a three-node cluster on this machine."`
 	Demo          demoCmd          `cmd:"" help:"Break a loaded cluster on this machine and count what was lost."`
 	Simulate      simulateCmd      `cmd:"" help:"Have simulated people use experiments while these are edited and nodes fail, and judge every answer."`
+	SimulateShop  simulateShopCmd  `cmd:"" hidden:"" help:"Be a shop that decides in its own process: started by xpd simulate."`
 	Bench         benchCmd         `cmd:"" help:"Measure pauses and latencies on this machine."`
 	BenchFailover benchFailoverCmd `cmd:"" help:"Measure how long writes pause when the primary goes, on hosts of their own (root)."`
 	BenchTuning   benchTuningCmd   `cmd:"" help:"Measure whether settings of PostgreSQL help, side by side on servers of its own."`
@@ -50,6 +52,7 @@ type cli struct {
 	Domain        targetCmd        `cmd:"" help:"Show shares of the traffic, and who changed them."`
 	Layer         targetCmd        `cmd:"" help:"Show layers, and who made them."`
 	Segment       targetCmd        `cmd:"" help:"Show saved groups of units, and who changed them."`
+	Lease         leaseCmd         `cmd:"" help:"Show the shops that decide in their own process, and whom an edit waits for."`
 	Apply         applyCmd         `cmd:"" help:"Make experiments what files say; shows the difference first."`
 	Validate      validateCmd      `cmd:"" help:"Look for mistakes in such files, without a cluster."`
 	Build         version.Command  `cmd:"" name:"version" help:"Print version, commit and Go version."`
@@ -94,6 +97,9 @@ func run(ctx context.Context, args []string, s streams) error {
 	}
 	if err != nil {
 		return err
+	}
+	if cmd.Command() != "run" {
+		ctx = client.WithWaiting(ctx, func(p *client.Problem) { tellWaiting(s, p) })
 	}
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return cmd.Run(s)

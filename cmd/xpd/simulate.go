@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/play"
@@ -17,6 +19,8 @@ import (
 const (
 	peoplePerSecond = 30               // where nobody says how many there are
 	faultInterval   = 30 * time.Second // a cluster heals in a fraction of it
+	shopLease       = 10 * time.Second
+	maxShops        = 32
 )
 
 // simulateCmd lives a world on a cluster and has oracles judge it.
@@ -24,7 +28,8 @@ type simulateCmd struct {
 	Duration time.Duration `default:"10m" help:"How long people come."`
 	People   int           `help:"How many there are. Default: 30 for each second."`
 	Seed     uint64        `help:"Of people and edits, to repeat them. Default: a new one each time."`
-	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes of the cluster meanwhile, and switch over."`
+	Shops    int           `default:"3" help:"How many shops decide in their own process, beside those that ask the nodes."`
+	Faults   bool          `default:"true" negatable:"" help:"Kill and hang nodes of the cluster and shops meanwhile, and switch over."`
 	JSON     bool          `name:"json" help:"Print the report as JSON."`
 	Keep     bool          `help:"Keep the cluster's folder, with its logs."`
 
@@ -45,15 +50,23 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	if c.People < 0 {
 		return fmt.Errorf("--people %d: want 1 or more", c.People)
 	}
+	if c.Shops < 0 || c.Shops > maxShops {
+		return fmt.Errorf("--shops %d: want 0 to %d", c.Shops, maxShops)
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
 	if c.People == 0 {
 		c.People = int(peoplePerSecond * c.Duration.Seconds())
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err}
+	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: play.Shops{Number: c.Shops, Lease: shopLease}}
 	fmt.Fprintf(s.err, "%d people for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
+		o.Shops.Command = play.ShopCommand(program, c.Server, c.CA, c.TokenFile)
 		return c.onRunningCluster(ctx, s, o)
 	}
 	return inFolder(ctx, s, "xpd-simulate-", c.Keep, func(dir string) error {
@@ -61,7 +74,9 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 		err := onNodes(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
 			if o.Cluster = cluster; c.Faults {
 				o.Faults = max(1, int(o.Duration/faultInterval))
+				o.Shops.Faults = o.Faults
 			}
+			o.Shops.Command = play.ShopCommand(program, cluster.URLs(), cluster.CAFile(), cluster.TokenFile())
 			report, err = play.Run(ctx, play.On(cluster), o)
 			return err
 		})
@@ -100,4 +115,23 @@ func (c *simulateCmd) print(s streams, r play.Report) error {
 		return errors.Join(err, exitError{1})
 	}
 	return err
+}
+
+// simulateShopCmd is one shop of a simulation, as a process that can be killed.
+type simulateShopCmd struct {
+	Name      string
+	Folder    string
+	Lease     time.Duration
+	Server    []string
+	CA        string `name:"ca"`
+	TokenFile string
+}
+
+// Run answers on stdout what is asked on stdin, until that ends.
+func (c *simulateShopCmd) Run(ctx context.Context, s streams) error {
+	way, cl, err := openService(clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}, s)
+	if err != nil {
+		return err
+	}
+	return way.Explain(play.ServeShop(ctx, cl, local.Options{Name: c.Name, Folder: c.Folder, Lease: c.Lease}, s.in, s.out))
 }

@@ -66,7 +66,7 @@ func (k kind) describe() problem.Kind {
 	case kindAgreement:
 		d.Slug, d.Title, d.Status = "second-person", "A second person must agree first", http.StatusConflict
 	case kindLeased:
-		d.Slug, d.Title, d.Status = "leased", "Shops still decide by the definitions as they are", http.StatusServiceUnavailable
+		d.Slug, d.Title, d.Status = "leased", "Nothing is changed yet, as shops still decide by what would be replaced", http.StatusServiceUnavailable
 	case kindEnd:
 		return problem.Internal()
 	}
@@ -109,7 +109,7 @@ func Classify(err error) *problem.Problem {
 		return kindAgreement.problem(e.Reason, "")
 	}
 	if e, ok := errors.AsType[*experiment.LeasedError](err); ok {
-		return kindLeased.problem(e.Error()+"; nothing was changed yet: send it again", "")
+		return kindLeased.problem(e.Error(), "")
 	}
 	switch {
 	case errors.Is(err, experiment.ErrNotFound):

@@ -32,6 +32,7 @@ const (
 func (j *Judge) Answer(q Question, got client.Answer) {
 	taken := map[string]sight{} // by layer
 	first := map[string]bool{}
+	j.heardOf(q)
 	for _, t := range got.Treatments {
 		s := j.stories[t.Experiment]
 		if s == nil {
@@ -50,7 +51,7 @@ func (j *Judge) Answer(q Question, got client.Answer) {
 		if !u.asked {
 			first[j.layers[e.Layer].unitType] = true
 		}
-		j.version(u, e, seen)
+		j.version(q, u, e, seen)
 		j.treatment(q, u, e, seen)
 		if string(t.Reason) != "assigned" {
 			continue
@@ -95,6 +96,7 @@ func (j *Judge) about(q Question, unitType string, seen sight) *unit {
 // sender returns one of the units of a question, which is then known to have sent its attributes.
 func (j *Judge) sender(q Question, id client.Unit) *unit {
 	u := j.unitOf(id, q.Person.Family)
+	u.local = u.local || q.Shop != nil
 	if !slices.Contains(u.sent, q.Attributes) {
 		u.sent = append(u.sent, q.Attributes)
 	}
@@ -102,9 +104,12 @@ func (j *Judge) sender(q Question, id client.Unit) *unit {
 }
 
 // version holds an answer against the edits.
-func (j *Judge) version(u *unit, e *edition, s sight) {
+func (j *Judge) version(q Question, u *unit, e *edition, s sight) {
 	j.Checked[checkVersion]++
-	if late := e.over(s.began); late > 0 {
+	if j.redrawn(q, e, s) {
+		j.complain(checkLease, u, "an edit that redraws it was made before", s)
+	}
+	if late := e.over(q.knows()); late > 0 {
 		if j.Latest = max(j.Latest, late); late > lag {
 			j.complain(checkVersion, u, fmt.Sprintf("version %d had replaced it %s before", e.next.Version, late), s)
 		}
@@ -123,11 +128,21 @@ func (j *Judge) treatment(q Question, u *unit, e *edition, s sight) {
 		}
 	}
 	reason := string(s.t.Reason)
+	if reason == "lease_ended" {
+		j.leaseEnded(q, u, e, s)
+		return
+	}
+	if c.told != nil && j.unheard(q, u, run{e.Key, e.Run.No}) && slices.Contains([]string{"not_eligible", "rule_failed", "prerequisite", "ended"}, reason) {
+		if c.told.ended.Before(q.Began) {
+			j.Unheard++
+		}
+		c.told = nil
+	}
 	if reason == "assigned" {
 		j.Checked[checkOnce]++
 		in := run{e.Key, s.t.Run}
 		if told, ok := u.told[in]; !ok {
-			u.told[in] = s
+			u.told[in], u.toldBy[in] = s, q.Shop
 		} else if told.t.Treatment != s.t.Treatment {
 			j.complain(checkOnce, u, "two treatments of one run", told, s)
 		}

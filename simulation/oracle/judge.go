@@ -33,6 +33,7 @@ type Question struct {
 	All        bool // of the experiments
 	Began      time.Time
 	Ended      time.Time
+	Shop       *Shop // that answered in its own process; nil: a node did
 }
 
 // unit returns the one that an experiment on units of a type goes by, nil if none was sent.
@@ -66,6 +67,8 @@ type unit struct {
 	sent   []world.Attributes
 	asked  bool
 	told   map[run]sight // the first time that it was told its treatment
+	toldBy map[run]*Shop // then
+	local  bool          // it has asked a shop
 	rows   []*row        // as they are stored at the end
 	clues  map[string]*clues
 	held   map[string]sight // by domain
@@ -91,6 +94,8 @@ type Judge struct {
 	units    map[client.Unit]*unit
 	holdouts map[string]int // units of SlotCount, by domain
 	draws    *Draws
+	flushes  map[string][]flush // by shop
+	oldest   time.Duration      // that the definitions of a shop were while it enrolled
 
 	// Checked counts what was compared, by check.
 	Checked map[string]int
@@ -100,6 +105,8 @@ type Judge struct {
 	Wrong map[string]int
 	// Latest is how long after an edit a node went by the version before.
 	Latest time.Duration
+	// Unheard counts units that were turned away for other attributes before their enrolment could be known.
+	Unheard int
 }
 
 type layer struct{ unitType, domain string }
@@ -110,7 +117,8 @@ const maxFound = 5
 func New(w world.World, o world.Opening) *Judge {
 	j := &Judge{
 		start: w.Start, layers: map[string]layer{}, segments: map[string]map[string]bool{}, testers: map[string]map[client.Unit]string{},
-		stories: map[string]*story{}, units: map[client.Unit]*unit{}, holdouts: map[string]int{}, draws: NewDraws(), Checked: map[string]int{}, Wrong: map[string]int{},
+		stories: map[string]*story{}, units: map[client.Unit]*unit{}, holdouts: map[string]int{}, draws: NewDraws(),
+		flushes: map[string][]flush{}, Checked: map[string]int{}, Wrong: map[string]int{},
 	}
 	for _, l := range o.Layers {
 		j.layers[l.Key] = layer{l.UnitType, l.Domain}
@@ -180,7 +188,7 @@ func (j *Judge) unitOf(u client.Unit, family string) *unit {
 	found := j.units[u]
 	if found == nil {
 		found = &unit{
-			Unit: u, no: len(j.units), family: family, told: map[run]sight{}, clues: map[string]*clues{}, held: map[string]sight{},
+			Unit: u, no: len(j.units), family: family, told: map[run]sight{}, toldBy: map[run]*Shop{}, clues: map[string]*clues{}, held: map[string]sight{},
 		}
 		j.units[u] = found
 	}

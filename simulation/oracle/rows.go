@@ -112,7 +112,7 @@ func (j *Judge) enrolled(u *unit, r *row) string {
 	})
 	held, isHeld := u.held[j.layers[e.Layer].domain]
 	switch {
-	case !e.possible(r.AssignedAt):
+	case !e.possible(r.AssignedAt) && !j.leased(u, e, r.AssignedAt):
 		return "the version was not in force then"
 	case !e.is("running") || e.SwitchedOff:
 		return fmt.Sprintf("the experiment was %s, switched off: %t", e.State, e.SwitchedOff)
@@ -143,6 +143,9 @@ func (j *Judge) met(u *unit, e *edition, at time.Time) bool {
 		ok := slices.ContainsFunc(u.rows, func(r *row) bool {
 			return r.Experiment == need.Experiment && among(need.Treatments, r.Treatment) && !r.AssignedAt.After(at.Add(skew))
 		})
+		for in, told := range u.told { // by a shop, whose row came second
+			ok = ok || u.local && in.experiment == need.Experiment && among(need.Treatments, told.t.Treatment) && !told.began.After(at.Add(skew))
+		}
 		for _, other := range j.stories[need.Experiment].at(at) {
 			ok = ok || other.Outcome.Ship != "" && among(need.Treatments, other.Outcome.Ship)
 		}

@@ -136,11 +136,11 @@ func (c circumstances) wrongRefusal(reason string) string {
 func (c circumstances) meets() bool {
 	for _, r := range c.edition.Requires {
 		e := c.j.stories[r.Experiment].last
-		if e.Run == nil || !e.live() || e.SwitchedOff || e.known.After(c.q.Began.Add(-lag)) {
+		if e.Run == nil || !e.live() || e.SwitchedOff || e.known.After(c.q.knows().Add(-lag)) {
 			return false
 		}
 		told, ok := c.unit.told[run{e.Key, e.Run.No}]
-		if !ok || !told.ended.Before(c.q.Began) || e.arm(told.t.Treatment).Emptied || !among(r.Treatments, told.t.Treatment) {
+		if !ok || !told.ended.Before(c.q.Began) || c.j.unheard(c.q, c.unit, run{e.Key, e.Run.No}) || e.arm(told.t.Treatment).Emptied || !among(r.Treatments, told.t.Treatment) {
 			return false
 		}
 	}

@@ -112,6 +112,7 @@ func (l *life) edit(ctx context.Context, e world.Edit) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: e.Text, AcceptBias: e.Do == world.Revise}) // each version is judged by itself
+	ctx = client.WithWaiting(ctx, func(p *client.Problem) { l.say("%s", p.Detail) })
 	asked := time.Now()
 	got, err := l.carryOut(ctx, e)
 	known := time.Now()

@@ -37,6 +37,8 @@ type Options struct {
 
 	Cluster *localcluster.Cluster // to be broken; nil: nothing is
 	Faults  int                   // how many, spread over the time
+
+	Shops Shops
 }
 
 // life is a simulation under way.
@@ -46,6 +48,7 @@ type life struct {
 	w     world.World
 	admin *client.Client
 	shop  *shop
+	local []*localShop
 	judge *oracle.Judge
 
 	mu       sync.Mutex
@@ -82,7 +85,13 @@ func Run(ctx context.Context, s Service, o Options) (Report, error) {
 	if l.shop, err = l.openShop(); err != nil { //nolint:contextcheck // a Recorder ends by Close
 		return l.r, fmt.Errorf("open the shop: %w", err)
 	}
-	if err := errors.Join(l.live(ctx, experimenter), l.shop.close(ctx)); err != nil {
+	if err = l.openLocalShops(ctx); err == nil {
+		err = l.live(ctx, experimenter)
+	}
+	if err == nil {
+		l.comeBack(ctx)
+	}
+	if err := errors.Join(err, l.closeLocalShops(ctx), l.shop.close(ctx)); err != nil {
 		return l.r, err
 	}
 	if err := l.reckon(ctx); err != nil {
@@ -105,6 +114,11 @@ func (l *life) live(ctx context.Context, e *world.Experimenter) error {
 	parts.Go(func() {
 		if err := l.faults(ctx, over); err != nil {
 			stop(fmt.Errorf("break the cluster: %w", err))
+		}
+	})
+	parts.Go(func() {
+		if err := l.shopFaults(ctx, over); err != nil {
+			stop(fmt.Errorf("break a shop: %w", err))
 		}
 	})
 	parts.Wait()
@@ -198,11 +212,11 @@ func (l *life) news(over context.Context) {
 }
 
 // asked counts a request, and what it failed by. One that this process gave up on is no failure.
-func (l *life) asked(what string, c *client.Client, before uint64, err error) {
+func (l *life) asked(what string, retried bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.r.Requests++
-	if c.Stats().Retries > before {
+	if retried {
 		l.r.Retried++
 	}
 	if err == nil || errors.Is(err, context.Canceled) {

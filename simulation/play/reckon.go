@@ -55,6 +55,7 @@ func (l *life) reckon(ctx context.Context) error {
 	}
 	l.r.Experiments = len(keys)
 	l.r.Checked, l.r.Wrong, l.r.Latest = l.judge.Checked, l.judge.Wrong, l.judge.Latest.Seconds()
+	l.r.Local.Unheard = l.judge.Unheard
 	l.r.Taken, l.r.Lost = l.judge.Losses()
 	l.r.Violations = append(l.r.Violations, l.judge.Found...)
 	if l.o.Cluster == nil {

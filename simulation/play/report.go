@@ -23,6 +23,8 @@ type Report struct {
 	Taken       int    `json:"taken"`       // assignments, exposures and events that the service or a Recorder took
 	Lost        int    `json:"lost"`        // of these
 
+	Local Local `json:"local,omitzero"`
+
 	Edits  map[string]int `json:"edits"`  // made and refused
 	Faults map[string]int `json:"faults"` // by what was done
 
@@ -31,6 +33,13 @@ type Report struct {
 	Wrong      map[string]int     `json:"wrong"`               // of these
 	Tests      []oracle.Test      `json:"tests"`               // statistical ones
 	Violations []oracle.Violation `json:"violations"`          // the first few of each check
+}
+
+// Local is what came of the shops that decide in their own process.
+type Local struct {
+	Questions int `json:"questions"`
+	Answered  int `json:"answered"` // of these without a node
+	Unheard   int `json:"unheard"`  // turned away for other attributes before their enrolment could be known
 }
 
 // Err returns an error if a promise was broken.
@@ -50,6 +59,10 @@ func (r Report) WriteText(w io.Writer) error {
 		r.Experiments, r.Assignments, r.Edits["made"], r.Edits["refused"])
 	fmt.Fprintf(&b, "Of %d assignments, exposures and events that were taken, %d were lost.\n", r.Taken, r.Lost)
 	fmt.Fprintf(&b, "An edit was in force on every node after %.1f s at most.\n", r.Latest)
+	if l := r.Local; l.Questions > 0 {
+		fmt.Fprintf(&b, "Shops with a lease answered %d of %d questions by themselves; %d came with other attributes before an enrolment could be known.\n",
+			l.Answered, l.Questions, l.Unheard)
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Faults)) {
 		fmt.Fprintf(&b, "%d × %s\n", r.Faults[name], name)
 	}

@@ -49,13 +49,19 @@ func (s *shop) close(ctx context.Context) error {
 	return os.RemoveAll(s.dir)
 }
 
+// recorder takes what people see and do, and has it stored later.
+type recorder interface {
+	Expose(u client.Unit, seen ...client.Treatment) error
+	Record(e client.Event) error
+}
+
 // leaveToShop hands what a person sees and does to the Recorder.
-func (l *life) leaveToShop(v world.Visit, got []client.Treatment) {
+func (l *life) leaveToShop(to recorder, v world.Visit, got []client.Treatment) {
 	now := time.Now().UTC().Truncate(time.Millisecond)
 	if v.Person.Kind != world.Bot {
 		keys := l.seen(v, got)
 		seen := slices.DeleteFunc(got, func(t client.Treatment) bool { return !slices.Contains(keys, t.Experiment) })
-		if err := l.shop.Expose(v.Person.User, seen...); err != nil {
+		if err := to.Expose(v.Person.User, seen...); err != nil {
 			l.complain("exposures", fmt.Sprintf("those of %v were not taken: %v", v.Person.User, err))
 		} else {
 			l.note(func(j *oracle.Judge) { j.Saw(v.Person, seen, now) })
@@ -64,7 +70,7 @@ func (l *life) leaveToShop(v world.Visit, got []client.Treatment) {
 	taken := map[string]bool{}
 	for _, e := range slices.Concat(v.Events...) {
 		event := eventOf(v, e, now)
-		if err := l.shop.Record(event); err != nil {
+		if err := to.Record(event); err != nil {
 			l.complain("events", fmt.Sprintf("%+v was not taken: %v", event, err))
 		} else if !taken[e.ID] {
 			taken[e.ID] = true

@@ -15,6 +15,10 @@ import (
 
 // visit carries out what a person does, one thing after the other.
 func (l *life) visit(ctx context.Context, v world.Visit) {
+	if len(l.local) > 0 && (v.Person.No+v.No)%3 != 0 { // who comes again meets the other kind too
+		l.visitLocally(ctx, v)
+		return
+	}
 	c, err := l.client(0)
 	if err != nil {
 		return // no URL is wrong: the first client was made of them
@@ -36,7 +40,7 @@ func (l *life) visit(ctx context.Context, v world.Visit) {
 	}
 	switch {
 	case v.Person.No%2 == 1:
-		l.leaveToShop(v, got)
+		l.leaveToShop(l.shop, v, got)
 	case v.Person.Kind == world.Bot:
 		l.act(ctx, c, v)
 	default:
@@ -50,24 +54,28 @@ func (l *life) visit(ctx context.Context, v world.Visit) {
 
 // ask returns the treatments that the user has.
 func (l *life) ask(ctx context.Context, c *client.Client, v world.Visit, a world.Ask) []client.Treatment {
-	q := client.Question{Unit: v.Person.User, Attributes: a.Attributes.Map(), Experiments: l.some(a.Some)}
-	if a.Device {
-		q.Units = []client.Unit{v.Person.Device}
-	}
-	about := oracle.Question{Person: v.Person, Device: a.Device, Attributes: a.Attributes, All: a.Some == 0}
+	q, about := l.question(v, a)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	before := c.Stats().Retries
 	about.Began = time.Now()
 	got, err := client.Ask(ctx, c, q)
 	about.Ended = time.Now()
-	l.asked("ask for treatments", c, before, err)
+	l.asked("ask for treatments", c.Stats().Retries > before, err)
 	if err != nil {
 		l.note(func(j *oracle.Judge) { j.Unanswered(about) })
 		return nil
 	}
 	l.note(func(j *oracle.Judge) { j.Answer(about, got) })
 	return got.Treatments
+}
+
+func (l *life) question(v world.Visit, a world.Ask) (client.Question, oracle.Question) {
+	q := client.Question{Unit: v.Person.User, Attributes: a.Attributes.Map(), Experiments: l.some(a.Some)}
+	if a.Device {
+		q.Units = []client.Unit{v.Person.Device}
+	}
+	return q, oracle.Question{Person: v.Person, Device: a.Device, Attributes: a.Attributes, All: a.Some == 0}
 }
 
 // some returns the experiments that bits choose, nil for all.
@@ -98,7 +106,7 @@ func (l *life) expose(ctx context.Context, c *client.Client, v world.Visit, got 
 	about := oracle.Question{Person: v.Person, Began: time.Now()}
 	exposures, err := c.Expose(ctx, v.Person.User, time.Time{}, seen...)
 	about.Ended = time.Now()
-	l.asked("confirm exposures", c, before, err)
+	l.asked("confirm exposures", c.Stats().Retries > before, err)
 	if err == nil {
 		l.note(func(j *oracle.Judge) { j.Exposed(about, exposures) })
 	}
@@ -163,7 +171,7 @@ func (l *life) record(ctx context.Context, c *client.Client, events []client.Eve
 	defer cancel()
 	before := c.Stats().Retries
 	results, err := c.Record(ctx, events)
-	l.asked("record events", c, before, err)
+	l.asked("record events", c.Stats().Retries > before, err)
 	return results, err
 }
 
