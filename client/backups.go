@@ -80,12 +80,16 @@ func (b Backups) Restore(ctx context.Context, primary pgcluster.NodeID, reposito
 
 // BackupRemote joins in and out with a pgBackRest that the node runs, until either side ends.
 func (c *NodeClient) BackupRemote(ctx context.Context, id pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error {
+	return c.join(ctx, id, "/v1/node/backup?"+url.Values{"process": {process}, "run": {run}}.Encode(), in, out)
+}
+
+// join passes bytes both ways over a route of a node.
+func (c *NodeClient) join(ctx context.Context, id pgcluster.NodeID, route string, in io.Reader, out io.Writer) error {
 	base, known := (*c.urls.Load())[id]
 	if !known {
 		return fmt.Errorf("there is no node %q", id)
 	}
-	query := url.Values{"process": {process}, "run": {run}}.Encode()
-	req, err := http.NewRequestWithContext(certs.Expect(ctx, id), http.MethodPost, base+"/v1/node/backup?"+query, in)
+	req, err := http.NewRequestWithContext(certs.Expect(ctx, id), http.MethodPost, base+route, in)
 	if err != nil {
 		return fmt.Errorf("make request: %w", err)
 	}

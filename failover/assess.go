@@ -175,7 +175,8 @@ func (d *assessment) opObstacle() explain.Fact {
 		return out
 	case PhaseBarrier:
 		return explain.AwaitsBarrier{Kind: string(op.Kind), To: op.To, K: max(op.Sync.K, d.nextK()), Silent: d.silent()}
-	case PhaseInit, PhaseAdopt, PhaseCheckpoint, PhaseRepoint, PhaseStop, PhasePromote, PhaseRestart, PhaseClose, PhaseRestore:
+	case PhaseInit, PhaseAdopt, PhaseCheckpoint, PhaseRepoint, PhaseStop, PhasePromote, PhaseRestart, PhaseClose, PhaseRestore,
+		PhasePrepare, PhaseConvert, PhaseLink, PhaseSeal, PhaseDrain:
 	}
 	return explain.InPhase{Kind: string(op.Kind), To: op.To, Phase: string(op.Phase)}
 }

@@ -93,6 +93,19 @@ func HeritageOf(s State) pgcluster.Heritage {
 	}
 }
 
+// backUpAnew notes that no WAL leads from the data of now to those that are about to replace them,
+// which makes a full backup due.
+func backUpAnew(d *draft, closed time.Time) {
+	if d.s.Backups == nil {
+		return
+	}
+	b, now := backupsOf(d.s), d.v.Wall.UTC()
+	b.Abandoned = append(b.Abandoned, pgcluster.Abandoned{At: now, Timeline: d.s.Lineage.Current()})
+	b.Gaps = append(b.Gaps, pgcluster.Gap{From: closed, To: now})
+	b.Abandoned, b.Gaps = b.Abandoned[max(0, len(b.Abandoned)-maxGaps):], b.Gaps[max(0, len(b.Gaps)-maxGaps):]
+	d.s.Backups = &b
+}
+
 // Last returns the latest run of one of these kinds in a repository, 0 for any, and the latest that succeeded.
 func (b Backups) Last(repository int, kinds ...pgcluster.JobKind) (last, good BackupRun) {
 	for _, r := range b.Runs {
@@ -299,6 +312,8 @@ func (x *scheduler) unready() string {
 		return "the cluster has no open primary"
 	case r.Open != s.Primary.Epoch || r.Config < s.Settings.Version:
 		return NotYet
+	case s.Generation.ID != 0 && (r.Backups == nil || r.Backups.System != s.SystemID && r.Backups.Problem == ""):
+		return NotYet // the repositories have to follow an upgrade first
 	case slices.Contains(r.Pending, "archive_mode"):
 		return "the primary archives no WAL before it is restarted: pgctl restart --all"
 	}

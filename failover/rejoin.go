@@ -33,6 +33,9 @@ func (d *upkeep) followNew(up pgcluster.Report) {
 	}
 	all := running < d.nextK() || d.v.Now-d.v.PhaseSince >= d.p.RecruitWait
 	for _, m := range d.s.dataMembers() {
+		if waitsForOpening(&d.situation, m.ID) {
+			continue
+		}
 		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (all || (r.Running() && !d.repointed(r, up))) {
 			d.follow(r, up)
 		}
@@ -76,7 +79,7 @@ func (d *upkeep) follow(r, up pgcluster.Report) {
 
 // epoch returns the epoch that is being opened, or is open.
 func (d *situation) epoch() uint64 {
-	if op := d.s.Op; op != nil && op.Phase != PhaseCheckpoint && op.Phase != PhaseRestart {
+	if op := d.s.Op; op != nil && op.Phase != PhasePrepare && op.Phase != PhaseCheckpoint && op.Phase != PhaseRestart {
 		return op.Epoch
 	}
 	return d.s.Primary.Epoch

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // the only thing that decisions survive in.
 type State struct {
 	Members  []pgcluster.Member `json:"members"`
-	SystemID string             `json:"system_id,omitempty"` // of PostgreSQL; set once, then initdb never runs again
+	SystemID string             `json:"system_id,omitempty"` // of PostgreSQL; once it is set, only an upgrade makes other data
 	Primary  Primary            `json:"primary"`             // the last that was opened, or is being made
 	Sync     Sync               `json:"sync"`
 	Floor    pgcluster.Position `json:"floor"` // no candidate below it is ever promoted
@@ -39,6 +40,12 @@ type State struct {
 	// Restored is the epoch in which a restore last replaced the data, or 0: what anybody remembers of
 	// them from before is void.
 	Restored uint64 `json:"restored,omitempty"`
+
+	// Generation is of the data that an upgrade or its undoing has made, and Origin the system id of
+	// before the first. No xpd that would drop them is a member when an upgrade begins.
+	Generation pgcluster.Generation `json:"generation,omitzero"`
+	Origin     string               `json:"origin,omitempty"`
+	Upgrade    *Upgrade             `json:"upgrade,omitempty"` // the last one
 
 	// Roster is nil until an admin has changed it. It has no JSON form here, so that nothing which
 	// shows a state shows it: package raftstore keeps it beside the state.
@@ -158,6 +165,8 @@ const (
 	KindRestart    Kind = "restart" // of PostgreSQL on one node, or on all
 	KindAdopt      Kind = "adopt"   // of a PostgreSQL that was there before
 	KindRestore    Kind = "restore" // of all data, from a backup
+	KindUpgrade    Kind = "upgrade" // to a newer major version of PostgreSQL
+	KindUndo       Kind = "undo"    // of an upgrade
 )
 
 // Phase is the step an operation is in.
@@ -176,6 +185,11 @@ const (
 	PhaseAdopt      Phase = "adopt"   // a primary that others made is taken over, closed
 	PhaseClose      Phase = "close"   // every PostgreSQL is stopped
 	PhaseRestore    Phase = "restore" // a restored copy takes the place of one node's data
+	PhasePrepare    Phase = "prepare" // of data of another version, while the primary is open
+	PhaseConvert    Phase = "convert" // pg_upgrade runs on a standby
+	PhaseLink       Phase = "link"    // other standbys get the same data
+	PhaseSeal       Phase = "seal"    // the primary runs on without clients
+	PhaseDrain      Phase = "drain"   // the old version takes its last writes
 )
 
 // PhaseOpen is the last step of an operation that made a primary. None is ever in it.
@@ -202,7 +216,8 @@ type Operation struct {
 	// Failed was chosen in the epoch before this one, in vain.
 	Failed pgcluster.NodeID `json:"failed,omitempty"`
 	Reason string           `json:"reason"`
-	// Todo are nodes that are to be restarted yet, To the one whose turn it is.
+	// Todo are nodes that are to be restarted yet, To the one whose turn it is. Of an upgrade or its
+	// undoing they are those that make the same data as To.
 	Todo   []pgcluster.NodeID `json:"todo,omitempty"`
 	All    bool               `json:"all,omitempty"` // nodes are restarted
 	Forced *Forced            `json:"forced,omitempty"`
@@ -269,8 +284,14 @@ func (s State) clone() State {
 		t := *s.Trial
 		s.Trial = &t
 	}
+	if s.Upgrade != nil {
+		s.Upgrade = new(*s.Upgrade)
+	}
 	return s
 }
+
+// Cluster names the cluster for as long as it lives: by its first system id.
+func (s State) Cluster() string { return cmp.Or(s.Origin, s.SystemID) }
 
 // Member returns the member called id.
 func (s State) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {

@@ -28,7 +28,8 @@ type Status struct {
 	Nodes   []NodeStatus       `json:"nodes"`
 	Held    string             `json:"held,omitempty"` // why a failover that is called for does not begin
 	Paused  *Pause             `json:"paused,omitempty"`
-	Trial   *Trial             `json:"trial,omitempty"` // of settings
+	Trial   *Trial             `json:"trial,omitempty"`   // of settings
+	Upgrade *UpgradeStatus     `json:"upgrade,omitempty"` // of PostgreSQL, until nothing is left to do about it
 	IfDies  []Loss             `json:"if_dies"`
 	Floor   pgcluster.Position `json:"floor"`
 }
@@ -112,6 +113,9 @@ func Explain(s State, v View, p Policy) Status {
 	out := Status{
 		Level: LevelOK, Writes: explain.Writes(obstacle), Epoch: s.Primary.Epoch, Primary: s.Primary.Node,
 		Sync: s.Sync.target().String(), Op: s.Op, Floor: s.Floor, Paused: s.Paused, Trial: s.Trial,
+	}
+	if s.Upgrade.unfinished() {
+		out.Upgrade = new(DescribeUpgrade(s, v, p))
 	}
 	if held := d.held(); held != nil {
 		out.Held = held.String()

@@ -30,6 +30,7 @@ func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
 		d.paused()
 	case s.Op == nil:
 		d.steady()
+		upgrader{&d}.tend()
 	default:
 		d.operation()
 	}
@@ -44,7 +45,11 @@ func Step(s State, v View, p Policy) (State, []pgcluster.Order) {
 }
 
 func (d *decision) operation() {
-	switch d.s.Op.Phase {
+	if d.s.converting() {
+		upgrader{d}.step()
+		return
+	}
+	switch d.s.Op.Phase { //nolint:exhaustive // the others are an upgrade's
 	case PhaseInit:
 		d.init()
 	case PhaseCheckpoint:
@@ -75,7 +80,7 @@ func (d *decision) operation() {
 // order appends an order for the epoch that is being opened, or is open.
 func (d *draft) order(o pgcluster.Order) {
 	o.Stamp.Epoch = d.epoch()
-	o.SystemID = d.s.SystemID
+	o.SystemID, o.Generation = d.s.SystemID, d.s.generationFor(o.Node)
 	d.orders = append(d.orders, o)
 }
 
@@ -266,6 +271,7 @@ func (d *decision) promote() {
 		return
 	}
 	d.lead(op.To, op.Sync, true, false)
+	upgrader{d}.startHolders()
 	if !ok || r.Role != pgcluster.RoleStandby || r.Led != op.Epoch {
 		return
 	}
@@ -414,6 +420,7 @@ func (d *decision) open(r pgcluster.Report) {
 		Evidence: op.Evidence, Lost: op.lost(), Unwell: op.Unwell,
 	})
 	d.s.Op = nil
+	upgrader{d}.opened()
 	d.restartOn(*op)
 	d.lead(d.s.Primary.Node, op.Sync, true, true)
 }

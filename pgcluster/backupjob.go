@@ -47,6 +47,7 @@ type BackupReport struct {
 	Tool    string `json:"tool,omitempty"`    // the version of pgBackRest, once it is needed
 	Problem string `json:"problem,omitempty"` // why this node cannot use the repositories
 	Kit     string `json:"kit,omitempty"`     // a digest of what a kit needs to hold
+	System  string `json:"system,omitempty"`  // the system id that it has found the repositories to be of
 
 	Tried   uint64 `json:"tried,omitempty"`   // the last proposed plan that it tried,
 	Refusal string `json:"refusal,omitempty"` // and why that would not work here

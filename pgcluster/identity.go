@@ -5,7 +5,7 @@ type Identity struct {
 	Node     NodeID   `json:"node"`
 	SystemID string   `json:"system_id,omitempty"` // of its data directory; empty if there is none
 	Role     Role     `json:"role"`
-	Cluster  string   `json:"cluster,omitempty"` // PostgreSQL's system id in its agreed state
+	Cluster  string   `json:"cluster,omitempty"` // the first system id of PostgreSQL in its agreed state
 	Members  []NodeID `json:"members,omitempty"` // of its agreed state; none: it belongs to no cluster yet
 	Applied  uint64   `json:"applied"`           // Raft index of that state
 	// Folder is the data folder of this node, unless it is new; Folders are those of the

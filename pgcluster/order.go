@@ -45,6 +45,8 @@ const (
 	// OrderRestore: stop, and take the copy that the job numbered Clone has restored, which has
 	// Lineage, in the place of the data.
 	OrderRestore OrderKind = "restore"
+	// OrderUpgrade: take a step towards the data of another version of PostgreSQL.
+	OrderUpgrade OrderKind = "upgrade"
 )
 
 // Order is a goal for one node. Fields that a kind does not name are zero.
@@ -67,4 +69,7 @@ type Order struct {
 	Restart  uint64  `json:"restart,omitempty"`   // restart: which one this is
 
 	Superseded bool `json:"superseded,omitempty"` // follow: its data are of before a restore, and nothing of them is set aside
+
+	Upgrade    UpgradeOrder `json:"upgrade,omitzero"`
+	Generation Generation   `json:"generation,omitzero"` // of every kind; zero before the first upgrade
 }

@@ -81,6 +81,8 @@ type OrderStatus struct {
 	Clone    uint64   `json:"clone,omitempty"`
 	Sync     string   `json:"sync,omitempty"` // the rule that it is ready to be promoted with, once this is done
 
+	Upgrade UpgradeOrder `json:"upgrade,omitzero"` // of an order of that kind
+
 	Done  bool   `json:"done"`
 	Error string `json:"error,omitempty"` // of the last attempt; the agent goes on trying
 	Stuck bool   `json:"stuck,omitempty"` // attempts have failed alike for a while
@@ -197,6 +199,9 @@ type Report struct {
 	Feeds    []string      `json:"feeds,omitempty"`    // that it runs, likewise
 	Untold   []string      `json:"untold,omitempty"`   // receivers of messages that it does not reach, and why
 	Delaying bool          `json:"delaying,omitempty"` // its replay waits on purpose
+
+	Upgrades bool          `json:"upgrades,omitempty"` // this node's xpd knows upgrades of PostgreSQL
+	Upgrade  UpgradeReport `json:"upgrade,omitzero"`
 
 	Order     OrderStatus `json:"order"`
 	LastError string      `json:"last_error,omitempty"` // from PostgreSQL's own log or a failed probe

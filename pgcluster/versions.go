@@ -19,6 +19,8 @@ type Version struct {
 	SyncsSlots       bool     // it keeps failover slots on standbys by itself
 	RuleIncludes     bool     // pg_hba.conf and pg_ident.conf may include files
 	Checkpointer     bool     // pg_stat_checkpointer and pg_stat_io have what pg_stat_bgwriter had
+	Checksums        bool     // initdb turns them on unless it is told not to
+	KeepsStatistics  bool     // its pg_upgrade carries those of the planner over
 	WALGone          []string // what a standby logs when its upstream lacks the WAL that it needs
 }
 
@@ -36,6 +38,7 @@ func Versions() []Version {
 
 	v18 := v17
 	v18.Major, v18.Debian = 18, "14"
+	v18.Checksums, v18.KeepsStatistics = true, true
 	v18.WALGone = append(slices.Clone(v17.WALGone), `invalidated due to "wal_removed"`)
 
 	return []Version{v15, v16, v17, v18}

@@ -60,6 +60,7 @@ type cli struct {
 	Resume      resumeCmd       `cmd:"" help:"End a pause."`
 	Switchover  switchoverCmd   `cmd:"" help:"Move the primary role to another node."`
 	Restart     restartCmd      `cmd:"" help:"Restart PostgreSQL on one node, or on all one after the other."`
+	Upgrade     upgradeCmd      `cmd:"" help:"Take the cluster to a newer major version of PostgreSQL, finish or undo that, or see where it stands."`
 	Failover    failoverCmd     `cmd:"" help:"Promote a node although acknowledged writes may be lost, when nothing else helps."`
 	History     historyCmd      `cmd:"" help:"Show what happened to the cluster, newest last."`
 	Audit       auditCmd        `cmd:"" help:"Show who asked for what, from where and why, newest last."`

@@ -75,6 +75,9 @@ func statusText(c client.Cluster) string {
 	if c.Trial != nil {
 		sentence(&b, "  ", "settings are tried: %s", c.Trial)
 	}
+	if c.Upgrade != nil {
+		sentence(&b, "  ", "%s", c.Upgrade.Text)
+	}
 	b.WriteByte('\n')
 	printNodes(&b, c)
 	b.WriteByte('\n')

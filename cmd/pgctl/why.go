@@ -24,6 +24,7 @@ type why struct {
 	Level     failover.Level     `json:"level"`
 	Writes    string             `json:"writes"`
 	Failover  string             `json:"failover"`
+	Upgrade   string             `json:"upgrade,omitempty"` // of PostgreSQL, while something is left to do about it
 	Amiss     []string           `json:"amiss"`
 	Missing   []pgcluster.NodeID `json:"missing"` // silent nodes
 	Do        []string           `json:"do"`
@@ -61,6 +62,9 @@ func (c *whyCmd) Run(ctx context.Context, env *env) error {
 		Level: now.Level, Writes: now.Writes, Failover: whyFailover(now, plan.Plan), Amiss: []string{}, Missing: silent(now), Do: []string{},
 		SeenBy: now.SeenBy, Leader: now.Leader, Confirmed: now.Confirmed,
 	}
+	if now.Upgrade != nil {
+		w.Upgrade = now.Upgrade.Text
+	}
 	w.findings = explain.AboutWrites(now.Findings)
 	for _, f := range w.findings {
 		w.Amiss, w.Do = append(w.Amiss, problemOf(f)), append(w.Do, f.Do)
@@ -95,6 +99,9 @@ func (w why) text() string {
 	w.remedy(&b, failover.CodeNoWrites)
 	sentence(&b, "  ", "failover: %s", w.Failover)
 	w.remedy(&b, failover.CodeHeld)
+	if w.Upgrade != "" {
+		sentence(&b, "  ", "%s", w.Upgrade)
+	}
 	if len(w.Asked) > 0 {
 		b.WriteString("\nasked directly, UNCONFIRMED:\n")
 		printAsked(&b, w.Asked)
@@ -127,7 +134,7 @@ func whyFailover(now client.Cluster, plan failover.Plan) string {
 	case op != nil && op.Phase == failover.PhaseRecruit && plan.Refused != "":
 		return fmt.Sprintf("under way to epoch %d, and cannot go on: %s", op.Epoch, plan.Refused)
 	case op != nil:
-		return fmt.Sprintf("a %s to epoch %d is under way (phase %s)", op.Kind, op.Epoch, op.Phase)
+		return fmt.Sprintf("%s to epoch %d is under way (phase %s)", explain.A(string(op.Kind)), op.Epoch, op.Phase)
 	case now.Held != "":
 		return "called for and held back: " + now.Held
 	case plan.Epoch == 0:

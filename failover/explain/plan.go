@@ -141,7 +141,7 @@ func (f Lost) String() string { return fmt.Sprintf("%s is lost with its host", f
 type UnderWay struct{ Kind, Phase string }
 
 func (f UnderWay) String() string {
-	return fmt.Sprintf("a %s is under way (phase %s)", f.Kind, f.Phase)
+	return fmt.Sprintf("%s is under way (phase %s)", A(f.Kind), f.Phase)
 }
 
 // Unread are nodes whose PostgreSQL has to run before something is known.

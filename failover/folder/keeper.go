@@ -82,7 +82,7 @@ func (k *Keeper) nameIf(b *atomic.Bool) string {
 func (k *Keeper) Run(ctx context.Context, r Raft) error {
 	s, _ := r.State()
 	if k.mark.Cluster == "" && !k.mark.New {
-		k.mark.Cluster = s.SystemID
+		k.mark.Cluster = s.Cluster()
 	}
 	if k.o.Join && k.mark.New { // whom to ask it learns from whoever adds it
 		if err := r.Enter(false); err != nil {
@@ -138,11 +138,11 @@ func (k *Keeper) compare(ctx context.Context, s failover.State, index uint64, r 
 		return nil
 	}
 	r.Trust()
-	if !k.mark.New && k.mark.Cluster == s.SystemID && k.mark.Since > 0 {
+	if !k.mark.New && k.mark.Cluster == s.Cluster() && k.mark.Since > 0 {
 		return nil
 	}
 	next := k.mark
-	next.New, next.Cluster, next.Since = false, s.SystemID, index
+	next.New, next.Cluster, next.Since = false, s.Cluster(), index
 	if err := next.write(k.o.Dir); err != nil { // the next change of the state is another chance
 		k.o.Logger.WarnContext(ctx, "not recorded that the cluster knows this folder", "error", err)
 		return nil

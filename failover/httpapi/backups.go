@@ -191,6 +191,13 @@ func (b backupRoutes) answer(w http.ResponseWriter, r *http.Request) error {
 	if _, err := b.agreed(); err != nil {
 		return err
 	}
+	return bothWays(b.s, w, r, func(in io.Reader, out io.Writer) error {
+		return b.here.Answer(r.Context(), r.URL.Query().Get("process"), r.URL.Query().Get("run"), in, out)
+	})
+}
+
+// bothWays gives talk the request and the answer as streams, for as long as it takes.
+func bothWays(s *server, w http.ResponseWriter, r *http.Request, talk func(in io.Reader, out io.Writer) error) error {
 	c := http.NewResponseController(w)
 	for _, err := range []error{c.EnableFullDuplex(), c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Time{})} {
 		if err != nil {
@@ -199,9 +206,8 @@ func (b backupRoutes) answer(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Connection", "close")
-	err := b.here.Answer(r.Context(), r.URL.Query().Get("process"), r.URL.Query().Get("run"), r.Body, flushing{w, c})
-	if err != nil && r.Context().Err() == nil {
-		b.s.Logger.WarnContext(r.Context(), "pgBackRest failed for a standby's backup", "error", err)
+	if err := talk(r.Body, flushing{w, c}); err != nil && r.Context().Err() == nil {
+		s.Logger.WarnContext(r.Context(), "another node was not served to the end", "route", r.URL.Path, "error", err)
 	}
 	_ = c.SetReadDeadline(time.Now()) // nobody reads the rest
 	return nil

@@ -42,7 +42,7 @@ func (s *server) identity(w http.ResponseWriter, r *http.Request) error {
 	}
 	st, index := s.State()
 	who := pgcluster.Identity{
-		Node: s.Self, SystemID: report.SystemID, Role: report.Role, Cluster: st.SystemID, Applied: index, Folders: st.Folders, Roster: true,
+		Node: s.Self, SystemID: report.SystemID, Role: report.Role, Cluster: st.Cluster(), Applied: index, Folders: st.Folders, Roster: true,
 	}
 	if s.Folder != nil {
 		who.Folder = s.Folder()

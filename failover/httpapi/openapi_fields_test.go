@@ -31,6 +31,9 @@ func TestOpenAPI_namesEveryField(t *testing.T) {
 	if err := errors.Join(json.Unmarshal(OpenAPI(), &doc), json.Unmarshal(SurveyOpenAPI(), &doc), json.Unmarshal(BackupOpenAPI(), &doc)); err != nil {
 		t.Fatal(err)
 	}
+	if err := json.Unmarshal(UpgradeOpenAPI(), &doc); err != nil {
+		t.Fatal(err)
+	}
 	c := comparison{t, doc.Components.Schemas}
 	for name, v := range map[string]any{
 		"ClusterStatus":     clusterJSON{},
@@ -58,6 +61,8 @@ func TestOpenAPI_namesEveryField(t *testing.T) {
 		"TrialPlan":         trialPlanJSON{},
 		"TrialRequest":      trialJSON{},
 		"TrialAnswer":       trialAnswerJSON{},
+		"UpgradeRequest":    upgradeJSON{},
+		"UndoRequest":       undoJSON{},
 		"PauseRequest":      pauseJSON{},
 		"SwitchoverRequest": switchoverJSON{},
 		"BackupStatus":      failover.BackupStatus{},

@@ -44,7 +44,7 @@ func (t *takeover) singleUser(ctx context.Context, statements ...string) (string
 	args := slices.Concat([]string{"--single", "-D", t.paths.data, "-c", "config_file=" + t.paths.conf.Config()}, t.paths.conf.Arguments(), []string{
 		"-c", "default_transaction_read_only=off", "-c", "exit_on_error=on", "-c", "synchronous_commit=local", "template1",
 	})
-	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir, "postgres"), args...)
+	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir(), "postgres"), args...)
 	cmd.Dir = t.paths.pg
 	cmd.Env = t.choices.Adopted().Variables()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: t.owner.Credential}

@@ -28,7 +28,7 @@ import (
 // know nothing of each other.
 type Agent struct {
 	self       pgcluster.NodeID
-	binDir     string
+	binDir     func() string
 	stopOnExit bool
 	paths      paths
 	owner      userfs.Owner
@@ -56,6 +56,7 @@ type Agent struct {
 	mover      *environmentMover
 	clearer    *wayClearer
 	hosts      *hostFinder
+	upgrader   *upgrader
 	log        *slog.Logger
 
 	// Of the reconcile loop alone.
@@ -87,7 +88,7 @@ func New(o Options) (*Agent, error) {
 		return nil, err
 	}
 	owner := userfs.Owner{Credential: cred}
-	if o, err = o.withPrograms(owner, p.data); err != nil {
+	if o, err = o.withPrograms(owner, p.data, state.get()); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
 	if err := o.node(p).Check(); err != nil {
@@ -135,6 +136,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	loops.Go(func() { a.mover.run(ctx) })
 	loops.Go(func() { a.clearer.run(ctx) })
 	loops.Go(func() { a.hosts.run(ctx) })
+	loops.Go(func() { a.upgrader.back.run(ctx) })
 	select {
 	case <-ctx.Done():
 	case other := <-a.joiner.otherVersion: // there are no data, and so no server
@@ -163,6 +165,9 @@ func (a *Agent) begin(ctx context.Context) error {
 	}
 	if dir := filepath.Dir(a.paths.pg); a.owner.Credential != nil && a.owner.MayWrite(dir) {
 		a.log.WarnContext(ctx, "PostgreSQL's user can replace the files that xpd writes as root: give the folder to root, or run xpd as that user", "folder", dir)
+	}
+	if err := a.upgrader.changer.goOn(ctx); err != nil {
+		return fmt.Errorf("agent: %w", err)
 	}
 	if err := a.takeover.checkDataDir(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -204,7 +209,7 @@ func (a *Agent) beginRunning(ctx context.Context) error {
 	if err := a.conf.apply(func(*settings) {}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	c, err := wal.ReadControl(ctx, a.owner, a.binDir, a.paths.data)
+	c, err := wal.ReadControl(ctx, a.owner, a.binDir(), a.paths.data)
 	if err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -264,7 +269,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	}
 	a.publisher.publishLocked(func(r *pgcluster.Report) {
 		a.state.get().report(r)
-		r.Order = pgcluster.OrderStatus{Kind: o.Kind, Stamp: o.Stamp, Step: "accepted"}
+		r.Order = pgcluster.OrderStatus{Kind: o.Kind, Stamp: o.Stamp, Step: "accepted", Upgrade: o.Upgrade}
 		if o.Kind == pgcluster.OrderFollow {
 			r.Order.Upstream, r.Order.Timeline, r.Order.Reclone, r.Order.Clone = o.Upstream, o.Lineage.Current(), o.Reclone, o.Clone
 			r.Order.Sync = o.Sync.Names()
@@ -303,7 +308,7 @@ func (a *Agent) checkOrder(o pgcluster.Order) error {
 	}
 	switch o.Kind {
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderLead, pgcluster.OrderCheckpoint, pgcluster.OrderStop,
-		pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore:
+		pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore, pgcluster.OrderUpgrade:
 	case pgcluster.OrderFollow:
 		if _, ok := a.roster.member(o.Upstream); !ok || o.Upstream == a.self {
 			return fmt.Errorf("order to follow %q: not another member", o.Upstream)
@@ -311,7 +316,7 @@ func (a *Agent) checkOrder(o pgcluster.Order) error {
 	default:
 		return fmt.Errorf("order kind %q is unknown", o.Kind)
 	}
-	if own := a.publisher.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID {
+	if own := a.publisher.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID && !a.state.get().replaced(own, o.Generation) {
 		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, own, o.SystemID)
 	}
 	return nil
@@ -360,7 +365,9 @@ func (a *Agent) attempt(ctx context.Context) time.Duration {
 		err = a.server.settle(ctx)
 	}
 	if err == nil && o.Kind != pgcluster.OrderRest {
-		err = a.takeover.takeOver(ctx, o)
+		if err = a.upgrader.changer.changeOver(ctx, o); err == nil {
+			err = a.takeover.takeOver(ctx, o)
+		}
 	}
 	if err == nil {
 		if o.Kind != pgcluster.OrderLead {
@@ -392,7 +399,8 @@ func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
 		} else if err == nil {
 			err = a.server.rehearse(ctx)
 		}
-	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRest, pgcluster.OrderRestore:
+	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRest, pgcluster.OrderRestore,
+		pgcluster.OrderUpgrade:
 		return
 	}
 	text := ""
@@ -423,6 +431,8 @@ func (a *Agent) carryOut(ctx context.Context, o pgcluster.Order) error {
 		return a.joiner.restart(ctx, o)
 	case pgcluster.OrderRestore:
 		return a.joiner.takeRestored(ctx, o)
+	case pgcluster.OrderUpgrade:
+		return a.upgrader.carryOut(ctx, o.Upgrade)
 	case pgcluster.OrderRest:
 		return nil
 	default:
@@ -440,7 +450,8 @@ func satisfied(o pgcluster.Order, r pgcluster.Report) bool {
 		return r.Running() && r.Role == pgcluster.RoleStandby && (r.Receiver.Streaming || r.Delaying)
 	case pgcluster.OrderRecruit:
 		return !r.Running() || r.Role != pgcluster.RolePrimary // promoted by hand
-	case pgcluster.OrderInit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore:
+	case pgcluster.OrderInit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore,
+		pgcluster.OrderUpgrade:
 		return true
 	default:
 		return true

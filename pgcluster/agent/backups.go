@@ -28,8 +28,8 @@ type Site struct {
 	Data    string
 	Sockets string
 	Port    int
-	BinDir  string
-	Version pgcluster.Version
+	BinDir  func() string // an upgrade changes both
+	Version func() pgcluster.Version
 	User    *syscall.Credential
 	Beside  func(name string) string
 	Connect func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error)
@@ -45,12 +45,7 @@ func (a *Agent) Site() Site {
 			if node != a.self {
 				return a.dialer.connectTo(ctx, node)
 			}
-			c, err := a.dialer.localConfig()
-			if err != nil {
-				return nil, err
-			}
-			c.Database = database
-			return pgx.ConnectConfig(ctx, c)
+			return a.dialer.in("")(ctx, database)
 		},
 	}
 }

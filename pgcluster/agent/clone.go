@@ -85,7 +85,7 @@ func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string,
 
 // install puts a finished clone where the data directory is.
 func (j *joiner) install(ctx context.Context, o pgcluster.Order, temp string) error {
-	c, err := wal.ReadControl(ctx, j.owner, j.binDir, temp)
+	c, err := wal.ReadControl(ctx, j.owner, j.binDir(), temp)
 	if err != nil {
 		return err
 	}

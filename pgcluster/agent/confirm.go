@@ -22,7 +22,8 @@ type confirmLook struct {
 
 // note sets Slow of senders: the median, so that neither a hiccup nor a lucky moment counts.
 func (c *confirmations) note(now time.Time, flushed pgcluster.LSN, senders []pgcluster.Sender) {
-	c.looks = slices.DeleteFunc(c.looks, func(l confirmLook) bool { return now.Sub(l.at) > confirmWindow })
+	// WAL that has become less is that of other data, as after an upgrade was undone.
+	c.looks = slices.DeleteFunc(c.looks, func(l confirmLook) bool { return now.Sub(l.at) > confirmWindow || l.flushed > flushed })
 	look := confirmLook{now, flushed, map[pgcluster.NodeID]time.Duration{}}
 	for _, s := range senders {
 		if i := slices.IndexFunc(c.looks, func(l confirmLook) bool { return l.flushed > s.Flushed }); i >= 0 && s.Streaming {

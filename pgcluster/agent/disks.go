@@ -20,7 +20,7 @@ import (
 
 // storage looks at the data directory and the disks under it, without asking a server.
 type storage struct {
-	binDir     string
+	binDir     func() string
 	paths      paths
 	owner      userfs.Owner
 	data       datadir.Dir

@@ -25,7 +25,7 @@ const diagnoseAfter = 2 * time.Second
 // joiner makes the node a standby, whatever its data has been through.
 type joiner struct {
 	self       pgcluster.NodeID
-	binDir     string
+	binDir     func() string
 	secrets    Secrets
 	paths      paths
 	owner      userfs.Owner
@@ -253,7 +253,7 @@ func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 			return j.takeWay(ctx, o, wal.Rewind)
 		case errors.Is(err, postmaster.ErrGone):
 			return err
-		case slices.ContainsFunc(j.dialer.version.WALGone, mark.Says):
+		case slices.ContainsFunc(j.dialer.version().WALGone, mark.Says):
 			return j.takeWay(ctx, o, wal.Clone)
 		}
 	}
@@ -293,7 +293,7 @@ func (j *joiner) followUp(ctx context.Context, o pgcluster.Order) error {
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return err
 		}
-		if slices.ContainsFunc(j.dialer.version.WALGone, mark.Says) {
+		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Says) {
 			return j.takeWay(ctx, o, wal.Clone)
 		}
 		if way, err := j.currentWay(ctx, o); err != nil || way != wal.Follow {

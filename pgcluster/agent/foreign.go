@@ -27,7 +27,7 @@ const adoptStop = time.Minute
 
 // takeover makes data the node's own that others have set up.
 type takeover struct {
-	binDir     string
+	binDir     func() string
 	adopt      bool
 	paths      paths
 	owner      userfs.Owner
@@ -110,7 +110,7 @@ func (t *takeover) checkBuild(ctx context.Context) error {
 	if !t.foreign() {
 		return nil
 	}
-	fields, _ := wal.ControlData(ctx, t.owner, t.binDir, t.paths.data)
+	fields, _ := wal.ControlData(ctx, t.owner, t.binDir(), t.paths.data)
 	if size := fields["WAL block size"]; size != "" && size != "8192" {
 		return fmt.Errorf("%s has WAL in blocks of %s bytes, and xpd reads only the usual 8192: "+
 			"move the data to an ordinary build of PostgreSQL first, by pg_dumpall or logical replication", t.paths.data, size)
@@ -135,7 +135,7 @@ func (t *takeover) checkBeside(ctx context.Context) error {
 
 // warnOfData tells what makes an adopted database less than one that xpd made.
 func (t *takeover) warnOfData(ctx context.Context) {
-	out, err := wal.ControlData(ctx, t.owner, t.binDir, t.paths.data)
+	out, err := wal.ControlData(ctx, t.owner, t.binDir(), t.paths.data)
 	if err != nil {
 		t.log.WarnContext(ctx, "data directory not readable", "error", err)
 		return

@@ -58,7 +58,7 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 func (sv *server) findNeeds(ctx context.Context) error {
 	var needs pgconf.Needs
 	if exists(sv.paths.standbySignal()) {
-		fields, err := wal.ControlData(ctx, sv.owner, sv.binDir, sv.paths.data)
+		fields, err := wal.ControlData(ctx, sv.owner, sv.binDir(), sv.paths.data)
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ import (
 // hostCheck holds the host against what is replicated to it and what runs on it: locales,
 // libraries, and the version of PostgreSQL. It belongs to the caretaker's loop.
 type hostCheck struct {
-	binDir    string
+	binDir    func() string
 	owner     userfs.Owner
 	dialer    *dialer
 	publisher *publisher
@@ -35,10 +35,10 @@ type hostCheck struct {
 func (h *hostCheck) checkVersion(conn *pgx.Conn) error {
 	running := conn.PgConn().ParameterStatus("server_version")
 	there := h.publisher.Report().Installed
-	now, err := os.Stat(filepath.Join(h.binDir, "postgres"))
+	now, err := os.Stat(filepath.Join(h.binDir(), "postgres"))
 	if err == nil && (!os.SameFile(h.program, now) || !h.program.ModTime().Equal(now.ModTime())) {
 		var told string
-		if told, err = installed.Ask(h.binDir, h.owner.Credential); err == nil {
+		if told, err = installed.Ask(h.binDir(), h.owner.Credential); err == nil {
 			there = told
 			h.program = now
 		}

@@ -65,6 +65,7 @@ type Options struct {
 	Untried bool // also a version that xpd was never tried with
 
 	Backups Backups // nil: the cluster cannot have any
+	Peer    Peer    // nil: the cluster cannot be upgraded
 
 	wish    installed.Wish // that BinDir was found by
 	version pgcluster.Version

@@ -7,6 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
 	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
@@ -16,6 +17,7 @@ import (
 
 // parts is everything that an agent is made of, while it is put together. No part gets all of it.
 type parts struct {
+	programs   *programs
 	paths      paths
 	owner      userfs.Owner
 	data       datadir.Dir
@@ -64,21 +66,21 @@ func (p *parts) assemble(o Options) *Agent {
 		postmaster: p.postmaster, storage: p.storage, observer: p.observer, server: p.server, log: o.Logger,
 	}
 	p.joiner = &joiner{
-		self: o.Node, binDir: o.BinDir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, state: p.state,
+		self: o.Node, binDir: p.programs.dir, secrets: o.Secrets, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, state: p.state,
 		publisher: p.publisher, roster: p.roster, dialer: p.dialer, work: p.work, choices: p.choices, conf: p.conf,
 		postmaster: p.postmaster, tools: p.tools, storage: p.storage, archive: p.archive, slotKeeper: p.slotKeeper,
 		observer: p.observer, server: p.server, log: o.Logger, wish: o.wish, otherVersion: make(chan *VersionError, 1),
 		backups: o.Backups,
 	}
 	p.takeover = &takeover{
-		binDir: o.BinDir, adopt: o.Adopt, paths: p.paths, owner: p.owner, data: p.data, state: p.state, publisher: p.publisher,
+		binDir: p.programs.dir, adopt: o.Adopt, paths: p.paths, owner: p.owner, data: p.data, state: p.state, publisher: p.publisher,
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, server: p.server, log: o.Logger,
 	}
 	p.caretaker = &caretaker{
 		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
 		guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster, archive: p.archive, server: p.server,
 		takeover: p.takeover, log: o.Logger,
-		host: &hostCheck{binDir: o.BinDir, owner: p.owner, dialer: p.dialer, publisher: p.publisher},
+		host: &hostCheck{binDir: p.programs.dir, owner: p.owner, dialer: p.dialer, publisher: p.publisher},
 	}
 	p.monitor = &monitor{publisher: p.publisher, dialer: p.dialer, postmaster: p.postmaster, log: o.Logger}
 	p.mover = &environmentMover{
@@ -89,16 +91,34 @@ func (p *parts) assemble(o Options) *Agent {
 		work: &work{open: p.dialer.connect, server: p.postmaster.Server},
 	}
 	return &Agent{
-		self: o.Node, binDir: o.BinDir, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
+		self: o.Node, binDir: p.programs.dir, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
 		publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work, rules: p.rules,
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotKeeper: p.slotKeeper, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,
 		joiner: p.joiner, takeover: p.takeover, caretaker: p.caretaker, monitor: p.monitor, mover: p.mover, clearer: clearer, log: o.Logger,
-		hosts: &hostFinder{lookup: o.lookup, choices: p.choices, conf: p.conf, log: o.Logger},
+		hosts: &hostFinder{lookup: o.lookup, choices: p.choices, conf: p.conf, log: o.Logger}, upgrader: p.makeUpgrader(o),
+	}
+}
+
+func (p *parts) makeUpgrader(o Options) *upgrader {
+	at := places{data: p.data, pg: p.paths.pg}
+	back := &wayBack{
+		self: o.Node, password: o.Secrets.Admin, wish: o.wish, at: at, state: p.state, publisher: p.publisher, dialer: p.dialer,
+		choices: p.choices, peer: o.Peer, log: o.Logger, changed: make(chan struct{}, 1),
+	}
+	return &upgrader{
+		self: o.Node, wish: o.wish, programs: p.programs, at: at, state: p.state, publisher: p.publisher, dialer: p.dialer, work: p.work,
+		choices: p.choices, conf: p.conf, server: p.server, recruiter: p.recruiter, peer: o.Peer, back: back,
+		changer: &changer{
+			self: o.Node, wish: o.wish, programs: p.programs, at: at, state: p.state, publisher: p.publisher, choices: p.choices,
+			postmaster: p.postmaster, storage: p.storage, server: p.server, back: back, log: o.Logger,
+		},
 	}
 }
 
 func (p *parts) makeBase(o Options) {
+	p.programs = &programs{}
+	p.programs.Store(&installed.PostgreSQL{Version: o.version, Dir: o.BinDir})
 	p.publisher = newPublisher(o.Node, newMetrics(o.Registry))
 	p.state.get().report(&p.publisher.report)
 	// The newest state, not the one just saved: two savers may publish in either order.
@@ -109,7 +129,7 @@ func (p *parts) makeBase(o Options) {
 	p.wal = wal.In(p.paths.data, p.owner)
 	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
 	p.storage = &storage{
-		binDir: o.BinDir, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, diverged: p.diverged, publisher: p.publisher,
+		binDir: p.programs.dir, paths: p.paths, owner: p.owner, data: p.data, wal: p.wal, diverged: p.diverged, publisher: p.publisher,
 		state: p.state, postmaster: p.postmaster, log: o.Logger,
 	}
 }
@@ -124,9 +144,9 @@ func (p *parts) makeConfiguration(o Options) {
 			return p.tools.runTool(ctx, "", name, args...)
 		},
 	})
-	p.tools = &tools{binDir: o.BinDir, paths: p.paths, owner: p.owner, choices: p.choices}
+	p.tools = &tools{binDir: p.programs.dir, paths: p.paths, owner: p.owner, choices: p.choices}
 	p.roster = &roster{self: o.Node, choices: p.choices}
-	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, known: p.roster.member, version: o.version}
+	p.dialer = &dialer{sockets: p.paths.run, port: o.self().PGPort, password: o.Secrets.Admin, tls: o.TLS, known: p.roster.member, version: p.programs.version}
 	p.conf = &configuration{
 		dialer: p.dialer, publisher: p.publisher, postmaster: p.postmaster, choices: p.choices, certs: o.TLS,
 		files: pgconf.NewFiles(n.Dir, p.owner, o.Logger), disks: p.storage.disks,
@@ -155,7 +175,7 @@ func (p *parts) makeServer(o Options) {
 	p.rules = &ruleSessions{dialer: p.dialer, postmaster: p.postmaster, undone: p.guard.Undone}
 	p.slots = &slots.Slots{
 		Node: o.Node, Peers: p.roster.peers, Standby: p.orders.retains, Within: p.dialer.within,
-		Data: p.paths.data, Version: o.version, Owner: p.owner, Log: o.Logger,
+		Data: p.paths.data, Version: p.programs.version, Owner: p.owner, Log: o.Logger,
 	}
 	p.slotKeeper = &slotKeeper{
 		paths: p.paths, state: p.state, publisher: p.publisher, orders: p.orders, dialer: p.dialer, choices: p.choices,
@@ -178,7 +198,7 @@ func (p *parts) makeServer(o Options) {
 		rules: p.rules, postmaster: p.postmaster,
 	}
 	p.server = &server{
-		binDir: o.BinDir, limits: o.limits, paths: p.paths, owner: p.owner, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
+		binDir: p.programs.dir, limits: o.limits, paths: p.paths, owner: p.owner, state: p.state, publisher: p.publisher, orders: p.orders, work: p.work,
 		rules: p.rules, choices: p.choices, guard: p.guard, conf: p.conf, roles: p.roles, postmaster: p.postmaster,
 		storage: p.storage, slotKeeper: p.slotKeeper, observer: p.observer, log: o.Logger,
 	}

@@ -19,7 +19,7 @@ import (
 
 // server starts PostgreSQL with what is saved, learns of its end, and stops it.
 type server struct {
-	binDir     string
+	binDir     func() string
 	limits     limits
 	paths      paths
 	owner      userfs.Owner

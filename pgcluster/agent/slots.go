@@ -151,12 +151,7 @@ func (d *dialer) askLocal(ctx context.Context, question func(context.Context, *p
 
 // within runs do on a connection of its own to a database of the local server.
 func (d *dialer) within(ctx context.Context, database string, do func(*pgx.Conn) error) error {
-	c, err := d.localConfig()
-	if err != nil {
-		return err
-	}
-	c.Database = database
-	conn, err := pgx.ConnectConfig(ctx, c)
+	conn, err := d.in("")(ctx, database)
 	if err != nil {
 		return fmt.Errorf("connect to the local PostgreSQL: %w", err)
 	}

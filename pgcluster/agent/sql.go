@@ -32,8 +32,8 @@ type dialer struct {
 	password string // of AdminRole
 	tls      *certs.Store
 	known    func(pgcluster.NodeID) (pgcluster.Member, bool)
-	version  pgcluster.Version // of the local server
-	refused  atomic.Uint32     // maintenance databases that did not let the agent in
+	version  func() pgcluster.Version // of the local server
+	refused  atomic.Uint32            // maintenance databases that did not let the agent in
 }
 
 // config ignores the environment: PGHOST and its like are meant for people.
@@ -57,7 +57,7 @@ func (d *dialer) localConfig() (*pgx.ConnConfig, error) {
 		return nil, err
 	}
 	c.RuntimeParams["synchronous_commit"] = "local"
-	maps.Copy(c.RuntimeParams, d.version.SessionSettings(true))
+	maps.Copy(c.RuntimeParams, d.version().SessionSettings(true))
 	return c, nil
 }
 
@@ -74,8 +74,8 @@ func (d *dialer) connect(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-// connectTo opens a superuser's connection to another member. The caller closes it.
-func (d *dialer) connectTo(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn, error) {
+// memberConfig is for the superuser on a member's port.
+func (d *dialer) memberConfig(id pgcluster.NodeID) (*pgx.ConnConfig, error) {
 	m, ok := d.known(id)
 	if !ok {
 		return nil, fmt.Errorf("node %q is not among the members", id)
@@ -89,7 +89,32 @@ func (d *dialer) connectTo(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn,
 		c.TLSConfig = d.tls.NodeClientConfig()
 		c.TLSConfig.ServerName = m.Host
 	}
-	maps.Copy(c.RuntimeParams, d.version.SessionSettings(true))
+	maps.Copy(c.RuntimeParams, d.version().SessionSettings(true))
+	return c, nil
+}
+
+// in returns what opens the superuser's connections to databases of a member, or of the local
+// server if there is no id.
+func (d *dialer) in(id pgcluster.NodeID) func(ctx context.Context, database string) (*pgx.Conn, error) {
+	return func(ctx context.Context, database string) (*pgx.Conn, error) {
+		c, err := d.localConfig()
+		if id != "" {
+			c, err = d.memberConfig(id)
+		}
+		if err != nil {
+			return nil, err
+		}
+		c.Database = database
+		return pgx.ConnectConfig(ctx, c)
+	}
+}
+
+// connectTo opens a superuser's connection to another member. The caller closes it.
+func (d *dialer) connectTo(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn, error) {
+	c, err := d.memberConfig(id)
+	if err != nil {
+		return nil, err
+	}
 	conn, err := d.dial(ctx, c)
 	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == pgerrcode.UndefinedObject { // an older version, which is to be found out
 		c.RuntimeParams = pgcluster.AdminSessionSettings("xpd_agent")

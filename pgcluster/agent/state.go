@@ -31,6 +31,11 @@ type saved struct {
 	Cloned    uint64          `json:"cloned"`    // last clone that was asked for, and made or taken back
 	Promoting bool            `json:"promoting"` // pg_promote was asked for and has not been seen to end
 
+	Generation pgcluster.Generation `json:"generation,omitzero"` // of the data; see changeOver
+	Changing   changeStep           `json:"changing,omitempty"`  // how far the change to them is
+	Prepared   uint64               `json:"prepared,omitempty"`  // the last upgrade or undoing that the node has worked for
+	Ready      uint64               `json:"ready,omitempty"`     // the one for which it has whole data
+
 	pgconf.Saved
 
 	// What it points to never changes; it is replaced.

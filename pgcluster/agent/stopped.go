@@ -51,7 +51,7 @@ func (sg *storage) inspect(ctx context.Context) (stopped, error) {
 	if !sg.data.Whole() {
 		return stopped{role: pgcluster.RoleNone}, nil
 	}
-	c, err := wal.ReadControl(ctx, sg.owner, sg.binDir, sg.paths.data)
+	c, err := wal.ReadControl(ctx, sg.owner, sg.binDir(), sg.paths.data)
 	if err != nil {
 		return stopped{}, err
 	}

@@ -14,7 +14,7 @@ import (
 
 // tools runs PostgreSQL's programs as its user.
 type tools struct {
-	binDir  string
+	binDir  func() string
 	paths   paths
 	owner   userfs.Owner
 	choices *pgconf.Choices
@@ -24,7 +24,7 @@ type tools struct {
 // our folder, where killOrphans finds it if we die. If ctx ends, the program and
 // what it has started are ended too.
 func (t *tools) runTool(ctx context.Context, password, name string, args ...string) error {
-	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir, name), args...)
+	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir(), name), args...)
 	cmd.Dir = t.paths.pg
 	cmd.Env = t.choices.Adopted().Variables()
 	if password != "" {

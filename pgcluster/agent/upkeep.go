@@ -154,7 +154,8 @@ func (ct *caretaker) lookOver(ctx context.Context, conn *pgx.Conn) error {
 	}
 	// Those of a standby are copies, or leftovers.
 	open := ct.publisher.Report().Open
-	logical, err := names(ctx, conn, "SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() ORDER BY slot_name")
+	logical, err := names(ctx, conn, "SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() "+
+		"AND NOT starts_with(slot_name, '"+wayBackSlots+"') ORDER BY slot_name")
 	if err != nil {
 		return fmt.Errorf("look for logical slots: %w", err)
 	}

@@ -117,6 +117,13 @@ func (b *backrest) prepare(ctx context.Context) error {
 	return err
 }
 
+// follow has the repositories take WAL and backups of the local data from now on, which are of
+// another version. What they have stays until it is past its days.
+func (b *backrest) follow(ctx context.Context) error {
+	_, err := b.run(b.command(ctx, impatient, "--no-online", "stanza-upgrade"), nil)
+	return err
+}
+
 // Keep implements tool. The asynchronous way knows only files in pg_wal that wait for the archiver.
 func (b *backrest) Keep(ctx context.Context, path string) error {
 	if strings.HasSuffix(path, ".partial") {
@@ -148,8 +155,16 @@ func (b *backrest) fetchHistory(ctx context.Context, repository int, name, to st
 	if err != nil || len(in.Archive) == 0 {
 		return cmp.Or(err, errNotKept)
 	}
-	path := "archive/" + stanza + "/" + in.Archive[len(in.Archive)-1].ID + "/" + name
+	return b.History(ctx, repository, in.Archive[len(in.Archive)-1].ID, name, to)
+}
+
+// History implements tool.
+func (b *backrest) History(ctx context.Context, repository int, archive, name, to string) error {
+	path := "archive/" + stanza + "/" + archive + "/" + name
 	text, err := b.run(b.command(ctx, repo(repository), impatient, "--log-level-console=error", "--ignore-missing", "repo-get", path), nil)
+	if exitCode(err) == exitMissing {
+		return errNotKept
+	}
 	if err != nil {
 		return err
 	}
@@ -266,17 +281,22 @@ func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
 		return contents{}, err
 	}
 	var out contents
-	majors := map[int]int{}
+	majors, all := map[int]int{}, map[int]*series{}
 	for _, db := range in.DB {
 		out.system = strconv.FormatUint(db.System, 10)
 		majors[db.ID], _ = strconv.Atoi(db.Version) // a number from PostgreSQL 10 on
-	}
-	for _, a := range in.Archive {
-		out.lastWAL = a.Max
+		all[db.ID] = &series{archive: fmt.Sprintf("%s-%d", db.Version, db.ID)}
+		for _, a := range in.Archive {
+			if a.ID == all[db.ID].archive {
+				all[db.ID].lastWAL = a.Max
+			}
+		}
+		out.series = append(out.series, all[db.ID])
 	}
 	for _, l := range in.Backup {
 		timeline, err := wal.ParseTimeline(l.Archive.Stop[:min(8, len(l.Archive.Stop))], 16)
-		if err != nil {
+		of := all[l.Database.ID]
+		if err != nil || of == nil {
 			continue // somebody took it by hand of a server that was down
 		}
 		kind := pgcluster.JobIncremental
@@ -288,6 +308,7 @@ func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
 			Began: time.Unix(l.Timestamp.Start, 0).UTC(), Ended: time.Unix(l.Timestamp.Stop+1, 0).UTC(), // it leaves out fractions
 			End: pgcluster.Position{Timeline: timeline, LSN: l.LSN.Stop}, Bytes: l.Info.Size, Stored: l.Info.Repository.Delta,
 		})
+		of.backups = append(of.backups, out.backups[len(out.backups)-1])
 	}
 	return out, nil
 }

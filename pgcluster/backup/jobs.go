@@ -114,7 +114,7 @@ func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 }
 
 func (r *Runner) server(data string, w way, from restored, p progress) server {
-	return server{owner: r.owner, binDir: r.BinDir, data: data, dir: filepath.Join(r.Folder, "cpy"), settings: toward(w, from), progress: p}
+	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: toward(w, from), progress: p}
 }
 
 // restore makes the copy that is to become the cluster's data: a primary on a timeline of its own
@@ -148,7 +148,7 @@ func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobRe
 		return result, err
 	}
 	result.Backup, result.Bytes = w.backup.Name, w.backup.Bytes
-	control, err := wal.ReadControl(ctx, r.owner, r.BinDir, data)
+	control, err := wal.ReadControl(ctx, r.owner, r.BinDir(), data)
 	if err == nil {
 		result.Lineage, err = wal.In(data, r.owner).Lineage(control.Newest())
 	}
@@ -179,7 +179,7 @@ func (r *Runner) Clone(ctx context.Context, data string, l pgcluster.Lineage, p 
 	if len(tablespaces(r.owner, data)) > 0 {
 		return errors.New("the backup has tablespaces")
 	}
-	control, err := wal.ControlData(ctx, r.owner, r.BinDir, data)
+	control, err := wal.ControlData(ctx, r.owner, r.BinDir(), data)
 	if err != nil {
 		return err
 	}

@@ -76,7 +76,7 @@ func (r Rescue) begin(ctx context.Context, owner userfs.Owner, dir string) (*res
 		return nil, err
 	}
 	where := r.Plan.Repositories[r.Repository-1]
-	x := &rescuing{source: source{tool: b, repository: r.Repository, where: where, owner: owner, scratch: b.dir, progress: r.Progress}, dir: dir}
+	x := &rescuing{source: source{tool: b, repository: r.Repository, where: where, owner: owner, scratch: b.dir, progress: r.Progress, anyVersion: true}, dir: dir}
 	r.Progress("reading " + where.String())
 	c, err := b.List(ctx, r.Repository)
 	if err != nil {

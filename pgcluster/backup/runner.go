@@ -26,8 +26,8 @@ type Site struct {
 	Data    string
 	Sockets string
 	Port    int
-	BinDir  string
-	Version pgcluster.Version
+	BinDir  func() string // an upgrade changes both
+	Version func() pgcluster.Version
 	User    *syscall.Credential // nil: this process's
 	// Beside returns a place on the disk of the data.
 	Beside func(name string) string
@@ -41,6 +41,7 @@ type Goal struct {
 	pgcluster.Heritage // without a Plan there are no backups
 
 	System      string
+	Former      []string         // system ids of before upgrades
 	Primary     pgcluster.NodeID // empty while none is open
 	PrimaryData string
 	Lineage     pgcluster.Lineage
@@ -135,7 +136,7 @@ func (r *Runner) Run(ctx context.Context) error {
 // setup returns what pgBackRest is told of this node, with its files in dir.
 func (r *Runner) setup(plan pgcluster.BackupPlan, dir string) (setup, error) {
 	k, err := keys.Read(r.Keys)
-	return setup{plan: plan, keys: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version}, err
+	return setup{plan: plan, keys: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version()}, err
 }
 
 // source returns a repository. Who uses it beside others names a folder of their own.
@@ -209,9 +210,9 @@ func (r *Runner) try(ctx context.Context, g Goal) {
 			return err
 		}
 		if g.Primary != r.Node {
-			return reach(ctx, b, g.System, false)
+			return reach(ctx, b, g, false, false)
 		}
-		if err := reach(ctx, b, g.System, true); err != nil {
+		if err := reach(ctx, b, g, true, true); err != nil {
 			return err
 		}
 		return b.prepare(ctx)
@@ -221,17 +222,28 @@ func (r *Runner) try(ctx context.Context, g Goal) {
 	}
 }
 
-// reach says why a repository is not this cluster's, or cannot be read.
-func reach(ctx context.Context, b *backrest, system string, mayBeEmpty bool) error {
+// errFormer is a repository that the primary has yet to tell of an upgrade.
+var errFormer = errors.New("it is of the data before the upgrade yet")
+
+// reach says why a repository is not this cluster's, or cannot be read. The primary, which leads,
+// has one of former data follow.
+func reach(ctx context.Context, b *backrest, g Goal, leads, mayBeEmpty bool) error {
 	for i, where := range b.plan.Repositories {
 		c, err := b.List(ctx, i+1)
+		if err == nil && c.system != g.System && slices.Contains(g.Former, c.system) {
+			if err = errFormer; leads {
+				if err = b.follow(ctx); err == nil {
+					c, err = b.List(ctx, i+1)
+				}
+			}
+		}
 		switch {
 		case errors.Is(err, errEmpty) && mayBeEmpty:
 		case errors.Is(err, errEmpty) && where.Bucket == "":
 			return fmt.Errorf("%s: %w; all hosts must share that folder, as by NFS", where, err)
 		case err != nil:
 			return fmt.Errorf("%s: %w", where, err)
-		case c.system != system:
+		case c.system != g.System:
 			return fmt.Errorf("%s holds the backups of another cluster: choose another folder in it", where)
 		}
 	}

@@ -23,11 +23,12 @@ type source struct {
 	owner      userfs.Owner
 	scratch    string // a folder for files that are only looked at
 	progress   progress
+	anyVersion bool // the copy is no part of this cluster, so that it may be of before an upgrade
 }
 
 // way is how a target is reached.
 type way struct {
-	contents
+	*series
 
 	backup  pgcluster.Backup
 	target  pgcluster.RestoreTarget // with its timeline
@@ -50,7 +51,7 @@ func (s source) has(ctx context.Context, name string) (bool, error) {
 func historyFile(t pgcluster.Timeline) string { return fmt.Sprintf("%08X.history", t) }
 
 // newest returns the cluster's timeline: only a primary that was opened archives anything.
-func (c contents) newest() pgcluster.Timeline {
+func (c *series) newest() pgcluster.Timeline {
 	t, _ := wal.ParseTimeline(c.lastWAL[:min(8, len(c.lastWAL))], 16) // there may be no WAL
 	return max(t, 1)
 }
@@ -61,20 +62,25 @@ func (s source) find(ctx context.Context, t pgcluster.RestoreTarget, gaps []pgcl
 	if err != nil {
 		return way{}, fmt.Errorf("repository %d: %w", s.repository, err)
 	}
-	if t.Timeline == 0 {
-		t.Timeline = c.newest()
+	of := c.at(t)
+	if of != c.current() && !s.anyVersion {
+		return way{}, fmt.Errorf("the last backup before that is of PostgreSQL %d, from before the cluster changed its version: "+
+			"restore it into a folder (pgctl restore --to), or as a new cluster (xpd restore)", of.backups[0].Major)
 	}
-	w := way{contents: c, target: t}
+	if t.Timeline == 0 {
+		t.Timeline = of.newest()
+	}
+	w := way{series: of, target: t}
 	if t.Timeline > 1 {
 		name := historyFile(t.Timeline)
-		if err := s.tool.Fetch(ctx, s.repository, name, filepath.Join(s.scratch, name)); err != nil {
+		if err := s.tool.History(ctx, s.repository, of.archive, name, filepath.Join(s.scratch, name)); err != nil {
 			return way{}, fmt.Errorf("timeline %d: %w", t.Timeline, err)
 		}
 		if w.lineage, err = (wal.Dir{Path: s.scratch, Owner: s.owner}).Lineage(t.Timeline); err != nil {
 			return way{}, err
 		}
 	}
-	w.backup, err = c.backups.For(t, w.lineage, pgcluster.GapsOf(s.where, gaps))
+	w.backup, err = of.backups.For(t, w.lineage, pgcluster.GapsOf(s.where, gaps))
 	return w, err
 }
 

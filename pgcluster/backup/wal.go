@@ -78,7 +78,7 @@ func (r *Runner) mend(ctx context.Context, s source, l pgcluster.Lineage) (gap b
 	for t := pgcluster.Timeline(2); t <= l.Current(); t++ {
 		names = append(names, historyFile(t))
 	}
-	if b, err := c.backups.For(pgcluster.RestoreTarget{}, l, nil); err == nil { // else there is nothing to roll forward
+	if b, err := c.current().backups.For(pgcluster.RestoreTarget{}, l, nil); err == nil { // else there is nothing to roll forward
 		var lacking []string
 		if lacking, gap, err = lacks(ctx, s, l, b.End.LSN, local); err != nil {
 			return false, err

@@ -85,6 +85,7 @@ type watcher struct {
 
 	next   time.Time
 	kit    string
+	system string
 	mended pgcluster.Timeline
 }
 
@@ -94,14 +95,14 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 		return
 	}
 	status := r.Status()
-	if status.Kit != w.kit {
-		w.mended = 0 // the repositories may be others
+	if status.Kit != w.kit || g.System != w.system {
+		w.mended, w.next = 0, time.Time{} // the repositories may be others, or the data
 	}
 	promoted := g.Primary == r.Node && w.mended != g.Lineage.Current() && status.Problem == ""
 	if !promoted && status.Kit == w.kit && time.Now().Before(w.next) {
 		return
 	}
-	err := reach(ctx, b, g.System, false)
+	err := reach(ctx, b, g, g.Primary == r.Node && r.Report().SystemID == g.System, false)
 	if err == nil && g.Primary == r.Node {
 		if err = w.mend(ctx, b, g.Lineage); err == nil {
 			err = w.archiver(ctx)
@@ -110,13 +111,16 @@ func (w *watcher) step(ctx context.Context, g Goal) {
 	if ctx.Err() != nil {
 		return
 	}
-	w.kit, w.next = status.Kit, time.Now().Add(lookWell)
+	w.kit, w.system, w.next = status.Kit, g.System, time.Now().Add(lookWell)
 	if err != nil {
 		w.next = time.Now().Add(lookUnwell)
 	}
 	r.tell(func(s *pgcluster.BackupReport) {
-		if r.tool != nil {
+		if r.tool != nil && !errors.Is(err, errFormer) {
 			s.Problem = text(err)
+		}
+		if err == nil {
+			s.System = g.System
 		}
 	})
 }

@@ -140,6 +140,25 @@ func (d Dir) TakeAway(to string) error {
 	return nil
 }
 
+// MoveIn makes fresh the data directory, after TakeAway. Unlike Install, it goes on where it was
+// broken off.
+func (d Dir) MoveIn(fresh string) error {
+	var err error
+	switch {
+	case !exists(fresh):
+	case d.fixed():
+		if err = d.moveData(fresh, d.Path); err == nil {
+			err = d.Owner.RemoveAll(fresh)
+		}
+	default:
+		err = d.Owner.RenameDurably(fresh, d.Path)
+	}
+	if err != nil {
+		return fmt.Errorf("install data directory: %w", err)
+	}
+	return nil
+}
+
 // moveData moves the files of a data directory into another folder of the same disk.
 func (d Dir) moveData(from, to string) error {
 	entries, err := d.Owner.ReadDir(from)

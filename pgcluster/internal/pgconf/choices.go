@@ -62,6 +62,8 @@ type Choices struct {
 	trials *trials
 
 	mu       sync.Mutex
+	version  pgcluster.Version // with binDir: those of Options, until UsePrograms
+	binDir   string
 	agreed   pgcluster.Config      // newest that is known; its maps and slices never change
 	answers  map[Assignment]string // what PostgreSQL has said about each; empty is yes
 	refused  map[Assignment]string // what PostgreSQL does not take, and why
@@ -74,7 +76,7 @@ type Choices struct {
 // New returns the choices for a node, with what was agreed on before.
 func New(o Options) *Choices {
 	c := &Choices{
-		o: o, answers: map[Assignment]string{}, rejected: map[Assignment]string{},
+		o: o, version: o.Node.Version, binDir: o.BinDir, answers: map[Assignment]string{}, rejected: map[Assignment]string{},
 		system: newAutoConf(o.Data, o.Files),
 		trials: &trials{dir: o.Trial, data: o.Data, files: o.Files, program: o.Program},
 	}
@@ -82,6 +84,14 @@ func New(o Options) *Choices {
 		c.agreed = *saved
 	}
 	return c
+}
+
+// UsePrograms has another version of PostgreSQL judge all settings anew.
+func (c *Choices) UsePrograms(dir string, v pgcluster.Version) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.binDir, c.version = dir, v
+	c.answers, c.rejected, c.lastGood = map[Assignment]string{}, map[Assignment]string{}, false
 }
 
 // Agree takes a newer configuration of the cluster, and reports whether it is one. One without
@@ -150,7 +160,7 @@ func (c *Choices) Node() Node {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n.Settings = c.needs.raise(chosen)
+	n.Version, n.Settings = c.version, c.needs.raise(chosen)
 	return n
 }
 
@@ -158,7 +168,7 @@ func (c *Choices) Node() Node {
 // an adopted server had, this host's own, the cluster's. Below them is what a cluster that
 // began with xpd has: its libraries, and what suits the host.
 func (c *Choices) layers() []map[string]string {
-	all := []map[string]string{c.libraries(), c.initial(), c.o.Node.Settings, c.allowed(c.Agreed().Settings)}
+	all := []map[string]string{c.libraries(), c.o.Saved().initial(), c.o.Node.Settings, c.allowed(c.Agreed().Settings)}
 	if ad := c.Adopted(); ad != nil {
 		settings := maps.Clone(ad.Settings)
 		for name := range c.o.Node.tlsSettings() {

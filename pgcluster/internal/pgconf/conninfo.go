@@ -75,6 +75,20 @@ func (n Node) ToolSource(m pgcluster.Member, name, user string) map[string]strin
 	return params
 }
 
+// SubscriberSource is how a subscription reaches a database of a member, as the superuser whose
+// password is in passfile. It may be silent for long, while it applies a large transaction.
+func (n Node) SubscriberSource(m pgcluster.Member, database, passfile string) string {
+	n.Settings = map[string]string{"wal_sender_timeout": pgcluster.SettingNamed("wal_sender_timeout").Default}
+	params := n.ToolSource(m, "xpd-way-back", AdminRole)
+	params["dbname"], params["passfile"] = database, passfile
+	return Conninfo(params)
+}
+
+// Passfile returns the content of one that has the password of a role.
+func Passfile(role, password string) []byte {
+	return fmt.Appendf(nil, "*:*:*:%s:%s\n", role, strings.NewReplacer(`\`, `\\`, `:`, `\:`).Replace(password))
+}
+
 // tlsSource is how libpq connects to another member. It shows the node's certificate:
 // members ask each other for one.
 func (n Node) tlsSource() map[string]string {

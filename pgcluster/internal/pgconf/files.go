@@ -87,9 +87,7 @@ func (f *Files) noteEdit(path, next string, settings bool) {
 
 // GiveKey lets the node log in to its upstream.
 func (f *Files) GiveKey(password string) error {
-	escape := strings.NewReplacer(`\`, `\\`, `:`, `\:`)
-	line := fmt.Sprintf("*:*:*:%s:%s\n", ReplicationRole, escape.Replace(password))
-	if err := f.owner.ReplaceUnsynced(f.dir.passfile(), []byte(line)); err != nil {
+	if err := f.owner.ReplaceUnsynced(f.dir.passfile(), Passfile(ReplicationRole, password)); err != nil {
 		return fmt.Errorf("write upstream password: %w", err)
 	}
 	return nil

@@ -37,8 +37,8 @@ func (c *Choices) Taken(ctx context.Context, settings map[string]string) (map[st
 
 // initial returns what the node's data began with. An earlier xpd saved a wal_keep_size there
 // that took no heed of the disk.
-func (c *Choices) initial() map[string]string {
-	began := c.o.Saved().Initial
+func (s Saved) initial() map[string]string {
+	began := s.Initial
 	if began == nil {
 		return nil
 	}

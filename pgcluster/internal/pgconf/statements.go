@@ -23,7 +23,10 @@ func MarkStatements(files userfs.Owner, data string) error {
 // libraries returns what data that are marked are served with. Some systems have PostgreSQL's
 // contributed libraries in a package of their own, without which it would not start.
 func (c *Choices) libraries() map[string]string {
-	if !Began(c.o.Data) || !hasLibrary(c.o.BinDir, StatementsLibrary) {
+	c.mu.Lock()
+	bin := c.binDir
+	c.mu.Unlock()
+	if !Began(c.o.Data) || !hasLibrary(bin, StatementsLibrary) {
 		return nil
 	}
 	return map[string]string{"shared_preload_libraries": StatementsLibrary}

@@ -23,7 +23,7 @@ const maxAnswers = 1000
 func (c *Choices) Validate(ctx context.Context) error {
 	all := c.assignments()
 	c.mu.Lock()
-	answers := maps.Clone(c.answers)
+	answers, asked := maps.Clone(c.answers), c.binDir
 	c.mu.Unlock()
 	if len(answers) > maxAnswers {
 		clear(answers)
@@ -43,6 +43,10 @@ func (c *Choices) Validate(ctx context.Context) error {
 		}
 	}
 	c.mu.Lock()
+	if c.binDir != asked { // another version has come in between
+		c.mu.Unlock()
+		return c.Validate(ctx)
+	}
 	news := !maps.Equal(c.refused, refused)
 	c.answers, c.refused = answers, refused
 	c.mu.Unlock()

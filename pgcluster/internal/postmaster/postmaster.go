@@ -41,6 +41,13 @@ type Postmaster struct {
 // New returns the server of a place, of which nothing is known yet.
 func New(at Place, logger *slog.Logger) *Postmaster { return &Postmaster{at: at, logger: logger} }
 
+// UsePrograms has the next server started with those in another folder.
+func (p *Postmaster) UsePrograms(dir string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.at.BinDir = dir
+}
+
 // Server returns the server that is watched, or nil.
 func (p *Postmaster) Server() *Server {
 	p.mu.Lock()

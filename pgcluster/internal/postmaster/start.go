@@ -72,8 +72,11 @@ func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 	}
 	defer log.Close()
 
+	p.mu.Lock()
+	program := filepath.Join(p.at.BinDir, "postgres")
+	p.mu.Unlock()
 	// Not CommandContext: the server outlives the order, and maybe us.
-	cmd := exec.Command(filepath.Join(p.at.BinDir, "postgres"), //nolint:noctx // it lives on
+	cmd := exec.Command(program, //nolint:noctx // it lives on
 		append([]string{"-D", p.at.Data, "-c", "config_file=" + p.at.Config}, args...)...)
 	cmd.Dir = p.at.Folder
 	cmd.Env = env

@@ -193,7 +193,7 @@ func (k *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(log
 const droppedSlot = "dropped a logical slot from which its consumer could not go on here; make it anew on the primary if it is gone there and still read"
 
 func (k *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
-	if k.Version.DecodesOnStandby { // and itself sees to it that none goes on with a gap
+	if k.Version().DecodesOnStandby { // and itself sees to it that none goes on with a gap
 		return nil
 	}
 	have, err := listLogical(ctx, conn)

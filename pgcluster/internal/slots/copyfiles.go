@@ -24,7 +24,7 @@ const (
 
 // logicalState reports whether a slot's state file is that of a logical slot.
 func (k *Slots) logicalState(b []byte) bool {
-	return len(b) >= slotStateMinimum && (binary.NativeEndian.Uint32(b[slotVersionAt:]) == k.Version.SlotFile || k.Version.Untried) &&
+	return len(b) >= slotStateMinimum && (binary.NativeEndian.Uint32(b[slotVersionAt:]) == k.Version().SlotFile || k.Version().Untried) &&
 		binary.NativeEndian.Uint32(b[slotDatabaseAt:]) != 0
 }
 
@@ -120,7 +120,7 @@ ORDER BY slot_name`)
 	images = slices.DeleteFunc(images, func(m slotImage) bool { return m.state == nil }) // dropped meanwhile
 	for _, m := range images {
 		if !k.logicalState(m.state) {
-			return nil, 0, fmt.Errorf("slot %s: its state file is not one of PostgreSQL %d", m.name, k.Version.Major)
+			return nil, 0, fmt.Errorf("slot %s: its state file is not one of PostgreSQL %d", m.name, k.Version().Major)
 		}
 	}
 	var text string

@@ -32,7 +32,7 @@ type Slots struct {
 	Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
 	Data    string // the server's directory
-	Version pgcluster.Version
+	Version func() pgcluster.Version
 	Owner   userfs.Owner
 	Log     *slog.Logger
 

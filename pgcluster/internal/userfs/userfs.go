@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -60,6 +61,9 @@ func (w Owner) do(f func() error) error {
 	return f()
 }
 
+// Do calls f, whose own goroutine works on files as the owner. It must call no method of an Owner.
+func (w Owner) Do(f func() error) error { return w.do(f) }
+
 // become sets this thread's filesystem ids. The calls report no failure, so it asks afterwards.
 func become(uid, gid int) error {
 	_, _ = unix.Setfsgid(gid), unix.Setfsuid(uid)
@@ -97,6 +101,17 @@ func (w Owner) Glob(path string) ([]string, error) { return get(w, filepath.Glob
 // OpenFile is [os.OpenFile] as the owner.
 func (w Owner) OpenFile(path string, flag int, mode fs.FileMode) (*os.File, error) {
 	return get(w, func(path string) (*os.File, error) { return os.OpenFile(path, flag, mode) }, path)
+}
+
+// Listen makes a socket of the owner's.
+func (w Owner) Listen(path string) (*net.UnixListener, error) {
+	return get(w, func(path string) (*net.UnixListener, error) {
+		l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+		if err == nil {
+			l.SetUnlinkOnClose(false) // which would be done as root
+		}
+		return l, err
+	}, path)
 }
 
 // Remove is [os.Remove] as the owner.

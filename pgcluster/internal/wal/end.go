@@ -128,6 +128,25 @@ func (d Dir) EndsAt(start pgcluster.LSN, end pgcluster.Position) bool {
 	return known && last == end.LSN && d.endsWhole(end, all[0].Size)
 }
 
+// StoppedAt reports whether a standby was shut down just after it had replayed the checkpoint that
+// ends at end. If that was its primary's last, the files of both hold the same.
+func (d Dir) StoppedAt(c Control, end pgcluster.Position) bool {
+	at, err := d.endOfRecord(c.Timeline, c.Checkpoint)
+	return err == nil && c.State == shutDownInRecovery && end == pgcluster.Position{Timeline: c.Timeline, LSN: at}
+}
+
+// Holding returns the names of the files that have the WAL from a checkpoint up to end.
+func (d Dir) Holding(c Control, end pgcluster.LSN) ([]string, error) {
+	all, err := d.Segments()
+	var names []string
+	for _, s := range all {
+		if s.Timeline == c.Timeline && s.End() > c.Checkpoint && s.start() < end {
+			names = append(names, s.Name())
+		}
+	}
+	return names, err
+}
+
 // End returns where the WAL ends of a data directory that no server uses. Only of a primary
 // that was shut down does the control file say; of others, FindEnd may find out.
 func (d Dir) End(c Control) (end pgcluster.Position, known bool, err error) {

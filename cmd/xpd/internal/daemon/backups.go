@@ -44,6 +44,7 @@ func newRunner(d *daemon, a *agent.Agent) *backup.Runner {
 
 func goalOf(self pgcluster.NodeID, s failover.State, v failover.View) backup.Goal {
 	g := backup.Goal{Heritage: failover.HeritageOf(s), System: s.SystemID, Lineage: s.Lineage, Job: s.Backups.Job}
+	g.Former = []string{s.Origin, s.Generation.Replaces}
 	if s.Op != nil {
 		g.Wanted = s.Op.Copy
 	}

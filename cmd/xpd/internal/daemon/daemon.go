@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -156,6 +157,9 @@ func (d *daemon) newAgent() error {
 		},
 		ForbidPrograms: d.ForbidPrograms, BeginForbidding: d.BeginForbidding,
 		Settings: d.PGSettings, Initial: d.initialSettings, DataDir: d.PGData, Adopt: d.Adopt, StopOnExit: d.StopPostgres, Backups: &d.backups,
+		Peer: func(ctx context.Context, node pgcluster.NodeID, what string, in io.Reader, out io.Writer) error {
+			return d.nodes.UpgradePeer(ctx, node, what, in, out)
+		},
 		TLS: d.certs, Logger: d.Logger, Registry: d.Registry,
 	})
 	if err != nil {
@@ -242,6 +246,7 @@ func (d *daemon) handler() http.Handler {
 			clusterapi.New(d.clusterOptions()),
 			clusterapi.BackupRoutes(d.clusterOptions(), d.backups.repositories()),
 			clusterapi.SurveyRoutes(d.clusterOptions(), d.agent),
+			clusterapi.UpgradeRoutes(d.clusterOptions(), d.agent),
 			tuningapi.Routes(d.facts, d.guard, d.Logger),
 			tuningapi.QueriesRoutes(d.queries, d.guard, d.Logger),
 			tuningapi.StatisticsRoutes(d.statistics, d.guard, d.Logger),
@@ -254,6 +259,7 @@ func (d *daemon) handler() http.Handler {
 		OpenAPI: []json.RawMessage{
 			clusterapi.OpenAPI(), clusterapi.BackupOpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(), session.OpenAPI(),
 			notifyapi.OpenAPI(), sinkapi.OpenAPI(), feedapi.OpenAPI(), tuningapi.ActivityOpenAPI(), clusterapi.SurveyOpenAPI(),
+			clusterapi.UpgradeOpenAPI(),
 		},
 	})
 }

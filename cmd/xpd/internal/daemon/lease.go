@@ -64,7 +64,7 @@ func (a leased) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	r.LeaseLeft = a.lease.Left()
 	r.LeaderFor, r.Leaderless = a.touch()
 	r.Folder, r.AnyName, r.Roster = a.folder(), true, true
-	r.Tries, r.Requests = true, a.served.recent(time.Now())
+	r.Tries, r.Upgrades, r.Requests = true, true, a.served.recent(time.Now())
 	r.Backups, r.Untold, r.Sinks, r.Feeds = a.backups.status(), a.untold(), a.sinks(), a.feeds()
 	if a.pools.Exhausted() {
 		r.Pool = new(a.pools.Use())

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,6 +89,7 @@ func (d *daemon) follow(ctx context.Context) error {
 			d.nodes.SetMembers(state.Members)
 			d.pools.SetMembers(state.Members)
 			d.agent.Configure(state.ConfigOf(d.Node))
+			d.agent.Upgrading(state.UpgradeGoal())
 		}
 		d.pools.Retarget(pool.Target{
 			Node: state.Primary.Node, Epoch: state.Primary.Epoch, Open: open,
@@ -147,7 +149,7 @@ func (d *daemon) askRemoved(ctx context.Context, s failover.State, index uint64,
 		asked++
 		go func() {
 			who, err := d.nodes.IdentityAt(ctx, m)
-			answers <- err == nil && knowsRemoval(d.Node, s.SystemID, index, who)
+			answers <- err == nil && knowsRemoval(d.Node, s.Cluster(), index, who)
 		}()
 	}
 	for range asked {
@@ -182,7 +184,7 @@ func (d *daemon) leave(ctx context.Context, s failover.State) error {
 	t.Open = false
 	d.pools.Retarget(t)
 	d.pools.SetMembers(nil)
-	d.stopForGood(ctx, s.SystemID)
+	d.stopForGood(ctx, cmp.Or(d.agent.Report().SystemID, s.SystemID)) // it may have missed an upgrade
 	<-ctx.Done()
 	return nil
 }

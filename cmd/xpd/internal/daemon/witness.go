@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"io"
 	"sync"
 	"time"
 
@@ -14,11 +15,19 @@ import (
 // nodeAgent is what the daemon asks of the agent of the local PostgreSQL, or of a witness.
 type nodeAgent interface {
 	clusterapi.Agent
+	upgradeAgent
 
 	Run(ctx context.Context) error
 	Report() pgcluster.Report
 	Configure(c pgcluster.Config)
 	RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting, error)
+}
+
+// upgradeAgent is its part in upgrades of PostgreSQL, beside orders.
+type upgradeAgent interface {
+	clusterapi.UpgradeSource
+
+	Upgrading(g pgcluster.UpgradeGoal)
 }
 
 var (
@@ -51,6 +60,12 @@ func (w *witness) Run(ctx context.Context) error {
 
 // Submit implements nodeAgent.
 func (w *witness) Submit(context.Context, pgcluster.Order) error { return errWitness }
+
+// Upgrading implements nodeAgent.
+func (w *witness) Upgrading(pgcluster.UpgradeGoal) {}
+
+// AnswerPeer implements nodeAgent.
+func (w *witness) AnswerPeer(context.Context, string, io.Reader, io.Writer) error { return errWitness }
 
 // RunningSettings implements nodeAgent.
 func (w *witness) RunningSettings(context.Context) ([]pgcluster.RunningSetting, error) {

@@ -1,0 +1,72 @@
+package failover
+
+import (
+	"fmt"
+
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// UpgradeStatus is where the last upgrade stands. Without one only Text is set.
+type UpgradeStatus struct {
+	Upgrade
+
+	Phase   Phase              `json:"phase,omitempty"` // of its operation, or of the one that opens the cluster again
+	Step    string             `json:"step,omitempty"`  // what is waited for
+	WayBack *pgcluster.WayBack `json:"way_back,omitempty"`
+	Text    string             `json:"text"` // all of it for people, and what they can do
+}
+
+// Busy reports whether the cluster is working on it.
+func (u UpgradeStatus) Busy() bool {
+	return u.Phase != "" || u.Stage == StageUpgrading || u.Stage == StageUndoing || u.Stage == StageFinishing
+}
+
+// DescribeUpgrade returns it as s and v show it.
+func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
+	if s.Upgrade == nil {
+		return UpgradeStatus{Text: explain.Upgrade{}.String()}
+	}
+	out := UpgradeStatus{Upgrade: *s.Upgrade}
+	if op := s.Op; op != nil && (s.converting() || !out.Closed.IsZero()) {
+		out.Phase = op.Phase
+		if r, ok := v.report(op.To, p); ok && !r.Order.Done && r.Order.Step != "" && r.Order.Step != "accepted" && op.Phase != PhaseCheckpoint {
+			out.Step = fmt.Sprintf("%s is %s", op.To, r.Order.Step)
+		}
+	} else {
+		out.Step = awaitedByUpgrade(s, v, p)
+	}
+	if r, ok := v.report(out.Keeper, p); ok && s.Generation.Keeper != "" {
+		out.WayBack = r.Upgrade.WayBack
+	}
+	out.Text = explain.Upgrade{
+		From: out.From, To: out.To, Stage: string(out.Stage), Phase: string(out.Phase), Step: out.Step, Committed: s.Generation.Fresh,
+		Keeper: out.Keeper, WayBack: out.WayBack, Paused: out.Paused, Reason: out.Reason,
+	}.String()
+	return out
+}
+
+// awaitedByUpgrade says what keeps an undoing from beginning, or an upgrade from being finished.
+func awaitedByUpgrade(s State, v View, p Policy) string {
+	up := s.Upgrade
+	if up.Stage != StageUndoing && up.Stage != StageFinishing {
+		return ""
+	}
+	for _, m := range s.dataMembers() {
+		r, ok := v.report(m.ID, p)
+		way := r.Upgrade.WayBack
+		switch {
+		case !ok:
+			return fmt.Sprintf("%s is silent", m.ID)
+		case up.Stage == StageFinishing:
+		case way != nil && way.Undo == up.Undo && way.Trouble != "":
+			return fmt.Sprintf("on %s: %s", m.ID, way.Trouble)
+		case way != nil && way.Undo == up.Undo && way.Follows && way.Behind <= uint64(p.MaxGap):
+		case m.ID == up.Keeper:
+			return fmt.Sprintf("the old version on %s catches up", m.ID)
+		default:
+			return fmt.Sprintf("%s copies the old version", m.ID)
+		}
+	}
+	return ""
+}

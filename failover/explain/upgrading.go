@@ -1,0 +1,82 @@
+package explain
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// Upgrade is where a change to another major version of PostgreSQL stands.
+type Upgrade struct {
+	From, To  int
+	Stage     string // empty: there never was one
+	Phase     string // of an operation that is under way for it
+	Step      string
+	Committed bool // that operation goes on whatever happens
+	Keeper    pgcluster.NodeID
+	WayBack   *pgcluster.WayBack
+	Paused    time.Duration
+	Reason    string // why it was given up, or its undoing was
+}
+
+func (u Upgrade) String() string {
+	switch u.Stage {
+	case "upgrading":
+		return fmt.Sprintf("PostgreSQL is being upgraded from %d to %d%s", u.From, u.To, u.progress(u.From))
+	case "undoing":
+		return fmt.Sprintf("PostgreSQL is being taken back from %d to %d%s", u.To, u.From, u.progress(u.To))
+	case "given up":
+		return fmt.Sprintf("the upgrade to PostgreSQL %d was given up, and the cluster stays with %d: %s", u.To, u.From, u.Reason)
+	case "upgraded":
+		return fmt.Sprintf("PostgreSQL was upgraded from %d to %d; %s", u.From, u.To, u.wayBack())
+	case "undone":
+		return fmt.Sprintf("the upgrade to PostgreSQL %d was undone: the cluster runs %d, with all that was written", u.To, u.From)
+	case "finishing":
+		return fmt.Sprintf("the upgrade to PostgreSQL %d is being finished%s", u.To, after("; ", u.Step))
+	case "finished":
+		return fmt.Sprintf("the upgrade to PostgreSQL %d is finished, and %d is not needed any more", u.To, u.From)
+	}
+	return "this cluster was never upgraded: pgctl upgrade --to VERSION --dry-run says what that would take"
+}
+
+func (u Upgrade) progress(back int) string {
+	text := after(", in phase ", u.Phase) + after("; ", u.Step)
+	if u.Committed {
+		return text + ". It goes on whatever fails"
+	}
+	return fmt.Sprintf("%s. After any failure, or pgctl upgrade --cancel, the cluster stays with %d", text, back)
+}
+
+func (u Upgrade) wayBack() string {
+	const finish = "pgctl upgrade --finish deletes it"
+	undone := after(". An undoing was given up: ", u.Reason)
+	switch w := u.WayBack; {
+	case w == nil:
+		return fmt.Sprintf("%s keeps %d as the way back, and has not said how that is: %s%s", u.Keeper, u.From, finish, undone)
+	case w.Broken != "" && strings.Contains(u.Reason, w.Broken):
+		return fmt.Sprintf("%d on %s is no way back: %s%s", u.From, u.Keeper, finish, undone)
+	case w.Broken != "":
+		return fmt.Sprintf("%d on %s is no way back (%s): %s%s", u.From, u.Keeper, w.Broken, finish, undone)
+	case !w.Follows:
+		return fmt.Sprintf("%d on %s, the way back, does not follow now (%s): %s%s", u.From, u.Keeper, w.Trouble, finish, undone)
+	}
+	return fmt.Sprintf("%d follows on %s: pgctl upgrade --undo goes back to it, %s%s", u.From, u.Keeper, finish, undone)
+}
+
+// after returns text behind a prefix, or nothing without text.
+func after(prefix, text string) string {
+	if text == "" {
+		return ""
+	}
+	return prefix + text
+}
+
+// A returns the name of an operation with its article.
+func A(kind string) string {
+	if strings.IndexAny(kind, "aeiou") == 0 {
+		return "an " + kind
+	}
+	return "a " + kind
+}

@@ -1,0 +1,192 @@
+package failover
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// Bounds of how long an upgrade or its undoing has writes wait before it goes back.
+const (
+	UsualMaxPause = 30 * time.Second
+	leastMaxPause = time.Second
+	mostMaxPause  = time.Hour
+)
+
+// BeginUpgrade returns the state in which the cluster begins to change to another major version of
+// PostgreSQL. It returns a *RefusedError unless all nodes are well, and enough to keep the old
+// version on one of them while the others acknowledge writes.
+func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, reason string) (State, error) {
+	d := ask(s.clone(), v, p)
+	r, _ := v.report(s.Primary.Node, p)
+	from, _ := pgcluster.ParseVersion(r.Version) // refused below
+	if why := cmp.Or(refuseMaxPause(maxPause), refuseUpgrade(&d.succession, from.Major, major)); why != "" {
+		return s, &RefusedError{why}
+	}
+	to, unable := d.switchoverTarget(r, "")
+	if to == "" {
+		return s, &RefusedError{refusals(unable)}
+	}
+	var others []pgcluster.NodeID
+	for _, m := range s.dataMembers() {
+		if m.ID != r.Node && m.ID != to && m.Delay == 0 && d.joinable(r, m.ID) {
+			others = append(others, m.ID)
+		}
+	}
+	u := upgrader{&d.decision}
+	if !u.enough(others) {
+		k := u.syncOf(nil).K
+		return s, &RefusedError{fmt.Sprintf("the primary keeps the old version, one standby becomes the new primary, and its commits wait for %d more: "+
+			"%d standbys must stream that commits may wait for. pgctl node add lends the cluster a node", k, k+1)}
+	}
+	d.begin(Operation{
+		Kind: KindUpgrade, From: r.Node, To: to, Todo: others,
+		Reason: fmt.Sprintf("from PostgreSQL %d to %d: %s", from.Major, major, cmp.Or(reason, "asked for")),
+	}, PhasePrepare)
+	d.s.Upgrade = &Upgrade{ID: d.s.Op.ID, From: from.Major, To: major, Keeper: r.Node, MaxPause: cmp.Or(maxPause, UsualMaxPause)}
+	u.reach(StageUpgrading)
+	if level := s.Settings.Postgres[walLevel]; level != "logical" { // the new version starts with it, for the way back
+		d.s.Upgrade.Level = &level
+		u.setLevel("logical")
+	}
+	return d.s, nil
+}
+
+func refuseMaxPause(d time.Duration) string {
+	if d != 0 && (d < leastMaxPause || d > mostMaxPause) {
+		return fmt.Sprintf("a pause of at most %s: want %s to %s", d, leastMaxPause, mostMaxPause)
+	}
+	return ""
+}
+
+// refuseBusy says what has to end before the cluster's data can be replaced, or "".
+func refuseBusy(d *succession) string {
+	s := d.s
+	r, ok := d.v.report(s.Primary.Node, d.p)
+	switch {
+	case s.Op != nil:
+		return s.Op.underWay()
+	case s.Primary.Access != AccessOpen || !ok || !r.Running():
+		return "the cluster has no open primary"
+	case s.Paused != nil:
+		return "the cluster is paused: pgctl resume first"
+	case s.Trial != nil:
+		return "settings are being tried: wait for the end of that"
+	case s.Backups != nil && s.Backups.Job != nil:
+		return fmt.Sprintf("a backup job (%s) is under way: wait for its end, or pgctl backup cancel", s.Backups.Job.Kind)
+	case len(r.Unready) > 0:
+		return fmt.Sprintf("%s: %s", r.Node, explain.Few(r.Unready))
+	case len(r.LogicalSlots) > 0:
+		return fmt.Sprintf("logical slots do not outlive a change of version, and their readers would miss changes: "+
+			"let them read to the end and drop %s", explain.Few(r.LogicalSlots))
+	}
+	return ""
+}
+
+func refuseUpgrade(d *succession, from, to int) string {
+	s := d.s
+	if s.Upgrade.unfinished() && s.Op == nil {
+		return fmt.Sprintf("the upgrade to PostgreSQL %d is not finished: see pgctl upgrade", s.Upgrade.To)
+	}
+	if why := refuseBusy(d); why != "" {
+		return why
+	}
+	next, err := pgcluster.ParseVersion(fmt.Sprint(to))
+	switch {
+	case from == 0:
+		return fmt.Sprintf("%s has not told its version yet: try again", s.Primary.Node)
+	case to <= from || err != nil:
+		return fmt.Sprintf("the cluster runs PostgreSQL %d: name a newer major version", from)
+	case !next.SyncsSlots:
+		return fmt.Sprintf("with PostgreSQL %d the way back would not outlive a failover: xpd runs %s", to, pgcluster.TriedVersions())
+	case s.Sync.Pending != nil:
+		return "the sync set is changing: try again"
+	}
+	for _, m := range s.Members {
+		r, ok := d.v.report(m.ID, d.p)
+		switch a, absent := s.Absent[m.ID]; {
+		case !ok:
+			return fmt.Sprintf("%s is silent: bring it back, or pgctl node remove %[1]s", m.ID)
+		case !r.Upgrades:
+			return fmt.Sprintf("the xpd of %s knows no upgrades of PostgreSQL: update xpd on all nodes first", m.ID)
+		case absent:
+			return fmt.Sprintf("%s is left out (%s): %s ends that", m.ID, a, a.Ends(m.ID))
+		case m.Leaving:
+			return fmt.Sprintf("%s is being removed", m.ID)
+		}
+	}
+	return ""
+}
+
+// refuseStage says why there is no way back to take or to give up, or "".
+func refuseStage(s State, v View, p Policy) string {
+	if s.Upgrade != nil && s.Upgrade.Stage == StageUpgraded {
+		return ""
+	}
+	return "no old version is kept; " + DescribeUpgrade(s, v, p).Text
+}
+
+// FinishUpgrade returns the state in which the old version is deleted. It returns a *RefusedError
+// unless that is kept, and the new one acknowledges writes.
+func FinishUpgrade(s State, v View, p Policy, reason string) (State, error) {
+	d := ask(s.clone(), v, p)
+	standing := assess(s, v, p)
+	switch why, obstacle := refuseStage(s, v, p), standing.obstacle(); {
+	case why != "":
+		return s, &RefusedError{why}
+	case s.Op != nil:
+		return s, &RefusedError{s.Op.underWay()}
+	case obstacle != nil:
+		return s, &RefusedError{fmt.Sprintf("the old version may be needed while writes are %s", explain.Writes(obstacle))}
+	}
+	upgrader{&d.decision}.reach(StageFinishing)
+	d.s.Generation.Keeper, d.s.Upgrade.Reason = "", ""
+	d.record(Event{
+		At: v.Wall, Epoch: s.Primary.Epoch, Kind: "upgrade finished", Node: s.Upgrade.Keeper,
+		Reason: fmt.Sprintf("the data of PostgreSQL %d are deleted: %s", s.Upgrade.From, cmp.Or(reason, "asked for")),
+	})
+	return d.s, nil
+}
+
+// UndoUpgrade returns the state in which the cluster gets ready to go back to the old version, with
+// all that was written since. Should the keeper find that writes would be lost, that is given up.
+func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason string) (State, error) {
+	d := ask(s.clone(), v, p)
+	if why := cmp.Or(refuseMaxPause(maxPause), refuseStage(s, v, p), refuseBusy(&d.succession)); why != "" {
+		return s, &RefusedError{why}
+	}
+	up := d.s.Upgrade
+	_, member := s.Member(up.Keeper)
+	switch _, ok := v.report(up.Keeper, p); {
+	case !member:
+		return s, &RefusedError{fmt.Sprintf("%s had the old version, and was removed: pgctl upgrade --finish", up.Keeper)}
+	case !ok:
+		return s, &RefusedError{fmt.Sprintf("%s has the old version, and is silent", up.Keeper)}
+	case s.notPromotable(up.Keeper):
+		return s, &RefusedError{fmt.Sprintf("%s has the old version and would become primary, but is left out or tagged nofailover", up.Keeper)}
+	}
+	up.Undo, up.MaxPause, up.Reason = d.number(), cmp.Or(maxPause, UsualMaxPause), ""
+	upgrader{&d.decision}.reach(StageUndoing)
+	d.record(Event{
+		At: v.Wall, Epoch: s.Primary.Epoch, Kind: "undo asked", Node: up.Keeper,
+		Reason: fmt.Sprintf("back to PostgreSQL %d: %s", up.From, cmp.Or(reason, "asked for")),
+	})
+	return d.s, nil
+}
+
+// CancelUpgrade returns the state in which an upgrade or an undoing is given up, or a *RefusedError
+// if none is under way that can be.
+func CancelUpgrade(s State, v View, p Policy, reason string) (State, error) {
+	switch up := s.Upgrade; {
+	case s.Generation.Fresh:
+		return s, &RefusedError{fmt.Sprintf("the data of PostgreSQL %d count already, and are about to be opened", s.Generation.Major)}
+	case up == nil || (up.Stage != StageUpgrading && up.Stage != StageUndoing):
+		return s, &RefusedError{"nothing is under way; " + DescribeUpgrade(s, v, p).Text}
+	}
+	d := ask(s.clone(), v, p)
+	upgrader{&d.decision}.giveUp("cancelled: " + cmp.Or(reason, "asked for"))
+	return d.s, nil
+}

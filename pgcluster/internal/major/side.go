@@ -1,0 +1,170 @@
+package major
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
+)
+
+// Side is a second server on a node, of the old version. It has a socket and no port, archives
+// nothing, and ends with this process. It is not safe for concurrent use.
+type Side struct {
+	Shop
+
+	Data string
+
+	process *os.Process
+	ended   chan struct{}
+}
+
+// Port is what the sockets of a Side and of its upstream are named after.
+const Port = 5432
+
+// Socket returns the one in a folder.
+func Socket(dir string) string { return filepath.Join(dir, ".s.PGSQL."+port) }
+
+// Runs reports whether it was started and has not ended since.
+func (s *Side) Runs() bool {
+	select {
+	case <-s.ended:
+		return false
+	default:
+		return s.ended != nil
+	}
+}
+
+// Start starts it with more settings than those that it always has, and does not wait for it.
+func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, more map[string]string) error {
+	args, err := s.arguments(ctx, pg, more)
+	if err == nil {
+		err = s.clear(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	log, err := s.Owner.OpenFile(s.log(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := exec.Command(filepath.Join(pg.Dir, "postgres"), args...) //nolint:noctx // Stop ends it
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.Data, s.Env, log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: s.Owner.Credential, Pdeathsig: syscall.SIGINT}
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		runtime.LockOSThread() // the signal comes when the thread ends that has started it
+		defer runtime.UnlockOSThread()
+		defer close(ended)
+		err := cmd.Start()
+		started <- err
+		if err == nil {
+			_ = cmd.Wait() // its log says why
+		}
+	}()
+	if err := <-started; err != nil {
+		return err
+	}
+	s.process, s.ended = cmd.Process, ended
+	return nil
+}
+
+func (s *Side) log() string { return filepath.Join(s.Dir, "postgres.log") }
+
+// LastWords returns the end of its log.
+func (s *Side) LastWords() string {
+	text, _ := s.Owner.ReadFile(s.log()) // then there are none
+	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
+	return strings.Join(lines[max(0, len(lines)-2):], "; ")
+}
+
+// arguments outrank what ALTER SYSTEM has left in the data.
+func (s *Side) arguments(ctx context.Context, pg installed.PostgreSQL, more map[string]string) ([]string, error) {
+	conf, hba := filepath.Join(s.Dir, "postgresql.conf"), filepath.Join(s.Dir, "pg_hba.conf")
+	err := errors.Join(s.Owner.Mkdir(s.Dir), s.Owner.ReplaceUnsynced(conf, []byte("\n")),
+		s.Owner.ReplaceUnsynced(hba, []byte("local all all trust\nlocal replication all trust\n")))
+	if err != nil {
+		return nil, err
+	}
+	control, err := wal.ControlData(ctx, s.Owner, pg.Dir, s.Data)
+	if err != nil {
+		return nil, err
+	}
+	needs, err := pgconf.StandbyNeeds(control)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]string{
+		"config_file": conf, "hba_file": hba, "ident_file": conf, "unix_socket_directories": s.Dir, "unix_socket_permissions": "0700",
+		"listen_addresses": "", "port": port, "ssl": "off", "archive_mode": "off", "synchronous_standby_names": "",
+		"shared_preload_libraries": "", "shared_buffers": "256MB", "huge_pages": "off", "wal_level": "replica", "wal_log_hints": "on",
+		"wal_keep_size": "256MB", "wal_retrieve_retry_interval": "1s", "logging_collector": "off", "log_checkpoints": "off",
+		"restart_after_crash": "off", "default_transaction_read_only": "off",
+	}
+	for name, least := range needs {
+		all[name] = fmt.Sprint(least)
+	}
+	maps.Copy(all, more)
+	args := []string{"-D", s.Data}
+	for name, value := range all {
+		args = append(args, "-c", name+"="+value)
+	}
+	return args, nil
+}
+
+// clear removes what is left of a server before.
+func (s *Side) clear(ctx context.Context) error {
+	if err := killIn(ctx, s.Data); err != nil {
+		return err
+	}
+	for _, lock := range []string{filepath.Join(s.Data, "postmaster.pid"), Socket(s.Dir) + ".lock"} {
+		if err := s.Owner.Remove(lock); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Stop shuts it down in order, or by force after a while. Nothing of it is left then.
+func (s *Side) Stop(ctx context.Context, patience time.Duration) error {
+	if s.Runs() {
+		_ = s.process.Signal(syscall.SIGINT) // or it has just ended
+		select {
+		case <-s.ended:
+		case <-time.After(patience):
+			_ = s.process.Kill() // likewise
+			<-s.ended
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return killIn(ctx, s.Data)
+}
+
+// Copy makes its data those of a standby of the server that a connection string leads to. Half a
+// copy is in temp, and never in their place.
+func (s *Side) Copy(ctx context.Context, pg installed.PostgreSQL, source, temp string) error {
+	if err := errors.Join(Remove(ctx, s.Owner, temp), s.Owner.Mkdir(s.Dir)); err != nil {
+		return err
+	}
+	err := s.run(ctx, filepath.Join(pg.Dir, "pg_basebackup"), "-D", temp, "-d", source, "-X", "stream", "--checkpoint=fast", "--no-password")
+	if err == nil {
+		err = s.Owner.Replace(filepath.Join(temp, "standby.signal"), nil)
+	}
+	if err != nil {
+		return errors.Join(err, s.Owner.RemoveAll(temp))
+	}
+	return s.Owner.RenameDurably(temp, s.Data)
+}
