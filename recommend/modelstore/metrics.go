@@ -1,0 +1,54 @@
+package modelstore
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/xpd-platform/xpd/client"
+)
+
+func register(s *Server) *prometheus.CounterVec {
+	s.o.Registry.MustRegister(figures{
+		s:       s,
+		trained: prometheus.NewDesc("xpd_model_trained_timestamp_seconds", "When the version was trained that this node answers from.", []string{"model"}, nil),
+		failing: prometheus.NewDesc("xpd_model_failing", "1 if the last training has failed.", []string{"model"}, nil),
+	})
+	return promauto.With(s.o.Registry).NewCounterVec(prometheus.CounterOpts{
+		Name: "xpd_recommendations_total", Help: "Answers: personal, popular, empty or stale.",
+	}, []string{"model", "result"})
+}
+
+func resultOf(answer client.Recommendations) string {
+	switch {
+	case answer.Stale:
+		return "stale"
+	case len(answer.Items) == 0:
+		return "empty"
+	case answer.Items[0].Popular:
+		return "popular"
+	}
+	return "personal"
+}
+
+type figures struct {
+	s                *Server
+	trained, failing *prometheus.Desc
+}
+
+func (f figures) Describe(to chan<- *prometheus.Desc) {
+	to <- f.trained
+	to <- f.failing
+}
+
+func (f figures) Collect(to chan<- prometheus.Metric) {
+	v := f.s.view.Load()
+	if v == nil {
+		return
+	}
+	for name, state := range v.states {
+		to <- prometheus.MustNewConstMetric(f.failing, prometheus.GaugeValue, float64(min(len(state.Error), 1)), name)
+		if one := v.served[name]; one.model != nil {
+			to <- prometheus.MustNewConstMetric(f.trained, prometheus.GaugeValue, float64(one.TrainedAt.Unix()), name)
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package recommend
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Bounds of what people may ask for. Every node holds all models in memory.
+const (
+	MaxModels  = 20
+	maxFactors = 64
+	maxDays    = 3660
+	maxTypes   = 16
+	maxWeight  = 100
+
+	never = "never"
+)
+
+// NotFoundError names a model that there is not, and says what to do.
+type NotFoundError struct {
+	Name   string
+	Others []string
+}
+
+func (e *NotFoundError) Error() string {
+	if len(e.Others) == 0 {
+		return fmt.Sprintf("there is no model %q, nor any other: xpd model set %s makes it", e.Name, e.Name)
+	}
+	return fmt.Sprintf("there is no model %q, but %s", e.Name, strings.Join(e.Others, ", "))
+}
+
+func invalid(field, format string, args ...any) error {
+	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(format, args...)}
+}
+
+// CheckName returns an *experiment.InvalidError unless a model, a rule or a type of event can be called so.
+func CheckName(field, name string) error {
+	if _, err := experiment.ParseUnit(name, "any"); err != nil {
+		return invalid(field, "%q must be 1 to 64 of a-z, 0-9, _ and -", name)
+	}
+	return nil
+}
+
+// Complete returns the settings of a model with their defaults, or an *experiment.InvalidError.
+func Complete(name string, s client.ModelSettings) (client.ModelSettings, error) {
+	s.Kind, s.Days, s.Every = cmp.Or(s.Kind, name), cmp.Or(s.Days, 90), cmp.Or(s.Every, "6h")
+	if s.Kind == client.ModelALS {
+		s.Factors = cmp.Or(s.Factors, 32)
+	}
+	if len(s.Weights) == 0 {
+		s.Weights = map[string]float64{client.EventViewed: 1, client.EventBasket: 2, client.EventBought: 4}
+	}
+	if len(s.From) == 0 {
+		s.From = slices.Collect(maps.Keys(s.Weights))
+		if s.Kind != client.ModelALS && s.Weights[client.EventBought] > 0 {
+			s.From = []string{client.EventBought}
+		}
+	}
+	s.From = slices.Compact(slices.Sorted(slices.Values(s.From)))
+	return s, cmp.Or(CheckName("name", name), checkNumbers(s), checkEvents(s))
+}
+
+func checkNumbers(s client.ModelSettings) error {
+	kinds := []string{client.ModelALS, client.ModelBoughtTogether, client.ModelMostPopular}
+	every, err := time.ParseDuration(s.Every)
+	switch {
+	case !slices.Contains(kinds, s.Kind):
+		return invalid("kind", "must be one of %s", strings.Join(kinds, ", "))
+	case s.Days < 1 || s.Days > maxDays:
+		return invalid("days", "must be 1 to %d", maxDays)
+	case s.AgainDays < 0 || s.AgainDays > maxDays:
+		return invalid("again_days", "must be 1 to %d", maxDays)
+	case s.Every != never && (err != nil || every < time.Minute):
+		return invalid("every", "must be at least a minute, such as 30m or 24h, or %s", never)
+	case s.Kind != client.ModelALS && (s.Factors != 0 || s.Regularization != 0):
+		return invalid("kind", "must be %s: no other has factors or a regularization", client.ModelALS)
+	case s.Factors < 0 || s.Factors > maxFactors:
+		return invalid("factors", "must be 1 to %d", maxFactors)
+	case s.Regularization != 0 && !(s.Regularization >= 0.01 && s.Regularization <= 1e6):
+		return invalid("regularization", "must be 0.01 to 1000000")
+	}
+	return nil
+}
+
+func checkEvents(s client.ModelSettings) error {
+	if len(s.Weights) > maxTypes {
+		return invalid("weights", "must be at most %d", maxTypes)
+	}
+	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {
+		if err := CheckName("weights", eventType); err != nil {
+			return err
+		}
+		switch weight := s.Weights[eventType]; {
+		case eventType == client.EventRecommended || eventType == client.EventReturned:
+			return invalid("weights", "must not have %s, which is no sign that somebody likes an item", eventType)
+		case !(weight >= 0.01 && weight <= maxWeight):
+			return invalid("weights."+eventType, "must be 0.01 to %d", maxWeight)
+		}
+	}
+	for _, eventType := range s.From {
+		if s.Weights[eventType] == 0 {
+			return invalid("from", "has %q, which needs one of the weights", eventType)
+		}
+	}
+	return nil
+}
