@@ -76,16 +76,20 @@ demo-pipeline: deps s3-server ## as root, feed four sinks under load, kill the p
 	@scripts/install-deps.sh servers
 	@$(REACHABLE) PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 20m -run '^TestDemo$$' ./simulation/sinks
 
+.PHONY: demo-recommend
+demo-recommend: deps build ## train models on purchases of known tastes, try them in an experiment, and print its report; SEED=1 to choose
+	@$(REACHABLE) exec bin/xpd demo-recommend $(if $(SEED),--seed=$(SEED))
+
 # What starts no goroutine (internal/archtest). The race detector has nothing to find there
 # and makes the searches through the rules many times slower.
-PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./stats/...
+PURE := ./experiment ./failover ./failover/failovertest ./pgcluster ./recommend ./stats/...
 
 # Tests that build or start something else than themselves, so that Go does not see when a
 # change makes their last result void.
 ALWAYS := ./ansible ./docs ./internal/archtest ./internal/mutants ./internal/released ./terraform
 
 # Tests that need another program's server or another Debian.
-SERVERS := ./simulation/alerts ./simulation/backups ./simulation/feeds ./simulation/generated ./simulation/hosts ./simulation/lake ./simulation/sinks ./simulation/versions ./simulation/warehouse
+SERVERS := ./simulation/alerts ./simulation/backups ./simulation/feeds ./simulation/generated ./simulation/hosts ./simulation/lake ./simulation/sinks ./simulation/tastes ./simulation/versions ./simulation/warehouse
 
 # The packages whose tests need PostgreSQL, and nothing else that a root of Debian lacks.
 WITH_POSTGRES = $(filter-out $(addprefix %,$(patsubst ./%,%,$(SERVERS)) internal/released),$(shell go list -tags=e2e \
@@ -219,6 +223,11 @@ bench-console: deps ## measure time and size of each page of the console; EXPERI
 .PHONY: bench-feed
 bench-feed: deps ## measure a feed beside xpd import of the same file; LINES=500000 to choose
 	@$(REACHABLE) XPD_BENCH=feed LINES=$(LINES) go test -count=1 -v -timeout 1h -run '^TestSpeed$$' ./simulation/feeds
+
+.PHONY: bench-recommend
+bench-recommend: deps build ## measure a training and answers on a cluster; UNITS=100000 ITEMS=20000 to choose; BASKETS=file.csv.gz: how often models find an item of its baskets instead
+	@$(REACHABLE) XPD_BENCH=recommend UNITS=$(UNITS) ITEMS=$(ITEMS) BASKETS='$(abspath $(BASKETS))' go test -count=1 -v -timeout 1h \
+		$(if $(BASKETS),-run '^TestBaskets$$' ./recommend,-run '^TestSpeed$$' ./simulation/tastes)
 
 .PHONY: bench-warehouse
 bench-warehouse: deps ## measure the same reports from PostgreSQL and from ClickHouse; UNITS=10000,1000000 to choose the sizes

@@ -37,6 +37,7 @@ type person struct {
 	Others []client.Unit // ids, besides the one that was looked for
 	Gets   []gotten
 	Knows  bool // the viewer may know what these are
+	Offers []client.Recommendations
 	Orders []order
 	Days   []day
 	Before int // where the part of the timeline before this one begins; 0: there is none
@@ -91,6 +92,7 @@ func (c *console) customer(v *visit) error {
 	if err == nil {
 		skip, _ := strconv.Atoi(v.r.FormValue("before")) // else from the newest
 		page.Found = newPerson(h, v.zone, max(0, skip))
+		page.Found.Offers = offers(ctx, v.api, h.Unit)
 		err = page.explain(ctx, v)
 	}
 	if err := page.takeOfUnit(err, "attributes"); err != nil {

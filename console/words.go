@@ -22,6 +22,7 @@ func functions(files static) template.FuncMap {
 		"sentence": sentence,
 		"unbroken": unbroken,
 		"state":    stateOf,
+		"counts":   words.Count[int],
 		"counted":  words.Counted[int],
 		"brief":    brief,
 		"join":     strings.Join,

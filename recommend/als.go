@@ -145,10 +145,10 @@ func flushed(v float64) float32 {
 
 // scoreByFactors is the score of ModelALS. That of an item is a sum with a term for each item of
 // the basis. Its own is left out, or people would be shown just what they have looked at.
-func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item int32) []float64) {
+func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item int32) []float64, noise float32) {
 	s := newSolver(m.Points, m.Gram)
 	if s.place(basis) != nil {
-		return nil
+		return nil, 0
 	}
 	k := m.Points.Factors
 	x, z := make([]float32, k), make([]float64, k)
@@ -162,11 +162,10 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 		s.divide(z)
 	}
 	term := func(c cell) float64 { return (1 + float64(c.Value)) * floats.Dot(z, s.point(c.At)) }
+	noise = scores[blas32.Iamax(blas32.Vector{N: len(scores), Inc: 1, Data: scores})] / 100 // no score is quite 0
 	for _, c := range basis {
 		through(c.At)
-		if scores[c.At] -= float32(term(c)); len(basis) == 1 {
-			scores[c.At] = 0 // not what rounding leaves
-		}
+		scores[c.At] -= float32(term(c))
 	}
 	return func(item int32) []float64 {
 		through(item)
@@ -177,5 +176,5 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 			}
 		}
 		return all
-	}
+	}, max(noise, -noise)
 }

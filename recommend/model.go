@@ -154,14 +154,15 @@ func (m *Model) best(basis []cell, allowed func(int32) bool, most int, scratch *
 	*scratch = slices.Grow((*scratch)[:0], len(m.Items))[:len(m.Items)]
 	scores := *scratch
 	clear(scores)
+	var noise float32
 	if m.Points.Factors > 0 {
-		shares = m.scoreByFactors(basis, scores)
+		shares, noise = m.scoreByFactors(basis, scores)
 	} else {
 		shares = m.scoreByNeighbours(basis, scores)
 	}
 	top := best{most: most}
 	for item, score := range scores {
-		if c := (cell{index(item), score}); top.wants(c) && allowed(c.At) {
+		if c := (cell{index(item), score}); score > noise && top.wants(c) && allowed(c.At) {
 			top.offer(c)
 		}
 	}

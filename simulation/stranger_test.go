@@ -193,6 +193,10 @@ func rolesOf(t *testing.T, o operation) []access.Role {
 		return []access.Role{access.RoleAssign}
 	case at("/v1/treatments"), at("/ofrep/v1"):
 		return []access.Role{access.RoleAssign, access.RolePage}
+	case strings.HasSuffix(o.path, "/recommendations"):
+		return []access.Role{access.RoleAssign, access.RoleExperimenter, access.RolePage}
+	case at("/v1/item-rules") && o.method != http.MethodGet:
+		return []access.Role{access.RoleExperimenter, access.RoleIngest}
 	case at("/v1/units") && o.method == http.MethodGet && !strings.HasSuffix(o.path, "/data"):
 		return []access.Role{access.RoleAssign, access.RoleExperimenter}
 	case at("/v1/exposures"):

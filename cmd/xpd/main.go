@@ -28,6 +28,7 @@ type cli struct {
 	Fence         fenceCmd         `cmd:"" hidden:"" help:"Close PostgreSQL when xpd cannot: started by xpd run."`
 	Local         localCmd         `cmd:"" help:"Run a three-node cluster on this machine."`
 	Demo          demoCmd          `cmd:"" help:"Break a loaded cluster on this machine and count what was lost."`
+	DemoRecommend demoRecommendCmd `cmd:"" help:"Train models on a cluster on this machine, try them in an experiment, and print its report."`
 	Simulate      simulateCmd      `cmd:"" help:"Have simulated people use experiments while these are edited and nodes fail, and judge every answer."`
 	SimulateShop  simulateShopCmd  `cmd:"" hidden:"" help:"Be a shop that decides in its own process: started by xpd simulate."`
 	Bench         benchCmd         `cmd:"" help:"Measure pauses and latencies on this machine."`
@@ -41,6 +42,8 @@ type cli struct {
 	Link          linkCmd          `cmd:"" help:"Show a result to somebody without a token, for a while."`
 	Import        importCmd        `cmd:"" help:"Load assignments or events from a file."`
 	Feed          feedCmd          `cmd:"" help:"Load other systems' data on a schedule, as a file says."`
+	Model         modelCmd         `cmd:"" help:"Make, train and take back the models that recommend items."`
+	Recommend     recommendCmd     `cmd:"" help:"Print what a model would recommend to a unit, and why."`
 	Archive       archiveCmd       `cmd:"" help:"Move old events out of the database into files, month by month."`
 	Sink          sinkCmd          `cmd:"" help:"Send all that happens to Parquet files, Kafka, ClickHouse or a webhook."`
 	Report        reportCmd        `cmd:"" help:"Print which treatment of an experiment won."`

@@ -36,7 +36,7 @@ func limitBodies(next http.Handler) http.Handler {
 			part.ServeHTTP(w, r)
 			return
 		}
-		if strings.HasPrefix(r.URL.Path, "/v1/segments/") && strings.HasSuffix(r.URL.Path, "/units") {
+		if strings.HasPrefix(r.URL.Path, "/v1/segments/") && strings.HasSuffix(r.URL.Path, "/units") || strings.HasPrefix(r.URL.Path, "/v1/item-rules/") {
 			list.ServeHTTP(w, r)
 			return
 		}

@@ -34,13 +34,18 @@ func pages(origins []string) func(http.Handler) http.Handler {
 		})(next)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			path := routedPath(r)
-			if slices.Contains([]string{"/v1/treatments", "/v1/exposures", "/v1/events"}, path) || strings.HasPrefix(path, "/ofrep/") {
+			if slices.Contains([]string{"/v1/treatments", "/v1/exposures", "/v1/events"}, path) || strings.HasPrefix(path, "/ofrep/") || recommends(path) {
 				shared.ServeHTTP(w, r)
 				return
 			}
 			next.ServeHTTP(w, r)
 		})
 	}
+}
+
+// recommends is false of the history of a unit that is called recommendations.
+func recommends(path string) bool {
+	return strings.HasPrefix(path, "/v1/units/") && strings.HasSuffix(path, "/recommendations") && strings.Count(path, "/") == 5
 }
 
 // checkSigned refuses a signed page that names other units than its own.

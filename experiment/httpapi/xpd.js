@@ -64,7 +64,7 @@ export function connect(options) {
         const request = body();
         open++;
         const answer = fetch(servers[n] + path, {
-          method: "POST", body: text(request), keepalive: bytes(request) < 2 * BATCH, signal: stop.signal, credentials: "omit",
+          method: request ? "POST" : "GET", body: text(request), keepalive: bytes(request) < 2 * BATCH, signal: stop.signal, credentials: "omit",
           headers: { "Content-Type": "application/json", ...(token && { Authorization: "Bearer " + token }) },
         });
         if (wait) timer = setTimeout(next, wait);
@@ -73,7 +73,7 @@ export function connect(options) {
           const response = await answer;
           const { ok, status } = response;
           const json = status == 413 ? { detail: "too large" } : await response.json();
-          if (ok || [400, 401, 403, 413, 422].includes(status)) {
+          if (ok || [400, 401, 403, 413, 422].includes(status) || (!request && status == 404)) {
             memory.first = n;
             save(MEMORY, memory);
             for (const warning of json.warnings || []) warn(warning);
@@ -229,6 +229,15 @@ export function connect(options) {
         whenVisible(() => seen(t));
       });
       for (const element of elements) observer.observe(element);
+    },
+    async recommend(model, more) {
+      const query = new URLSearchParams(Object.entries({ model, ...more }).flatMap(([name, v]) => [v ?? []].flat().map((one) => [name, one])));
+      const asking = post(`/v1/units/${unit?.type}/${encodeURIComponent(unit?.id)}/recommendations?${query}`, () => {}, token, timeout / 3);
+      const answer = await Promise.race([asking, new Promise((late) => setTimeout(late, timeout))]);
+      return answer?.ok ? answer.json : { items: [] };
+    },
+    shown({ model, version, items }) {
+      items.forEach(({ item }, i) => xpd.track("recommended", { properties: { item, model, version, position: i + 1 } }));
     },
     track(type, fields) {
       const event = attempt(() => JSON.parse(text({ id: uuid(), unit, type, ...fields }, (_, v) => (typeof v == "bigint" ? Number(v) : v))));

@@ -22,7 +22,7 @@ const module = "github.com/xpd-platform/xpd"
 // floors are the top-level folders, the lowest first. Nobody imports upward: a package imports
 // from its own folder and from those before it.
 var floors = []string{
-	"internal", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "console", "simulation", "cmd",
+	"internal", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
 }
 
 // pure are the domain packages. They import each other, gonum and the standard library without
@@ -30,7 +30,7 @@ var floors = []string{
 var pure = []string{
 	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/sent", "failover", "failover/explain", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
-	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet",
+	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet", "recommend",
 }
 
 // effects are the parts of the standard library that reach outside the process,

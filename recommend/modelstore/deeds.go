@@ -47,11 +47,11 @@ FROM (
 		CROSS JOIN LATERAL (
 			SELECT ` + itemSQL + ` AS item, ` + typeSQL + ` AS type, e.occurred_at, ` + unsignedSQL + ` AS unsigned
 			FROM event e
-			WHERE e.unit_key = id.key AND e.type <> '` + client.EventRecommended + `' AND e.properties ? '` + client.ItemProperty + `'
+			WHERE e.unit_key = id.key
 			ORDER BY e.occurred_at DESC
-			LIMIT 20000
+			LIMIT 50000
 		) latest
-		WHERE item IS NOT NULL
+		WHERE item IS NOT NULL AND type <> '` + client.EventRecommended + `'
 		GROUP BY item, type, unsigned
 	) summed
 ) placed

@@ -37,6 +37,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 	sinkapi "github.com/xpd-platform/xpd/pipeline/httpapi"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
+	recommendapi "github.com/xpd-platform/xpd/recommend/httpapi"
+	"github.com/xpd-platform/xpd/recommend/modelstore"
 	tuningapi "github.com/xpd-platform/xpd/tuning/httpapi"
 )
 
@@ -63,6 +65,7 @@ type daemon struct {
 	figures    figures
 	sinks      *outbox.Runner
 	feeds      *loader.Runner
+	models     *modelstore.Server
 	protection
 }
 
@@ -117,6 +120,8 @@ func Run(ctx context.Context, o Options) error {
 		{"sums", chores{d}.keepSums},
 		{"sinks", d.sinks.Run},
 		{"feeds", d.feeds.Run},
+		{"models", d.models.Run},
+		{"training", train(chores{d})},
 		{"backups", d.backups.run},
 		{"lookout", func(ctx context.Context) error { return lookOut(ctx, chores{d}) }},
 	}, d.serving(listeners), []stage{
@@ -185,7 +190,7 @@ func (d *daemon) experiments() (err error) {
 		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.keysOf,
 	})
 	if err == nil {
-		d.feeds = newFeeds(chores{d})
+		d.feeds, d.models = newFeeds(chores{d}), newModels(d)
 	}
 	return err
 }
@@ -253,6 +258,7 @@ func (d *daemon) handler() http.Handler {
 			tuningapi.ActivityRoutes(onlooker(d), d.guard, d.Logger),
 			notifyapi.Routes(d.courier, d.guard, d.Logger),
 			sinkRoutes(d),
+			modelRoutes(d),
 			feedapi.Routes(feedStore(d), d.guard, d.Logger),
 			func(r chi.Router) { r.With(d.guard.Nodes).Post(session.Path, d.sessions.ServeHTTP) },
 		},
@@ -260,6 +266,7 @@ func (d *daemon) handler() http.Handler {
 			clusterapi.OpenAPI(), clusterapi.BackupOpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(), session.OpenAPI(),
 			notifyapi.OpenAPI(), sinkapi.OpenAPI(), feedapi.OpenAPI(), tuningapi.ActivityOpenAPI(), clusterapi.SurveyOpenAPI(),
 			clusterapi.UpgradeOpenAPI(),
+			recommendapi.OpenAPI(),
 		},
 	})
 }

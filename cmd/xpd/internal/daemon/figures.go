@@ -48,7 +48,7 @@ func scraped(from prometheus.Gatherer) http.Handler {
 // nameless leaves out the metrics that tell what people have named: that is for those with a token.
 func nameless(from prometheus.Gatherer) prometheus.GathererFunc {
 	named := func(l *dto.LabelPair) bool {
-		return slices.Contains([]string{"experiment", "sink", "feed", "datname", "database", "slot_name", "application_name"}, l.GetName())
+		return slices.Contains([]string{"experiment", "sink", "feed", "model", "datname", "database", "slot_name", "application_name"}, l.GetName())
 	}
 	return func() ([]*dto.MetricFamily, error) {
 		all, err := from.Gather()

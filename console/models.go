@@ -1,0 +1,154 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/recommend"
+)
+
+func modelRoutes() map[string]handler {
+	return map[string]handler{
+		"GET models":         func(v *visit) error { return showModels(v, http.StatusOK, "") },
+		"POST models":        addModel,
+		"GET models/{name}":  func(v *visit) error { return showModel(v, http.StatusOK, "") },
+		"POST models/{name}": changeModel,
+	}
+}
+
+func modelPlaces() []navEntry {
+	return []navEntry{{Path: "models", Name: "Models", Roles: readers(), Order: 60}}
+}
+
+type modelRow struct {
+	client.Model
+
+	Label    label
+	Versions []versionRow // the one that serves first
+}
+
+type versionRow struct {
+	client.ModelVersion
+
+	Checked, Found, Popular string
+}
+
+func newModelRow(m client.Model) modelRow {
+	row := modelRow{Model: m, Label: label{"", "…", m.State}}
+	switch m.State {
+	case "serving":
+		row.Label = label{"ok", "✓", m.State}
+	case "failing":
+		row.Label = label{"critical", "⚠", m.State}
+	}
+	for _, v := range []*client.ModelVersion{m.Serving, m.Other} {
+		if v == nil {
+			continue
+		}
+		one := versionRow{ModelVersion: *v, Checked: recommend.SayCheck(*v)}
+		if v.Check != nil {
+			one.Found, one.Popular = recommend.SayShare(v.Check.Found), recommend.SayShare(v.Check.Popular)
+		}
+		row.Versions = append(row.Versions, one)
+	}
+	return row
+}
+
+func showModels(v *visit, status int, problem string) error {
+	ctx, cancel := v.soon()
+	defer cancel()
+	models := client.Models{Client: v.api}
+	all, err := models.List(ctx)
+	if err != nil {
+		return err
+	}
+	rules, err := models.Rules(ctx)
+	if err != nil {
+		return err
+	}
+	page := struct {
+		Models  []modelRow
+		Rules   []option
+		Kinds   []string // after which no model is called yet
+		Problem string
+	}{Problem: problem}
+	taken := map[string]bool{}
+	for _, m := range all {
+		page.Models, taken[m.Name] = append(page.Models, newModelRow(m)), true
+	}
+	for _, kind := range []string{client.ModelMostPopular, client.ModelBoughtTogether, client.ModelALS} {
+		if !taken[kind] {
+			page.Kinds = append(page.Kinds, kind)
+		}
+	}
+	for _, r := range rules {
+		page.Rules = append(page.Rules, option{r.Name, recommend.SayRule(r)})
+	}
+	return v.show(status, "models", "Models", page)
+}
+
+// addModel leaves one as it is that somebody else has made meanwhile.
+func addModel(v *visit) error {
+	models, name := client.Models{Client: v.api}, v.r.PostFormValue("kind")
+	if name == "" {
+		return errNoPage
+	}
+	_, err := models.Get(v.ctx, name)
+	if p, answered := refused(err); answered && p.Status == http.StatusNotFound {
+		_, err = models.Apply(v.ctx, name, client.ModelSettings{})
+	}
+	return afterModelChange(v, name, err, showModels)
+}
+
+func afterModelChange(v *visit, name string, err error, show func(*visit, int, string) error) error {
+	if p, answered := refused(err); answered && p.Status == http.StatusUnprocessableEntity {
+		return show(v, p.Status, "Nothing was done: the "+p.Field+" "+p.Detail)
+	} else if err != nil {
+		return err
+	}
+	return v.goTo(Root + "models/" + url.PathEscape(name) + "?done=changed")
+}
+
+func showModel(v *visit, status int, problem string) error {
+	ctx, cancel := v.soon()
+	defer cancel()
+	m, err := client.Models{Client: v.api}.Get(ctx, v.r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	return v.show(status, "model", m.Name, struct {
+		modelRow
+
+		Told, Problem string
+	}{newModelRow(m), recommend.SaySettings(m.Settings), problem})
+}
+
+func changeModel(v *visit) error {
+	models, name := client.Models{Client: v.api}, v.r.PathValue("name")
+	version, err := strconv.Atoi(v.r.PostFormValue("serve"))
+	switch {
+	case v.r.PostFormValue("do") == "train":
+		_, err = models.Train(v.ctx, name)
+	case err != nil:
+		return errNoPage
+	default:
+		_, err = models.Serve(v.ctx, name, version)
+	}
+	return afterModelChange(v, name, err, showModel)
+}
+
+// offers returns what each model would recommend. Who looks customers up need not be allowed to
+// see models, and the rest of that page does without them.
+func offers(ctx context.Context, api *client.Client, u client.Unit) []client.Recommendations {
+	models, _ := client.Models{Client: api}.List(ctx)
+	var all []client.Recommendations
+	for _, m := range models {
+		if one, err := client.Recommend(ctx, api, client.RecommendQuery{Unit: u, Model: m.Name}); err == nil {
+			all = append(all, one)
+		}
+	}
+	return all
+}

@@ -1,0 +1,231 @@
+package modelstore_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-chi/chi/v5"
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/recommend/httpapi"
+	"github.com/xpd-platform/xpd/recommend/modelstore"
+	"github.com/xpd-platform/xpd/simulation/tastes"
+)
+
+const (
+	shopToken = "xpd_shop"
+	pageToken = "xpd_page"
+	origin    = "https://shop.example"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func same[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%s (-want +got):\n%s", what, diff)
+	}
+}
+
+func await(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	if poll.Until(ctx, 5*time.Millisecond, func(context.Context) (bool, error) { return ok(), nil }) != nil {
+		t.Fatalf("no %s", what)
+	}
+}
+
+// node is one with its own clock, which only the test moves.
+type node struct {
+	*client.Client
+	pgtest.DB
+
+	t       *testing.T
+	url     string
+	models  client.Models
+	signing string // the key
+
+	ahead        atomic.Int64 // of the clock
+	here, down   atomic.Bool
+	calls, looks atomic.Int64                  // of the database; at the clock
+	reading      atomic.Pointer[chan struct{}] // holds up a training after it has read
+	read         atomic.Int64
+}
+
+func (n *node) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
+	n.calls.Add(1)
+	return n.DB.Do(ctx, fn)
+}
+
+func (n *node) Read(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
+	if n.calls.Add(1); n.down.Load() {
+		return context.DeadlineExceeded
+	}
+	return n.DB.Read(ctx, fn)
+}
+
+// ReadLong runs fn twice, as when a standby is lost at its end.
+func (n *node) ReadLong(ctx context.Context, _ string, fn func(context.Context, *pgx.Conn) error) error {
+	_ = n.DB.Read(ctx, fn)
+	err := n.DB.Read(ctx, fn)
+	held := n.reading.Load()
+	if n.read.Add(1); held != nil {
+		select {
+		case <-*held:
+		case <-n.t.Context().Done():
+		}
+	}
+	return err
+}
+
+func newGuard(t *testing.T, logger *slog.Logger) (_ *access.Guard, signing string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "tokens")
+	must(t, os.WriteFile(file, fmt.Appendf(nil, "shop assign,ingest,experimenter sha256:%x\nweb page sha256:%x\n",
+		sha256.Sum256([]byte(shopToken)), sha256.Sum256([]byte(pageToken))), 0o600))
+	tokens, err := access.Open(file, logger)
+	must(t, err)
+	secret := pgcluster.Secret("0123456789abcdef0123456789abcdef")
+	signing, err = access.SigningKey(secret, access.Entry{
+		Name: "shop", Roles: []access.Role{access.RoleAssign, access.RoleIngest}, Hash: fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(shopToken))),
+	})
+	must(t, err)
+	return access.New(access.Options{Tokens: tokens, SigningSecret: secret, Origins: []string{origin}, Logger: logger, Registry: prometheus.NewRegistry()}), signing
+}
+
+func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
+	t.Helper()
+	must(t, pgstore.Migrate(t.Context(), pool.Config().ConnConfig))
+	n, logger, began := &node{t: t, DB: pgtest.DB{Pool: pool}}, slog.New(slog.DiscardHandler), time.Now()
+	n.here.Store(trains)
+	guard, signing := newGuard(t, logger)
+	service, err := api.New(api.Options{
+		DB: n.DB, Now: time.Now, Logger: logger, Registry: prometheus.NewRegistry(), Guard: guard,
+		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },
+	})
+	must(t, err)
+	s := modelstore.New(modelstore.Options{
+		DB: n, Definitions: pgstore.Beside{Store: service.Store}, Tick: 20 * time.Millisecond, Patience: time.Minute, Logger: logger, Registry: prometheus.NewRegistry(),
+		Ready: service.Store.Ready,
+		Now:   func() time.Time { n.looks.Add(1); return began.Add(time.Duration(n.ahead.Load())) },
+	})
+	server := httptest.NewServer(service.Handler(api.Node{
+		Ready: service.Store.Ready, Metrics: http.NotFoundHandler(), OpenAPI: []json.RawMessage{httpapi.OpenAPI()},
+		Routes: []func(chi.Router){httpapi.Routes(httpapi.Options{Recommend: s.Recommend, Models: s.Store(), Rules: s.Rules(), Guard: guard, Logger: logger})},
+	}))
+	var running sync.WaitGroup
+	for _, run := range []func(context.Context) error{service.Run, s.Run, modelstore.Trainer{Server: s, Here: n.here.Load}.Run} {
+		running.Go(func() {
+			if err := run(t.Context()); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	t.Cleanup(func() {
+		server.Close()
+		running.Wait()
+	})
+	n.Client, err = client.NewWith([]string{server.URL}, client.Options{Token: shopToken, Strict: true, GiveUp: 2 * time.Minute, HedgeAfter: -1})
+	must(t, err)
+	n.url, n.models, n.signing = server.URL, client.Models{Client: n.Client}, signing
+	return n
+}
+
+func user(id string) client.Unit { return client.Unit{Type: "user", ID: id} }
+
+func (n *node) did(id, eventType string, items ...string) {
+	n.t.Helper()
+	var events []client.Event
+	for _, item := range items {
+		events = append(events, client.ItemEvent(user(id), eventType, item))
+	}
+	n.record(events...)
+}
+
+func (n *node) record(events ...client.Event) {
+	n.t.Helper()
+	_, err := n.Record(n.t.Context(), events)
+	must(n.t, err)
+}
+
+// many has so many people buy the same.
+func (n *node) many(people int, items ...string) {
+	n.t.Helper()
+	var events []client.Event
+	for i := range people {
+		for _, item := range items {
+			events = append(events, client.ItemEvent(user(fmt.Sprint(items, i)), client.EventBought, item))
+		}
+	}
+	n.record(events...)
+}
+
+const together = client.ModelBoughtTogether
+
+// grocer has a model in which milk is popular, tea goes with the pot and nails with the hammer.
+func grocer(t *testing.T) *node {
+	t.Helper()
+	n := start(t, pgtest.New(t), true)
+	n.many(9, "milk")
+	n.many(6, "tea", "pot")
+	n.many(3, "nail", "hammer")
+	n.train(together)
+	return n
+}
+
+func (n *node) train(name string) client.Model {
+	n.t.Helper()
+	_, _ = n.models.Train(n.t.Context(), name) // it may be new
+	m, err := tastes.Train(n.t.Context(), n.Client, name, client.ModelSettings{})
+	must(n.t, err)
+	await(n.t, "new version", func() bool { return n.ask("nobody", name, 1).Version == m.Serving.Version })
+	return m
+}
+
+func (n *node) ask(id, model string, limit int) client.Recommendations {
+	n.t.Helper()
+	answer, err := client.Recommend(n.t.Context(), n.Client, client.RecommendQuery{Unit: user(id), Model: model, Limit: limit})
+	must(n.t, err)
+	return answer
+}
+
+func (n *node) items(id string, limit int) (items []string) {
+	n.t.Helper()
+	for _, one := range n.ask(id, together, limit).Items {
+		items = append(items, one.Item)
+	}
+	return items
+}
+
+func (n *node) count(sql string) (found int) {
+	n.t.Helper()
+	must(n.t, n.Pool.QueryRow(n.t.Context(), sql).Scan(&found))
+	return found
+}

@@ -1,0 +1,201 @@
+package modelstore_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+)
+
+func TestNewBehaviour(t *testing.T) {
+	t.Parallel()
+	n := grocer(t)
+	const ann = "ann/ü 100%"
+	same(t, "for somebody unknown", n.items(ann, 2), []string{"milk", "pot"})
+	n.did(ann, client.EventViewed, "nail")
+	same(t, "from memory", n.items(ann, 1), []string{"milk"})
+	n.ahead.Add(int64(6 * time.Second))
+	await(t, "renewal beside the answers", func() bool { return n.items(ann, 1)[0] == "hammer" })
+
+	n.did(ann, client.EventBought, "hammer", "nail", "milk", "tea")
+	n.ahead.Add(int64(50 * time.Second))
+	answer := n.ask(ann, together, 10)
+	same(t, "the first answer after 50 s", answer.Items, []client.Recommended{{Item: "pot", Because: []string{"tea"}}})
+
+	n.record(answer.Shown()...)
+	same(t, "events of what was shown", n.count(`SELECT count(*) FROM event WHERE type = 'recommended'
+		AND properties = '{"item": "pot", "model": "bought_together", "version": 1, "position": 1}'`), 1)
+
+	back := client.ItemEvent(user(ann), client.EventBought, "tea")
+	back.Value = new(-1.0)
+	n.record(back)
+	n.ahead.Add(int64(50 * time.Second))
+	same(t, "after a return", n.ask(ann, together, 10).Items, []client.Recommended{{Item: "pot", Popular: true}})
+
+	n.down.Store(true)
+	n.ahead.Add(int64(50 * time.Second))
+	if answer := n.ask(ann, together, 10); !answer.Stale || len(answer.Items) != 1 {
+		t.Errorf("without the database: %+v, want what is remembered, as stale", answer)
+	}
+}
+
+func (n *node) call(method, path, token, body string) (status int, text string, header http.Header) {
+	n.t.Helper()
+	req, err := http.NewRequest(method, n.url+path, strings.NewReader(body))
+	must(n.t, err)
+	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Origin": {origin}}
+	resp, err := http.DefaultClient.Do(req)
+	must(n.t, err)
+	defer resp.Body.Close()
+	all, err := io.ReadAll(resp.Body)
+	must(n.t, err)
+	return resp.StatusCode, string(all), resp.Header
+}
+
+func (n *node) change(method, path, body string) {
+	n.t.Helper()
+	if status, text, _ := n.call(method, path, shopToken, body); status/100 != 2 {
+		n.t.Fatalf("%s %s: %d %s", method, path, status, text)
+	}
+}
+
+func TestPeople(t *testing.T) {
+	t.Parallel()
+	n := grocer(t)
+	n.did("cookie", client.EventBought, "nail", "saw")
+	n.did("ann", client.EventBought, "milk", "glue")
+	n.change(http.MethodPost, "/v1/aliases", `{"from": {"type": "user", "id": "cookie"}, "to": {"type": "user", "id": "ann"}}`)
+	for _, id := range []string{"ann", "cookie"} {
+		same(t, "for "+id, n.items(id, 2), []string{"hammer", "pot"})
+	}
+
+	n.did("phone", client.EventBought, "secret")
+	n.did("staff", client.EventBought, "sample")
+	n.change(http.MethodPost, "/v1/aliases", `{"from": {"type": "user", "id": "phone"}, "to": {"type": "user", "id": "staff"}}`)
+	n.change(http.MethodPut, "/v1/units/user/phone/exclusion", `{"reason": "staff"}`)
+	m := n.train(together)
+	same(t, "people and items, without staff", [2]int{m.Serving.People, m.Serving.Items}, [2]int{19, 7})
+	n.did("bob", client.EventViewed, "saw")
+	if got := n.items("bob", 3); !slices.Contains(got, "glue") {
+		t.Errorf("beside the saw: %q, want what its buyer has bought under another id", got)
+	}
+
+	other := start(t, n.Pool, false)
+	await(t, "personal answer", func() bool { return other.items("cookie", 1)[0] == "hammer" })
+	n.change(http.MethodDelete, "/v1/units/user/ann", "")
+	for _, id := range []string{"ann", "cookie"} {
+		same(t, "for the erased "+id, n.items(id, 1), []string{"milk"})
+	}
+	await(t, "erasure on the other node", func() bool { return other.items("cookie", 1)[0] == "milk" })
+}
+
+func TestItemsAsShopsHaveThem(t *testing.T) {
+	t.Parallel()
+	n := start(t, pgtest.New(t), true)
+	const odd = `Größe 42/ä&b=c+d;"x" 5%`
+	for i, item := range []experiment.Value{
+		experiment.IntValue(4711), experiment.FloatValue(4711), experiment.StringValue("4711"), experiment.BoolValue(true), experiment.StringValue("null"),
+	} {
+		e := client.ItemEvent(user(fmt.Sprint(i)), client.EventBought, "")
+		e.Properties[client.ItemProperty] = item
+		n.record(e)
+	}
+	n.did("0", client.EventBought, odd)
+	n.did("9", client.EventBought, "04711", "9007199254740993")
+	n.train(together)
+	same(t, "all", n.items("new", 10), []string{"4711", "04711", "9007199254740993", odd})
+	same(t, "for who has bought 4711.0", n.items("1", 1), []string{odd})
+	answer, err := client.Recommend(t.Context(), n.Client, client.RecommendQuery{Unit: user("new"), Model: together, Items: []string{odd}, Exclude: []string{"04711"}, Limit: 2})
+	must(t, err)
+	same(t, "beside it", answer.Items, []client.Recommended{{Item: "4711", Because: []string{odd}}, {Item: "9007199254740993", Popular: true}})
+
+	other := start(t, n.Pool, false)
+	same(t, "on a new node", other.items("new", 1), []string{"4711"})
+	n.change(http.MethodPut, "/v1/item-rules/sold_out", `{"items": [4711, 9007199254740993], "prefixes": ["Größe"]}`)
+	same(t, "with a rule", n.items("new", 10), []string{"04711"})
+	await(t, "rule on the other node", func() bool { return len(other.items("new", 10)) == 1 })
+	n.train(together)
+	same(t, "of the next version", n.items("new", 10), []string{"04711"})
+	must(t, n.models.RemoveRule(t.Context(), "sold_out"))
+	same(t, "without it", len(n.items("new", 10)), 4)
+}
+
+// What was bought stays out behind thousands of later events, and their sender teaches no model.
+func TestBot(t *testing.T) {
+	t.Parallel()
+	n := grocer(t)
+	n.did("bot", client.EventBought, "milk")
+	_, err := n.Pool.Exec(t.Context(), `INSERT INTO event (id, unit_key, occurred_at, received_at, type, properties)
+		SELECT gen_random_uuid(), $1, now() + '1 minute', now(), 'viewed', jsonb_build_object('item', i) FROM generate_series(1, 5000) i`,
+		[16]byte(experiment.Unit(user("bot")).Key()))
+	must(t, err)
+	same(t, "for it", n.items("bot", 1), []string{"pot"})
+	if v := n.train(client.ModelALS).Serving; v.Items != 5 || len(v.Remarks) != 1 {
+		t.Errorf("%+v, want five items and a remark", v)
+	}
+}
+
+func TestRequests(t *testing.T) {
+	t.Parallel()
+	n := grocer(t)
+	n.did("ann", client.EventBought, "nail")
+	signed, err := client.SignUnit(n.signing, time.Now().Add(time.Hour), user("ann"))
+	must(t, err)
+	const ann = "/v1/units/user/ann/recommendations?model=bought_together"
+	for _, tt := range []struct {
+		token, path string
+		status      int
+		has         string
+	}{
+		{shopToken, ann + "&limit=1", 200, `"items":[{"item":"hammer","because":["nail"]}]`},
+		{signed, ann + "&limit=1", 200, `"items":[{"item":"hammer"}]`},
+		{signed, strings.Replace(ann, "ann", "bob", 1), 403, "not signed"},
+		{pageToken, ann, 403, "not signed"},
+		{shopToken, "/v1/units/user/ann/recommendations", 404, `no model \"most_popular\", but bought_together`},
+		{shopToken, ann + "&limit=101", 422, "1 to 100"},
+		{shopToken, ann + "&exclude=5%", 422, "%25"},
+		{shopToken, ann + "&count=5", 400, "this takes model, limit, item, exclude"},
+		{shopToken, ann + strings.Repeat("&item=a", 51), 422, "at most 50"},
+	} {
+		status, text, header := n.call(http.MethodGet, tt.path, tt.token, "")
+		if status != tt.status || !strings.Contains(text, tt.has) || header.Get("Access-Control-Allow-Origin") != origin {
+			t.Errorf("%s: %d %s %v, want %d %s that a page may read", tt.path, status, text, header, tt.status, tt.has)
+		}
+	}
+	if _, _, header := n.call(http.MethodGet, "/v1/units/user/recommendations", shopToken, ""); header.Get("Access-Control-Allow-Origin") != "" {
+		t.Error("pages may read the history of the unit that is called recommendations")
+	}
+}
+
+func TestUnused_asksNothing(t *testing.T) {
+	t.Parallel()
+	pool := pgtest.New(t)
+	n, other := start(t, pool, true), start(t, pool, false)
+	await(t, "first look", func() bool { return n.calls.Load() > 0 })
+	ticks := n.looks.Load()
+	await(t, "ticks", func() bool { return n.looks.Load() > ticks+10 })
+	same(t, "calls of the database", n.calls.Load(), 1)
+
+	_, err := other.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
+	must(t, err)
+	await(t, "training of what another node has made", func() bool { return n.read.Load() > 0 })
+}
+
+func TestTooManyModels(t *testing.T) {
+	t.Parallel()
+	n := start(t, pgtest.New(t), false)
+	_, err := n.Pool.Exec(t.Context(), `INSERT INTO model SELECT 'm' || i, '{}' FROM generate_series(1, 20) i`)
+	must(t, err)
+	_, err = n.models.Apply(t.Context(), client.ModelALS, client.ModelSettings{})
+	if p, ok := errors.AsType[*client.Problem](err); !ok || !strings.Contains(p.Detail, "there are 20 models") {
+		t.Errorf("one more: %v", err)
+	}
+}

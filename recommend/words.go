@@ -1,0 +1,81 @@
+package recommend
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// SayShare is a share with its interval.
+func SayShare(s client.HitShare) string {
+	return fmt.Sprintf("%.1f %% (%.1f to %.1f)", 100*s.Share, 100*s.Low, 100*s.High)
+}
+
+// SayCheck says how a version does beside most popular.
+func SayCheck(v client.ModelVersion) string {
+	c := v.Check
+	if c == nil {
+		return fmt.Sprintf("it was not checked: that takes %d people with two items or more", 10*minHidden)
+	}
+	found := fmt.Sprintf("it finds a hidden item among ten for %s of %s people", SayShare(c.Found), words.Count(c.People))
+	verdict := "too close to tell"
+	switch {
+	case v.Kind == client.ModelMostPopular:
+		return found
+	case c.Lead.Low > 0:
+		verdict = "it does better"
+	case c.Lead.High < 0:
+		verdict = "most popular does better"
+	}
+	return fmt.Sprintf("%s, most popular for %s: %s", found, SayShare(c.Popular), verdict)
+}
+
+// SaySettings expects settings that are Complete.
+func SaySettings(s client.ModelSettings) string {
+	var weights []string
+	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {
+		weights = append(weights, fmt.Sprintf("%s %g", eventType, s.Weights[eventType]))
+	}
+	text := fmt.Sprintf("%s, from the events %s of %s; a unit's taste goes by %s",
+		s.Kind, strings.Join(s.From, ", "), words.Counted(s.Days, "day"), strings.Join(weights, ", "))
+	if s.SkipUnsigned {
+		text += "; unsigned pages do not count"
+	}
+	if s.AgainDays > 0 {
+		text += "; what was bought may come again after " + words.Counted(s.AgainDays, "day")
+	}
+	if s.Every == never {
+		return text + "; trained only when asked"
+	}
+	return text + "; trained every " + s.Every
+}
+
+// SayRule says what a rule leaves out.
+func SayRule(r client.ItemRule) string {
+	const shown = 5
+	var parts []string
+	for _, item := range r.Items[:min(len(r.Items), shown)] {
+		parts = append(parts, "“"+item+"”")
+	}
+	if len(r.Items) > shown {
+		parts = append(parts, words.Count(len(r.Items)-shown)+" more")
+	}
+	for _, prefix := range r.Prefixes {
+		parts = append(parts, "what begins with “"+prefix+"”")
+	}
+	text := strings.Join(parts, ", ")
+	switch {
+	case r.Only:
+		text = "all but " + text
+	case text == "":
+		text = "nothing"
+	}
+	if len(r.Models) > 0 {
+		text += "; only for " + strings.Join(r.Models, ", ")
+	}
+	return text
+}
