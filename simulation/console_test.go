@@ -229,7 +229,7 @@ func TestConsole(t *testing.T) { //nolint:paralleltest // see faults_test.go
 		name string
 		rows func(context.Context, *testing.T, *localcluster.Cluster, string)
 	}{
-		{"first", firstRows}, {"making", makingRows}, {"results", resultRows}, {"rights", rightsRows}, {"feeds", feedRows}, {"cluster", clusterRows},
+		{"first", firstRows}, {"making", makingRows}, {"results", resultRows}, {"rights", rightsRows}, {"feeds", feedRows}, {"models", modelRows}, {"cluster", clusterRows},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			// Without the cookie of the zone a page loads itself again, which Navigate takes for a failure.

@@ -36,7 +36,6 @@ import (
 const (
 	shopToken = "xpd_shop"
 	pageToken = "xpd_page"
-	origin    = "https://shop.example"
 )
 
 func must(t *testing.T, err error) {
@@ -69,6 +68,7 @@ type node struct {
 
 	t       *testing.T
 	url     string
+	origin  string // of the shop's pages, which are empty
 	models  client.Models
 	signing string // the key
 
@@ -105,7 +105,7 @@ func (n *node) ReadLong(ctx context.Context, _ string, fn func(context.Context, 
 	return err
 }
 
-func newGuard(t *testing.T, logger *slog.Logger) (_ *access.Guard, signing string) {
+func newGuard(t *testing.T, logger *slog.Logger, origin string) (_ *access.Guard, signing string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "tokens")
 	must(t, os.WriteFile(file, fmt.Appendf(nil, "shop assign,ingest,experimenter sha256:%x\nweb page sha256:%x\n",
@@ -125,7 +125,10 @@ func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 	must(t, pgstore.Migrate(t.Context(), pool.Config().ConnConfig))
 	n, logger, began := &node{t: t, DB: pgtest.DB{Pool: pool}}, slog.New(slog.DiscardHandler), time.Now()
 	n.here.Store(trains)
-	guard, signing := newGuard(t, logger)
+	pages := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<!doctype html>") }))
+	t.Cleanup(pages.Close)
+	n.origin = pages.URL
+	guard, signing := newGuard(t, logger, n.origin)
 	service, err := api.New(api.Options{
 		DB: n.DB, Now: time.Now, Logger: logger, Registry: prometheus.NewRegistry(), Guard: guard,
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, pool.Config().ConnConfig) },

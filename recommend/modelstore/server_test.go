@@ -51,7 +51,7 @@ func (n *node) call(method, path, token, body string) (status int, text string, 
 	n.t.Helper()
 	req, err := http.NewRequest(method, n.url+path, strings.NewReader(body))
 	must(n.t, err)
-	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Origin": {origin}}
+	req.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Origin": {n.origin}}
 	resp, err := http.DefaultClient.Do(req)
 	must(n.t, err)
 	defer resp.Body.Close()
@@ -166,7 +166,7 @@ func TestRequests(t *testing.T) {
 		{shopToken, ann + strings.Repeat("&item=a", 51), 422, "at most 50"},
 	} {
 		status, text, header := n.call(http.MethodGet, tt.path, tt.token, "")
-		if status != tt.status || !strings.Contains(text, tt.has) || header.Get("Access-Control-Allow-Origin") != origin {
+		if status != tt.status || !strings.Contains(text, tt.has) || header.Get("Access-Control-Allow-Origin") != n.origin {
 			t.Errorf("%s: %d %s %v, want %d %s that a page may read", tt.path, status, text, header, tt.status, tt.has)
 		}
 	}

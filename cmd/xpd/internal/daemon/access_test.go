@@ -94,7 +94,8 @@ func TestHandler_roles(t *testing.T) {
 				if token != "" {
 					r.Header.Set("Authorization", "Bearer "+token)
 				}
-				wg.Go(func() { checkRole(t, h, r, role, op.takes(role)) })
+				unsigned := role == access.RolePage && strings.HasSuffix(pattern, "/recommendations") // it takes signed pages only
+				wg.Go(func() { checkRole(t, h, r, role, op.takes(role) && !unsigned) })
 			}
 		}
 	}

@@ -1,0 +1,42 @@
+package simulation_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+	"github.com/xpd-platform/xpd/simulation/tastes"
+)
+
+func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
+	t.Helper()
+	api, err := cluster.Client()
+	if err != nil {
+		t.Fatal(err)
+	}
+	bought := func(id, item string) client.Event {
+		return client.ItemEvent(client.Unit{Type: "user", ID: id}, client.EventBought, item)
+	}
+	if _, err := api.Record(tab, []client.Event{bought("cook", "<b>pan</b>"), bought("cook", "lid"), bought("novice", "<b>pan</b>")}); err != nil {
+		t.Fatal(err)
+	}
+	trained := chromedp.Func(func(ctx context.Context, tab *chromedp.Target) error {
+		if err := loaded(ctx, tab); err != nil {
+			return err
+		}
+		_, err := tastes.Train(ctx, api, client.ModelBoughtTogether, client.ModelSettings{})
+		return err
+	})
+	page := chromedp.Navigate(root + "models/bought_together")
+	err = chromedp.Do(tab, chromedp.Navigate(root+"models"), press("Make bought_together"), see("trained every 6h"), trained,
+		page, see("Version 1 answers"), press("Train now"), see("The change is saved."), trained,
+		page, press("Go back to version 1"), see("Somebody went back"), see("Version 2 is kept"), accessible(t),
+		chromedp.Navigate(root+"models"), see("held"), accessible(t),
+		chromedp.Navigate(root+"customers?id=novice"), see("lid because of “<b>pan</b>”"), accessible(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+}

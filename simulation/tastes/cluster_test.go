@@ -1,0 +1,177 @@
+package tastes_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+	"github.com/xpd-platform/xpd/simulation/tastes"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func await(t *testing.T, what string, ok func(context.Context) bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	if poll.Until(ctx, 20*time.Millisecond, func(ctx context.Context) (bool, error) { return ok(ctx), nil }) != nil {
+		t.Fatalf("no %s", what)
+	}
+}
+
+type bed struct {
+	*localcluster.Cluster
+
+	t       *testing.T
+	binary  string
+	service *client.Client
+}
+
+func startCluster(t *testing.T) *bed {
+	t.Helper()
+	pgtest.BinDir(t)
+	binary, err := filepath.Abs("../../bin/tastes/xpd")
+	must(t, err)
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "../../cmd/xpd")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	top, err := faulttest.MakeDir("")
+	must(t, err)
+	c, err := localcluster.Open(localcluster.Options{Dir: filepath.Join(top, "c"), Binary: binary, Nodes: 3, PGUser: "postgres", Settings: []string{faulttest.Buffers}})
+	must(t, err)
+	t.Cleanup(func() {
+		for _, m := range c.Members() {
+			if t.Failed() {
+				t.Logf("end of the log of %s:\n%s", m.ID, c.Log(m.ID))
+			}
+		}
+		must(t, errors.Join(c.Stop(context.WithoutCancel(t.Context())), os.RemoveAll(top)))
+	})
+	must(t, c.Start())
+	ctx, cancel := context.WithTimeout(t.Context(), faulttest.Patience)
+	defer cancel()
+	must(t, c.WaitReady(ctx))
+	service, err := client.NewWith(c.URLs(), client.Options{GiveUp: faulttest.Patience})
+	must(t, err)
+	return &bed{c, t, binary, service}
+}
+
+// xpd fails the test unless a command ends with that code and says so much.
+func (b *bed) xpd(code int, command, says string) {
+	b.t.Helper()
+	cmd := exec.CommandContext(b.t.Context(), b.binary, append(strings.Fields(command), "--timeout=3m", "--server", strings.Join(b.URLs(), ","))...)
+	cmd.Stdin = strings.NewReader("\ufefftea/1\r\n\r\nGröße 42, blau\r\n")
+	out, _ := cmd.CombinedOutput()
+	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), says) {
+		b.t.Fatalf("xpd %s ends with %d, want %d and %q:\n%s", command, cmd.ProcessState.ExitCode(), code, says, out)
+	}
+}
+
+// connect opens a session in xpd's database on a node.
+func (b *bed) connect(id pgcluster.NodeID) *pgx.Conn {
+	b.t.Helper()
+	ctx := b.t.Context()
+	admin, err := b.Admin(ctx, id)
+	must(b.t, err)
+	conf := admin.Config()
+	conf.Database = "xpd"
+	must(b.t, admin.Close(ctx))
+	conn, err := pgx.ConnectConfig(ctx, conf)
+	must(b.t, err)
+	b.t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
+	return conn
+}
+
+func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on each other
+	b := startCluster(t)
+	b.xpd(0, "model", "There is no model")
+	b.xpd(1, "model set empty --kind most_popular --every never", "no event of the type bought")
+	b.xpd(0, "recommend c0 --model empty", "was not trained yet")
+	await(t, "training that reads from a standby", func(ctx context.Context) bool { // one that is behind is passed over
+		b.xpd(1, "model train empty", "has failed")
+		primary, _ := b.Primary(ctx)
+		_, figures := b.Get(ctx, primary, "/metrics")
+		return strings.Contains(figures, `xpd_model_failing{model="empty"} 1`) && regexp.MustCompile(`long_reads_total{on="standby"} [1-9]`).MatchString(figures)
+	})
+	b.xpd(0, "model remove empty", "is removed")
+
+	shown, err := tastes.Demo(t.Context(), b.service, tastes.Shop{Seed: 1, Customers: 2000, Shelves: 12, PerShelf: 40}, io.Discard)
+	must(t, err)
+	var text strings.Builder
+	must(t, shown.Report.WriteText(&text))
+	if !strings.Contains(text.String(), "is ahead by sales") || strings.Contains(text.String(), "most_popular is ahead") {
+		t.Errorf("the report finds no model ahead:\n%s", &text)
+	}
+
+	commands(b)
+	failover(b)
+}
+
+func commands(b *bed) {
+	b.xpd(0, "recommend c0 --model als --item tea/2", "because of “tea/2”")
+	b.xpd(1, "recommend c0 --model alz", `there is no model "alz", but als, bought_together, most_popular`)
+	b.xpd(1, "model set mine", "kind")
+	b.xpd(1, "model back als", "no version before")
+	b.xpd(0, "model set most_popular --days 30", "serving  2")
+	b.xpd(0, "model set most_popular --again-days 7 --no-wait", "most_popular")
+	b.xpd(0, "model train most_popular", "finds a hidden item")
+	b.xpd(0, "model show most_popular", "of 30 days")
+	b.xpd(0, "model back most_popular", "it went back")
+	b.xpd(0, "model exclude few --only --file - --models most_popular", "all but “tea/1”, “Größe 42, blau”")
+	b.xpd(0, "model include few", "There is no rule")
+	b.xpd(1, "model include few", `no rule "few"`)
+}
+
+// failover kills the node that trains, while it waits for a lock on its way to the events.
+func failover(b *bed) {
+	t, ctx, models := b.t, b.t.Context(), client.Models{Client: b.service}
+	primary, err := b.Primary(ctx)
+	must(t, err)
+	_, err = b.connect(primary).Exec(ctx, `BEGIN; LOCK TABLE exclusion`)
+	must(t, err)
+	_, err = models.Train(ctx, client.ModelALS)
+	must(t, err)
+	await(t, "training", func(ctx context.Context) bool {
+		m, err := models.Get(ctx, client.ModelALS)
+		return err == nil && m.Progress == "reads events"
+	})
+	must(t, b.KillNode(ctx, primary))
+	answers := 0
+	for _, m := range b.Members() {
+		if m.ID == primary {
+			continue
+		}
+		node, err := b.NodeClient(m.ID)
+		must(t, err)
+		await(t, "next version on "+string(m.ID), func(ctx context.Context) bool {
+			answers++
+			answer, err := client.Recommend(ctx, node, client.RecommendQuery{Unit: tastes.Shop{Shelves: 2}.Customer(answers).Unit, Model: client.ModelALS})
+			if len(answer.Items) != 10 {
+				t.Fatalf("%s answers %+v, %v", m.ID, answer, err)
+			}
+			return answer.Version == 2
+		})
+	}
+	t.Logf("%d answers during the failover and the training", answers)
+}

@@ -1,0 +1,100 @@
+package tastes_test
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/recommend"
+	"github.com/xpd-platform/xpd/simulation/tastes"
+)
+
+const (
+	rate  = 300 // requests a second
+	asked = 3000
+)
+
+func size(t *testing.T, name, otherwise string) int {
+	t.Helper()
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), otherwise))
+	must(t, err)
+	return n
+}
+
+// measure sends requests at their times, whether or not those before were answered.
+func measure(t *testing.T, what string, ask func(i int) (stale bool, err error)) {
+	t.Helper()
+	took, stale := make([]time.Duration, asked), make([]bool, asked)
+	var requests sync.WaitGroup
+	began := time.Now()
+	for i := range asked {
+		<-time.After(time.Until(began.Add(time.Duration(i) * time.Second / rate)))
+		sent := time.Now()
+		requests.Go(func() {
+			var err error
+			if stale[i], err = ask(i); err != nil {
+				t.Error(err)
+			}
+			took[i] = time.Since(sent)
+		})
+	}
+	requests.Wait()
+	slices.Sort(took)
+	ms := func(share float64) float64 { return took[int(share*asked)].Seconds() * 1000 }
+	t.Logf("%-45s p50 %5.2f ms  p99 %5.2f ms  p99.9 %6.2f ms  stale %d", what, ms(0.5), ms(0.99), ms(0.999), len(slices.DeleteFunc(stale, func(s bool) bool { return !s })))
+}
+
+// resident returns the memory of the xpd that has the primary.
+func (b *bed) resident(ctx context.Context) int64 {
+	primary, _ := b.Primary(ctx)
+	_, figures := b.Get(ctx, primary, "/metrics")
+	found := regexp.MustCompile(`(?m)^process_resident_memory_bytes (.*)`).FindStringSubmatch(figures)
+	if found == nil {
+		return 0
+	}
+	bytes, _ := strconv.ParseFloat(found[1], 64)
+	return int64(bytes)
+}
+
+func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
+	if os.Getenv("XPD_BENCH") != "recommend" {
+		t.Skip("make bench-recommend runs this")
+	}
+	b, ctx := startCluster(t), t.Context()
+	const perShelf = 500
+	shop := tastes.Shop{Seed: 1, Customers: size(t, "UNITS", "100000"), Shelves: max(2, size(t, "ITEMS", "20000")/perShelf), PerShelf: perShelf}
+	must(t, shop.Load(ctx, b.service))
+	t.Log("xpd before any training:", words.Size(b.resident(ctx)))
+	for _, name := range tastes.Models() {
+		var most int64
+		var watching sync.WaitGroup
+		during, stop := context.WithCancel(ctx)
+		watching.Go(func() { poll.Every(during, time.Second, 0, func(ctx context.Context) { most = max(most, b.resident(ctx)) }) })
+		m, err := tastes.Train(ctx, b.service, name, client.ModelSettings{})
+		stop()
+		watching.Wait()
+		must(t, err)
+		v := m.Serving
+		t.Logf("%s: %d people, %d items, %.1f s, xpd at most %s; %s", name, v.People, v.Items, v.Seconds, words.Size(most), recommend.SayCheck(*v))
+	}
+	node, err := b.NodeClient(b.Members()[1].ID)
+	must(t, err)
+	measure(t, "an empty request", func(int) (bool, error) { return false, node.Ping(ctx) })
+	for no, name := range tastes.Models() {
+		ask := func(customer int) (bool, error) {
+			answer, err := client.Recommend(ctx, node, client.RecommendQuery{Unit: client.Unit{Type: "user", ID: "c" + strconv.Itoa(customer%shop.Customers)}, Model: name})
+			return answer.Stale, err
+		}
+		measure(t, name+", a unit's first request", func(i int) (bool, error) { return ask(no*asked + i) })
+		measure(t, name+", of 300 units that go on asking", func(i int) (bool, error) { return ask(no*asked + i%300) })
+	}
+}
