@@ -85,6 +85,9 @@ func TestHandler_roles(t *testing.T) {
 				continue
 			}
 			for role, token := range tokens {
+				if role == access.RolePage && strings.HasSuffix(pattern, "/recommendations") {
+					continue // it takes signed pages only, which its own tests try
+				}
 				if pattern == "/v1/node/identity" && role == access.RoleNode {
 					token = pgcluster.IdentityToken(token)
 				}
@@ -94,8 +97,7 @@ func TestHandler_roles(t *testing.T) {
 				if token != "" {
 					r.Header.Set("Authorization", "Bearer "+token)
 				}
-				unsigned := role == access.RolePage && strings.HasSuffix(pattern, "/recommendations") // it takes signed pages only
-				wg.Go(func() { checkRole(t, h, r, role, op.takes(role) && !unsigned) })
+				wg.Go(func() { checkRole(t, h, r, role, op.takes(role)) })
 			}
 		}
 	}
