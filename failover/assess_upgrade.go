@@ -36,8 +36,12 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	} else {
 		out.Step = awaitedByUpgrade(s, v, p)
 	}
-	if r, ok := v.report(out.Keeper, p); ok && s.Generation.Keeper != "" {
+	switch r, ok := v.report(out.Keeper, p); {
+	case s.Generation.Keeper == "":
+	case ok:
 		out.WayBack = r.Upgrade.WayBack
+	default:
+		out.WayBack = &pgcluster.WayBack{Trouble: "its node is silent"}
 	}
 	out.Text = explain.Upgrade{
 		From: out.From, To: out.To, Stage: string(out.Stage), Phase: string(out.Phase), Step: out.Step, Committed: s.Generation.Fresh,
@@ -67,6 +71,9 @@ func awaitedByUpgrade(s State, v View, p Policy) string {
 		default:
 			return fmt.Sprintf("%s copies the old version", m.ID)
 		}
+	}
+	if up.Stage == StageUndoing {
+		return refuseBusy(new(look(s, v, p)))
 	}
 	return ""
 }

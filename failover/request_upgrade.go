@@ -75,8 +75,10 @@ func refuseBusy(d *succession) string {
 		return "the cluster is paused: pgctl resume first"
 	case s.Trial != nil:
 		return "settings are being tried: wait for the end of that"
-	case s.Backups != nil && s.Backups.Job != nil:
-		return fmt.Sprintf("a backup job (%s) is under way: wait for its end, or pgctl backup cancel", s.Backups.Job.Kind)
+	case s.Backups != nil && s.Backups.Job != nil && s.Backups.Job.Kind == pgcluster.JobRestore:
+		return "a restore is under way: wait for its end, or pgctl backup cancel"
+	case s.Sync.Pending != nil || s.Sync.Durable.K == 0 || streaming(r, s.Sync.Durable) < len(s.Sync.Durable.Members):
+		return "not every standby that commits wait for streams, or they wait for none: see pgctl status"
 	case len(r.Unready) > 0:
 		return fmt.Sprintf("%s: %s", r.Node, explain.Few(r.Unready))
 	case len(r.LogicalSlots) > 0:
@@ -102,8 +104,8 @@ func refuseUpgrade(d *succession, from, to int) string {
 		return fmt.Sprintf("the cluster runs PostgreSQL %d: name a newer major version", from)
 	case !next.SyncsSlots:
 		return fmt.Sprintf("with PostgreSQL %d the way back would not outlive a failover: xpd runs %s", to, pgcluster.TriedVersions())
-	case s.Sync.Pending != nil:
-		return "the sync set is changing: try again"
+	case s.Backups != nil && s.Backups.Job != nil:
+		return fmt.Sprintf("a backup job (%s) is under way: wait for its end, or pgctl backup cancel", s.Backups.Job.Kind)
 	}
 	for _, m := range s.Members {
 		r, ok := d.v.report(m.ID, d.p)

@@ -97,7 +97,7 @@ func (d *draft) begin(op Operation, ph Phase) {
 // take another one of the same number for done.
 func (d *draft) number() uint64 {
 	for _, o := range d.v.Reports {
-		d.s.Ops = max(d.s.Ops, o.Report.Cloned, o.Report.Order.Clone, o.Report.Restarted)
+		d.s.Ops = max(d.s.Ops, o.Report.Cloned, o.Report.Order.Clone, o.Report.Restarted, o.Report.Upgrade.Last)
 		if b := o.Report.Backups; b != nil {
 			d.s.Ops = max(d.s.Ops, b.Job, b.Tried)
 		}

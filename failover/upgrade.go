@@ -290,6 +290,8 @@ func (u upgrader) drain() string {
 		u.enter(PhaseLink)
 	case d.v.silentFor(op.From) >= d.p.Silence || (ok && !from.Running()):
 		return fmt.Sprintf("%s was lost before the old version had its last writes", op.From)
+	case ok && streaming(from, d.s.Sync.Durable) < len(d.s.Sync.Durable.Members):
+		return "a standby was lost, and the old version is sent only what all of them have"
 	}
 	return trouble
 }

@@ -46,7 +46,7 @@ func (u upgrader) finish(primary pgcluster.Report) {
 func (u upgrader) getReadyToUndo(primary pgcluster.Report) {
 	d, up := u.d, u.d.s.Upgrade
 	var ready []pgcluster.NodeID
-	waits := len(primary.Unready) > 0 || d.s.Sync.Pending != nil
+	waits := refuseBusy(&d.succession) != ""
 	for _, m := range d.s.dataMembers() {
 		r, ok := d.v.report(m.ID, d.p)
 		switch way := r.Upgrade.WayBack; {

@@ -51,6 +51,7 @@ type UpgradeGoal struct {
 
 // UpgradeReport is what a node says about upgrades.
 type UpgradeReport struct {
+	Last uint64    `json:"last,omitempty"` // the highest number of such an operation that it knows
 	Made *MadeData `json:"made,omitempty"` // by the source
 
 	Analyzed    uint64 `json:"analyzed,omitempty"`    // the generation for which that is done

@@ -54,7 +54,7 @@ func (u Upgrade) wayBack() string {
 	undone := after(". An undoing was given up: ", u.Reason)
 	switch w := u.WayBack; {
 	case w == nil:
-		return fmt.Sprintf("%s keeps %d as the way back, and has not said how that is: %s%s", u.Keeper, u.From, finish, undone)
+		return fmt.Sprintf("%s is starting %d as the way back: pgctl upgrade --undo goes back to it, %s%s", u.Keeper, u.From, finish, undone)
 	case w.Broken != "" && strings.Contains(u.Reason, w.Broken):
 		return fmt.Sprintf("%d on %s is no way back: %s%s", u.From, u.Keeper, finish, undone)
 	case w.Broken != "":

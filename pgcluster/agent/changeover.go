@@ -112,13 +112,13 @@ func (c *changer) goOn(ctx context.Context) error {
 	epochIf := func(role pgcluster.Role) uint64 { return map[pgcluster.Role]uint64{role: st.Generation.Epoch}[d.role] }
 	_, err = c.state.save(func(s *saved) {
 		s.Changing, s.Led, s.Followed, s.Recruited = "", epochIf(pgcluster.RolePrimary), epochIf(pgcluster.RoleStandby), 0
-		s.Settings, s.Copies, s.Feeds = pgconf.Detached(), nil, nil
+		s.Settings, s.Copies, s.Feeds = pgconf.Detached(), nil, &pgconf.Feeds{Failover: st.Generation.Keeper != ""}
 	})
 	if err != nil {
 		return err
 	}
 	c.server.refreshStopped(ctx, false, "")
-	c.publisher.publish(func(r *pgcluster.Report) { r.Version, r.Installed, r.Upgrade = "", "", pgcluster.UpgradeReport{} })
+	c.publisher.publish(func(r *pgcluster.Report) { r.Version, r.Installed, r.Upgrade.WayBack = "", "", nil })
 	c.log.InfoContext(ctx, "changed over to another PostgreSQL", "version", st.Generation.Major, "role", string(d.role))
 	return nil
 }

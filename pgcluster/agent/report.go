@@ -172,6 +172,7 @@ func (s saved) report(r *pgcluster.Report) {
 	r.Barrier, r.BarrierAt = s.Barrier, s.BarrierAt
 	r.Open = s.Open
 	r.Restarted, r.Cloned = s.Restarted, s.Cloned
+	r.Upgrade.Last = max(s.Generation.ID, s.Prepared)
 	r.Receiver.Upstream = s.Settings.Upstream
 	r.CopiedSlots = slices.Concat(s.good(), s.feeds().Synced)
 	r.FailoverSlots, r.OwnSlots = s.feeds().Failover, s.feeds().Own

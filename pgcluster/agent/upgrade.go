@@ -257,13 +257,19 @@ func (u *upgrader) seal(ctx context.Context) error {
 		return err
 	}
 	u.publisher.step("ending the sessions of clients")
-	if err := u.conf.apply(func(s *settings) { s.Writable, s.Locked, s.Sync = false, true, pgconf.Nobody }); err != nil {
+	// The same standbys: the way back is sent only what they have, in case this is given up.
+	unmet, ok := pgcluster.ParseSyncSet(u.state.get().Settings.Sync)
+	if !ok || len(unmet.Members) == 0 {
+		return errors.New("commits wait for no standby")
+	}
+	unmet.K = len(unmet.Members) + 1
+	if err := u.conf.apply(func(s *settings) { s.Writable, s.Locked, s.Sync = false, true, unmet.Names() }); err != nil {
 		return err
 	}
 	if _, err := u.state.save(func(s *saved) { s.Open = 0 }); err != nil {
 		return err
 	}
-	if err := u.work.awaitSetting(ctx, "synchronous_standby_names", pgconf.Nobody); err != nil {
+	if err := u.work.awaitSetting(ctx, "synchronous_standby_names", unmet.Names()); err != nil {
 		return err
 	}
 	return until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
@@ -289,6 +295,9 @@ func (l *leader) beforeClients(ctx context.Context, g pgcluster.Generation) {
 	} else {
 		l.publisher.step("publishing for the way back")
 		err = errors.Join(l.updateStatements(ctx), publishAnew(ctx, stream))
+		// From the first write on the way back must get only what a standby has.
+		_, unsaved := l.state.save(func(s *saved) { s.Feeds = &pgconf.Feeds{Failover: true} })
+		err = errors.Join(err, unsaved)
 		if !l.dialer.version().KeepsStatistics {
 			l.publisher.step("making statistics for the planner")
 			err = errors.Join(err, major.Analyze(ctx, l.dialer.within, Database, true))

@@ -270,7 +270,7 @@ func (w *wayBack) keep(ctx context.Context, g pgcluster.UpgradeGoal) *pgcluster.
 	}
 	_, gap := errors.AsType[*logical.GapError](err)
 	switch {
-	case gap || errors.Is(err, logical.ErrBroken):
+	case gap || errors.Is(err, logical.ErrBroken) || errors.Is(err, logical.ErrStuck):
 		out.Broken, out.Lost = err.Error(), -1
 		if g.Undo != 0 { // it reads every table
 			if rows, err := stream.Written(ctx); err == nil {

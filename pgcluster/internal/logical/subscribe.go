@@ -162,6 +162,9 @@ func (s Stream) CatchUp(ctx context.Context) error {
 	return nil
 }
 
+// ErrStuck says that a change has failed on To again and again.
+var ErrStuck = errors.New("a change cannot be applied: the log of the subscribing PostgreSQL says why")
+
 // catchUp sends a mark after the changes: commits are applied in their order.
 func (p pair) catchUp(ctx context.Context) error {
 	if _, err := p.whole(ctx); err != nil {
@@ -184,7 +187,7 @@ func (p pair) catchUp(ctx context.Context) error {
 				return false, err
 			}
 			if now, err := ask[int64](ctx, p.to, failuresSQL); err != nil || now >= failed+tries {
-				return false, cmp.Or(err, errors.New("a change cannot be applied: the log of the subscribing PostgreSQL says why"))
+				return false, cmp.Or(err, ErrStuck)
 			}
 		}
 		return ask[bool](ctx, p.to, p.sql(`SELECT n >= $1 FROM @@.mark`), mark)
