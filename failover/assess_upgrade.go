@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -14,7 +15,8 @@ type UpgradeStatus struct {
 	Phase   Phase              `json:"phase,omitempty"` // of its operation, or of the one that opens the cluster again
 	Step    string             `json:"step,omitempty"`  // what is waited for
 	WayBack *pgcluster.WayBack `json:"way_back,omitempty"`
-	Text    string             `json:"text"` // all of it for people, and what they can do
+	Fragile bool               `json:"fragile,omitempty"` // a change of primary now might end the way back
+	Text    string             `json:"text"`              // all of it for people, and what they can do
 }
 
 // Busy reports whether the cluster is working on it.
@@ -43,11 +45,19 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	default:
 		out.WayBack = &pgcluster.WayBack{Trouble: "its node is silent"}
 	}
+	out.Fragile = slices.ContainsFunc(s.Sync.Durable.Members, func(id pgcluster.NodeID) bool { return endsWayBack(s, v, p, id) })
 	out.Text = explain.Upgrade{
 		From: out.From, To: out.To, Stage: string(out.Stage), Phase: string(out.Phase), Step: out.Step, Committed: s.Generation.Fresh,
-		Keeper: out.Keeper, WayBack: out.WayBack, Paused: out.Paused, Reason: out.Reason,
+		Keeper: out.Keeper, WayBack: out.WayBack, Fragile: out.Fragile, Reason: out.Reason,
 	}.String()
 	return out
+}
+
+// endsWayBack reports whether a promotion of id would end a way back that is there, or on its way.
+func endsWayBack(s State, v View, p Policy, id pgcluster.NodeID) bool {
+	keeper, ok := v.report(s.Generation.Keeper, p)
+	way := keeper.Upgrade.WayBack
+	return ok && (way == nil || way.Follows) && v.Reports[id].Report.Upgrade.Synced != s.Generation.ID
 }
 
 // awaitedByUpgrade says what keeps an undoing from beginning, or an upgrade from being finished.

@@ -49,6 +49,9 @@ func Switchover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (
 	if best == "" {
 		return s, &RefusedError{refusals(unable)}
 	}
+	if endsWayBack(s, v, p, best) {
+		return s, &RefusedError{fmt.Sprintf("%s does not have the slots yet by which the upgrade can be undone: try again in some seconds", best)}
+	}
 	if reason == "" {
 		reason = "asked for"
 	}

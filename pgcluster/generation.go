@@ -56,6 +56,7 @@ type UpgradeReport struct {
 
 	Analyzed    uint64 `json:"analyzed,omitempty"`    // the generation for which that is done
 	Unpublished uint64 `json:"unpublished,omitempty"` // likewise
+	Synced      uint64 `json:"synced,omitempty"`      // likewise: a promotion would keep the slots of the way back
 
 	WayBack *WayBack `json:"way_back,omitempty"` // of the keeper, or of a copy
 }

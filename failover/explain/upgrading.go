@@ -3,7 +3,6 @@ package explain
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -17,7 +16,7 @@ type Upgrade struct {
 	Committed bool // that operation goes on whatever happens
 	Keeper    pgcluster.NodeID
 	WayBack   *pgcluster.WayBack
-	Paused    time.Duration
+	Fragile   bool   // a change of primary might end it
 	Reason    string // why it was given up, or its undoing was
 }
 
@@ -52,6 +51,9 @@ func (u Upgrade) progress(back int) string {
 func (u Upgrade) wayBack() string {
 	const finish = "pgctl upgrade --finish deletes it"
 	undone := after(". An undoing was given up: ", u.Reason)
+	if u.Fragile {
+		undone += ". A failover within the next seconds would end the way back"
+	}
 	switch w := u.WayBack; {
 	case w == nil:
 		return fmt.Sprintf("%s is starting %d as the way back: pgctl upgrade --undo goes back to it, %s%s", u.Keeper, u.From, finish, undone)

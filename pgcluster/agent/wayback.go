@@ -127,7 +127,35 @@ func (w *wayBack) look(ctx context.Context, g pgcluster.UpgradeGoal) (bool, erro
 		return false, ctx.Err()
 	}
 	w.publisher.publish(func(r *pgcluster.Report) { r.Upgrade.WayBack, r.Upgrade.Made = standing, nil })
-	return g.Undo == 0 && (standing == nil || standing.Follows || standing.Broken != ""), w.onPrimary(ctx, g)
+	well := g.Undo == 0 && (standing == nil || standing.Follows || standing.Broken != "")
+	if g.Primary == w.self {
+		return well, w.onPrimary(ctx, g)
+	}
+	return w.onStandby(ctx, g) && well, nil
+}
+
+// onStandby reports whether this node has the slots of the way back, and whether there is nothing
+// to do about that. PostgreSQL keeps one once the primary's has passed a snapshot of after the first
+// try, which the primary would write only every 15 seconds.
+func (w *wayBack) onStandby(ctx context.Context, g pgcluster.UpgradeGoal) bool {
+	const sql = `SELECT count(*) FROM pg_replication_slots WHERE starts_with(slot_name, '` + wayBackSlots + `') AND NOT temporary AND wal_status <> 'lost'`
+	if g.Keeper == "" || g.Primary == "" {
+		return true
+	}
+	var here, there int
+	err := w.dialer.askLocal(ctx, func(ctx context.Context, conn *pgx.Conn) error { return conn.QueryRow(ctx, sql).Scan(&here) })
+	if err == nil {
+		err = w.dialer.askMember(ctx, g.Primary, func(ctx context.Context, conn *pgx.Conn) error {
+			err := conn.QueryRow(ctx, sql).Scan(&there)
+			if err == nil && here < there {
+				_, err = conn.Exec(ctx, "SELECT pg_log_standby_snapshot()")
+			}
+			return err
+		})
+	}
+	synced := err == nil && here >= there
+	w.publisher.publish(func(r *pgcluster.Report) { r.Upgrade.Synced = map[bool]uint64{true: g.Generation}[synced] })
+	return synced
 }
 
 func (w *wayBack) tidy(ctx context.Context, g pgcluster.UpgradeGoal) error {
@@ -154,9 +182,6 @@ func (w *wayBack) tidy(ctx context.Context, g pgcluster.UpgradeGoal) error {
 
 func (w *wayBack) onPrimary(ctx context.Context, g pgcluster.UpgradeGoal) error {
 	done := w.publisher.Report().Upgrade
-	if g.Primary != w.self {
-		return nil
-	}
 	if g.Unpublish && done.Unpublished != g.Generation {
 		if err := (logical.Stream{Name: wayBackName, From: w.dialer.in("")}).Unpublish(ctx); err != nil {
 			return err

@@ -1,0 +1,177 @@
+package major_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtemp"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
+	"github.com/xpd-platform/xpd/pgcluster/internal/major"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
+)
+
+type bench struct {
+	t     *testing.T
+	dir   string
+	owner userfs.Owner
+	pg    installed.PostgreSQL
+}
+
+func (b bench) must(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+type server struct {
+	*major.Side
+
+	b bench
+}
+
+func (b bench) server(name string) server {
+	return server{&major.Side{Shop: major.Shop{Owner: b.owner, Dir: filepath.Join(b.dir, name+".run")}, Data: filepath.Join(b.dir, name)}, b}
+}
+
+func (s server) source() string {
+	return fmt.Sprintf("host=%s port=%d user=postgres", s.Dir, major.Port)
+}
+
+func (s server) within(ctx context.Context, database string, do func(*pgx.Conn) error) error {
+	conn, err := pgx.Connect(ctx, s.source()+" dbname="+database)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	return do(conn)
+}
+
+func (s server) start(upstream *server) {
+	s.b.t.Helper()
+	settings := map[string]string{"shared_buffers": "16MB", "wal_retrieve_retry_interval": "50ms"}
+	if upstream != nil {
+		settings["primary_conninfo"] = upstream.source()
+	}
+	s.b.must(s.Start(s.b.t.Context(), s.b.pg, settings))
+	s.b.t.Cleanup(func() { s.b.must(s.Stop(context.WithoutCancel(s.b.t.Context()), 0)) })
+	s.await("SELECT true")
+}
+
+func (s server) await(sql string) {
+	s.b.t.Helper()
+	s.b.must(poll.Until(s.b.t.Context(), 10*time.Millisecond, func(ctx context.Context) (ok bool, _ error) {
+		if !s.Runs() {
+			return false, fmt.Errorf("%s: %s", s.Data, s.LastWords())
+		}
+		_ = s.within(ctx, "postgres", func(c *pgx.Conn) error { return c.QueryRow(ctx, sql).Scan(&ok) }) // it starts yet
+		return ok, nil
+	}))
+}
+
+func (s server) exec(statements ...string) {
+	s.b.t.Helper()
+	for _, sql := range statements {
+		s.b.must(s.within(s.b.t.Context(), "postgres", func(c *pgx.Conn) error { _, err := c.Exec(s.b.t.Context(), sql); return err }))
+	}
+}
+
+func (s server) stop() wal.Control {
+	s.b.t.Helper()
+	s.b.must(s.Stop(s.b.t.Context(), time.Hour))
+	c, err := wal.ReadControl(s.b.t.Context(), s.Owner, s.b.pg.Dir, s.Data)
+	s.b.must(err)
+	return c
+}
+
+func (s server) sums() map[string][sha256.Size]byte {
+	all := map[string][sha256.Size]byte{}
+	s.b.must(fs.WalkDir(os.DirFS(s.Data), ".", func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(filepath.Join(s.Data, path))
+		all[path] = sha256.Sum256(content)
+		return err
+	}))
+	return all
+}
+
+// pg_upgrade also goes from a version to the same one.
+func TestConversion(t *testing.T) {
+	t.Parallel()
+	ctx, b := t.Context(), bench{t: t, dir: pgtest.Dir(t)}
+	var err error
+	b.owner.Credential, err = pgtest.Credential()
+	b.must(err)
+	b.pg, err = installed.Wish{Dir: pgtest.BinDir(t)}.Find()
+	b.must(err)
+	_, err = pgtemp.NewServer(b.dir, "p", "")
+	b.must(err)
+	primary, source, other := b.server("p"), b.server("a"), b.server("b")
+	primary.start(nil)
+	primary.exec("CREATE TABLE t (n serial PRIMARY KEY, m text)", "INSERT INTO t (m) SELECT md5(i::text) FROM generate_series(1, 5000) i",
+		"VACUUM FULL pg_attribute", "SELECT lo_from_bytea(4711, 'x')", "CREATE UNLOGGED TABLE u (n int)", "ALTER SYSTEM SET work_mem = '7MB'")
+	for _, s := range []server{source, other} {
+		b.must(s.Copy(ctx, b.pg, primary.source(), s.Data+".copy"))
+		s.start(&primary)
+	}
+	fresh, linked := b.server("a.new"), b.server("b.new")
+	c := major.Conversion{Shop: fresh.Shop, Old: b.pg, New: b.pg, Data: source.Data, Twin: source.Data + ".twin", Fresh: fresh.Data}
+	b.must(c.Prepare(ctx, source.within, "postgres"))
+	primary.exec("CREATE TABLE later AS SELECT 1 AS n", "DELETE FROM t WHERE n > 4000")
+	primary.await("SELECT count(*) = 2 FROM pg_stat_replication WHERE state = 'streaming'")
+	end, _, err := wal.In(primary.Data, b.owner).End(primary.stop())
+	b.must(err)
+	var control wal.Control
+	for _, s := range []server{other, source} {
+		s.await(fmt.Sprintf("SELECT pg_last_wal_replay_lsn() >= '%s'", end.LSN))
+		if control = s.stop(); !wal.In(s.Data, b.owner).StoppedAt(control, end) {
+			t.Fatalf("%s has stopped at %+v, want %v", s.Data, control, end)
+		}
+	}
+
+	before, beforeOther := source.sums(), other.sums()
+	b.must(c.Convert(ctx, control, end.LSN, func(string) {}))
+	var pack bytes.Buffer
+	b.must(major.Pack(b.owner, source.Data, fresh.Data, &pack))
+	if err := major.Unpack(b.owner, other.Data, linked.Data, bytes.NewReader(pack.Bytes()[:pack.Len()/2])); err == nil {
+		t.Error("half a pack has made data")
+	}
+	b.must(major.Remove(ctx, b.owner, linked.Data))
+	b.must(major.Unpack(b.owner, other.Data, linked.Data, &pack))
+	if !maps.Equal(before, source.sums()) || !maps.Equal(beforeOther, other.sums()) {
+		t.Error("the data that count were changed")
+	}
+
+	fresh.start(nil)
+	linked.start(&fresh)
+	b.must(major.Analyze(ctx, fresh.within, "postgres", true))
+	fresh.exec("INSERT INTO u VALUES (1)", "INSERT INTO t (m) VALUES ('new')")
+	linked.await("SELECT count(*) = 1 FROM t WHERE m = 'new'")
+	var got, path string
+	b.must(linked.within(ctx, "postgres", func(c *pgx.Conn) error {
+		return c.QueryRow(ctx, `SELECT concat_ws(' ', count(*), max(n) > 5000, (SELECT n FROM later), lo_get(4711), current_setting('work_mem'),
+			(SELECT count(*) FROM pg_stats WHERE tablename = 't')), pg_relation_filepath('t') FROM t`).Scan(&got, &path)
+	}))
+	if want := `4001 t 1 \x78 7MB 2`; got != want {
+		t.Errorf("the standby has %q, want %q", got, want)
+	}
+	was, _ := os.Stat(filepath.Join(other.Data, path))
+	if is, err := os.Stat(filepath.Join(linked.Data, path)); err != nil || !os.SameFile(was, is) {
+		t.Errorf("the table was copied, and not linked: %v", err)
+	}
+}
