@@ -195,8 +195,14 @@ bench: deps build ## measure a whole cluster (docs/performance.md), then run the
 	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/peers' .
 	@$(REACHABLE) bin/xpd bench --peers=bin/peers --only=$(BENCH_PARTS) $(if $(findstring curves,$(BENCH_PARTS)),--svg=bin/latency.svg) --rate=$(or $(RATE),500) \
 		$(if $(EACH),--each=$(EACH)) $(if $(RUNS),--runs=$(RUNS)) $(if $(ROUNDS),--rounds=$(ROUNDS)) $(if $(LINES_IN),--lines=$(LINES_IN)) $(if $(ASSIGNMENTS),--assignments=$(ASSIGNMENTS))
+	@$(if $(ONLY),,$(MAKE) -s bench-local)
 	@$(if $(ONLY),exit 0;) $(REACHABLE) { grep -rlE --include='*_test.go' --exclude-dir='.?*' '^func Benchmark' . || true; } | \
 		xargs -r dirname | sort -u | xargs -r go test -run '^$$' -bench . -benchmem
+
+.PHONY: bench-local
+bench-local: deps build ## the part of bench that measures decisions in a shop's process beside flagd's, in time and memory
+	@$(REACHABLE) CGO_ENABLED=0 go build -C simulation/peers -o '$(CURDIR)/bin/inprocess' ./inprocess
+	@$(REACHABLE) exec bin/inprocess bin/xpd
 
 .PHONY: bench-failover
 bench-failover: deps build ## as root, measure how long writes pause in 20 rounds of each loss; ROUNDS=, ONLY=F8, SOAK=30m to choose
