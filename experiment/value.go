@@ -1,6 +1,7 @@
 package experiment
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"math"
@@ -53,22 +54,21 @@ func (v Value) MarshalJSON() ([]byte, error) {
 // and exponent is an integer, or a float if it does not fit one: PostgreSQL
 // writes the exponent of a stored float out.
 func (v *Value) UnmarshalJSON(text []byte) error {
-	var raw any
-	dec := json.NewDecoder(strings.NewReader(string(text)))
-	dec.UseNumber()
-	if err := dec.Decode(&raw); err != nil {
+	// Without a json.Decoder, which takes kilobytes for each attribute of each question.
+	if text = bytes.TrimSpace(text); json.Valid(text) && (text[0] == '-' || '0' <= text[0] && text[0] <= '9') {
+		number, err := parseNumber(string(text))
+		if err == nil {
+			*v = number
+		}
 		return err
 	}
-	switch x := raw.(type) {
+	var raw any
+	if err := json.Unmarshal(text, &raw); err != nil {
+		return err
+	}
+	switch raw.(type) {
 	case string, bool:
-		v.v = x
-		return nil
-	case json.Number:
-		number, err := parseNumber(x.String())
-		if err != nil {
-			return err
-		}
-		*v = number
+		v.v = raw
 		return nil
 	default:
 		return errors.New("a value is a string, a bool or a number")
