@@ -73,7 +73,7 @@ func (l *life) openLocalShops(ctx context.Context) error {
 func (l *life) startShop(ctx context.Context, s *localShop, no int) error {
 	o := l.o.Shops
 	args := append(slices.Clone(o.Command[1:]), fmt.Sprintf("--name=%s.%d", s.name, no), "--folder="+s.dir, "--lease="+o.Lease.String())
-	cmd := exec.CommandContext(ctx, o.Command[0], args...) //nolint:gosec // this very program
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), o.Command[0], args...) //nolint:gosec // this very program
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = os.Stderr
 	in, inErr := cmd.StdinPipe()
@@ -135,6 +135,7 @@ func (l *life) closeLocalShops(ctx context.Context) error {
 	for _, s := range l.local {
 		if p := s.current(); p != nil {
 			_ = p.Close() // it ends either way
+			defer context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() })()
 			if err := p.cmd.Wait(); err != nil && ctx.Err() == nil {
 				errs = append(errs, fmt.Errorf("%s: %w", s.name, err))
 			}
