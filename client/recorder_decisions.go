@@ -19,13 +19,13 @@ type Decisions struct{ r *Recorder }
 func (r *Recorder) Decisions() Decisions { return Decisions{r} }
 
 // Take takes assignments of a unit and returns at once. It returns ErrFull if the service has not kept up.
-func (d Decisions) Take(u Unit, at time.Time, drawn []experiment.Decision) error {
+func (d Decisions) Take(u Unit, at time.Time, drawn []experiment.Given) error {
 	// By hand, as encoding/json would take longer than to decide. Keys need no escapes.
 	unit, err := json.Marshal(u)
 	if err != nil {
 		return fmt.Errorf("client: record a decision: %w", err)
 	}
-	b := make([]byte, 0, 128+len(unit)+96*len(drawn))
+	b := make([]byte, 0, 128+len(unit)+72*len(drawn))
 	b = append(append(b, `{"unit":`...), unit...)
 	b = append(at.UTC().AppendFormat(append(b, `,"at":"`...), time.RFC3339Nano), `","treatments":[`...)
 	for i, t := range drawn {
@@ -60,6 +60,14 @@ func (d Decisions) Flush(ctx context.Context) error {
 	return d.sendInTurn(ctx)
 }
 
+// ForAPage bounds ctx by Options.GiveUp, for a Flush on which a page waits.
+func (d Decisions) ForAPage(ctx context.Context) (context.Context, context.CancelFunc) {
+	if d.r.c.giveUp <= 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, d.r.c.giveUp)
+}
+
 func (d Decisions) send(ctx context.Context) error {
 	if err := d.turn(ctx); err != nil {
 		return err
@@ -77,6 +85,9 @@ func (d Decisions) turn(ctx context.Context) error {
 	case d.r.flushing <- struct{}{}:
 		return nil
 	case <-ctx.Done():
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return lateError{ctx.Err()}
+		}
 		return ctx.Err()
 	}
 }

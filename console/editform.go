@@ -87,6 +87,8 @@ func (m *mistakes) take(err error, names ...string) error {
 		return err
 	case p.Type == client.ProblemStaleETag:
 		m.General = append(m.General, "Somebody else has changed it meanwhile, and nothing is saved. Load the page anew, and repeat what you did.")
+	case p.Type == client.ProblemLeased:
+		m.General = append(m.General, leasedText(p))
 	default:
 		m.put(names, p.Field, p.Detail)
 	}
@@ -101,9 +103,12 @@ func (m *mistakes) status() int {
 	return http.StatusOK
 }
 
-// mendable returns the refusal that err is, if another input may do away with it.
+// mendable returns the refusal that err is, if another input, or the same one later, may do away with it.
 func mendable(err error) (*client.Problem, bool) {
 	p, ok := refused(err)
+	if ok && p.Type == client.ProblemLeased {
+		return p, true
+	}
 	return p, ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 }
 

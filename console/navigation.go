@@ -24,7 +24,7 @@ func places() []navEntry {
 		{Path: "sinks", Name: "Sinks", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 70},
 		{Path: "cluster", Name: "Cluster", Roles: dba, Order: 80},
 		{Path: "top", Name: "Top", Roles: dba, Order: 81},
-	}, makingPlaces(), rightsPlaces(), feedPlaces(), modelPlaces())
+	}, makingPlaces(), rightsPlaces(), feedPlaces(), modelPlaces(), leasePlaces())
 	slices.SortStableFunc(all, func(a, b navEntry) int { return a.Order - b.Order })
 	return all
 }

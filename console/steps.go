@@ -167,7 +167,7 @@ func (c *console) takeStep(v *visit) error {
 	} else {
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
 	}
-	if p, ok := refused(err); ok && (p.Status == http.StatusConflict || p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusPreconditionFailed) {
+	if p, ok := refused(err); ok && (p.Type == client.ProblemLeased || p.Status == http.StatusConflict || p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusPreconditionFailed) {
 		return v.askStep(http.StatusConflict, problemText(p))
 	}
 	if err != nil {
@@ -195,6 +195,9 @@ func outcomeOf(text string) experiment.Outcome {
 func problemText(p *client.Problem) string {
 	if p.Type == client.ProblemStaleETag {
 		return "Somebody else has changed the experiment meanwhile. Look at it again, and repeat what you did."
+	}
+	if p.Type == client.ProblemLeased {
+		return leasedText(p)
 	}
 	return sentence(p.Detail)
 }

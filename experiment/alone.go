@@ -75,27 +75,31 @@ func WithMemos(old, more []Memo) []Memo {
 	return out
 }
 
+// Enrolled is what a process has drawn, for the nodes and for its own memory.
+type Enrolled struct {
+	Given []Given
+	Memos []Memo
+}
+
 // DecideAlone is Decide for a process with a lease. If it is sure, the decisions are those of a node
-// that knows what is stored, and drawn has those of them, and of what they require, that are to be
-// stored. If not, a node has to be asked.
-func (s *Snapshot) DecideAlone(q Question, with Alone, now time.Time) (decisions, drawn []Decision, sure bool) {
+// that knows what is stored, and drawn is to be stored: also what they require. If not, a node has
+// to be asked.
+func (s *Snapshot) DecideAlone(q Question, with Alone, now time.Time) (decisions []Decision, drawn Enrolled, sure bool) {
 	a := &alone{Alone: with, fed: s.fed}
 	a.assigning = assigning{question: q, now: now, alone: a}
 	a.question.Stored = a
+	if a.room = len(q.Experiments); a.room == 0 {
+		a.room = len(s.byUnitType[q.Unit.Type])
+	}
 	decisions = s.decideAll(&a.assigning)
 	if with.Ended {
-		return decisions, nil, true
+		return decisions, Enrolled{}, true
 	}
 	unknown := func(d Decision) bool { return d.Reason == ReasonUnknownExperiment }
 	if a.unsure || !with.Catalogue && (q.Experiments == nil || slices.ContainsFunc(decisions, unknown)) {
-		return nil, nil, false
+		return nil, Enrolled{}, false
 	}
-	drawn = make([]Decision, len(a.fresh))
-	for i, row := range a.fresh {
-		e := s.byRun[row.RunID]
-		drawn[i] = e.keep(&row)
-	}
-	return decisions, drawn, true
+	return decisions, a.drawn, true
 }
 
 // ValuesByUnit reports whether domains give some units other values than others.
@@ -110,6 +114,8 @@ type alone struct {
 
 	fed    []string
 	unsure bool
+	drawn  Enrolled
+	room   int // for so many of them
 }
 
 // Attribute implements StoredAttributes: it knows only which there may be.
@@ -154,10 +160,12 @@ func (a *alone) decide(e *entry) Decision {
 // asIfNew decides about a unit that is no stray: if it is enrolled, then with today's draw.
 func (a *alone) asIfNew(e *entry, filter *LayerFilter) Decision {
 	d := a.byRules(e)
-	_, foreign := e.rule.(failing)
-	turnedAway := slices.Contains([]Reason{ReasonPaused, ReasonEnded, ReasonPrerequisite, ReasonNotEligible, ReasonRuleFailed}, d.Reason)
-	if d.Reason == ReasonAssigned && e.MaxUnits > 0 || turnedAway && (foreign || filter.Members.Has(a.Print)) {
-		return a.ask()
+	switch d.Reason { //nolint:exhaustive // the others hold for whoever is no stray
+	case ReasonAssigned:
+		a.unsure = a.unsure || e.MaxUnits > 0
+	case ReasonPaused, ReasonEnded, ReasonPrerequisite, ReasonNotEligible, ReasonRuleFailed:
+		_, foreign := e.rule.(failing)
+		a.unsure = a.unsure || foreign || filter.Members.Has(a.Print)
 	}
 	return d
 }
@@ -165,6 +173,15 @@ func (a *alone) asIfNew(e *entry, filter *LayerFilter) Decision {
 func (a *alone) ask() Decision {
 	a.unsure = true
 	return Decision{}
+}
+
+// enrol notes a draw. No row is needed for it, as its memo is found before the rules are gone through.
+func (a *alone) enrol(e *entry, t *Treatment) {
+	if a.drawn.Given == nil {
+		a.drawn = Enrolled{make([]Given, 0, a.room), make([]Memo, 0, a.room)}
+	}
+	a.drawn.Given = append(a.drawn.Given, Given{e.Key, e.Run.No, t.Key, e.Version})
+	a.drawn.Memos = append(a.drawn.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // the first of lasting
 }
 
 // asksFor notes that a rule has come to a segment, of which the list and a newer language are unknown here.
@@ -175,9 +192,11 @@ func (a *alone) asksFor(s *segmentTable) {
 }
 
 func (a *alone) memo(e *entry) (Memo, bool) {
-	for _, m := range a.Memos {
-		if m.experiment == e.ID && (e.Run == nil || m.run == e.Run.ID) {
-			return m, true
+	for _, memos := range [...][]Memo{a.drawn.Memos, a.Memos} {
+		for _, m := range memos {
+			if m.experiment == e.ID && (e.Run == nil || m.run == e.Run.ID) {
+				return m, true
+			}
 		}
 	}
 	return Memo{}, false

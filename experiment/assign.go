@@ -100,7 +100,11 @@ func (a *assigning) byRules(e *entry) Decision {
 	if drawn == nil {
 		return e.refuse(ReasonTraffic) // of the system that it came from
 	}
-	a.fresh = append(a.fresh, Assignment{RunID: e.Run.ID, Treatment: drawn.No, Version: e.Version, At: a.now})
+	if a.alone != nil {
+		a.alone.enrol(e, drawn)
+	} else {
+		a.fresh = append(a.fresh, Assignment{RunID: e.Run.ID, Treatment: drawn.No, Version: e.Version, At: a.now})
+	}
 	return e.grant(drawn, ReasonAssigned)
 }
 

@@ -235,7 +235,11 @@ func (s *Snapshot) Answer(u Unit, decisions []Decision) Answer {
 // Values returns what u gets, where several say so from the last one: from its domains, the
 // inner ones last, and from decisions as Overlay has it.
 func (s *Snapshot) Values(u Unit, decisions []Decision) map[string]Value {
-	out := map[string]Value{}
+	size := len(s.everyone.Values)
+	for i := range decisions {
+		size += len(decisions[i].Values)
+	}
+	out := make(map[string]Value, size)
 	s.everyone.addValues(u, out)
 	Overlay(out, decisions)
 	return out
@@ -244,8 +248,8 @@ func (s *Snapshot) Values(u Unit, decisions []Decision) map[string]Value {
 // Overlay puts over values those of treatments: first what was shipped, then what is tried.
 func Overlay(values map[string]Value, decisions []Decision) {
 	for _, shipped := range []bool{true, false} {
-		for _, d := range decisions {
-			if shipped == (d.Reason == ReasonShipped) {
+		for i := range decisions {
+			if d := &decisions[i]; shipped == (d.Reason == ReasonShipped) {
 				maps.Copy(values, d.Values)
 			}
 		}

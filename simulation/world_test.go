@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -30,5 +31,32 @@ func TestWorld(t *testing.T) { //nolint:paralleltest // see faults_test.go
 	}
 	if r.Visits != 1000 || r.Edits["made"] < 10 || len(r.Faults) != 1 || r.Assignments < 500 {
 		t.Errorf("%d visits, edits %v, faults %v, %d assignments: too little happened", r.Visits, r.Edits, r.Faults, r.Assignments)
+	}
+}
+
+// Most people go to shops that decide by themselves, of which one is killed and one hangs. Their leases
+// outlast the test, so that no edit overtakes a decision however slow the machine is.
+func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faults_test.go
+	c := own(t, new(bed)).use(t)
+	ctx, cancel := context.WithTimeout(t.Context(), faultPatience)
+	defer cancel()
+	ctx, release := c.Guard(ctx)
+	defer release()
+	xpd, err := buildXPD(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := play.Run(ctx, play.On(c), play.Options{
+		Seed: 5, People: 150, Duration: 8 * time.Second, Progress: t.Output(), Cluster: c, Faults: 1,
+		Shops: play.Shops{Number: 2, Faults: 2, Lease: time.Hour, Command: play.ShopCommand(xpd, c.URLs(), c.CAFile(), c.TokenFile())},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(r.WriteText(t.Output()), r.Err()); err != nil {
+		t.Error(err)
+	}
+	if r.Visits != 300 || r.Local.Answered == 0 || len(r.Faults) == 0 {
+		t.Errorf("%d visits, %+v, faults %v: too little happened", r.Visits, r.Local, r.Faults)
 	}
 }

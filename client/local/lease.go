@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 )
@@ -15,20 +17,17 @@ import (
 const (
 	renewEvery = 250 * time.Millisecond
 	renewTry   = 30 * time.Second // for which a renewal goes from node to node; then the log hears of it
-	// grace is how long nodes are asked after the end of a lease before the process counts as alone:
-	// one that was suspended has a new lease by then.
-	grace = time.Second
+	probeTry   = time.Second      // for which a process without a lease looks for a node before it counts as alone
 )
 
 // lease keeps that of a Client.
 type lease struct {
-	l       *Client
-	o       Options
-	id      string
-	leases  client.Leases
-	no      int64
-	rules   rules
-	renewed chan time.Time // its latest end
+	l      *Client
+	o      Options
+	id     string
+	leases client.Leases
+	no     int64
+	rules  rules
 }
 
 func (k *lease) begin(ctx context.Context) error {
@@ -90,7 +89,7 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 		return false, err
 	}
 	v.ends, v.written = sent.Add(k.o.Lease), written
-	k.install(ctx, v, g.Whole, people)
+	k.install(v, g.Whole, people)
 	for layer := range old.holds {
 		if _, still := v.holds[layer]; !still {
 			return true, nil
@@ -104,58 +103,55 @@ func (k *lease) next() experiment.Renewal {
 	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.no}
 }
 
-func (k *lease) install(ctx context.Context, v *view, whole bool, joined []experiment.Print) {
+func (k *lease) install(v *view, whole bool, joined []experiment.Print) {
 	l := k.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	old, back := l.view, l.alone && v.lasts(time.Now())
+	old := l.view
 	l.view = v
 	if l.memory.settle(v.heard); !whole { // or nothing that is remembered is trusted
 		l.memory.join(joined, time.Now())
 	}
-	if back {
-		l.meet()
-		k.o.Logger.InfoContext(ctx, "xpd: units are enrolled again")
+	if v.lasts(time.Now()) {
+		l.setAlone(false)
 	}
-	if back || old.snap != v.snap || !slices.Equal(old.asking(), v.asking()) {
+	if old.snap != v.snap || !slices.Equal(old.asking(), v.asking()) {
 		l.announce()
 	}
-	select {
-	case <-k.renewed:
-	default:
-	}
-	k.renewed <- v.ends // nobody else sends
 }
 
-// watch finds out when the process is alone, until ctx ends.
+// watch finds out when the process is alone, until ctx ends. That a lease has ended does not say so:
+// the process may have been suspended, or have much to write, and then nodes answer for it.
 func (k *lease) watch(ctx context.Context) {
-	var ended, graceOver <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case ends := <-k.renewed:
-			ended, graceOver = time.After(time.Until(ends)), nil
-		case <-ended:
-			graceOver = time.After(grace) // from now: the process may have been suspended
-		case <-graceOver:
-			k.leave(ctx)
+	l := k.l
+	lasts := func() bool { return l.view.lasts(time.Now()) }
+	for was := false; rest(ctx, k.o.every); {
+		l.mu.Lock()
+		leased := lasts()
+		l.mu.Unlock()
+		answers := leased || k.probe(ctx)
+		l.mu.Lock()
+		alone, age := !answers && !lasts() && ctx.Err() == nil, time.Since(l.view.heard)
+		l.setAlone(alone)
+		l.mu.Unlock()
+		switch {
+		case alone && !was:
+			k.o.Logger.WarnContext(ctx, "xpd: the lease has ended and no node answers: units that are known keep their treatments, and nobody is enrolled",
+				"definitions_age", age.Round(time.Second))
+		case was && !alone && ctx.Err() == nil:
+			k.o.Logger.InfoContext(ctx, "xpd: units are enrolled again")
 		}
+		was = alone
 	}
 }
 
-func (k *lease) leave(ctx context.Context) {
-	l := k.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.alone || l.view.lasts(time.Now()) {
-		return
-	}
-	l.alone = true
-	l.part()
-	l.announce()
-	k.o.Logger.WarnContext(ctx, "xpd: the lease has ended: units that are known keep their treatments, and nobody is enrolled",
-		"definitions_age", time.Since(l.view.heard).Round(time.Second))
+// probe reports whether a node can look a unit up. It stores nothing.
+func (k *lease) probe(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTry)
+	defer cancel()
+	nobody := uuid.NewString() // whom no node remembers
+	_, err := client.Ask(ctx, k.l.c, client.Question{Unit: client.Unit{Type: "probe", ID: nobody}, Experiments: []string{nobody}})
+	return err == nil
 }
 
 // end gives the lease back, once nothing more is decided.

@@ -50,7 +50,7 @@ type Options struct {
 type Status struct {
 	Version int64         // of the definitions
 	Age     time.Duration // since they were last known to be current
-	Alone   bool          // the lease has ended, and no node renews it
+	Alone   bool          // the lease has ended, and no node answers
 	Stored  time.Time     // all that it has decided before is stored
 
 	// Asking has the layers about which nodes are asked for now, as they are being edited or their
@@ -106,7 +106,7 @@ func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) 
 	o.Recorder.Logger = cmp.Or(o.Recorder.Logger, o.Logger)
 	l := &Client{c: c, view: &view{}, memory: newMemory(o.Units), changed: make(chan struct{})}
 	l.company, l.part = context.WithCancel(context.Background())
-	l.lease = &lease{l: l, o: o, id: uuid.NewString(), leases: client.NewLeases(c), renewed: make(chan time.Time, 1)}
+	l.lease = &lease{l: l, o: o, id: uuid.NewString(), leases: client.NewLeases(c)}
 	var err error
 	if l.recorder, err = newRecorder(c, o); err != nil { //nolint:contextcheck // a Recorder ends by Close
 		return nil, err
@@ -175,6 +175,8 @@ func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	if !waits {
 		return nil
 	}
+	ctx, cancel := l.recorder.Decisions().ForAPage(ctx)
+	defer cancel()
 	return l.Flush(ctx)
 }
 
@@ -223,7 +225,7 @@ func (l *Client) Close(ctx context.Context) error {
 	again := l.closed
 	if !again {
 		l.view, l.closed = l.view.withoutHolds(), true
-		l.meet()
+		l.setAlone(false)
 		close(l.changed)
 	}
 	l.mu.Unlock()
@@ -234,12 +236,17 @@ func (l *Client) Close(ctx context.Context) error {
 	return errors.Join(err, l.recorder.Close(ctx))
 }
 
-// meet ends being alone. It is called with the lock.
-func (l *Client) meet() {
-	if l.alone {
-		l.alone = false
+// setAlone is called with the lock.
+func (l *Client) setAlone(alone bool) {
+	if l.alone == alone {
+		return
+	}
+	if l.alone = alone; alone {
+		l.part()
+	} else {
 		l.company, l.part = context.WithCancel(context.Background())
 	}
+	l.announce()
 }
 
 func printOf(u client.Unit) experiment.Print { return experiment.Unit(u).Key().Print() }

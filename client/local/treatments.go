@@ -131,7 +131,7 @@ func (l *Client) decideUnit(q question, onlyKnown bool) (_ *experiment.Snapshot,
 		}
 		at := now.Add(v.ahead)
 		decisions, drawn, sure := v.snap.DecideAlone(q.Question, with, at)
-		if len(drawn) == 0 {
+		if len(drawn.Given) == 0 {
 			return v.snap, decisions, sure
 		}
 		if taken, err := l.take(v, in, q.Unit, p, at, drawn); taken || err != nil {
@@ -141,25 +141,21 @@ func (l *Client) decideUnit(q question, onlyKnown bool) (_ *experiment.Snapshot,
 }
 
 // take has what was drawn stored, unless there is another view by now.
-func (l *Client) take(v *view, in period, u experiment.Unit, p experiment.Print, at time.Time, drawn []experiment.Decision) (bool, error) {
-	memos := make([]experiment.Memo, len(drawn))
-	for i, d := range drawn {
-		memos[i], _ = v.snap.Memo(u.Type, d, experiment.TrustDrawn) // it is an assignment of these definitions
-	}
+func (l *Client) take(v *view, in period, u experiment.Unit, p experiment.Print, at time.Time, drawn experiment.Enrolled) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.view != v {
 		return false, nil
 	}
-	if err := l.recorder.Decisions().Take(client.Unit(u), at, drawn); err != nil {
+	if err := l.recorder.Decisions().Take(client.Unit(u), at, drawn.Given); err != nil {
 		return false, err
 	}
 	l.taken++
 	r := l.memory.get(p, client.Unit(u)).in(in)
 	if r.taken = l.taken; len(r.memos) > 0 {
-		memos = experiment.WithMemos(r.memos, memos)
+		drawn.Memos = experiment.WithMemos(r.memos, drawn.Memos)
 	}
-	r.memos = memos
+	r.memos = drawn.Memos
 	l.memory.put(p, r)
 	return true, nil
 }

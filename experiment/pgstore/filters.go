@@ -274,7 +274,7 @@ func (f filters) tidy(ctx context.Context) error {
 			leases.Queue(`DELETE FROM lease_filter WHERE NOT EXISTS (SELECT FROM lease)`)
 		}
 		leases.Queue(adoptLeasesSQL)
-		leases.Queue(`UPDATE lease SET holds = '{}' WHERE ends_at < clock_timestamp() AND holds <> '{}'`)
+		leases.Queue(voidLeasesSQL)
 		leases.Queue(`DELETE FROM lease WHERE ends_at < clock_timestamp() - interval '1 hour'`)
 		prints.Queue(`DELETE FROM lease_print WHERE filter NOT IN (SELECT id FROM lease_filter)`)
 		prints.Queue(mergePrintsSQL)

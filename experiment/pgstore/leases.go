@@ -3,7 +3,9 @@ package pgstore
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"time"
 
@@ -155,6 +157,7 @@ func (l Leases) renew(ctx context.Context, id [16]byte, r experiment.Renewal) (r
 		b.Queue(renewSQL, pgx.NamedArgs{"id": id, "name": r.Name, "no": r.No, "length": length, "holds": holds, "end": r.End}).QueryRow(func(row pgx.Row) error {
 			return row.Scan(&found.taken, &found.version, &found.holds, &found.unmade, &found.earlier, &found.system, &found.seen)
 		})
+		b.Queue(voidLeasesSQL)
 		return c.SendBatch(ctx, &b).Close()
 	})
 	if err != nil {
@@ -180,7 +183,7 @@ func sinceOf(cursor, system string, earlier int64) string {
 
 const (
 	wholeFiltersSQL = `SELECT filter, stray, prints FROM lease_print WHERE filter = ANY ($1)`
-	newPrintsSQL    = wholeFiltersSQL + ` AND xid >= pg_snapshot_xmin($2::text::pg_snapshot)::text::bigint
+	newPrintsSQL    = wholeFiltersSQL + ` AND xid >= pg_snapshot_xmin($2::text::pg_snapshot)::text::bigint AND xid < pg_snapshot_xmax(pg_current_snapshot())::text::bigint
 	AND (merged OR NOT pg_visible_in_snapshot(xid::text::xid8, $2::text::pg_snapshot))`
 
 	printsSQL    = `SELECT string_agg(substring(uuid_send(unit_key) FOR 4), '') FROM `
@@ -193,60 +196,91 @@ const (
 // addPrints adds those that a process lacks which had some filters, as of the transactions since.
 // It may add some that the next Grant has again.
 func (l Leases) addPrints(ctx context.Context, g *experiment.Grant, had map[string]int64, since string) error {
-	var whole, known []int64
-	layers := map[int64]string{}
+	p := granting{Grant: g, since: since, layers: map[int64]string{}}
 	for layer, id := range g.Holds {
-		if layers[id] = layer; g.Whole || had[layer] != id {
-			whole = append(whole, id)
-		} else {
-			known = append(known, id)
+		switch p.layers[id] = layer; {
+		case layer == experiment.Catalogue:
+		case g.Whole || had[layer] != id:
+			p.whole = append(p.whole, id)
+		default:
+			p.known = append(p.known, id)
 		}
 	}
-	prints := func(r pgx.Rows) error {
-		var filter int64
-		var stray bool
-		var some []byte
-		_, err := pgx.ForEachRow(r, []any{&filter, &stray, &some}, func() error {
-			of := g.Members
-			if stray {
-				of = g.Strays
-			}
-			of[layers[filter]] = append(of[layers[filter]], some...)
-			return nil
-		})
-		return err
-	}
-	people := func(r pgx.Row) error {
-		var some []byte
-		err := r.Scan(&some)
-		g.People = append(g.People, some...)
-		return err
-	}
-	err := l.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		g.People, g.Strays, g.Members = nil, map[string][]byte{}, map[string][]byte{}
-		var b pgx.Batch
-		if g.Whole {
-			b.Queue(printsSQL + `alias`).QueryRow(people)
-		}
-		if g.Definitions != nil {
-			b.Queue(printsSQL + `forced`).QueryRow(people)
-			b.Queue(fedNamesSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&g.Definitions.Fed) })
-		}
-		b.Queue(plannedOnceSQL)
-		if len(whole) > 0 {
-			b.Queue(wholeFiltersSQL, whole).Query(prints)
-		}
-		if !g.Whole {
-			b.Queue(newPrintsSQL, known, since).Query(prints)
-			b.Queue(newPeopleSQL, since).QueryRow(people)
-		}
-		return c.SendBatch(ctx, &b).Close()
-	})
-	if hasCode(err, pgerrcode.InvalidTextRepresentation) {
+	err := l.s.db.Read(ctx, p.read)
+	switch {
+	case hasCode(err, pgerrcode.InvalidTextRepresentation):
 		return &experiment.InvalidError{Field: "cursor", Reason: "is none that a node has given"}
-	}
-	if err != nil {
+	case err != nil:
 		return fmt.Errorf("read filters: %w", err)
+	case len(g.People) > maxPrints*experiment.PrintBytes:
+		return &experiment.InvalidError{Field: "id", Reason: fmt.Sprintf("no lease is given, as more than %d ids were joined with others: ask the nodes", maxPrints)}
 	}
 	return nil
+}
+
+// granting reads the prints of a Grant.
+type granting struct {
+	*experiment.Grant
+
+	since        string
+	layers       map[int64]string // by filter
+	whole, known []int64          // filters that the process has not, and has
+}
+
+// laterFiltersSQL leaves those to later grants that would make this one too large to arrive.
+const laterFiltersSQL = `
+SELECT ARRAY(SELECT filter FROM (
+	SELECT filter, sum(sum(octet_length(prints))) OVER (ORDER BY filter ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS before
+	FROM lease_print WHERE filter = ANY ($1) GROUP BY filter
+) sizes WHERE before > 4 << 20)`
+
+func (p *granting) read(ctx context.Context, c *pgx.Conn) error {
+	p.People, p.Strays, p.Members = nil, map[string][]byte{}, map[string][]byte{}
+	if len(p.whole) > 1 {
+		var later []int64
+		if err := c.QueryRow(ctx, laterFiltersSQL, p.whole).Scan(&later); err != nil {
+			return err
+		}
+		p.whole = slices.DeleteFunc(p.whole, func(id int64) bool { return slices.Contains(later, id) })
+		maps.DeleteFunc(p.Holds, func(_ string, id int64) bool { return slices.Contains(later, id) })
+	}
+	var b pgx.Batch
+	if p.Whole {
+		b.Queue(printsSQL+`(SELECT unit_key FROM alias LIMIT $1) some_of`, maxPrints+1).QueryRow(p.people)
+	}
+	if p.Definitions != nil {
+		b.Queue(printsSQL + `forced`).QueryRow(p.people)
+		b.Queue(fedNamesSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&p.Definitions.Fed) })
+	}
+	b.Queue(plannedOnceSQL)
+	if len(p.whole) > 0 {
+		b.Queue(wholeFiltersSQL, p.whole).Query(p.prints)
+	}
+	if !p.Whole {
+		b.Queue(newPrintsSQL, p.known, p.since).Query(p.prints)
+		b.Queue(newPeopleSQL, p.since).QueryRow(p.people)
+	}
+	return c.SendBatch(ctx, &b).Close()
+}
+
+func (p *granting) people(r pgx.Row) error {
+	var some []byte
+	err := r.Scan(&some)
+	p.People = append(p.People, some...)
+	return err
+}
+
+func (p *granting) prints(r pgx.Rows) error {
+	var filter int64
+	var stray bool
+	var some []byte
+	_, err := pgx.ForEachRow(r, []any{&filter, &stray, &some}, func() error {
+		of := p.Members
+		if stray {
+			of = p.Strays
+		}
+		of[p.layers[filter]] = append(of[p.layers[filter]], some...)
+		return nil
+	})
+	return err
 }

@@ -37,12 +37,14 @@ type heldError struct{ layers []string }
 func (e *heldError) Error() string { return fmt.Sprint("leases hold one of ", e.layers) }
 
 func (ch changing) run(ctx context.Context) error {
-	until := time.Now().Add(recallPatience)
-	for {
+	for until := (time.Time{}); ; {
 		err := ch.try(ctx)
 		held, ok := errors.AsType[*heldError](err)
 		if !ok {
 			return err
+		}
+		if until.IsZero() {
+			until = time.Now().Add(recallPatience)
 		}
 		if err := ch.recall(ctx, held.layers, until); err != nil {
 			return err
@@ -58,6 +60,11 @@ const (
 	adoptLeasesSQL = `
 UPDATE lease SET server = pg_postmaster_start_time(), ends_at = least(clock_timestamp() + length, ends_at + interval '5 minutes')
 WHERE server <> pg_postmaster_start_time() AND holds <> '{}'`
+
+	// So that no lease which has ended here is counted anew there.
+	voidLeasesSQL = `
+UPDATE lease SET holds = '{}'
+WHERE id IN (SELECT id FROM lease WHERE ends_at < clock_timestamp() AND server = pg_postmaster_start_time() AND holds <> '{}' FOR UPDATE SKIP LOCKED)`
 
 	holdersSQL = leasesSQL + ` AND holds && $1 ORDER BY ends_at DESC`
 

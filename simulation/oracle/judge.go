@@ -95,7 +95,7 @@ type Judge struct {
 	holdouts map[string]int // units of SlotCount, by domain
 	draws    *Draws
 	flushes  map[string][]flush // by shop
-	oldest   time.Duration      // that the definitions of a shop were while it enrolled
+	oldest   time.Duration      // that the definitions of a shop have been
 
 	// Checked counts what was compared, by check.
 	Checked map[string]int

@@ -15,7 +15,7 @@ type Shop struct {
 	Process int       // of those that have had the name, and its folder
 	Heard   time.Time // it knew all that was stored before
 	Stored  time.Time // all that it and those before it had decided before is stored
-	Alone   bool      // its lease had ended
+	Lapsed  bool      // it had not heard from a node for as long as its lease lasts
 	Asked   bool      // it has passed a question on meanwhile, perhaps another one
 }
 
@@ -34,9 +34,7 @@ func (j *Judge) heardOf(q Question) {
 	if q.Shop == nil {
 		return
 	}
-	if !q.Shop.Alone {
-		j.oldest = max(j.oldest, q.Ended.Sub(q.Shop.Heard))
-	}
+	j.oldest = max(j.oldest, q.Ended.Sub(q.Shop.Heard))
 	if all := j.flushes[q.Shop.Name]; len(all) == 0 || all[len(all)-1].until.Before(q.Shop.Stored) {
 		j.flushes[q.Shop.Name] = append(all, flush{q.Shop.Stored, q.Ended})
 	}
@@ -66,7 +64,7 @@ func sameProcess(a, b *Shop) bool {
 // leaseEnded judges the answer of a shop that says it does not know a unit.
 func (j *Judge) leaseEnded(q Question, u *unit, e *edition, s sight) {
 	j.Checked[checkLease]++
-	if q.Shop == nil || !q.Shop.Alone || !e.keeps() {
+	if q.Shop == nil || !q.Shop.Lapsed || !e.keeps() {
 		j.complain(checkLease, u, "no lease has ended", s)
 		return
 	}
@@ -78,7 +76,7 @@ func (j *Judge) leaseEnded(q Question, u *unit, e *edition, s sight) {
 // redrawn reports whether a shop has given a treatment by itself, by an edition, after an edit was answered that
 // gives new units something else.
 func (j *Judge) redrawn(q Question, e *edition, s sight) bool {
-	if q.Shop == nil || q.Shop.Alone || q.Shop.Asked || s.t.Reason != "assigned" {
+	if q.Shop == nil || q.Shop.Asked || s.t.Reason != "assigned" {
 		return false
 	}
 	j.Checked[checkLease]++

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/simulation/world"
 )
 
@@ -27,6 +28,7 @@ func (l *life) reckon(ctx context.Context) error {
 	if err := l.exclude(ctx); err != nil {
 		return err
 	}
+	complete := time.Now()
 	experiments := l.judge.Experiments()
 	keys := slices.Sorted(maps.Keys(experiments))
 	for _, key := range keys {
@@ -48,6 +50,9 @@ func (l *life) reckon(ctx context.Context) error {
 			continue
 		}
 		report, err := l.admin.Report(ctx, key)
+		if err == nil && report.Watermark.Before(complete) { // kept sums, which a slow machine leads to
+			report, err = l.admin.ReportWith(ctx, key, content.Settings{Afresh: true})
+		}
 		if err != nil {
 			return fmt.Errorf("report of %s: %w", key, err)
 		}

@@ -27,7 +27,7 @@ func ServeShop(ctx context.Context, c *client.Client, o local.Options, in io.Rea
 		return err
 	}
 	server := rpc.NewServer()
-	if err := server.RegisterName("Shop", &counter{ctx, shop}); err != nil {
+	if err := server.RegisterName("Shop", &counter{ctx, shop, o.Lease}); err != nil {
 		return err
 	}
 	server.ServeCodec(jsonrpc.NewServerCodec(pipes{in, out, io.NopCloser(nil)}))
@@ -45,8 +45,9 @@ type pipes struct {
 
 // counter has the calls that a shop answers.
 type counter struct {
-	ctx  context.Context //nolint:containedctx // net/rpc passes none
-	shop *local.Client
+	ctx   context.Context //nolint:containedctx // net/rpc passes none
+	shop  *local.Client
+	lease time.Duration
 }
 
 // ShopAnswer is that of a shop to a question, and how it stood.
@@ -69,7 +70,7 @@ func (c *counter) Ask(q client.Question, out *ShopAnswer) (err error) {
 	before := c.shop.Status()
 	out.Answer, err = c.shop.Ask(ctx, q)
 	after := c.shop.Status()
-	out.Shop = oracle.Shop{Heard: now.Add(-before.Age), Stored: after.Stored, Alone: before.Alone || after.Alone, Asked: after.Asked > before.Asked}
+	out.Shop = oracle.Shop{Heard: now.Add(-before.Age), Stored: after.Stored, Lapsed: before.Age+time.Since(now) >= c.lease, Asked: after.Asked > before.Asked}
 	return err
 }
 
