@@ -141,6 +141,11 @@ func (c *changer) moveIn(g pgcluster.Generation) error {
 			err = errors.Join(err, data.Owner.RemoveAll(slot))
 		}
 	}
+	if left := c.at.unarchived(); exists(left) { // no archive would take WAL of the data before any more
+		if data.Owner.Remove(left) != nil {
+			err = errors.Join(err, data.Owner.RenameDurably(left, fmt.Sprint(left, ".before-", g.ID)))
+		}
+	}
 	if err := errors.Join(err, data.Mend()); err != nil {
 		return err
 	}

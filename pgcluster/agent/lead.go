@@ -95,8 +95,8 @@ func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 	if err := l.keepSync(ctx, o.Sync.Names(), o.SyncSeq); err != nil {
 		return err
 	}
-	if o.Generation.Fresh && l.state.get().Barrier != epoch {
-		l.beforeClients(ctx, o.Generation)
+	if err := l.beforeClients(ctx, o); err != nil {
+		return err
 	}
 	if o.Barrier {
 		if err := l.awaitBarrier(ctx, epoch); err != nil {

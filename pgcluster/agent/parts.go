@@ -182,7 +182,7 @@ func (p *parts) makeServer(o Options) {
 		conf: p.conf, storage: p.storage, slots: p.slots, log: o.Logger,
 	}
 	p.archive = &archive.Archive{
-		Data: p.paths.data, Left: filepath.Join(p.paths.pg, "unarchived"), Owner: p.owner,
+		Data: p.paths.data, Left: places{pg: p.paths.pg}.unarchived(), Owner: p.owner,
 		Environ: func() []string { return p.choices.Adopted().Variables() },
 		Running: func() bool { return p.publisher.Report().Running() },
 		Local:   p.dialer.askLocal, Primary: p.slotKeeper.askPrimary, Log: o.Logger,

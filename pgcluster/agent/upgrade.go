@@ -36,6 +36,8 @@ func (p places) left() string     { return p.data.Beside("left") } // old data w
 func (p places) back() string     { return p.data.Beside("back") }
 func (p places) backCopy() string { return p.data.Beside("back-copy") }
 
+func (p places) unarchived() string { return filepath.Join(p.pg, "unarchived") }
+
 // aside is for data that a generation has no use for. They go like those that make way for a clone.
 func (p places) aside(generation uint64) string {
 	return p.data.Beside(fmt.Sprint("old-before-", generation))
@@ -284,8 +286,12 @@ WHERE backend_type = 'client backend' AND usename <> '`+AdminRole+`'`, &clients)
 // beforeClients does on the first primary of a generation what must come before any write, or any
 // query. What fails does not keep the cluster closed: without it there is no way back, which is
 // reported, or plans are poor for some seconds.
-func (l *leader) beforeClients(ctx context.Context, g pgcluster.Generation) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+func (l *leader) beforeClients(order context.Context, o pgcluster.Order) error {
+	g := o.Generation
+	if !g.Fresh || l.state.get().Barrier == o.Stamp.Epoch {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(order, 30*time.Second)
 	defer cancel()
 	stream := logical.Stream{Name: wayBackName, From: l.dialer.in(""), To: l.dialer.in(""), Failover: true}
 	var err error
@@ -303,9 +309,10 @@ func (l *leader) beforeClients(ctx context.Context, g pgcluster.Generation) {
 			err = errors.Join(err, major.Analyze(ctx, l.dialer.within, Database, true))
 		}
 	}
-	if err != nil {
+	if err != nil && order.Err() == nil {
 		l.log.WarnContext(ctx, "not all is ready for clients of this version, opening all the same", "error", err)
 	}
+	return order.Err()
 }
 
 // publishAnew also follows a primary that had published and did not live to open.

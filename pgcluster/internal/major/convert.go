@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -129,9 +130,9 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 	err = c.run(ctx, filepath.Join(c.New.Dir, "pg_upgrade"), "--link", "--no-sync", "--jobs="+strconv.Itoa(runtime.NumCPU()),
 		"-b", c.Old.Dir, "-B", c.New.Dir, "-d", c.Twin, "-D", c.Fresh, "-U", c.superuser, "-s", c.Dir, "-p", port, "-P", port, "-o", quick, "-O", quick)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w%s", err, c.causes())
 	}
-	if err := c.Owner.Do(c.carryFiles); err != nil {
+	if err := c.Owner.Do(func() error { return fs.WalkDir(os.DirFS(c.Data), ".", c.carry) }); err != nil {
 		return err
 	}
 	return syncAll(c.Owner, c.Fresh)
@@ -184,18 +185,45 @@ func relation(path string) string {
 	return path
 }
 
-// carryFiles brings along what pg_upgrade knows nothing of: ALTER SYSTEM, and the marks of xpd.
-func (c *Conversion) carryFiles() error {
-	marks, _ := fs.Glob(os.DirFS(c.Data), "xpd.*") // the pattern is good
-	if err := os.WriteFile(filepath.Join(c.Fresh, autoConf), nil, 0o600); err != nil {
+// notCarried are names in a data directory that are PostgreSQL's own, or that the new data have themselves.
+var notCarried = regexp.MustCompile(`^(base|global|log|lost\+found|PG_VERSION|current_logfiles|postgresql\.conf|.*\.signal|(pg_|pgsql_tmp|postmaster\.|backup_|tablespace_map).*)$`)
+
+// carry brings along what pg_upgrade knows nothing of, and a server may not start without: ALTER
+// SYSTEM, the marks of xpd, and small files of people's, such as certificates.
+func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
+	const small = 1 << 20
+	from, to := filepath.Join(c.Data, path), filepath.Join(c.Fresh, path)
+	switch {
+	case err != nil:
 		return err
+	case path == ".":
+		return os.WriteFile(filepath.Join(c.Fresh, autoConf), nil, 0o600)
+	case notCarried.MatchString(path) && e.IsDir():
+		return fs.SkipDir
+	case notCarried.MatchString(path):
+		return nil
+	case e.IsDir():
+		return os.Mkdir(to, 0o700)
 	}
-	for _, name := range append(marks, autoConf) {
-		if err := copyFile(filepath.Join(c.Data, name), filepath.Join(c.Fresh, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+	if info, err := os.Stat(from); err == nil && info.Mode().IsRegular() && info.Size() <= small {
+		return copyFile(from, to)
 	}
 	return nil
+}
+
+// causes returns what pg_upgrade has written to files of why it failed. They go with the data.
+func (c *Conversion) causes() (found string) {
+	lists, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "*.txt"))       // there may be none
+	logs, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "log", "*.log")) // likewise
+	for _, path := range slices.Concat(lists, logs) {
+		text, _ := c.Owner.ReadFile(path)
+		for line := range strings.Lines(string(text)) {
+			if len(found) < 400 && (strings.HasSuffix(path, ".txt") || strings.Contains(line, "ERROR:") || strings.Contains(line, "FATAL:")) {
+				found += " " + strings.TrimSpace(line)
+			}
+		}
+	}
+	return found
 }
 
 func copyFile(from, to string) error {

@@ -125,6 +125,7 @@ func TestConversion(t *testing.T) {
 	primary.start(nil)
 	primary.exec("CREATE TABLE t (n serial PRIMARY KEY, m text)", "INSERT INTO t (m) SELECT md5(i::text) FROM generate_series(1, 5000) i",
 		"VACUUM FULL pg_attribute", "SELECT lo_from_bytea(4711, 'x')", "CREATE UNLOGGED TABLE u (n int)", "ALTER SYSTEM SET work_mem = '7MB'")
+	b.must(b.owner.ReplaceUnsynced(filepath.Join(primary.Data, "server.crt"), []byte("mine")))
 	for _, s := range []server{source, other} {
 		b.must(s.Copy(ctx, b.pg, primary.source(), s.Data+".copy"))
 		s.start(&primary)
@@ -164,10 +165,10 @@ func TestConversion(t *testing.T) {
 	linked.await("SELECT count(*) = 1 FROM t WHERE m = 'new'")
 	var got, path string
 	b.must(linked.within(ctx, "postgres", func(c *pgx.Conn) error {
-		return c.QueryRow(ctx, `SELECT concat_ws(' ', count(*), max(n) > 5000, (SELECT n FROM later), lo_get(4711), current_setting('work_mem'),
+		return c.QueryRow(ctx, `SELECT concat_ws(' ', count(*), max(n) > 5000, (SELECT n FROM later), lo_get(4711), current_setting('work_mem'), pg_read_file('server.crt'),
 			(SELECT count(*) FROM pg_stats WHERE tablename = 't')), pg_relation_filepath('t') FROM t`).Scan(&got, &path)
 	}))
-	if want := `4001 t 1 \x78 7MB 2`; got != want {
+	if want := `4001 t 1 \x78 7MB mine 2`; got != want {
 		t.Errorf("the standby has %q, want %q", got, want)
 	}
 	was, _ := os.Stat(filepath.Join(other.Data, path))
