@@ -255,6 +255,10 @@ func TestDebian13(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.want(t, "db-2", "cat /etc/debian_version /var/lib/xpd/pg/data/PG_VERSION | cut -c 1-2 | xargs", "13 15")
+		if err := w.run(t, "deploy", "postgresql_beside=17"); err != nil {
+			t.Fatal(err)
+		}
+		w.want(t, "db-2", "{ ls /usr/lib/postgresql; cat /var/lib/xpd/pg/data/PG_VERSION; pg_lsclusters -h; } | xargs", "15 17 15")
 		w.fails(t, "postgresql_version is 17, and the data are of 15", "postgresql_version=17")
 	})
 }

@@ -1,2 +1,3 @@
 ---
 postgresql_version: ""
+postgresql_beside: ""

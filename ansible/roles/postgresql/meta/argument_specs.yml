@@ -7,3 +7,7 @@ argument_specs:
         description: The major version of a new cluster. Empty, that of the data on any host, or else the one that the oldest Debian among them has.
         type: raw
         default: ""
+      postgresql_beside:
+        description: A major version to install as well, for pgctl upgrade. The cluster goes on with that of its data.
+        type: raw
+        default: ""

@@ -12,7 +12,7 @@
     that: postgresql_major | string in ['15', '17', '18'] and postgresql_of_data | difference([postgresql_major | string]) | length == 0
     fail_msg: >-
       postgresql_version is {{ postgresql_major }}{{ ', and the data are of ' ~ postgresql_of_data | join(' and ') if postgresql_of_data else '' }}:
-      it chooses 15, 17 or 18 for a new cluster, and changes none that exists.
+      it chooses 15, 17 or 18 for a new cluster, and changes none that exists. After pgctl upgrade it names the new one, or is left out.
     quiet: true
 
 - name: See whether PostgreSQL is here already
@@ -33,13 +33,14 @@
     path: /etc/postgresql-common/createcluster.conf
     regexp: ^#?\s*create_main_cluster\b
     line: create_main_cluster = false
-  when: not postgresql_there.stat.exists and not ansible_check_mode
+  when: (not postgresql_there.stat.exists or postgresql_beside | string != '') and not ansible_check_mode
 
 - name: Ask whether apt has that version
   ansible.builtin.command: apt-cache madison postgresql-{{ postgresql_major }}
   register: postgresql_offered
   changed_when: false
-  when: not postgresql_there.stat.exists and postgresql_major | int != postgresql_own | int
+  # One that is left from the Debian before needs its security updates, too.
+  when: postgresql_major | int < postgresql_own | int or (not postgresql_there.stat.exists and postgresql_major | int != postgresql_own | int)
 
 - name: Check that it can be had
   ansible.builtin.assert:
@@ -60,6 +61,14 @@
     name: postgresql-{{ postgresql_major }}
     install_recommends: false
   when: not ansible_check_mode or postgresql_there.stat.exists
+
+- name: Install the version to upgrade to beside it
+  ansible.builtin.apt:
+    name: postgresql-{{ postgresql_beside }}
+    update_cache: true
+    cache_valid_time: 3600
+    install_recommends: false
+  when: postgresql_beside | string != ''
 
 - name: See whether updates restart services
   ansible.builtin.stat:
