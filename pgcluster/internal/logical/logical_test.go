@@ -42,6 +42,7 @@ func start(t *testing.T) server {
 
 const shop = `SET ROLE clerk;
 CREATE TABLE item (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text NOT NULL, loud text GENERATED ALWAYS AS (upper(name)) STORED);
+ALTER TABLE item REPLICA IDENTITY FULL;
 CREATE TABLE "it's ""odd""" (id serial PRIMARY KEY, item int REFERENCES item);
 CREATE TABLE keyless (n int, more json);
 CREATE UNLOGGED TABLE scratch (n int PRIMARY KEY);

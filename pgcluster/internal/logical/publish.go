@@ -16,7 +16,8 @@ const tablesSQL = `pg_class c WHERE c.relkind = 'r' AND c.relpersistence <> 't' 
 	AND c.relnamespace::regnamespace::text !~ '^(` + SlotPrefix + `|information_schema$)'`
 
 // streamsSQL is true of a table c whose changes PostgreSQL can look up by a key.
-const streamsSQL = `(c.relpersistence = 'p' AND pg_get_replica_identity_index(c.oid) IS NOT NULL)`
+const streamsSQL = `(c.relpersistence = 'p' AND (pg_get_replica_identity_index(c.oid) IS NOT NULL
+	OR c.relreplident = 'f' AND EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate)))`
 
 // UnstreamedSQL lists the tables of a database that would be copied while writes wait, with their bytes.
 const UnstreamedSQL = `SELECT c.oid::regclass::text, pg_total_relation_size(c.oid) FROM ` + tablesSQL + ` AND NOT ` + streamsSQL + ` ORDER BY 2 DESC, 1`
@@ -36,7 +37,7 @@ CREATE TABLE @@.refreshed (rel oid NOT NULL, at timestamptz NOT NULL DEFAULT clo
 CREATE PUBLICATION @@ FOR TABLE @@.mark;
 
 CREATE FUNCTION @@.shape(rel oid) RETURNS text LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
-SELECT concat_ws(' ', c.oid::regclass, (SELECT indkey FROM pg_index WHERE indexrelid = pg_get_replica_identity_index(c.oid)), (
+SELECT concat_ws(' ', c.oid::regclass, c.relreplident, (SELECT indkey FROM pg_index WHERE indexrelid = pg_get_replica_identity_index(c.oid)), (
 	SELECT string_agg(concat_ws(' ', attnum, attname, atttypid, atttypmod, attcollation, attnotnull, attgenerated,
 		(SELECT string_agg(enumlabel, ',' ORDER BY oid) FROM pg_enum WHERE enumtypid = atttypid)), ',' ORDER BY attnum)
 	FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped), (
