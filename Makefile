@@ -97,7 +97,7 @@ WITH_POSTGRES = $(filter-out $(addprefix %,$(patsubst ./%,%,$(SERVERS)) internal
 
 # Runs tests of simulation/versions where both versions are: with the variables $(1), those that match $(2).
 UPGRADES = $(REACHABLE) export CGO_ENABLED=0; go build -o bin/versions/ ./cmd/... && go test -c -o bin/versions/test ./simulation/versions && \
-	scripts/in-debian.sh $(or $(TO),17) env $(1) XPD_TEST_PROGRAM='$(CURDIR)/bin/versions/xpd' bin/versions/test -test.v -test.timeout 2h -test.run '$(2)'
+	XPD_WITH_15=yes scripts/in-debian.sh $(or $(TO),17) env $(1) XPD_TEST_PROGRAM='$(CURDIR)/bin/versions/xpd' bin/versions/test -test.v -test.timeout 2h -test.run '$(2)'
 
 # Go does not see which PostgreSQL a result was for, and races are the same with each.
 .PHONY: test-postgres
@@ -164,7 +164,7 @@ hosts: deps build s3-server ## as root, with Docker: take a cluster on hosts of 
 	@XPD_HOSTS=all PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 2h -run '^Test($(or $(RUN),Journey|Deploy|Debian13|AllHostsLost))$$' ./simulation/hosts
 
 .PHONY: upgrades
-upgrades: ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RUN=killed to choose
+upgrades: ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RUN=killed, TO=18 to choose
 	@$(call UPGRADES,XPD_FAULTS=all UNITS=$(or $(UNITS),1000000),^TestUpgrade.*$(RUN))
 
 .PHONY: mutants

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Usage: in-debian.sh VERSION|lake COMMAND...
 # Runs a command, as root and in this folder, in the Debian that has that version of PostgreSQL,
-# or in one with DuckDB and Arrow. That of 17 has 15 beside it, like a host that is being upgraded.
+# or in one with DuckDB and Arrow. That of 17 has 15 beside it, like a host that is
+# being upgraded; with XPD_WITH_15=yes that of 18 too.
 # Its root is made from Debian's packages once and kept in XPD_ROOTS (/var/cache/xpd-roots): nothing
 # is installed over this machine's own. It shares the checkout, Go and Go's caches. They are
 # mounted in a namespace that ends with the command, so that a root can simply be deleted.
@@ -54,10 +55,11 @@ for folder in /proc /sys /dev "$goroot" "$GOCACHE" "$GOMODCACHE" "$checkout"; do
   mount --rbind "$folder" "$root$folder"
 done
 flock "$root.lock" cp --remove-destination /etc/resolv.conf /etc/hosts "$root/etc/" # others may be entering too
-if [[ $version == 17 && ! -x $root/usr/lib/postgresql/15/bin/postgres ]]; then
-  flock "$root.lock" chroot "$root" env --unset=TMPDIR DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8 sh -ec \
-    '"$0" && apt-get install -qy --no-install-recommends postgresql-15' \
-    "$checkout/ansible/roles/postgresql/files/debian-12-packages.sh" >>"$root.log" 2>&1 || die "installing PostgreSQL 15 failed: see $root.log"
+if [[ ($version == 17 || -n ${XPD_WITH_15:-}) && ! -x $root/usr/lib/postgresql/15/bin/postgres ]]; then
+  sources=$(printf %q "$checkout/ansible/roles/postgresql/files/debian-12-packages.sh") # as on a host
+  [[ $version == 17 ]] || sources="sed -i s/$suite/bookworm/ /etc/apt/sources.list && apt-get -qq update" # nothing else is installed later
+  flock "$root.lock" chroot "$root" env --unset=TMPDIR DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8 \
+    sh -c "$sources && apt-get install -qy --no-install-recommends postgresql-15" >>"$root.log" 2>&1 || die "installing PostgreSQL 15 failed: see $root.log"
 fi
 export GOCACHE GOMODCACHE XPD_PG=$version CGO_ENABLED=0 # it has no C compiler
 exec chroot "$root" env --unset=XPD_OWN_MOUNTS --unset=TMPDIR --chdir="$PWD" LANG=C.UTF-8 PATH="$goroot/bin:/usr/sbin:/usr/bin" "$@"

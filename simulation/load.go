@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ type load struct {
 	turn    atomic.Uint64
 	keys    []string // of the experiments
 	journal *journal
+	waits   time.Duration // for an answer; 0: patience
 	latency recorder
 
 	made, failed, retried, turnedAway atomic.Int64
@@ -148,7 +150,7 @@ func (l *load) answeredUntil(t time.Time) bool {
 
 // send carries out one arrival and records it.
 func (l *load) send(ctx context.Context, a arrival, due time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(l.waits, patience))
 	defer cancel()
 	// A client of its own starts with the node whose turn it is, and asks no second one:
 	// what is measured is that node. Connections are shared.

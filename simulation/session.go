@@ -30,6 +30,8 @@ type Options struct {
 	Seed     uint64
 	Progress io.Writer // is told what happens, line by line
 	MayFail  bool      // requests may fail, where no promise says that they do not
+
+	Patience time.Duration // of a shopper with an answer; 0: half a minute
 }
 
 // Session is a cluster under load. A script disturbs it.
@@ -80,7 +82,7 @@ func Drive(ctx context.Context, c *localcluster.Cluster, o Options, script func(
 		Cluster: c, Client: admin, o: o, start: time.Now(), journal: j,
 		load: newLoad(c, j), floor: newLoad(c, j),
 	}
-	s.measured = s.start
+	s.measured, s.load.waits = s.start, o.Patience
 
 	enough := make(chan struct{})
 	loadCtx, giveUp := context.WithCancel(ctx)

@@ -14,7 +14,7 @@ import (
 type upgradeCmd struct {
 	To       int           `xor:"what" placeholder:"VERSION" help:"The major version of PostgreSQL to change to, such as 17."`
 	DryRun   bool          `help:"With --to: say what would happen and what is in the way, and change nothing."`
-	NoCheck  bool          `help:"With --to: do not begin with the dry run, which copies a standby's data."`
+	NoCheck  bool          `help:"With --to: do not begin with the dry run, which rehearses on a copy of the schema."`
 	Finish   bool          `xor:"what" help:"Delete the old version's data, and with them the way back."`
 	Undo     bool          `xor:"what" help:"Go back to the old version, with all that was written since."`
 	Cancel   bool          `xor:"what" help:"Give up an upgrade or an undoing that is under way."`

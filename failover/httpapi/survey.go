@@ -4,6 +4,7 @@ import (
 	"context"
 	_ "embed" // for the fragment of OpenAPI
 	"encoding/json"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/problem"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -127,17 +129,38 @@ func (all *surveys) job(ctx context.Context, q pgcluster.SurveyRequest) *surveyJ
 			defer all.mu.Unlock()
 			j.step = step
 		})
-		j.survey.Snags = append(j.survey.Snags, all.s.clusterSnags(q.To)...)
+		j.survey.Snags = append(j.survey.Snags, all.s.clusterSnags(ctx, q.To)...)
 	}()
 	return j
 }
 
 // clusterSnags are those that this node knows of from the agreed state and its own report.
-func (s *server) clusterSnags(to int) []pgcluster.Snag {
+func (s *server) clusterSnags(ctx context.Context, to int) []pgcluster.Snag {
 	var snags []pgcluster.Snag
 	st, _ := s.State()
+	if st.Primary.Node == s.Self || st.Primary.Node == "" { // one node says it for all
+		if why := s.lastingRefusal(ctx, to); why != "" {
+			snags = append(snags, pgcluster.Snag{Kind: pgcluster.SnagRefused, Detail: why})
+		}
+	}
 	if b := s.View().Reports[s.Self].Report.Backups; b != nil && st.Backups != nil && st.Backups.Plan != nil {
 		snags = append(snags, pgcluster.BackupToolSnags(b.Tool, to)...)
 	}
 	return snags
+}
+
+// lastingRefusal says why an upgrade could not begin, unless that passes at once, as when a report is late.
+func (s *server) lastingRefusal(ctx context.Context, to int) (why string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	_ = poll.Until(ctx, 100*time.Millisecond, func(context.Context) (bool, error) { // why tells how it ended
+		st, _ := s.State()
+		_, err := failover.BeginUpgrade(st, s.View(), s.Policy, to, 0, "")
+		refusal, refused := errors.AsType[*failover.RefusedError](err)
+		if why = ""; refused {
+			why = refusal.Reason
+		}
+		return !refused, nil
+	})
+	return why
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/xpd-platform/xpd/pgcluster"
-	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 	"github.com/xpd-platform/xpd/pgcluster/internal/survey"
 )
@@ -29,25 +28,16 @@ func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func
 		}),
 		Sockets: filepath.Join(a.paths.pg, "dry"), Scratch: a.joiner.data.Beside("dry"), Step: step,
 	}
-	if site.Old, err = programsOf(a.joiner.wish, running.Major); err != nil {
+	if site.Old, err = findMajor(a.joiner.wish, running.Major); err != nil {
 		return pgcluster.Survey{}, err
 	}
 	wish := a.joiner.wish
 	wish.Whose = "the upgraded cluster"
 	var lacks error
-	site.New, lacks = programsOf(wish, q.To)
+	site.New, lacks = findMajor(wish, q.To)
 	found, err := survey.Take(ctx, site, q.Rehearse)
 	if found.Node = a.self; lacks != nil {
 		found.Snags = append(found.Snags, pgcluster.Snag{Kind: pgcluster.SnagPrograms, Detail: lacks.Error()})
 	}
 	return found, err
-}
-
-func programsOf(w installed.Wish, major int) (installed.PostgreSQL, error) {
-	w.Major = major
-	if found, err := w.Find(); err == nil || w.Dir == "" {
-		return found, err
-	}
-	w.Dir = ""
-	return w.Find()
 }

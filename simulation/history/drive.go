@@ -17,9 +17,9 @@ func Drive(ctx context.Context, c *localcluster.Cluster, o simulation.Options, s
 		return simulation.Report{}, err
 	}
 	ledgerCtx, enough := context.WithCancel(ctx)
-	defer enough()
 	var writers sync.WaitGroup
 	defer writers.Wait()
+	defer enough() // first, where a test ends within the script
 	writers.Go(func() { ledger.Run(ledgerCtx) })
 	report, err := simulation.Drive(ctx, c, o, script)
 	enough()

@@ -1,0 +1,331 @@
+package versions_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/simulation"
+	"github.com/xpd-platform/xpd/simulation/faulttest"
+	"github.com/xpd-platform/xpd/simulation/localcluster"
+)
+
+// longPause is far above that of a quiet machine: pg_upgrade needs processors, which a test shares.
+const longPause = 3 * time.Minute
+
+var patient = faulttest.Rules{Patience: 20 * time.Minute, Hung: longPause, Shoppers: longPause}
+
+// up and back are what pgctl is told.
+func (b *bed) up() string {
+	return "upgrade --to " + b.to + " -y --no-check --max-pause=" + longPause.String()
+}
+
+var back = "upgrade --undo -y --max-pause=" + longPause.String()
+
+const ordersSQL = `CREATE TABLE orders (id serial PRIMARY KEY, what text); CREATE TABLE visits (n int)`
+
+// order writes with a sequence, and changes a table without a key.
+func (b *bed) order(what string) {
+	b.t.Helper()
+	b.sql("SET synchronous_commit = on", "INSERT INTO orders (what) VALUES ('"+what+"'); INSERT INTO visits VALUES (0); UPDATE visits SET n = n + 1")
+}
+
+func (b *bed) hasOrders(want ...string) {
+	b.t.Helper()
+	n := len(want)
+	got := b.sql(`SELECT string_agg(what, ' ' ORDER BY id) || ' ' || (SELECT sum(n) FROM visits) FROM orders`)
+	if text := fmt.Sprint(strings.Join(want, " "), " ", n*(n+1)/2); got != text {
+		b.t.Errorf("orders and visits are %q, want %q", got, text)
+	}
+}
+
+func (b *bed) upgrade() failover.UpgradeStatus {
+	b.t.Helper()
+	u, err := client.UpgradesOf(b.client()).Status(b.patience())
+	b.must(err)
+	return u
+}
+
+// awaitWayBack waits until it would outlive the primary.
+func (b *bed) awaitWayBack() {
+	b.t.Helper()
+	b.await("the way back", func() bool {
+		u := b.upgrade()
+		return !u.Fragile && u.WayBack != nil && u.WayBack.Follows
+	})
+}
+
+// TestUpgrade goes there and back under load, with TLS and tokens.
+func TestUpgrade(t *testing.T) { //nolint:paralleltest // it takes the whole machine
+	b := on15(t, localcluster.Options{Secure: true})
+	b.furnish(int(size(t, "UNITS", 10_000)))
+	b.sql(ordersSQL)
+	b.order("first")
+	faulttest.Run(t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+		b.changes(ctx, s, b.up())
+		b.runs(b.to)
+		if got := b.sql("SELECT count(*) > 0 FROM pg_stats WHERE tablename = 'assignment'"); got != "t" {
+			t.Error("the planner has no statistics")
+		}
+		b.order("second")
+		b.sql("CREATE TABLE later AS SELECT 4711 AS n")
+		b.changes(ctx, s, back)
+		b.runs("15")
+		return nil
+	})
+	b.order("third")
+	b.hasOrders("first", "second", "third")
+	if got := b.sql("SELECT n FROM later"); got != "4711" {
+		t.Errorf("the table that was made meanwhile has %q", got)
+	}
+}
+
+// TestUpgrade_toTheEnd has backups, a sink and failovers go with it, and an undoing refused.
+func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
+	faulttest.Slow(t)
+	b := on15(t, localcluster.Options{})
+	b.furnish(int(size(t, "UNITS", 10_000)))
+	b.sql(ordersSQL)
+	b.must(os.WriteFile(filepath.Join(b.Dir(), "keys"), []byte("backup-passphrase = correct horse\n"), 0o600))
+	b.expect(true, "backup set -y --test-every=0 --repository "+b.folder("repository"))
+	b.xpd("sink", "add", "lake", b.folder("lake"), "--tables", "events")
+	b.awaitBackup(15)
+	generation := b.sql("SELECT generation FROM stream")
+	b.order("first")
+
+	faulttest.Run(t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+		b.changes(ctx, s, b.up())
+		b.order("second")
+		b.awaitBackup(b.upgrade().To)
+		b.awaitWayBack()
+		b.changes(ctx, s, "switchover -y")
+		b.order("third")
+		b.changes(ctx, s, back)
+		b.runs("15")
+		b.order("fourth")
+		b.restores("15", "first second third fourth")
+
+		b.changes(ctx, s, b.up())
+		b.sql("SELECT lo_from_bytea(0, 'a picture')")
+		b.awaitBackup(b.upgrade().To)
+		b.expect(false, "upgrade -y --undo", "rows would be lost", "large objects")
+		b.changes(ctx, s, "upgrade -y --finish")
+		b.runs(b.to)
+		b.order("fifth")
+		return nil
+	})
+	b.hasOrders("first", "second", "third", "fourth", "fifth")
+	b.restores(b.to, "first second third fourth fifth")
+	b.xpd("sink", "wait", "lake")
+	if got := b.sql("SELECT generation FROM stream"); got != generation {
+		t.Errorf("the sink has got all rows again: generation %s after %s", got, generation)
+	}
+	b.expect(false, "upgrade -y --undo", "no old version is kept")
+	b.await("the end of all that the way back had", func() bool {
+		left, _ := filepath.Glob(filepath.Join(b.Dir(), "*", "pg", "data.*"))
+		return len(left) == 0 && b.sql(`SELECT (SELECT count(*) FROM pg_publication) + count(*) FROM pg_replication_slots WHERE slot_type = 'logical'`) == "0"
+	})
+	for _, args := range []string{"tune checks", "tune queries", "top", "doctor"} {
+		if _, all, code := b.try("pgctl", strings.Fields(args)...); code > 2 || strings.Contains(all, "SQLSTATE") {
+			t.Errorf("pgctl %s: exit code %d\n%s", args, code, all)
+		}
+	}
+}
+
+func (b *bed) xpd(args ...string) {
+	b.t.Helper()
+	if _, all, code := b.try("xpd", args...); code != 0 {
+		b.t.Fatalf("xpd %s: %s", args, all)
+	}
+}
+
+// awaitBackup waits until the newest is of that version and since the last change of versions, and no job runs.
+func (b *bed) awaitBackup(major int) {
+	b.t.Helper()
+	backups, since := client.BackupsOf(b.client()), b.upgrade().Since
+	b.await(fmt.Sprint("a backup of ", major), func() bool {
+		held, _ := backups.List(b.patience())
+		s, err := backups.Status(b.patience())
+		return err == nil && s.Job == nil && len(held) > 0 && slices.ContainsFunc(held[0].Backups, func(backup pgcluster.Backup) bool {
+			return backup.Major == major && backup.Ended.After(since)
+		})
+	})
+}
+
+// restores looks for the orders in a copy from the repository.
+func (b *bed) restores(major, want string) {
+	b.t.Helper()
+	v, err := pgcluster.ParseVersion(major)
+	b.must(err)
+	b.awaitBackup(v.Major)
+	dir := filepath.Join(b.Dir(), "look")
+	b.expect(true, "restore --latest --to "+dir)
+	got, err := exec.CommandContext(b.t.Context(), "sh", "-c",
+		`psql -XAt -h "$0" -p 5432 -U xpd_admin xpd -c "SELECT string_agg(what, ' ' ORDER BY id) FROM orders" -c 'SHOW server_version_num'
+runuser -u postgres -- /usr/lib/postgresql/$1/bin/pg_ctl stop -s -m immediate -D "$0/data" 2>/dev/null; rm -r "$0"`, dir, major).Output()
+	if !strings.HasPrefix(string(got), want+"\n"+major) || err != nil {
+		b.t.Errorf("the restored copy has %q, %v; want %q with %s", got, err, want, major)
+	}
+}
+
+// TestUpgrade_killed kills the primary in each phase, of the upgrade and of its undoing: its
+// PostgreSQL, or all on its host. The standby that makes the new data is killed, too.
+func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
+	faulttest.Slow(t)
+	b := on15(t, localcluster.Options{})
+	b.furnish(int(size(t, "UNITS", 10_000)))
+	cases := []kill{}
+	for _, phases := range []string{"upgrade prepare checkpoint stop convert link promote barrier", "undo copy seal drain link promote barrier"} {
+		kind, names, _ := strings.Cut(phases, " ")
+		for name := range strings.FieldsSeq(names) {
+			k := kill{failover.Kind(kind), failover.Phase(name), "host"}
+			cases = append(cases, k)
+			stopped := k.kind == failover.KindUpgrade && (name == "convert" || name == "link")
+			if k.whom = "postgres"; !stopped {
+				cases = append(cases, k)
+			}
+			if k.whom = "source"; name == "convert" || name == "drain" || name == "link" {
+				cases = append(cases, k)
+			}
+		}
+	}
+	for _, k := range cases { //nolint:paralleltest // see above
+		if !t.Run(fmt.Sprintf("%s/%s/%s", k.kind, k.phase, k.whom), func(t *testing.T) { k.play(b.in(t)) }) {
+			return
+		}
+	}
+	faulttest.Run(t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+		b.reach(ctx, s, true)
+		b.changes(ctx, s, "upgrade -y --finish")
+		return nil
+	})
+	b.runs(b.to)
+}
+
+// in returns b for a test within its own.
+func (b bed) in(t *testing.T) *bed { //nolint:thelper // it checks nothing
+	b.t = t
+	return &b
+}
+
+// reach upgrades or undoes, unless the cluster is there.
+func (b *bed) reach(ctx context.Context, s *simulation.Session, upgraded bool) {
+	b.t.Helper()
+	switch is := b.upgrade().Stage == failover.StageUpgraded; {
+	case upgraded && !is:
+		b.changes(ctx, s, b.up())
+	case is && !upgraded:
+		b.changes(ctx, s, back)
+	}
+}
+
+type kill struct {
+	kind  failover.Kind
+	phase failover.Phase // "copy" is before the first of an undoing
+	whom  string
+}
+
+func (k kill) play(b *bed) {
+	b.t.Helper()
+	faulttest.Run(b.t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+		if b.reach(ctx, s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
+			b.awaitWayBack()
+		}
+		return s.Disturb(ctx, b.t.Name(), func(ctx context.Context) error {
+			var err error
+			if upgrades := client.UpgradesOf(s.Client); k.kind == failover.KindUndo {
+				_, err = upgrades.Undo(ctx, longPause, "")
+			} else {
+				_, err = upgrades.Begin(ctx, int(size(b.t, "XPD_PG", 0)), longPause, "")
+			}
+			b.must(err)
+			k.strike(ctx, b, s)
+			b.await("its end", func() bool { return !b.upgrade().Busy() })
+			return nil
+		})
+	})
+	u := b.upgrade()
+	b.t.Log(u.Text)
+	if u.Stage == failover.StageUpgraded {
+		b.runs(b.to)
+	} else {
+		b.runs("15")
+	}
+}
+
+// strike kills as soon as the phase is seen, or is seen to have been.
+func (k kill) strike(ctx context.Context, b *bed, s *simulation.Session) {
+	b.t.Helper()
+	var now client.Cluster
+	b.must(poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
+		seen := now.Op != nil
+		if now, err = s.Client.Cluster(ctx); err != nil || now.Op == nil {
+			return seen || k.phase == "copy", err
+		}
+		return k.phase == "copy" || slices.ContainsFunc(now.Op.Steps, func(p failover.PhaseTime) bool { return p.Phase == k.phase }), nil
+	}))
+	victim, phase := now.Primary, failover.Phase("none")
+	if now.Op != nil {
+		if victim, phase = now.Op.From, now.Op.Phase; k.whom == "source" {
+			victim = now.Op.To
+		}
+	}
+	if k.whom == "postgres" { // of a new primary: as soon as there is one
+		b.must(poll.Until(ctx, 3*time.Millisecond, func(context.Context) (bool, error) {
+			return b.KillPostgres(victim) == nil || k.phase == failover.PhaseStop, nil
+		}))
+		s.Say("kill -9 of PostgreSQL on %s in phase %s", victim, phase)
+		return
+	}
+	b.must(b.KillNode(ctx, victim))
+	s.Say("kill -9 of all on %s in phase %s", victim, phase)
+	b.must(s.Hold(ctx, 4*time.Second))
+	s.Repaired()
+	b.must(b.StartNode(victim))
+}
+
+// TestSpeed measures the pauses, beside what the dry run expects.
+func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
+	if os.Getenv("XPD_BENCH") != "upgrade" {
+		t.Skip("make bench-upgrade runs it")
+	}
+	b := on15(t, localcluster.Options{})
+	b.furnish(int(size(t, "UNITS", 1_000_000)))
+	b.sql("CREATE TABLE orders (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, unit uuid, at timestamptz, total bigint, what text)")
+	for b.sql(fmt.Sprintf("SELECT pg_database_size('xpd') / 1024.0 ^ 3 < %f", size(t, "GB", 1))) == "t" {
+		b.sql("SET synchronous_commit = on", `INSERT INTO orders (unit, at, total, what) SELECT md5((i / 10)::text)::uuid, clock_timestamp(), i % 9999,
+			repeat('{"device": "phone", "country": "DE", "page": "/basket"} ', 12) FROM generate_series(1, 60000) i`)
+		b.must(b.WaitReady(b.patience()))
+	}
+	b.sql("VACUUM ANALYZE", "CHECKPOINT")
+	b.must(b.WaitReady(b.patience()))
+	var plan explain.UpgradePlan
+	b.must(json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.to)), &plan))
+	usual := faulttest.Rules{Patience: time.Hour, Hung: longPause} // shoppers give up as ever
+	r := faulttest.Run(t, b.Cluster, usual, func(ctx context.Context, s *simulation.Session) error {
+		for range int(size(t, "ROUNDS", 3)) {
+			b.changes(ctx, s, b.up())
+			b.changes(ctx, s, back)
+		}
+		return nil
+	})
+	b.runs("15")
+	lines := fmt.Sprintf("\n%s, %d requests, %d failed; the dry run expects a pause of %.1f s\n",
+		b.sql("SELECT pg_size_pretty(pg_database_size('xpd'))"), r.Requests.Made, r.Requests.Failed, plan.Pause.Seconds())
+	for _, d := range r.Disturbances {
+		lines += fmt.Sprintf("%-20s writes paused %5.1f s, all nodes back after %5.1f s\n", strings.Split(d.Name, " -y")[0], time.Duration(d.Pause).Seconds(), time.Duration(d.Healed).Seconds())
+	}
+	t.Log(lines)
+}
