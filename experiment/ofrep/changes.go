@@ -197,7 +197,7 @@ func (s *Server) news(ctx context.Context, l *listener) string {
 	if err != nil {
 		return "" // a node that has none yet; the next look tells
 	}
-	// Not only a later mark: after a restore they begin again further back.
+	// Also an earlier mark: a question too many costs less than a page that never hears again.
 	now := markOf(definitions, s.Now())
 	if now == l.known {
 		return ""
