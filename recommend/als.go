@@ -107,14 +107,24 @@ func randomPoints(n, factors int) points {
 	return p
 }
 
+// sides are what takes the memory of a training, made once for all its tries.
+type sides struct {
+	people, byItem *sparse
+	theirs         points // the people's
+	goOn           func() error
+}
+
+func newSides(d *Data, goOn func() error) sides {
+	k := d.settings.Factors
+	return sides{&d.people, d.people.transposed(len(d.items)), points{k, make([]float32, d.people.rows()*k)}, goOn}
+}
+
 // alternate moves the items' points for some rounds.
-func alternate(people *sparse, items points, regularization float64, rounds int, goOn func() error) error {
-	byItem := people.transposed(items.count())
-	theirs := points{items.Factors, make([]float32, people.rows()*items.Factors)}
+func (b sides) alternate(items points, regularization float64, rounds int) error {
 	half := func(has *sparse, moved, fixed points) error {
 		s := newSolver(fixed, fixed.gram(regularization))
 		for i := range has.rows() {
-			if err := errors.Join(goOn(), s.place(has.row(i))); err != nil {
+			if err := errors.Join(b.goOn(), s.place(has.row(i))); err != nil {
 				return err
 			}
 			for f, v := range s.x {
@@ -124,10 +134,10 @@ func alternate(people *sparse, items points, regularization float64, rounds int,
 		return nil
 	}
 	for range rounds {
-		if err := half(people, theirs, items); err != nil {
+		if err := half(b.people, b.theirs, items); err != nil {
 			return err
 		}
-		if err := half(byItem, items, theirs); err != nil {
+		if err := half(b.byItem, items, b.theirs); err != nil {
 			return err
 		}
 	}
@@ -162,7 +172,12 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 		s.divide(z)
 	}
 	term := func(c cell) float64 { return (1 + float64(c.Value)) * floats.Dot(z, s.point(c.At)) }
-	noise = scores[blas32.Iamax(blas32.Vector{N: len(scores), Inc: 1, Data: scores})] / 100 // no score is quite 0
+	var highest float32
+	for _, score := range scores {
+		if score > highest {
+			highest = score
+		}
+	}
 	for _, c := range basis {
 		through(c.At)
 		scores[c.At] -= float32(term(c))
@@ -176,5 +191,5 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 			}
 		}
 		return all
-	}, max(noise, -noise)
+	}, highest / 100 // no score is quite 0
 }

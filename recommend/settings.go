@@ -16,7 +16,7 @@ import (
 const (
 	MaxModels  = 20
 	maxFactors = 64
-	maxDays    = 3660
+	maxDays    = 36_500
 	maxTypes   = 16
 	maxWeight  = 100
 

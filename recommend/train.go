@@ -1,6 +1,7 @@
 package recommend
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -28,16 +29,19 @@ type Watcher struct {
 func Train(d *Data, w Watcher) (*Model, client.ModelVersion, error) {
 	s := d.settings
 	if len(d.items) == 0 {
-		return nil, client.ModelVersion{}, fmt.Errorf("nothing to learn from: the last %s have no event of the type %s with the property %s",
-			words.Counted(s.Days, "day"), strings.Join(s.From, " or "), client.ItemProperty)
+		why := fmt.Sprintf("there is no event of the type %s with the property %s in the last %s: send some, or name other days or types",
+			strings.Join(s.From, " or "), client.ItemProperty, words.Counted(s.Days, "day"))
+		return nil, client.ModelVersion{}, errors.New(strings.Join(append([]string{why}, d.remarks...), "; "))
 	}
 	m := &Model{Settings: s, Items: d.items}
 	v := client.ModelVersion{Kind: s.Kind, People: d.people.rows(), Items: len(d.items), Factors: s.Factors, Remarks: d.remarks}
 	checked, tried := hide(d)
 	var err error
+	var both sides
 	switch s.Kind {
 	case client.ModelALS:
-		v.Regularization, err = m.search(d, tried, w)
+		both = newSides(d, w.GoOn)
+		v.Regularization, err = m.search(d, both, tried, w.Step)
 	case client.ModelBoughtTogether:
 		w.Step("counts pairs")
 		m.Neighbours, err = neighbours(&d.people, len(d.items), w.GoOn)
@@ -51,7 +55,8 @@ func Train(d *Data, w Watcher) (*Model, client.ModelVersion, error) {
 	switch s.Kind {
 	case client.ModelALS:
 		w.Step("learns from all")
-		err = alternate(&d.people, m.Points, v.Regularization, lastRounds, w.GoOn)
+		both.byItem = d.people.transposed(len(d.items))
+		err = both.alternate(m.Points, v.Regularization, lastRounds)
 		m.Gram = m.Points.gram(v.Regularization)
 	case client.ModelBoughtTogether:
 		m.Neighbours, err = neighbours(&d.people, len(d.items), w.GoOn)
@@ -62,7 +67,7 @@ func Train(d *Data, w Watcher) (*Model, client.ModelVersion, error) {
 
 // search gives m the factors that find hidden items best, and returns their regularization. None
 // suits all shops: with too much a model knows only what is popular, with too little it does worse than that.
-func (m *Model) search(d *Data, hidden hiding, w Watcher) (found float64, err error) {
+func (m *Model) search(d *Data, both sides, hidden hiding, step func(string)) (found float64, err error) {
 	ceiling := collapse(&d.people, len(d.items))
 	var tries []float64
 	switch {
@@ -77,9 +82,9 @@ func (m *Model) search(d *Data, hidden hiding, w Watcher) (found float64, err er
 	}
 	top := -1.0
 	for i, regularization := range tries {
-		w.Step(fmt.Sprintf("tries regularization %d of at most %d", i+1, len(tries)))
+		step(fmt.Sprintf("tries regularization %d of at most %d", i+1, len(tries)))
 		try := Model{Items: m.Items, Points: randomPoints(len(m.Items), d.settings.Factors)}
-		if err := alternate(&d.people, try.Points, regularization, tryRounds, w.GoOn); err != nil {
+		if err := both.alternate(try.Points, regularization, tryRounds); err != nil {
 			return 0, err
 		}
 		try.Gram = try.Points.gram(regularization)

@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -172,6 +173,7 @@ func queryOf(raw string) (client.RecommendQuery, error) {
 		return client.RecommendQuery{}, invalid("item", "is not well escaped: write %% as %%25 and ; as %%3B")
 	}
 	q := client.RecommendQuery{Model: cmp.Or(query.Get("model"), client.ModelMostPopular), Items: query["item"], Exclude: query["exclude"]}
+	q.Items = slices.DeleteFunc(q.Items, func(item string) bool { return item == "" }) // as a template has it on other pages
 	q.Limit, err = strconv.Atoi(cmp.Or(query.Get("limit"), strconv.Itoa(recommend.DefaultLimit)))
 	switch {
 	case err != nil || q.Limit < 1 || q.Limit > recommend.MaxLimit:

@@ -3,7 +3,6 @@ package modelstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -39,12 +38,14 @@ type Server struct {
 	answers *prometheus.CounterVec
 	scratch sync.Pool
 
-	turn chan struct{} // of who refreshes
+	turn  chan struct{} // of who refreshes
+	begun atomic.Int64  // refreshes
 	view atomic.Pointer[view]
 }
 
 // view is all models and rules at one moment. It never changes.
 type view struct {
+	no          int64 // of its refresh
 	definitions int64 // their version before it was read
 	states      map[string]recommend.State
 	served      map[string]served // of those that were trained
@@ -95,8 +96,9 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// refresh loads what has changed.
+// refresh loads what has changed. One that begins after the call will do for all who wait.
 func (s *Server) refresh(ctx context.Context) error {
+	before := s.begun.Load()
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -104,7 +106,10 @@ func (s *Server) refresh(ctx context.Context) error {
 		return ctx.Err()
 	}
 	old := cmp.Or(s.view.Load(), &view{})
-	next := &view{definitions: s.o.Definitions.Version()}
+	if old.no > before {
+		return nil
+	}
+	next := &view{no: s.begun.Add(1), definitions: s.o.Definitions.Version()}
 	var stored map[string][]byte
 	err := s.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		oneMoment := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
@@ -183,12 +188,10 @@ func (s *Server) lookUp(ctx context.Context, name string) (served, error) {
 		if err := s.refresh(ctx); err != nil {
 			return served{}, err
 		}
-	} else if v.served[name].model == nil && s.o.Ready() == nil && len(s.turn) == 0 {
+	} else if v.served[name].model == nil && s.o.Ready() == nil {
 		brief, cancel := context.WithTimeout(ctx, s.o.Patience)
 		defer cancel()
-		if err := s.refresh(brief); err != nil && !errors.Is(err, brief.Err()) {
-			return served{}, err
-		}
+		_ = s.refresh(brief) // what is known must do then, and Run tells of the trouble
 	}
 	v = s.view.Load()
 	if _, known := v.states[name]; !known {

@@ -155,7 +155,7 @@ func TestRequests(t *testing.T) {
 		status      int
 		has         string
 	}{
-		{shopToken, ann + "&limit=1", 200, `"items":[{"item":"hammer","because":["nail"]}]`},
+		{shopToken, ann + "&limit=1&item=", 200, `"items":[{"item":"hammer","because":["nail"]}]`},
 		{signed, ann + "&limit=1", 200, `"items":[{"item":"hammer"}]`},
 		{signed, strings.Replace(ann, "ann", "bob", 1), 403, "not signed"},
 		{pageToken, ann, 403, "not signed"},
