@@ -119,6 +119,7 @@ type Events struct {
 	Type       string   `yaml:"type"`
 	TypeColumn string   `yaml:"type_column"`
 	Value      string   `yaml:"value"`
+	Item       string   `yaml:"item"`
 	Properties []string `yaml:"properties"`
 
 	ItemsTotal     string `yaml:"items_total"`

@@ -45,6 +45,7 @@ type Events struct {
 	OrderColumn      string `json:",omitempty"` // id of the order that a purchase belongs to
 
 	PropertyColumns []string `json:",omitempty"` // besides those that say so by their names
+	ItemColumn      string   `json:",omitempty"` // becomes the property item, as text; the only one that tells events apart
 
 	Reading
 }
@@ -82,7 +83,7 @@ func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Res
 
 // named returns the columns that somebody has named; empty ones are none.
 func (e Events) named() []string {
-	columns := []string{e.UnitColumn, e.IDColumn, e.OccurredAtColumn, e.ItemsTotalColumn, e.DiscountsColumn, e.CurrencyColumn, e.OrderColumn, e.TypeColumn, e.ValueColumn}
+	columns := []string{e.UnitColumn, e.IDColumn, e.OccurredAtColumn, e.ItemsTotalColumn, e.DiscountsColumn, e.CurrencyColumn, e.OrderColumn, e.TypeColumn, e.ValueColumn, e.ItemColumn}
 	for _, c := range e.Columns {
 		columns = append(columns, c.Column)
 	}
@@ -99,7 +100,7 @@ type eventParser struct {
 	e Events
 	*unitColumn
 
-	id         int
+	id, item   int
 	at         *timeColumn
 	values     []*valueColumn
 	log        *typedLines
@@ -122,10 +123,11 @@ const maxSeen = 1 << 20
 
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p := &eventParser{e: e, seen: map[uint64]struct{}{}}
-	var errs [6]error
+	var errs [7]error
 	p.properties, errs[5] = newPropertyColumns(t, e.named(), e.PropertyColumns)
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
 	p.id, errs[1] = findOptional(t, e.IDColumn)
+	p.item, errs[6] = findOptional(t, e.ItemColumn)
 	p.at, errs[2] = newTimeColumn(t, e.OccurredAtColumn, e.Reading)
 	p.money, errs[3] = newMoneyColumns(t, e)
 	p.log, errs[4] = newTypedLines(t, e)
@@ -175,7 +177,7 @@ func (p *eventParser) remarks() []string {
 	}
 	if p.repeats > 0 {
 		all = append(all, counted(p.repeats, "event")+" said the same as an earlier one, which counts once: "+
-			"if each of them happened, tell them apart by --event-id-column or --occurred-at-column")
+			"if each of them happened, tell them apart by --event-id-column or --occurred-at-column, or the lines of an order by --item-column")
 	}
 	return all
 }
@@ -185,7 +187,7 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 	if err != nil {
 		return nil, err
 	}
-	base := client.ImportedEvent{Unit: unit, Properties: p.properties.read(fields)}
+	base := client.ImportedEvent{Unit: unit, Properties: p.properties.read(fields, p.item)}
 	if base.OccurredAt, err = p.at.read(fields, p.e.OccurredAt); err != nil {
 		return nil, err
 	}
@@ -304,7 +306,7 @@ const eventNamespace = "6f0e0d5a-9d0b-4c39-8c7e-0f6f3a7b1c55"
 
 // eventID returns the same id whenever the line is read again; see the package
 // comment. Fields are length-prefixed, so that no two lists of them look alike. Properties do
-// not count: a later file may tell more of them about the same event.
+// not count, but for that of ItemColumn: a later file may tell more of them about the same event.
 func (p *eventParser) eventID(sourceID string, e client.ImportedEvent) string {
 	if id, err := uuid.Parse(sourceID); err == nil && len(sourceID) == 36 && p.oneEventPerLine() {
 		return id.String() // the service may know the event already
@@ -315,6 +317,9 @@ func (p *eventParser) eventID(sourceID string, e client.ImportedEvent) string {
 		if e.OrderID != "" {
 			fields = append(fields, e.OrderID)
 		}
+	}
+	if item, ok := e.Properties[client.ItemProperty].Any().(string); ok && p.e.ItemColumn != "" {
+		fields = append(fields, client.ItemProperty, item)
 	}
 	var name []byte
 	for _, f := range fields {

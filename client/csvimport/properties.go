@@ -79,12 +79,15 @@ func cutPrefixFold(s, prefix string) (string, bool) {
 	return s[len(prefix):], true
 }
 
-// read returns nil if a row has no properties.
-func (p *propertyColumns) read(fields []string) map[string]experiment.Value {
+// read returns nil if a row has no properties. item is the place of that column, or -1.
+func (p *propertyColumns) read(fields []string, item int) map[string]experiment.Value {
 	var all map[string]experiment.Value
+	if item >= 0 && tabular.Trim(fields[item]) != "" {
+		all = p.add(all, client.ItemProperty, experiment.StringValue(tabular.Trim(fields[item])))
+	}
 	if p.object >= 0 {
 		if cell := tabular.Trim(fields[p.object]); cell != "" {
-			all = p.readObject(cell)
+			all = p.readObject(all, cell)
 		}
 	}
 	for _, c := range p.each {
@@ -95,13 +98,12 @@ func (p *propertyColumns) read(fields []string) map[string]experiment.Value {
 	return all
 }
 
-func (p *propertyColumns) readObject(cell string) map[string]experiment.Value {
+func (p *propertyColumns) readObject(all map[string]experiment.Value, cell string) map[string]experiment.Value {
 	var members map[string]json.RawMessage
 	if json.Unmarshal([]byte(cell), &members) != nil {
 		p.refuse(fmt.Errorf("%s must be a JSON object", propertiesColumn))
-		return nil
+		return all
 	}
-	var all map[string]experiment.Value
 	for _, name := range slices.Sorted(maps.Keys(members)) { // sorted, so that it is the same each time
 		var v experiment.Value
 		switch {

@@ -134,3 +134,21 @@ func TestImportEvents_partsWithProperties(t *testing.T) {
 		t.Errorf("events with their property (-want +got):\n%s", diff)
 	}
 }
+
+// The lines of an order differ in nothing but their item.
+func TestImportEvents_items(t *testing.T) {
+	t.Parallel()
+	const text = "user,order,sku\na,7,1.10\na,7,1.1\na,7,0042\na,7,0042\n"
+	for _, id := range []string{"", "order"} {
+		m := newMemory()
+		got, err := csvimport.ImportEvents(t.Context(), m, file(t, text), csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: "sku", IDColumn: id})
+		wantResult(t, got, err, csvimport.Result{Lines: 4, Inserted: 3, Present: 1})
+		items := map[any]bool{}
+		for _, e := range m.events {
+			items[e.Properties["item"].Any()] = true
+		}
+		if diff := cmp.Diff(map[any]bool{"1.10": true, "1.1": true, "0042": true}, items); diff != "" {
+			t.Errorf("items (-want +got):\n%s", diff)
+		}
+	}
+}

@@ -97,6 +97,7 @@ type importEventsCmd struct {
 	Type             string    `xor:"type" help:"The same, if all lines have one type."`
 	PurchaseType     string    `default:"purchase" help:"What the log calls a purchase, such as order_completed."`
 	ValueColumn      string    `placeholder:"COLUMN" help:"Column with the value of the log's other events."`
+	ItemColumn       string    `placeholder:"COLUMN" help:"Column with the item that was viewed or bought, for recommendations. Lines with different ones are different events."`
 	Property         []string  `placeholder:"COLUMN" help:"Column to keep as a property of the events, such as device. Repeat for more."`
 	EventIDColumn    string    `name:"event-id-column" placeholder:"COLUMN" help:"Column with an id of the line that never changes. Without it, lines that say the same are one event."`
 	OccurredAtColumn string    `xor:"at" placeholder:"COLUMN" help:"Column with the time of the event, such as 2026-01-31T15:04:05Z."`
@@ -113,7 +114,7 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 	events := csvimport.Events{
 		UnitType: c.unitType(), UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
 		OccurredAtColumn: c.OccurredAtColumn, OccurredAt: c.OccurredAt,
-		PropertyColumns: c.Property,
+		PropertyColumns: c.Property, ItemColumn: c.ItemColumn,
 		Type:            c.Type, TypeColumn: c.TypeColumn, PurchaseType: c.PurchaseType, ValueColumn: c.ValueColumn,
 		ItemsTotalColumn: c.ItemsTotalColumn, DiscountsColumn: c.DiscountsColumn,
 		CurrencyColumn: c.CurrencyColumn, Currency: c.Currency, OrderColumn: c.OrderColumn,

@@ -82,13 +82,13 @@ func newEvents(f feed.Feed, r *reading) *events {
 	e := f.To.Events
 	how := csvimport.Events{
 		UnitType: e.UnitType, UnitColumn: e.Unit, IDColumn: e.ID, OccurredAtColumn: e.OccurredAt, Type: e.Type, TypeColumn: e.TypeColumn, ValueColumn: e.Value,
-		ItemsTotalColumn: e.ItemsTotal, DiscountsColumn: e.Discounts, Currency: e.Currency, CurrencyColumn: e.CurrencyColumn, OrderColumn: e.Order,
+		ItemsTotalColumn: e.ItemsTotal, DiscountsColumn: e.Discounts, Currency: e.Currency, CurrencyColumn: e.CurrencyColumn, OrderColumn: e.Order, ItemColumn: e.Item,
 		PropertyColumns: slices.DeleteFunc(slices.Clone(e.Properties), func(name string) bool { return name == allProperties }), Reading: readingOf(f),
 	}
 	if how.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
 		how.Type = experiment.EventPurchase // so that a line without a total is rejected
 	}
-	names := []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order}
+	names := []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.Item}
 	return &events{how: how, names: named(append(names, e.Properties...)...), sums: e.SumLines, ownRefunds: e.OwnRefunds, reading: r}
 }
 
