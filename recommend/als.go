@@ -27,7 +27,7 @@ type points struct {
 	Values  []float32
 }
 
-func (p points) count() int          { return len(p.Values) / p.Factors }
+func (p points) count() int         { return len(p.Values) / p.Factors }
 func (p points) of(i int) []float32 { return p.Values[i*p.Factors : (i+1)*p.Factors] }
 
 // gram returns YᵀY + λI, by rows, of which only the upper triangle is used.

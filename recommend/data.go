@@ -11,11 +11,11 @@ import (
 
 // Limits bound the memory of a training, whatever there is to read.
 type Limits struct {
-	People  int
-	Pairs   int // of a person and an item
-	Items   int // of a model: the most popular ones
-	Met     int // items among which those are chosen
-	OneHas  int // who has more items is taken for a bot
+	People int
+	Pairs  int // of a person and an item
+	Items  int // of a model: the most popular ones
+	Met    int // items among which those are chosen
+	OneHas int // who has more items is taken for a bot
 }
 
 // DefaultLimits are those that docs/recommendations.md gives.
@@ -173,7 +173,9 @@ func (d *Data) popular() []int32 {
 	for i := range order {
 		order[i] = index(i)
 	}
-	slices.SortFunc(order, func(a, b int32) int { return cmp.Or(cmp.Compare(voices[b], voices[a]), cmp.Compare(d.items[a], d.items[b])) })
+	slices.SortFunc(order, func(a, b int32) int {
+		return cmp.Or(cmp.Compare(voices[b], voices[a]), cmp.Compare(d.items[a], d.items[b]))
+	})
 	return order
 }
 

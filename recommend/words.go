@@ -40,7 +40,7 @@ func SaySettings(s client.ModelSettings) string {
 	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {
 		weights = append(weights, fmt.Sprintf("%s %g", eventType, s.Weights[eventType]))
 	}
-	text := fmt.Sprintf("%s, from the events %s of %s; a unit's taste goes by %s",
+	text := fmt.Sprintf("%s; it learns from %s in the last %s; a unit's taste goes by %s",
 		s.Kind, strings.Join(s.From, ", "), words.Counted(s.Days, "day"), strings.Join(weights, ", "))
 	if s.SkipUnsigned {
 		text += "; unsigned pages do not count"

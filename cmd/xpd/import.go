@@ -115,7 +115,7 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 		UnitType: c.unitType(), UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
 		OccurredAtColumn: c.OccurredAtColumn, OccurredAt: c.OccurredAt,
 		PropertyColumns: c.Property, ItemColumn: c.ItemColumn,
-		Type:            c.Type, TypeColumn: c.TypeColumn, PurchaseType: c.PurchaseType, ValueColumn: c.ValueColumn,
+		Type: c.Type, TypeColumn: c.TypeColumn, PurchaseType: c.PurchaseType, ValueColumn: c.ValueColumn,
 		ItemsTotalColumn: c.ItemsTotalColumn, DiscountsColumn: c.DiscountsColumn,
 		CurrencyColumn: c.CurrencyColumn, Currency: c.Currency, OrderColumn: c.OrderColumn,
 		Reading: c.reading(),

@@ -40,7 +40,7 @@ type Server struct {
 
 	turn  chan struct{} // of who refreshes
 	begun atomic.Int64  // refreshes
-	view atomic.Pointer[view]
+	view  atomic.Pointer[view]
 }
 
 // view is all models and rules at one moment. It never changes.
@@ -172,7 +172,7 @@ func (v *view) read(ctx context.Context, tx pgx.Tx, old *view) (stored map[strin
 			whole = append(whole, part...)
 			return nil
 		})
-		if err != nil {
+		if err := cmp.Or(err, rows.Err()); err != nil {
 			return nil, err
 		}
 		stored[name] = whole

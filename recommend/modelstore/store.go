@@ -112,7 +112,7 @@ func (s Store) Apply(ctx context.Context, name string, settings client.ModelSett
 	if err != nil {
 		return err
 	}
-	apply := func(state *recommend.State) error {
+	apply := func(state *recommend.State) error { //nolint:unparam // other steps can fail
 		state.Apply(settings)
 		return nil
 	}

@@ -1,6 +1,7 @@
 package modelstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -195,7 +196,7 @@ func (t *training) gather(ctx context.Context, settings client.ModelSettings) (*
 			g.Add(one)
 			return nil
 		})
-		return err
+		return cmp.Or(err, rows.Err())
 	}
 	var err error
 	if db, ok := t.o.DB.(standbyDB); ok {

@@ -109,7 +109,7 @@ func TestCluster(t *testing.T) { //nolint:paralleltest // its parts build on eac
 	b.xpd(1, "model set empty --kind most_popular --every never", "no event of the type bought")
 	b.xpd(0, "recommend c0 --model empty", "was not trained yet")
 	await(t, "training that reads from a standby", func(ctx context.Context) bool { // one that is behind is passed over
-		b.xpd(1, "model train empty", "has failed")
+		b.xpd(1, "model train empty", "has failed") //nolint:contextcheck // it has its own timeout
 		primary, _ := b.Primary(ctx)
 		_, figures := b.Get(ctx, primary, "/metrics")
 		return strings.Contains(figures, `xpd_model_failing{model="empty"} 1`) && regexp.MustCompile(`long_reads_total{on="standby"} [1-9]`).MatchString(figures)
@@ -136,7 +136,7 @@ func commands(b *bed) {
 	b.xpd(0, "model set most_popular --days 30", "serving  2")
 	b.xpd(0, "model set most_popular --again-days 7 --no-wait", "most_popular")
 	b.xpd(0, "model train most_popular", "finds a hidden item")
-	b.xpd(0, "model show most_popular", "of 30 days")
+	b.xpd(0, "model show most_popular", "last 30 days")
 	b.xpd(0, "model back most_popular", "it went back")
 	b.xpd(0, "model exclude few --only --file - --models most_popular", "all but “tea/1”, “Größe 42, blau”")
 	b.xpd(0, "model include few", "There is no rule")

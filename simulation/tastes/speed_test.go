@@ -78,7 +78,9 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
 		var most int64
 		var watching sync.WaitGroup
 		during, stop := context.WithCancel(ctx)
-		watching.Go(func() { poll.Every(during, time.Second, 0, func(ctx context.Context) { most = max(most, b.resident(ctx)) }) })
+		watching.Go(func() {
+			poll.Every(during, time.Second, 0, func(ctx context.Context) { most = max(most, b.resident(ctx)) })
+		})
 		m, err := tastes.Train(ctx, b.service, name, client.ModelSettings{})
 		stop()
 		watching.Wait()
