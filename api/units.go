@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
+	"time"
 
 	"github.com/go-chi/chi/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
 )
@@ -29,11 +31,15 @@ func UnitHandler(store UnitStore) http.Handler {
 	guard := access.New(access.Options{Logger: logger, Registry: registry})
 	all := httpapi.New(httpapi.Options{
 		Assigner: store, Recorder: store, UnitTypes: store.UnitTypes, Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry,
-		Extra: httpapi.AliasRoutes(store, guard, logger), OpenAPI: []json.RawMessage{httpapi.AliasOpenAPI()},
+		Extra: func(r chi.Router) {
+			r.Group(httpapi.AliasRoutes(store, guard, logger))
+			r.Group(httpapi.LeaseRoutes(emptyLeases{}, guard, logger))
+		},
+		OpenAPI: []json.RawMessage{httpapi.AliasOpenAPI(), httpapi.LeaseOpenAPI()},
 	})
 	mux := http.NewServeMux()
 	for _, route := range []string{
-		"POST /v1/treatments", "POST /v1/treatments/batch", "POST /v1/exposures", "POST /v1/events", "POST /v1/aliases", "GET /healthz",
+		"POST /v1/treatments", "POST /v1/treatments/batch", "POST /v1/exposures", "POST /v1/events", "POST /v1/aliases", "PUT /v1/leases/{id}", "GET /healthz",
 	} {
 		mux.HandleFunc(route, func(w http.ResponseWriter, r *http.Request) {
 			// Without a network between them, the context may be that of the caller's own chi router.
@@ -41,4 +47,15 @@ func UnitHandler(store UnitStore) http.Handler {
 		})
 	}
 	return mux
+}
+
+// emptyLeases hold no layer, so that their processes pass every question on. Only renewals are routed.
+type emptyLeases struct{ httpapi.Leaser }
+
+func (emptyLeases) Renew(_ context.Context, _ [16]byte, r experiment.Renewal) (experiment.Grant, error) {
+	g := experiment.Grant{Now: time.Now(), Version: 1, Cursor: "none"}
+	if r.Version != g.Version {
+		g.Definitions = &experiment.Portable{}
+	}
+	return g, nil
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -112,15 +114,20 @@ type shop struct {
 }
 
 type line struct {
-	cut  atomic.Bool
-	mute atomic.Bool // only decisions do not get through
+	cut     atomic.Bool
+	garbled atomic.Bool // renewals arrive, and their answers are a proxy's
+	mute    atomic.Bool // only decisions do not get through
 }
 
 func (l *line) RoundTrip(r *http.Request) (*http.Response, error) {
 	if l.cut.Load() || l.mute.Load() && r.URL.Path == "/v1/decisions" {
 		return nil, errors.New("the line is cut")
 	}
-	return http.DefaultTransport.RoundTrip(r)
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	if err == nil && l.garbled.Load() && r.Method == http.MethodPut {
+		err, resp.Body = resp.Body.Close(), io.NopCloser(strings.NewReader("{}"))
+	}
+	return resp, err
 }
 
 // open returns a shop that holds all layers. Its lease outlasts the test unless o says otherwise.

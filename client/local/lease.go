@@ -55,9 +55,24 @@ func (k *lease) keep(ctx context.Context) {
 		case err == nil && failing:
 			k.o.Logger.InfoContext(ctx, "xpd: the lease is renewed again")
 		}
+		if err != nil {
+			k.letGo()
+		}
 		if failing, wait = err != nil, k.o.every-time.Since(began); recalled {
 			wait = 0 // an edit waits to hear that the layer is free
 		}
+	}
+}
+
+// letGo gives the layers up once the lease has ended. Renewals whose answers fail would otherwise
+// hold them for ever.
+func (k *lease) letGo() {
+	l := k.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.view.holds) > 0 && !l.view.lasts(time.Now()) {
+		l.view = l.view.withoutHolds()
+		l.announce()
 	}
 }
 

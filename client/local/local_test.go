@@ -3,8 +3,10 @@ package local_test
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/clienttest"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
@@ -420,5 +423,80 @@ func TestSchedulesGoByTheNodesClock(t *testing.T) {
 	s := b.open(local.Options{})
 	if got := s.has(user(1), "button", nil); got != "not_started" || s.Status().Asked != 0 {
 		t.Errorf("%s and %+v, want not_started without a question", got, s.Status())
+	}
+}
+
+// Such a shop holds no edit up for ever, and is not alone either.
+func TestAnswersToRenewalsAreLost(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.start("button", only(0))
+	s := b.open(local.Options{Lease: time.Second})
+	s.line.garbled.Store(true)
+	b.revise("button", only(1))
+	b.eventually("a node answers for it", func() bool { return s.has(user(1), "button", nil) == "green" })
+}
+
+// Many pages ask about few units while the weights go back and forth.
+func TestEditsUnderLoad(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.start("button", only(0))
+	shops := []shop{b.open(local.Options{Units: 20}), b.open(local.Options{})}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var had sync.Map
+	var pages sync.WaitGroup
+	for p := range 4 {
+		pages.Go(func() {
+			tick := time.NewTicker(2 * time.Millisecond)
+			defer tick.Stop()
+			for i := 0; ctx.Err() == nil; i++ {
+				<-tick.C
+				for _, u := range []client.Unit{user(i), user(i * (p + 1) / 5)} {
+					got, err := shops[p%2].Treatment(t.Context(), u, "button")
+					if first, _ := had.LoadOrStore(u, got.Treatment); err != nil || first != got.Treatment {
+						t.Errorf("%s had %s, and has %+v, %v", u.ID, first, got, err)
+						return
+					}
+				}
+			}
+		})
+	}
+	for i := range 4 {
+		b.revise("button", only(1-i%2))
+		shops[i%2].catchUp()
+		shops[i%2].hear()
+	}
+	stop()
+	pages.Wait()
+	if n := b.count("assignment_conflict"); n != 0 || b.count("(SELECT DISTINCT treatment FROM assignment) t") != 2 {
+		t.Errorf("%d units have seen two treatments, or one was never given", n)
+	}
+}
+
+func TestNew(t *testing.T) {
+	t.Parallel()
+	service := clienttest.New()
+	service.Assign("button", "green", nil)
+	c := service.Client(client.Options{})
+	if _, err := local.NewWith(t.Context(), c, local.Options{Lease: 24 * time.Hour}); err == nil {
+		t.Error("NewWith() takes a lease of a day")
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	cut := new(line)
+	cut.cut.Store(true)
+	if _, err := local.New(ended, must(client.New([]string{"http://127.0.0.1"}, &http.Client{Transport: cut}))(t)); !errors.Is(err, context.Canceled) {
+		t.Errorf("New() without a node = %v, want the error of its context", err)
+	}
+	l := must(local.New(t.Context(), c))(t)
+	for _, when := range []string{"open", "closed"} {
+		if got, err := l.Treatment(t.Context(), user(1), "button"); err != nil || got.Treatment != "green" {
+			t.Errorf("%s: Treatment() = %+v, %v, want what the test service gives", when, got, err)
+		}
+		if err := l.Close(t.Context()); err != nil {
+			t.Errorf("%s: Close() = %v", when, err)
+		}
 	}
 }

@@ -118,7 +118,7 @@ func (t Targets) replaceList(
 		return false, keepTarget(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), segmentVersion(stored, d))
 	})
 	unused := old.List
-	if errors.Is(err, errListMoved) {
+	if errors.Is(err, errListMoved) || errors.As(err, new(*experiment.LeasedError)) {
 		unused = list
 	} else if err != nil {
 		return stored, err // whether the new list is used is not known for sure
