@@ -51,8 +51,13 @@ var lasting = [...]Reason{ //nolint:gochecknoglobals // a constant table
 // Memo returns what can be remembered of a decision about a unit of a type, and false if nothing can.
 func (s *Snapshot) Memo(unitType string, d Decision, trust Trust) (Memo, bool) {
 	e, reason := s.entries[d.Experiment], slices.Index(lasting[:], d.Reason)
-	if e == nil || reason < 0 || e.layer.UnitType != unitType || e.Version != d.Version {
+	if e == nil || reason < 0 || e.layer.UnitType != unitType {
 		return Memo{}, false
+	}
+	if e.Version != d.Version { // an assignment outlasts it
+		if trust = TrustStale; d.Reason != ReasonAssigned || e.Run == nil || e.Run.No != d.Run || e.treatment(d.Treatment) == nil {
+			return Memo{}, false
+		}
 	}
 	m := Memo{experiment: e.ID, reason: uint8(reason), Trust: trust} //nolint:gosec // the table is short
 	if e.Run != nil {

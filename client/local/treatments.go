@@ -198,7 +198,8 @@ func (l *Client) remember(v *view, began time.Time, units []client.Unit, told []
 		}
 		var memos []experiment.Memo
 		for _, t := range told {
-			if m, ok := in.snap.Memo(u.Type, experiment.Decision{Experiment: t.Experiment, Treatment: t.Treatment, Reason: t.Reason, Version: t.Version}, trust); ok {
+			d := experiment.Decision{Experiment: t.Experiment, Treatment: t.Treatment, Reason: t.Reason, Run: t.Run, Version: t.Version}
+			if m, ok := in.snap.Memo(u.Type, d, trust); ok {
 				memos = append(memos, m)
 			}
 		}

@@ -35,8 +35,8 @@ func (j *Judge) Answer(q Question, got client.Answer) {
 	j.heardOf(q)
 	for _, t := range got.Treatments {
 		s := j.stories[t.Experiment]
-		if s == nil {
-			continue // somebody else's
+		if s == nil || t.Reason == "unknown_experiment" && s.unknownTo(q) {
+			continue // somebody else's, or too new
 		}
 		seen := sight{q.Began, q.Ended, t}
 		e := s.byVersion[t.Version]

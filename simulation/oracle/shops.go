@@ -68,15 +68,28 @@ func (j *Judge) leaseEnded(q Question, u *unit, e *edition, s sight) {
 		j.complain(checkLease, u, "no lease has ended", s)
 		return
 	}
-	if in := (run{e.Key, e.Run.No}); sameProcess(u.toldBy[in], q.Shop) && u.told[in].ended.Before(q.Began) {
-		j.complain(checkLease, u, "the shop knows the unit", u.told[in], s)
+	in := run{e.Key, e.Run.No}
+	if told := u.told[in]; sameProcess(u.toldBy[in], q.Shop) && told.ended.Before(q.Began) && told.t.Version <= e.Version {
+		j.complain(checkLease, u, "the shop knows the unit", told, s)
 	}
+}
+
+// unknownTo reports whether a shop may not have heard of the experiment: no edit waits that makes a draft.
+func (s *story) unknownTo(q Question) bool {
+	e := s.byVersion[1]
+	if q.Shop == nil || e == nil || e.known.Before(q.knows().Add(-lag)) {
+		return false
+	}
+	for e != nil && !e.live() {
+		e = e.next
+	}
+	return e == nil || q.Shop.Lapsed || q.Shop.Asked || !e.known.Before(q.Began)
 }
 
 // redrawn reports whether a shop has given a treatment by itself, by an edition, after an edit was answered that
 // gives new units something else.
 func (j *Judge) redrawn(q Question, e *edition, s sight) bool {
-	if q.Shop == nil || q.Shop.Asked || s.t.Reason != "assigned" {
+	if q.Shop == nil || q.Shop.Asked || q.Shop.Lapsed || s.t.Reason != "assigned" {
 		return false
 	}
 	j.Checked[checkLease]++
