@@ -45,7 +45,8 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	default:
 		out.WayBack = &pgcluster.WayBack{Trouble: "its node is silent"}
 	}
-	out.Fragile = slices.ContainsFunc(s.Sync.Durable.Members, func(id pgcluster.NodeID) bool { return endsWayBack(s, v, p, id) })
+	out.Fragile = s.Generation.Keeper != "" && (out.WayBack == nil || out.WayBack.Broken == "") &&
+		slices.ContainsFunc(s.Sync.Durable.Members, func(id pgcluster.NodeID) bool { return v.Reports[id].Report.Upgrade.Synced != s.Generation.ID })
 	out.Text = explain.Upgrade{
 		From: out.From, To: out.To, Stage: string(out.Stage), Phase: string(out.Phase), Step: out.Step, Committed: s.Generation.Fresh,
 		Keeper: out.Keeper, WayBack: out.WayBack, Fragile: out.Fragile, Reason: out.Reason,
@@ -53,7 +54,7 @@ func DescribeUpgrade(s State, v View, p Policy) UpgradeStatus {
 	return out
 }
 
-// endsWayBack reports whether a promotion of id would end a way back that is there, or on its way.
+// endsWayBack reports whether a promotion of id would end a way back that is about to be safe from that.
 func endsWayBack(s State, v View, p Policy, id pgcluster.NodeID) bool {
 	keeper, ok := v.report(s.Generation.Keeper, p)
 	way := keeper.Upgrade.WayBack

@@ -52,7 +52,7 @@ func (u Upgrade) wayBack() string {
 	const finish = "pgctl upgrade --finish deletes it"
 	undone := after(". An undoing was given up: ", u.Reason)
 	if u.Fragile {
-		undone += ". A failover within the next seconds would end the way back"
+		undone += ". Not every standby has its slots yet: a failover now may end the way back"
 	}
 	switch w := u.WayBack; {
 	case w == nil:

@@ -124,8 +124,10 @@ func (p *parts) makeBase(o Options) {
 	// The newest state, not the one just saved: two savers may publish in either order.
 	p.state.onSave = func() { p.publisher.publish(func(r *pgcluster.Report) { p.state.get().report(r) }) }
 	p.orders = &orders{state: p.state, publisher: p.publisher, wake: make(chan struct{}, 1)}
-	p.postmaster = postmaster.New(p.paths.place(o, p.owner.Credential), o.Logger)
 	p.data = datadir.Dir{Path: p.paths.data, Mark: filepath.Join(p.paths.pg, "rewind.in-progress"), Node: o.Node, Owner: p.owner}
+	place, upgrades := p.paths.place(o, p.owner.Credential), places{data: p.data, pg: p.paths.pg}
+	place.Others = []string{upgrades.back(), upgrades.side()} // the way back goes on when the node's own server ends
+	p.postmaster = postmaster.New(place, o.Logger)
 	p.wal = wal.In(p.paths.data, p.owner)
 	p.diverged = wal.Diverged{Dir: p.paths.diverged, Owner: p.owner, Log: o.Logger}
 	p.storage = &storage{

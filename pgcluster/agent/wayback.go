@@ -205,8 +205,12 @@ func (w *wayBack) stop(ctx context.Context) error {
 }
 
 func (w *wayBack) stopLocked(ctx context.Context, patience time.Duration) (err error) {
-	if w.side != nil {
+	switch {
+	case !exists(w.at.back()) && (w.side == nil || !w.side.Runs()):
+	case w.side != nil:
 		err = w.side.Stop(ctx, patience)
+	default: // that of an xpd before may not have ended yet
+		err = major.KillIn(ctx, w.at.back())
 	}
 	if w.closeTunnel != nil {
 		w.closeTunnel()

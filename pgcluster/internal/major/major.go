@@ -75,7 +75,7 @@ func Remove(ctx context.Context, owner userfs.Owner, dirs ...string) error {
 		if _, err := os.Lstat(dir); err != nil {
 			continue
 		}
-		if err := killIn(ctx, dir); err != nil {
+		if err := KillIn(ctx, dir); err != nil {
 			return err
 		}
 		if err := owner.RemoveAll(dir); err != nil {
@@ -85,7 +85,8 @@ func Remove(ctx context.Context, owner userfs.Owner, dirs ...string) error {
 	return nil
 }
 
-func killIn(ctx context.Context, dir string) error {
+// KillIn ends the servers that were left running in a data directory.
+func KillIn(ctx context.Context, dir string) error {
 	return postmaster.New(postmaster.Place{Folder: dir, Data: dir}, slog.New(slog.DiscardHandler)).KillOrphans(ctx)
 }
 

@@ -126,7 +126,7 @@ func (s *Side) arguments(ctx context.Context, pg installed.PostgreSQL, more map[
 
 // clear removes what is left of a server before.
 func (s *Side) clear(ctx context.Context) error {
-	if err := killIn(ctx, s.Data); err != nil {
+	if err := KillIn(ctx, s.Data); err != nil {
 		return err
 	}
 	for _, lock := range []string{filepath.Join(s.Data, "postmaster.pid"), Socket(s.Dir) + ".lock"} {
@@ -150,7 +150,7 @@ func (s *Side) Stop(ctx context.Context, patience time.Duration) error {
 			return ctx.Err()
 		}
 	}
-	return killIn(ctx, s.Data)
+	return KillIn(ctx, s.Data)
 }
 
 // Copy makes its data those of a standby of the server that a connection string leads to. Half a

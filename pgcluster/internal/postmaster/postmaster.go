@@ -19,6 +19,7 @@ type Place struct {
 	BinDir     string              // PostgreSQL's programs
 	Folder     string              // where they work, but for the server
 	Data       string              // PGDATA, where the server and its backends work
+	Others     []string            // folders within those two where programs work that somebody else looks after
 	Config     string              // a server that was started with another file is foreign
 	Sockets    string              // folder of the socket
 	Port       int                 // that the socket is named after

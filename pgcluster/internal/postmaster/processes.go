@@ -39,17 +39,17 @@ func (p *Postmaster) Processes() ([]int, error) {
 }
 
 // Owns reports whether pid is alive and one of Processes.
-func (p *Postmaster) Owns(pid int) bool { return worksIn(pid, p.at.Folder) || p.UsesData(pid) }
+func (p *Postmaster) Owns(pid int) bool { return p.worksIn(pid, p.at.Folder) || p.UsesData(pid) }
 
 // UsesData reports whether pid is alive and one of Processes that works in PGDATA.
-func (p *Postmaster) UsesData(pid int) bool { return worksIn(pid, p.at.Data) }
+func (p *Postmaster) UsesData(pid int) bool { return p.worksIn(pid, p.at.Data) }
 
 // worksIn reports whether pid is one of the programs and works in folder. A zombie has no
 // working folder any more.
-func worksIn(pid int, folder string) bool {
+func (p *Postmaster) worksIn(pid int, folder string) bool {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	cwd, err := os.Readlink(filepath.Join(proc, "cwd"))
-	if err != nil || !within(cwd, folder) {
+	if err != nil || !within(cwd, folder) || slices.ContainsFunc(p.at.Others, func(other string) bool { return within(cwd, other) }) {
 		return false
 	}
 	exe, err := os.Readlink(filepath.Join(proc, "exe"))
