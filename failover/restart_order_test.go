@@ -117,7 +117,7 @@ func (hs *trio) obey(o pgcluster.Order) {
 		}
 	case pgcluster.OrderLead:
 		hs.lead(h, o)
-	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderRest, pgcluster.OrderRestore:
+	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderRest, pgcluster.OrderRestore, pgcluster.OrderUpgrade:
 		fallthrough
 	default:
 		hs.t.Fatalf("nobody expected %s of %s", o.Kind, o.Node)

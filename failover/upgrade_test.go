@@ -308,7 +308,7 @@ func TestUpgrade_goesOnOrBack(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		for _, undoing := range []bool{false, true} {
-			ends := map[failover.UpgradeStage]int{}
+			ends := make(map[failover.UpgradeStage]int)
 			for victim := range 3 {
 				for moment := range 14 {
 					for _, away := range []int{2, 40, 0} {
@@ -355,7 +355,7 @@ func TestUpgrade_isGivenUp(t *testing.T) {
 	failing := func(step pgcluster.UpgradeStep) func(*stage) {
 		return func(c *stage) {
 			c.fail = func(o pgcluster.Order) string {
-				return map[pgcluster.UpgradeStep]string{step: "no room"}[o.Upgrade.Step]
+				return map[bool]string{true: "no room"}[o.Upgrade.Step == step]
 			}
 		}
 	}

@@ -67,7 +67,7 @@ func (n *node) act() {
 		n.restart()
 	case pgcluster.OrderRest:
 		n.finish()
-	case pgcluster.OrderRestore: // the model has no backups
+	case pgcluster.OrderRestore, pgcluster.OrderUpgrade: // the model has no backups, and one version
 	}
 }
 

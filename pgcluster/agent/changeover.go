@@ -109,9 +109,15 @@ func (c *changer) goOn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	epochIf := func(role pgcluster.Role) uint64 { return map[pgcluster.Role]uint64{role: st.Generation.Epoch}[d.role] }
 	_, err = c.state.save(func(s *saved) {
-		s.Changing, s.Led, s.Followed, s.Recruited = "", epochIf(pgcluster.RolePrimary), epochIf(pgcluster.RoleStandby), 0
+		s.Changing, s.Led, s.Followed, s.Recruited = "", 0, 0, 0
+		switch d.role {
+		case pgcluster.RolePrimary:
+			s.Led = s.Generation.Epoch
+		case pgcluster.RoleStandby:
+			s.Followed = s.Generation.Epoch
+		case pgcluster.RoleNone:
+		}
 		s.Settings, s.Copies, s.Feeds = pgconf.Detached(), nil, &pgconf.Feeds{Failover: st.Generation.Keeper != ""}
 	})
 	if err != nil {

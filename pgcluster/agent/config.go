@@ -204,7 +204,7 @@ func (c *configuration) undoEdits() {
 }
 
 // apply makes s the settings: on disk at once, in a running server soon. It does
-// not wait for the server; see awaitSetting and awaitReload.
+// not wait for the server; see awaitRule and awaitReload.
 func (c *configuration) apply(change func(*settings)) error {
 	c.owed.Store(true)
 	// Saved before it is written: after a crash in between, the agent writes the

@@ -150,7 +150,7 @@ func (l *leader) enterEpoch(epoch uint64) error {
 // it has been told the rule names: the session that proves the rule is there already.
 func (sv *server) getReady(ctx context.Context, names string) error {
 	sv.publisher.step("getting ready to lead")
-	if err := sv.work.awaitSetting(ctx, "synchronous_standby_names", names); err != nil {
+	if err := sv.work.awaitRule(ctx, names); err != nil {
 		return err
 	}
 	f, err := sv.rules.openFresh(ctx, names)
@@ -192,7 +192,7 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	if err := l.server.dropOverrides(ctx); err != nil {
 		return err
 	}
-	if err := l.work.awaitSetting(ctx, "synchronous_standby_names", names); err != nil {
+	if err := l.work.awaitRule(ctx, names); err != nil {
 		return err
 	}
 	_, err := l.state.save(func(s *saved) {
@@ -262,7 +262,7 @@ func (l *leader) keepSync(ctx context.Context, names string, seq uint64) error {
 	if err := l.server.dropOverrides(ctx); err != nil {
 		return err
 	}
-	if err := l.work.awaitSetting(ctx, "synchronous_standby_names", names); err != nil {
+	if err := l.work.awaitRule(ctx, names); err != nil {
 		return err
 	}
 	if err := l.confirmSync(ctx, names); err != nil {

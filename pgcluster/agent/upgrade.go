@@ -271,7 +271,7 @@ func (u *upgrader) seal(ctx context.Context) error {
 	if _, err := u.state.save(func(s *saved) { s.Open = 0 }); err != nil {
 		return err
 	}
-	if err := u.work.awaitSetting(ctx, "synchronous_standby_names", unmet.Names()); err != nil {
+	if err := u.work.awaitRule(ctx, unmet.Names()); err != nil {
 		return err
 	}
 	return until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {

@@ -60,8 +60,9 @@ func (w *work) queryRow(ctx context.Context, sql string, dest ...any) error {
 	return conn.QueryRow(ctx, sql).Scan(dest...)
 }
 
-// awaitSetting waits until the running server has reloaded and shows want.
-func (w *work) awaitSetting(ctx context.Context, name, want string) error {
+// awaitRule waits until the running server has reloaded and shows want as its rule for commits.
+func (w *work) awaitRule(ctx context.Context, want string) error {
+	const name = "synchronous_standby_names"
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	got := ""

@@ -65,18 +65,10 @@ func TestUpgrade_mishaps(t *testing.T) { //nolint:paralleltest // it takes the w
 func (m mishap) play(b *bed) failover.UpgradeStatus {
 	b.t.Helper()
 	ctx, upgrades := b.patience(), client.UpgradesOf(b.client())
-	ended := func() (u failover.UpgradeStatus) {
-		b.await("its end", func() bool {
-			var err error
-			u, err = upgrades.Status(ctx)
-			return err == nil && !u.Busy() && !u.Fragile
-		})
-		return u
-	}
-	if is := ended().Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // the one before came too late
+	if is := m.ended(b).Stage == failover.StageUpgraded; is != (m.kind == failover.KindUndo) { // the one before came too late
 		b.expect(true, map[bool]string{true: "upgrade -y --undo", false: "upgrade -y --no-check --max-pause 5m --to " + b.to}[is])
 		b.must(b.WaitReady(ctx))
-		ended()
+		m.ended(b)
 	}
 	var err error
 	if major, _ := strconv.Atoi(b.to); m.kind == failover.KindUpgrade {
@@ -94,7 +86,18 @@ func (m mishap) play(b *bed) failover.UpgradeStatus {
 		b.must(b.StartNode(id))
 	}
 	b.must(b.WaitReady(ctx))
-	return ended()
+	return m.ended(b)
+}
+
+func (mishap) ended(b *bed) (u failover.UpgradeStatus) {
+	b.t.Helper()
+	upgrades := client.UpgradesOf(b.client())
+	b.await("its end", func() bool {
+		var err error
+		u, err = upgrades.Status(b.patience())
+		return err == nil && !u.Busy() && !u.Fragile
+	})
+	return u
 }
 
 // strike returns whom it has killed.

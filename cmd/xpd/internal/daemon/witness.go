@@ -15,18 +15,18 @@ import (
 // nodeAgent is what the daemon asks of the agent of the local PostgreSQL, or of a witness.
 type nodeAgent interface {
 	clusterapi.Agent
-	upgradeAgent
+	stateFollower
 
 	Run(ctx context.Context) error
 	Report() pgcluster.Report
-	Configure(c pgcluster.Config)
 	RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting, error)
 }
 
-// upgradeAgent is its part in upgrades of PostgreSQL, beside orders.
-type upgradeAgent interface {
+// stateFollower is what an agent does by the agreed state, without orders.
+type stateFollower interface {
 	clusterapi.UpgradeSource
 
+	Configure(c pgcluster.Config)
 	Upgrading(g pgcluster.UpgradeGoal)
 }
 
