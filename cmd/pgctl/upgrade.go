@@ -127,7 +127,8 @@ func upgradeStep(u failover.UpgradeStatus) string {
 func upgradeText(u failover.UpgradeStatus) string {
 	var b strings.Builder
 	sentence(&b, "  ", "%s", u.Text)
-	if u.Paused > 0 && !u.Busy() {
+	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "") // it is of something before
+	if u.Paused > 0 && !u.Busy() && !stale {
 		sentence(&b, "  ", "writes paused for %s", duration(u.Paused))
 	}
 	return b.String()
