@@ -164,8 +164,8 @@ hosts: deps build s3-server ## as root, with Docker: take a cluster on hosts of 
 	@XPD_HOSTS=all PATH="$$PATH:$(TOOLS)" go test -count=1 -v -timeout 2h -run '^Test($(or $(RUN),Journey|Deploy|Debian13|AllHostsLost))$$' ./simulation/hosts
 
 .PHONY: upgrades
-upgrades: ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RUN=killed, TO=18 to choose
-	@$(call UPGRADES,XPD_FAULTS=all UNITS=$(or $(UNITS),1000000),^TestUpgrade.*$(RUN))
+upgrades: ## as root, take loaded clusters from PostgreSQL 15 to 17 and back, and kill the primary at each step; UNITS=1000000, RATE=150, RUN=killed, TO=18 to choose
+	@$(call UPGRADES,XPD_FAULTS=all UNITS=$(or $(UNITS),1000000) RATE=$(or $(RATE),150),^TestUpgrade.*$(RUN))
 
 .PHONY: mutants
 mutants: deps ## break each invariant on purpose and show which test notices; RUN=pattern to choose

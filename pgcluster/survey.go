@@ -56,6 +56,7 @@ const (
 	SnagRehearsal      SnagKind = "pg_upgrade"
 	SnagCopy           SnagKind = "incomplete_copy" // for the rehearsal
 	SnagIndex          SnagKind = "collation"
+	SnagArchive        SnagKind = "own_archive"
 	SnagUnlogged       SnagKind = "unlogged_table"
 	SnagKeyless        SnagKind = "table_without_key"
 	SnagLargeObjects   SnagKind = "large_objects"

@@ -58,6 +58,8 @@ func obstacles() []Obstacle {
 		warns(pgcluster.SnagIndex, "The order of text has changed with the system's libraries, so that these indexes may miss rows",
 			"once all hosts have the same system, and before the upgrade, which forgets the old order's version: REINDEX INDEX CONCURRENTLY each, "+
 				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION"),
+		warns(pgcluster.SnagArchive, "Timelines begin at 1 again, so that files of WAL get names which your own archive has already",
+			"have it archive to a new place from the upgrade on, and take a new base backup; likewise after --undo"),
 		warns(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows: ALTER TABLE name SET LOGGED"),
 		warns(pgcluster.SnagSetting, "{to} will run without these settings", "pgctl settings set name=, or take it out of xpd.yaml"),
 		warns(pgcluster.SnagCopy, "The copy of the schema is not complete, so the rehearsal may have missed something", "if pg_upgrade fails, the upgrade is given up and {from} opens again"),

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -129,14 +130,13 @@ func (all *surveys) job(ctx context.Context, q pgcluster.SurveyRequest) *surveyJ
 			defer all.mu.Unlock()
 			j.step = step
 		})
-		j.survey.Snags = append(j.survey.Snags, all.s.clusterSnags(ctx, q.To)...)
+		j.survey.Snags = all.s.withClusterSnags(ctx, j.survey.Snags, q.To)
 	}()
 	return j
 }
 
-// clusterSnags are those that this node knows of from the agreed state and its own report.
-func (s *server) clusterSnags(ctx context.Context, to int) []pgcluster.Snag {
-	var snags []pgcluster.Snag
+// withClusterSnags adds those that this node knows of from the agreed state and its own report.
+func (s *server) withClusterSnags(ctx context.Context, snags []pgcluster.Snag, to int) []pgcluster.Snag {
 	st, _ := s.State()
 	if st.Primary.Node == s.Self || st.Primary.Node == "" { // one node says it for all
 		if why := s.lastingRefusal(ctx, to); why != "" {
@@ -144,6 +144,7 @@ func (s *server) clusterSnags(ctx context.Context, to int) []pgcluster.Snag {
 		}
 	}
 	if b := s.View().Reports[s.Self].Report.Backups; b != nil && st.Backups != nil && st.Backups.Plan != nil {
+		snags = slices.DeleteFunc(snags, func(n pgcluster.Snag) bool { return n.Kind == pgcluster.SnagArchive }) // the command is xpd's
 		snags = append(snags, pgcluster.BackupToolSnags(b.Tool, to)...)
 	}
 	return snags

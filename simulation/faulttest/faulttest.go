@@ -6,6 +6,7 @@
 package faulttest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,7 @@ type Rules struct {
 	Patience time.Duration // of the whole script; 0: Patience
 	Hung     time.Duration // an answer that takes longer hung until a deadline; 0: Hung
 	Shoppers time.Duration // wait for so long; 0: as usual
+	Rate     float64       // of their requests for treatments; 0: as usual
 }
 
 // Run runs script while shoppers use every node of a ready cluster, with a ledger
@@ -57,7 +59,7 @@ func Run(t *testing.T, c *localcluster.Cluster, by Rules, script func(context.Co
 	defer release()
 	seed := rand.Uint64N(1_000_000_000)
 	t.Logf("seed %d", seed)
-	o := simulation.Options{Rate: rate(), Seed: seed, Progress: t.Output(), MayFail: by.MayFail, Patience: by.Shoppers}
+	o := simulation.Options{Rate: cmp.Or(by.Rate, rate()), Seed: seed, Progress: t.Output(), MayFail: by.MayFail, Patience: by.Shoppers}
 	report, err := history.Drive(ctx, c, o, func(ctx context.Context, s *simulation.Session) error {
 		if err := s.AwaitTraffic(ctx, warm); err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
@@ -58,7 +59,7 @@ func (b *bed) patience() context.Context {
 // try returns what a program has printed, and its exit code.
 func (b *bed) try(name string, args ...string) (stdout, all string, code int) {
 	cmd := exec.CommandContext(b.t.Context(), filepath.Join(filepath.Dir(os.Getenv(program)), name), args...)
-	cmd.Env = slices.Concat(os.Environ(), b.Env(), []string{"XPD_SERVER=" + b.URLs()[0], "XPD_CA=" + b.CAFile(), "XPD_TOKEN_FILE=" + b.TokenFile()})
+	cmd.Env = slices.Concat(os.Environ(), b.Env(), []string{"XPD_SERVER=" + b.URLs()[0], "XPD_SECRET_FILE=" + filepath.Join(b.Dir(), "secret")})
 	var out, errOut strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errOut
 	err := cmd.Run()
@@ -153,14 +154,16 @@ func (b *bed) furnish(units int) {
 			assigned.Rows = append(assigned.Rows, client.ImportedAssignment{Unit: who, Treatment: d.Treatments[i%2].Key, AssignedAt: at})
 			if i%11 == 0 {
 				bought.Rows = append(bought.Rows, client.ImportedEvent{
-					ID: who, Unit: who, Type: experiment.EventPurchase, OccurredAt: at.Add(time.Hour), ItemsTotal: new(int64(100 + i%9973)), Currency: "EUR",
+					ID: uuid.NewString(), Unit: who, Type: experiment.EventPurchase,
+					OccurredAt: at.Add(time.Hour), ItemsTotal: new(int64(100 + i%9973)), Currency: "EUR",
 				})
 			}
 		}
 		_, err = c.ImportAssignments(b.patience(), assigned)
 		b.must(err)
-		_, err = c.ImportEvents(b.patience(), bought)
-		b.must(err)
+		if got, err := c.ImportEvents(b.patience(), bought); err != nil || len(got.Rejected) > 0 {
+			b.t.Fatalf("ImportEvents() = %+v, %v", got, err)
+		}
 	}
 	b.report, b.rows = b.reportNow(), b.sql(rowsSQL)
 	if got := b.report.Exposed(); got != int64(units) {

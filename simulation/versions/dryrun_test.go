@@ -15,7 +15,10 @@ import (
 // TestUpgrade_dryRun puts obstacles in the way, and takes them away as it is told to.
 func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	faulttest.Slow(t)
-	b := on15(t, localcluster.Options{Settings: []string{"wal_level=logical", "max_prepared_transactions=1", "vacuum_defer_cleanup_age=0"}})
+	b := on15(t, localcluster.Options{Settings: []string{
+		"wal_level=logical", "max_prepared_transactions=1", "vacuum_defer_cleanup_age=0",
+		"archive_mode=on", "archive_command=/bin/true",
+	}})
 	dry := "upgrade --dry-run --to " + b.to
 	b.expect(false, "upgrade --dry-run --to 15", "the cluster runs PostgreSQL 15")
 	b.expect(false, "upgrade --dry-run --to 16", "apt-get install postgresql-16")
@@ -30,7 +33,7 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the wh
 	b.expect(false, dry,
 		"adminpack 2.1 (database xpd)", "$libdir/adminpack", "n3: old_snapshot_threshold is gone", "force_parallel_mode is gone (of ROLE clerk)",
 		"vacuum_defer_cleanup_age is gone", "reader (database xpd)", "other (database xpd)", "half (database xpd)", "- closed",
-		"public.by_page de-x-icu, built with 1.0", "public.visits (database xpd", "public.carts", "Large objects", "cannot begin")
+		"public.by_page de-x-icu, built with 1.0", "public.visits (database xpd", "public.carts", "Large objects", "your own archive", "cannot begin")
 
 	b.on("n3", "ALTER SYSTEM RESET old_snapshot_threshold")
 	b.sql("ROLLBACK PREPARED 'half'", "DROP EXTENSION adminpack", "ALTER ROLE clerk RESET force_parallel_mode", "DROP DATABASE closed",
@@ -52,6 +55,8 @@ func TestUpgrade_dryRun(t *testing.T) { //nolint:paralleltest // it takes the wh
 		t.Errorf("%s is left", left)
 	}
 
+	b.expect(true, "pause -y --reason test")
+	b.expect(false, "upgrade -y --to "+b.to, "the cluster is paused", "nothing was done")
 	away := plan.Surveys[rehearsed].Node
 	b.must(b.StopNode(b.patience(), away))
 	b.expect(false, dry, "Not every node could be looked at: - "+string(away))

@@ -25,7 +25,11 @@ import (
 // longPause is far above that of a quiet machine: pg_upgrade needs processors, which a test shares.
 const longPause = 3 * time.Minute
 
-var patient = faulttest.Rules{Patience: 20 * time.Minute, Hung: longPause, Shoppers: longPause}
+// load is light unless RATE says otherwise: all that piles up in such a pause has to be worked off.
+func load(t *testing.T) faulttest.Rules {
+	t.Helper()
+	return faulttest.Rules{Patience: 15 * time.Minute, Hung: longPause, Shoppers: longPause, Rate: size(t, "RATE", 5)}
+}
 
 // up and back are what pgctl is told.
 func (b *bed) up() string {
@@ -73,7 +77,7 @@ func TestUpgrade(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 	b.furnish(int(size(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
 	b.order("first")
-	faulttest.Run(t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
 		b.changes(ctx, s, b.up())
 		b.runs(b.to)
 		if got := b.sql("SELECT count(*) > 0 FROM pg_stats WHERE tablename = 'assignment'"); got != "t" {
@@ -105,7 +109,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	generation := b.sql("SELECT generation FROM stream")
 	b.order("first")
 
-	faulttest.Run(t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
 		b.changes(ctx, s, b.up())
 		b.order("second")
 		b.awaitBackup(b.upgrade().To)
@@ -206,7 +210,7 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 			return
 		}
 	}
-	faulttest.Run(t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
 		b.reach(ctx, s, true)
 		b.changes(ctx, s, "upgrade -y --finish")
 		return nil
@@ -239,7 +243,7 @@ type kill struct {
 
 func (k kill) play(b *bed) {
 	b.t.Helper()
-	faulttest.Run(b.t, b.Cluster, patient, func(ctx context.Context, s *simulation.Session) error {
+	faulttest.Run(b.t, b.Cluster, load(b.t), func(ctx context.Context, s *simulation.Session) error {
 		if b.reach(ctx, s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
 			b.awaitWayBack()
 		}

@@ -95,6 +95,8 @@ UNION ALL SELECT 'logical_slot', database, slot_name, '', 0 FROM pg_replication_
 	WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() AND NOT starts_with(slot_name, '` + logical.SlotPrefix + `')
 UNION ALL SELECT 'subscription', datname, subname, '', 0 FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
 UNION ALL SELECT 'prepared_transaction', database, gid, '', 0 FROM pg_prepared_xacts
+UNION ALL SELECT 'own_archive', '', name, '', 0 FROM pg_settings
+	WHERE name IN ('archive_command', 'archive_library') AND setting NOT IN ('', 'true', '(disabled)') AND current_setting('archive_mode') <> 'off'
 UNION ALL SELECT 'closed_database', '', datname, '', 0 FROM pg_database WHERE datallowconn = (datname = 'template0') OR datconnlimit = -2`
 
 	// An index sorts by the database's collation, or by one of its own.
