@@ -55,9 +55,9 @@ func obstacles() []Obstacle {
 		blocks(pgcluster.SnagClosedDatabase, "pg_upgrade must get into every database but template0, and not into that", "ALTER DATABASE name ALLOW_CONNECTIONS, or DROP DATABASE"),
 		blocks(pgcluster.SnagBackupTool, "pgBackRest is too old to back {to} up", "install a newer one on all nodes"),
 		blocks(pgcluster.SnagRehearsal, "pg_upgrade fails on a copy of the schema", "change or drop what it names, on the primary"),
-		warns(pgcluster.SnagIndex, "The order of text has changed with the system's libraries, so that these indexes may miss rows",
+		warns(pgcluster.SnagIndex, "The order of text has changed with the system's libraries, or will if {to} brings another ICU, so that these indexes may miss rows",
 			"once all hosts have the same system, and before the upgrade, which forgets the old order's version: REINDEX INDEX CONCURRENTLY each, "+
-				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION"),
+				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION. Those of ICU right after the upgrade"),
 		warns(pgcluster.SnagArchive, "Timelines begin at 1 again, so that files of WAL get names which your own archive has already",
 			"have it archive to a new place from the upgrade on, and take a new base backup; likewise after --undo"),
 		warns(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows: ALTER TABLE name SET LOGGED"),

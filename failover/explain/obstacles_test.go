@@ -17,7 +17,7 @@ func TestPlanUpgrade(t *testing.T) {
 		return pgcluster.Snag{Kind: pgcluster.SnagKeyless, Database: "xpd", Name: name, Bytes: bytes}
 	}
 	gis := pgcluster.Snag{Kind: pgcluster.SnagExtension, Database: "shop", Name: "postgis", Detail: "3.3"}
-	type items = map[pgcluster.SnagKind][]string
+	type items = map[string][]string
 	for name, tt := range map[string]struct {
 		change   func(primary, standby *pgcluster.Survey)
 		want     items
@@ -26,32 +26,32 @@ func TestPlanUpgrade(t *testing.T) {
 		"nothing": {func(_, _ *pgcluster.Survey) {}, items{}, true},
 		"the primary cannot keep both versions": {
 			func(p, _ *pgcluster.Survey) { p.FreeBytes = 10 * gb },
-			items{pgcluster.SnagRoom: {"n1: needs 12.2 GB, and has 10 GB free"}}, false,
+			items{"disk_space": {"n1: needs 12.2 GB, and has 10 GB free"}}, false,
 		},
 		"a standby needs that only to undo": {
 			func(_, s *pgcluster.Survey) { s.FreeBytes = gb },
-			items{pgcluster.SnagRoomToUndo: {"n2: needs 12.2 GB, and has 1 GB free"}}, true,
+			items{"disk_space_to_undo": {"n2: needs 12.2 GB, and has 1 GB free"}}, true,
 		},
 		"a standby has no room for catalogs": {
 			func(_, s *pgcluster.Survey) { s.FreeBytes = 100 << 20 },
-			items{pgcluster.SnagRoom: {"n2: needs 316 MB, and has 100 MB free"}}, false,
+			items{"disk_space": {"n2: needs 316 MB, and has 100 MB free"}}, false,
 		},
 		"one host lacks an extension": {
 			func(_, s *pgcluster.Survey) { s.Snags = []pgcluster.Snag{gis} },
-			items{pgcluster.SnagExtension: {"n2: postgis 3.3 (database shop)"}}, false,
+			items{"extension": {"n2: postgis 3.3 (database shop)"}}, false,
 		},
 		"tables are named once, the largest first, and xpd's small ones not": {
 			func(p, s *pgcluster.Survey) {
 				p.Snags = []pgcluster.Snag{keyless("public.a", 1024), keyless("public.b", gb), keyless("public.touched", 8192)}
 				s.Snags = []pgcluster.Snag{keyless("public.a", 2048)}
 			},
-			items{pgcluster.SnagKeyless: {"public.b (database xpd, 1 GB)", "public.a (database xpd, 2 kB)"}}, true,
+			items{"table_without_key": {"public.b (database xpd, 1 GB)", "public.a (database xpd, 2 kB)"}}, true,
 		},
 		"Debian 12's pgBackRest": {
 			func(p, s *pgcluster.Survey) {
 				p.Snags, s.Snags = pgcluster.BackupToolSnags("2.45", 17), pgcluster.BackupToolSnags("2.55.1", 17)
 			},
-			items{pgcluster.SnagBackupTool: {"n1: 2.45 needs 2.52"}}, false,
+			items{"pgbackrest": {"n1: 2.45 needs 2.52"}}, false,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestPlanUpgrade(t *testing.T) {
 			tt.change(&primary, &standby)
 			plan, got := explain.PlanUpgrade(17, []pgcluster.Survey{primary, standby}), items{}
 			for _, o := range plan.Obstacles {
-				got[o.Kind] = o.Items
+				got[string(o.Kind)] = o.Items
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" || plan.Possible != tt.possible || plan.Pause <= standby.Rehearsal {
 				t.Errorf("possible %v with a pause of %s; obstacles (-want +got):\n%s", plan.Possible, plan.Pause, diff)

@@ -99,20 +99,22 @@ UNION ALL SELECT 'own_archive', '', name, '', 0 FROM pg_settings
 	WHERE name IN ('archive_command', 'archive_library') AND setting NOT IN ('', 'true', '(disabled)') AND current_setting('archive_mode') <> 'off'
 UNION ALL SELECT 'closed_database', '', datname, '', 0 FROM pg_database WHERE datallowconn = (datname = 'template0') OR datconnlimit = -2`
 
-	// An index sorts by the database's collation, or by one of its own.
+	// An index sorts by the database's collation, or by one of its own. Two versions on one host share
+	// the C library, but may each have an ICU.
 	databaseSQL = `
 SELECT 'table_without_key', current_database()::text, name, '', bytes FROM (` + logical.UnstreamedSQL + `) t (name, bytes)
 	JOIN pg_class c ON c.oid = name::regclass WHERE relpersistence = 'p'
 UNION ALL SELECT 'unlogged_table', current_database(), oid::regclass::text, '', pg_total_relation_size(oid) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'
 UNION ALL SELECT 'large_objects', current_database(), '', count(*) || ' in all', 0 FROM pg_largeobject_metadata HAVING count(*) > 0
 UNION ALL (
-	SELECT DISTINCT ON (indexrelid) 'collation', current_database(), indexrelid::regclass::text, format('%s, built with %s, now %s', name, built, now), pg_relation_size(indexrelid)
+	SELECT DISTINCT ON (indexrelid) 'collation', current_database(), indexrelid::regclass::text,
+		format('%s, built with %s, ', name, built) || CASE WHEN built <> now THEN 'now ' || now ELSE 'of ICU' END, pg_relation_size(indexrelid)
 	FROM pg_index JOIN pg_class c ON c.oid = indexrelid, unnest(indcollation) used JOIN (
-		SELECT 100::oid, coalesce(nullif(datcollate, 'C'), 'ICU'), datcollversion, pg_database_collation_actual_version(oid) FROM pg_database WHERE datname = current_database()
-		UNION ALL SELECT oid, collname, collversion, pg_collation_actual_version(oid) FROM pg_collation
+		SELECT 100::oid, 'default', datlocprovider, datcollversion, pg_database_collation_actual_version(oid) FROM pg_database WHERE datname = current_database()
+		UNION ALL SELECT oid, collname, collprovider, collversion, pg_collation_actual_version(oid) FROM pg_collation
 		WHERE collversion IS NOT NULL AND oid IN (SELECT unnest(indcollation) FROM pg_index)
-	) collations (oid, name, built, now) ON collations.oid = used
-	WHERE built <> now AND relkind = 'i' AND relpersistence <> 't' AND relam <> (SELECT oid FROM pg_am WHERE amname = 'hash')
+	) collations (oid, name, provider, built, now) ON collations.oid = used
+	WHERE (built <> now OR provider = 'i' AND built IS NOT NULL) AND relkind = 'i' AND relpersistence <> 't' AND relam <> (SELECT oid FROM pg_am WHERE amname = 'hash')
 )`
 )
 
