@@ -13,7 +13,7 @@ import (
 
 func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster, root string) {
 	t.Helper()
-	api, err := cluster.Client()
+	api, err := cluster.NodeClient(cluster.Members()[0].ID) // that of the console
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,11 +30,15 @@ func modelRows(tab context.Context, t *testing.T, cluster *localcluster.Cluster,
 		_, err := tastes.Train(ctx, api, client.ModelBoughtTogether, client.ModelSettings{})
 		return err
 	})
+	remembered := chromedp.Func(func(ctx context.Context, _ *chromedp.Target) error { // the page does not wait long for them
+		_, err := tastes.Fresh(ctx, api, client.RecommendQuery{Unit: client.Unit{Type: "user", ID: "novice"}, Model: client.ModelBoughtTogether})
+		return err
+	})
 	page := chromedp.Navigate(root + "models/bought_together")
 	err = chromedp.Do(tab, chromedp.Navigate(root+"models"), press("Make bought_together"), see("trained every 6h"), trained,
 		page, see("Version 1 answers"), press("Train now"), see("The change is saved."), trained,
 		page, press("Go back to version 1"), see("Somebody went back"), see("Version 2 is kept"), accessible(t),
-		chromedp.Navigate(root+"models"), see("held"), accessible(t),
+		chromedp.Navigate(root+"models"), see("held"), accessible(t), remembered,
 		chromedp.Navigate(root+"customers?id=novice"), see("lid because of “<b>pan</b>”"), accessible(t))
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,7 @@ const (
 
 	maxKept    = 300_000 // deeds, and 2 for each unit: some 40 MB
 	maxReads   = 4       // at once, so that most connections stay free for assignments
+	maxBatch   = 32      // units of one read
 	maxWaiting = 4096
 	readLimit  = 10 * time.Second
 )
@@ -125,63 +126,76 @@ func (d *deeds) get(unit experiment.UnitKey, renew bool) (k known, read <-chan s
 	return k, d.reading[unit]
 }
 
-// run reads what is wanted until ctx ends.
+// run reads what is wanted until ctx ends: all that wait in one round trip, so that it keeps up the better the more there are.
 func (d *deeds) run(ctx context.Context) {
 	for {
+		var units []experiment.UnitKey
 		select {
 		case <-ctx.Done():
 			return
 		case unit := <-d.wanted:
-			for again := true; again; {
-				again = d.renew(ctx, unit)
+			units = append(units, unit)
+		}
+		for more := true; more && len(units) < maxBatch; {
+			select {
+			case unit := <-d.wanted:
+				units = append(units, unit)
+			default:
+				more = false
 			}
+		}
+		for again := true; again; {
+			again = d.renew(ctx, units)
 		}
 	}
 }
 
-// renew reports whether it must be done again, as the unit may have been erased meanwhile.
-func (d *deeds) renew(ctx context.Context, unit experiment.UnitKey) (again bool) {
-	version, k := d.o.Definitions.Version(), known{asOf: d.o.Now()}
-	var err error
-	k.deeds, err = d.read(ctx, unit)
+// renew reports whether it must be done again, as a unit may have been erased meanwhile.
+func (d *deeds) renew(ctx context.Context, units []experiment.UnitKey) (again bool) {
+	version, asOf := d.o.Definitions.Version(), d.o.Now()
+	found, err := d.read(ctx, units)
 	if err != nil && ctx.Err() == nil {
-		d.o.Logger.DebugContext(ctx, "the events of a unit cannot be read", "error", err)
+		d.o.Logger.DebugContext(ctx, "the events of units cannot be read", "error", err)
 	}
 	d.lock()
 	defer d.mu.Unlock()
-	if err == nil {
-		if version != d.version {
-			return true
-		}
-		d.units.Remove(unit)
-		d.units.Add(unit, k)
-		for d.size += k.size(); d.size > maxKept; {
-			d.units.RemoveOldest()
-		}
+	if err == nil && version != d.version {
+		return true
 	}
-	close(d.reading[unit])
-	delete(d.reading, unit)
+	for i, unit := range units {
+		if k := (known{found[i], asOf}); err == nil {
+			d.units.Remove(unit)
+			d.units.Add(unit, k)
+			d.size += k.size()
+		}
+		close(d.reading[unit])
+		delete(d.reading, unit)
+	}
+	for d.size > maxKept {
+		d.units.RemoveOldest()
+	}
 	return false
 }
 
-func (d *deeds) read(ctx context.Context, unit experiment.UnitKey) (all []recommend.Deed, err error) {
+func (d *deeds) read(ctx context.Context, units []experiment.UnitKey) ([][]recommend.Deed, error) {
 	ctx, cancel := context.WithTimeout(ctx, readLimit)
 	defer cancel()
-	err = d.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	found := make([][]recommend.Deed, len(units))
+	err := d.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		var b pgx.Batch
 		b.Queue(byKeySQL)
-		b.Queue(deedsSQL, [16]byte(unit)).Query(func(rows pgx.Rows) error {
-			var one recommend.Deed
-			all = nil
-			_, err := pgx.ForEachRow(rows, []any{&one.Item, &one.Type, &one.Count, &one.Last, &one.Unsigned}, func() error {
-				all = append(all, one)
-				return nil
+		for i, unit := range units {
+			b.Queue(deedsSQL, [16]byte(unit)).Query(func(rows pgx.Rows) (err error) {
+				found[i], err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (one recommend.Deed, err error) {
+					err = row.Scan(&one.Item, &one.Type, &one.Count, &one.Last, &one.Unsigned)
+					return one, err
+				})
+				return err
 			})
-			return err
-		})
+		}
 		return c.SendBatch(ctx, &b).Close()
 	})
-	return all, err
+	return found, err
 }
 
 // sweep forgets units that have left.

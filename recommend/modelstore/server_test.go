@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -141,6 +142,28 @@ func TestBot(t *testing.T) {
 	if v := n.train(client.ModelALS).Serving; v.Items != 5 || len(v.Remarks) != 1 {
 		t.Errorf("%+v, want five items and a remark", v)
 	}
+}
+
+// Units that ask at once are read together, and each gets its own.
+func TestManyAtOnce(t *testing.T) {
+	t.Parallel()
+	n := grocer(t)
+	pairs := [][2]string{{"nail", "hammer"}, {"hammer", "nail"}, {"tea", "pot"}, {"pot", "tea"}}
+	var events []client.Event
+	for i := range 100 {
+		events = append(events, client.ItemEvent(user(fmt.Sprint(i)), client.EventViewed, pairs[i%4][0]))
+	}
+	n.record(events...)
+	var asking sync.WaitGroup
+	for i, e := range events {
+		asking.Go(func() {
+			answer, err := client.Recommend(t.Context(), n.Client, client.RecommendQuery{Unit: e.Unit, Model: together, Limit: 1})
+			if err != nil || answer.Items[0].Item != pairs[i%4][1] {
+				t.Errorf("beside %s: %+v, %v", pairs[i%4][0], answer, err)
+			}
+		})
+	}
+	asking.Wait()
 }
 
 func TestRequests(t *testing.T) {

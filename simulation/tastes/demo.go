@@ -56,7 +56,7 @@ func Demo(ctx context.Context, c *client.Client, s Shop, progress io.Writer) (sh
 	}
 	first := s.Customer(0)
 	shown.Likes = first.Likes[0] + " and " + first.Likes[1]
-	if shown.Sample, err = client.Recommend(ctx, c, client.RecommendQuery{Unit: first.Unit, Model: client.ModelALS, Limit: 5}); err != nil {
+	if shown.Sample, err = Fresh(ctx, c, client.RecommendQuery{Unit: first.Unit, Model: client.ModelALS, Limit: 5}); err != nil {
 		return shown, err
 	}
 	fmt.Fprintf(progress, "They come again, in the experiment %s, and buy %s of the items shown from their shelves, %s of others …\n",
@@ -117,6 +117,15 @@ func Train(ctx context.Context, c *client.Client, name string, settings client.M
 	return m, err
 }
 
+// Fresh asks until the answer goes by the unit's events, so that a busy machine does not change what comes of it.
+func Fresh(ctx context.Context, c *client.Client, q client.RecommendQuery) (answer client.Recommendations, err error) {
+	err = poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
+		answer, err = client.Recommend(ctx, c, q)
+		return !answer.Stale && answer.Version > 0, err
+	})
+	return answer, err
+}
+
 func definition() client.Definition {
 	d := client.Definition{
 		Key: Experiment, Layer: "recommendations", Slots: []client.Slots{{From: 0, To: experiment.SlotCount}},
@@ -138,7 +147,7 @@ func visit(ctx context.Context, c *client.Client, who Customer) error {
 	if err != nil {
 		return err
 	}
-	answer, err := client.Recommend(ctx, c, client.RecommendQuery{Unit: who.Unit, Model: treatment.StringOr("model", client.ModelMostPopular), Limit: 5})
+	answer, err := Fresh(ctx, c, client.RecommendQuery{Unit: who.Unit, Model: treatment.StringOr("model", client.ModelMostPopular), Limit: 5})
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/recommend"
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
@@ -31,8 +32,11 @@ func size(t *testing.T, name, otherwise string) int {
 }
 
 // measure sends requests at their times, whether or not those before were answered.
-func measure(t *testing.T, what string, ask func(i int) (stale bool, err error)) {
+func measure(b *bed, what string, ask func(i int) (stale bool, err error)) {
+	t := b.t
 	t.Helper()
+	worked := func() float64 { return b.figure(t.Context(), b.Members()[1].ID, "process_cpu_seconds_total") }
+	before := worked()
 	took, stale := make([]time.Duration, asked), make([]bool, asked)
 	var requests sync.WaitGroup
 	began := time.Now()
@@ -50,19 +54,23 @@ func measure(t *testing.T, what string, ask func(i int) (stale bool, err error))
 	requests.Wait()
 	slices.Sort(took)
 	ms := func(share float64) float64 { return took[int(share*asked)].Seconds() * 1000 }
-	t.Logf("%-45s p50 %5.2f ms  p99 %5.2f ms  p99.9 %6.2f ms  stale %d", what, ms(0.5), ms(0.99), ms(0.999), len(slices.DeleteFunc(stale, func(s bool) bool { return !s })))
+	t.Logf("%-48s p50 %5.2f ms  p99 %5.2f ms  p99.9 %6.2f ms  xpd's processor %.2f ms  stale %d",
+		what, ms(0.5), ms(0.99), ms(0.999), (worked()-before)*1000/asked, len(slices.DeleteFunc(stale, func(s bool) bool { return !s })))
+}
+
+// figure returns a metric of a node, 0 if it has none of that name.
+func (b *bed) figure(ctx context.Context, id pgcluster.NodeID, name string) (value float64) {
+	_, figures := b.Get(ctx, id, "/metrics")
+	if found := regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindStringSubmatch(figures); found != nil {
+		value, _ = strconv.ParseFloat(found[1], 64)
+	}
+	return value
 }
 
 // resident returns the memory of the xpd that has the primary.
 func (b *bed) resident(ctx context.Context) int64 {
 	primary, _ := b.Primary(ctx)
-	_, figures := b.Get(ctx, primary, "/metrics")
-	found := regexp.MustCompile(`(?m)^process_resident_memory_bytes (.*)`).FindStringSubmatch(figures)
-	if found == nil {
-		return 0
-	}
-	bytes, _ := strconv.ParseFloat(found[1], 64)
-	return int64(bytes)
+	return int64(b.figure(ctx, primary, "process_resident_memory_bytes"))
 }
 
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
@@ -90,13 +98,13 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // it measures
 	}
 	node, err := b.NodeClient(b.Members()[1].ID)
 	must(t, err)
-	measure(t, "an empty request", func(int) (bool, error) { return false, node.Ping(ctx) })
+	measure(b, "an empty request", func(int) (bool, error) { return false, node.Ping(ctx) })
 	for no, name := range tastes.Models() {
 		ask := func(customer int) (bool, error) {
 			answer, err := client.Recommend(ctx, node, client.RecommendQuery{Unit: client.Unit{Type: "user", ID: "c" + strconv.Itoa(customer%shop.Customers)}, Model: name})
 			return answer.Stale, err
 		}
-		measure(t, name+", a unit's first request", func(i int) (bool, error) { return ask(no*asked + i) })
-		measure(t, name+", of 300 units that go on asking", func(i int) (bool, error) { return ask(no*asked + i%300) })
+		measure(b, name+", a unit's first request", func(i int) (bool, error) { return ask(no*asked + i) })
+		measure(b, name+", of 300 units that go on asking", func(i int) (bool, error) { return ask(no*asked + i%300) })
 	}
 }
