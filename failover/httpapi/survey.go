@@ -130,16 +130,16 @@ func (all *surveys) job(ctx context.Context, q pgcluster.SurveyRequest) *surveyJ
 			defer all.mu.Unlock()
 			j.step = step
 		})
-		j.survey.Snags = all.s.withClusterSnags(ctx, j.survey.Snags, q.To)
+		j.survey.Snags = withClusterSnags(ctx, all.s, j.survey.Snags, q.To)
 	}()
 	return j
 }
 
 // withClusterSnags adds those that this node knows of from the agreed state and its own report.
-func (s *server) withClusterSnags(ctx context.Context, snags []pgcluster.Snag, to int) []pgcluster.Snag {
+func withClusterSnags(ctx context.Context, s *server, snags []pgcluster.Snag, to int) []pgcluster.Snag {
 	st, _ := s.State()
 	if st.Primary.Node == s.Self || st.Primary.Node == "" { // one node says it for all
-		if why := s.lastingRefusal(ctx, to); why != "" {
+		if why := lastingRefusal(ctx, s, to); why != "" {
 			snags = append(snags, pgcluster.Snag{Kind: pgcluster.SnagRefused, Detail: why})
 		}
 	}
@@ -151,7 +151,7 @@ func (s *server) withClusterSnags(ctx context.Context, snags []pgcluster.Snag, t
 }
 
 // lastingRefusal says why an upgrade could not begin, unless that passes at once, as when a report is late.
-func (s *server) lastingRefusal(ctx context.Context, to int) (why string) {
+func lastingRefusal(ctx context.Context, s *server, to int) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	_ = poll.Until(ctx, 100*time.Millisecond, func(context.Context) (bool, error) { // why tells how it ended
