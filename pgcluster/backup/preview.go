@@ -27,11 +27,15 @@ func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.Restor
 	if err := r.flush(flushing, s, g.Primary); err != nil {
 		out.Warning = text(err)
 	}
+	s.anyVersion = true
 	w, err := s.find(ctx, out.Target, g.Gaps)
 	if err != nil {
 		return out, err
 	}
 	out.Target, out.Backup = w.target, w.backup
+	if w.former != nil {
+		out.Warning = w.former.Error()
+	}
 	err = r.ask(ctx, r.Node, func(conn *pgx.Conn) error { return r.since(ctx, conn, &out) })
 	if err != nil && out.Warning == "" {
 		out.Warning = "what has happened since is not known: " + text(err)

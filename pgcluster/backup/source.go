@@ -33,6 +33,7 @@ type way struct {
 	backup  pgcluster.Backup
 	target  pgcluster.RestoreTarget // with its timeline
 	lineage pgcluster.Lineage
+	former  error // why it leads to no data of this cluster, or nil
 }
 
 // has reports whether the repository holds a file of WAL.
@@ -63,14 +64,18 @@ func (s source) find(ctx context.Context, t pgcluster.RestoreTarget, gaps []pgcl
 		return way{}, fmt.Errorf("repository %d: %w", s.repository, err)
 	}
 	of := c.at(t)
-	if of != c.current() && !s.anyVersion {
-		return way{}, fmt.Errorf("the last backup before that is of PostgreSQL %d, from before the cluster changed its version: "+
-			"restore it into a folder (pgctl restore --to), or as a new cluster (xpd restore)", of.backups[0].Major)
+	var former error
+	if of != c.current() {
+		former = fmt.Errorf("that is of PostgreSQL %d, from before the cluster changed its version: "+
+			"it can be restored only into a folder (pgctl restore --to), or as a new cluster (xpd restore)", of.backups[0].Major)
+	}
+	if former != nil && !s.anyVersion {
+		return way{}, former
 	}
 	if t.Timeline == 0 {
 		t.Timeline = of.newest()
 	}
-	w := way{series: of, target: t}
+	w := way{series: of, former: former, target: t}
 	if t.Timeline > 1 {
 		name := historyFile(t.Timeline)
 		if err := s.tool.History(ctx, s.repository, of.archive, name, filepath.Join(s.scratch, name)); err != nil {
