@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
 
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -117,6 +118,13 @@ func (c *changer) goOn(ctx context.Context) error {
 		case pgcluster.RoleStandby:
 			s.Followed = s.Generation.Epoch
 		case pgcluster.RoleNone:
+		}
+		if s.Generation.Keeper != "" { // a start that fails is not tried again without what the way back needs
+			proven := map[string]string{}
+			if s.Proven != nil {
+				maps.Copy(proven, *s.Proven)
+			}
+			proven["wal_level"], s.Proven = "logical", &proven
 		}
 		s.Settings, s.Copies, s.Feeds = pgconf.Detached(), nil, &pgconf.Feeds{Failover: st.Generation.Keeper != ""}
 	})

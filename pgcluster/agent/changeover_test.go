@@ -36,6 +36,9 @@ func TestAgent_changesOver(t *testing.T) {
 	n.end(false)
 	file := filepath.Join(n.o.Dir, "agent.json")
 	saved, err := os.ReadFile(file)
+	if !bytes.Contains(saved, []byte(`"wal_level":"logical"`)) {
+		t.Error("after a start that fails the next would be without the wal_level of the way back")
+	}
 	saved = bytes.ReplaceAll(saved, []byte(`"changing":"in",`), nil)
 	saved = bytes.ReplaceAll(saved, []byte(`"generation":`), []byte(`"changing":"away","generation":`))
 	if err := errors.Join(err, os.WriteFile(file, saved, 0o600), os.Rename(filepath.Join(pg, "data.back"), filepath.Join(pg, "data"))); err != nil {
