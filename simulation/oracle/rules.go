@@ -25,6 +25,9 @@ type circumstances struct {
 func (c circumstances) wrong(t client.Treatment) string {
 	e, reason := c.edition, string(t.Reason)
 	tries := c.j.testers[e.Key][c.unit.Unit]
+	if c.q.Shop != nil && c.q.Shop.Lapsed && reason != "forced" && !e.keeps() { // which only nodes know
+		tries = ""
+	}
 	switch {
 	case reason == "wrong_unit_type" || reason == "unknown_experiment":
 		return "the experiment is for this unit"
