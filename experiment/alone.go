@@ -209,10 +209,10 @@ func (a *alone) memo(e *entry) (Memo, bool) {
 
 func (e *entry) recall(m Memo) Decision {
 	reason, t := lasting[m.reason], e.byNo[m.treatment]
-	switch {
-	case reason == ReasonAssigned:
+	if reason == ReasonAssigned {
 		return e.keep(&Assignment{Treatment: m.treatment})
-	case reason == ReasonForced || reason == ReasonShipped:
+	}
+	if reason == ReasonForced || reason == ReasonShipped {
 		return e.grant(t, reason)
 	}
 	return e.refuse(reason)

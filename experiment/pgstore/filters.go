@@ -193,12 +193,11 @@ func (m *making) read(ctx context.Context, from uint32) (found map[printsOf][]by
 	var u experiment.Unit
 	var key [16]byte
 	var row experiment.Assignment
-	add := func() error {
+	add := func() {
 		to := printsOf{filterOf[row.RunID], m.snap.Stray(u, row, now)}
 		if to.stray || slices.Contains(m.layers[to.filter].Members, row.RunID) {
 			found[to] = append(found[to], key[:experiment.PrintBytes]...)
 		}
-		return nil
 	}
 	err = m.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		found = map[printsOf][]byte{}
@@ -206,7 +205,7 @@ func (m *making) read(ctx context.Context, from uint32) (found map[printsOf][]by
 		b.Queue(byKeySQL)
 		b.Queue(scanSQL, pgtype.TID{BlockNumber: from, Valid: true}, pgtype.TID{BlockNumber: from + scanPages, Valid: true}, slices.Collect(maps.Keys(filterOf))).
 			Query(func(r pgx.Rows) error {
-				_, err := pgx.ForEachRow(r, []any{&row.RunID, &row.Treatment, &u.Type, &u.ID, &key}, add)
+				_, err := pgx.ForEachRow(r, []any{&row.RunID, &row.Treatment, &u.Type, &u.ID, &key}, func() error { add(); return nil })
 				return err
 			})
 		return c.SendBatch(ctx, &b).Close()

@@ -73,7 +73,7 @@ func (l *life) openLocalShops(ctx context.Context) error {
 func (l *life) startShop(ctx context.Context, s *localShop, no int) error {
 	o := l.o.Shops
 	args := append(slices.Clone(o.Command[1:]), fmt.Sprintf("--name=%s.%d", s.name, no), "--folder="+s.dir, "--lease="+o.Lease.String())
-	cmd := exec.CommandContext(context.WithoutCancel(ctx), o.Command[0], args...) //nolint:gosec // this very program
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), o.Command[0], args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Stderr = os.Stderr
 	in, inErr := cmd.StdinPipe()
@@ -217,7 +217,7 @@ func (l *life) comeBack(ctx context.Context) {
 	}
 	for no := 0; no < l.w.People; no += 1 + l.w.People/maxBack {
 		for _, s := range l.local {
-			l.askShop(ctx, s, world.Visit{Person: l.w.Person(no)}, world.Ask{Device: no%2 == 0, Some: uint64(no%3) * 0x5555_5555_5555_5555}) //nolint:gosec // not negative
+			l.askShop(ctx, s, world.Visit{Person: l.w.Person(no)}, world.Ask{Device: no%2 == 0, Some: uint64(no%3) * 0x5555_5555_5555_5555})
 		}
 	}
 }
