@@ -206,8 +206,14 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 		}
 	}
 	for _, k := range cases { //nolint:paralleltest // see above
-		if !t.Run(fmt.Sprintf("%s/%s/%s", k.kind, k.phase, k.whom), func(t *testing.T) { k.play(b.in(t)) }) {
+		stranded := false
+		if !t.Run(fmt.Sprintf("%s/%s/%s", k.kind, k.phase, k.whom), func(t *testing.T) { stranded = k.play(b.in(t)) }) {
 			return
+		}
+		if stranded {
+			b.must(b.Stop(b.patience()))
+			b = on15(t, localcluster.Options{})
+			b.furnish(int(size(t, "UNITS", 10_000)))
 		}
 	}
 	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
@@ -241,7 +247,8 @@ type kill struct {
 	whom  string
 }
 
-func (k kill) play(b *bed) {
+// play reports whether the way back has ended, as it may with a new primary's first seconds.
+func (k kill) play(b *bed) (stranded bool) {
 	b.t.Helper()
 	faulttest.Run(b.t, b.Cluster, load(b.t), func(ctx context.Context, s *simulation.Session) error {
 		if b.reach(ctx, s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
@@ -262,11 +269,20 @@ func (k kill) play(b *bed) {
 	})
 	u := b.upgrade()
 	b.t.Log(u.Text)
-	if u.Stage == failover.StageUpgraded {
-		b.runs(b.to)
-	} else {
+	if u.Stage != failover.StageUpgraded {
 		b.runs("15")
+		return false
 	}
+	b.runs(b.to)
+	b.await("word of the way back", func() bool {
+		way := b.upgrade().WayBack
+		stranded = way != nil && way.Broken != ""
+		return stranded || way != nil && way.Follows
+	})
+	if stranded && (k.kind == failover.KindUndo || k.phase != failover.PhasePromote && k.phase != failover.PhaseBarrier) {
+		b.t.Errorf("the way back has ended: %s", b.upgrade().Text)
+	}
+	return stranded
 }
 
 // strike kills as soon as the phase is seen, or is seen to have been.
@@ -280,6 +296,9 @@ func (k kill) strike(ctx context.Context, b *bed, s *simulation.Session) {
 		}
 		return k.phase == "copy" || slices.ContainsFunc(now.Op.Steps, func(p failover.PhaseTime) bool { return p.Phase == k.phase }), nil
 	}))
+	if now.Op == nil && k.phase != "copy" && b.upgrade().Reason != "" {
+		b.t.Errorf("it was given up before that phase: %s", b.upgrade().Reason)
+	}
 	victim, phase := now.Primary, failover.Phase("none")
 	if now.Op != nil {
 		if victim, phase = now.Op.From, now.Op.Phase; k.whom == "source" {
