@@ -138,7 +138,7 @@ func (a *alone) decide(e *entry) Decision {
 	if a.Ended {
 		switch {
 		case remembered && (memo.Trust == TrustTold || keeps && lasting[memo.reason] == ReasonAssigned):
-			return e.recall(memo)
+			return recall(e, memo)
 		case keeps:
 			return e.refuse(ReasonLeaseEnded)
 		}
@@ -146,17 +146,17 @@ func (a *alone) decide(e *entry) Decision {
 	}
 	filter := a.Layers[e.Layer]
 	switch {
-	case a.unsure || filter == nil || e.nearStep(a.Heard, a.now):
+	case a.unsure || filter == nil || nearStep(e, a.Heard, a.now):
 		return a.ask()
 	case memo.Trust == TrustTold:
-		return e.recall(memo)
+		return recall(e, memo)
 	case a.Person || keeps && filter.Strays.Has(a.Print):
 		return a.ask()
 	case memo.Trust == TrustDrawn:
-		return e.recall(memo)
+		return recall(e, memo)
 	}
 	d := a.asIfNew(e, filter)
-	if keeps && remembered && lasting[memo.reason] == ReasonAssigned && d.Treatment != e.recall(memo).Treatment {
+	if keeps && remembered && lasting[memo.reason] == ReasonAssigned && d.Treatment != recall(e, memo).Treatment {
 		return a.ask() // it has had something else here, which no filter may know of yet
 	}
 	return d
@@ -207,7 +207,7 @@ func (a *alone) memo(e *entry) (Memo, bool) {
 	return Memo{}, false
 }
 
-func (e *entry) recall(m Memo) Decision {
+func recall(e *entry, m Memo) Decision {
 	reason, t := lasting[m.reason], e.byNo[m.treatment]
 	if reason == ReasonAssigned {
 		return e.keep(&Assignment{Treatment: m.treatment})
@@ -220,7 +220,7 @@ func (e *entry) recall(m Memo) Decision {
 
 // nearStep reports whether the schedule of e is within ScheduleMargin of a step. Its end is
 // near until the filters have all who came before it.
-func (e *entry) nearStep(heard, now time.Time) bool {
+func nearStep(e *entry, heard, now time.Time) bool {
 	near := func(at time.Time) bool { return now.Sub(at).Abs() < ScheduleMargin }
 	return e.Start != nil && near(*e.Start) ||
 		e.End != nil && e.End.Sub(now) < ScheduleMargin && heard.Sub(*e.End) < ScheduleMargin ||

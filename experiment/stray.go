@@ -12,7 +12,7 @@ import (
 // Catalogue if an experiment has started. To switch one off or on redraws nothing.
 func (s *Snapshot) Redrawn(next *Snapshot) []string {
 	changed := map[string]bool{}
-	was, is := s.shapes(), next.shapes()
+	was, is := shapes(s), shapes(next)
 	for key, shape := range is {
 		if was[key] == "" {
 			changed[Catalogue] = true
@@ -31,7 +31,7 @@ func (s *Snapshot) Redrawn(next *Snapshot) []string {
 
 // shapes has for each experiment that gives treatments all that says who gets which. It takes away
 // what is known not to, so that a new field counts until somebody says otherwise.
-func (s *Snapshot) shapes() map[string]string {
+func shapes(s *Snapshot) map[string]string {
 	out := map[string]string{}
 	for _, entries := range s.byUnitType {
 		for _, e := range entries {

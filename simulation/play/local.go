@@ -206,7 +206,7 @@ func (t till) Record(e client.Event) error {
 }
 
 // comeBack has some people ask every shop once more, without attributes, when all have heard of everything.
-func (l *life) comeBack(ctx context.Context) {
+func comeBack(ctx context.Context, l *life) {
 	for _, method := range []string{"Flush", "CatchUp"} {
 		for _, s := range l.local {
 			if _, err := s.call(ctx, method, true, new(bool)); err != nil {

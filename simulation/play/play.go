@@ -89,7 +89,7 @@ func Run(ctx context.Context, s Service, o Options) (Report, error) {
 		err = l.live(ctx, experimenter)
 	}
 	if err == nil {
-		l.comeBack(ctx)
+		comeBack(ctx, l)
 	}
 	if err := errors.Join(err, l.closeLocalShops(ctx), l.shop.close(ctx)); err != nil {
 		return l.r, err
