@@ -119,6 +119,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 		b.changes(ctx, s, back)
 		b.runs("15")
 		b.order("fourth")
+		b.awaitBackup(15)
 		b.restores("15", "first second third fourth")
 
 		b.changes(ctx, s, b.up())
@@ -171,9 +172,6 @@ func (b *bed) awaitBackup(major int) {
 // restores looks for the orders in a copy from the repository.
 func (b *bed) restores(major, want string) {
 	b.t.Helper()
-	v, err := pgcluster.ParseVersion(major)
-	b.must(err)
-	b.awaitBackup(v.Major)
 	dir := filepath.Join(b.Dir(), "look")
 	b.expect(true, "restore --latest --to "+dir)
 	got, err := exec.CommandContext(b.t.Context(), "sh", "-c",
