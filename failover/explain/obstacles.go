@@ -101,7 +101,7 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 	return p
 }
 
-// expectedPause adds to the rehearsal what it does not measure. The figures are fitted to make bench-upgrade.
+// expectedPause adds to the rehearsal what it does not measure. The figures are estimates; make bench-upgrade shows how far off.
 func expectedPause(s pgcluster.Survey) time.Duration {
 	const (
 		stopAndStart    = 1500 * time.Millisecond

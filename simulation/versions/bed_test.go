@@ -178,11 +178,11 @@ SELECT (SELECT (count(*), sum(hashtext(a::text)))::text FROM assignment a WHERE 
 
 func (b *bed) reportNow() (r content.Report) {
 	b.t.Helper()
-	c := b.client()
+	c, asked := b.client(), time.Now()
 	b.await("a report", func() bool {
 		var err error
 		r, err = c.Report(b.patience(), past)
-		return err == nil
+		return err == nil && !r.Watermark.Before(asked) // kept sums lag behind
 	})
 	return content.Report{Treatments: r.Treatments, SRM: r.SRM, Metrics: r.Metrics, LeftOut: r.LeftOut}
 }
