@@ -48,7 +48,7 @@ func TestWorld_shopsWithLeases(t *testing.T) { //nolint:paralleltest // see faul
 	}
 	r, err := play.Run(ctx, play.On(c), play.Options{
 		Seed: 5, People: 150, Duration: 8 * time.Second, Progress: t.Output(), Cluster: c, Faults: 1,
-		Shops: play.Shops{Number: 2, Faults: 2, Lease: time.Hour, Command: play.ShopCommand(xpd, c.URLs(), c.CAFile(), c.TokenFile())},
+		Shops: &play.Shops{Number: 2, Faults: 2, Lease: time.Hour, Command: play.ShopCommand(xpd, c.URLs(), c.CAFile(), c.TokenFile())},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -63,7 +63,7 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: play.Shops{Number: c.Shops, Lease: shopLease}}
+	o := play.Options{Seed: c.Seed, People: c.People, Duration: c.Duration, Progress: s.err, Shops: &play.Shops{Number: c.Shops, Lease: shopLease}}
 	fmt.Fprintf(s.err, "%d people for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
 		o.Shops.Command = play.ShopCommand(program, c.Server, c.CA, c.TokenFile)

@@ -28,7 +28,7 @@ import (
 // know nothing of each other.
 type Agent struct {
 	self       pgcluster.NodeID
-	binDir     func() string
+	programs   *programs
 	stopOnExit bool
 	paths      paths
 	owner      userfs.Owner
@@ -209,7 +209,7 @@ func (a *Agent) beginRunning(ctx context.Context) error {
 	if err := a.conf.apply(func(*settings) {}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	c, err := wal.ReadControl(ctx, a.owner, a.binDir(), a.paths.data)
+	c, err := wal.ReadControl(ctx, a.owner, a.programs.dir(), a.paths.data)
 	if err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
 	}

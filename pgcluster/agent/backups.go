@@ -39,7 +39,7 @@ type Site struct {
 // Site returns it.
 func (a *Agent) Site() Site {
 	return Site{
-		Folder: a.paths.pg, Data: a.paths.data, Sockets: a.paths.run, Port: a.dialer.port, BinDir: a.binDir, Version: a.dialer.version,
+		Folder: a.paths.pg, Data: a.paths.data, Sockets: a.paths.run, Port: a.dialer.port, BinDir: a.programs.dir, Version: a.dialer.version,
 		User: a.owner.Credential, Beside: a.joiner.data.Beside, Report: a.Report,
 		Connect: func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error) {
 			if node != a.self {

@@ -91,7 +91,7 @@ func (p *parts) assemble(o Options) *Agent {
 		work: &work{open: p.dialer.connect, server: p.postmaster.Server},
 	}
 	return &Agent{
-		self: o.Node, binDir: p.programs.dir, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
+		self: o.Node, programs: p.programs, stopOnExit: o.StopOnExit, paths: p.paths, owner: p.owner, state: p.state,
 		publisher: p.publisher, orders: p.orders, roster: p.roster, dialer: p.dialer, work: p.work, rules: p.rules,
 		choices: p.choices, conf: p.conf, postmaster: p.postmaster, storage: p.storage, archive: p.archive,
 		slotKeeper: p.slotKeeper, observer: p.observer, server: p.server, leader: p.leader, recruiter: p.recruiter,

@@ -38,7 +38,7 @@ type Options struct {
 	Cluster *localcluster.Cluster // to be broken; nil: nothing is
 	Faults  int                   // how many, spread over the time
 
-	Shops Shops
+	Shops *Shops // nil: all ask the nodes
 }
 
 // life is a simulation under way.
@@ -69,6 +69,9 @@ type note struct {
 // Run simulates a world on a service that is ready. The error says why that could not be done;
 // a broken promise is no error, but part of the Report.
 func Run(ctx context.Context, s Service, o Options) (Report, error) {
+	if o.Shops == nil {
+		o.Shops = new(Shops)
+	}
 	l := &life{
 		o: o, s: s, versions: map[string]int64{}, types: map[string]string{},
 		w: world.World{Seed: o.Seed, People: o.People, Start: time.Now(), Duration: o.Duration},
