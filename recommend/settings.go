@@ -78,7 +78,7 @@ func checkNumbers(s client.ModelSettings) error {
 	case s.AgainDays < 0 || s.AgainDays > maxDays:
 		return invalid("again_days", "must be 1 to %d", maxDays)
 	case s.Every != never && (err != nil || every < time.Minute):
-		return invalid("every", "must be at least a minute, such as 30m or 24h, or %s", never)
+		return invalid("every", "must be minutes or hours, at least 1m, such as 30m or 24h for a day; or %s", never)
 	case s.Kind != client.ModelALS && (s.Factors != 0 || s.Regularization != 0):
 		return invalid("kind", "must be %s: no other has factors or a regularization", client.ModelALS)
 	case s.Factors < 0 || s.Factors > maxFactors:

@@ -47,11 +47,23 @@ func (s *State) Held() bool {
 	return s.Serving != nil && s.Other != nil && s.Serving.Version < s.Other.Version
 }
 
-// Apply takes settings that are Complete, and asks for a training if they are new.
+// Apply takes settings that are Complete. It asks for a training if they learn something else, or if
+// none has succeeded so far. How often to train is no reason: that is how a model is frozen.
 func (s *State) Apply(settings client.ModelSettings) {
-	if !reflect.DeepEqual(s.Settings, settings) {
-		s.Settings, s.Run = settings, nil
+	was := s.Settings
+	was.Every, s.Settings = settings.Every, settings
+	switch every := s.every(); {
+	case !reflect.DeepEqual(was, settings):
+		s.Run = nil
 		s.Ask()
+	case s.Serving == nil:
+		if s.Asked == s.Answered {
+			s.Ask()
+		}
+	case every == 0:
+		s.Next = time.Time{}
+	case s.Error == "" || s.Next.IsZero():
+		s.Next = s.Serving.TrainedAt.Add(every)
 	}
 }
 

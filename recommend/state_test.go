@@ -58,11 +58,28 @@ func TestState(t *testing.T) {
 
 	s.Ask()
 	must(t, s.Begin("f", now))
-	s.Apply(client.ModelSettings{Every: "never"})
+	s.Apply(client.ModelSettings{Every: "never", Days: 10})
 	superseded(s.Progress("f", "counts"))
 	must(t, s.Begin("g", now))
 	must(t, s.TakeOver("g", client.ModelVersion{}, now))
 	now = now.AddDate(1, 0, 0)
 	is("serving", false, "g", "b", "") // the way back is the one that served, not the one that was given up
 	same(t, "version", s.Serving.Version, 3)
+}
+
+func TestState_Apply_trainsOnlyForAReason(t *testing.T) {
+	t.Parallel()
+	var s recommend.State
+	now := time.Unix(1_800_000_000, 0)
+	s.Apply(client.ModelSettings{Every: "6h"})
+	must(t, s.Begin("a", now))
+	must(t, s.Fail("a", "no events", now))
+	s.Apply(client.ModelSettings{Every: "6h"})
+	must(t, s.Begin("b", now))
+	must(t, s.TakeOver("b", client.ModelVersion{}, now))
+	s.Apply(client.ModelSettings{Every: "never"})
+	same(t, "due when frozen", s.Due(now.AddDate(1, 0, 0)), false)
+	s.Apply(client.ModelSettings{Every: "1h"})
+	same(t, "due at once", s.Due(now), false)
+	same(t, "due in an hour", s.Due(now.Add(time.Hour)), true)
 }

@@ -120,8 +120,20 @@ func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	rule.Items = append(rule.Items, strings.FieldsFunc(strings.TrimPrefix(string(text), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' })...)
+	for _, line := range strings.FieldsFunc(strings.TrimPrefix(string(text), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if item := strings.TrimSpace(line); item != "" { // as an import does
+			rule.Items = append(rule.Items, item)
+		}
+	}
+	if i := slices.IndexFunc(c.Items, func(item string) bool { return strings.Contains(item, ",") }); i >= 0 {
+		fmt.Fprintf(s.err, "xpd: %q is taken as one item: put blanks between several\n", c.Items[i])
+	}
 	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+		for _, name := range c.Models {
+			if _, err := m.Get(ctx, name); err != nil {
+				return err
+			}
+		}
 		if err := m.SetRule(ctx, rule); err != nil {
 			return err
 		}
