@@ -13,7 +13,7 @@ import (
 )
 
 // Treatment is what a unit gets from one experiment. Treatment and Values are
-// empty unless Reason is experiment.ReasonAssigned.
+// empty unless it is assigned, forced or shipped: see Reason.
 type Treatment struct {
 	Experiment string                      `json:"experiment"`
 	Treatment  string                      `json:"treatment"`

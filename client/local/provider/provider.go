@@ -36,6 +36,8 @@ type Provider struct {
 	events chan openfeature.Event
 	local  atomic.Pointer[local.Client]
 
+	early early
+
 	mu  sync.Mutex
 	run *run // nil before Init and after Shutdown
 }
@@ -129,6 +131,7 @@ func (p *Provider) open(ctx context.Context) (*local.Client, error) {
 	l, err := local.NewWith(ctx, p.c, p.o)
 	if err == nil {
 		p.local.Store(l)
+		p.catchUp(ctx)
 	}
 	return l, err
 }
@@ -182,6 +185,7 @@ func (p *Provider) ShutdownWithContext(ctx context.Context) error {
 	p.run.stop()
 	<-p.run.done
 	p.run = nil
+	p.catchUp(ctx)
 	l := p.local.Swap(nil)
 	if l == nil {
 		return nil

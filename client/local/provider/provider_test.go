@@ -195,6 +195,8 @@ func TestProvider_tellsHowItStands(t *testing.T) {
 	if err := p.InitWithContext(soon, openfeature.EvaluationContext{}); err == nil {
 		t.Fatal("it is ready without a node")
 	}
+	p.Track(ctx, "purchase", openfeature.NewEvaluationContext("eve", nil),
+		openfeature.NewTrackingEventDetails(0).Add("items_total", 5).Add("currency", "EUR").Add("order_id", 4711))
 	n.shut.Store(false)
 	hears(openfeature.ProviderReady)
 
@@ -208,6 +210,11 @@ func TestProvider_tellsHowItStands(t *testing.T) {
 	hears(openfeature.ProviderStale)
 	n.shut.Store(false)
 	hears(openfeature.ProviderReady)
+
+	check(t, p.ShutdownWithContext(ctx))
+	if h, err := n.c.UnitHistory(ctx, client.Unit{Type: "user", ID: "eve"}); err != nil || len(h.Events) != 1 || h.Events[0].OrderID != "4711" {
+		t.Errorf("of a purchase before it was ready there is %+v, %v", h.Events, err)
+	}
 }
 
 func patient(t *testing.T) context.Context {
