@@ -26,32 +26,38 @@ func TestPlanUpgrade(t *testing.T) {
 		"nothing": {func(_, _ *pgcluster.Survey) {}, items{}, true},
 		"the primary cannot keep both versions": {
 			func(p, _ *pgcluster.Survey) { p.FreeBytes = 10 * gb },
-			items{"disk_space": {"n1: needs 12.2 GB, and has 10 GB free"}}, false,
+			items{"disk_space": {"n1: needs 12.2 GB, and has 10 GB free"}},
+			false,
 		},
 		"a standby needs that only to undo": {
 			func(_, s *pgcluster.Survey) { s.FreeBytes = gb },
-			items{"disk_space_to_undo": {"n2: needs 12.2 GB, and has 1 GB free"}}, true,
+			items{"disk_space_to_undo": {"n2: needs 12.2 GB, and has 1 GB free"}},
+			true,
 		},
 		"a standby has no room for catalogs": {
 			func(_, s *pgcluster.Survey) { s.FreeBytes = 100 << 20 },
-			items{"disk_space": {"n2: needs 316 MB, and has 100 MB free"}}, false,
+			items{"disk_space": {"n2: needs 316 MB, and has 100 MB free"}},
+			false,
 		},
 		"one host lacks an extension": {
 			func(_, s *pgcluster.Survey) { s.Snags = []pgcluster.Snag{gis} },
-			items{"extension": {"n2: postgis 3.3 (database shop)"}}, false,
+			items{"extension": {"n2: postgis 3.3 (database shop)"}},
+			false,
 		},
 		"tables are named once, the largest first, and xpd's small ones not": {
 			func(p, s *pgcluster.Survey) {
 				p.Snags = []pgcluster.Snag{keyless("public.a", 1024), keyless("public.b", gb), keyless("public.touched", 8192)}
 				s.Snags = []pgcluster.Snag{keyless("public.a", 2048)}
 			},
-			items{"table_without_key": {"public.b (database xpd, 1 GB)", "public.a (database xpd, 2 kB)"}}, true,
+			items{"table_without_key": {"public.b (database xpd, 1 GB)", "public.a (database xpd, 2 kB)"}},
+			true,
 		},
 		"Debian 12's pgBackRest": {
 			func(p, s *pgcluster.Survey) {
 				p.Snags, s.Snags = pgcluster.BackupToolSnags("2.45", 17), pgcluster.BackupToolSnags("2.55.1", 17)
 			},
-			items{"pgbackrest": {"n1: 2.45 needs 2.52"}}, false,
+			items{"pgbackrest": {"n1: 2.45 needs 2.52"}},
+			false,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -203,7 +203,7 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 			}
 		}
 	}
-	for _, k := range cases { //nolint:paralleltest // see above
+	for _, k := range cases {
 		stranded := false
 		if !t.Run(fmt.Sprintf("%s/%s/%s", k.kind, k.phase, k.whom), func(t *testing.T) { stranded = k.play(b.in(t)) }) {
 			return
@@ -223,9 +223,10 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 }
 
 // in returns b for a test within its own.
-func (b bed) in(t *testing.T) *bed { //nolint:thelper // it checks nothing
-	b.t = t
-	return &b
+func (b *bed) in(t *testing.T) *bed { //nolint:thelper // it checks nothing
+	within := *b
+	within.t = t
+	return &within
 }
 
 // reach upgrades or undoes, unless the cluster is there.

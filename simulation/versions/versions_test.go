@@ -41,10 +41,10 @@ func TestVersions(t *testing.T) { //nolint:paralleltest // it takes the whole ma
 	for _, major := range []string{"17", "18"} { //nolint:paralleltest // see above
 		t.Run(major, func(t *testing.T) { run(t, in, major, dir+"/test", "-test.run=^TestInRoot$") })
 	}
-	t.Run("15 on Debian 13", func(t *testing.T) {
+	t.Run("15 on Debian 13", func(t *testing.T) { //nolint:paralleltest // see above
 		run(t, in, "17", dir+"/test", "-test.run=^TestInRoot_takesTheClustersVersion$")
 	})
-	t.Run("15 to 17", func(t *testing.T) { run(t, in, "17", dir+"/test", "-test.run=^TestUpgrade$") })
+	t.Run("15 to 17", func(t *testing.T) { run(t, in, "17", dir+"/test", "-test.run=^TestUpgrade$") }) //nolint:paralleltest // see above
 }
 
 // start returns a ready cluster, all of whose nodes run that version.

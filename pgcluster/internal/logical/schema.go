@@ -73,7 +73,7 @@ type schema struct {
 
 func (s Stream) schema(ctx context.Context, conn *pgx.Conn) (schema, error) {
 	sc := schema{now: map[string]object{}, baseline: map[string][]byte{}}
-	rows, err := conn.Query(ctx, s.sql(`SELECT name, hash FROM @@.baseline`))
+	rows, err := conn.Query(ctx, s.sql(`SELECT name, hash FROM @@.baseline`)) //nolint:rowserrcheck // ForEachRow does
 	if err != nil {
 		return sc, err
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -165,20 +166,8 @@ func (p pair) settle(ctx context.Context, shared func(roles []step) error) error
 		return err
 	}
 	return pgx.BeginFunc(ctx, p.to, func(tx pgx.Tx) error {
-		for _, t := range r.tables { // first, as their rows may not fit what the columns become
-			if !slices.Contains(r.added, t.Name) {
-				if _, err := tx.Exec(ctx, `DELETE FROM ONLY `+t.Name); err != nil {
-					return err
-				}
-			}
-		}
-		if err := p.prepare(ctx, &r); err != nil {
+		if err := p.refill(ctx, tx, &r); err != nil {
 			return err
-		}
-		for _, t := range r.tables {
-			if err := p.copy(ctx, t); err != nil {
-				return fmt.Errorf("copy %s: %w", t.Name, err)
-			}
 		}
 		if err := p.carry(ctx, r.after); err != nil {
 			return err
@@ -186,6 +175,26 @@ func (p pair) settle(ctx context.Context, shared func(roles []step) error) error
 		_, err := tx.Exec(ctx, last)
 		return err
 	})
+}
+
+// refill copies the tables that could not stream.
+func (p pair) refill(ctx context.Context, tx pgx.Tx, r *rest) error {
+	for _, t := range r.tables { // first, as their rows may not fit what the columns become
+		if !slices.Contains(r.added, t.Name) {
+			if _, err := tx.Exec(ctx, `DELETE FROM ONLY `+t.Name); err != nil {
+				return err
+			}
+		}
+	}
+	if err := p.prepare(ctx, r); err != nil {
+		return err
+	}
+	for _, t := range r.tables {
+		if err := p.copy(ctx, t); err != nil {
+			return fmt.Errorf("copy %s: %w", t.Name, err)
+		}
+	}
+	return nil
 }
 
 // prepare gives To all that rows need, and looks whether that has made it alike.
@@ -224,7 +233,7 @@ func (p pair) passTransactions(ctx context.Context) error {
 // lastStatements returns those for sequences and materialized views. With the first the commit has
 // something to flush, and with it all that was applied before.
 func (p pair) lastStatements(ctx context.Context) (string, error) {
-	all := p.sql(`UPDATE @@.mark SET n = n;`)
+	all := []string{p.sql(`UPDATE @@.mark SET n = n`)}
 	questions, err := texts(ctx, p.from, sequencesSQL)
 	if err != nil {
 		return "", err
@@ -234,11 +243,9 @@ func (p pair) lastStatements(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		for _, sql := range statements {
-			all += sql + ";"
-		}
+		all = append(all, statements...)
 	}
-	return all, nil
+	return strings.Join(all, ";") + ";", nil
 }
 
 // carry runs statements on To. One that it refuses is a gap.
