@@ -143,7 +143,7 @@ func (c *Conversion) makeTwin(segments []string) error {
 	needed := []string{"PG_VERSION", "base", "global", "pg_commit_ts", "pg_logical", "pg_multixact", "pg_subtrans", "pg_twophase", "pg_xact"}
 	empty := []string{"", "pg_dynshmem", "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_tblspc", "pg_wal"}
 	for _, dir := range empty {
-		if err := os.Mkdir(filepath.Join(c.Twin, dir), 0o700); err != nil {
+		if err := os.Mkdir(filepath.Join(c.Twin, dir), 0o700); err != nil { // within Owner.Do
 			return err
 		}
 	}
@@ -157,9 +157,9 @@ func (c *Conversion) makeTwin(segments []string) error {
 		}
 	}
 	return errors.Join(
-		os.WriteFile(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings), 0o600),
-		os.WriteFile(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n"), 0o600),
-		os.WriteFile(filepath.Join(c.Twin, "pg_ident.conf"), nil, 0o600))
+		os.WriteFile(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings), 0o600),          // within Owner.Do
+		os.WriteFile(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n"), 0o600), // within Owner.Do
+		os.WriteFile(filepath.Join(c.Twin, "pg_ident.conf"), nil, 0o600))                           // within Owner.Do
 }
 
 func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
@@ -168,11 +168,11 @@ func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
 	case err != nil:
 		return err
 	case e.IsDir():
-		return os.Mkdir(to, 0o700)
+		return os.Mkdir(to, 0o700) // within Owner.Do
 	case strings.Contains(path, "pgsql_tmp"):
 		return nil
 	case c.tables[relation(path)]:
-		return os.Link(from, to)
+		return os.Link(from, to) // within Owner.Do
 	}
 	return copyFile(from, to)
 }
@@ -197,13 +197,13 @@ func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
 	case err != nil:
 		return err
 	case path == ".":
-		return os.WriteFile(filepath.Join(c.Fresh, autoConf), nil, 0o600)
+		return os.WriteFile(filepath.Join(c.Fresh, autoConf), nil, 0o600) // within Owner.Do
 	case notCarried.MatchString(path) && e.IsDir():
 		return fs.SkipDir
 	case notCarried.MatchString(path):
 		return nil
 	case e.IsDir():
-		return os.Mkdir(to, 0o700)
+		return os.Mkdir(to, 0o700) // within Owner.Do
 	}
 	if info, err := os.Stat(from); err == nil && info.Mode().IsRegular() && info.Size() <= small {
 		return copyFile(from, to)
@@ -227,7 +227,7 @@ func (c *Conversion) causes() (found string) {
 }
 
 func copyFile(from, to string) error {
-	in, err := os.Open(from)
+	in, err := os.Open(from) // within Owner.Do
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func copyFile(from, to string) error {
 }
 
 func writeFile(path string, content io.Reader) error {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) // within Owner.Do
 	if err != nil {
 		return err
 	}

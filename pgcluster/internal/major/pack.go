@@ -44,7 +44,7 @@ type packer struct {
 }
 
 func (p packer) add(path string) error {
-	f, err := os.Open(filepath.Join(p.fresh, path))
+	f, err := os.Open(filepath.Join(p.fresh, path)) // within Owner.Do
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func Unpack(owner userfs.Owner, data, fresh string, r io.Reader) error {
 				return err
 			}
 			if h.Name == controlFile {
-				return os.WriteFile(filepath.Join(fresh, "standby.signal"), nil, 0o600)
+				return os.WriteFile(filepath.Join(fresh, "standby.signal"), nil, 0o600) // within Owner.Do
 			}
 		}
 	})
@@ -100,9 +100,9 @@ func unpackOne(h *tar.Header, content io.Reader, data, fresh string) error {
 	to := filepath.Join(fresh, h.Name) //nolint:gosec // see above
 	switch h.Typeflag {
 	case tar.TypeDir:
-		return os.Mkdir(to, 0o700)
+		return os.Mkdir(to, 0o700) // within Owner.Do
 	case tar.TypeLink:
-		err := os.Link(filepath.Join(data, h.Name), to) //nolint:gosec // likewise
+		err := os.Link(filepath.Join(data, h.Name), to) //nolint:gosec // likewise; within Owner.Do
 		if errors.Is(err, fs.ErrNotExist) && (strings.Contains(h.Name, "_fsm") || strings.Contains(h.Name, "_vm")) {
 			return nil // each server makes these maps when it needs them
 		}
