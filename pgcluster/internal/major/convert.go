@@ -18,6 +18,7 @@ import (
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/installed"
+	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
@@ -116,7 +117,7 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 		err = Remove(ctx, c.Owner, c.Twin)
 	}
 	if err == nil {
-		err = c.Owner.Do(func() error { return c.makeTwin(segments) })
+		err = c.makeTwin(segments)
 	}
 	if err != nil {
 		return fmt.Errorf("make a twin of the data: %w", err)
@@ -132,7 +133,7 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 	if err != nil {
 		return fmt.Errorf("%w%s", err, c.causes())
 	}
-	if err := c.Owner.Do(func() error { return fs.WalkDir(os.DirFS(c.Data), ".", c.carry) }); err != nil {
+	if err := fs.WalkDir(c.Owner.DirFS(c.Data), ".", c.carry); err != nil {
 		return err
 	}
 	return syncAll(c.Owner, c.Fresh)
@@ -143,23 +144,23 @@ func (c *Conversion) makeTwin(segments []string) error {
 	needed := []string{"PG_VERSION", "base", "global", "pg_commit_ts", "pg_logical", "pg_multixact", "pg_subtrans", "pg_twophase", "pg_xact"}
 	empty := []string{"", "pg_dynshmem", "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_tblspc", "pg_wal"}
 	for _, dir := range empty {
-		if err := os.Mkdir(filepath.Join(c.Twin, dir), 0o700); err != nil { // within Owner.Do
+		if err := c.Owner.Mkdir(filepath.Join(c.Twin, dir)); err != nil {
 			return err
 		}
 	}
-	histories, _ := fs.Glob(os.DirFS(c.Data), "pg_wal/*.history") // the pattern is good
+	histories, _ := fs.Glob(c.Owner.DirFS(c.Data), "pg_wal/*.history") // the pattern is good
 	for _, name := range segments {
 		needed = append(needed, "pg_wal/"+name)
 	}
 	for _, top := range slices.Concat(needed, histories) {
-		if err := fs.WalkDir(os.DirFS(c.Data), top, c.twinOf); err != nil {
+		if err := fs.WalkDir(c.Owner.DirFS(c.Data), top, c.twinOf); err != nil {
 			return err
 		}
 	}
 	return errors.Join(
-		os.WriteFile(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings), 0o600),          // within Owner.Do
-		os.WriteFile(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n"), 0o600), // within Owner.Do
-		os.WriteFile(filepath.Join(c.Twin, "pg_ident.conf"), nil, 0o600))                           // within Owner.Do
+		c.Owner.Replace(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings)),
+		c.Owner.Replace(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n")),
+		c.Owner.Replace(filepath.Join(c.Twin, "pg_ident.conf"), nil))
 }
 
 func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
@@ -168,13 +169,13 @@ func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
 	case err != nil:
 		return err
 	case e.IsDir():
-		return os.Mkdir(to, 0o700) // within Owner.Do
+		return c.Owner.Mkdir(to)
 	case strings.Contains(path, "pgsql_tmp"):
 		return nil
 	case c.tables[relation(path)]:
-		return os.Link(from, to) // within Owner.Do
+		return c.Owner.Link(from, to)
 	}
-	return copyFile(from, to)
+	return copyFile(c.Owner, from, to)
 }
 
 // relation returns the first file of what a file is a fork or a segment of.
@@ -197,16 +198,16 @@ func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
 	case err != nil:
 		return err
 	case path == ".":
-		return os.WriteFile(filepath.Join(c.Fresh, autoConf), nil, 0o600) // within Owner.Do
+		return c.Owner.Replace(filepath.Join(c.Fresh, autoConf), nil)
 	case notCarried.MatchString(path) && e.IsDir():
 		return fs.SkipDir
 	case notCarried.MatchString(path):
 		return nil
 	case e.IsDir():
-		return os.Mkdir(to, 0o700) // within Owner.Do
+		return c.Owner.Mkdir(to)
 	}
 	if info, err := os.Stat(from); err == nil && info.Mode().IsRegular() && info.Size() <= small {
-		return copyFile(from, to)
+		return copyFile(c.Owner, from, to)
 	}
 	return nil
 }
@@ -226,17 +227,17 @@ func (c *Conversion) causes() (found string) {
 	return found
 }
 
-func copyFile(from, to string) error {
-	in, err := os.Open(from) // within Owner.Do
+func copyFile(owner userfs.Owner, from, to string) error {
+	in, err := owner.Open(from)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
-	return writeFile(to, in)
+	return writeFile(owner, to, in)
 }
 
-func writeFile(path string, content io.Reader) error {
-	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) // within Owner.Do
+func writeFile(owner userfs.Owner, path string, content io.Reader) error {
+	out, err := owner.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

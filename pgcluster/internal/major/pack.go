@@ -22,9 +22,9 @@ const controlFile = "global/pg_control"
 // name: pg_upgrade keeps the names.
 func Pack(owner userfs.Owner, data, fresh string, w io.Writer) error {
 	squeezed := s2.NewWriter(w)
-	p := packer{data, fresh, tar.NewWriter(squeezed)}
-	err := owner.Do(func() error {
-		err := fs.WalkDir(os.DirFS(fresh), ".", func(path string, _ fs.DirEntry, err error) error {
+	p := packer{owner, data, fresh, tar.NewWriter(squeezed)}
+	err := func() error {
+		err := fs.WalkDir(owner.DirFS(fresh), ".", func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || path == controlFile {
 				return err
 			}
@@ -34,17 +34,18 @@ func Pack(owner userfs.Owner, data, fresh string, w io.Writer) error {
 			return err
 		}
 		return errors.Join(p.add(controlFile), p.out.Close())
-	})
+	}()
 	return errors.Join(err, squeezed.Close())
 }
 
 type packer struct {
+	owner       userfs.Owner
 	data, fresh string
 	out         *tar.Writer
 }
 
 func (p packer) add(path string) error {
-	f, err := os.Open(filepath.Join(p.fresh, path)) // within Owner.Do
+	f, err := p.owner.Open(filepath.Join(p.fresh, path))
 	if err != nil {
 		return err
 	}
@@ -70,7 +71,7 @@ func (p packer) add(path string) error {
 // of the pack's source have. When it returns they are durable.
 func Unpack(owner userfs.Owner, data, fresh string, r io.Reader) error {
 	in := tar.NewReader(s2.NewReader(r))
-	err := owner.Do(func() error {
+	err := func() error {
 		for {
 			h, err := in.Next()
 			if errors.Is(err, io.EOF) {
@@ -79,30 +80,30 @@ func Unpack(owner userfs.Owner, data, fresh string, r io.Reader) error {
 			if err != nil {
 				return err
 			}
-			if err := unpackOne(h, in, data, fresh); err != nil {
+			if err := unpackOne(owner, h, in, data, fresh); err != nil {
 				return err
 			}
 			if h.Name == controlFile {
-				return os.WriteFile(filepath.Join(fresh, "standby.signal"), nil, 0o600) // within Owner.Do
+				return owner.Replace(filepath.Join(fresh, "standby.signal"), nil)
 			}
 		}
-	})
+	}()
 	if err != nil {
 		return fmt.Errorf("join the new catalogs to this node's tables: %w", err)
 	}
 	return syncAll(owner, fresh)
 }
 
-func unpackOne(h *tar.Header, content io.Reader, data, fresh string) error {
+func unpackOne(owner userfs.Owner, h *tar.Header, content io.Reader, data, fresh string) error {
 	if !filepath.IsLocal(h.Name) {
 		return fmt.Errorf("%q is not within the data", h.Name)
 	}
 	to := filepath.Join(fresh, h.Name) //nolint:gosec // see above
 	switch h.Typeflag {
 	case tar.TypeDir:
-		return os.Mkdir(to, 0o700) // within Owner.Do
+		return owner.Mkdir(to)
 	case tar.TypeLink:
-		err := os.Link(filepath.Join(data, h.Name), to) //nolint:gosec // likewise; within Owner.Do
+		err := owner.Link(filepath.Join(data, h.Name), to)
 		if errors.Is(err, fs.ErrNotExist) && (strings.Contains(h.Name, "_fsm") || strings.Contains(h.Name, "_vm")) {
 			return nil // each server makes these maps when it needs them
 		}
@@ -111,5 +112,5 @@ func unpackOne(h *tar.Header, content io.Reader, data, fresh string) error {
 	if _, err := os.Lstat(to); err == nil { // it may be a link to the data that count
 		return fmt.Errorf("%s comes twice", h.Name)
 	}
-	return writeFile(to, content)
+	return writeFile(owner, to, content)
 }

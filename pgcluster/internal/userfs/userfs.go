@@ -103,6 +103,21 @@ func (w Owner) OpenFile(path string, flag int, mode fs.FileMode) (*os.File, erro
 	return get(w, func(path string) (*os.File, error) { return os.OpenFile(path, flag, mode) }, path)
 }
 
+// Link is [os.Link] as the owner.
+func (w Owner) Link(from, to string) error {
+	return w.do(func() error { return os.Link(from, to) })
+}
+
+// DirFS is [os.DirFS] as the owner.
+func (w Owner) DirFS(dir string) fs.FS { return dirFS{w, os.DirFS(dir)} }
+
+type dirFS struct {
+	w  Owner
+	fs fs.FS
+}
+
+func (d dirFS) Open(name string) (fs.File, error) { return get(d.w, d.fs.Open, name) }
+
 // Listen makes a socket of the owner's.
 func (w Owner) Listen(path string) (*net.UnixListener, error) {
 	return get(w, func(path string) (*net.UnixListener, error) {
