@@ -158,9 +158,9 @@ func (c *Conversion) makeTwin(segments []string) error {
 		}
 	}
 	return errors.Join(
-		c.Owner.Replace(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings)),
-		c.Owner.Replace(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n")),
-		c.Owner.Replace(filepath.Join(c.Twin, "pg_ident.conf"), nil))
+		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "postgresql.conf"), []byte(c.settings)),
+		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "pg_hba.conf"), []byte("local all all trust\n")),
+		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "pg_ident.conf"), nil))
 }
 
 func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
@@ -198,7 +198,7 @@ func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
 	case err != nil:
 		return err
 	case path == ".":
-		return c.Owner.Replace(filepath.Join(c.Fresh, autoConf), nil)
+		return c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), nil)
 	case notCarried.MatchString(path) && e.IsDir():
 		return fs.SkipDir
 	case notCarried.MatchString(path):

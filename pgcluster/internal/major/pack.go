@@ -23,25 +23,26 @@ const controlFile = "global/pg_control"
 func Pack(owner userfs.Owner, data, fresh string, w io.Writer) error {
 	squeezed := s2.NewWriter(w)
 	p := packer{owner, data, fresh, tar.NewWriter(squeezed)}
-	err := func() error {
-		err := fs.WalkDir(owner.DirFS(fresh), ".", func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || path == controlFile {
-				return err
-			}
-			return p.add(path)
-		})
-		if err != nil {
-			return err
-		}
-		return errors.Join(p.add(controlFile), p.out.Close())
-	}()
-	return errors.Join(err, squeezed.Close())
+	return errors.Join(p.addAll(), squeezed.Close())
 }
 
 type packer struct {
 	owner       userfs.Owner
 	data, fresh string
 	out         *tar.Writer
+}
+
+func (p packer) addAll() error {
+	err := fs.WalkDir(p.owner.DirFS(p.fresh), ".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || path == controlFile {
+			return err
+		}
+		return p.add(path)
+	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.add(controlFile), p.out.Close())
 }
 
 func (p packer) add(path string) error {
@@ -70,47 +71,47 @@ func (p packer) add(path string) error {
 // Unpack makes fresh, the data of a standby, of a pack and of data that have stopped where those
 // of the pack's source have. When it returns they are durable.
 func Unpack(owner userfs.Owner, data, fresh string, r io.Reader) error {
-	in := tar.NewReader(s2.NewReader(r))
-	err := func() error {
-		for {
-			h, err := in.Next()
-			if errors.Is(err, io.EOF) {
-				return io.ErrUnexpectedEOF
-			}
-			if err != nil {
-				return err
-			}
-			if err := unpackOne(owner, h, in, data, fresh); err != nil {
-				return err
-			}
-			if h.Name == controlFile {
-				return owner.Replace(filepath.Join(fresh, "standby.signal"), nil)
-			}
-		}
-	}()
-	if err != nil {
+	if err := unpackAll(owner, tar.NewReader(s2.NewReader(r)), data, fresh); err != nil {
 		return fmt.Errorf("join the new catalogs to this node's tables: %w", err)
 	}
 	return syncAll(owner, fresh)
 }
 
-func unpackOne(owner userfs.Owner, h *tar.Header, content io.Reader, data, fresh string) error {
-	if !filepath.IsLocal(h.Name) {
-		return fmt.Errorf("%q is not within the data", h.Name)
+func unpackAll(owner userfs.Owner, in *tar.Reader, data, fresh string) error {
+	for {
+		h, err := in.Next()
+		if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return err
+		}
+		if err := unpackOne(owner, h.Typeflag, h.Name, in, data, fresh); err != nil {
+			return err
+		}
+		if h.Name == controlFile {
+			return owner.ReplaceUnsynced(filepath.Join(fresh, "standby.signal"), nil)
+		}
 	}
-	to := filepath.Join(fresh, h.Name) //nolint:gosec // see above
-	switch h.Typeflag {
+}
+
+func unpackOne(owner userfs.Owner, kind byte, name string, content io.Reader, data, fresh string) error {
+	if !filepath.IsLocal(name) {
+		return fmt.Errorf("%q is not within the data", name)
+	}
+	to := filepath.Join(fresh, name)
+	switch kind {
 	case tar.TypeDir:
 		return owner.Mkdir(to)
 	case tar.TypeLink:
-		err := owner.Link(filepath.Join(data, h.Name), to)
-		if errors.Is(err, fs.ErrNotExist) && (strings.Contains(h.Name, "_fsm") || strings.Contains(h.Name, "_vm")) {
+		err := owner.Link(filepath.Join(data, name), to)
+		if errors.Is(err, fs.ErrNotExist) && (strings.Contains(name, "_fsm") || strings.Contains(name, "_vm")) {
 			return nil // each server makes these maps when it needs them
 		}
 		return err
 	}
 	if _, err := os.Lstat(to); err == nil { // it may be a link to the data that count
-		return fmt.Errorf("%s comes twice", h.Name)
+		return fmt.Errorf("%s comes twice", name)
 	}
 	return writeFile(owner, to, content)
 }

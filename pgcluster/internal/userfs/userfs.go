@@ -61,9 +61,6 @@ func (w Owner) do(f func() error) error {
 	return f()
 }
 
-// Do calls f, whose own goroutine works on files as the owner. It must call no method of an Owner.
-func (w Owner) Do(f func() error) error { return w.do(f) }
-
 // become sets this thread's filesystem ids. The calls report no failure, so it asks afterwards.
 func become(uid, gid int) error {
 	_, _ = unix.Setfsgid(gid), unix.Setfsuid(uid)
