@@ -105,6 +105,9 @@ func factsOf(d *assessment, g Group) explain.Cluster {
 	if s.LogicalSlots != nil {
 		c.LostSlots = s.LogicalSlots.Lost
 	}
+	if u := DescribeUpgrade(s, d.v, p); u.Stage == StageUpgraded && !u.Busy() {
+		c.Upgraded = &explain.Upgraded{Upgrade: explain.Upgrade{From: u.From, To: u.To, Keeper: u.Keeper, WayBack: u.WayBack}, Since: u.Since}
+	}
 	return c
 }
 

@@ -25,6 +25,7 @@ type Cluster struct {
 
 	LostSlots []LostSlot
 	Backups   *Backups // nil: none are taken
+	Upgraded  *Upgraded
 	Now       time.Time
 }
 
@@ -84,6 +85,7 @@ func Findings(c Cluster) []Finding {
 	x.links()
 	x.lostSlots()
 	x.backups()
+	x.upgraded()
 	SortFindings(x.found)
 	return x.found
 }

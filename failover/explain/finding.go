@@ -65,6 +65,7 @@ const (
 	CodeSlowStandby  Code = "XPD-D051"
 	CodePool         Code = "XPD-D052"
 	CodeFeed         Code = "XPD-D053"
+	CodeWayBack      Code = "XPD-D054"
 )
 
 // causes are the codes of what leads to other findings. They come first among findings of

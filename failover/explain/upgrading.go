@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -65,6 +66,35 @@ func (u Upgrade) wayBack() string {
 		return fmt.Sprintf("%d on %s, the way back, does not follow now (%s): %s%s", u.From, u.Keeper, w.Trouble, finish, undone)
 	}
 	return fmt.Sprintf("%d follows on %s: pgctl upgrade --undo goes back to it, %s%s", u.From, u.Keeper, finish, undone)
+}
+
+// Upgraded is an upgrade that is neither finished nor being undone.
+type Upgraded struct {
+	Upgrade
+
+	Since time.Time
+}
+
+// wayBackStarts is how long the old version may take to follow, before that is a trouble.
+const wayBackStarts = 2 * time.Minute
+
+// upgraded tells of a way back that somebody may count on in vain, or has forgotten.
+func (x *examination) upgraded() {
+	u := x.Upgraded
+	if u == nil {
+		return
+	}
+	switch w := u.WayBack; {
+	case w != nil && w.Broken != "":
+		x.add(CodeWayBack, SeverityWarning, u.Keeper, fmt.Sprintf("there is no way back to PostgreSQL %d: %s", u.From, w.Broken),
+			"take back the change that this names, if any; or stay with the new version: pgctl upgrade --finish")
+	case w != nil && !w.Follows && x.Now.Sub(u.Since) > wayBackStarts:
+		x.add(CodeWayBack, SeverityWarning, u.Keeper, fmt.Sprintf("PostgreSQL %d, the way back, does not follow%s. The primary keeps WAL for it, up to a bound", u.From, after(": ", w.Trouble)),
+			"mend that; or stay with the new version: pgctl upgrade --finish")
+	default:
+		x.add(CodeWayBack, SeverityNotice, u.Keeper, fmt.Sprintf("PostgreSQL %d is kept as the way back since %s, and takes every write a second time", u.From, Time(u.Since)),
+			fmt.Sprintf("pgctl upgrade --finish, once you trust %d", u.To))
+	}
 }
 
 // after returns text behind a prefix, or nothing without text.
