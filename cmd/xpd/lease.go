@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -41,29 +42,44 @@ func (c *leaseListCmd) Run(ctx context.Context, s streams) error {
 		if l.WaitedFor {
 			waited = "yes"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", l.Name, l.RenewedAt.Local().Format(time.TimeOnly), l.EndsAt.Local().Format(time.TimeOnly), waited, l.ID)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", printable(l.Name), l.RenewedAt.Local().Format(time.TimeOnly), l.EndsAt.Local().Format(time.TimeOnly), waited, l.ID)
 	}
 	return w.Flush()
 }
 
 type leaseEndCmd struct {
-	ID string `arg:"" help:"Of the lease, as xpd lease shows it. A process that is only cut off would go on to give treatments that others contradict."`
+	ID string `arg:"" help:"Of the lease, or the name of its process, as xpd lease shows them. A process that is only cut off would go on to give treatments that others contradict."`
 
 	service
 }
 
 // Run ends the lease.
 func (c *leaseEndCmd) Run(ctx context.Context, s streams) error {
+	found := 0
 	out, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
-		return map[string]string{"ended": c.ID}, client.NewLeases(cl).End(ctx, c.ID)
+		leases := client.NewLeases(cl)
+		all, err := leases.List(ctx)
+		if err != nil {
+			return nil, err
+		}
+		meant := slices.DeleteFunc(all, func(l experiment.Lease) bool { return !strings.EqualFold(l.ID, c.ID) && l.Name != c.ID })
+		if found = len(meant); found != 1 {
+			return nil, nil
+		}
+		return map[string]string{"ended": meant[0].ID}, leases.End(ctx, meant[0].ID)
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case found == 0:
+		return fmt.Errorf("no lease has the id or the name %q: it may have ended by itself, and xpd lease lists the others", c.ID)
+	case found > 1:
+		return fmt.Errorf("%d processes are called %q: give the id that xpd lease shows", found, c.ID)
 	}
 	if c.JSON {
 		return printJSON(s.out, out)
 	}
-	fmt.Fprintln(s.out, "the lease", c.ID, "has ended")
+	fmt.Fprintln(s.out, "the lease", out["ended"], "has ended")
 	return nil
 }
 

@@ -17,7 +17,7 @@ type endsLease struct {
 func (w endsLease) Write(p []byte) (int, error) {
 	if w.said.Len() == 0 {
 		w.s.xpd("lease", "web-7", w.id)
-		w.s.xpd("lease end "+w.id, "has ended")
+		w.s.xpd("lease end web-7", w.id+" has ended")
 	}
 	return w.said.Write(p)
 }
@@ -36,6 +36,9 @@ func TestLease(t *testing.T) {
 		t.Error(err)
 	}
 	s.says("xpd experiment start", said.String(), []string{"the change waits for web-7"})
+	if err := run(t.Context(), []string{"lease", "end", id, "--server", s.URL}, streams{nil, io.Discard, io.Discard}); err == nil || !strings.Contains(err.Error(), "no lease has") {
+		t.Errorf("ending it again: %v", err)
+	}
 
 	decision := func(id, given string) string {
 		return `{"unit": {"type": "user", "id": "` + id + `"}, "at": "2026-05-04T03:02:01Z", "treatments": [{"experiment": "button", ` + given + `}]}`
