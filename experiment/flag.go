@@ -32,6 +32,23 @@ func (s *Snapshot) Flag(key string) (Flag, bool) {
 // Flags returns all that somebody may get, now or later, sorted by key. They must not be changed.
 func (s *Snapshot) Flags() []Flag { return s.current }
 
+// Giving returns the names of the values that are v for somebody, now or later, by experiment.
+func (s *Snapshot) Giving(v Value) map[string][]string {
+	found := map[string][]string{}
+	for _, entries := range s.byUnitType {
+		for _, e := range entries {
+			for _, t := range e.Treatments {
+				for name, is := range t.Values {
+					if is == v && (e.Outcome.Ship == "" || e.Outcome.Ship == t.Key) {
+						found[e.Key] = append(found[e.Key], name)
+					}
+				}
+			}
+		}
+	}
+	return found
+}
+
 // DomainUnits returns the type of the units that a person's values of domains go by: that of
 // the oldest layer, since another one must not change what people see.
 func (s *Snapshot) DomainUnits() string { return s.domainUnits }

@@ -100,7 +100,8 @@ type eventParser struct {
 	e Events
 	*unitColumn
 
-	id, item   int
+	id         int
+	item       itemColumn
 	at         *timeColumn
 	values     []*valueColumn
 	log        *typedLines
@@ -127,7 +128,8 @@ func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p.properties, errs[5] = newPropertyColumns(t, e.named(), e.PropertyColumns)
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
 	p.id, errs[1] = findOptional(t, e.IDColumn)
-	p.item, errs[6] = findOptional(t, e.ItemColumn)
+	p.item = itemColumn{name: e.ItemColumn, exact: e.ExactIDs}
+	p.item.place, errs[6] = findOptional(t, e.ItemColumn)
 	p.at, errs[2] = newTimeColumn(t, e.OccurredAtColumn, e.Reading)
 	p.money, errs[3] = newMoneyColumns(t, e)
 	p.log, errs[4] = newTypedLines(t, e)
@@ -163,7 +165,7 @@ func (p *eventParser) restate(fields []string) {
 }
 
 func (p *eventParser) remarks() []string {
-	all := slices.Concat(p.unitColumn.remarks(), p.properties.remarks())
+	all := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks())
 	for _, c := range p.values {
 		if text := c.remark(); text != "" {
 			all = append(all, text)
@@ -187,7 +189,11 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 	if err != nil {
 		return nil, err
 	}
-	base := client.ImportedEvent{Unit: unit, Properties: p.properties.read(fields, p.item)}
+	item, err := p.item.read(fields)
+	if err != nil {
+		return nil, err
+	}
+	base := client.ImportedEvent{Unit: unit, Properties: p.properties.read(fields, item)}
 	if base.OccurredAt, err = p.at.read(fields, p.e.OccurredAt); err != nil {
 		return nil, err
 	}
@@ -220,6 +226,7 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 	for i := range events {
 		events[i].ID = p.eventID(sourceID, events[i])
 		p.count(sourceID, events[i].ID)
+		p.item.count(events[i])
 	}
 	return events, nil
 }

@@ -79,11 +79,11 @@ func cutPrefixFold(s, prefix string) (string, bool) {
 	return s[len(prefix):], true
 }
 
-// read returns nil if a row has no properties. item is the place of that column, or -1.
-func (p *propertyColumns) read(fields []string, item int) map[string]experiment.Value {
+// read returns nil if a row has no properties. item may be empty.
+func (p *propertyColumns) read(fields []string, item string) map[string]experiment.Value {
 	var all map[string]experiment.Value
-	if item >= 0 && tabular.Trim(fields[item]) != "" {
-		all = p.add(all, client.ItemProperty, experiment.StringValue(tabular.Trim(fields[item])))
+	if item != "" {
+		all = p.add(all, client.ItemProperty, experiment.StringValue(item))
 	}
 	if p.object >= 0 {
 		if cell := tabular.Trim(fields[p.object]); cell != "" {

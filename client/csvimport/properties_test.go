@@ -152,3 +152,28 @@ func TestImportEvents_items(t *testing.T) {
 		}
 	}
 }
+
+func TestImportEvents_spoiltItems(t *testing.T) {
+	t.Parallel()
+	const text = "user,sku\na,4711\nb,4711.0\nc,1.23457E+11\nd,\ne,NULL\n"
+	for _, tt := range []struct {
+		column   string
+		exact    bool
+		rejected int64
+		remark   string
+	}{
+		{"sku", false, 2, "nothing from 2 events whose sku is empty"},
+		{"sku", true, 0, "nothing from 1 event whose sku is empty"},
+		{"", false, 0, "nothing from 5 events without an item: --item-column"},
+	} {
+		e := csvimport.Events{UnitType: "user", UnitColumn: "user", Type: "bought", ItemColumn: tt.column}
+		e.ExactIDs = tt.exact
+		var remarks []string
+		f := file(t, text)
+		f.Remark = func(text string) { remarks = append(remarks, text) }
+		got, err := csvimport.ImportEvents(t.Context(), newMemory(), f, e)
+		if err != nil || got.Rejected != tt.rejected || !strings.Contains(strings.Join(remarks, "\n"), tt.remark) {
+			t.Errorf("%+v: %+v, %q, %v", tt, got, remarks, err)
+		}
+	}
+}

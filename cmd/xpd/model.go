@@ -184,7 +184,7 @@ type setModelCmd struct {
 	Names []string `arg:"" name:"name" help:"Names of the models. What is not given stays as it is."`
 
 	Kind           string             `help:"als, bought_together or most_popular (default: the name)."`
-	Days           int                `help:"Learn from the events of so many days (default: 90)."`
+	Days           *int               `help:"Learn from the events of so many days (default: 90)."`
 	Every          string             `placeholder:"6h" help:"Train so often, or never."`
 	Weights        map[string]float64 `mapsep:"," placeholder:"viewed=1,basket=2,bought=4" help:"How much each type of event tells of a unit's taste."`
 	From           []string           `placeholder:"TYPE" help:"Learn from these of them (default: all for als, else bought)."`
@@ -208,7 +208,7 @@ func (c *setModelCmd) over(s client.ModelSettings) client.ModelSettings {
 	if c.From != nil {
 		s.From = c.From
 	}
-	s.Days, s.Every, s.Factors = cmp.Or(c.Days, s.Days), cmp.Or(c.Every, s.Every), cmp.Or(c.Factors, s.Factors)
+	s.Days, s.Every, s.Factors = *cmp.Or(c.Days, &s.Days), cmp.Or(c.Every, s.Every), cmp.Or(c.Factors, s.Factors)
 	s.AgainDays, s.SkipUnsigned = *cmp.Or(c.AgainDays, &s.AgainDays), *cmp.Or(c.SkipUnsigned, &s.SkipUnsigned)
 	s.Regularization = *cmp.Or(c.Regularization, &s.Regularization)
 	return s
@@ -216,6 +216,9 @@ func (c *setModelCmd) over(s client.ModelSettings) client.ModelSettings {
 
 // Run changes none if the settings do not fit all.
 func (c *setModelCmd) Run(ctx context.Context, s streams) error {
+	if c.Days != nil && *c.Days < 1 { // 0 would be the default
+		return errors.New("--days must be at least 1")
+	}
 	return onModels(ctx, c.service, s, func(brief context.Context, m modelling) error {
 		there, err := m.List(brief)
 		if err != nil {

@@ -28,6 +28,9 @@ type recommendCmd struct {
 
 // Run stores nothing.
 func (c *recommendCmd) Run(ctx context.Context, s streams) error {
+	if c.Limit < 1 { // 0 would be the default
+		return errors.New("--limit must be at least 1")
+	}
 	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
 		answer, err := client.Recommend(ctx, m.Client, client.RecommendQuery{Unit: client.Unit{Type: c.Type, ID: c.ID}, Model: c.Model, Limit: c.Limit, Items: c.Item})
 		if err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
 )
 
 // Beside lets what is kept beside experiments hear of changes as they do, without a query of its own.
@@ -15,6 +17,14 @@ func (b Beside) Version() int64 {
 		return snap.Version()
 	}
 	return 0
+}
+
+// Giving is [experiment.Snapshot.Giving] of the definitions that this node knows.
+func (b Beside) Giving(v experiment.Value) map[string][]string {
+	if snap := b.Store.snapshot.Load(); snap != nil {
+		return snap.Giving(v)
+	}
+	return nil
 }
 
 // Change runs fn, which may run again, in a transaction that gives the definitions a new version.

@@ -4,6 +4,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	_ "embed" // for the fragment of OpenAPI
@@ -170,7 +171,7 @@ func unitOf(r *http.Request) (experiment.Unit, error) {
 func queryOf(raw string) (client.RecommendQuery, error) {
 	query, err := url.ParseQuery(raw)
 	if err != nil { // an item that is dropped for it would be recommended
-		return client.RecommendQuery{}, invalid("item", "is not well escaped: write %% as %%25 and ; as %%3B")
+		return client.RecommendQuery{}, invalid("query", "is not well escaped: write %% as %%25 and ; as %%3B")
 	}
 	q := client.RecommendQuery{Model: cmp.Or(query.Get("model"), client.ModelMostPopular), Items: query["item"], Exclude: query["exclude"]}
 	q.Items = slices.DeleteFunc(q.Items, func(item string) bool { return item == "" }) // as a template has it on other pages
@@ -236,7 +237,7 @@ func (s server) rules(q request) (any, error) {
 type itemID string
 
 func (id *itemID) UnmarshalJSON(text []byte) error {
-	if _, err := strconv.ParseInt(string(text), 10, 64); err == nil {
+	if len(bytes.Trim(text, "-0123456789")) == 0 {
 		*id = itemID(text)
 		return nil
 	}

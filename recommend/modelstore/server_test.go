@@ -129,6 +129,20 @@ func TestItemsAsShopsHaveThem(t *testing.T) {
 	same(t, "without it", len(n.items("new", 10)), 4)
 }
 
+// Ids of more than 64 bits are not rounded into one.
+func TestLongNumbers(t *testing.T) {
+	t.Parallel()
+	n := grocer(t)
+	const one, other = "98765432109876543210", "98765432109876543211"
+	for _, item := range []string{one, other} {
+		n.change(http.MethodPost, "/v1/events",
+			`{"events": [{"id": "7d444840-9dc0-11d1-b245-`+item[8:]+`", "unit": {"type": "user", "id": "ann"}, "type": "bought", "properties": {"item": `+item+`}}]}`)
+	}
+	n.train(together)
+	n.change(http.MethodPut, "/v1/item-rules/few", `{"only": true, "items": [`+one+`, `+other+`]}`)
+	same(t, "items", n.items("new", 10), []string{one, other})
+}
+
 // What was bought stays out behind thousands of later events, and their sender teaches no model.
 func TestBot(t *testing.T) {
 	t.Parallel()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -149,8 +150,15 @@ func (s Store) Serve(ctx context.Context, name string, version int) error {
 	return s.s.follow(ctx, update(ctx, s.s.o.DB, name, func(state *recommend.State) error { return state.Serve(version) }))
 }
 
-// Remove is no error if there is none.
+// Remove is no error if there is none. It keeps one that an experiment has the shop ask for.
 func (s Store) Remove(ctx context.Context, name string) error {
+	giving := s.s.o.Definitions.Giving(experiment.StringValue(name))
+	for _, key := range slices.Sorted(maps.Keys(giving)) {
+		if slices.ContainsFunc(giving[key], func(value string) bool { return strings.Contains(strings.ToLower(value), "model") }) {
+			return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf(
+				"%q is what the experiment %s gives to visitors, who would get no recommendations: stop it or change that value first", name, key)}
+		}
+	}
 	return s.s.exec(ctx, `DELETE FROM model WHERE name = $1`, name)
 }
 
