@@ -40,6 +40,7 @@ type Options struct {
 	Timeout       time.Duration // of a request
 	ReportTimeout time.Duration
 
+	Longer   func() time.Duration                       // than Timeout, for a request that comes now; nil: 0
 	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // of this host; nil: no report is read from a sink
 }
 
@@ -76,7 +77,7 @@ func New(o Options) (*Service, error) {
 		return e.Owner, err
 	})
 	flags := ofrep.New(ofrep.Options{
-		Store: pgstore.Flags{Store: store}, Guard: o.Guard, Now: o.Now, Timeout: o.Timeout, Logger: o.Logger, Registry: o.Registry,
+		Store: pgstore.Flags{Store: store}, Guard: o.Guard, Now: o.Now, Timeout: o.Timeout, Longer: o.Longer, Logger: o.Logger, Registry: o.Registry,
 	})
 	return &Service{Store: store, Reporter: reporter, o: o, flags: flags}, nil
 }
@@ -112,7 +113,7 @@ func (s *Service) Handler(n Node) http.Handler {
 		Assigner: store, Recorder: store, Layers: store, Experiments: store, Drafts: pgstore.Drafts{Store: store}, Past: pgstore.NewPast(store),
 		UnitTypes: store.UnitTypes, Guard: o.Guard, Origins: o.Guard.Origins,
 		Ready: n.Ready, Metrics: n.Metrics, Served: n.Served,
-		Logger: o.Logger, Registry: o.Registry, Now: o.Now, Timeout: o.Timeout,
+		Logger: o.Logger, Registry: o.Registry, Now: o.Now, Timeout: o.Timeout, Longer: o.Longer,
 		Extra: func(r chi.Router) {
 			r.Group(httpapi.ImportRoutes(ownedImports{store, o.Guard}, o.Guard, o.Now, o.Logger))
 			r.Group(httpapi.DataRoutes(store, o.Guard, o.Logger))

@@ -56,6 +56,14 @@ func (s State) converting() bool {
 	return s.Op != nil && (s.Op.Kind == KindUpgrade || s.Op.Kind == KindUndo) && s.Generation.ID != s.Op.ID
 }
 
+// PlannedPause returns for how long an upgrade or its undoing may hold writes up, or 0 if none is under way.
+func (s State) PlannedPause() time.Duration {
+	if u := s.Upgrade; u != nil && (u.Stage == StageUpgrading || u.Stage == StageUndoing || !u.Closed.IsZero()) {
+		return u.MaxPause
+	}
+	return 0
+}
+
 // generationFor returns the generation as orders to id name it.
 func (s State) generationFor(id pgcluster.NodeID) pgcluster.Generation {
 	g := s.Generation

@@ -425,6 +425,28 @@ func TestUpgrade_wayBackIsAFinding(t *testing.T) {
 	finds(failover.SeverityWarning, "no way back to PostgreSQL 15: its WAL is gone")
 }
 
+func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {
+	t.Parallel()
+	c := newStage(t, 3)
+	for _, begin := range []func(){c.begin, c.undo} {
+		begin()
+		for open := true; open; open = c.s.Primary.Access == failover.AccessOpen {
+			if c.s.PlannedPause() != failover.UsualMaxPause {
+				t.Fatalf("no pause is planned in %+v", c.s.Op)
+			}
+			c.decide()
+		}
+		for ; c.s.Primary.Access != failover.AccessOpen; c.decide() {
+			if c.s.PlannedPause() != failover.UsualMaxPause {
+				t.Fatalf("writes wait unplanned in %+v", c.s.Op)
+			}
+		}
+		if c.settle(); c.s.PlannedPause() != 0 {
+			t.Errorf("a pause is planned in stage %s", c.s.Upgrade.Stage)
+		}
+	}
+}
+
 func TestUpgrade_refusals(t *testing.T) {
 	t.Parallel()
 	upgrade := func(to int) func(*stage) (failover.State, error) {

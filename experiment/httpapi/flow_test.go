@@ -341,6 +341,17 @@ func TestTrouble(t *testing.T) {
 	}
 }
 
+func TestPlannedPause(t *testing.T) {
+	t.Parallel()
+	a := newAPI(t, func(o *httpapi.Options) {
+		o.Timeout, o.Longer = time.Nanosecond, func() time.Duration { return time.Hour }
+	})
+	a.store.before = func(ctx context.Context) error { return ctx.Err() }
+	if got := a.send(t, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"u1"}}`); got.StatusCode != 200 {
+		t.Errorf("got %d %s", got.StatusCode, got.body)
+	}
+}
+
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	var down atomic.Bool

@@ -91,6 +91,8 @@ type Options struct {
 
 	Now     func() time.Time // default time.Now
 	Timeout time.Duration    // of one request; default 10 s
+	// Longer, if set, returns how much longer than that a request may take that comes now: a pause is planned.
+	Longer func() time.Duration
 
 	// Extra adds the routes of other packages. They are measured like the rest, and
 	// set their own deadlines, read limits and guards.
@@ -140,7 +142,7 @@ func New(o Options) http.Handler {
 	r.NotFound(s.handle(s.noRoute))
 	r.MethodNotAllowed(s.handle(methodNotAllowed(r)))
 	r.Group(func(r chi.Router) {
-		r.Use(s.knownParameters)
+		r.Use(s.knownParameters, prolong(o.Longer))
 		r.Group(s.routes)
 		if o.Extra != nil {
 			r.Group(o.Extra)

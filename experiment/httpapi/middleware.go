@@ -87,9 +87,27 @@ func recoverPanics(logger *slog.Logger) func(http.Handler) http.Handler {
 func deadline(d time.Duration) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			ctx, cancel := context.WithTimeout(r.Context(), d)
+			longer, _ := r.Context().Value(longerKey{}).(time.Duration)
+			ctx, cancel := context.WithTimeout(r.Context(), d+longer)
 			defer cancel()
 			next.ServeHTTP(w, r.WithContext(ctx))
+		})
+	}
+}
+
+type longerKey struct{}
+
+// prolong has every deadline of a request come later by what longer returns.
+func prolong(longer func() time.Duration) func(http.Handler) http.Handler {
+	return func(next http.Handler) http.Handler {
+		if longer == nil {
+			return next
+		}
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if d := longer(); d > 0 {
+				r = r.WithContext(context.WithValue(r.Context(), longerKey{}, d))
+			}
+			next.ServeHTTP(w, r)
 		})
 	}
 }

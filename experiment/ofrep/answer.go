@@ -62,7 +62,7 @@ func failureOf(err error) *failure {
 // handle turns h into a handler that answers its errors, and ends its context after Timeout.
 func (s *Server) handle(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
+		ctx, cancel := context.WithTimeout(r.Context(), s.Timeout+s.Longer())
 		defer cancel()
 		err := h(w, r.WithContext(ctx))
 		if err == nil {

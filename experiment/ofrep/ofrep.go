@@ -35,7 +35,7 @@ type Store interface {
 	Expose(ctx context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error)
 }
 
-// Options is what a Server is made of. All fields are required but for Timeout.
+// Options is what a Server is made of. All fields are required but for Timeout and Longer.
 type Options struct {
 	Store    Store
 	Guard    *access.Guard
@@ -44,6 +44,8 @@ type Options struct {
 	Registry prometheus.Registerer
 
 	Timeout time.Duration // of one request; default 10 s, which leaves time for a failover
+	// Longer, if set, returns how much longer a request may take that comes now: a pause is planned.
+	Longer func() time.Duration
 }
 
 const defaultTimeout = 10 * time.Second
@@ -60,6 +62,9 @@ type Server struct {
 func New(o Options) *Server {
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
+	}
+	if o.Longer == nil {
+		o.Longer = func() time.Duration { return 0 }
 	}
 	return &Server{o, newExposures(o.Store, o.Registry), newStreams(o.Registry)}
 }

@@ -63,7 +63,8 @@ func obstacles() []Obstacle {
 		warns(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows: ALTER TABLE name SET LOGGED"),
 		warns(pgcluster.SnagSetting, "{to} will run without these settings", "pgctl settings set name=, or take it out of xpd.yaml"),
 		warns(pgcluster.SnagCopy, "The copy of the schema is not complete, so the rehearsal may have missed something", "if pg_upgrade fails, the upgrade is given up and {from} opens again"),
-		warns(pgcluster.SnagKeyless, "Tables without a key are copied whole while --undo holds writes up", "for a shorter pause give large ones a primary key before the upgrade"),
+		warns(pgcluster.SnagKeyless, "Tables without a key are copied whole while --undo holds writes up",
+			"for a shorter pause give large ones a primary key before the upgrade. xpd's own kept_total can have none: allow a second of --max-pause for each 8 MB"),
 		warns(pgcluster.SnagLargeObjects, "Large objects come along, but --undo is refused once one has changed", "keep them as they are until --finish, or do without the way back"),
 		warns(pgcluster.SnagRoomToUndo, "--undo would lack room for a copy of {from} on a standby", "make room, or do without the way back"),
 		warns(pgcluster.SnagOldExtension, "Extensions stay at their version", "after --finish: ALTER EXTENSION name UPDATE"),
@@ -143,7 +144,7 @@ func snagItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string {
 
 // slight is true of xpd's own tables without a key while they are small: nobody can do anything about them.
 func slight(n pgcluster.Snag, bytes int64) bool {
-	return n.Kind == pgcluster.SnagKeyless && n.Database == "xpd" && (n.Name == "public.touched" || n.Name == "public.kept_total") && bytes < 64<<20
+	return n.Kind == pgcluster.SnagKeyless && n.Database == "xpd" && (n.Name == "public.touched" || n.Name == "public.kept_total") && bytes < 8<<20
 }
 
 // ofNode reports whether snags of a kind are a node's own, and not of the data that all have.

@@ -187,7 +187,7 @@ func (d *daemon) experiments() (err error) {
 	d.sinks = newSinks(chores{d})
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
-		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.keysOf,
+		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.keysOf, Longer: d.membership.plannedPause,
 	})
 	if err == nil {
 		d.feeds, d.models = newFeeds(chores{d}), newModels(d)

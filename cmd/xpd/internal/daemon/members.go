@@ -67,6 +67,15 @@ func (d *daemon) remember(ctx context.Context, kept []pgcluster.NodeID) error {
 	}
 }
 
+// plannedPause is how much longer requests wait for now, so that an upgrade is no error to them.
+// Its bound leaves their answers within writeTimeout.
+func (m *membership) plannedPause() time.Duration {
+	if s := m.agreed.Load(); s != nil {
+		return min(s.PlannedPause(), 45*time.Second)
+	}
+	return 0
+}
+
 // follow applies each agreed state as soon as it is applied on this node: which nodes
 // the pools connect to and where they point, which nodes their client knows, and how
 // PostgreSQL is configured.
