@@ -347,7 +347,7 @@ func TestPlannedPause(t *testing.T) {
 		o.Timeout, o.Longer = time.Nanosecond, func() time.Duration { return time.Hour }
 	})
 	a.store.before = func(ctx context.Context) error { return ctx.Err() }
-	if got := a.send(t, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"u1"}}`); got.StatusCode != 200 {
+	if got := a.send(t, "POST", "/v1/treatments", `{"unit":{"type":"user","id":"u1"}}`); got.StatusCode != http.StatusOK {
 		t.Errorf("got %d %s", got.StatusCode, got.body)
 	}
 }

@@ -204,13 +204,28 @@ func (b *bed) runs(major string) {
 	}
 }
 
-// changes runs pgctl under load, to a cluster that has healed.
-func (b *bed) changes(ctx context.Context, s *simulation.Session, args string) {
+// loaded plays a script under load. The session ends with the test, as all that a bed does.
+func (b *bed) loaded(rules faulttest.Rules, script func(*simulation.Session)) simulation.Report {
 	b.t.Helper()
-	b.must(s.Disturb(ctx, args, func(context.Context) error {
-		b.expect(true, args)
+	return faulttest.Run(b.t, b.Cluster, rules, func(_ context.Context, s *simulation.Session) error {
+		script(s)
+		return nil
+	})
+}
+
+// disturb returns when the cluster has healed.
+func (b *bed) disturb(s *simulation.Session, name string, do func()) {
+	b.t.Helper()
+	b.must(s.Disturb(b.t.Context(), name, func(context.Context) error {
+		do()
 		return nil
 	}))
+}
+
+// changes runs pgctl under load.
+func (b *bed) changes(s *simulation.Session, args string) {
+	b.t.Helper()
+	b.disturb(s, args, func() { b.expect(true, args) })
 }
 
 // folder makes one that PostgreSQL's user may write to.

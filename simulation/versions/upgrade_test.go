@@ -77,17 +77,16 @@ func TestUpgrade(t *testing.T) { //nolint:paralleltest // it takes the whole mac
 	b.furnish(int(size(t, "UNITS", 10_000)))
 	b.sql(ordersSQL)
 	b.order("first")
-	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
-		b.changes(ctx, s, b.up())
+	b.loaded(load(t), func(s *simulation.Session) {
+		b.changes(s, b.up())
 		b.runs(b.to)
 		if got := b.sql("SELECT count(*) > 0 FROM pg_stats WHERE tablename = 'assignment'"); got != "t" {
 			t.Error("the planner has no statistics")
 		}
 		b.order("second")
 		b.sql("CREATE TABLE later AS SELECT 4711 AS n")
-		b.changes(ctx, s, back)
+		b.changes(s, back)
 		b.runs("15")
-		return nil
 	})
 	b.order("third")
 	b.hasOrders("first", "second", "third")
@@ -109,27 +108,26 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 	generation := b.sql("SELECT generation FROM stream")
 	b.order("first")
 
-	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
-		b.changes(ctx, s, b.up())
+	b.loaded(load(t), func(s *simulation.Session) {
+		b.changes(s, b.up())
 		b.order("second")
 		b.awaitBackup(b.upgrade().To)
 		b.awaitWayBack()
-		b.changes(ctx, s, "switchover -y")
+		b.changes(s, "switchover -y")
 		b.order("third")
-		b.changes(ctx, s, back)
+		b.changes(s, back)
 		b.runs("15")
 		b.order("fourth")
 		b.awaitBackup(15)
 		b.restores("15", "first second third fourth")
 
-		b.changes(ctx, s, b.up())
+		b.changes(s, b.up())
 		b.sql("SELECT lo_from_bytea(0, 'a picture')")
 		b.awaitBackup(b.upgrade().To)
 		b.expect(false, "upgrade -y --undo", "rows would be lost", "large objects")
-		b.changes(ctx, s, "upgrade -y --finish")
+		b.changes(s, "upgrade -y --finish")
 		b.runs(b.to)
 		b.order("fifth")
-		return nil
 	})
 	b.hasOrders("first", "second", "third", "fourth", "fifth")
 	b.restores(b.to, "first second third fourth fifth")
@@ -214,10 +212,9 @@ func TestUpgrade_killed(t *testing.T) { //nolint:paralleltest // see above
 			b.furnish(int(size(t, "UNITS", 10_000)))
 		}
 	}
-	faulttest.Run(t, b.Cluster, load(t), func(ctx context.Context, s *simulation.Session) error {
-		b.reach(ctx, s, true)
-		b.changes(ctx, s, "upgrade -y --finish")
-		return nil
+	b.loaded(load(t), func(s *simulation.Session) {
+		b.reach(s, true)
+		b.changes(s, "upgrade -y --finish")
 	})
 	b.runs(b.to)
 }
@@ -230,13 +227,13 @@ func (b *bed) in(t *testing.T) *bed { //nolint:thelper // it checks nothing
 }
 
 // reach upgrades or undoes, unless the cluster is there.
-func (b *bed) reach(ctx context.Context, s *simulation.Session, upgraded bool) {
+func (b *bed) reach(s *simulation.Session, upgraded bool) {
 	b.t.Helper()
 	switch is := b.upgrade().Stage == failover.StageUpgraded; {
 	case upgraded && !is:
-		b.changes(ctx, s, b.up())
+		b.changes(s, b.up())
 	case is && !upgraded:
-		b.changes(ctx, s, back)
+		b.changes(s, back)
 	}
 }
 
@@ -249,21 +246,20 @@ type kill struct {
 // play reports whether the way back has ended, as it may with a new primary's first seconds.
 func (k kill) play(b *bed) (stranded bool) {
 	b.t.Helper()
-	faulttest.Run(b.t, b.Cluster, load(b.t), func(ctx context.Context, s *simulation.Session) error {
-		if b.reach(ctx, s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
+	b.loaded(load(b.t), func(s *simulation.Session) {
+		if b.reach(s, k.kind == failover.KindUndo); k.kind == failover.KindUndo {
 			b.awaitWayBack()
 		}
-		return s.Disturb(ctx, b.t.Name(), func(ctx context.Context) error {
+		b.disturb(s, b.t.Name(), func() {
 			var err error
 			if upgrades := client.UpgradesOf(s.Client); k.kind == failover.KindUndo {
-				_, err = upgrades.Undo(ctx, longPause, "")
+				_, err = upgrades.Undo(b.patience(), longPause, "")
 			} else {
-				_, err = upgrades.Begin(ctx, int(size(b.t, "XPD_PG", 0)), longPause, "")
+				_, err = upgrades.Begin(b.patience(), int(size(b.t, "XPD_PG", 0)), longPause, "")
 			}
 			b.must(err)
-			k.strike(ctx, b, s)
+			k.strike(b, s)
 			b.await("its end", func() bool { return !b.upgrade().Busy() })
-			return nil
 		})
 	})
 	u := b.upgrade()
@@ -285,8 +281,9 @@ func (k kill) play(b *bed) (stranded bool) {
 }
 
 // strike kills as soon as the phase is seen, or is seen to have been.
-func (k kill) strike(ctx context.Context, b *bed, s *simulation.Session) {
+func (k kill) strike(b *bed, s *simulation.Session) {
 	b.t.Helper()
+	ctx := b.patience()
 	var now client.Cluster
 	b.must(poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
 		seen := now.Op != nil
@@ -336,12 +333,11 @@ func TestSpeed(t *testing.T) { //nolint:paralleltest // see above
 	var plan explain.UpgradePlan
 	b.must(json.Unmarshal([]byte(b.expect(true, "--json upgrade --dry-run --to "+b.to)), &plan))
 	usual := faulttest.Rules{Patience: time.Hour, Hung: longPause} // shoppers give up as ever
-	r := faulttest.Run(t, b.Cluster, usual, func(ctx context.Context, s *simulation.Session) error {
+	r := b.loaded(usual, func(s *simulation.Session) {
 		for range int(size(t, "ROUNDS", 3)) {
-			b.changes(ctx, s, b.up())
-			b.changes(ctx, s, back)
+			b.changes(s, b.up())
+			b.changes(s, back)
 		}
-		return nil
 	})
 	b.runs("15")
 	lines := fmt.Sprintf("\n%s, %d requests, %d failed; the dry run expects a pause of %.1f s\n",
