@@ -207,7 +207,7 @@ func (q call) settled(err error) bool {
 	case !refused:
 		return err == nil
 	case q.patient: // even a token may be known to the next node, or in a moment
-		return aboutTheBody(p.Status)
+		return aboutTheBody(p.Status) || p.Type == ProblemForbidden
 	case q.races && p.Type == "": // a load balancer speaks of one of its hosts
 		return p.Status < http.StatusInternalServerError && p.Status != http.StatusRequestTimeout && p.Status != http.StatusTooManyRequests
 	}

@@ -51,6 +51,7 @@ type Recorder struct {
 	done chan struct{}      // closed once nothing more is sent
 
 	flushing places // taken by whoever sends decisions
+	stuck    bool   // the log was told; of run alone
 
 	taken  *recent[exposureKey, int] // the run of each exposure
 	warned *recent[string, bool]     // properties that were left out

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
 	"net/http"
 	"net/http/httptest"
@@ -90,6 +91,47 @@ func TestRecorder_waitsOutRefusals(t *testing.T) {
 			})
 		})
 	}
+}
+
+// shut is an xpd that takes no events from this token.
+type shut struct{ balancer }
+
+func (s shut) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Path != "/v1/events" {
+		return s.balancer.RoundTrip(r)
+	}
+	refusal := answer(r, http.StatusForbidden, `{"type": "`+client.ProblemForbidden+`", "title": "No", "detail": "needs one of: ingest"}`)
+	refusal.Header.Set("Content-Type", "application/problem+json")
+	return refusal, nil
+}
+
+func TestRecorder_forbiddenEventsHoldUpNoExposure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := clienttest.New()
+		s.Assign("button", "green", nil)
+		c, err := client.New([]string{"http://a"}, &http.Client{Transport: shut{balancer{s, func(string, []byte) int { return 0 }}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var log strings.Builder
+		r := client.NewRecorder(c, client.RecorderOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		recordViews(t, r, 1)
+		for i := range 500 {
+			u := client.Unit{Type: "user", ID: fmt.Sprint("u", i)}
+			seen, err := c.Treatment(t.Context(), u, "button")
+			if err := errors.Join(err, r.Expose(u, seen)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(3 * time.Second)
+		if r.Waiting() != 1 {
+			t.Errorf("%d wait, want the event alone", r.Waiting())
+		}
+		if err := closeSoon(t, r); !strings.Contains(fmt.Sprint(err), "ingest") || strings.Count(log.String(), "do not get through") != 1 {
+			t.Errorf("Close() = %v after:\n%s", err, &log)
+		}
+	})
 }
 
 // A new token has not reached every node yet.

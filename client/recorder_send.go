@@ -61,7 +61,6 @@ func (r *Recorder) run(ctx context.Context) error {
 
 // drain sends what waits now, however long that takes. It returns an error only if ctx ends.
 func (r *Recorder) drain(ctx context.Context) error {
-	stuck := false
 	for left := r.Waiting(); left > 0; {
 		// In turns, so that neither kind holds up the other.
 		events, eventsErr := r.sendEvents(ctx, r.head(&r.events, recorderBatch))
@@ -77,18 +76,20 @@ func (r *Recorder) drain(ctx context.Context) error {
 		}
 		err := errors.Join(eventsErr, exposuresErr)
 		switch {
-		case err == nil && stuck:
+		case err == nil && r.stuck:
 			r.o.Logger.InfoContext(ctx, "xpd: events get through again")
 		case err == nil:
 		case ctx.Err() != nil:
 			return err
 		default:
-			if !stuck {
+			if !r.stuck {
 				r.o.Logger.WarnContext(ctx, "xpd: events do not get through, and are kept", "waiting", r.Waiting(), "error", err)
 			}
-			pause(ctx, maxWait)
+			if events+exposures == 0 {
+				pause(ctx, maxWait)
+			}
 		}
-		stuck = err != nil
+		r.stuck = err != nil
 	}
 	return nil
 }
