@@ -144,15 +144,18 @@ func (k *lease) watch(ctx context.Context) {
 		l.mu.Lock()
 		leased := lasts()
 		l.mu.Unlock()
-		answers := leased || k.probe(ctx)
+		var why error
+		if !leased {
+			why = k.probe(ctx)
+		}
 		l.mu.Lock()
-		alone, age := !answers && !lasts() && ctx.Err() == nil, time.Since(l.view.heard)
+		alone, age := why != nil && !lasts() && ctx.Err() == nil, time.Since(l.view.heard)
 		l.setAlone(alone)
 		l.mu.Unlock()
 		switch {
 		case alone && !was:
-			k.o.Logger.WarnContext(ctx, "xpd: the lease has ended and no node answers: units that are known keep their treatments, and nobody is enrolled",
-				"definitions_age", age.Round(time.Second))
+			k.o.Logger.WarnContext(ctx, "xpd: the lease has ended and no node serves this process: units that are known keep their treatments, and nobody is enrolled",
+				"definitions_age", age.Round(time.Second), "error", why)
 		case was && !alone && ctx.Err() == nil:
 			k.o.Logger.InfoContext(ctx, "xpd: units are enrolled again")
 		}
@@ -160,13 +163,13 @@ func (k *lease) watch(ctx context.Context) {
 	}
 }
 
-// probe reports whether a node can look a unit up. It stores nothing.
-func (k *lease) probe(ctx context.Context) bool {
+// probe returns why no node can look a unit up. It stores nothing.
+func (k *lease) probe(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTry)
 	defer cancel()
 	nobody := uuid.NewString() // whom no node remembers
 	_, err := client.Ask(ctx, k.l.c, client.Question{Unit: client.Unit{Type: "probe", ID: nobody}, Experiments: []string{nobody}})
-	return err == nil
+	return err
 }
 
 // end gives the lease back, once nothing more is decided.

@@ -216,8 +216,8 @@ func (l *Client) announce() {
 }
 
 // Close stores what waits, until ctx ends, and gives the lease back, so that no edit waits for it.
-// It returns an error if that could not be done, or anything was lost. Questions that come later go
-// to the nodes.
+// It returns an error if decisions could not be stored, or anything was lost; events and exposures
+// that stay in the folder are not. Questions that come later go to the nodes.
 func (l *Client) Close(ctx context.Context) error {
 	l.stop()
 	l.renewing.Wait()

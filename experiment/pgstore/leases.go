@@ -45,7 +45,10 @@ func leasesOfRows(rows []leaseRow) []experiment.Lease {
 // Leases returns those that have not ended, by name.
 func (l Leases) Leases(ctx context.Context) ([]experiment.Lease, error) {
 	var found []leaseRow
-	err := l.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	err := l.s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		if _, err := c.Exec(ctx, adoptLeasesSQL); err != nil { // or one would be missing that an edit waits for
+			return err
+		}
 		rows, err := c.Query(ctx, leasesSQL+` ORDER BY name, id`)
 		if err == nil {
 			found, err = pgx.CollectRows(rows, pgx.RowToStructByPos[leaseRow])

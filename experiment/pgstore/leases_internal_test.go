@@ -105,6 +105,9 @@ func TestLease_onAnotherPrimary(t *testing.T) {
 		t.Error("a lease that has ended holds the layer")
 	}
 	l.sql(`UPDATE lease SET server = server - interval '1 day'`)
+	if all, err := LeasesOf(l.s).Leases(t.Context()); err != nil || len(all) != 1 {
+		t.Errorf("Leases() = %v, %v, want the one that an edit would wait for", all, err)
+	}
 	if !l.held() {
 		t.Error("a lease has ended by the clock of another server")
 	}
