@@ -35,13 +35,12 @@ func (s *Snapshot) Flags() []Flag { return s.current }
 // Giving returns the names of the values that are v for somebody, now or later, by experiment.
 func (s *Snapshot) Giving(v Value) map[string][]string {
 	found := map[string][]string{}
-	for _, entries := range s.byUnitType {
-		for _, e := range entries {
-			for _, t := range e.Treatments {
-				for name, is := range t.Values {
-					if is == v && (e.Outcome.Ship == "" || e.Outcome.Ship == t.Key) {
-						found[e.Key] = append(found[e.Key], name)
-					}
+	for _, e := range s.entries {
+		for _, t := range e.Treatments {
+			given := e.State == StateDraft || e.State.Live() || e.keepsUnits() || e.shipped != nil && e.shipped.Key == t.Key
+			for name, is := range t.Values {
+				if given && is == v {
+					found[e.Key] = append(found[e.Key], name)
 				}
 			}
 		}

@@ -29,7 +29,7 @@ type Watcher struct {
 func Train(d *Data, w Watcher) (*Model, client.ModelVersion, error) {
 	s := d.settings
 	if len(d.items) == 0 {
-		why := fmt.Sprintf("there is no event of the type %s with the property %s in the last %s: send some, or name other days or types",
+		why := fmt.Sprintf("there is no event of the type %s with the property %s in the last %s: send some, or reach further back (--days) or name other types (--weights)",
 			strings.Join(s.From, " or "), client.ItemProperty, words.Counted(s.Days, "day"))
 		return nil, client.ModelVersion{}, errors.New(strings.Join(append([]string{why}, d.remarks...), "; "))
 	}

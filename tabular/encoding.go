@@ -24,6 +24,11 @@ type decoding struct {
 
 const windowBytes = 16 << 10
 
+// Text returns in as UTF-8, in whichever of the usual encodings it was saved.
+func Text(in io.Reader) (io.Reader, error) {
+	return newDecoding(bufio.NewReaderSize(in, windowBytes), "")
+}
+
 // newDecoding recognises the encoding, unless it is given.
 func newDecoding(in *bufio.Reader, given string) (*decoding, error) {
 	d := &decoding{in: in}

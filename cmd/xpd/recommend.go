@@ -100,6 +100,7 @@ type excludeCmd struct {
 	Name   string   `arg:"" help:"Name of the rule, such as sold_out."`
 	Items  []string `arg:"" optional:"" sep:"none" help:"Its items."`
 	File   string   `placeholder:"PATH" help:"And those of this file, one a line; - is the standard input."`
+	Column string   `help:"The file is a table or a workbook, and this its column with the items."`
 	Prefix []string `sep:"none" help:"And all that begin so; may be repeated."`
 	Only   bool     `help:"Leave out all other items instead."`
 	Models []string `placeholder:"NAME" help:"For these models only."`
@@ -110,23 +111,14 @@ type excludeCmd struct {
 // Run replaces the rule of that name.
 func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 	rule := client.ItemRule{Name: c.Name, Items: c.Items, Prefixes: c.Prefix, Only: c.Only, Models: c.Models}
-	var text []byte
-	var err error
-	switch {
-	case c.File == "-":
-		text, err = io.ReadAll(s.in)
-	case c.File != "":
-		text, err = os.ReadFile(c.File)
-	case len(c.Items)+len(c.Prefix) == 0:
-		err = errors.New("name the rule first, and then its items, --file or --prefix")
-	}
-	if err != nil {
-		return err
-	}
-	for _, line := range strings.FieldsFunc(strings.TrimPrefix(string(text), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if item := strings.TrimSpace(line); item != "" { // as an import does
-			rule.Items = append(rule.Items, item)
+	if c.File != "" {
+		more, err := c.itemsOfFile(s.in)
+		if err != nil {
+			return fmt.Errorf("%s: %w", c.File, err)
 		}
+		rule.Items = append(rule.Items, more...)
+	} else if len(c.Items)+len(c.Prefix) == 0 {
+		return errors.New("name the rule first, and then its items, --file or --prefix")
 	}
 	if i := slices.IndexFunc(c.Items, func(item string) bool { return strings.Contains(item, ",") }); i >= 0 {
 		fmt.Fprintf(s.err, "xpd: %q is taken as one item: put blanks between several\n", c.Items[i])
@@ -142,6 +134,21 @@ func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 		}
 		return m.printTheseRules(rule)
 	})
+}
+
+func (c *excludeCmd) itemsOfFile(in io.Reader) ([]string, error) {
+	if c.File != "-" {
+		f, err := os.Open(c.File)
+		if err != nil {
+			return nil, errors.Unwrap(err) // without the name
+		}
+		defer f.Close()
+		in = f
+	}
+	if c.Column != "" {
+		return itemsOfColumn(in, c.Column)
+	}
+	return itemsOfLines(in)
 }
 
 type includeCmd struct {

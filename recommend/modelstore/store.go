@@ -156,7 +156,7 @@ func (s Store) Remove(ctx context.Context, name string) error {
 	for _, key := range slices.Sorted(maps.Keys(giving)) {
 		if slices.ContainsFunc(giving[key], func(value string) bool { return strings.Contains(strings.ToLower(value), "model") }) {
 			return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf(
-				"%q is what the experiment %s gives to visitors, who would get no recommendations: stop it or change that value first", name, key)}
+				"%q is what the experiment %q gives to visitors, who would get no recommendations: change that value, or archive it first", name, key)}
 		}
 	}
 	return s.s.exec(ctx, `DELETE FROM model WHERE name = $1`, name)
