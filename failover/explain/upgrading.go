@@ -51,6 +51,7 @@ func (u Upgrade) progress(back int) string {
 
 func (u Upgrade) wayBack() string {
 	const finish = "pgctl upgrade --finish deletes it"
+	const either = "take back a change that is named (docs/upgrade.md), or " + finish
 	undone := after(". An undoing was given up: ", u.Reason)
 	if u.Fragile {
 		undone += ". Not every standby has its slots yet: a failover now may end the way back"
@@ -59,9 +60,9 @@ func (u Upgrade) wayBack() string {
 	case w == nil:
 		return fmt.Sprintf("%s is starting %d as the way back: pgctl upgrade --undo goes back to it, %s%s", u.Keeper, u.From, finish, undone)
 	case w.Broken != "" && strings.Contains(u.Reason, w.Broken):
-		return fmt.Sprintf("%d on %s is no way back: %s%s", u.From, u.Keeper, finish, undone)
+		return fmt.Sprintf("%d on %s is no way back as it is: %s%s", u.From, u.Keeper, either, undone)
 	case w.Broken != "":
-		return fmt.Sprintf("%d on %s is no way back (%s): %s%s", u.From, u.Keeper, w.Broken, finish, undone)
+		return fmt.Sprintf("%d on %s is no way back as it is (%s): %s%s", u.From, u.Keeper, w.Broken, either, undone)
 	case !w.Follows:
 		return fmt.Sprintf("%d on %s, the way back, does not follow now (%s): %s%s", u.From, u.Keeper, w.Trouble, finish, undone)
 	}
@@ -92,7 +93,7 @@ func (x *examination) upgraded() {
 		x.add(CodeWayBack, SeverityWarning, u.Keeper, fmt.Sprintf("PostgreSQL %d, the way back, does not follow%s. The primary keeps WAL for it, up to a bound", u.From, after(": ", w.Trouble)),
 			"mend that; or stay with the new version: pgctl upgrade --finish")
 	default:
-		x.add(CodeWayBack, SeverityNotice, u.Keeper, fmt.Sprintf("PostgreSQL %d is kept as the way back since %s, and takes every write a second time", u.From, Time(u.Since)),
+		x.add(CodeWayBack, SeverityNotice, u.Keeper, fmt.Sprintf("PostgreSQL %d is kept as the way back, and takes every write a second time", u.From),
 			fmt.Sprintf("pgctl upgrade --finish, once you trust %d", u.To))
 	}
 }

@@ -28,6 +28,8 @@ const (
 
 	wayBackWell = 10 * time.Second // between looks while all is as it should be
 	wayBackBusy = 500 * time.Millisecond
+
+	wayBackWatch = 20 * time.Second // in which a change that cannot be applied fails several times
 )
 
 // wayBack does what an upgrade leaves to do, by what the cluster has agreed on: on the keeper it
@@ -189,7 +191,9 @@ func (w *wayBack) onPrimary(ctx context.Context, g pgcluster.UpgradeGoal) error 
 		w.publisher.publish(func(r *pgcluster.Report) { r.Upgrade.Unpublished = g.Generation })
 	}
 	if g.Analyze && g.Undo == 0 && done.Analyzed != g.Generation {
-		if err := major.Analyze(ctx, w.dialer.within, Database, false); err != nil {
+		if err := major.Analyze(ctx, w.dialer.within, Database, false); errors.Is(err, major.ErrTables) {
+			w.log.WarnContext(ctx, "some tables have no statistics for the planner", "error", err)
+		} else if err != nil {
 			return err
 		}
 		w.publisher.publish(func(r *pgcluster.Report) { r.Upgrade.Analyzed = g.Generation })
@@ -292,10 +296,8 @@ func (w *wayBack) keep(ctx context.Context, g pgcluster.UpgradeGoal) *pgcluster.
 	if err == nil && len(standing.Gaps) > 0 {
 		err = &logical.GapError{Gaps: standing.Gaps}
 	}
-	if err == nil && g.Undo != 0 { // which shows that it gets on, and keeps its stop short
-		if err = stream.CatchUp(ctx); err == nil {
-			err = w.old.within(ctx, Database, func(conn *pgx.Conn) error { _, err := conn.Exec(ctx, "CHECKPOINT"); return err })
-		}
+	if err == nil {
+		err = w.getsOn(ctx, stream, g.Undo != 0)
 	}
 	_, gap := errors.AsType[*logical.GapError](err)
 	switch {
@@ -312,6 +314,27 @@ func (w *wayBack) keep(ctx context.Context, g pgcluster.UpgradeGoal) *pgcluster.
 		out.Follows, out.Behind = true, standing.Behind
 	}
 	return out
+}
+
+// getsOn finds out whether changes are applied. Only for an undoing does it wait for all of them.
+func (w *wayBack) getsOn(ctx context.Context, stream logical.Stream, undoing bool) error {
+	watch, cancel := ctx, context.CancelFunc(func() {})
+	if !undoing {
+		watch, cancel = context.WithTimeout(ctx, wayBackWatch)
+	}
+	defer cancel()
+	switch err := stream.CatchUp(watch); {
+	case errors.Is(err, logical.ErrStuck):
+		return fmt.Errorf("%w: %s", err, w.side.LastError())
+	case err != nil && watch.Err() != nil:
+		return ctx.Err() // it is only behind
+	case err != nil || !undoing:
+		return err
+	}
+	return w.old.within(ctx, Database, func(conn *pgx.Conn) error { // which keeps its stop short
+		_, err := conn.Exec(ctx, "CHECKPOINT")
+		return err
+	})
 }
 
 // copy keeps a standby of the way back, and returns how that stands.

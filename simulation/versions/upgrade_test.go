@@ -122,6 +122,7 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 		b.restores("15", "first second third fourth")
 
 		b.changes(s, b.up())
+		stuck(b)
 		b.sql("SELECT lo_from_bytea(0, 'a picture')")
 		b.awaitBackup(b.upgrade().To)
 		b.expect(false, "upgrade -y --undo", "rows would be lost", "large objects")
@@ -145,6 +146,26 @@ func TestUpgrade_toTheEnd(t *testing.T) { //nolint:paralleltest // see above
 			t.Errorf("pgctl %s: exit code %d\n%s", args, code, all)
 		}
 	}
+}
+
+// stuck has a row refused by the old version alone, which must be told without being asked for an undoing.
+func stuck(b *bed) {
+	b.t.Helper()
+	b.awaitWayBack()
+	old := func(sql string) {
+		sockets := filepath.Join(b.Dir(), string(b.upgrade().Keeper), "pg", "bak")
+		if out, err := exec.CommandContext(b.t.Context(), "psql", "-X", "-h", sockets, "-p", "5432", "-U", "xpd_admin", "xpd", "-c", sql).CombinedOutput(); err != nil {
+			b.t.Fatalf("%s: %v: %s", sql, err, out)
+		}
+	}
+	old("INSERT INTO orders VALUES (-1, 'here first')")
+	b.sql("INSERT INTO orders VALUES (-1, 'again')", "DELETE FROM orders WHERE id = -1")
+	b.await("word of it", func() bool {
+		_, found, _ := b.try("pgctl", "--json", "doctor")
+		return strings.Contains(found, "cannot be applied: duplicate key value")
+	})
+	old("DELETE FROM orders WHERE id = -1")
+	b.awaitWayBack()
 }
 
 func (b *bed) xpd(args ...string) {

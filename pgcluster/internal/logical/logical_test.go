@@ -57,6 +57,13 @@ CREATE TYPE mood AS ENUM ('good');
 CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM item;
 CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.keyless VALUES (NEW.id); RETURN NEW; END';
 CREATE TRIGGER note AFTER INSERT ON item FOR EACH ROW EXECUTE FUNCTION note();
+CREATE TABLE watched (n int PRIMARY KEY) PARTITION BY RANGE (n); CREATE TABLE watched_1 PARTITION OF watched DEFAULT; CREATE TABLE seen (id serial PRIMARY KEY);
+CREATE FUNCTION see() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.seen DEFAULT VALUES; RETURN NEW; END';
+CREATE TRIGGER always AFTER INSERT ON watched FOR EACH ROW EXECUTE FUNCTION see(); ALTER TABLE watched ENABLE ALWAYS TRIGGER always;
+CREATE TRIGGER replica AFTER INSERT ON keyless FOR EACH ROW EXECUTE FUNCTION see(); ALTER TABLE keyless ENABLE REPLICA TRIGGER replica;
+CREATE FUNCTION twice(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 2 * n';
+CREATE FUNCTION unqualified(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN twice(n); END';
+CREATE INDEX ON watched (unqualified(n)); ALTER TABLE keyless ADD CHECK (unqualified(n) > 0);
 INSERT INTO item (name) VALUES ('first'); INSERT INTO grows VALUES (1, 'x', 1); INSERT INTO rewritten VALUES (1, 1);
 INSERT INTO loses_key VALUES (1); INSERT INTO comes_again VALUES (1)`
 
@@ -153,6 +160,8 @@ func TestStream_carriesAll(t *testing.T) {
 		`ALTER TABLE loses_key DROP CONSTRAINT loses_key_pkey; INSERT INTO loses_key VALUES (1); UPDATE loses_key SET n = 2`,
 		`INSERT INTO goes DEFAULT VALUES`, `DROP TABLE goes`,
 		`DROP TABLE comes_again; CREATE TABLE comes_again (n int PRIMARY KEY); INSERT INTO comes_again VALUES (2)`,
+		`INSERT INTO watched VALUES (1), (2)`,
+		`CREATE TRIGGER later AFTER INSERT ON scratch FOR EACH ROW EXECUTE FUNCTION see(); ALTER TABLE scratch ENABLE ALWAYS TRIGGER later`,
 		`REFRESH MATERIALIZED VIEW counted`)
 	must(t, s.CatchUp)
 	if got := to.must("shop", "SELECT count(*) FROM item"); got[0] != "102" {
@@ -162,7 +171,7 @@ func TestStream_carriesAll(t *testing.T) {
 		t.Errorf("Check() = %+v, %v, want something to copy and no gap", st, err)
 	}
 	must(t, s.Settle)
-	from.must("shop", `INSERT INTO item (name) VALUES ('after all'); REFRESH MATERIALIZED VIEW counted`) // it was given up, and is tried again
+	from.must("shop", `INSERT INTO item (name) VALUES ('after all'); INSERT INTO watched VALUES (3); REFRESH MATERIALIZED VIEW counted`) // it was given up, and is tried again
 	next := from.must("shop", "SELECT pg_current_xact_id()")[0]
 	must(t, s.Settle, s.Unsubscribe, s.Unpublish)
 
@@ -205,7 +214,11 @@ func TestStream_noticesWhatItCannotCarry(t *testing.T) {
 
 	to.must("shop", addValue)
 	from.must("shop", `SELECT lo_unlink(4711)`, `DROP DATABASE other`, `ROLLBACK PREPARED 'p'`, `ALTER TABLE grows RENAME old TO new`)
-	refused("in database shop, the order of the columns of public.grows has changed")
+	const order = "in database shop, the order of the columns of public.grows has changed"
+	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, []string{order}) {
+		t.Errorf("before writes are held up, Check() = %q, %v", st.Gaps, err)
+	}
+	refused(order)
 	if got := to.must("shop", "SELECT old FROM grows"); !slices.Equal(got, []string{"x"}) {
 		t.Errorf("after the refusal the table has %q", got)
 	}

@@ -27,6 +27,7 @@ const commonSQL = `
 CREATE SCHEMA @@;
 CREATE TABLE @@.mark (one boolean PRIMARY KEY DEFAULT true, n bigint NOT NULL);
 INSERT INTO @@.mark VALUES (true, 0);
+CREATE TABLE @@.muted (head text NOT NULL, mode text NOT NULL, tail text NOT NULL);
 CREATE TABLE @@.baseline (name text NOT NULL, hash bytea NOT NULL);`
 
 // publishSQL runs in one transaction. ALTER PUBLICATION's locks keep DDL on the tables out until the triggers watch.

@@ -7,6 +7,7 @@ import (
 	_ "embed"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -31,6 +32,7 @@ const (
 	sequencesStage = 20
 	tablesStage    = 30
 	columnsStage   = 31
+	orderStage     = 32
 	rowsStage      = 50
 )
 
@@ -169,14 +171,25 @@ func (d *difference) remove(o object) {
 	}
 }
 
+// follows reports whether columns come to the wanted order by dropping some, and adding others at the end.
+func follows(want, have object) bool {
+	columns := func(o object) []string {
+		_, list, _ := strings.Cut(strings.TrimSuffix(o.Definition, "'"), "'")
+		return strings.Split(list, ",")
+	}
+	wanted := columns(want)
+	staying := slices.DeleteFunc(columns(have), func(name string) bool { return !slices.Contains(wanted, name) })
+	return len(staying) <= len(wanted) && slices.Equal(staying, wanted[:len(staying)])
+}
+
 // add gives To what it lacks.
 func (d *difference) add(o object) {
-	_, there := d.to.now[o.Name]
+	have, there := d.to.now[o.Name]
 	if !there && o.Stage == tablesStage {
 		d.added = append(d.added, o.Table)
 	}
 	switch {
-	case there && (!o.Makes || o.Stage == tablesStage):
+	case there && (!o.Makes || o.Stage == tablesStage || o.Stage == orderStage && !follows(o, have)):
 		d.gap(o, "has changed")
 	case !o.Makes:
 		d.gap(o, "is new")

@@ -102,8 +102,8 @@ WITH member AS (
 	UNION ALL
 	SELECT 70, oid, 'foreign table ' || name, '', '', false, '' FROM rel WHERE relkind = 'f'
 	UNION ALL
-	SELECT 71, t.oid, format('trigger %I of %s', tgname, name), tab, pg_get_triggerdef(t.oid) || CASE WHEN tgenabled = 'O' THEN '' ELSE
-		format('; ALTER TABLE %s %s TRIGGER %I', name, CASE tgenabled WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' ELSE 'ENABLE REPLICA' END, tgname) END, true,
+	SELECT 71, t.oid, format('trigger %I of %s', tgname, name), tab, pg_get_triggerdef(t.oid) || CASE WHEN tgenabled IN ('O', 'A') THEN '' ELSE
+		format('; ALTER TABLE %s DISABLE TRIGGER %I', name, tgname) END, true,
 		format('DROP TRIGGER %I ON %s', tgname, name)
 	FROM pg_trigger t JOIN rel ON rel.oid = tgrelid WHERE NOT tgisinternal AND tgparentid = 0
 	UNION ALL

@@ -189,6 +189,9 @@ func (p pair) refill(ctx context.Context, tx pgx.Tx, r *rest) error {
 	if err := p.prepare(ctx, r); err != nil {
 		return err
 	}
+	if _, err := tx.Exec(ctx, usualPathSQL); err != nil {
+		return err
+	}
 	for _, t := range r.tables {
 		if err := p.copy(ctx, t); err != nil {
 			return fmt.Errorf("copy %s: %w", t.Name, err)
@@ -230,15 +233,15 @@ func (p pair) passTransactions(ctx context.Context) error {
 	return err
 }
 
-// lastStatements returns those for sequences and materialized views. With the first the commit has
+// lastStatements returns those for sequences, materialized views and muted triggers. With the first the commit has
 // something to flush, and with it all that was applied before.
 func (p pair) lastStatements(ctx context.Context) (string, error) {
-	all := []string{p.sql(`UPDATE @@.mark SET n = n`)}
+	all := []string{p.sql(`UPDATE @@.mark SET n = n; DELETE FROM @@.muted`)}
 	questions, err := texts(ctx, p.from, sequencesSQL)
 	if err != nil {
 		return "", err
 	}
-	for _, question := range append(questions, p.sql(refreshedSQL)) {
+	for _, question := range append(questions, p.sql(refreshedSQL), p.sql(mutedSQL)) {
 		statements, err := texts(ctx, p.from, question, pgx.QueryExecModeExec)
 		if err != nil {
 			return "", err

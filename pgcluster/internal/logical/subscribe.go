@@ -99,6 +99,9 @@ func (p pair) subscribe(ctx context.Context, after pgcluster.LSN) error {
 		if _, err := tx.Exec(ctx, p.sql(commonSQL)); err != nil {
 			return err
 		}
+		if err := run(ctx, p.to, muteSQL); err != nil {
+			return err
+		}
 		return p.keepBaseline(ctx, tx)
 	})
 	if err != nil {
@@ -138,6 +141,9 @@ func (s Stream) unsubscribe(ctx context.Context, conn *pgx.Conn) error {
 	err := run(ctx, conn, s.sql(`
 SELECT unnest(ARRAY['ALTER SUBSCRIPTION @@ DISABLE', 'ALTER SUBSCRIPTION @@ SET (slot_name = NONE)', 'DROP SUBSCRIPTION @@']) FROM `+subscriptionSQL))
 	if err == nil {
+		err = s.unmute(ctx, conn)
+	}
+	if err == nil {
 		_, err = conn.Exec(ctx, s.sql(forgetSQL))
 	}
 	return err
@@ -162,12 +168,15 @@ func (s Stream) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// ErrStuck says that a change has failed on To again and again.
-var ErrStuck = errors.New("a change cannot be applied: the log of the subscribing PostgreSQL says why")
+// ErrStuck says that a change has failed on To again and again. Only its log says why.
+var ErrStuck = errors.New("a change cannot be applied")
 
 // catchUp sends a mark after the changes: commits are applied in their order.
 func (p pair) catchUp(ctx context.Context) error {
 	if _, err := p.whole(ctx); err != nil {
+		return err
+	}
+	if err := run(ctx, p.to, pathsSQL); err != nil {
 		return err
 	}
 	mark, err := ask[int64](ctx, p.from, p.sql(`UPDATE @@.mark SET n = n + 1 RETURNING n`))

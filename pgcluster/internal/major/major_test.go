@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -160,6 +162,13 @@ func TestConversion(t *testing.T) {
 
 	fresh.start(nil)
 	linked.start(&fresh)
+	fresh.exec("CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'",
+		"CREATE TABLE odd AS SELECT generate_series(1, 100000) AS n", "CREATE INDEX ON odd (f(n))", // the largest, and so the first
+		"CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN gone(); END'")
+	if err := major.Analyze(ctx, fresh.within, "postgres", false); !errors.Is(err, major.ErrTables) || !strings.Contains(err.Error(), "odd") {
+		t.Errorf("Analyze() = %v, want the one table named", err)
+	}
+	fresh.exec("DROP TABLE odd")
 	b.must(major.Analyze(ctx, fresh.within, "postgres", true))
 	fresh.exec("INSERT INTO u VALUES (1)", "INSERT INTO t (m) VALUES ('new')")
 	linked.await("SELECT count(*) = 1 FROM t WHERE m = 'new'")

@@ -1,6 +1,7 @@
 package major
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -88,6 +89,18 @@ func (s *Side) LastWords() string {
 	text, _ := s.Owner.ReadFile(s.log()) // then there are none
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return strings.Join(lines[max(0, len(lines)-2):], "; ")
+}
+
+// LastError returns the latest in its log, and where that is.
+func (s *Side) LastError() string {
+	const mark = "ERROR:  "
+	text, _ := s.Owner.ReadFile(s.log()) // then there is none
+	at := bytes.LastIndex(text, []byte(mark))
+	if at < 0 {
+		return "see " + s.log()
+	}
+	line, _, _ := bytes.Cut(text[at+len(mark):], []byte("\n"))
+	return fmt.Sprintf("%.200s; see %s", line, s.log())
 }
 
 // arguments outrank what ALTER SYSTEM has left in the data.

@@ -2,10 +2,14 @@ package major
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
+	"sync"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -48,6 +52,9 @@ func EachDatabase(ctx context.Context, within Within, home string, do func(*pgx.
 	return nil
 }
 
+// ErrTables says that all tables were analysed but some, for which another try would fail as well.
+var ErrTables = errors.New("ANALYZE fails")
+
 // Analyze gives the planner statistics of people's tables. Rough ones come from a tenth of the
 // usual sample, on all processors: clients wait for them.
 func Analyze(ctx context.Context, within Within, home string, rough bool) error {
@@ -59,33 +66,43 @@ func Analyze(ctx context.Context, within Within, home string, rough bool) error 
 	if rough {
 		jobs, first = min(runtime.NumCPU(), 8), "SET default_statistics_target = 10; SET vacuum_cost_delay = 0"
 	}
+	var refusals []error
 	for _, name := range names {
-		if err := analyzeIn(ctx, within, name, jobs, first); err != nil {
+		refused, err := analyzeIn(ctx, within, name, jobs, first)
+		if err != nil {
 			return fmt.Errorf("analyse database %s: %w", name, err)
 		}
+		refusals = append(refusals, refused...)
 	}
-	return nil
+	return errors.Join(refusals...)
 }
 
-func analyzeIn(ctx context.Context, within Within, database string, jobs int, first string) error {
+func analyzeIn(ctx context.Context, within Within, database string, jobs int, first string) (refused []error, err error) {
 	var tables []string
-	err := within(ctx, database, func(conn *pgx.Conn) (err error) {
+	err = within(ctx, database, func(conn *pgx.Conn) (err error) {
 		tables, err = texts(ctx, conn, analysedSQL)
 		return err
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	todo := make(chan string, len(tables))
 	for _, t := range tables {
 		todo <- t
 	}
 	close(todo)
+	var mu sync.Mutex
 	work := func(conn *pgx.Conn) error {
 		_, err := conn.Exec(ctx, first)
 		for table := range todo {
 			if err == nil {
 				_, err = conn.Exec(ctx, "ANALYZE (SKIP_LOCKED) "+table)
+			}
+			// Such as for the function of an index, which has no search path here.
+			if no, ok := errors.AsType[*pgconn.PgError](err); ok && no.Severity == "ERROR" && no.Code != pgerrcode.QueryCanceled {
+				mu.Lock()
+				refused, err = append(refused, fmt.Errorf("%w for %s in database %s: %s", ErrTables, table, database, no.Message)), nil
+				mu.Unlock()
 			}
 		}
 		return err
@@ -94,5 +111,6 @@ func analyzeIn(ctx context.Context, within Within, database string, jobs int, fi
 	for range min(jobs, len(tables)) {
 		all.Go(func() error { return within(ctx, database, work) })
 	}
-	return all.Wait()
+	err = all.Wait()
+	return refused, err
 }
