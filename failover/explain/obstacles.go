@@ -105,10 +105,10 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 // expectedPause adds to the rehearsal what it does not measure. The figures are estimates; make bench-upgrade shows how far off.
 func expectedPause(s pgcluster.Survey) time.Duration {
 	const (
-		stopAndStart    = 1500 * time.Millisecond
+		stopAndStart    = 2500 * time.Millisecond
 		perDatabase     = 100 * time.Millisecond
 		perTable        = 2 * time.Millisecond
-		perPage         = 20 * time.Microsecond
+		perPage         = 70 * time.Microsecond
 		catalogsASecond = 50 << 20
 	)
 	return (s.Rehearsal + stopAndStart + time.Duration(s.Databases)*perDatabase + time.Duration(s.Tables)*perTable +
