@@ -32,8 +32,8 @@ func (s *Snapshot) Flag(key string) (Flag, bool) {
 // Flags returns all that somebody may get, now or later, sorted by key. They must not be changed.
 func (s *Snapshot) Flags() []Flag { return s.current }
 
-// Giving returns the names of the values that are v for somebody, now or later, by experiment.
-func (s *Snapshot) Giving(v Value) map[string][]string {
+// Giving returns the names of the values that are v for somebody, now or later, by experiment of s.
+func Giving(s *Snapshot, v Value) map[string][]string {
 	found := map[string][]string{}
 	for _, e := range s.entries {
 		for _, t := range e.Treatments {

@@ -19,10 +19,10 @@ func (b Beside) Version() int64 {
 	return 0
 }
 
-// Giving is [experiment.Snapshot.Giving] of the definitions that this node knows.
+// Giving is [experiment.Giving] of the definitions that this node knows.
 func (b Beside) Giving(v experiment.Value) map[string][]string {
 	if snap := b.Store.snapshot.Load(); snap != nil {
-		return snap.Giving(v)
+		return experiment.Giving(snap, v)
 	}
 	return nil
 }
