@@ -23,6 +23,8 @@ func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, 
 	d := ask(s.clone(), v, p)
 	r, _ := v.report(s.Primary.Node, p)
 	from, _ := pgcluster.ParseVersion(r.Version) // refused below
+	// After a changeover a node takes a moment to tell it.
+	from.Major = cmp.Or(from.Major, s.Generation.Major)
 	if why := cmp.Or(refuseMaxPause(maxPause), refuseUpgrade(&d.succession, from.Major, major)); why != "" {
 		return s, &RefusedError{why}
 	}

@@ -447,6 +447,21 @@ func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {
 	}
 }
 
+func TestUpgrade_rightAfterAnUndoing(t *testing.T) {
+	t.Parallel()
+	c := newStage(t, 3)
+	for _, begin := range []func(){c.begin, c.undo} {
+		begin()
+		c.settle()
+	}
+	seen := c.v.Reports[c.s.Primary.Node]
+	seen.Report.Version = "" // as after a changeover
+	c.v.Reports[c.s.Primary.Node] = seen
+	if c.begin(); c.s.Upgrade.From != 15 {
+		t.Errorf("it is from %d", c.s.Upgrade.From)
+	}
+}
+
 func TestUpgrade_refusals(t *testing.T) {
 	t.Parallel()
 	upgrade := func(to int) func(*stage) (failover.State, error) {
