@@ -168,6 +168,7 @@ func TestConversion(t *testing.T) {
 	if err := major.Analyze(ctx, fresh.within, "postgres", false); !errors.Is(err, major.ErrTables) || !strings.Contains(err.Error(), "odd") {
 		t.Errorf("Analyze() = %v, want the one table named", err)
 	}
+	fresh.await("SELECT analyze_count = 1 FROM pg_stat_user_tables WHERE relname = 't'") // which came after it
 	fresh.exec("DROP TABLE odd")
 	b.must(major.Analyze(ctx, fresh.within, "postgres", true))
 	fresh.exec("INSERT INTO u VALUES (1)", "INSERT INTO t (m) VALUES ('new')")
