@@ -6,7 +6,7 @@
 // hold the stream up for good. So these are not published, or leave the publication in the
 // transaction that changes them, and are copied whole once writes have stopped ([Stream.Settle]).
 // Sequences and changes of the schema are carried over then, too. What cannot be carried is
-// noticed: a [GapError].
+// noticed: a [GapError]. People's triggers and rules do not fire on To until [Stream.Unsubscribe].
 //
 // All that a stream knows is in the two servers, so that every step may be repeated, by anybody.
 package logical

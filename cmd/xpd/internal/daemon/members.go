@@ -67,7 +67,7 @@ func (d *daemon) remember(ctx context.Context, kept []pgcluster.NodeID) error {
 	}
 }
 
-// plannedPause is how much longer requests wait for now, so that an upgrade is no error to them.
+// plannedPause is how much longer a request may wait that comes during an upgrade, so that its pause is no error.
 // Its bound leaves their answers within writeTimeout.
 func (m *membership) plannedPause() time.Duration {
 	if s := m.agreed.Load(); s != nil {
