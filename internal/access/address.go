@@ -6,8 +6,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// OrByAddress is guard for a route that browsers call in ways that set no header, such as
-// sendBeacon and EventSource: the token of a page may stand in the address.
+// OrByAddress wraps guard so that it also accepts a token in the query parameter "token". Browsers need this for
+// requests that cannot set headers, such as sendBeacon and EventSource. Only the tokens of browser clients are accepted
+// in the URL.
 func (g *Guard) OrByAddress(guard func(http.Handler) http.Handler) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		usual := guard(next)

@@ -1,12 +1,11 @@
-// Package access decides who may do what over HTTP: tokens with roles for services
-// and people, and the secret and the certificates of the nodes for what passes
-// between nodes. It makes no connections and no certificates.
+// Package access authenticates and authorizes HTTP requests. Services and users present tokens that carry roles. Nodes
+// authenticate to each other with the cluster secret and their certificates. The package opens no connections and
+// issues no certificates.
 //
-// A token is 32 random bytes, so its SHA-256 is all that is kept: nobody can guess
-// 256 bits, hashed slowly or not, and the file of hashes may be read by anybody. What
-// is compared is a hash, over all tokens of the file, so the time that it takes says
-// nothing of how near a guess came, or which tokens exist.
+// A token has 32 random bytes, and only its SHA-256 hash is stored. Because 256 bits cannot be guessed, no slow hash is
+// needed and the token file can be world-readable. A lookup compares the hash with every entry, so its duration reveals
+// neither how close a guess was nor which tokens exist.
 //
-// Wrong tokens are counted by the address that they come from. A source that sent
-// too many gets 429 for further wrong ones; a valid token always gets in.
+// Invalid tokens are counted by source address. A source that has sent too many gets status 429 for further invalid
+// tokens. This limit never blocks a valid token.
 package access

@@ -15,13 +15,14 @@ import (
 	"github.com/xpd-platform/xpd/internal/atomicfile"
 )
 
-// newFileMode lets the daemon read a file that root has made: hashes are no secret.
+// newFileMode lets the daemon read a token file that root has created. Token hashes are not secret.
 const newFileMode = 0o644
 
-// emptied is what is left of a file after its last token: an empty one counts as a mistake.
-const emptied = "# NAME ROLE[,ROLE…] sha256:HEX [expires=TIME]\n"
+// emptyFileHeader is the content of a token file after its last token is revoked. A completely empty file would be
+// rejected as a failed copy.
+const emptyFileHeader = "# NAME ROLE[,ROLE…] sha256:HEX [expires=TIME]\n"
 
-// Bounds of the wait for another change of the file.
+// Timeout and poll interval for the lock that serializes edits.
 const (
 	lockWait = 5 * time.Second
 	lockPoll = 20 * time.Millisecond
@@ -33,14 +34,15 @@ var (
 	ErrUnknown = errors.New("there is no token of that name")
 )
 
-// Add appends e to the token file at path, which it makes if there is none. It
-// returns ErrExists if the name is taken. The file is replaced at once: a reader
-// sees it without e or with it.
+// Add appends e to the token file at path, and creates the file if necessary. It returns ErrExists if the name is
+// taken. The file is replaced atomically.
 func Add(ctx context.Context, path string, e Entry) error {
-	if _, ok, err := parseLine(e.String()); err != nil || !ok {
+	if _, ok, err := parseLine(e.String()); err != nil {
 		return fmt.Errorf("token %q: %w", e.Name, err)
+	} else if !ok {
+		return fmt.Errorf("token %q: a name must not start with #, which begins a comment in the token file", e.Name)
 	}
-	return edit(ctx, path, func(text []byte, entries []Entry) ([]byte, error) {
+	return editFile(ctx, path, func(text []byte, entries []Entry) ([]byte, error) {
 		for _, old := range entries {
 			if old.Name == e.Name {
 				return nil, fmt.Errorf("%s: %w: revoke it first, or take another name", e.Name, ErrExists)
@@ -53,11 +55,11 @@ func Add(ctx context.Context, path string, e Entry) error {
 	})
 }
 
-// Revoke takes the token called name out of the file at path and returns what it was,
-// or ErrUnknown. Daemons follow within a second or two.
+// Revoke removes the named token from the file at path and returns its entry, or ErrUnknown. Running daemons apply the
+// change within about two seconds.
 func Revoke(ctx context.Context, path, name string) (Entry, error) {
 	var gone Entry
-	err := edit(ctx, path, func(text []byte, _ []Entry) ([]byte, error) {
+	err := editFile(ctx, path, func(text []byte, _ []Entry) ([]byte, error) {
 		var left []byte
 		for line := range bytes.Lines(text) {
 			if e, ok, _ := parseLine(string(line)); ok && e.Name == name {
@@ -70,20 +72,20 @@ func Revoke(ctx context.Context, path, name string) (Entry, error) {
 			return nil, fmt.Errorf("%s: %w", name, ErrUnknown)
 		}
 		if len(bytes.TrimSpace(left)) == 0 {
-			left = []byte(emptied)
+			left = []byte(emptyFileHeader)
 		}
 		return left, nil
 	})
 	return gone, err
 }
 
-// edit replaces the text of the token file at path by what change makes of it, one
-// process at a time.
-func edit(ctx context.Context, path string, change func(text []byte, entries []Entry) ([]byte, error)) error {
+// editFile replaces the content of the token file at path with the result of change. A lock serializes edits across
+// processes.
+func editFile(ctx context.Context, path string, change func(text []byte, entries []Entry) ([]byte, error)) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target // a link stays one
+		path = target // replace the target, so that the symlink is preserved
 	}
-	unlock, err := lockFolder(ctx, filepath.Dir(path))
+	unlock, err := lockDir(ctx, filepath.Dir(path))
 	if err != nil {
 		return err
 	}
@@ -117,9 +119,9 @@ func edit(ctx context.Context, path string, change func(text []byte, entries []E
 	return nil
 }
 
-// lockFolder keeps other edits of files in dir out until unlock is called. The lock
-// is on the folder, as the file itself is replaced.
-func lockFolder(ctx context.Context, dir string) (unlock func(), err error) {
+// lockDir blocks other edits of files in dir until unlock is called. It locks the directory because an edit replaces
+// the file itself.
+func lockDir(ctx context.Context, dir string) (unlock func(), err error) {
 	d, err := os.Open(dir)
 	if err != nil {
 		return nil, fmt.Errorf("folder of the token file: %w", err)
@@ -131,7 +133,7 @@ func lockFolder(ctx context.Context, dir string) (unlock func(), err error) {
 	for {
 		err := syscall.Flock(int(d.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {
-			return func() { _ = d.Close() }, nil // which ends the lock
+			return func() { _ = d.Close() }, nil // closing releases the lock
 		}
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
 			return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), d.Close())

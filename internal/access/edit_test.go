@@ -102,7 +102,7 @@ func TestEdit(t *testing.T) {
 	}
 }
 
-func TestEdit_keepsLinks(t *testing.T) {
+func TestEdit_preservesSymlinks(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	target, link := filepath.Join(dir, "target"), filepath.Join(dir, "link")
@@ -119,8 +119,8 @@ func TestEdit_keepsLinks(t *testing.T) {
 	}
 }
 
-// TestAdd_atTheSameTime has several add at once: none may undo what another did.
-func TestAdd_atTheSameTime(t *testing.T) {
+// TestAdd_concurrently has several add at once: none may undo what another did.
+func TestAdd_concurrently(t *testing.T) {
 	t.Parallel()
 	const n = 20
 	path := filepath.Join(t.TempDir(), "tokens")

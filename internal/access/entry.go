@@ -14,15 +14,14 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of a token file. The bytes leave room for as many lines as there may be
-// tokens, and for comments.
+// Limits of a token file. The size limit leaves space for MaxTokens lines and for comments.
 const (
 	MaxTokens = 10_000
 	maxFile   = 4 << 20
 )
 
 const (
-	tokenPrefix = "xpd_" // so that tools which look for leaked secrets know one
+	tokenPrefix = "xpd_" // lets secret scanners recognize a leaked token
 	hashPrefix  = "sha256:"
 )
 
@@ -34,25 +33,25 @@ var tokenName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]{0,63}$`)
 type Entry struct {
 	Name    string
 	Roles   []Role
-	Hash    string    // sha256: and 64 hexadecimal digits, of the whole token
-	Expires time.Time // zero: never
-	Person  string    // whose it is; only a roster can say so
+	Hash    string    // "sha256:" and the token's hash in 64 hexadecimal digits
+	Expires time.Time // zero if the token never expires
+	Person  string    // the user who owns the token; set only for tokens of the cluster's registry
 }
 
-// Expired reports whether e is worth nothing any more.
+// Expired reports whether the token has expired at now.
 func (e Entry) Expired(now time.Time) bool { return !e.Expires.IsZero() && !now.Before(e.Expires) }
 
-// String returns the line of e, as Parse takes it.
+// String formats e as a line of a token file.
 func (e Entry) String() string {
-	line := e.Name + " " + join(e.Roles, ",") + " " + e.Hash
+	line := e.Name + " " + joinRoles(e.Roles, ",") + " " + e.Hash
 	if !e.Expires.IsZero() {
 		line += " expires=" + e.Expires.UTC().Format(time.RFC3339)
 	}
 	return line
 }
 
-// NewToken returns a token, which is to be shown once and never kept, and the hash
-// that stands for it in a token file.
+// NewToken generates a token and the hash that represents it in a token file. Callers show the token once and must not
+// store it.
 func NewToken() (token, hash string, err error) {
 	var secret [32]byte
 	if _, err := rand.Read(secret[:]); err != nil {
@@ -63,8 +62,8 @@ func NewToken() (token, hash string, err error) {
 	return token, hashPrefix + hex.EncodeToString(sum[:]), nil
 }
 
-// Parse reads a token file. Its errors name the line. Empty lines, and those that
-// begin with #, say nothing.
+// Parse parses a token file. It ignores empty lines and lines that start with #. Errors in a line include the line
+// number.
 func Parse(data []byte) ([]Entry, error) {
 	switch {
 	case len(data) > maxFile:
@@ -96,7 +95,7 @@ func Parse(data []byte) ([]Entry, error) {
 	return entries, nil
 }
 
-// parseLine returns false for a line without a token.
+// parseLine parses one line of a token file. It returns ok == false for an empty line or a comment.
 func parseLine(line string) (e Entry, ok bool, err error) {
 	fields := strings.Fields(line)
 	if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
@@ -122,7 +121,7 @@ func parseLine(line string) (e Entry, ok bool, err error) {
 	return e, true, nil
 }
 
-// ParseName returns s if it can be the name of a token.
+// ParseName returns s if it is a valid token name.
 func ParseName(s string) (string, error) {
 	if !tokenName.MatchString(s) {
 		return "", errors.New("a name is up to 64 letters, digits, dots, dashes, underscores or @, and begins with a letter or digit")
@@ -130,8 +129,8 @@ func ParseName(s string) (string, error) {
 	return s, nil
 }
 
-// parseHash returns s with small letters. It does not repeat what it refuses: that
-// may be a token which somebody put in the wrong place.
+// parseHash validates a hash and returns it in lower case. The error omits s, which could be a token that was pasted by
+// mistake.
 func parseHash(s string) (string, error) {
 	digits, ok := strings.CutPrefix(s, hashPrefix)
 	if _, err := hex.DecodeString(digits); !ok || err != nil || len(digits) != hex.EncodedLen(sha256.Size) {
@@ -147,7 +146,7 @@ func parseExpiry(s string) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	at = at.UTC().Truncate(time.Second)
-	// Years that RFC 3339 has no way to write, and zero, which stands for no end.
+	// RFC 3339 cannot represent later years, and the zero time means that the token never expires.
 	if err != nil || at.Year() < 1970 || at.Year() > 9999 {
 		return time.Time{}, errors.New("want the time after expires= like 2027-01-31T12:00:00Z")
 	}

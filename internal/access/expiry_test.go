@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func TestGuard_tellsWhenTheNextServiceTokenExpires(t *testing.T) {
+func TestGuard_exportsNextServiceTokenExpiry(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(file, fmt.Appendf(nil, `

@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// Headers by which a node says for which client it passes a request on. They are believed
-// only from a node, which shows the nodes' token in a header of its own: the usual one
-// has the client's token. Clients that send them give nothing away and gain nothing.
+// Headers that identify the original client of a request that a node forwards. They are trusted only together with the
+// node token, which has its own header because Authorization carries the client's token. A client that sets these
+// headers gains nothing.
 const (
 	forwardedForHeader = "X-Xpd-Forwarded-For"
 	forwardedAsHeader  = "X-Xpd-Forwarded-As"
-	nodeTokenHeader    = "X-Xpd-Node-Token" //nolint:gosec // a name, not a token
+	nodeTokenHeader    = "X-Xpd-Node-Token" //nolint:gosec // a header name, not a token
 )
 
-// Forward makes out the same request as in, passed on to another node, which judges the client's
-// token again, or takes this node's word for whom a Proxy has named. The node that out is sent to
-// learns the nodes' token.
+// Forward copies the client's identity from in to out, a request that is forwarded to another node. The receiving node
+// verifies the client's token again, or trusts this node about a user who signed in through a Proxy. Forward reveals
+// the node token to the recipient of out.
 func (g *Guard) Forward(out, in *http.Request) {
 	out.Header.Del("Authorization")
 	if v := in.Header.Values("Authorization"); len(v) == 1 {
@@ -27,18 +27,18 @@ func (g *Guard) Forward(out, in *http.Request) {
 	out.Header.Del(forwardedForHeader)
 	out.Header.Del(nodeTokenHeader)
 	out.Header.Del(forwardedAsHeader)
-	if from := g.source(in); from.IsValid() && g.NodeToken != "" {
+	if from := g.clientAddr(in); from.IsValid() && g.NodeToken != "" {
 		out.Header.Set(forwardedForHeader, from.String())
 		out.Header.Set(nodeTokenHeader, g.NodeToken)
-		if who, ok := g.vouched(in); ok {
-			out.Header.Set(forwardedAsHeader, url.Values{"name": {who.Name}, "roles": {join(who.Roles, ",")}}.Encode())
+		if who, ok := g.vouchedPrincipal(in); ok {
+			out.Header.Set(forwardedAsHeader, url.Values{"name": {who.Name}, "roles": {joinRoles(who.Roles, ",")}}.Encode())
 		}
 	}
 }
 
-// vouched returns who makes a request without a token: whom this process vouches for, or the
-// node that has passed it on.
-func (g *Guard) vouched(r *http.Request) (Principal, bool) {
+// vouchedPrincipal returns the caller of a request that needs no token, because this process or the forwarding node has
+// already authenticated the caller.
+func (g *Guard) vouchedPrincipal(r *http.Request) (Principal, bool) {
 	if who, ok := Vouched(r.Context()); ok {
 		return who, true
 	}
@@ -54,22 +54,23 @@ func (g *Guard) vouched(r *http.Request) (Principal, bool) {
 	return Principal{Name: q.Get("name"), Roles: roles}, err == nil
 }
 
-// Forwarded reports whether a node has passed r on. Headers alone do not make it so.
+// Forwarded reports whether a node has forwarded r. It verifies the node token and, if required, the node's
+// certificate.
 func (g *Guard) Forwarded(r *http.Request) bool {
 	if g.NodeToken == "" || r.Header.Get(nodeTokenHeader) == "" {
 		return false
 	}
 	d := digestOf(r.Header.Get(nodeTokenHeader))
-	if d.same(&g.node) == 0 {
+	if d.constantTimeEq(&g.node) == 0 {
 		return false
 	}
-	_, why := g.asNode(r.TLS, netip.Addr{})
+	_, why := g.authenticateMember(r.TLS, netip.Addr{})
 	return why == nil
 }
 
-// source returns the address that a request comes from: that of the client, also of
-// one whose request a node has passed on. It is invalid for what has none.
-func (g *Guard) source(r *http.Request) netip.Addr {
+// clientAddr returns the address of the original client, even if a node has forwarded the request. The result is the
+// zero Addr if the address is unknown.
+func (g *Guard) clientAddr(r *http.Request) netip.Addr {
 	if g.Forwarded(r) {
 		if a, err := netip.ParseAddr(r.Header.Get(forwardedForHeader)); err == nil {
 			return a.Unmap().WithZone("")

@@ -99,9 +99,9 @@ func TestForward_countsTheClient(t *testing.T) {
 	}
 }
 
-// TestForward_fromNowhere copies all headers of a request that has no address and two
+// TestForward_withoutSourceAddress copies all headers of a request that has no address and two
 // tokens: nothing of it may look as if a node had vouched for it.
-func TestForward_fromNowhere(t *testing.T) {
+func TestForward_withoutSourceAddress(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t, access.Options{})
 	in := httptest.NewRequest(http.MethodPost, "/cluster", nil)

@@ -13,13 +13,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Bounds of a roster, which each change of it writes whole.
+// Limits of the token registry (pgcluster.Roster), which is rewritten in full on every change.
 const (
-	maxGrants = 1000 // tokens, and as many people
+	maxGrants = 1000 // applies separately to tokens and to users
 	maxRoles  = 32
 )
 
-// MayGrant reports whether who has roles can do all that role allows.
+// MayGrant reports whether roles include every permission of role, so that their holder may grant it.
 func MayGrant(roles []Role, role Role) bool {
 	switch {
 	case role.isOwner():
@@ -34,16 +34,16 @@ func MayGrant(roles []Role, role Role) bool {
 	return Has(roles, role)
 }
 
-// Desk is where an admin looks at who may get in, and changes it. Its methods return the next
-// roster and leave the one that they are given as it is. Their errors are problems.
+// Desk lists and changes tokens and console users on behalf of one admin. Its methods return an updated token registry
+// (pgcluster.Roster) without modifying their argument. Rejections are returned as *problem.Problem.
 type Desk struct {
 	g     *Guard
 	admin Principal
 	now   time.Time
 }
 
-// Desk returns that of an admin. A cluster that asks for no tokens has none: whoever came by could
-// leave a token behind for the time when it does.
+// Desk returns the Desk of an admin. It fails if authentication is disabled, because any caller could then create a
+// token that would stay valid after authentication is enabled.
 func (g *Guard) Desk(admin Principal) (Desk, error) {
 	if g.Tokens == nil {
 		return Desk{}, refusedf("this node asks nobody for a token: make a first one with xpd token new NAME --roles admin,… --file FILE, and start all nodes with --tokens FILE")
@@ -63,10 +63,11 @@ func invalid(field, detail string) error {
 	return &problem.Problem{Kind: problem.Invalid(), Field: field, Detail: detail}
 }
 
-// Holders lists tokens and people without hashes, by name, those of the roster first.
+// Holders lists tokens and console users without their hashes. Entries of the registry come before entries that are
+// configured on the host, and each group is sorted by name.
 func (d Desk) Holders() pgcluster.Holders {
 	var roster pgcluster.Roster
-	if r := d.g.Tokens.agreed(); r != nil {
+	if r := d.g.Tokens.currentRoster(); r != nil {
 		roster, _ = d.g.Tokens.WithoutReplaced(*r)
 	}
 	all := pgcluster.Holders{Tokens: []pgcluster.Holder{}, People: []pgcluster.Holder{}}
@@ -76,19 +77,19 @@ func (d Desk) Holders() pgcluster.Holders {
 	}
 	for _, e := range d.g.Tokens.cur.Load().entries {
 		g, out := revoked[e.Hash]
-		all.Tokens = append(all.Tokens, pgcluster.Holder{Name: e.Name, Roles: namesOf(e.Roles), Expires: e.Expires, OnHost: true, Revoked: out, By: g.By, At: g.At})
+		all.Tokens = append(all.Tokens, pgcluster.Holder{Name: e.Name, Roles: roleNames(e.Roles), Expires: e.Expires, OnHost: true, Revoked: out, By: g.By, At: g.At})
 	}
 	for _, g := range roster.Tokens {
 		all.Tokens = append(all.Tokens, g.Holder)
 	}
 	if p := d.g.SignIn; p != nil {
-		all.SignInProxy, all.Everybody = true, namesOf(p.roles)
-		for name, roles := range p.people {
-			all.People = append(all.People, pgcluster.Holder{Name: name, Roles: namesOf(roles), OnHost: true})
+		all.SignInProxy, all.Everybody = true, roleNames(p.roles)
+		for name, roles := range p.userRoles {
+			all.People = append(all.People, pgcluster.Holder{Name: name, Roles: roleNames(roles), OnHost: true})
 		}
 	}
 	for _, g := range roster.People {
-		if !d.g.SignIn.names(g.Name) {
+		if !d.g.SignIn.configuresUser(g.Name) {
 			all.People = append(all.People, g.Holder)
 		}
 	}
@@ -106,11 +107,11 @@ func (d Desk) Holders() pgcluster.Holders {
 	return all
 }
 
-// covers refuses to give or take away what the admin may not do.
-func (d Desk) covers(verb string, roles []Role) error {
+// checkMayGrant returns an error unless the admin may grant or revoke all of roles. The verb is for the error message.
+func (d Desk) checkMayGrant(verb string, roles []Role) error {
 	for _, r := range roles {
 		if !MayGrant(d.admin.Roles, r) {
-			return Denied("%s has the roles %s, and so cannot %s the role %s: ask an admin who has it", d.admin.Name, join(d.admin.Roles, ", "), verb, r)
+			return Denied("%s has the roles %s, and so cannot %s the role %s: ask an admin who has it", d.admin.Name, joinRoles(d.admin.Roles, ", "), verb, r)
 		}
 	}
 	return nil
@@ -124,17 +125,17 @@ func (d Desk) parseRoles(names []string) ([]Role, error) {
 	if err != nil {
 		return nil, invalid("roles", err.Error())
 	}
-	return roles, d.covers("give", roles)
+	return roles, d.checkMayGrant("give", roles)
 }
 
-func checkPerson(field, name string) error {
-	if name == "" || len(name) > maxPerson || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
-		return invalid(field, fmt.Sprintf("must be one line of 1 to %d bytes without a comma, as the person signs in", maxPerson))
+func checkUserName(field, name string) error {
+	if name == "" || len(name) > maxUserName || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
+		return invalid(field, fmt.Sprintf("must be one line of 1 to %d bytes without a comma, as the person signs in", maxUserName))
 	}
 	return nil
 }
 
-// AddToken makes a token with the name, roles, person and expiry of want.
+// AddToken creates a token with the name, roles, user and expiry of want.
 func (d Desk) AddToken(r pgcluster.Roster, want pgcluster.Holder) (pgcluster.Roster, pgcluster.NewToken, error) {
 	var made pgcluster.NewToken
 	if _, err := ParseName(want.Name); err != nil {
@@ -145,7 +146,7 @@ func (d Desk) AddToken(r pgcluster.Roster, want pgcluster.Holder) (pgcluster.Ros
 		return r, made, err
 	}
 	if want.Person = strings.TrimSpace(want.Person); want.Person != "" {
-		if err := checkPerson("person", want.Person); err != nil {
+		if err := checkUserName("person", want.Person); err != nil {
 			return r, made, err
 		}
 	}
@@ -164,17 +165,17 @@ func (d Desk) AddToken(r pgcluster.Roster, want pgcluster.Holder) (pgcluster.Ros
 		return r, made, err
 	}
 	made.Token, made.Holder = token, pgcluster.Holder{
-		Name: want.Name, Roles: namesOf(roles), Person: want.Person, Expires: want.Expires.UTC(), By: d.admin.Name, At: d.now,
+		Name: want.Name, Roles: roleNames(roles), Person: want.Person, Expires: want.Expires.UTC(), By: d.admin.Name, At: d.now,
 	}
 	if len(d.g.SigningSecret) > 0 {
-		made.SigningKey, _ = SigningKey(d.g.SigningSecret, Entry{Name: want.Name, Roles: roles, Hash: hash}) // none without the roles
+		made.SigningKey, _ = SigningKey(d.g.SigningSecret, Entry{Name: want.Name, Roles: roles, Hash: hash}) // empty unless the token has the roles assign and ingest
 	}
 	r.Tokens = append(slices.Clip(r.Tokens), pgcluster.Admission{Holder: made.Holder, Hash: hash})
 	return r, made, nil
 }
 
-// RevokeToken shuts a token out, also one of the file. That is revoked by its hash, so that the
-// file can have a new one of the same name.
+// RevokeToken revokes the named token of the registry or of the token file. A token of the file is revoked by its hash,
+// so the file can later contain a new token with the same name.
 func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
 	next, file := r, d.g.Tokens.cur.Load()
 	var gone pgcluster.Holder
@@ -183,7 +184,7 @@ func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pg
 	}
 	if i := slices.IndexFunc(file.entries, func(e Entry) bool { return e.Name == name }); i >= 0 {
 		e := file.entries[i]
-		gone = pgcluster.Holder{Name: e.Name, Roles: namesOf(e.Roles), Expires: e.Expires, OnHost: true, By: d.admin.Name, At: d.now}
+		gone = pgcluster.Holder{Name: e.Name, Roles: roleNames(e.Roles), Expires: e.Expires, OnHost: true, By: d.admin.Name, At: d.now}
 		if !slices.ContainsFunc(r.Revoked, func(g pgcluster.Admission) bool { return g.Hash == e.Hash }) {
 			next.Revoked = append(slices.Clip(r.Revoked), pgcluster.Admission{Holder: gone, Hash: e.Hash})
 		}
@@ -191,10 +192,11 @@ func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pg
 	if gone.Name == "" {
 		return r, gone, missingf("there is no token called %q: xpd token list shows the names", name)
 	}
-	if err := d.covers("take away", rolesIn(gone.Roles)); err != nil {
+	if err := d.checkMayGrant("take away", toRoles(gone.Roles)); err != nil {
 		return r, gone, err
 	}
-	// People do not count: they get in by the console alone, and only while their proxy is up.
+	// Keep at least one admin token and one DBA token. Console users are no substitute, because they can use only the
+	// console, and only while the sign-in proxy is up.
 	before, after := d.g.Tokens.merge(file, r), d.g.Tokens.merge(file, next)
 	for _, role := range []Role{RoleAdmin, RoleDBA} {
 		has := func(e Entry) bool { return !e.Expired(d.now) && Has(e.Roles, role) }
@@ -206,11 +208,11 @@ func (d Desk) RevokeToken(r pgcluster.Roster, name string) (pgcluster.Roster, pg
 	return next, gone, nil
 }
 
-// SetPerson says what somebody may do whom a proxy names. No roles shut them out.
+// SetPerson sets the roles of a user who signs in through the proxy. An empty list denies all access.
 func (d Desk) SetPerson(r pgcluster.Roster, name string, names []string) (pgcluster.Roster, pgcluster.Holder, error) {
 	name = strings.TrimSpace(name)
 	h := pgcluster.Holder{Name: name, Roles: []string{}, By: d.admin.Name, At: d.now}
-	if err := d.mayChangePerson(r, name); err != nil {
+	if err := d.checkMayChangeUser(r, name); err != nil {
 		return r, h, err
 	}
 	if len(names) > 0 {
@@ -218,7 +220,7 @@ func (d Desk) SetPerson(r pgcluster.Roster, name string, names []string) (pgclus
 		if err != nil {
 			return r, h, err
 		}
-		h.Roles = namesOf(roles)
+		h.Roles = roleNames(roles)
 	}
 	people := withoutName(r.People, name)
 	if len(people) >= maxGrants {
@@ -228,28 +230,29 @@ func (d Desk) SetPerson(r pgcluster.Roster, name string, names []string) (pgclus
 	return r, h, nil
 }
 
-// RemovePerson leaves somebody the roles that everybody has, which it returns.
+// RemovePerson removes a user's individual roles. The returned Holder has the default roles, which apply to the user
+// from then on.
 func (d Desk) RemovePerson(r pgcluster.Roster, name string) (pgcluster.Roster, pgcluster.Holder, error) {
-	everybody := d.g.SignIn.rolesBy(nil, name)
-	h := pgcluster.Holder{Name: name, Roles: namesOf(everybody)}
-	if err := d.mayChangePerson(r, name); err != nil {
+	everybody := d.g.SignIn.effectiveRoles(nil, name)
+	h := pgcluster.Holder{Name: name, Roles: roleNames(everybody)}
+	if err := d.checkMayChangeUser(r, name); err != nil {
 		return r, h, err
 	}
 	if indexOf(r.People, name) < 0 {
 		return r, h, missingf("nothing is said of a person called %q: xpd person list shows the names", name)
 	}
 	r.People = withoutName(r.People, name)
-	return r, h, d.covers("give", everybody)
+	return r, h, d.checkMayGrant("give", everybody)
 }
 
-func (d Desk) mayChangePerson(r pgcluster.Roster, name string) error {
-	if err := checkPerson("name", name); err != nil {
+func (d Desk) checkMayChangeUser(r pgcluster.Roster, name string) error {
+	if err := checkUserName("name", name); err != nil {
 		return err
 	}
-	if d.g.SignIn.names(name) {
+	if d.g.SignIn.configuresUser(name) {
 		return refusedf("--sign-in-role says what %s may do, and goes first: change or remove it on the hosts", name)
 	}
-	return d.covers("take away", d.g.SignIn.rolesBy(&r, name))
+	return d.checkMayGrant("take away", d.g.SignIn.effectiveRoles(&r, name))
 }
 
 func withoutName(grants []pgcluster.Admission, name string) []pgcluster.Admission {

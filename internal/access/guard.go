@@ -19,36 +19,38 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Options is what a Guard is made of. Logger and Registry are required.
+// Options configures a Guard. Logger and Registry are required.
 type Options struct {
-	// Tokens are those of services and people. Without any, nobody is asked for one:
-	// that is for loopback addresses and for networks that are trusted.
+	// Tokens holds the tokens of services and users. If it is nil, authentication is disabled, which is meant for
+	// loopback addresses and trusted networks.
 	Tokens *Tokens
-	// NodeToken is what the nodes know each other by. Without one the routes
-	// between nodes refuse everybody.
+	// NodeToken is the shared token with which nodes authenticate to each other. If it is empty, the node-to-node
+	// routes reject every request.
 	NodeToken       string
-	RequireNodeCert bool // of a caller that says that it is a node
-	// Banned says of a node whether it does not belong to the cluster any more,
-	// though its certificate lives on. It must say no of names that it does not
-	// know: a node that has fallen behind hears of new ones from themselves. May be nil.
+	RequireNodeCert bool // whether a caller with the node token must also present a node certificate
+	// Banned reports whether a node has been removed from the cluster, although its certificate may still be valid. It
+	// must return false for unknown names, because a lagging node first learns of new members from those members. It is
+	// optional.
 	Banned func(pgcluster.NodeID) bool
-	// Called reports whether this node is asked by a name, beside localhost and addresses.
-	// Without Tokens a request for another name is refused: a page in a browser can
-	// have a name of its own lead here. Nil: every name will do.
+	// Called reports whether name is a host name of this node. Without Tokens, the Guard rejects requests for other
+	// host names, except localhost and IP addresses, to prevent DNS rebinding. If Called is nil, every name is
+	// accepted.
 	Called func(name string) bool
-	// Origins are those of pages in browsers that may do what RolePage may, without Tokens
-	// too: https://shop.example.
+	// Origins lists the browser origins, such as https://shop.example, that may use the routes of RolePage even without
+	// Tokens.
 	Origins []string
-	// SigningSecret is what signing keys are derived from. Without it no signed id is valid.
+	// SigningSecret is the secret from which signing keys are derived. If it is empty, no signed user token is valid.
 	SigningSecret pgcluster.Secret
-	// PageProxy passes requests of pages on and tells their visitors' addresses. May be nil.
+	// PageProxy is the reverse proxy that forwards browser requests and reports the visitors' addresses. It is
+	// optional.
 	PageProxy *Proxy
-	// SignIn is the proxy that has people sign in to the console. May be nil.
+	// SignIn is the authenticating proxy through which users sign in to the console. It is optional.
 	SignIn *Proxy
-	// PageRate is how many events a second all signed pages may send, and all unsigned ones; 0: 1,000.
+	// PageRate limits the events per second from all browser clients. Signed and unsigned clients each have this limit.
+	// The default is 1,000.
 	PageRate int
-	// Admit is told who makes the request of a context before it is served, and reports
-	// whether there is room for its connection. May be nil.
+	// Admit is called with the authenticated caller before a request is served. It reports whether the server has
+	// capacity for the request's connection. It is optional.
 	Admit func(context.Context, Principal) bool
 
 	Logger   *slog.Logger
@@ -56,16 +58,16 @@ type Options struct {
 	Now      func() time.Time // default time.Now
 }
 
-// Principal is who makes a request.
+// Principal is the authenticated caller of a request.
 type Principal struct {
-	Name   string // of the token, or of the node; "" if no tokens are asked for
-	Person string // whose token it is, if that is known
+	Name   string // the name of the token or node; "" if authentication is disabled
+	Person string // the user who owns the token, if known
 	Roles  []Role
-	From   netip.Addr // of the client, also if a node has passed its request on
-	Page   *Page      // nil unless it is one
+	From   netip.Addr // the original client's address, even if a node forwarded the request
+	Page   *Page      // nil unless the caller is a browser client
 }
 
-// Guard lets requests through or refuses them. It is safe for concurrent use.
+// Guard provides HTTP middleware that authenticates and authorizes requests. It is safe for concurrent use.
 type Guard struct {
 	Options
 
@@ -73,12 +75,12 @@ type Guard struct {
 	metrics  *metrics
 	refusals *refusalLog
 	origins  *http.CrossOriginProtection
-	pages    *http.CrossOriginProtection // of routes for RolePage
-	node     digest                      // of the token that gives orders
-	identity digest                      // of a node that asks for another's name
+	pages    *http.CrossOriginProtection // for the routes that allow RolePage
+	node     digest                      // hash of the node token, which authorizes orders
+	identity digest                      // hash of the weaker token with which a node requests another node's name
 
 	pageLimiter *pageLimiter
-	ownerOf     func(ctx context.Context, key string) (string, error) // nil: no owner changes anything
+	ownerOf     func(ctx context.Context, key string) (string, error) // if nil, owner roles cannot change any experiment
 }
 
 // New returns a Guard.
@@ -89,7 +91,7 @@ func New(o Options) *Guard {
 	pages := http.NewCrossOriginProtection()
 	for _, origin := range o.Origins {
 		if err := pages.AddTrustedOrigin(origin); err != nil {
-			panic(fmt.Sprintf("access: %v", err)) // CheckOrigin has let it pass
+			panic(fmt.Sprintf("access: %v", err)) // callers validate origins with CheckOrigin
 		}
 	}
 	return &Guard{
@@ -99,7 +101,7 @@ func New(o Options) *Guard {
 	}
 }
 
-// CheckOrigin returns what is wrong with an origin as browsers name it.
+// CheckOrigin returns an error unless origin has the format of a browser's Origin header.
 func CheckOrigin(origin string) error {
 	if err := http.NewCrossOriginProtection().AddTrustedOrigin(origin); err != nil {
 		return fmt.Errorf("%q: want scheme and host as a browser names them, such as https://shop.example", origin)
@@ -109,31 +111,31 @@ func CheckOrigin(origin string) error {
 
 type principalKey struct{}
 
-// PrincipalOf returns who makes the request of ctx, if a Guard has let it through.
+// PrincipalOf returns the caller that a Guard has stored in the request's context.
 func PrincipalOf(ctx context.Context) (Principal, bool) {
 	p, ok := ctx.Value(principalKey{}).(Principal)
 	return p, ok
 }
 
-// Require lets through callers that have one of roles. It panics without any: a route
-// that is open to all needs no Guard.
+// Require returns middleware that admits callers with one of roles. It panics if roles is empty, because a public route
+// needs no Guard.
 func (g *Guard) Require(roles ...Role) func(http.Handler) http.Handler {
 	if len(roles) == 0 {
 		panic("access: a route that requires no role")
 	}
 	return func(next http.Handler) http.Handler {
-		return g.guarded(roles, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
-			p, why := g.judge(r, from, roles)
+		return g.protect(roles, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
+			p, why := g.authorize(r, from, roles)
 			if why == nil && p.Page == nil && g.isPage(r, p, roles) {
-				p.Page = &Page{visitor: g.PageProxy.visitor(r, from)}
+				p.Page = &Page{visitor: g.PageProxy.visitorAddr(r, from)}
 			}
 			return p, why
 		})
 	}
 }
 
-// isPage reports whether a route for roles lets p in only as a page. Without tokens a page is
-// known by the Origin that browsers send.
+// isPage reports whether a route that allows roles admits p only as a browser client. Without tokens, a browser client
+// is recognized by its Origin header.
 func (g *Guard) isPage(r *http.Request, p Principal, roles []Role) bool {
 	if g.Tokens == nil {
 		return slices.Contains(roles, RolePage) && r.Header.Get("Origin") != ""
@@ -141,41 +143,44 @@ func (g *Guard) isPage(r *http.Request, p Principal, roles []Role) bool {
 	return !slices.ContainsFunc(roles, func(role Role) bool { return role != RolePage && Has(p.Roles, role) })
 }
 
-// Nodes lets the cluster's nodes through.
-func (g *Guard) Nodes(next http.Handler) http.Handler { return g.nodeRoute(g.node, g.asNode, next) }
-
-// Identity lets through nodes that ask another for its name only. A node shows it to
-// addresses that somebody has typed in, so its token is a weaker one. A node that was
-// removed may ask, too: that is how it learns of it.
-func (g *Guard) Identity(next http.Handler) http.Handler {
-	return g.nodeRoute(g.identity, g.asAnyNode, next)
+// Nodes is middleware that admits only the cluster's nodes.
+func (g *Guard) Nodes(next http.Handler) http.Handler {
+	return g.nodeRoute(g.node, g.authenticateMember, next)
 }
 
-func (g *Guard) nodeRoute(token digest, as func(*tls.ConnectionState, netip.Addr) (Principal, *refusal), next http.Handler) http.Handler {
-	return g.guarded([]Role{RoleNode}, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
-		given, why := bearer(r)
+// Identity is middleware for the route on which a node requests another node's name. The route uses a weaker token,
+// because a node sends that token to addresses that an operator has typed. Removed nodes are admitted too, because this
+// route is how they learn of their removal.
+func (g *Guard) Identity(next http.Handler) http.Handler {
+	return g.nodeRoute(g.identity, g.authenticateNode, next)
+}
+
+func (g *Guard) nodeRoute(token digest, authenticate func(*tls.ConnectionState, netip.Addr) (Principal, *refusal), next http.Handler) http.Handler {
+	return g.protect([]Role{RoleNode}, next, func(r *http.Request, from netip.Addr) (Principal, *refusal) {
+		given, why := bearerToken(r)
 		if why != nil {
 			return Principal{}, why
 		}
-		if d := digestOf(given); g.NodeToken == "" || d.same(&token) == 0 {
-			return Principal{}, g.wrong(from, "this route is for the cluster's nodes, and this is not what they know each other by: use the same --secret-file everywhere")
+		if d := digestOf(given); g.NodeToken == "" || d.constantTimeEq(&token) == 0 {
+			return Principal{}, g.rejectToken(from, "this route is for the cluster's nodes, and this is not what they know each other by: use the same --secret-file everywhere")
 		}
-		return as(r.TLS, from)
+		return authenticate(r.TLS, from)
 	})
 }
 
-// guarded serves next to callers that judge lets through.
-func (g *Guard) guarded(roles []Role, next http.Handler, judge func(*http.Request, netip.Addr) (Principal, *refusal)) http.Handler {
+// protect returns a handler that calls next if authorize accepts the request and the rate and connection limits allow
+// it.
+func (g *Guard) protect(roles []Role, next http.Handler, authorize func(*http.Request, netip.Addr) (Principal, *refusal)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		from := g.source(r)
-		p, why := judge(r, from)
+		from := g.clientAddr(r)
+		p, why := authorize(r, from)
 		if why == nil && p.Page != nil {
-			if why = g.pageLimiter.enter(p.Page, g.Now()); why == nil {
-				defer g.pageLimiter.leave(p.Page)
+			if why = g.pageLimiter.acquire(p.Page, g.Now()); why == nil {
+				defer g.pageLimiter.release(p.Page)
 			}
 		}
 		if why == nil && g.Admit != nil && !g.Admit(r.Context(), p) {
-			why = crowded(p.Name)
+			why = tooManyConnections(p.Name)
 		}
 		if why != nil {
 			g.refuse(w, r, roles[0], why)
@@ -189,17 +194,18 @@ func (g *Guard) guarded(roles []Role, next http.Handler, judge func(*http.Reques
 
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, role Role, why *refusal) {
 	g.metrics.requests.WithLabelValues(string(why.result), string(role)).Inc()
-	g.refusals.write(r, g.source(r), why, g.Now())
-	why.answer(w, g.Logger, r)
+	g.refusals.write(r, g.clientAddr(r), why, g.Now())
+	why.writeResponse(w, g.Logger, r)
 }
 
-// judge decides about a request for a route that roles may use.
-func (g *Guard) judge(r *http.Request, from netip.Addr, roles []Role) (Principal, *refusal) {
-	if who, ok := g.vouched(r); ok {
-		return who, lacks(who, who.Name, roles)
+// authorize identifies the caller of r and checks that the caller has one of roles.
+func (g *Guard) authorize(r *http.Request, from netip.Addr, roles []Role) (Principal, *refusal) {
+	if who, ok := g.vouchedPrincipal(r); ok {
+		return who, checkRoles(who, who.Name, roles)
 	}
 	if g.Tokens == nil {
-		// A page in a browser on this host is no reason to move the primary.
+		// Reject cross-origin requests, so that a web page in a browser on this host cannot, for example, move the
+		// primary.
 		origins := g.origins
 		if slices.Contains(roles, RolePage) {
 			origins = g.pages
@@ -207,13 +213,13 @@ func (g *Guard) judge(r *http.Request, from netip.Addr, roles []Role) (Principal
 		if err := origins.Check(r); err != nil {
 			return Principal{}, forbidden("pages of other sites may not do this from a browser, unless --allow-origin names theirs, and then ask and report only")
 		}
-		if !g.called(r.Host) {
+		if !g.isOwnHost(r.Host) {
 			return Principal{}, forbidden("without tokens this node is asked by its address, as localhost, or by a host name of the cluster's members or of its certificate, not as " +
 				strconv.Quote(r.Host[:min(len(r.Host), 100)]) + ": use one of those, or start xpd with --tokens, or with --host-name if that name is the cluster's")
 		}
 		return Principal{}, nil
 	}
-	given, why := bearer(r)
+	given, why := bearerToken(r)
 	if why != nil {
 		return Principal{}, why
 	}
@@ -221,26 +227,25 @@ func (g *Guard) judge(r *http.Request, from netip.Addr, roles []Role) (Principal
 	if why != nil {
 		return Principal{}, why
 	}
-	return p, lacks(p, "the token "+p.Name, roles)
+	return p, checkRoles(p, "the token "+p.Name, roles)
 }
 
-// lacks refuses whoever has none of roles.
-func lacks(p Principal, called string, roles []Role) *refusal {
+// checkRoles returns a refusal unless p has one of roles. The subject names p in the message.
+func checkRoles(p Principal, subject string, roles []Role) *refusal {
 	if Has(p.Roles, roles...) {
 		return nil
 	}
 	has := " has no role"
 	if len(p.Roles) > 0 {
-		has = " has the roles " + join(p.Roles, ", ")
+		has = " has the roles " + joinRoles(p.Roles, ", ")
 	}
-	why := forbidden(called + has + "; this needs one of: " + join(roles, ", "))
+	why := forbidden(subject + has + "; this needs one of: " + joinRoles(roles, ", "))
 	why.name = p.Name
 	return why
 }
 
-// called reports whether host, as a request names it, is this node's. What is not is
-// a name that somebody else had lead here.
-func (g *Guard) called(host string) bool {
+// isOwnHost reports whether a request's Host header names this node. Any other name could be a DNS rebinding attack.
+func (g *Guard) isOwnHost(host string) bool {
 	if g.Called == nil {
 		return true
 	}
@@ -252,20 +257,20 @@ func (g *Guard) called(host string) bool {
 	return err == nil || strings.EqualFold(host, "localhost") || g.Called(host)
 }
 
-// authenticate returns whose token it is.
+// authenticate returns the caller that token identifies.
 func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Principal, *refusal) {
 	d := digestOf(token)
-	if g.NodeToken != "" && d.same(&g.node) == 1 {
-		return g.asNode(r.TLS, from)
+	if g.NodeToken != "" && d.constantTimeEq(&g.node) == 1 {
+		return g.authenticateMember(r.TLS, from)
 	}
-	// Compared however many wrong ones came from there: it costs less than the request did,
-	// and another caller behind the same address must not keep out one with a right token.
-	e, ok := g.Tokens.all().find(d)
+	// Look up the token even if its source has exceeded the failure limit. The lookup is cheaper than the request, and
+	// another caller behind the same address must not lock out a valid token.
+	e, ok := g.Tokens.effective().find(d)
 	switch {
 	case !ok && isSigned(token):
-		return g.asSignedPage(token, from)
+		return g.authenticateSigned(token, from)
 	case !ok:
-		return Principal{}, g.wrong(from, "this token is not known here: it is mistyped, or was revoked")
+		return Principal{}, g.rejectToken(from, "this token is not known here: it is mistyped, or was revoked")
 	case e.Expired(g.Now()):
 		why := unauthorized(resultExpired, "the token "+e.Name+" expired at "+e.Expires.Format(time.RFC3339)+": ask for a new one")
 		why.name = e.Name
@@ -274,17 +279,18 @@ func (g *Guard) authenticate(r *http.Request, token string, from netip.Addr) (Pr
 	return Principal{Name: e.Name, Person: e.Person, Roles: e.Roles}, nil
 }
 
-// asNode returns the member that showed the right token over the connection cs.
-func (g *Guard) asNode(cs *tls.ConnectionState, from netip.Addr) (Principal, *refusal) {
-	p, why := g.asAnyNode(cs, from)
+// authenticateMember identifies a caller that has presented the node token on the connection cs. It rejects nodes that
+// were removed from the cluster.
+func (g *Guard) authenticateMember(cs *tls.ConnectionState, from netip.Addr) (Principal, *refusal) {
+	p, why := g.authenticateNode(cs, from)
 	if id, ok := nodeOf(cs); why == nil && ok && g.Banned != nil && g.Banned(id) {
 		return Principal{}, forbidden(string(id) + " does not belong to the cluster any more")
 	}
 	return p, why
 }
 
-// asAnyNode is asNode also for a node that was a member once.
-func (g *Guard) asAnyNode(cs *tls.ConnectionState, from netip.Addr) (Principal, *refusal) {
+// authenticateNode is like authenticateMember, but also accepts former members.
+func (g *Guard) authenticateNode(cs *tls.ConnectionState, from netip.Addr) (Principal, *refusal) {
 	id, ok := nodeOf(cs)
 	switch {
 	case !ok && g.RequireNodeCert:
@@ -302,16 +308,16 @@ func nodeOf(cs *tls.ConnectionState) (pgcluster.NodeID, bool) {
 	return certs.NodeOf(cs)
 }
 
-// wrong counts a wrong token and refuses it.
-func (g *Guard) wrong(from netip.Addr, detail string) *refusal {
-	if wait := g.limiter.fail(from, g.Now()); wait > 0 {
-		return limited(wait)
+// rejectToken counts an invalid token against its source and returns the refusal.
+func (g *Guard) rejectToken(from netip.Addr, detail string) *refusal {
+	if wait := g.limiter.recordFailure(from, g.Now()); wait > 0 {
+		return tooManyFailures(wait)
 	}
 	return unauthorized(resultUnknown, detail)
 }
 
-// bearer returns the token of a request.
-func bearer(r *http.Request) (string, *refusal) {
+// bearerToken returns the token in the request's Authorization header.
+func bearerToken(r *http.Request) (string, *refusal) {
 	given := r.Header.Values("Authorization")
 	if len(given) == 0 {
 		return "", unauthorized(resultMissing, "send the header Authorization: Bearer TOKEN")

@@ -212,7 +212,7 @@ func TestGuard_expiryIsSeenWhileATokenIsUsed(t *testing.T) {
 	}
 }
 
-func TestGuard_strangersAreSlowedDown(t *testing.T) {
+func TestGuard_rateLimitsInvalidTokens(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t, access.Options{})
 	const nat = "192.0.2.1:1234"
@@ -252,7 +252,7 @@ func TestGuard_strangersAreSlowedDown(t *testing.T) {
 	}
 }
 
-func TestGuard_logsNoFlood(t *testing.T) {
+func TestGuard_rateLimitsItsLog(t *testing.T) {
 	t.Parallel()
 	d := newDoor(t, access.Options{})
 	for range 1000 {
@@ -298,8 +298,8 @@ func TestGuard_withoutTokens(t *testing.T) {
 	}
 }
 
-// TestGuard_rebinding has a page in a browser ask by a name that its owner has lead here.
-func TestGuard_rebinding(t *testing.T) {
+// TestGuard_rejectsDNSRebinding has a page in a browser ask by a name that its owner has lead here.
+func TestGuard_rejectsDNSRebinding(t *testing.T) {
 	t.Parallel()
 	d := (&door{registry: prometheus.NewRegistry(), now: epoch}).open(access.Options{NodeToken: nodeToken, Called: func(name string) bool { return strings.EqualFold(name, "db1.example") }})
 	for host, want := range map[string]int{
@@ -326,8 +326,8 @@ func TestGuard_rebinding(t *testing.T) {
 	}
 }
 
-// TestGuard_noRoom is told that there is no room for any caller.
-func TestGuard_noRoom(t *testing.T) {
+// TestGuard_rejectsAtTheConnectionLimit is told that there is no room for any caller.
+func TestGuard_rejectsAtTheConnectionLimit(t *testing.T) {
 	t.Parallel()
 	var told []string
 	d := newDoor(t, access.Options{Admit: func(_ context.Context, p access.Principal) bool {

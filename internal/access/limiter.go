@@ -8,24 +8,24 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// Wrong tokens that one source may send: so many at once, then one per period.
+// A source may send failBurst invalid tokens at once, and then one per failPeriod.
 const (
 	failBurst  = 10
 	failPeriod = time.Second
 )
 
-// maxSources bounds what is remembered. The oldest goes first: an attacker with
-// that many addresses is not held up, and still guesses 256 bits.
+// maxSources limits the number of tracked sources, and the least recently used source is evicted first. An attacker
+// with more addresses evades the limit, but still has to guess 256 bits.
 const maxSources = 4096
 
-// limiter counts wrong tokens by where they come from.
+// limiter rate-limits invalid tokens by source address.
 type limiter struct {
 	mu     sync.Mutex
 	failed *simplelru.LRU[netip.Prefix, bucket]
 }
 
 func newLimiter() *limiter {
-	// The size is a constant above zero: that gives no error.
+	// NewLRU fails only if the size is not positive.
 	failed, err := simplelru.NewLRU[netip.Prefix, bucket](maxSources, nil)
 	if err != nil {
 		panic(err)
@@ -33,8 +33,8 @@ func newLimiter() *limiter {
 	return &limiter{failed: failed}
 }
 
-// SourceOf returns what is counted as one source: an address, or the network of one
-// host in IPv6, where everybody has 2^64 addresses.
+// SourceOf returns the prefix that rate limits treat as one source: an IPv4 address, or an IPv6 /64 network, because
+// one IPv6 host can use 2^64 addresses.
 func SourceOf(a netip.Addr) netip.Prefix {
 	bits := a.BitLen()
 	if a.Is6() {
@@ -42,13 +42,14 @@ func SourceOf(a netip.Addr) netip.Prefix {
 	}
 	p, err := a.Prefix(bits)
 	if err != nil {
-		return netip.Prefix{} // no address: they count as one
+		return netip.Prefix{} // all invalid addresses count as one source
 	}
 	return p
 }
 
-// fail counts a wrong token, and returns for how long from was to send none, or 0.
-func (l *limiter) fail(from netip.Addr, now time.Time) time.Duration {
+// recordFailure counts an invalid token. It returns how long the source must wait if it is over the limit, and
+// otherwise 0.
+func (l *limiter) recordFailure(from netip.Addr, now time.Time) time.Duration {
 	src := SourceOf(from)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,19 +59,19 @@ func (l *limiter) fail(from netip.Addr, now time.Time) time.Duration {
 	return wait
 }
 
-// bucket counts what happened too often: burst at once, and one more per period. Zero
-// is a bucket that nothing was taken from.
+// bucket is a leaky bucket that allows a burst of events and then one event per period. The zero value allows a full
+// burst.
 type bucket struct {
-	empty time.Time // when all that was taken is forgotten
+	drainedAt time.Time // when the bucket will have drained
 }
 
-// wait returns how long it takes until something may be taken.
+// wait returns the time until the next event is allowed.
 func (b *bucket) wait(now time.Time, burst int, period time.Duration) time.Duration {
 	full := now.Add(time.Duration(burst-1) * period)
-	return max(0, b.empty.Sub(full))
+	return max(0, b.drainedAt.Sub(full))
 }
 
-// take takes one, or returns how long it takes until that is allowed.
+// take records an event and returns 0, or returns the time until the event would be allowed.
 func (b *bucket) take(now time.Time, burst int, period time.Duration) time.Duration {
 	if wait := b.wait(now, burst, period); wait > 0 {
 		return wait
@@ -79,10 +80,10 @@ func (b *bucket) take(now time.Time, burst int, period time.Duration) time.Durat
 	return 0
 }
 
-// add takes what is forgotten after d.
+// add records usage that takes d to drain.
 func (b *bucket) add(now time.Time, d time.Duration) {
-	if b.empty.Before(now) {
-		b.empty = now
+	if b.drainedAt.Before(now) {
+		b.drainedAt = now
 	}
-	b.empty = b.empty.Add(d)
+	b.drainedAt = b.drainedAt.Add(d)
 }

@@ -20,7 +20,7 @@ func TestLimiter(t *testing.T) {
 	stranger, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	count := func(from netip.Addr, at time.Duration, tries int) (n int) {
 		for range tries {
-			if l.fail(from, epoch.Add(at)) == 0 {
+			if l.recordFailure(from, epoch.Add(at)) == 0 {
 				n++
 			}
 		}
@@ -45,7 +45,7 @@ func TestLimiter(t *testing.T) {
 			t.Errorf("%d guesses from %s after %v: %d were told so, want %d", step.tries, step.from, step.at, got, step.want)
 		}
 	}
-	if got := l.fail(stranger, epoch.Add(time.Hour)); got != failPeriod {
+	if got := l.recordFailure(stranger, epoch.Add(time.Hour)); got != failPeriod {
 		t.Errorf("wait = %v, want %v", got, failPeriod)
 	}
 }
@@ -55,14 +55,14 @@ func TestLimiter_countsNetworksOfIPv6(t *testing.T) {
 	l := newLimiter()
 	n := 0
 	for i := range 100 {
-		if l.fail(netip.MustParseAddr(fmt.Sprintf("2001:db8::%x", i)), epoch) == 0 {
+		if l.recordFailure(netip.MustParseAddr(fmt.Sprintf("2001:db8::%x", i)), epoch) == 0 {
 			n++
 		}
 	}
 	if n != failBurst {
 		t.Errorf("%d guesses from a hundred addresses of one host, want %d", n, failBurst)
 	}
-	if wait := l.fail(netip.MustParseAddr("2001:db8:0:1::1"), epoch); wait > 0 {
+	if wait := l.recordFailure(netip.MustParseAddr("2001:db8:0:1::1"), epoch); wait > 0 {
 		t.Errorf("the neighbour's network waits %v, want 0", wait)
 	}
 }
@@ -74,7 +74,7 @@ func TestLimiter_isBounded(t *testing.T) {
 	for range 3 * maxSources {
 		var a [16]byte
 		_, _ = rand.Read(a[:])
-		l.fail(netip.AddrFrom16(a), epoch)
+		l.recordFailure(netip.AddrFrom16(a), epoch)
 	}
 	if got := l.failed.Len(); got != maxSources {
 		t.Errorf("%d sources are remembered, want %d", got, maxSources)
@@ -88,21 +88,21 @@ func TestSourceOf(t *testing.T) {
 	}
 }
 
-// TestSame changes single bits, in digests of all sorts of words.
-func TestSame(t *testing.T) {
+// TestConstantTimeEq changes single bits, in digests of all sorts of words.
+func TestConstantTimeEq(t *testing.T) {
 	t.Parallel()
 	const ones = ^uint64(0)
 	words := []uint64{0, ones, 1, 1 << 63, 0x0123456789abcdef}
 	n := uint64(len(words))
 	for i := range n * n * n * n {
 		d := digest{words[i%n], words[i/n%n], words[i/n/n%n], words[i/n/n/n]}
-		if o := d; d.same(&o) != 1 {
+		if o := d; d.constantTimeEq(&o) != 1 {
 			t.Fatalf("%x is not the same as itself", d)
 		}
 		for bit := range 256 {
 			o := d
 			o[bit/64] ^= 1 << (bit % 64)
-			if d.same(&o) != 0 || o.same(&d) != 0 {
+			if d.constantTimeEq(&o) != 0 || o.constantTimeEq(&d) != 0 {
 				t.Fatalf("%x is the same as %x", d, o)
 			}
 		}
@@ -113,7 +113,7 @@ func TestSame(t *testing.T) {
 // where it is. Its limit is far from what noise can do to a minimum of many tries, and
 // far below the thousandfold difference of a search that stops when it has found.
 func TestFind_comparesWithAll(t *testing.T) { //nolint:paralleltest // it measures time
-	s := &set{entries: make([]Entry, MaxTokens), digests: make([]digest, MaxTokens)}
+	s := &tokenSet{entries: make([]Entry, MaxTokens), digests: make([]digest, MaxTokens)}
 	for i := range s.entries {
 		s.entries[i].Name = fmt.Sprint(i)
 		s.digests[i] = digestOf(s.entries[i].Name)

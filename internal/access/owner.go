@@ -19,12 +19,12 @@ import (
 
 const (
 	ownerPrefix  = "owner:"
-	maxOwner     = 200 // as in an experiment
+	maxOwner     = 200 // the same limit as for an experiment's owner
 	ownerTimeout = 10 * time.Second
 )
 
-// OwnerRole returns the role of somebody who sees all results, and changes the experiments that
-// name owner. The name is escaped, as roles stand in lists between commas and blanks.
+// OwnerRole returns the role that can read all results and change the experiments of owner. The name is escaped,
+// because commas and spaces separate roles in lists.
 func OwnerRole(owner string) (Role, error) {
 	owner = strings.TrimSpace(owner)
 	if owner == "" || len(owner) > maxOwner || !utf8.ValidString(owner) || strings.ContainsFunc(owner, unicode.IsControl) {
@@ -43,7 +43,7 @@ func OwnerRole(owner string) (Role, error) {
 
 func (r Role) isOwner() bool { return strings.HasPrefix(string(r), ownerPrefix) }
 
-// Owner returns whose experiments r is for, "" for other roles.
+// Owner returns the owner's name in an owner role, or "" for other roles.
 func (r Role) Owner() string {
 	name, ok := strings.CutPrefix(string(r), ownerPrefix)
 	if !ok {
@@ -52,10 +52,10 @@ func (r Role) Owner() string {
 	if plain, err := url.PathUnescape(name); err == nil {
 		return plain
 	}
-	return name // as somebody has typed it, with a % that escapes nothing
+	return name // a manually typed name can contain an unescaped %
 }
 
-// Owners returns the owners that roles name.
+// Owners returns the names in all owner roles among roles.
 func Owners(roles []Role) []string {
 	var names []string
 	for _, r := range roles {
@@ -66,36 +66,37 @@ func Owners(roles []Role) []string {
 	return names
 }
 
-// Owns reports whether one of roles is for the experiments of owner.
+// Owns reports whether roles include the owner role for owner.
 func Owns(roles []Role, owner string) bool {
 	return slices.ContainsFunc(Owners(roles), func(name string) bool { return SameName(name, strings.TrimSpace(owner)) })
 }
 
-// SameName compares without case. It is stricter than EqualFold, to which the Kelvin sign is a K:
-// that is somebody else's name.
+// SameName compares two names case-insensitively. It is stricter than strings.EqualFold, which treats the Kelvin sign
+// as a K and would thus confuse two different users.
 func SameName(a, b string) bool {
 	return strings.ToLower(a)+strings.ToUpper(a) == strings.ToLower(b)+strings.ToUpper(b)
 }
 
-// Has reports whether who has roles has one of wanted. An owner is a viewer, too.
+// Has reports whether roles include one of wanted. Every owner role also satisfies RoleViewer and RoleOwner.
 func Has(roles []Role, wanted ...Role) bool {
 	return slices.ContainsFunc(wanted, func(w Role) bool {
 		return slices.Contains(roles, w) || (w == RoleViewer || w == RoleOwner) && slices.ContainsFunc(roles, Role.isOwner)
 	})
 }
 
-// Denied is the error of somebody who may use a route, but not for this.
+// Denied returns a 403 error for a caller who may use the route but not perform this particular action.
 func Denied(format string, args ...any) error {
 	return &problem.Problem{Kind: Forbidden(), Detail: fmt.Sprintf(format, args...)}
 }
 
-// Bound reports whether the caller of ctx may change the experiments of some owners only.
+// Bound reports whether the caller in ctx is restricted to changing the experiments of specific owners.
 func Bound(ctx context.Context) bool {
 	p, _ := PrincipalOf(ctx)
 	return Has(p.Roles, RoleOwner) && !Has(p.Roles, RoleExperimenter)
 }
 
-// CheckOwner refuses a caller who is Bound, and not to owner, that of the experiment key.
+// CheckOwner returns an error if the caller is restricted to specific owners (see Bound) and owner, who owns the
+// experiment key, is not among them.
 func CheckOwner(ctx context.Context, key, owner string) error {
 	p, _ := PrincipalOf(ctx)
 	if !Bound(ctx) || Owns(p.Roles, owner) {
@@ -109,31 +110,29 @@ func CheckOwner(ctx context.Context, key, owner string) error {
 		p.Name, strings.Join(Owners(p.Roles), `" or "`), key, whose)
 }
 
-// FindOwners tells g who owns an experiment. Call it before g serves.
+// FindOwners sets the function that looks up an experiment's owner. Call it before g serves requests.
 func (g *Guard) FindOwners(ownerOf func(ctx context.Context, key string) (string, error)) {
 	g.ownerOf = ownerOf
 }
 
-// Experiments guards routes of those who decide what is tried. Experimenters may use all of them.
-// Viewers may read, but nothing about one customer. Owners may also use all routes below their own
-// experiments, and make new ones with their layers; whose they are then, the store checks.
+// Experiments is middleware for the routes that manage experiments. Experimenters may use all routes. Viewers may read
+// everything except data about individual units. Owners may also use all routes of their own experiments, and create
+// experiments and layers. The store checks the owner of a new experiment.
 func (g *Guard) Experiments(next http.Handler) http.Handler {
 	var (
 		all  = g.Require(RoleExperimenter)(next)
 		read = g.Require(RoleExperimenter, RoleViewer)(next)
 		add  = g.Require(RoleExperimenter, RoleOwner)(next)
-		own  = g.Require(RoleExperimenter, RoleOwner)(g.owned(next))
+		own  = g.Require(RoleExperimenter, RoleOwner)(g.requireOwnership(next))
 	)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route := problem.Route(r)
-		personal := strings.Contains(route, "{id}") || strings.HasSuffix(route, "/explain") || strings.HasSuffix(route, "/units") ||
-			strings.HasSuffix(route, "/testers")
-		switch {
-		case (r.Method == http.MethodGet || r.Method == http.MethodHead) && !personal:
+		switch roles := ExperimentRoles(r.Method, route); {
+		case slices.Contains(roles, RoleViewer):
 			read.ServeHTTP(w, r)
-		case strings.HasPrefix(route, "/v1/experiments/{key}"):
+		case strings.HasPrefix(route, experimentPath):
 			own.ServeHTTP(w, r)
-		case r.Method == http.MethodPost && (route == "/v1/experiments" || route == "/v1/layers"):
+		case slices.Contains(roles, RoleOwner):
 			add.ServeHTTP(w, r)
 		default:
 			all.ServeHTTP(w, r)
@@ -141,8 +140,23 @@ func (g *Guard) Experiments(next http.Handler) http.Handler {
 	})
 }
 
-// owned keeps owners from the experiment of a path if it is not theirs.
-func (g *Guard) owned(next http.Handler) http.Handler {
+const experimentPath = "/v1/experiments/{key}"
+
+// ExperimentRoles returns the roles that Guard.Experiments admits to the route with the given method and pattern.
+func ExperimentRoles(method, route string) []Role {
+	personal := strings.Contains(route, "{id}") || strings.HasSuffix(route, "/explain") || strings.HasSuffix(route, "/units") ||
+		strings.HasSuffix(route, "/testers")
+	switch {
+	case (method == http.MethodGet || method == http.MethodHead) && !personal:
+		return []Role{RoleExperimenter, RoleViewer}
+	case strings.HasPrefix(route, experimentPath), method == http.MethodPost && (route == "/v1/experiments" || route == "/v1/layers"):
+		return []Role{RoleExperimenter, RoleOwner}
+	}
+	return []Role{RoleExperimenter}
+}
+
+// requireOwnership is middleware that applies CheckExperiment to the experiment in the request's path.
+func (g *Guard) requireOwnership(next http.Handler) http.Handler {
 	return problem.Handle(g.Logger, func(error) *problem.Problem { return nil }, func(w http.ResponseWriter, r *http.Request) error {
 		if err := g.CheckExperiment(r.Context(), chi.URLParam(r, "key")); err != nil {
 			return err
@@ -152,7 +166,7 @@ func (g *Guard) owned(next http.Handler) http.Handler {
 	})
 }
 
-// CheckExperiment is CheckOwner for the experiment key as it is now.
+// CheckExperiment looks up the current owner of the experiment key and calls CheckOwner.
 func (g *Guard) CheckExperiment(ctx context.Context, key string) error {
 	if !Bound(ctx) {
 		return nil

@@ -17,24 +17,24 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// Page is a caller in a browser, whose token every visitor can read. A nil *Page is any
-// other caller.
+// Page is a browser client, whose token every visitor can read. A nil *Page represents any other kind of caller.
 type Page struct {
-	units   map[string]string // the signed ids, by type; nil: unsigned
-	visitor string            // whose quota it uses; "": nothing tells visitors apart
+	units   map[string]string // the signed unit IDs by unit type; nil if the client is unsigned
+	visitor string            // the key of the per-visitor quota; "" if visitors cannot be distinguished
 	quotas  []*quota
 }
 
-// PageOf returns the page that makes the request of ctx, or nil.
+// PageOf returns the browser client that made the request of ctx, or nil.
 func PageOf(ctx context.Context) *Page {
 	p, _ := PrincipalOf(ctx)
 	return p.Page
 }
 
-// Signed reports whether the shop's server has said whom p speaks for.
+// Signed reports whether p has presented a signed user token from the application's server.
 func (p *Page) Signed() bool { return p != nil && p.units != nil }
 
-// SpeaksFor reports whether the caller may ask and report about a unit.
+// SpeaksFor reports whether the caller may request treatments and send events for a unit. Only signed browser clients
+// are restricted.
 func (p *Page) SpeaksFor(unitType, id string) bool {
 	return !p.Signed() || id != "" && p.units[unitType] == id
 }
@@ -44,18 +44,18 @@ func (p *Page) SpeaksForID(id string) bool {
 	return !p.Signed() || slices.Contains(slices.Collect(maps.Values(p.units)), id)
 }
 
-// TooManyRequests is a page that is over a limit.
+// TooManyRequests is the problem kind for a browser client that exceeds a rate limit.
 func TooManyRequests() problem.Kind {
 	return problem.Kind{Slug: "too-many-requests", Title: "Pages have sent too much", Status: http.StatusTooManyRequests}
 }
 
 const (
 	defaultPageRate = 1000
-	maxVisitors     = 50_000 // one that is forgotten begins anew, within the common share
-	largestBatch    = 2500   // more than the events of one request can count
+	maxVisitors     = 50_000 // an evicted visitor gets a new quota, but the shared quota still applies
+	largestBatch    = 2500   // exceeds the largest cost of one request's events
 )
 
-// rate allows burst at once, and then perSecond.
+// rate is a rate limit that allows burst events at once, and then perSecond events per second.
 type rate struct {
 	perSecond, burst int
 	used             bucket
@@ -63,23 +63,24 @@ type rate struct {
 
 func (r *rate) period() time.Duration { return time.Second / time.Duration(r.perSecond) }
 
-// quota is what a visitor, or all pages of a kind, may use of one node.
+// quota holds the limits on one node for one visitor, or for all signed or all unsigned browser clients.
 type quota struct {
-	of               string
-	places           int // for requests under way, that are free
+	name             string
+	freeSlots        int // how many more concurrent requests are allowed
 	requests, events rate
 }
 
-func newQuota(of string, places, events int) *quota {
+func newQuota(name string, slots, events int) *quota {
 	return &quota{
-		of: of, places: places,
+		name: name, freeSlots: slots,
 		requests: rate{perSecond: 5 * events, burst: 25 * events},
 		events:   rate{perSecond: events, burst: max(5*events, largestBatch)},
 	}
 }
 
-// pageLimiter keeps pages to their share. Signed ones have a share of their own, which the
-// public token cannot use up; they need one, as anybody can have many anonymous ids signed.
+// pageLimiter enforces the quotas of browser clients. Signed clients have a separate shared quota, so that users of the
+// public token cannot exhaust it. Signed clients need a shared limit too, because anyone can obtain signed tokens for
+// many anonymous IDs.
 type pageLimiter struct {
 	mu               sync.Mutex
 	signed, unsigned *quota
@@ -89,7 +90,7 @@ type pageLimiter struct {
 func newPageLimiter(events int) *pageLimiter {
 	visitors, err := simplelru.NewLRU[string, *quota](maxVisitors, nil)
 	if err != nil {
-		panic(err) // the size is a constant above zero
+		panic(err) // NewLRU fails only if the size is not positive
 	}
 	events = cmp.Or(events, defaultPageRate)
 	return &pageLimiter{
@@ -100,7 +101,7 @@ func newPageLimiter(events int) *pageLimiter {
 }
 
 func (l *pageLimiter) quotasOf(p *Page) []*quota {
-	common, fresh := l.unsigned, newQuota("this address", 128, 100) // many people may be behind it
+	common, fresh := l.unsigned, newQuota("this address", 128, 100) // many users can share an address
 	if p.Signed() {
 		common, fresh = l.signed, newQuota("this unit", 32, 10)
 	}
@@ -115,13 +116,14 @@ func (l *pageLimiter) quotasOf(p *Page) []*quota {
 	return []*quota{own, common}
 }
 
-// enter counts a request and gives it a place, which leave frees.
-func (l *pageLimiter) enter(p *Page, now time.Time) *refusal {
+// acquire counts a request against the quotas of p and takes a concurrency slot. After a success, the caller must call
+// release.
+func (l *pageLimiter) acquire(p *Page, now time.Time) *refusal {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.quotas = l.quotasOf(p)
 	for _, q := range p.quotas {
-		if q.places == 0 {
+		if q.freeSlots == 0 {
 			return throttled("requests under way", q, time.Second)
 		}
 	}
@@ -129,21 +131,21 @@ func (l *pageLimiter) enter(p *Page, now time.Time) *refusal {
 		return why
 	}
 	for _, q := range p.quotas {
-		q.places--
+		q.freeSlots--
 	}
 	return nil
 }
 
-func (l *pageLimiter) leave(p *Page) {
+func (l *pageLimiter) release(p *Page) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, q := range p.quotas {
-		q.places++
+		q.freeSlots++
 	}
 }
 
-// spend takes n from all quotas of p or from none: what one visitor is refused costs the
-// others nothing.
+// spend charges n to all quotas of p or to none, so that one visitor's rejected requests do not consume the shared
+// quota.
 func (p *Page) spend(what string, n int, now time.Time, of func(*quota) *rate) *refusal {
 	for _, q := range p.quotas {
 		r := of(q)
@@ -159,12 +161,12 @@ func (p *Page) spend(what string, n int, now time.Time, of func(*quota) *rate) *
 
 func throttled(what string, q *quota, wait time.Duration) *refusal {
 	return &refusal{result: resultThrottled, wait: wait, problem: problem.Problem{
-		Kind: TooManyRequests(), Detail: "too many " + what + " from " + q.of + ": nothing was done; try again as Retry-After says",
+		Kind: TooManyRequests(), Detail: "too many " + what + " from " + q.name + ": nothing was done; try again as Retry-After says",
 	}}
 }
 
-// AllowEvents counts n events if a page sends them. If they are too many it answers the
-// request and returns false.
+// AllowEvents charges n events to the caller's quotas if the caller is a browser client. If a quota is exceeded,
+// AllowEvents writes the error response and returns false.
 func (g *Guard) AllowEvents(w http.ResponseWriter, r *http.Request, n int) bool {
 	p := PageOf(r.Context())
 	if p == nil {
@@ -179,10 +181,10 @@ func (g *Guard) AllowEvents(w http.ResponseWriter, r *http.Request, n int) bool 
 	return why == nil
 }
 
-// visitor returns the address for which the proxy passes r on, "" if r does not come from it
-// or it names none. Each hop appends to the header, so the last one that is no proxy counts:
-// what stands before it, the visitor wrote.
-func (p *Proxy) visitor(r *http.Request, peer netip.Addr) string {
+// visitorAddr returns the source (see SourceOf) of the visitor for whom the proxy forwards r. It returns "" if r does
+// not come from the proxy or the header has no valid address. Each hop appends to the header, so the last address that
+// is not a proxy is used. The visitor can forge all earlier addresses.
+func (p *Proxy) visitorAddr(r *http.Request, peer netip.Addr) string {
 	isProxy := func(a netip.Addr) bool {
 		return slices.ContainsFunc(p.from, func(n netip.Prefix) bool { return n.Contains(a) })
 	}

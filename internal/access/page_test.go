@@ -74,7 +74,7 @@ func (d pageDoor) user(id string) string {
 	return signed("shop", d.shop, until(time.Hour, fmt.Sprintf("user:%x", id)))
 }
 
-func TestSignedID(t *testing.T) {
+func TestSignedUserToken(t *testing.T) {
 	t.Parallel()
 	d := newPageDoor(t, 0)
 	good, claims := d.user("a"), until(time.Hour, "user:61")

@@ -12,23 +12,24 @@ import (
 	"unicode/utf8"
 )
 
-// maxPerson bounds the name of somebody whom a proxy names.
-const maxPerson = 200
+// maxUserName limits the length of a user name in bytes.
+const maxUserName = 200
 
-// Proxy has people sign in before it passes their requests on, and says in a header who they
-// are. It is believed for pages that check where a form comes from, and not by the API: there
-// a page of any site could have the browser of somebody who is signed in do what it wants.
+// Proxy is a trusted reverse proxy that identifies the user or visitor in a request header.
+//
+// Only the console, which has CSRF protection, trusts a sign-in proxy. The API does not, because any website could then
+// make a signed-in user's browser call the API.
 type Proxy struct {
-	from   []netip.Prefix
-	header string
-	roles  []Role            // of everybody
-	people map[string][]Role // of whom it is said apart
+	from      []netip.Prefix
+	header    string
+	roles     []Role            // the default roles of all users
+	userRoles map[string][]Role // individually configured roles, by user name
 }
 
-// ParseProxy reads where connections of the proxy come from, as addresses and networks, and
-// what people may do: a list of roles for everybody, and one after NAME= for somebody.
+// ParseProxy returns a Proxy. The argument from lists the proxy's addresses and networks. Each element of roles is
+// either ROLES, the default for all users, or NAME=ROLES for one user.
 func ParseProxy(from []string, header string, roles []string) (*Proxy, error) {
-	p := &Proxy{header: header, people: map[string][]Role{}}
+	p := &Proxy{header: header, userRoles: map[string][]Role{}}
 	for _, text := range from {
 		network, err := netip.ParsePrefix(text)
 		if a, errAddr := netip.ParseAddr(text); errAddr == nil {
@@ -48,15 +49,15 @@ func ParseProxy(from []string, header string, roles []string) (*Proxy, error) {
 		return nil, fmt.Errorf("%q is no name of a header", header)
 	}
 	for _, text := range roles {
-		name, list, apart := cutLast(text)
+		name, list, perUser := cutLast(text)
 		parsed, err := ParseRoles(strings.Split(list, ","))
 		switch {
 		case err != nil:
 			return nil, fmt.Errorf("%q: %w", text, err)
-		case apart && p.people[name] != nil || !apart && p.roles != nil:
+		case perUser && p.userRoles[name] != nil || !perUser && p.roles != nil:
 			return nil, fmt.Errorf("%q: it was said before what they may do", text)
-		case apart:
-			p.people[name] = parsed
+		case perUser:
+			p.userRoles[name] = parsed
 		default:
 			p.roles = parsed
 		}
@@ -64,7 +65,7 @@ func ParseProxy(from []string, header string, roles []string) (*Proxy, error) {
 	return p, nil
 }
 
-// cutLast cuts NAME=ROLES, whose name may have a = in it.
+// cutLast splits NAME=ROLES at the last "=", because the name can contain one.
 func cutLast(text string) (name, list string, found bool) {
 	i := strings.LastIndexByte(text, '=')
 	if i < 0 {
@@ -73,11 +74,12 @@ func cutLast(text string) (name, list string, found bool) {
 	return text[:i], text[i+1:], true
 }
 
-// ErrPerson is a proxy that does not say clearly who somebody is.
+// ErrPerson means that the proxy's header does not contain exactly one valid user name.
 var ErrPerson = errors.New("the proxy in front must name who is signed in once, in one line without a comma")
 
-// Person returns whom the proxy names, false if r does not come from it or it names nobody. Only
-// the address of the connection counts: what headers say of it, anybody can write.
+// Person returns the signed-in user that the proxy's header names. The result named is false if r does not come from
+// the proxy or lacks the header. The proxy is recognized only by the connection's address, because forwarding headers
+// can be forged.
 func (p *Proxy) Person(r *http.Request) (who Principal, named bool, err error) {
 	if p == nil {
 		return Principal{}, false, nil
@@ -85,24 +87,24 @@ func (p *Proxy) Person(r *http.Request) (who Principal, named bool, err error) {
 	peer, err := netip.ParseAddrPort(r.RemoteAddr)
 	names := r.Header.Values(p.header)
 	if err != nil || len(names) == 0 || !slices.ContainsFunc(p.from, func(n netip.Prefix) bool { return n.Contains(peer.Addr().Unmap().WithZone("")) }) {
-		return Principal{}, false, nil //nolint:nilerr // who has no address is not the proxy
+		return Principal{}, false, nil //nolint:nilerr // a peer without an address is not the proxy
 	}
-	// Two names: one is by the browser, and the proxy has let it pass.
+	// If there are two names, the proxy has passed on a header that the browser set.
 	name := strings.TrimSpace(names[0])
-	if len(names) > 1 || name == "" || len(name) > maxPerson || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
+	if len(names) > 1 || name == "" || len(name) > maxUserName || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return r == ',' || unicode.IsControl(r) }) {
 		return Principal{}, false, ErrPerson
 	}
 	return Principal{Name: name, Roles: p.rolesOf(name)}, true, nil
 }
 
-// rolesOf ignores case, as the services do at which people sign in. Where a name is configured in
-// several spellings, any other spelling has the roles that they all have.
+// rolesOf returns the roles that the node's flags give to a user. It ignores case, as identity providers do. If a name
+// is configured in several spellings, any other spelling gets the intersection of their roles.
 func (p *Proxy) rolesOf(name string) []Role {
-	if roles, ok := p.people[name]; ok {
+	if roles, ok := p.userRoles[name]; ok {
 		return roles
 	}
 	roles, found := p.roles, false
-	for other, theirs := range p.people {
+	for other, theirs := range p.userRoles {
 		if !SameName(other, name) {
 			continue
 		}
@@ -116,12 +118,12 @@ func (p *Proxy) rolesOf(name string) []Role {
 
 type vouchedKey struct{}
 
-// Vouch returns a context whose requests a Guard of this process takes for those of who.
+// Vouch returns a context in which the Guards of this process treat requests as coming from who, without a token.
 func Vouch(ctx context.Context, who Principal) context.Context {
 	return context.WithValue(ctx, vouchedKey{}, who)
 }
 
-// Vouched returns whom Vouch has named.
+// Vouched returns the Principal that Vouch has stored in ctx.
 func Vouched(ctx context.Context) (Principal, bool) {
 	who, ok := ctx.Value(vouchedKey{}).(Principal)
 	return who, ok

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func TestParseProxy_mistakes(t *testing.T) {
+func TestParseProxy_rejectsInvalidInput(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct{ from, header, role string }{
 		"a name":            {"proxy.example", "X-User", "dba"},

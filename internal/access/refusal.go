@@ -15,42 +15,42 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// result is how a request was judged: a label of the metric, so a closed set.
+// result is the outcome of an access check. It is a metric label, so the set of values is fixed.
 type result string
 
 const (
 	resultAllowed       result = "allowed"
 	resultMissing       result = "missing"        // no token
-	resultUnknown       result = "unknown"        // a wrong one
-	resultExpired       result = "expired"        // one that was right
-	resultNoCertificate result = "no_certificate" // a node without one
-	resultForbidden     result = "forbidden"      // a right one without the role
-	resultLimited       result = "limited"        // a wrong one from a source that sent too many
-	resultCrowded       result = "crowded"        // a right one on a connection that there is no room for
-	resultThrottled     result = "throttled"      // a page that is over a limit
+	resultUnknown       result = "unknown"        // invalid token
+	resultExpired       result = "expired"        // expired token
+	resultNoCertificate result = "no_certificate" // node token without a node certificate
+	resultForbidden     result = "forbidden"      // valid token without the required role
+	resultLimited       result = "limited"        // invalid token from a source that exceeded the failure limit
+	resultCrowded       result = "crowded"        // valid token, but the connection limit is reached
+	resultThrottled     result = "throttled"      // browser client over its quota
 )
 
-// Unauthorized is a request that does not show who makes it.
+// Unauthorized is the problem kind for a request without valid credentials.
 func Unauthorized() problem.Kind {
 	return problem.Kind{Slug: "unauthorized", Title: "The request does not show that it may do this", Status: http.StatusUnauthorized}
 }
 
-// Forbidden is a request of somebody who may not make it.
+// Forbidden is the problem kind for a caller who lacks permission.
 func Forbidden() problem.Kind {
 	return problem.Kind{Slug: "forbidden", Title: "Whoever asks may not do this", Status: http.StatusForbidden}
 }
 
-// TooManyFailures is a request from where too many wrong tokens came.
+// TooManyFailures is the problem kind for a source that has sent too many invalid tokens.
 func TooManyFailures() problem.Kind {
 	return problem.Kind{Slug: "too-many-failures", Title: "Too many wrong tokens came from this address", Status: http.StatusTooManyRequests}
 }
 
-// refusal is why a request goes no further.
+// refusal describes why a request was rejected.
 type refusal struct {
 	result  result
 	problem problem.Problem
-	name    string        // of the token, if it is known
-	wait    time.Duration // before another try makes sense
+	name    string        // the token's name, if known
+	wait    time.Duration // the value for Retry-After
 }
 
 func unauthorized(r result, detail string) *refusal {
@@ -61,20 +61,20 @@ func forbidden(detail string) *refusal {
 	return &refusal{result: resultForbidden, problem: problem.Problem{Kind: Forbidden(), Detail: detail}}
 }
 
-func limited(wait time.Duration) *refusal {
+func tooManyFailures(wait time.Duration) *refusal {
 	return &refusal{result: resultLimited, wait: wait, problem: problem.Problem{
 		Kind: TooManyFailures(), Detail: "this token is not known here, and too many such came from this address: wait before the next try; right ones still work",
 	}}
 }
 
-func crowded(name string) *refusal {
+func tooManyConnections(name string) *refusal {
 	return &refusal{result: resultCrowded, name: name, problem: problem.Problem{
 		Kind:   problem.Kind{Slug: "too-many-connections", Title: "This node has too many connections", Status: http.StatusServiceUnavailable},
 		Detail: "every connection has a request under way: ask another node, or again in a moment",
 	}}
 }
 
-func (f *refusal) answer(w http.ResponseWriter, logger *slog.Logger, r *http.Request) {
+func (f *refusal) writeResponse(w http.ResponseWriter, logger *slog.Logger, r *http.Request) {
 	switch f.result {
 	case resultMissing, resultNoCertificate:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="xpd"`)
@@ -94,13 +94,13 @@ func (f *refusal) answer(w http.ResponseWriter, logger *slog.Logger, r *http.Req
 	}
 }
 
-// Lines about refusals that are logged: so many at once, then one per period.
+// The log accepts logBurst refusals at once, and then one per logPeriod.
 const (
 	logBurst  = 20
 	logPeriod = time.Second
 )
 
-// refusalLog logs refusals, but no more of them than somebody can read.
+// refusalLog is a rate-limited log of rejected requests.
 type refusalLog struct {
 	logger *slog.Logger
 
@@ -134,11 +134,11 @@ func newMetrics(reg prometheus.Registerer, t *Tokens) *metrics {
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_tokens",
 			Help: "Tokens that count, of the token file and of the cluster, expired ones too.",
-		}, func() float64 { return float64(len(t.all().entries)) })
+		}, func() float64 { return float64(len(t.effective().entries)) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_token_expiry_timestamp_seconds",
 			Help: "When the next token with the role assign, ingest or page expires; +Inf if none does.",
-		}, func() float64 { return t.all().nextExpiry(time.Now()) })
+		}, func() float64 { return t.effective().nextExpiry(time.Now()) })
 		f.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "xpd_access_tokens_stale",
 			Help: "1 while the token file cannot be used as it is, and what it was before counts.",

@@ -5,31 +5,32 @@ import (
 	"slices"
 )
 
-// Role is what somebody may do. Its values stand in token files.
+// Role is a set of permissions. Its values are stored in token files.
 type Role string
 
-// Roles. RoleNode is that of the cluster's own nodes; no token of a file has it.
+// Roles. RoleNode belongs to the cluster's nodes, and a token file cannot grant it.
 const (
-	RoleAssign       Role = "assign"       // ask for treatments, confirm exposures
-	RoleIngest       Role = "ingest"       // report events, import
+	RoleAssign       Role = "assign"       // request treatments and record exposures
+	RoleIngest       Role = "ingest"       // send and import events
 	RoleExperimenter Role = "experimenter" // define experiments, read reports
-	RoleDBA          Role = "dba"          // see and change the cluster
-	RolePage         Role = "page"         // ask and report from a browser, where everybody can read the token
-	RoleMetrics      Role = "metrics"      // read metrics, and nothing else
-	RoleViewer       Role = "viewer"       // read experiments and results, but nothing about one customer
-	RoleAdmin        Role = "admin"        // let others in, with roles that one has oneself
+	RoleDBA          Role = "dba"          // inspect and change the cluster
+	RolePage         Role = "page"         // request treatments and send events from a browser, where the token is public
+	RoleMetrics      Role = "metrics"      // read only Prometheus metrics
+	RoleViewer       Role = "viewer"       // read experiments and results, but no data about individual units
+	RoleAdmin        Role = "admin"        // grant and revoke the roles that the admin holds
 	RoleNode         Role = "node"
 
-	// RoleOwner stands for every role that OwnerRole returns. Nobody is given it as it is.
+	// RoleOwner stands for any owner:NAME role, which can change only the experiments of that owner. It is never
+	// granted directly.
 	RoleOwner Role = "owner"
 )
 
-// TokenRoles returns the roles that a token can be given, beside those of OwnerRole.
+// TokenRoles returns the roles that a token can have, except for the roles that OwnerRole returns.
 func TokenRoles() []Role {
 	return []Role{RoleAssign, RoleIngest, RoleExperimenter, RoleDBA, RolePage, RoleMetrics, RoleViewer, RoleAdmin}
 }
 
-// ParseRole returns the role of a token that s names.
+// ParseRole parses the name of a role that a token can have.
 func ParseRole(s string) (Role, error) {
 	r := Role(s)
 	switch {
@@ -40,7 +41,7 @@ func ParseRole(s string) (Role, error) {
 	case r == RoleNode:
 		return "", fmt.Errorf("no token has the role %q: nodes know each other by the cluster's secret", r)
 	}
-	return "", fmt.Errorf("there is no role %q: want one of %s, owner:NAME", s, join(TokenRoles(), ", "))
+	return "", fmt.Errorf("there is no role %q: want one of %s, owner:NAME", s, joinRoles(TokenRoles(), ", "))
 }
 
 // ParseRoles returns the roles in a list such as assign,ingest.
@@ -57,12 +58,12 @@ func ParseRoles(list []string) ([]Role, error) {
 		roles = append(roles, r)
 	}
 	if len(roles) == 0 {
-		return nil, fmt.Errorf("no role: want some of %s", join(TokenRoles(), ", "))
+		return nil, fmt.Errorf("no role: want some of %s", joinRoles(TokenRoles(), ", "))
 	}
 	return roles, nil
 }
 
-func join(roles []Role, sep string) string {
+func joinRoles(roles []Role, sep string) string {
 	var out []byte
 	for i, r := range roles {
 		if i > 0 {

@@ -11,28 +11,28 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// merged is the tokens that count, and what they were worked out from.
+// merged caches the effective token set, together with the file and the registry from which it was computed.
 type merged struct {
-	set
+	tokenSet
 
-	file   *set
+	file   *tokenSet
 	roster *pgcluster.Roster
 }
 
-// Follow has the tokens of a roster count beside those of the file. Call it before t is used.
-// roster is asked at every request, and may return nil.
+// Follow makes t accept the tokens of the cluster's token registry in addition to those of the file. Call it before t
+// is used. The function roster is called for every request and may return nil.
 func (t *Tokens) Follow(roster func() *pgcluster.Roster) { t.roster = roster }
 
-func (t *Tokens) agreed() *pgcluster.Roster {
+func (t *Tokens) currentRoster() *pgcluster.Roster {
 	if t.roster == nil {
 		return nil
 	}
 	return t.roster()
 }
 
-// all returns the tokens that count.
-func (t *Tokens) all() *set {
-	file, roster := t.cur.Load(), t.agreed()
+// effective returns the tokens of the file merged with those of the registry.
+func (t *Tokens) effective() *tokenSet {
+	file, roster := t.cur.Load(), t.currentRoster()
 	if roster == nil {
 		return file
 	}
@@ -41,13 +41,14 @@ func (t *Tokens) all() *set {
 		m = &merged{t.merge(file, *roster), file, roster}
 		t.merged.Store(m)
 	}
-	return &m.set
+	return &m.tokenSet
 }
 
-// merge leaves out what the roster revokes of the file, and what the file replaces of the roster.
-func (t *Tokens) merge(file *set, roster pgcluster.Roster) set {
-	var s set
-	taken := map[string]bool{} // hashes
+// merge combines the file and the registry. It excludes file tokens that the registry has revoked, and registry tokens
+// that the file has replaced.
+func (t *Tokens) merge(file *tokenSet, roster pgcluster.Roster) tokenSet {
+	var s tokenSet
+	taken := map[string]bool{} // by hash
 	for _, g := range roster.Revoked {
 		taken[g.Hash] = true
 	}
@@ -57,21 +58,21 @@ func (t *Tokens) merge(file *set, roster pgcluster.Roster) set {
 		}
 		taken[e.Hash] = true
 	}
-	replaced := t.replaced(file, roster)
+	replaced := t.findReplaced(file, roster)
 	for _, g := range roster.Tokens {
 		sum, err := hex.DecodeString(strings.TrimPrefix(g.Hash, hashPrefix))
 		if err == nil && len(sum) == sha256.Size && !taken[g.Hash] && !replaced[g.Hash] {
 			taken[g.Hash] = true
-			s.entries = append(s.entries, Entry{Name: g.Name, Roles: rolesIn(g.Roles), Hash: g.Hash, Expires: g.Expires, Person: g.Person})
-			s.digests = append(s.digests, words([sha256.Size]byte(sum)))
+			s.entries = append(s.entries, Entry{Name: g.Name, Roles: toRoles(g.Roles), Hash: g.Hash, Expires: g.Expires, Person: g.Person})
+			s.digests = append(s.digests, toDigest([sha256.Size]byte(sum)))
 		}
 	}
 	return s
 }
 
-// replaced returns the hashes of the roster's tokens whose name the file has, or has had: to
-// take a name out of the file must not let another token of that name in again.
-func (t *Tokens) replaced(file *set, roster pgcluster.Roster) map[string]bool {
+// findReplaced returns the hashes of the registry tokens whose name is or has been in the file. Replacement is
+// remembered, so that removing a name from the file does not reactivate a registry token with that name.
+func (t *Tokens) findReplaced(file *tokenSet, roster pgcluster.Roster) map[string]bool {
 	names := make(map[string]bool, len(file.entries))
 	for _, e := range file.entries {
 		names[e.Name] = true
@@ -88,10 +89,11 @@ func (t *Tokens) replaced(file *set, roster pgcluster.Roster) map[string]bool {
 	return now
 }
 
-// WithoutReplaced returns a roster without the tokens whose names the file has taken, and those names.
+// WithoutReplaced returns a copy of the registry without the tokens that a file token of the same name has replaced. It
+// also returns their names.
 func (t *Tokens) WithoutReplaced(roster pgcluster.Roster) (pgcluster.Roster, []string) {
 	var names []string
-	replaced := t.replaced(t.cur.Load(), roster)
+	replaced := t.findReplaced(t.cur.Load(), roster)
 	roster.Tokens = slices.DeleteFunc(slices.Clone(roster.Tokens), func(g pgcluster.Admission) bool {
 		if replaced[g.Hash] {
 			names = append(names, g.Name)
@@ -101,27 +103,27 @@ func (t *Tokens) WithoutReplaced(roster pgcluster.Roster) (pgcluster.Roster, []s
 	return roster, names
 }
 
-// Holder returns whose a token is; nobody's, without roles, if it is unknown or has expired.
+// Holder returns the caller that a token identifies, or the zero Principal if the token is unknown or has expired.
 func (t *Tokens) Holder(token string, now time.Time) Principal {
-	if e, ok := t.all().find(digestOf(token)); ok && !e.Expired(now) {
+	if e, ok := t.effective().find(digestOf(token)); ok && !e.Expired(now) {
 		return Principal{Name: e.Name, Person: e.Person, Roles: e.Roles}
 	}
 	return Principal{}
 }
 
-// PersonRoles returns those of somebody whom p has named. What a node's options say of that name
-// goes first, as its token file does.
+// PersonRoles returns the roles of a user who has signed in through p. Roles that the node's flags give to that name
+// take precedence over the registry, as the token file does.
 func (t *Tokens) PersonRoles(p *Proxy, name string) []Role {
 	if t == nil {
 		return p.rolesOf(name)
 	}
-	return p.rolesBy(t.agreed(), name)
+	return p.effectiveRoles(t.currentRoster(), name)
 }
 
-func (p *Proxy) rolesBy(roster *pgcluster.Roster, name string) []Role {
-	if roster != nil && !p.names(name) {
+func (p *Proxy) effectiveRoles(roster *pgcluster.Roster, name string) []Role {
+	if roster != nil && !p.configuresUser(name) {
 		if i := indexOf(roster.People, name); i >= 0 {
-			return rolesIn(roster.People[i].Roles)
+			return toRoles(roster.People[i].Roles)
 		}
 	}
 	if p == nil {
@@ -130,12 +132,12 @@ func (p *Proxy) rolesBy(roster *pgcluster.Roster, name string) []Role {
 	return p.rolesOf(name)
 }
 
-// names reports whether the options say apart what somebody may do.
-func (p *Proxy) names(name string) bool {
+// configuresUser reports whether the node's flags give individual roles to the user.
+func (p *Proxy) configuresUser(name string) bool {
 	if p == nil {
 		return false
 	}
-	for other := range p.people {
+	for other := range p.userRoles {
 		if SameName(other, name) {
 			return true
 		}
@@ -147,8 +149,8 @@ func indexOf(grants []pgcluster.Admission, name string) int {
 	return slices.IndexFunc(grants, func(g pgcluster.Admission) bool { return SameName(g.Name, name) })
 }
 
-// rolesIn takes roles as they are: one that only a later version knows allows nothing here.
-func rolesIn(names []string) []Role {
+// toRoles converts names without validating them. A role that only a later version knows grants nothing.
+func toRoles(names []string) []Role {
 	roles := make([]Role, len(names))
 	for i, name := range names {
 		roles[i] = Role(name)
@@ -156,7 +158,7 @@ func rolesIn(names []string) []Role {
 	return roles
 }
 
-func namesOf(roles []Role) []string {
+func roleNames(roles []Role) []string {
 	names := make([]string, len(roles))
 	for i, r := range roles {
 		names[i] = string(r)
@@ -164,5 +166,5 @@ func namesOf(roles []Role) []string {
 	return names
 }
 
-// Who returns the person behind p, as far as that is known.
+// Who returns the name of the user behind p if it is known, and otherwise p.Name.
 func (p Principal) Who() string { return cmp.Or(p.Person, p.Name) }

@@ -14,12 +14,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxSignedLife bounds what a leaked signed id is worth, and catches times in milliseconds.
+// maxSignedLife limits the damage from a leaked signed user token. It also catches expiry times that are given in
+// milliseconds.
 const maxSignedLife = 31 * 24 * time.Hour
 
-// SigningKey returns the key with which the holder of a token signs unit ids for its pages.
-// It is derived, so nodes store nothing and it ends with the token. The secret is needed
-// because everybody may read the token's hash.
+// SigningKey returns the key with which the holder of a token signs user tokens for browser clients. The key is
+// derived, so nodes store nothing and the key is valid only as long as the token. The derivation includes the secret
+// because the token's hash is public.
 func SigningKey(secret pgcluster.Secret, e Entry) (string, error) {
 	if !slices.Contains(e.Roles, RoleAssign) || !slices.Contains(e.Roles, RoleIngest) {
 		return "", fmt.Errorf("the token %s cannot sign for pages: use one with the roles assign and ingest", e.Name)
@@ -27,20 +28,18 @@ func SigningKey(secret pgcluster.Secret, e Entry) (string, error) {
 	return e.Name + ":" + secret.Password("signing key "+e.Hash), nil
 }
 
-// isSigned reports whether a token has the form of a signed id. IDs are in hexadecimal, so
-// that none can hold a colon, and the HMAC-SHA256 covers all before it:
+// isSigned reports whether token has the format of a signed user token. IDs are hexadecimal, so they cannot contain a
+// colon. The HMAC-SHA256 covers everything before it:
 //
 //	NAME:EXPIRES:TYPE:ID[:TYPE:ID…]:HMAC
 func isSigned(token string) bool { return strings.Count(token, ":") >= 4 }
 
-// asSignedPage returns the page that shows a signed id.
-func (g *Guard) asSignedPage(token string, from netip.Addr) (Principal, *refusal) {
-	end := strings.LastIndexByte(token, ':')
-	name, claims, _ := strings.Cut(token[:end], ":")
-	if !g.signedBy(name, token[:end], token[end+1:]) {
-		return Principal{}, g.wrong(from, "the signature is wrong, or the token that signed has ended: sign with what xpd token signing-key prints")
+// authenticateSigned verifies a signed user token and returns its browser client.
+func (g *Guard) authenticateSigned(token string, from netip.Addr) (Principal, *refusal) {
+	name, fields, authentic := g.openSigned(token)
+	if !authentic {
+		return Principal{}, g.rejectToken(from, "the signature is wrong, or the token that signed has ended: sign with what xpd token signing-key prints")
 	}
-	fields := strings.Split(claims, ":")
 	expires, err := strconv.ParseInt(fields[0], 10, 64)
 	switch now := g.Now(); {
 	case err != nil || expires > now.Add(maxSignedLife).Unix():
@@ -56,13 +55,27 @@ func (g *Guard) asSignedPage(token string, from netip.Addr) (Principal, *refusal
 		}
 		page.units[unit[0]] = string(id)
 	}
-	// No token has such a name, so nothing can take the page for its signer.
+	// Token names cannot contain spaces, so the browser client cannot be mistaken for its signer.
 	return Principal{Name: "signed by " + name, Roles: []Role{RolePage}, Page: page}, nil
 }
 
-// signedBy reports whether the token called name is valid and its key made signature.
-func (g *Guard) signedBy(name, text, signature string) bool {
-	entries := g.Tokens.all().entries
+// openSigned returns the signer and the claims of a signed user token, and whether its signature is valid.
+func (g *Guard) openSigned(token string) (signer string, claims []string, authentic bool) {
+	end := strings.LastIndexByte(token, ':')
+	fields := strings.Split(token[:end], ":")
+	return fields[0], fields[1:], g.isSignedBy(fields[0], token[:end], token[end+1:])
+}
+
+// signedTokenValid reports whether a signed user token that authenticateSigned has accepted is still valid.
+func (g *Guard) signedTokenValid(token string) bool {
+	_, claims, authentic := g.openSigned(token)
+	expires, err := strconv.ParseInt(claims[0], 10, 64)
+	return authentic && err == nil && expires > g.Now().Unix()
+}
+
+// isSignedBy reports whether the named token is valid and signature is the HMAC of text under the token's signing key.
+func (g *Guard) isSignedBy(name, text, signature string) bool {
+	entries := g.Tokens.effective().entries
 	i := slices.IndexFunc(entries, func(e Entry) bool { return e.Name == name })
 	if i < 0 || len(g.SigningSecret) == 0 || entries[i].Expired(g.Now()) {
 		return false

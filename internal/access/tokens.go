@@ -25,42 +25,41 @@ import (
 
 const (
 	reloadEvery = time.Second
-	// settled is the age from which a file with an unchanged time of change is
-	// taken to be unchanged: the clock of a filesystem is coarse.
-	settled = 3 * time.Second
+	// mtimeMargin allows for coarse file timestamps. An unchanged modification time proves that the file is unchanged
+	// only if the file was older than this when it was last read.
+	mtimeMargin = 3 * time.Second
 )
 
-// digest is a SHA-256 in words, which compare quicker than bytes.
+// digest is a SHA-256 hash in 64-bit words, which are faster to compare than bytes.
 type digest [sha256.Size / 8]uint64
 
-func digestOf(token string) digest { return words(sha256.Sum256([]byte(token))) }
+func digestOf(token string) digest { return toDigest(sha256.Sum256([]byte(token))) }
 
-func words(sum [sha256.Size]byte) (d digest) {
+func toDigest(sum [sha256.Size]byte) (d digest) {
 	for i := range d {
 		d[i] = binary.LittleEndian.Uint64(sum[8*i:])
 	}
 	return d
 }
 
-// same returns 1 if d and o are equal and 0 if not, without a branch on either.
-func (d *digest) same(o *digest) int {
+// constantTimeEq returns 1 if d and o are equal and 0 otherwise, in constant time.
+func (d *digest) constantTimeEq(o *digest) int {
 	diff := (d[0] ^ o[0]) | (d[1] ^ o[1]) | (d[2] ^ o[2]) | (d[3] ^ o[3])
-	return int(^(diff | -diff) >> 63) // the sign bit alone
+	return int(^(diff | -diff) >> 63) // extract the sign bit
 }
 
-// set is the content of a token file.
-type set struct {
+// tokenSet holds tokens and their hashes.
+type tokenSet struct {
 	entries []Entry
-	digests []digest // of entries, in their order
-	blank   bool     // there is nothing at all in the file
+	digests []digest // parallel to entries
+	blank   bool     // the file is empty or has only white space
 }
 
-// find returns the entry of a token. It compares with all of them, whatever the
-// outcome is.
-func (s *set) find(d digest) (Entry, bool) {
+// find returns the entry with the hash d. It always compares d with every entry, to prevent timing attacks.
+func (s *tokenSet) find(d digest) (Entry, bool) {
 	at := 0
 	for i := range s.digests {
-		at |= (i + 1) & -s.digests[i].same(&d) // hashes are unique: one at most
+		at |= (i + 1) & -s.digests[i].constantTimeEq(&d) // hashes are unique, so at most one matches
 	}
 	if at == 0 {
 		return Entry{}, false
@@ -68,38 +67,40 @@ func (s *set) find(d digest) (Entry, bool) {
 	return s.entries[at-1], true
 }
 
-// nextExpiry returns the Unix time at which the next token expires that a shop may depend on.
-func (s *set) nextExpiry(now time.Time) float64 {
-	ofShops := func(r Role) bool { return r == RoleAssign || r == RoleIngest || r == RolePage }
+// nextExpiry returns the Unix time of the next expiry of an application's token (role assign, ingest or page), or +Inf
+// if there is none.
+func (s *tokenSet) nextExpiry(now time.Time) float64 {
+	isAppRole := func(r Role) bool { return r == RoleAssign || r == RoleIngest || r == RolePage }
 	next := math.Inf(1)
 	for _, e := range s.entries {
-		if e.Expires.After(now) && slices.ContainsFunc(e.Roles, ofShops) {
+		if e.Expires.After(now) && slices.ContainsFunc(e.Roles, isAppRole) {
 			next = min(next, float64(e.Expires.Unix()))
 		}
 	}
 	return next
 }
 
-// Tokens is a token file that is followed, and the roster of the cluster. It is safe for concurrent use.
+// Tokens holds the valid tokens from a token file, which Run reloads, and from the cluster's token registry. It is safe
+// for concurrent use.
 type Tokens struct {
 	path   string
 	logger *slog.Logger
-	cur    atomic.Pointer[set]
-	stale  atomic.Bool // the file cannot be used as it is now
+	cur    atomic.Pointer[tokenSet]
+	stale  atomic.Bool // the last reload failed, so the previous content is in use
 
-	roster func() *pgcluster.Roster // nil: there is none
+	roster func() *pgcluster.Roster // nil if there is no registry
 	merged atomic.Pointer[merged]
 
 	mu       sync.Mutex
-	shadowed map[string]bool // see replaced; never changed in place
+	shadowed map[string]bool // the last result of findReplaced; never modified in place
 
-	seen   fs.FileInfo // only Run looks at the rest
-	readAt time.Time
-	told   string // what is wrong with the file, as logged
+	lastInfo    fs.FileInfo // only Run uses this field and the following ones
+	readAt      time.Time
+	loggedError string // the last logged reload error
 }
 
-// Open reads the token file at path. The file must be one that only its owner can
-// write to, and its owner root or the user of this process.
+// Open reads the token file at path. The file must be writable only by its owner, who must be root or the user of this
+// process.
 func Open(path string, logger *slog.Logger) (*Tokens, error) {
 	t := &Tokens{path: path, logger: logger}
 	if _, err := t.load(time.Now()); err != nil {
@@ -108,11 +109,11 @@ func Open(path string, logger *slog.Logger) (*Tokens, error) {
 	return t, nil
 }
 
-// Roles returns those of a token, and none if it is unknown or has expired.
+// Roles returns the roles of a token, or nil if the token is unknown or has expired.
 func (t *Tokens) Roles(token string, now time.Time) []Role { return t.Holder(token, now).Roles }
 
-// Run follows changes of the file until ctx ends. Content that Open would refuse, and a file
-// without any, change nothing: the tokens of before go on to count.
+// Run reloads the file when it changes, until ctx ends. If the file becomes empty or Open would reject it, the previous
+// tokens stay valid.
 func (t *Tokens) Run(ctx context.Context) error {
 	tick := time.NewTicker(reloadEvery)
 	defer tick.Stop()
@@ -126,47 +127,47 @@ func (t *Tokens) Run(ctx context.Context) error {
 	}
 }
 
-// reload is one look of Run at the file.
+// reload loads the file and logs a change or a new error.
 func (t *Tokens) reload(ctx context.Context) {
 	before := len(t.cur.Load().entries)
 	changed, err := t.load(time.Now())
 	t.stale.Store(err != nil)
 	switch {
-	case err != nil && err.Error() != t.told:
-		t.told = err.Error()
+	case err != nil && err.Error() != t.loggedError:
+		t.loggedError = err.Error()
 		t.logger.WarnContext(ctx, "token file not taken, the tokens of before go on to count: correct the file", "error", err)
-	case err == nil && (changed || t.told != ""):
-		t.told = ""
-		t.all() // so that what it replaces is noted, whether or not somebody asks
+	case err == nil && (changed || t.loggedError != ""):
+		t.loggedError = ""
+		t.effective() // record replaced registry tokens even if no request arrives
 		t.logger.InfoContext(ctx, "token file read again", "file", t.path, "tokens", len(t.cur.Load().entries), "before", before)
 	}
 }
 
-// load reads the file unless it is as it was read before.
+// load reads the file unless it is unchanged since the last read.
 func (t *Tokens) load(now time.Time) (changed bool, err error) {
 	f, info, err := openFile(t.path)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	if t.seen != nil && unchanged(t.seen, info) && t.readAt.Sub(info.ModTime()) > settled {
+	if t.lastInfo != nil && isUnchanged(t.lastInfo, info) && t.readAt.Sub(info.ModTime()) > mtimeMargin {
 		return false, nil
 	}
-	s, err := read(f)
+	s, err := readTokenSet(f)
 	if err != nil {
 		return false, fmt.Errorf("token file %s: %w", t.path, err)
 	}
 	if before := t.cur.Load(); s.blank && before != nil && len(before.entries) > 0 {
 		return false, fmt.Errorf("token file %s: it is empty, as after a copy that failed: a line with # alone says that there are no tokens", t.path)
 	}
-	changed = t.seen == nil || !unchanged(t.seen, info)
-	// The file as it was before it was read: what is written later is seen as a change.
-	t.seen, t.readAt = info, now
+	changed = t.lastInfo == nil || !isUnchanged(t.lastInfo, info)
+	// info was taken before the read, so a write during the read is detected as a change.
+	t.lastInfo, t.readAt = info, now
 	t.cur.Store(s)
 	return changed, nil
 }
 
-func unchanged(a, b fs.FileInfo) bool {
+func isUnchanged(a, b fs.FileInfo) bool {
 	return os.SameFile(a, b) && a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size()
 }
 
@@ -177,14 +178,14 @@ func ReadFile(path string) ([]Entry, error) {
 		return nil, err
 	}
 	defer f.Close()
-	s, err := read(f)
+	s, err := readTokenSet(f)
 	if err != nil {
 		return nil, fmt.Errorf("token file %s: %w", path, err)
 	}
 	return s.entries, nil
 }
 
-func read(r io.Reader) (*set, error) {
+func readTokenSet(r io.Reader) (*tokenSet, error) {
 	data, err := io.ReadAll(io.LimitReader(r, maxFile+1))
 	if err != nil {
 		return nil, err
@@ -193,20 +194,20 @@ func read(r io.Reader) (*set, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &set{entries: entries, digests: make([]digest, len(entries)), blank: len(bytes.TrimSpace(data)) == 0}
+	s := &tokenSet{entries: entries, digests: make([]digest, len(entries)), blank: len(bytes.TrimSpace(data)) == 0}
 	for i, e := range entries {
 		var sum [sha256.Size]byte
 		if _, err := hex.Decode(sum[:], []byte(strings.TrimPrefix(e.Hash, hashPrefix))); err != nil {
 			return nil, fmt.Errorf("hash of %s: %w", e.Name, err)
 		}
-		s.digests[i] = words(sum)
+		s.digests[i] = toDigest(sum)
 	}
 	return s, nil
 }
 
-// openFile opens a file that nobody else can have changed.
+// openFile opens a token file and checks that other users cannot have modified it.
 func openFile(path string) (*os.File, fs.FileInfo, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a pipe does not make it wait
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // O_NONBLOCK avoids blocking on a named pipe
 	if err != nil {
 		return nil, nil, fmt.Errorf("token file: %w", err)
 	}

@@ -16,8 +16,8 @@ import (
 
 // faultTest is a test of one of the design's faults.
 type faultTest struct {
-	where string // as docs/testing.md calls it
-	slow  bool   // make test leaves it out
+	where string // as docs/internals/testing.md calls it
+	slow  bool   // make test-cluster leaves it out
 }
 
 var (
@@ -26,11 +26,11 @@ var (
 	faultName = regexp.MustCompile(`^TestF\d\d_`)
 )
 
-// docs/testing.md says which tests show each fault of the design, where they run and
+// docs/internals/testing.md says which tests show each fault of the design, where they run and
 // which of them take long. It names all of them, and nobody looks for one in vain.
 func TestFaultTable(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../docs/testing.md")
+	text, err := os.ReadFile("../../docs/internals/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}

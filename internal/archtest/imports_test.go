@@ -22,15 +22,16 @@ const module = "github.com/xpd-platform/xpd"
 // floors are the top-level folders, the lowest first. Nobody imports upward: a package imports
 // from its own folder and from those before it.
 var floors = []string{
-	"internal", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
+	"internal", "migrations", "pgcluster", "experiment", "stats", "tabular", "failover", "notify", "pipeline", "tuning", "report", "api", "client", "feed", "recommend", "console", "simulation", "cmd",
 }
 
 // pure are the domain packages. They import each other, gonum and the standard library without
 // its effects.
 var pure = []string{
-	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/sent", "failover", "failover/explain", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
+	"experiment", "experiment/flags", "experiment/internal/bucketing", "experiment/internal/sent", "experiment/wire", "failover", "failover/explain", "failover/wire", "internal/backoff", "internal/finding", "internal/words", "notify", "pgcluster", "pipeline", "stats", "stats/figure",
 	"tuning", "tuning/activity", "tuning/checks", "tuning/internal/spare", "tuning/queries", "simulation/oracle", "simulation/world",
 	"report/content", "report/internal/analysis", "report/internal/power", "internal/sheet", "recommend",
+	"feed/wire", "recommend/wire",
 }
 
 // effects are the parts of the standard library that reach outside the process,
@@ -51,12 +52,12 @@ type listed struct {
 	GoFiles, IgnoredGoFiles, TestGoFiles, XTestGoFiles []string
 }
 
-// list returns every package of the module, with its end-to-end tests, also those
+// list returns every package of the module, including the packages
 // that do not compile: the build says so itself. It reads no version control: git
 // may refuse to, in a checkout that another user owns.
 func list(t *testing.T) []listed {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-buildvcs=false", "-tags=e2e", "-json", module+"/...")
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-e", "-buildvcs=false", "-json", module+"/...")
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -91,16 +92,28 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestClientIsLight: whoever calls the service links neither its database nor its
-// statistics.
-func TestClientIsLight(t *testing.T) {
+// TestClientHasFewDependencies limits the third-party modules that applications link through the SDK.
+func TestClientHasFewDependencies(t *testing.T) {
 	t.Parallel()
+	allowed := map[string][]string{
+		"client": nil,
+		"client/clienttest": {
+			// The HTTP handlers import these modules.
+			"github.com/go-chi/chi", "github.com/go-chi/cors", "github.com/google/uuid", "github.com/hashicorp/golang-lru",
+			"github.com/prometheus/client_golang", "golang.org/x/sync", "golang.org/x/text",
+			// The Prometheus client imports these modules.
+			"github.com/beorn7/perks", "github.com/cespare/xxhash", "github.com/munnerz/goautoneg", "github.com/prometheus/client_model",
+			"github.com/prometheus/common", "github.com/prometheus/procfs", "golang.org/x/sys", "google.golang.org/protobuf",
+		},
+	}
 	for _, p := range list(t) {
-		if local(p.ImportPath) != "client" {
+		modules, limited := allowed[local(p.ImportPath)]
+		if !limited {
 			continue
 		}
 		for _, dep := range p.Deps {
-			if !isStandard(dep) && local(dep) == "" {
+			isAllowed := slices.ContainsFunc(modules, func(m string) bool { return strings.HasPrefix(dep+"/", m+"/") })
+			if !isStandard(dep) && local(dep) == "" && !isAllowed {
 				t.Errorf("%s links %s", p.ImportPath, dep)
 			}
 		}
@@ -127,14 +140,16 @@ func checkPackage(p listed) []string {
 func checkImport(from, imp string) string {
 	to := local(imp)
 	switch {
-	case floor(to) > floor(from) && !namesNodes(from, to):
+	case floor(to) > floor(from) && !namesNodes(from, to) && !aliasesTypes(from, to):
 		return "nobody imports upward"
-	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest"):
+	case to == "internal/pgtest" && !strings.HasSuffix(from, "/apitest") && !strings.HasSuffix(from, "/storetest"), to == "internal/route/openapitest":
 		return "only tests may use test support"
 	case siblings(from, to) && from != "tuning/tuningbench": // a laboratory, which measures with the adapters
 		return "adapters of one domain package do not know each other"
 	case from == "simulation/oracle" && (to == "experiment" || to == "stats"):
 		return "the oracle must not know how the product decides"
+	case (from == "feed" || from == "recommend") && to == "client":
+		return "a feature declares its own JSON types"
 	case !isPure(from):
 		return ""
 	case slices.Contains(effects, imp):
@@ -150,9 +165,14 @@ func floor(folder string) int { return slices.Index(floors, firstFolder(folder))
 
 func isPure(folder string) bool { return slices.Contains(pure, folder) }
 
-// namesNodes is the one exception: tokens and certificates say which node is calling.
+// aliasesTypes is an exception: the client aliases the JSON types of features that come later.
+func aliasesTypes(from, to string) bool {
+	return from == "client" && strings.HasSuffix(to, "/wire") && isPure(to)
+}
+
+// namesNodes is an exception: tokens, certificates and findings identify nodes.
 func namesNodes(from, to string) bool {
-	return to == "pgcluster" && (from == "internal/access" || from == "internal/certs")
+	return to == "pgcluster" && (from == "internal/access" || from == "internal/certs" || from == "internal/finding")
 }
 
 // siblings reports whether a and b lie in two different sub-folders of one

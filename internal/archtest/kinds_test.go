@@ -11,7 +11,7 @@ import (
 )
 
 // Code that asks for a kind of metric by its name treats the next kind wrongly, and fails no test.
-func TestMetricKindsAreAskedByTraits(t *testing.T) {
+func TestMetricKindsAreCheckedThroughTraits(t *testing.T) {
 	t.Parallel()
 	var names []string
 	for _, k := range experiment.MetricKinds() {

@@ -1,8 +1,7 @@
-// Package atomicfile replaces files in one step: a reader finds the old content or the new
-// one, and never a part.
+// Package atomicfile replaces files atomically: a reader sees the old content or the new content, never a partial file.
 //
-// A new file is written beside the old one, as .NAME.new. What a crash leaves there is
-// overwritten by the next try, so that no key or password stays behind.
+// The new content is first written to .NAME.new in the same directory. The next attempt overwrites a temporary file
+// that a crash has left, so stale keys and passwords do not accumulate.
 package atomicfile
 
 import (
@@ -13,19 +12,18 @@ import (
 	"syscall"
 )
 
-// Replace writes the file at path. It survives a power cut once Replace has returned.
+// Replace atomically writes the file at path. After Replace returns, the file survives a power failure.
 func Replace(path string, content []byte, mode fs.FileMode) error {
-	return replace(path, content, making{mode: mode, sync: true})
+	return replace(path, content, createOptions{mode: mode, sync: true})
 }
 
-// ReplaceUnsynced is Replace that does not wait for the disk: a power cut may leave the old
-// file, or an empty one.
+// ReplaceUnsynced is like Replace, but does not call fsync. A power failure can leave the old file or an empty file.
 func ReplaceUnsynced(path string, content []byte, mode fs.FileMode) error {
-	return replace(path, content, making{mode: mode})
+	return replace(path, content, createOptions{mode: mode})
 }
 
-// Rewrite is Replace that keeps the mode and the owner of the file that is there. Only a new
-// file gets mode, whatever the umask is.
+// Rewrite is like Replace, but preserves the mode and the owner of an existing file. A new file gets exactly mode,
+// regardless of the umask.
 func Rewrite(path string, content []byte, mode fs.FileMode) error {
 	var owner *syscall.Stat_t
 	old, err := os.Stat(path)
@@ -38,58 +36,58 @@ func Rewrite(path string, content []byte, mode fs.FileMode) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	return replace(path, content, making{mode: mode, owner: owner, exactly: true, sync: true})
+	return replace(path, content, createOptions{mode: mode, owner: owner, ignoreUmask: true, sync: true})
 }
 
-// Create makes a file in the place of what is there, not in one step. It follows no link there.
+// Create removes any file at path and writes a new one. It is not atomic, and it does not follow a symlink at path.
 func Create(path string, content []byte, mode fs.FileMode) error {
-	return create(path, content, making{mode: mode})
+	return create(path, content, createOptions{mode: mode})
 }
 
-// making is how a file is made.
-type making struct {
-	mode    fs.FileMode
-	owner   *syscall.Stat_t // nil: this process
-	exactly bool            // whatever the umask is
-	sync    bool
+// createOptions controls how a file is created.
+type createOptions struct {
+	mode        fs.FileMode
+	owner       *syscall.Stat_t // nil for the user of this process
+	ignoreUmask bool            // apply mode regardless of the umask
+	sync        bool
 }
 
-func replace(path string, content []byte, how making) error {
+func replace(path string, content []byte, opts createOptions) error {
 	next := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".new")
-	if err := create(next, content, how); err != nil {
+	if err := create(next, content, opts); err != nil {
 		return err
 	}
-	if !how.sync {
+	if !opts.sync {
 		return os.Rename(next, path)
 	}
 	return Rename(next, path)
 }
 
-func create(path string, content []byte, how making) error {
+func create(path string, content []byte, opts createOptions) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NOFOLLOW, how.mode)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NOFOLLOW, opts.mode)
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(content)
-	if err == nil && how.owner != nil {
-		err = f.Chown(int(how.owner.Uid), int(how.owner.Gid))
+	if err == nil && opts.owner != nil {
+		err = f.Chown(int(opts.owner.Uid), int(opts.owner.Gid))
 	}
-	if err == nil && how.exactly {
-		err = f.Chmod(how.mode)
+	if err == nil && opts.ignoreUmask {
+		err = f.Chmod(opts.mode)
 	}
-	if err == nil && how.sync {
+	if err == nil && opts.sync {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path)) // on a full disk, a part takes room for nothing
+		return errors.Join(err, os.Remove(path)) // a partial file would waste space on a full disk
 	}
 	return nil
 }
 
-// Rename moves a file or folder within its folder, durably.
+// Rename durably renames a file or directory within its parent directory.
 func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
@@ -97,7 +95,7 @@ func Rename(from, to string) error {
 	return SyncDir(filepath.Dir(to))
 }
 
-// Remove deletes a file durably. One that does not exist is fine.
+// Remove durably deletes a file. A missing file is not an error.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -108,7 +106,7 @@ func Remove(path string) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// SyncDir makes durable which files a folder has.
+// SyncDir calls fsync on a directory, which makes its entries durable.
 func SyncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {

@@ -11,34 +11,35 @@ import (
 	"strings"
 )
 
-// BrowserCAFile is the CA as people import it: the same name and key, with name constraints that
-// permit the nodes' hosts only. A stolen key then cannot pose as other sites to them.
+// BrowserCAFile is the CA certificate for users to import into browsers. It has the CA's name and key, plus name
+// constraints that permit only the nodes' hosts. A stolen CA key therefore cannot impersonate other sites to those
+// users.
 //
-// CAFile cannot have constraints: Go refuses a node's URN below any, and a node at a new address
-// would need a new CA on all hosts.
+// CAFile cannot have name constraints: Go rejects a node's URN under a constrained CA, and a new node address would
+// require a new CA on all hosts.
 const BrowserCAFile = "browser-ca.crt"
 
-// browserCA brings BrowserCAFile up to date, and returns its path if that changed it.
-func (o Order) browserCA(ca *CA, nodes []NodeResult) (string, error) {
-	path, want := o.path(BrowserCAFile), ca.constrained(nodes)
-	text, _ := os.ReadFile(path) // what cannot be read is made again
-	if old, err := parseCerts(text); err == nil && sameKey(old[0].PublicKey, ca.key.Public()) && permitted(old[0]) == permitted(want) {
+// updateBrowserCA updates BrowserCAFile. It returns the file's path if the file has changed, and otherwise "".
+func (o Order) updateBrowserCA(ca *CA, nodes []NodeResult) (string, error) {
+	path, want := o.path(BrowserCAFile), ca.constrainedTemplate(nodes)
+	text, _ := os.ReadFile(path) // an unreadable file is recreated
+	if old, err := parseCerts(text); err == nil && sameKey(old[0].PublicKey, ca.key.Public()) && formatConstraints(old[0]) == formatConstraints(want) {
 		return "", nil
 	}
 	der, err := x509.CreateCertificate(rand.Reader, want, want, ca.key.Public(), ca.key)
 	if err != nil {
 		return "", fmt.Errorf("make %s: %w", path, err)
 	}
-	_, err = replace(path, encode(pemCert, der), 0o644)
+	_, err = replaceIfChanged(path, encodePEM(pemCert, der), 0o644)
 	return path, err
 }
 
-func permitted(c *x509.Certificate) string {
+func formatConstraints(c *x509.Certificate) string {
 	return fmt.Sprint(c.PermittedDNSDomains, c.PermittedIPRanges)
 }
 
-func (c *CA) constrained(nodes []NodeResult) *x509.Certificate {
-	hosts := []string{"localhost", "127.0.0.1"} // without any name, or any address, all would be permitted
+func (c *CA) constrainedTemplate(nodes []NodeResult) *x509.Certificate {
+	hosts := []string{"localhost", "127.0.0.1"} // an empty list of names or of addresses would permit all of them
 	for _, n := range nodes {
 		hosts = append(hosts, n.Hosts...)
 	}

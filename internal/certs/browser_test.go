@@ -36,7 +36,7 @@ func TestMake_constrainsTheCAForBrowsers(t *testing.T) {
 	}
 	makeFor(Request{Node: "n1", Hosts: []string{"n1.shop.example"}})
 
-	_, ca, err := o.authority(nil, &Result{})
+	_, ca, err := o.prepareCA(nil, &Result{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,15 +1,13 @@
-// Package certs is the private CA of a cluster, the certificates of its nodes, and
-// the TLS configurations that rest on them and follow the files.
+// Package certs manages a cluster's private CA and node certificates, and provides TLS configurations that reload when
+// the files change.
 //
-// A node's TLS folder holds three files: ca.crt, the certificates of the CA, two
-// while it is replaced by another; node.crt, the node's own with what lies between
-// it and the CA; and node.key. A node's certificate names the node in a URI,
-// urn:xpd:node:ID, beside the names and addresses that it is reached by, and is good
-// for both ends of a connection. A certificate of the CA without that URI is no
-// node's: it is verified, and opens nothing that is for nodes.
+// A node's TLS directory has three files. ca.crt has the CA certificate, or two certificates during a rotation.
+// node.crt has the node's certificate and any intermediates, and node.key has its key. A node certificate identifies
+// the node with the URI urn:xpd:node:ID, lists the node's host names and addresses, and is valid for both server and
+// client authentication. A certificate from the CA without that URI passes verification, but gives no access to
+// anything that is reserved for nodes.
 //
-// There are no revocation lists. After the loss of a node's key the CA is
-// replaced; see docs/security.md.
+// There are no revocation lists. If a node's key is compromised, rotate the CA; see docs/operations/security.md.
 package certs
 
 import (
@@ -31,7 +29,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Files of a TLS folder, and the key of the CA, which belongs into none.
+// File names in a node's TLS directory. CAKeyFile is the exception: it must not be copied to nodes.
 const (
 	CAFile    = "ca.crt"
 	CertFile  = "node.crt"
@@ -39,11 +37,11 @@ const (
 	CAKeyFile = "ca.key"
 )
 
-// nodeURN is what the URI of a node's certificate begins with.
+// nodeURN is the prefix of the URI in a node certificate.
 const nodeURN = "urn:xpd:node:"
 
-// backdated is for hosts whose clocks are a little behind that of the CA.
-const backdated = 10 * time.Minute
+// clockSkew is how far certificates are backdated, for hosts whose clocks are behind the CA's clock.
+const clockSkew = 10 * time.Minute
 
 const (
 	pemCert = "CERTIFICATE"
@@ -56,7 +54,7 @@ type CA struct {
 	key  crypto.Signer
 }
 
-// NewCA makes a CA of its own key. The cluster's name is for people.
+// NewCA creates a self-signed CA with a new key. The cluster name is used only for display.
 func NewCA(cluster string, life time.Duration) (certPEM, keyPEM []byte, err error) {
 	if life <= 0 {
 		return nil, nil, fmt.Errorf("make CA: a life of %v is over before it begins", life)
@@ -65,13 +63,13 @@ func NewCA(cluster string, life time.Duration) (certPEM, keyPEM []byte, err erro
 	if err != nil {
 		return nil, nil, fmt.Errorf("make CA: %w", err)
 	}
-	// Two CAs of one cluster must differ in name: some verifiers look no further.
+	// A random suffix gives each CA of a cluster a unique name, because some verifiers select the CA by name alone.
 	var mark [4]byte
 	_, _ = rand.Read(mark[:]) // never fails
 	now := time.Now()
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: fmt.Sprintf("%s CA %s", cluster, hex.EncodeToString(mark[:])), Organization: []string{"xpd"}},
-		NotBefore:             now.Add(-backdated),
+		NotBefore:             now.Add(-clockSkew),
 		NotAfter:              now.Add(life),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
@@ -82,11 +80,10 @@ func NewCA(cluster string, life time.Duration) (certPEM, keyPEM []byte, err erro
 	if err != nil {
 		return nil, nil, fmt.Errorf("make CA: %w", err)
 	}
-	return encode(pemCert, der), keyPEM, nil
+	return encodePEM(pemCert, der), keyPEM, nil
 }
 
-// ParseCA reads a CA. Of several certificates it takes the one that the key belongs
-// to, and issues with that.
+// ParseCA parses a CA. If certPEM has several certificates, the one that matches the key becomes the issuer.
 func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 	all, err := parseCerts(certPEM)
 	if err != nil {
@@ -104,14 +101,14 @@ func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 	return nil, fmt.Errorf("%s belongs to no certificate in %s: bring back the two that were made together", CAKeyFile, CAFile)
 }
 
-// Request is what a node's certificate is to say.
+// Request describes the certificate to issue for a node.
 type Request struct {
 	Node  pgcluster.NodeID
-	Hosts []string // names and IP addresses that the node is reached by
+	Hosts []string // the node's host names and IP addresses
 	Life  time.Duration
 }
 
-// Issue makes a key and a certificate for a node. It does not outlive the CA.
+// Issue creates a key and a certificate for a node. The certificate expires no later than the CA.
 func (c *CA) Issue(r Request) (certPEM, keyPEM []byte, err error) {
 	if _, err := pgcluster.ParseNodeID(string(r.Node)); err != nil {
 		return nil, nil, fmt.Errorf("issue certificate: %w", err)
@@ -122,7 +119,7 @@ func (c *CA) Issue(r Request) (certPEM, keyPEM []byte, err error) {
 	now := time.Now()
 	template := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: string(r.Node), Organization: []string{"xpd"}},
-		NotBefore:             now.Add(-backdated),
+		NotBefore:             now.Add(-clockSkew),
 		NotAfter:              now.Add(r.Life),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -143,8 +140,8 @@ func (c *CA) Issue(r Request) (certPEM, keyPEM []byte, err error) {
 	return certPEM, keyPEM, nil
 }
 
-// sign makes a key and a certificate for it. It cuts the life of the certificate at
-// the end of the CA's, after which nobody would verify it.
+// sign creates a key and a certificate for that key. It caps the certificate's expiry at the CA's expiry, after which
+// verification would fail anyway.
 func (c *CA) sign(template *x509.Certificate) (certPEM, keyPEM []byte, err error) {
 	if template.NotAfter.After(c.cert.NotAfter) {
 		template.NotAfter = c.cert.NotAfter
@@ -157,7 +154,7 @@ func (c *CA) sign(template *x509.Certificate) (certPEM, keyPEM []byte, err error
 	if err != nil {
 		return nil, nil, err
 	}
-	return encode(pemCert, der), keyPEM, nil
+	return encodePEM(pemCert, der), keyPEM, nil
 }
 
 func newKey() (crypto.Signer, []byte, error) {
@@ -169,14 +166,14 @@ func newKey() (crypto.Signer, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return key, encode(pemKey, der), nil
+	return key, encodePEM(pemKey, der), nil
 }
 
-func encode(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
-// parseCerts reads the certificates of a PEM file, of which there is at least one.
+// parseCerts parses the certificates in a PEM file. It fails if there are none.
 func parseCerts(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
@@ -216,7 +213,7 @@ func sameKey(a, b crypto.PublicKey) bool {
 	return ok && k.Equal(b)
 }
 
-// nodeOf returns the node that a certificate is for, verified or not.
+// nodeOf returns the node ID in a certificate, without verifying the certificate.
 func nodeOf(c *x509.Certificate) (pgcluster.NodeID, bool) {
 	var found pgcluster.NodeID
 	for _, u := range c.URIs {
@@ -225,7 +222,7 @@ func nodeOf(c *x509.Certificate) (pgcluster.NodeID, bool) {
 			continue
 		}
 		id, err := pgcluster.ParseNodeID(name)
-		if err != nil || found != "" { // a certificate of two nodes is none's
+		if err != nil || found != "" { // a certificate must name exactly one node
 			return "", false
 		}
 		found = id

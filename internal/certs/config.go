@@ -12,10 +12,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// errNoNode refuses a certificate of the CA that is not a node's.
+// errNoNode rejects a certificate that is from the CA but does not identify a node.
 var errNoNode = errors.New("its certificate is no node's: it names no " + nodeURN + "ID")
 
-// NodeOf returns the node that a verified peer is.
+// NodeOf returns the node ID in the verified certificate of a connection's peer.
 func NodeOf(cs *tls.ConnectionState) (pgcluster.NodeID, bool) {
 	if cs == nil || len(cs.VerifiedChains) == 0 || len(cs.VerifiedChains[0]) == 0 {
 		return "", false
@@ -23,34 +23,34 @@ func NodeOf(cs *tls.ConnectionState) (pgcluster.NodeID, bool) {
 	return nodeOf(cs.VerifiedChains[0][0])
 }
 
-// expected is the key of what Expect notes.
-type expected struct{}
+// expectedNodeKey is the context key that Expect uses.
+type expectedNodeKey struct{}
 
-// Expect has a connection that is opened for ctx be to node id and no other, before
-// anything is said on it: see [CheckExpected].
+// Expect returns a context whose new connections must lead to the node id. The dialer enforces this with
+// [CheckExpected] before it sends any data.
 func Expect(ctx context.Context, id pgcluster.NodeID) context.Context {
-	return context.WithValue(ctx, expected{}, id)
+	return context.WithValue(ctx, expectedNodeKey{}, id)
 }
 
 // CheckExpected returns an error if the verified peer is not the node that ctx expects.
 func CheckExpected(ctx context.Context, cs tls.ConnectionState) error {
-	want, asked := ctx.Value(expected{}).(pgcluster.NodeID)
+	want, asked := ctx.Value(expectedNodeKey{}).(pgcluster.NodeID)
 	if who, _ := NodeOf(&cs); asked && who != want {
 		return fmt.Errorf("the server at the address of %s shows the certificate of %s", want, who)
 	}
 	return nil
 }
 
-// ServerConfig is for HTTP. It verifies a client's certificate if there is one; a
-// handler that needs one asks [NodeOf]. Every handshake sees the current files.
+// ServerConfig returns the TLS configuration for HTTP servers. Client certificates are optional but verified, so a
+// handler that requires one must call [NodeOf]. Every handshake uses the current files.
 func (s *Store) ServerConfig() *tls.Config {
-	return s.server(tls.VerifyClientCertIfGiven, nil)
+	return s.newServerConfig(tls.VerifyClientCertIfGiven, nil)
 }
 
-// NodeServerConfig is for what only nodes use: it requires the certificate of a node
-// that allowed accepts. Every handshake sees the current files.
+// NodeServerConfig returns the TLS configuration for listeners that only nodes use. It requires the certificate of a
+// node that allowed accepts. Every handshake uses the current files.
 func (s *Store) NodeServerConfig(allowed func(pgcluster.NodeID) bool) *tls.Config {
-	return s.server(tls.RequireAndVerifyClientCert, func(cs tls.ConnectionState) error {
+	return s.newServerConfig(tls.RequireAndVerifyClientCert, func(cs tls.ConnectionState) error {
 		id, ok := NodeOf(&cs)
 		switch {
 		case !ok:
@@ -62,36 +62,36 @@ func (s *Store) NodeServerConfig(allowed func(pgcluster.NodeID) bool) *tls.Confi
 	})
 }
 
-func (s *Store) server(auth tls.ClientAuthType, verify func(tls.ConnectionState) error) *tls.Config {
+func (s *Store) newServerConfig(auth tls.ClientAuthType, verify func(tls.ConnectionState) error) *tls.Config {
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		f := s.now.Load()
+		f := s.current.Load()
 		return &tls.Config{
 			MinVersion:   tls.VersionTLS13,
 			Certificates: []tls.Certificate{f.pair},
 			ClientAuth:   auth,
 			ClientCAs:    f.roots,
 			VerifyConnection: func(cs tls.ConnectionState) error {
-				f.meet(&cs)
+				f.recordPeer(&cs)
 				if verify == nil {
 					return nil
 				}
 				return verify(cs)
 			},
-			NextProtos: []string{"http/1.1"}, // what is no HTTP asks for none
-			// A resumed session would be of the files that it began with.
+			NextProtos: []string{"http/1.1"}, // clients of other protocols do not use ALPN
+			// A resumed session would keep using the certificates of its first handshake.
 			SessionTicketsDisabled: true,
 		}, nil
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: current}
 }
 
-// NodeClientConfig is for one connection of this node to another: it presents the
-// node's certificate and accepts that of a node for the name or address that is
-// dialled. It rests on the files of now: crypto/tls tells nobody which address was
-// dialled but its own verification, whose CAs are fixed. So make one for each
-// connection, or use [Store.DialTLS].
+// NodeClientConfig returns the TLS configuration for one connection to another node. It presents this node's
+// certificate, and requires a node certificate that is valid for the dialed name or address.
+//
+// The configuration does not reload. Only the built-in verification of crypto/tls knows the dialed address, and that
+// verification uses a fixed set of CAs. Call NodeClientConfig for each connection, or use [Store.DialTLS].
 func (s *Store) NodeClientConfig() *tls.Config {
-	f := s.now.Load()
+	f := s.current.Load()
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		RootCAs:      f.roots,
@@ -100,31 +100,30 @@ func (s *Store) NodeClientConfig() *tls.Config {
 			if _, ok := NodeOf(&cs); !ok {
 				return errNoNode
 			}
-			f.meet(&cs)
+			f.recordPeer(&cs)
 			return nil
 		},
 	}
 }
 
-// meet notes that a verified peer is another node.
-func (f *files) meet(cs *tls.ConnectionState) {
+// recordPeer sets sawPeer if the verified peer is another node.
+func (f *files) recordPeer(cs *tls.ConnectionState) {
 	if id, ok := NodeOf(cs); ok && id != f.node {
-		f.met.Store(true)
+		f.sawPeer.Store(true)
 	}
 }
 
-// DialTLS connects to another node as NodeClientConfig says, by the current files. It
-// is made for [net/http.Transport.DialTLSContext].
+// DialTLS connects to another node with a new NodeClientConfig. It is meant for [net/http.Transport.DialTLSContext].
 func (s *Store) DialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
 	d := tls.Dialer{Config: s.NodeClientConfig()}
 	return d.DialContext(ctx, network, addr)
 }
 
-// ClientConfig is for people's programs: it verifies the server, by the files of now,
-// and shows no certificate.
-func (s *Store) ClientConfig() *tls.Config { return clientConfig(s.now.Load().roots) }
+// ClientConfig returns the TLS configuration for clients that are not nodes. It verifies the server against the current
+// CAs, does not reload, and presents no certificate.
+func (s *Store) ClientConfig() *tls.Config { return clientConfig(s.current.Load().roots) }
 
-// LoadCA is ClientConfig where there is nothing but a ca.crt.
+// LoadCA is like ClientConfig, but needs only a ca.crt file.
 func LoadCA(file string) (*tls.Config, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -134,14 +133,14 @@ func LoadCA(file string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("CA certificate %s: %w", file, err)
 	}
-	return clientConfig(pool(all)), nil
+	return clientConfig(newCertPool(all)), nil
 }
 
 func clientConfig(roots *x509.CertPool) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots}
 }
 
-func pool(certs []*x509.Certificate) *x509.CertPool {
+func newCertPool(certs []*x509.Certificate) *x509.CertPool {
 	p := x509.NewCertPool()
 	for _, c := range certs {
 		p.AddCert(c)

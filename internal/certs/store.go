@@ -19,47 +19,47 @@ import (
 )
 
 const (
-	lookInterval = time.Second
-	// Warnings begin warnBefore the end and come once in warnInterval.
+	pollInterval = time.Second
+	// Expiry warnings start warnBefore ahead of the expiry and repeat every warnInterval.
 	warnBefore   = 30 * 24 * time.Hour
 	warnInterval = 24 * time.Hour
 	maxFile      = 1 << 20
 )
 
-// Store is the TLS folder of a node. Its methods may be called from any goroutine.
+// Store holds the certificates from a node's TLS directory. It is safe for concurrent use.
 type Store struct {
-	dir    string
-	logger *slog.Logger
-	now    atomic.Pointer[files]
-	unused atomic.Pointer[string] // why the files of the folder are not in use; nil: they are
+	dir       string
+	logger    *slog.Logger
+	current   atomic.Pointer[files]
+	rejection atomic.Pointer[string] // why the files on disk were rejected; nil if they are in use
 
-	mu      sync.Mutex // held while files are read
+	mu      sync.Mutex // serializes reloads
 	changed chan struct{}
 
-	holding sync.Mutex
-	held    map[*held]struct{}
+	connsMu sync.Mutex
+	conns   map[*trackedConn]struct{}
 }
 
-// content is what the files of a TLS folder say.
+// content is the text of the files in a TLS directory.
 type content struct{ ca, cert, key string }
 
-// files is a content that fits together, made use of. It never changes, but for met.
+// files is the parsed and validated content of a TLS directory. All fields except sawPeer are immutable.
 type files struct {
 	content
 
-	met atomic.Bool // another node with a certificate of the same CA
+	sawPeer atomic.Bool // a handshake with another node has succeeded with these files
 
 	node     pgcluster.NodeID
 	pair     tls.Certificate
 	cas      []*x509.Certificate
-	roots    *x509.CertPool // the same
+	roots    *x509.CertPool // cas as a pool
 	notAfter time.Time
 }
 
-// Open reads a TLS folder. It fails unless the key belongs to the certificate, and
-// that is a node's, comes from the CA and is good now for both ends of a connection.
+// Open reads a TLS directory. The key must match the certificate. The certificate must identify a node, be signed by
+// the CA, and be currently valid for both server and client authentication.
 func Open(dir string, logger *slog.Logger) (*Store, error) {
-	c, err := read(dir)
+	c, err := readContent(dir)
 	if err != nil {
 		return nil, fmt.Errorf("TLS folder: %w", err)
 	}
@@ -67,60 +67,58 @@ func Open(dir string, logger *slog.Logger) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("TLS folder %s: %w", dir, err)
 	}
-	s := &Store{dir: dir, logger: logger, changed: make(chan struct{}), held: make(map[*held]struct{})}
-	s.now.Store(f)
+	s := &Store{dir: dir, logger: logger, changed: make(chan struct{}), conns: make(map[*trackedConn]struct{})}
+	s.current.Store(f)
 	return s, nil
 }
 
 // Node returns the node that the certificate is for.
-func (s *Store) Node() pgcluster.NodeID { return s.now.Load().node }
+func (s *Store) Node() pgcluster.NodeID { return s.current.Load().node }
 
-// GoodFor reports whether the certificate is good for host, a name or an address.
+// GoodFor reports whether the certificate is valid for host, which is a name or an IP address.
 func (s *Store) GoodFor(host string) bool {
-	return s.now.Load().pair.Leaf.VerifyHostname(host) == nil
+	return s.current.Load().pair.Leaf.VerifyHostname(host) == nil
 }
 
-// NotAfter returns when the certificate, or the CA before it, ends.
-func (s *Store) NotAfter() time.Time { return s.now.Load().notAfter }
+// NotAfter returns the earliest expiry of the certificate and its CA.
+func (s *Store) NotAfter() time.Time { return s.current.Load().notAfter }
 
-// Unused says why the files that are in the folder are not in use but those of before, or
-// returns "".
+// Unused returns the reason why the files on disk were rejected and the previous files are still in use. It returns ""
+// if the files on disk are in use.
 func (s *Store) Unused() string {
-	if why := s.unused.Load(); why != nil {
+	if why := s.rejection.Load(); why != nil {
 		return *why
 	}
 	return ""
 }
 
-// PEM returns the current files: the CA's certificates, and the node's certificate
-// and key in one, so that nobody reads two that do not belong together.
+// PEM returns the current CA certificates, and the node's certificate concatenated with its key. The concatenation
+// ensures that a reader never gets a mismatched pair.
 func (s *Store) PEM() (ca, node []byte) {
-	f := s.now.Load()
+	f := s.current.Load()
 	return []byte(f.ca), []byte(f.cert + "\n" + f.key)
 }
 
-// Changed returns a channel that is closed once there are other files than those of
-// the time of the call.
+// Changed returns a channel that is closed when the Store next switches to new files.
 func (s *Store) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed
 }
 
-// Reload reads the files again. If they do not fit together it returns why, and keeps
-// what it has.
+// Reload reads the files again. If they are invalid, it returns an error and keeps the previous files.
 func (s *Store) Reload() error {
-	c, err := read(s.dir)
+	c, err := readContent(s.dir)
 	if err != nil {
 		return err
 	}
-	return s.take(c)
+	return s.apply(c)
 }
 
-func (s *Store) take(c content) error {
+func (s *Store) apply(c content) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.now.Load()
+	old := s.current.Load()
 	if c == old.content {
 		return nil
 	}
@@ -131,29 +129,30 @@ func (s *Store) take(c content) error {
 	if f.node != old.node {
 		return fmt.Errorf("%s is for node %s, this is %s: copy the folder of %s", CertFile, f.node, old.node, old.node)
 	}
-	// A node that has met no other began with the wrong files, as likely as not.
-	if old.met.Load() {
-		if err := f.follows(old); err != nil {
+	// Allow an unrelated CA until the first handshake with another node, because this node may have started with the
+	// wrong files.
+	if old.sawPeer.Load() {
+		if err := f.checkContinuity(old); err != nil {
 			return err
 		}
 	}
-	s.now.Store(f)
+	s.current.Store(f)
 	close(s.changed)
 	s.changed = make(chan struct{})
 	s.logger.Info("TLS files replaced", "dir", s.dir, "not_after", f.notAfter)
 	return nil
 }
 
-// Run reloads the files when they change, closes connections that are held and would not
-// be let in any more, and warns when the files' end is near, until ctx ends.
+// Run reloads the files when they change, closes connections registered with Hold that are no longer valid, and warns
+// before the certificate expires. It returns when ctx ends.
 func (s *Store) Run(ctx context.Context) error {
-	tick := time.NewTicker(lookInterval)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	var l lookout
+	var l watchState
 	for {
-		s.look(ctx, &l)
-		s.judge()
-		s.warn(ctx, &l)
+		s.pollFiles(ctx, &l)
+		s.closeInvalidConns()
+		s.warnAboutExpiry(ctx, &l)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -162,56 +161,56 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// lookout is what Run remembers from one look to the next.
-type lookout struct {
-	last finding
-	told bool // that last is not in use
+// watchState is the state that Run keeps between polls.
+type watchState struct {
+	last   pollResult
+	logged bool // the error in last has been logged
 
-	warned time.Time // of the end
-	ended  bool      // and said that it has come
+	warned  time.Time // when the expiry was last logged
+	expired bool      // the certificate had already expired at that time
 }
 
-// finding is what a look found, and why it is not in use.
-type finding struct {
+// pollResult is the content that one poll has read, and the reason if it was rejected.
+type pollResult struct {
 	content
 
 	why string
 }
 
-// look reads all of the files: they are small, and their times and sizes can be the
-// same although they have changed. It tries what is not in use at every look, because
-// permissions change, and clocks, while the files stay the same.
-func (s *Store) look(ctx context.Context, l *lookout) {
-	c, err := read(s.dir)
+// pollFiles reads the files and applies them if they have changed. It always reads the full content, because the files
+// are small and a change can preserve their sizes and timestamps. It retries rejected content on every poll, because a
+// change of permissions or of the clock can make the same content valid.
+func (s *Store) pollFiles(ctx context.Context, l *watchState) {
+	c, err := readContent(s.dir)
 	if err == nil {
-		err = s.take(c)
+		err = s.apply(c)
 	}
-	found := finding{content: c}
+	found := pollResult{content: c}
 	if err != nil {
 		found.why = err.Error()
 	}
 	if err == nil {
-		s.unused.Store(nil)
+		s.rejection.Store(nil)
 	}
 	switch {
 	case found != l.last:
-		// Told at the next look: files are copied one after the other.
-		l.last, l.told = found, false
-	case err != nil && !l.told:
-		s.unused.Store(&found.why)
+		// Report an error only if the next poll repeats it, because the files are copied one at a time.
+		l.last, l.logged = found, false
+	case err != nil && !l.logged:
+		s.rejection.Store(&found.why)
 		s.logger.WarnContext(ctx, "TLS files not taken as they are now, those read before stay in use", "dir", s.dir, "error", err)
-		l.told = true
+		l.logged = true
 	}
 }
 
-func (s *Store) warn(ctx context.Context, l *lookout) {
+func (s *Store) warnAboutExpiry(ctx context.Context, l *watchState) {
 	end := s.NotAfter()
 	left := time.Until(end)
 	ended := left <= 0
-	if left > warnBefore || (time.Since(l.warned) < warnInterval && ended == l.ended) {
+	if left > warnBefore || (time.Since(l.warned) < warnInterval && ended == l.expired) {
 		return
 	}
-	l.warned, l.ended = time.Now(), ended
+	l.warned, l.expired = time.Now(), ended
 	if ended {
 		s.logger.ErrorContext(ctx, "TLS certificate has ended, nobody accepts it: make another with xpd certs and copy it here", "dir", s.dir, "not_after", end)
 		return
@@ -219,10 +218,10 @@ func (s *Store) warn(ctx context.Context, l *lookout) {
 	s.logger.WarnContext(ctx, "TLS certificate ends soon: make another with xpd certs and copy it here", "dir", s.dir, "not_after", end)
 }
 
-// read returns the files of a folder, and empty strings for those that it cannot read.
-func read(dir string) (content, error) {
+// readContent reads the files of a TLS directory. An unreadable file yields an empty string and an error.
+func readContent(dir string) (content, error) {
 	var c content
-	errs := []error{checkFolder(dir)}
+	errs := []error{checkDir(dir)}
 	for _, part := range []struct {
 		name string
 		to   *string
@@ -246,31 +245,31 @@ func readFile(path string, secret bool) ([]byte, error) {
 	case secret && info.Mode().Perm()&^0o640 != 0:
 		return nil, fmt.Errorf("%s is open to others (%v): chmod 600 it", path, info.Mode().Perm())
 	case info.Mode().Perm()&othersWrite != 0:
-		return nil, writable(path, info)
+		return nil, newWritableError(path, info)
 	}
 	return os.ReadFile(path)
 }
 
-// othersWrite is the permissions of others than the owner to write.
+// othersWrite has the write permission bits for the group and for others.
 const othersWrite = 0o022
 
-// checkFolder refuses a folder in which others could put a CA of their own.
-func checkFolder(dir string) error {
+// checkDir rejects a directory in which other users could install their own CA.
+func checkDir(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil {
-		return nil //nolint:nilerr // the files tell, which are missing then
+		return nil //nolint:nilerr // reading the files reports the error
 	}
 	if info.Mode().Perm()&othersWrite != 0 {
-		return writable(dir, info)
+		return newWritableError(dir, info)
 	}
 	return nil
 }
 
-func writable(path string, info fs.FileInfo) error {
+func newWritableError(path string, info fs.FileInfo) error {
 	return fmt.Errorf("others than its owner can write to %s (%v), and so decide what this node trusts: run chmod go-w %s", path, info.Mode().Perm(), path)
 }
 
-// parse checks that the files fit together and that a peer would accept them now.
+// parse checks that the files are consistent and that a peer would accept them at now.
 func (c content) parse(now time.Time) (*files, error) {
 	f := &files{content: c}
 	cas, err := parseCerts([]byte(c.ca))
@@ -280,33 +279,33 @@ func (c content) parse(now time.Time) (*files, error) {
 	if f.pair, err = tls.X509KeyPair([]byte(c.cert), []byte(c.key)); err != nil {
 		return nil, fmt.Errorf("%s and %s: %w", CertFile, KeyFile, err)
 	}
-	f.cas, f.roots = cas, pool(cas)
+	f.cas, f.roots = cas, newCertPool(cas)
 	if err := f.verify(now); err != nil {
 		return nil, fmt.Errorf("%s: %w", CertFile, err)
 	}
 	return f, nil
 }
 
-// follows refuses files of another CA than the cluster's: the other nodes would not know this
-// one any more, nor it them. While the CA is replaced, each step has one of the step before.
-func (f *files) follows(old *files) error {
+// checkContinuity rejects files from a CA that is unrelated to the old files, because this node and its peers would no
+// longer trust each other. Each step of a CA rotation shares a CA with the previous step.
+func (f *files) checkContinuity(old *files) error {
 	for _, ca := range f.cas {
 		if slices.ContainsFunc(old.cas, ca.Equal) {
 			return nil
 		}
 	}
-	shown, err := f.shown()
+	shown, err := f.chain()
 	if err != nil {
 		return err
 	}
-	if _, err := verify(shown, old.roots, time.Now(), x509.ExtKeyUsageServerAuth); err != nil {
+	if _, err := verifyChain(shown, old.roots, time.Now(), x509.ExtKeyUsageServerAuth); err != nil {
 		return fmt.Errorf("%s and %s are from another CA than the cluster's: copy the files that its own CA made; xpd certs --rotate-ca begins to replace a CA", CAFile, CertFile)
 	}
 	return nil
 }
 
-// shown returns the certificate and what comes with it.
-func (f *files) shown() ([]*x509.Certificate, error) {
+// chain returns the node's certificate followed by its intermediates.
+func (f *files) chain() ([]*x509.Certificate, error) {
 	shown := []*x509.Certificate{f.pair.Leaf}
 	for _, der := range f.pair.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
@@ -324,22 +323,22 @@ func (f *files) verify(now time.Time) error {
 	if f.node, ok = nodeOf(f.pair.Leaf); !ok {
 		return errNoNode
 	}
-	shown, err := f.shown()
+	shown, err := f.chain()
 	if err != nil {
 		return err
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		var err error
-		if f.notAfter, err = verify(shown, f.roots, now, usage); err != nil {
-			return explain(err, now)
+		if f.notAfter, err = verifyChain(shown, f.roots, now, usage); err != nil {
+			return explainVerifyError(err, now)
 		}
 	}
 	return nil
 }
 
-// explain says what to do about a certificate that does not verify. What it says does not
-// change with the time that passes, so that it can be said once.
-func explain(err error, now time.Time) error {
+// explainVerifyError adds advice to a verification error. The text does not include the current time, so repeated
+// errors are identical and are logged only once.
+func explainVerifyError(err error, now time.Time) error {
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		switch {
 		case invalid.Reason == x509.IncompatibleUsage:

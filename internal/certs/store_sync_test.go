@@ -36,20 +36,20 @@ func TestStore_Run(t *testing.T) {
 			return text
 		}
 
-		if got := pass(5 * lookInterval); got != "" {
+		if got := pass(5 * pollInterval); got != "" {
 			t.Errorf("said of files that nobody touched: %s", got)
 		}
 		second := ca.until(warnBefore + time.Hour)
 		write(t, dir, CertFile, second.cert)
-		if got := pass(lookInterval); got != "" {
+		if got := pass(pollInterval); got != "" {
 			t.Errorf("said of files that are being copied: %s", got)
 		}
 		write(t, dir, KeyFile, second.key)
-		if got := pass(lookInterval); strings.Count(got, "TLS files replaced") != 1 {
+		if got := pass(pollInterval); strings.Count(got, "TLS files replaced") != 1 {
 			t.Errorf("said of new files: %s", got)
 		}
 		write(t, dir, CertFile, []byte("junk"))
-		if got := pass(10 * lookInterval); strings.Count(got, "not taken") != 1 {
+		if got := pass(10 * pollInterval); strings.Count(got, "not taken") != 1 {
 			t.Errorf("said of bad files: %s", got)
 		}
 		if s.Unused() == "" {
@@ -77,8 +77,8 @@ func TestStore_Run(t *testing.T) {
 	})
 }
 
-// TestStore_Run_mended mends what keeps files from being taken, while they stay the same.
-func TestStore_Run_mended(t *testing.T) {
+// TestStore_Run_retriesRejectedFiles mends what keeps files from being taken, while they stay the same.
+func TestStore_Run_retriesRejectedFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ca, err := longCA(t)
@@ -91,12 +91,12 @@ func TestStore_Run_mended(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var l lookout
+		var l watchState
 		after := func(looks int, what string, warnings, taken int) {
 			t.Helper()
 			for range looks {
-				s.look(t.Context(), &l)
-				time.Sleep(lookInterval) // the bubble's clock
+				s.pollFiles(t.Context(), &l)
+				time.Sleep(pollInterval) // the bubble's clock
 			}
 			text := log.String()
 			log.Reset()

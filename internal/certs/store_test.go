@@ -142,7 +142,7 @@ func TestStore_Reload(t *testing.T) { //nolint:tparallel // the steps build on e
 	})
 	t.Run("a renewed certificate is shown", func(t *testing.T) { //nolint:paralleltest // a step
 		renewed := before.odd(expired) // to be seen
-		n1.now.Store(&files{roots: n1.now.Load().roots, pair: renewed.pair(t), node: "n1"})
+		n1.current.Store(&files{roots: n1.current.Load().roots, pair: renewed.pair(t), node: "n1"})
 		refusal(t, "client", connect(t, server, n2.NodeClientConfig(), "127.0.0.1").client, "expired")
 		replace(t, n1, before.pem, before.node("n1"))
 		meet(t)

@@ -15,9 +15,9 @@ var _ = map[string]bool{
 	dblock.Definitions: true, dblock.Imports: true, dblock.Changes: true, dblock.Aliases: true, dblock.Sums: true,
 }
 
-// TestNumbers_standHere, so that nobody gives one away again. Migrations are for ever, and have
+// TestLockIDs_areDefinedOnlyHere, so that nobody gives one away again. Migrations are for ever, and have
 // that of the definitions.
-func TestNumbers_standHere(t *testing.T) {
+func TestLockIDs_areDefinedOnlyHere(t *testing.T) {
 	t.Parallel()
 	number := regexp.MustCompile(`advisory_\w*lock\w*\(\d{8,}\)`)
 	root := os.DirFS("../..")

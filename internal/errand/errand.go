@@ -1,6 +1,5 @@
-// Package errand lets work for the database say what it is for, and the pools say how far it is,
-// so that somebody who looks on can tell where requests wait. While nobody looks, a step
-// costs a store or two.
+// Package errand traces database operations, to show where requests wait. An Errand is a span: the caller names the
+// operation, and the connection pools record its current step. Recording a step costs only one or two atomic stores.
 package errand
 
 import (
@@ -9,18 +8,18 @@ import (
 	"time"
 )
 
-// Step is how far an errand is.
+// Step is the current phase of an operation.
 type Step int32
 
 // Steps.
 const (
-	Here       Step = iota // in this process
-	Primary                // waits for a primary that takes it
-	Connection             // waits for a connection to it
-	Database               // has one
+	Here       Step = iota // running in this process
+	Primary                // waiting for an open primary
+	Connection             // waiting for a connection to the primary
+	Database               // using a connection
 )
 
-// Errand is work under a name. Nil is work that nobody has named.
+// Errand is a span for one named database operation. A nil *Errand represents an untraced operation.
 type Errand struct {
 	Name string
 
@@ -30,7 +29,7 @@ type Errand struct {
 
 type key struct{}
 
-// With returns a context whose work for the database is that of e.
+// With returns a context whose database operations are attributed to e.
 func With(ctx context.Context, e *Errand) context.Context { return context.WithValue(ctx, key{}, e) }
 
 // Of returns the errand of ctx, or nil.
@@ -39,7 +38,7 @@ func Of(ctx context.Context) *Errand {
 	return e
 }
 
-// Reach says how far e is now.
+// Reach records that e has entered step s. It does nothing if e is nil.
 func (e *Errand) Reach(s Step) {
 	if e == nil {
 		return
@@ -50,7 +49,7 @@ func (e *Errand) Reach(s Step) {
 	}
 }
 
-// Connected returns when e got its last connection, and since if that was before.
+// Connected returns when e last acquired a connection, or since if that is later.
 func (e *Errand) Connected(since time.Time) time.Time {
 	if at := e.connected.Load(); at != nil && at.After(since) {
 		return *at
@@ -58,5 +57,5 @@ func (e *Errand) Connected(since time.Time) time.Time {
 	return since
 }
 
-// Step returns how far e is.
+// Step returns the current step of e.
 func (e *Errand) Step() Step { return Step(e.step.Load()) }

@@ -1,37 +1,26 @@
-// Command faults reads what go test -json says of the tests of faults and prints
-// one line for each fault of the design: its outcome, the longest pause in writes,
-// the requests that failed, what was lost, and the longest time to rejoin. What
-// happens meanwhile goes to standard error. It fails if a fault did, if one has no
-// test, or if more than five were skipped. For make faults.
-//
-// With -checks it prints a line for each test instead, whatever it is about. For make
-// compat.
+// Command faults summarizes the fault injection tests for make faults. It reads the output of go test -json and prints
+// one line for each fault scenario: the outcome, the longest write pause, the failed requests, the lost writes, and the
+// longest time to rejoin. Progress goes to standard error. The command fails if a scenario failed or has no test, or if
+// more than five scenarios were skipped.
 package main
 
 import (
-	"flag"
 	"fmt"
 	"io"
 	"os"
 )
 
 func main() {
-	checks := flag.Bool("checks", false, "print a line for each test")
-	flag.Parse()
-	run := sum
-	if *checks {
-		run = check
-	}
-	err := run(os.Stdin, os.Stdout)
+	err := summarize(os.Stdin, os.Stdout)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "faults:", err)
 		os.Exit(1) //nolint:forbidigo // this is main
 	}
 }
 
-// sum prints a line for each fault.
-func sum(in io.Reader, out io.Writer) error {
-	r, err := read(in, os.Stderr)
+// summarize reads the test output from in and writes one line for each fault to out.
+func summarize(in io.Reader, out io.Writer) error {
+	r, err := readReport(in, os.Stderr)
 	if err != nil {
 		return err
 	}

@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// The design names the faults F1 to F50.
+// The fault scenarios are numbered F1 to F50.
 const (
-	faults  = 50
-	maxSkip = 5
+	faultCount = 50
+	maxSkip    = 5
 )
 
-// maxLine bounds a line of go test -json.
+// maxLine limits the length of a line of go test -json.
 const maxLine = 16 << 20
 
 // event is a line of go test -json.
@@ -29,17 +29,17 @@ type event struct {
 	Elapsed float64 `json:"Elapsed"` // seconds
 }
 
-// outcome is what one test came to.
+// outcome is the result of one test.
 type outcome struct {
-	name   string
-	result string // pass, fail or skip; "" while it runs
-	why    string // it was skipped
+	name       string
+	result     string // pass, fail or skip; "" while it runs
+	skipReason string // the test's last log message, which is the reason if the test was skipped
 
 	pause, failed, lost int
 	rejoin              float64
 }
 
-// report is what is known of each fault.
+// report collects the outcomes of all fault tests.
 type report struct {
 	tests  map[string]*outcome // by package and name
 	broken []string            // packages that failed
@@ -51,18 +51,18 @@ var (
 	skipLine  = regexp.MustCompile(`^\s+\S+_test\.go:\d+: (.*)\n$`)
 )
 
-// read reads the whole of a test run and passes what is worth it on as progress.
-func read(in io.Reader, progress io.Writer) (*report, error) {
+// readReport parses a whole test run, and writes notable lines to progress.
+func readReport(in io.Reader, progress io.Writer) (*report, error) {
 	r := &report{tests: map[string]*outcome{}}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, maxLine)
 	for lines.Scan() {
 		var e event
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			fmt.Fprintf(progress, "%s\n", lines.Text()) // of the build
+			fmt.Fprintf(progress, "%s\n", lines.Text()) // compiler output
 			continue
 		}
-		r.take(e, progress)
+		r.addEvent(e, progress)
 	}
 	if err := lines.Err(); err != nil {
 		return nil, fmt.Errorf("read the tests' output: %w", err)
@@ -70,7 +70,7 @@ func read(in io.Reader, progress io.Writer) (*report, error) {
 	return r, nil
 }
 
-func (r *report) take(e event, progress io.Writer) {
+func (r *report) addEvent(e event, progress io.Writer) {
 	top, _, sub := strings.Cut(e.Test, "/")
 	if e.Test == "" {
 		if e.Action == "fail" {
@@ -89,7 +89,7 @@ func (r *report) take(e event, progress io.Writer) {
 	}
 	switch e.Action {
 	case "output":
-		o.hear(e.Output, progress)
+		o.parseOutput(e.Output, progress)
 	case "pass", "fail", "skip":
 		if !sub {
 			o.result = e.Action
@@ -98,10 +98,10 @@ func (r *report) take(e event, progress io.Writer) {
 	}
 }
 
-// hear takes what a test printed.
-func (o *outcome) hear(line string, progress io.Writer) {
+// parseOutput extracts the skip reason and the measurements from a line of test output.
+func (o *outcome) parseOutput(line string, progress io.Writer) {
 	if m := skipLine.FindStringSubmatch(line); m != nil {
-		o.why = m[1]
+		o.skipReason = m[1]
 	}
 	m := faultLine.FindStringSubmatch(line)
 	if m == nil {
@@ -109,7 +109,7 @@ func (o *outcome) hear(line string, progress io.Writer) {
 	}
 	fmt.Fprintf(progress, "  %s\n", strings.TrimSpace(line[strings.Index(line, "fault:"):]))
 	number := func(s string) int {
-		n, _ := strconv.Atoi(s) // digits, says the expression
+		n, _ := strconv.Atoi(s) // the pattern matches only digits
 		return n
 	}
 	rejoin, _ := strconv.ParseFloat(m[5], 64)
@@ -117,11 +117,11 @@ func (o *outcome) hear(line string, progress io.Writer) {
 	o.rejoin = max(o.rejoin, rejoin)
 }
 
-// write prints a line for each fault and returns an error unless all is well.
+// write prints one line for each fault. It returns an error if the run must fail.
 func (r *report) write(w io.Writer) error {
 	bad, skipped := 0, 0
-	for n := 1; n <= faults; n++ {
-		text, result := r.fault(n)
+	for n := 1; n <= faultCount; n++ {
+		text, result := r.summarizeFault(n)
 		switch result {
 		case "fail":
 			bad++
@@ -134,7 +134,7 @@ func (r *report) write(w io.Writer) error {
 	}
 	switch {
 	case bad > 0:
-		return fmt.Errorf("%d of %d faults failed or have no test", bad, faults)
+		return fmt.Errorf("%d of %d faults failed or have no test", bad, faultCount)
 	case skipped > maxSkip:
 		return fmt.Errorf("%d faults were skipped, at most %d may be", skipped, maxSkip)
 	case len(r.broken) > 0:
@@ -143,28 +143,27 @@ func (r *report) write(w io.Writer) error {
 	return nil
 }
 
-// fault sums up the tests of one fault. It passed if each of them that was not
-// skipped did.
-func (r *report) fault(n int) (text, result string) {
-	var of []*outcome
+// summarizeFault combines the tests of fault n. The fault passes if all of its tests that were not skipped pass.
+func (r *report) summarizeFault(n int) (text, result string) {
+	var outcomes []*outcome
 	for _, o := range r.tests {
 		if m := faultTest.FindStringSubmatch(o.name); m[1] == fmt.Sprintf("%02d", n) {
-			of = append(of, o)
+			outcomes = append(outcomes, o)
 		}
 	}
-	if len(of) == 0 {
+	if len(outcomes) == 0 {
 		return "FAILED: it has no test", "fail"
 	}
-	slices.SortFunc(of, func(a, b *outcome) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(outcomes, func(a, b *outcome) int { return strings.Compare(a.name, b.name) })
 	sum := outcome{result: "skip"}
 	var failed, skipped []string
-	for _, o := range of {
+	for _, o := range outcomes {
 		switch o.result {
 		case "pass":
 			sum.result = "pass"
 		case "skip":
-			skipped = append(skipped, o.name+": "+o.why)
-		default: // also one that never ended
+			skipped = append(skipped, o.name+": "+o.skipReason)
+		default: // includes tests that never finished
 			failed = append(failed, o.name)
 		}
 		sum.pause, sum.lost, sum.rejoin = max(sum.pause, o.pause), max(sum.lost, o.lost), max(sum.rejoin, o.rejoin)
@@ -176,7 +175,7 @@ func (r *report) fault(n int) (text, result string) {
 		return "FAILED   " + figures + "  " + strings.Join(failed, ", "), "fail"
 	case sum.result == "skip":
 		return "skipped: " + strings.Join(skipped, "; "), "skip"
-	case len(skipped) > 0: // a part of the fault was not shown
+	case len(skipped) > 0: // the fault was only partly tested
 		figures += "  (skipped: " + strings.Join(skipped, "; ") + ")"
 	}
 	return "ok       " + figures, "pass"

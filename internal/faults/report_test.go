@@ -25,7 +25,7 @@ func run(t *testing.T, events ...event) string {
 // all returns the passing tests of every fault but those in without.
 func all(without ...int) []event {
 	var events []event
-	for n := 1; n <= faults; n++ {
+	for n := 1; n <= faultCount; n++ {
 		skip := false
 		for _, w := range without {
 			skip = skip || w == n
@@ -70,7 +70,7 @@ func TestReport(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			r, err := read(strings.NewReader("# a line of the build\n"+run(t, tt.events...)), io.Discard)
+			r, err := readReport(strings.NewReader("# a line of the build\n"+run(t, tt.events...)), io.Discard)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -82,7 +82,7 @@ func TestReport(t *testing.T) {
 			if !strings.Contains(out.String(), tt.line) {
 				t.Errorf("write() printed\n%s\nwant a line with %q", out.String(), tt.line)
 			}
-			if got := strings.Count(out.String(), "\n"); got != faults {
+			if got := strings.Count(out.String(), "\n"); got != faultCount {
 				t.Errorf("write() printed %d lines, want one for each fault", got)
 			}
 		})
@@ -95,43 +95,11 @@ func TestReport_tooManySkipped(t *testing.T) {
 	for n := range maxSkip + 1 {
 		events = append(events, event{Action: "skip", Package: "p", Test: fmt.Sprintf("TestF%02d_Something", n+1)})
 	}
-	r, err := read(strings.NewReader(run(t, events...)), io.Discard)
+	r, err := readReport(strings.NewReader(run(t, events...)), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := r.write(io.Discard); err == nil || !strings.Contains(err.Error(), "skipped") {
 		t.Errorf("write() = %v, want that too many were skipped", err)
-	}
-}
-
-func TestCheck(t *testing.T) {
-	t.Parallel()
-	said := func(test, text string) event {
-		return event{Action: "output", Package: "p", Test: test, Output: text + "\n"}
-	}
-	ended := func(test, action string) event { return event{Action: action, Package: "p", Test: test, Elapsed: 1.5} }
-	tests := []struct {
-		name   string
-		events []event
-		want   string
-		bad    bool
-	}{
-		{
-			"only tests without tests count",
-			[]event{ended("TestCompat_upgrade/first_node", "pass"), ended("TestCompat_upgrade", "pass"), ended("", "pass")},
-			"ok          1.5 s  Compat upgrade: first node\n", false,
-		},
-		{"one fails", []event{ended("TestA", "pass"), said("TestB", "why"), ended("TestB", "fail")}, "ok          1.5 s  A\nFAILED      1.5 s  B\nwhy\n", true},
-		{"all are skipped", []event{said("TestA", "    x_test.go:3: no release"), ended("TestA", "skip")}, "skipped            A: no release\n", true},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			var out strings.Builder
-			err := check(strings.NewReader(run(t, tt.events...)), &out)
-			if out.String() != tt.want || (err != nil) != tt.bad {
-				t.Errorf("check() printed\n%s\nand returned %v, want\n%s", out.String(), err, tt.want)
-			}
-		})
 	}
 }

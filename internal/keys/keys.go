@@ -1,8 +1,8 @@
-// Package keys reads the file in which a host has the keys of other systems, a line each:
+// Package keys reads a host's credentials file, which holds the credentials for external systems, one per line:
 //
 //	s3.id = AKIAIOSFODNN7EXAMPLE
 //
-// Everything else knows them by their names. No error of this package holds a key.
+// The rest of xpd refers to credentials by name. Errors from this package never contain a credential.
 package keys
 
 import (
@@ -15,16 +15,16 @@ import (
 	"strings"
 )
 
-// File is the keys that were read from one.
+// File is a parsed credentials file.
 type File struct {
 	Path   string
 	values map[string]string
 }
 
-// Beside returns where the file is on a host with that file of the cluster's secret.
+// Beside returns the path of the credentials file, which is in the same directory as the cluster's secret file.
 func Beside(secret string) string { return filepath.Join(filepath.Dir(secret), "keys") }
 
-// Read takes a file that is not there for an empty one.
+// Read reads the credentials file at path. A missing file is treated as empty.
 func Read(path string) (File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -35,7 +35,7 @@ func Read(path string) (File, error) {
 
 var keyLine = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9._-]*)[ \t]*[=:][ \t]*([^\x00-\x1f]*)$`)
 
-// Parse reads the text of the file at path.
+// Parse parses the text of a credentials file. The path is used in error messages.
 func Parse(path string, text []byte) (File, error) {
 	f := File{path, map[string]string{}}
 	lines := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(text), "\ufeff"))
@@ -62,7 +62,7 @@ func unquote(s string) string {
 	return s
 }
 
-// Get returns the keys of these names, or says which are missing.
+// Get returns the named credentials, or an error that lists the missing names.
 func (f File) Get(names ...string) (map[string]string, error) {
 	found := map[string]string{}
 	var missing []string

@@ -1,9 +1,9 @@
-// Command mutants breaks the invariants of package failover on purpose, one at a time, and
-// demands that the tests notice. A mutant is a change of source text, compiled in by go
-// test's -overlay: the files themselves stay as they are. All of them are in mutants.txt.
+// Command mutants runs mutation tests for the invariants of package failover. Each mutant in mutants.txt is a source
+// change that breaks one invariant, and the tests must detect it. Mutants are compiled in with the -overlay flag of go
+// test, so the source files are not modified.
 //
-// It prints a line for each mutant with the test that killed it, and fails if one
-// survived, or if its text is no longer in the source.
+// The command prints each mutant with the test that killed it. It fails if a mutant survives, or if the text that a
+// mutant replaces is no longer in the source.
 package main
 
 import (
@@ -37,11 +37,11 @@ func main() {
 	}
 }
 
-// waiting is how many mutants are judged at once by tests on real processes. Those that
-// miss something wait for it, up to a minute, and need no processor meanwhile.
-const waiting = 5
+// liveConcurrency is the number of mutants that live suites test concurrently. Such suites wait up to a minute for an
+// expected event, and use no CPU while they wait.
+const liveConcurrency = 5
 
-// run judges the mutants whose name matches.
+// run tests the mutants whose invariant and name match the pattern only.
 func run(ctx context.Context, out io.Writer, root, only string) error {
 	pattern, err := regexp.Compile(only)
 	if err != nil {
@@ -50,7 +50,7 @@ func run(ctx context.Context, out io.Writer, root, only string) error {
 	if root, err = filepath.Abs(root); err != nil {
 		return err
 	}
-	all, err := parse(catalogue)
+	all, err := parseMutants(catalogue)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func run(ctx context.Context, out io.Writer, root, only string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	j := &judge{module: source, dir: dir}
+	j := &runner{module: source, dir: dir}
 
 	var (
 		began     = time.Now()
@@ -73,17 +73,17 @@ func run(ctx context.Context, out io.Writer, root, only string) error {
 		survivors []verdict
 	)
 	each, ctx := errgroup.WithContext(ctx)
-	slots := map[bool]chan struct{}{true: make(chan struct{}, waiting), false: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	slots := map[bool]chan struct{}{true: make(chan struct{}, liveConcurrency), false: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	for _, m := range all {
 		each.Go(func() error {
-			suites, err := j.suites(m)
+			suites, err := j.selectSuites(m)
 			if err != nil {
 				return err
 			}
 			slot := slots[suites[0].live]
 			slot <- struct{}{}
 			defer func() { <-slot }()
-			v, err := j.try(ctx, m, suites)
+			v, err := j.testMutant(ctx, m, suites)
 			if err != nil {
 				return fmt.Errorf("%s: %w", m.name, err)
 			}

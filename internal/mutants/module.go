@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// module is the source of a Go module, by the path of the file in it.
+// module holds the source files of a Go module, keyed by their relative paths.
 type module struct {
 	root  string
 	code  map[string]string
@@ -38,8 +38,8 @@ func readModule(root string) (*module, error) {
 	return m, err
 }
 
-// folderOf returns the package that has a test.
-func (m *module) folderOf(test string) (string, error) {
+// findPackage returns the directory of the package that declares a test.
+func (m *module) findPackage(test string) (string, error) {
 	for name, source := range m.tests {
 		if strings.Contains(source, "\nfunc "+test+"(") {
 			return "./" + path.Dir(name), nil

@@ -8,23 +8,23 @@ import (
 	"strings"
 )
 
-// mutant breaks an invariant of package failover by replacing text that occurs once in
-// the code of the module, in whatever file and however it is spaced.
+// mutant breaks an invariant of package failover by replacing text. The text must occur exactly once in the module's
+// non-test code. Differences in white space are ignored.
 type mutant struct {
-	breaks   string // the invariant: I1 to I8
+	breaks   string // the invariant: I1 to I12
 	name     string
 	old, new string
-	in       string // the function that has it, if others have it too
-	by       string // the suite or test that must notice; if empty, any suite of the pure rules
+	in       string // restricts the search to this function, if the text also occurs elsewhere
+	by       string // the suite or test that must kill the mutant; if empty, any pure suite
 }
 
-// catalogue holds, after a heading for each invariant, a paragraph for each mutant: its
-// name, the text before (-) and after (+), and if need be lines that begin with in or by.
+// catalogue lists the mutants under a heading for each invariant. Each mutant is a paragraph with its name, the
+// original text (-), the replacement (+), and optional lines that start with "in" or "by".
 //
 //go:embed mutants.txt
 var catalogue string
 
-func parse(text string) ([]mutant, error) {
+func parseMutants(text string) ([]mutant, error) {
 	var (
 		all    []mutant
 		breaks string
@@ -52,7 +52,7 @@ func parse(text string) ([]mutant, error) {
 	return all, nil
 }
 
-// apply returns the file that has the mutant's text, and its content with the mutant in it.
+// apply finds the file that contains the mutant's text, and returns its path and its mutated content.
 func (m mutant) apply(code map[string]string) (file, changed string, err error) {
 	words := strings.Fields(m.old)
 	for i, w := range words {

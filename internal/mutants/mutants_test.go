@@ -12,7 +12,7 @@ import (
 // Whoever rewords a line that a mutant replaces changes mutants.txt along.
 func TestMutants_areInTheSource(t *testing.T) {
 	t.Parallel()
-	mutants, err := parse(catalogue)
+	mutants, err := parseMutants(catalogue)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,12 +20,12 @@ func TestMutants_areInTheSource(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j := &judge{module: source}
+	j := &runner{module: source}
 	for _, m := range mutants {
 		if _, _, err := m.apply(source.code); err != nil {
 			t.Error(err)
 		}
-		if _, err := j.suites(m); err != nil {
+		if _, err := j.selectSuites(m); err != nil {
 			t.Errorf("%s: %v", m.name, err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestMutants_areInTheSource(t *testing.T) {
 
 // A mutant dies of the tests that fail because of it; tests that fail or wait for ever
 // anyway kill nothing.
-func TestJudge(t *testing.T) {
+func TestRunner(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	for name, text := range map[string]string{
@@ -78,7 +78,7 @@ func TestSum(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j := &judge{module: source, dir: t.TempDir()}
+	j := &runner{module: source, dir: t.TempDir()}
 	wrong := mutant{name: "wrong", in: "two", old: "1 + 1", new: "3"}
 	endless := mutant{name: "endless", old: "return true", new: "return false"}
 	for _, test := range []struct {
@@ -93,7 +93,7 @@ func TestSum(t *testing.T) {
 		{endless, suite{pkg: "./q", run: "^TestMachine$", limit: time.Second}, ""},
 	} {
 		test.suite.name = test.suite.run
-		v, err := j.try(t.Context(), test.mutant, []suite{test.suite})
+		v, err := j.testMutant(t.Context(), test.mutant, []suite{test.suite})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,9 +104,9 @@ func TestSum(t *testing.T) {
 }
 
 // The tables alone are quick enough for every run of the tests.
-func TestJudge_tables(t *testing.T) {
+func TestRunner_tables(t *testing.T) {
 	t.Parallel()
-	mutants, err := parse(catalogue)
+	mutants, err := parseMutants(catalogue)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,17 +118,17 @@ func TestJudge_tables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j := &judge{module: source, dir: t.TempDir()}
+	j := &runner{module: source, dir: t.TempDir()}
 	for _, m := range mutants {
 		if m.name != "recruit one fewer" {
 			continue
 		}
-		v, err := j.try(t.Context(), m, pure()[:1])
+		v, err := j.testMutant(t.Context(), m, pureSuites()[:1])
 		if err != nil {
 			t.Fatal(err)
 		}
 		// Several notice, and run side by side: any may be the first.
-		if test, _, _ := strings.Cut(v.killer, "/"); !regexp.MustCompile(pure()[0].run).MatchString(test) {
+		if test, _, _ := strings.Cut(v.killer, "/"); !regexp.MustCompile(pureSuites()[0].run).MatchString(test) {
 			t.Errorf("%s; want it killed by a table", v)
 		}
 		return

@@ -1,4 +1,4 @@
-// Package osuser finds whom to run PostgreSQL as: it refuses to run as root.
+// Package osuser looks up the OS user that runs PostgreSQL, which refuses to run as root.
 package osuser
 
 import (
@@ -10,9 +10,8 @@ import (
 	"syscall"
 )
 
-// Credential returns the identity that a child process of root takes to run
-// PostgreSQL: that of the OS user with this name, who must not be root. It is nil
-// if this process is not root: then PostgreSQL runs as whoever we are.
+// Credential returns the credentials of the named OS user, for starting PostgreSQL from a root process. The user must
+// not be root. If this process is not root, Credential returns nil and PostgreSQL runs as the current user.
 func Credential(name string) (*syscall.Credential, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
@@ -42,8 +41,8 @@ func Credential(name string) (*syscall.Credential, error) {
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid), Groups: groups}, nil
 }
 
-// groupsOf returns the further groups of a user, as a login would give them: through
-// one of them, Debian lets PostgreSQL read the key of its certificate.
+// groupsOf returns a user's supplementary groups, as a login would set them. On Debian, PostgreSQL needs one of these
+// groups to read its TLS key.
 func groupsOf(u *user.User) ([]uint32, error) {
 	ids, err := u.GroupIds()
 	if err != nil {

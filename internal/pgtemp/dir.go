@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// watchScript waits until its standard input ends, which happens when the test
-// process closes it or dies. An immediate shutdown (QUIT) lets PostgreSQL release
-// its shared memory; KILL is for what does not listen.
+// watchScript waits for the end of its standard input, which happens when the test process closes the pipe or dies. It
+// then stops all processes in the directory and removes the directory. SIGQUIT (immediate shutdown) lets PostgreSQL
+// release its shared memory, and SIGKILL follows for processes that do not exit.
 const watchScript = `
 dir=$1
 inside() { find /proc/[0-9]*/cwd -maxdepth 0 \( -lname "$dir" -o -lname "$dir/*" \) 2>/dev/null | cut -d/ -f3; }
@@ -26,14 +26,14 @@ done
 rm -rf "$dir" 2>/dev/null || { sleep 1; rm -rf "$dir"; } # somebody who works elsewhere may have added to it
 `
 
-// Dir is a folder with its watcher.
+// Dir is a temporary directory with a watcher process that cleans it up.
 type Dir struct {
 	Path    string
 	watcher *exec.Cmd
-	alive   io.Closer // the watcher's standard input; its end is the sign to clean up
+	alive   io.Closer // the watcher's standard input; closing it triggers the cleanup
 }
 
-// NewDir returns one that PostgreSQL's user owns and everybody can enter.
+// NewDir creates a Dir that PostgreSQL's OS user owns and all users can enter.
 func NewDir() (*Dir, error) {
 	cred, err := Credential()
 	if err != nil {
@@ -45,7 +45,7 @@ func NewDir() (*Dir, error) {
 	}
 	d := &Dir{Path: path, watcher: exec.Command("/bin/sh", "-c", watchScript, "pgtest-watch", path)} //nolint:noctx // must outlive every context of the test
 	d.watcher.Dir = "/"
-	// A Ctrl-C at the terminal must reach the tests only.
+	// A separate process group keeps Ctrl-C from killing the watcher.
 	d.watcher.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if d.alive, err = d.watcher.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("watch %s: %w", path, err)
@@ -53,7 +53,7 @@ func NewDir() (*Dir, error) {
 	if err := d.watcher.Start(); err != nil {
 		return nil, fmt.Errorf("watch %s: %w", path, err)
 	}
-	if err := os.Chmod(path, 0o755); err != nil { //nolint:gosec // a folder
+	if err := os.Chmod(path, 0o755); err != nil { //nolint:gosec // a directory needs the execute bits
 		return nil, err
 	}
 	if cred != nil {
@@ -64,7 +64,7 @@ func NewDir() (*Dir, error) {
 	return d, nil
 }
 
-// Remove stops what runs inside the folder and returns when it is gone.
+// Remove stops the processes in the directory and waits until the directory is removed.
 func (d *Dir) Remove() error {
 	if err := d.alive.Close(); err != nil {
 		return fmt.Errorf("remove %s: %w", d.Path, err)

@@ -1,7 +1,7 @@
-// Package pgtemp runs PostgreSQL servers that go with the process, however it ends: every folder
-// has a small watcher that then stops what still runs inside it, and removes it.
+// Package pgtemp runs temporary PostgreSQL servers that are cleaned up when this process exits, even after a crash.
+// Each directory has a watcher process that stops the remaining processes in the directory and removes it.
 //
-// The servers trust everybody who can reach them, and don't fsync.
+// The servers use trust authentication and do not fsync.
 package pgtemp
 
 import (
@@ -17,12 +17,13 @@ import (
 	"github.com/xpd-platform/xpd/internal/osuser"
 )
 
-// BinDir returns the folder of the programs: of the version that XPD_PG names, or else the newest.
+// BinDir returns the directory of the PostgreSQL binaries, for the major version in XPD_PG or else for the newest
+// installed version.
 //
 //nolint:gochecknoglobals // looked up once for each test process
 var BinDir = sync.OnceValues(func() (string, error) {
 	major := cmp.Or(os.Getenv("XPD_PG"), "1[578]")
-	found, _ := filepath.Glob("/usr/lib/postgresql/" + major + "/bin/initdb") // a wrong pattern finds none
+	found, _ := filepath.Glob("/usr/lib/postgresql/" + major + "/bin/initdb") // an invalid pattern matches nothing
 	if len(found) > 0 {
 		return filepath.Dir(found[len(found)-1]), nil
 	}
@@ -32,8 +33,8 @@ var BinDir = sync.OnceValues(func() (string, error) {
 	return "", errors.New("PostgreSQL is not installed, or not the one that XPD_PG names: apt install postgresql, or make deps")
 })
 
-// OSUser returns the OS user that PostgreSQL must run as: "postgres" if this
-// process is root, whom PostgreSQL refuses, else "" for the user of this process.
+// OSUser returns the OS user that must run PostgreSQL. The result is "postgres" if this process is root, because
+// PostgreSQL refuses to run as root. Otherwise it is "", which means the current user.
 func OSUser() string {
 	if os.Geteuid() == 0 {
 		return "postgres"
@@ -41,8 +42,7 @@ func OSUser() string {
 	return ""
 }
 
-// Credential returns the identity of OSUser for a child process, or nil if it is
-// the one of this process.
+// Credential returns the credentials of OSUser for a child process, or nil for the current user.
 func Credential() (*syscall.Credential, error) {
 	cred, err := osuser.Credential(OSUser())
 	if err != nil {

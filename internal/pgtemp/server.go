@@ -20,8 +20,8 @@ import (
 
 const pollInterval = 5 * time.Millisecond
 
-// template is a data directory fresh from initdb, made once for the process and
-// copied for every server: a copy takes a tenth of the time.
+// template is a data directory that initdb creates once per process. Each server gets a copy, because copying is ten
+// times faster than initdb.
 //
 //nolint:gochecknoglobals // once for each test process
 var template = sync.OnceValues(func() (*Dir, error) {
@@ -33,13 +33,13 @@ var template = sync.OnceValues(func() (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d, run(d.Path, filepath.Join(bin, "initdb"), "--pgdata=template", "--username=postgres", "--auth=trust",
+	return d, runInDir(d.Path, filepath.Join(bin, "initdb"), "--pgdata=template", "--username=postgres", "--auth=trust",
 		"--encoding=UTF8", "--locale=C.UTF-8", "--no-sync", "--no-instructions", "--data-checksums")
 })
 
-// run runs a program as PostgreSQL's user, inside dir so that dir's watcher knows
-// of it.
-func run(dir, program string, args ...string) error {
+// runInDir runs a program as PostgreSQL's OS user. The working directory is dir, so that the watcher of dir can stop
+// the program.
+func runInDir(dir, program string, args ...string) error {
 	cred, err := Credential()
 	if err != nil {
 		return err
@@ -53,15 +53,15 @@ func run(dir, program string, args ...string) error {
 	return nil
 }
 
-// Server is one PostgreSQL and its data directory.
+// Server is a PostgreSQL server and its data directory.
 type Server struct {
 	bin  string
 	Data string
-	DSN  string // to its maintenance database
-	pid  int    // of the postmaster; 0 while it is stopped
+	DSN  string // connection string for the maintenance database
+	pid  int    // the postmaster's PID; 0 while the server is stopped
 }
 
-// NewServer makes a data directory inside dir without starting it.
+// NewServer creates a data directory inside dir. It does not start the server.
 func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
 	tmpl, err := template()
 	if err != nil {
@@ -72,7 +72,7 @@ func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{bin: bin, Data: filepath.Join(dir, name), DSN: dsn}
-	if err := run(dir, "cp", "-a", filepath.Join(tmpl.Path, "template"), s.Data); err != nil {
+	if err := runInDir(dir, "cp", "-a", filepath.Join(tmpl.Path, "template"), s.Data); err != nil {
 		return nil, err
 	}
 	conf, err := os.OpenFile(filepath.Join(s.Data, "postgresql.conf"), os.O_APPEND|os.O_WRONLY, 0)
@@ -81,7 +81,7 @@ func NewServer(dir, name, dsn string, settings ...string) (*Server, error) {
 	}
 	common := []string{
 		"fsync = off", "full_page_writes = off", "shared_buffers = 32MB", "max_connections = 200",
-		"max_wal_size = 256MB", "dynamic_shared_memory_type = mmap", // nothing in /dev/shm to leak
+		"max_wal_size = 256MB", "dynamic_shared_memory_type = mmap", // mmap leaves nothing behind in /dev/shm
 	}
 	_, err = fmt.Fprintln(conf, strings.Join(append(common, settings...), "\n"))
 	return s, errors.Join(err, conf.Close())
@@ -109,7 +109,7 @@ func (s *Server) Start(ctx context.Context) error {
 	s.pid = cmd.Process.Pid
 	var last error
 	err = Poll(ctx, func() (bool, error) {
-		if s.reaped() {
+		if s.hasExited() {
 			return false, errors.New("postgres ended")
 		}
 		last = s.Exec(ctx, "")
@@ -122,9 +122,9 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// reaped reports whether the postmaster has ended. It collects the exit status,
-// without a goroutine that waits for it: tests look for leaked ones.
-func (s *Server) reaped() bool {
+// hasExited reports whether the postmaster has exited, and reaps the process. It polls because a goroutine that waits
+// for the process would fail the tests' goroutine leak checks.
+func (s *Server) hasExited() bool {
 	if s.pid == 0 {
 		return true
 	}
@@ -137,18 +137,18 @@ func (s *Server) reaped() bool {
 
 // Stop asks the server to shut down cleanly, without waiting for its clients.
 func (s *Server) Stop(ctx context.Context) error {
-	if s.reaped() {
+	if s.hasExited() {
 		return nil
 	}
 	if err := syscall.Kill(s.pid, syscall.SIGINT); err != nil {
 		return fmt.Errorf("stop postgres: %w", err)
 	}
-	return Poll(ctx, func() (bool, error) { return s.reaped(), nil })
+	return Poll(ctx, func() (bool, error) { return s.hasExited(), nil })
 }
 
-// Hang stops all its processes where they are.
+// Hang freezes all processes of the server with SIGSTOP.
 func (s *Server) Hang(context.Context) error {
-	for _, pid := range s.processes() {
+	for _, pid := range s.listProcesses() {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("have postgres hang: %w", err)
 		}
@@ -156,40 +156,39 @@ func (s *Server) Hang(context.Context) error {
 	return nil
 }
 
-// Kill9 ends the postmaster and all its processes with no chance to tell anybody.
+// Kill9 kills the postmaster and all of its child processes with SIGKILL.
 func (s *Server) Kill9(ctx context.Context) error {
-	if s.reaped() {
+	if s.hasExited() {
 		return nil
 	}
-	segment, err := s.sharedMemory()
+	segment, err := s.sharedMemoryID()
 	if err != nil {
 		return err
 	}
-	// The postmaster first: it must neither start nor signal others.
+	// Kill the postmaster first, so that it cannot start or signal other processes.
 	if err := syscall.Kill(s.pid, syscall.SIGKILL); err != nil {
 		return fmt.Errorf("kill postgres: %w", err)
 	}
 	err = Poll(ctx, func() (bool, error) {
-		for _, pid := range s.processes() {
+		for _, pid := range s.listProcesses() {
 			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 				return false, fmt.Errorf("kill a backend: %w", err)
 			}
 		}
-		return s.reaped() && len(s.processes()) == 0, nil
+		return s.hasExited() && len(s.listProcesses()) == 0, nil
 	})
 	if err != nil {
 		return err
 	}
-	// What the killed server could not release itself.
+	// Release the shared memory segment that the killed server has left behind.
 	if _, err := unix.SysvShmCtl(segment, unix.IPC_RMID, nil); err != nil && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("remove shared memory: %w", err)
 	}
 	return nil
 }
 
-// processes returns the running processes of the server, known by their working
-// directory.
-func (s *Server) processes() []int {
+// listProcesses returns the PIDs of the processes whose working directory is the data directory.
+func (s *Server) listProcesses() []int {
 	links, _ := filepath.Glob("/proc/[0-9]*/cwd")
 	var pids []int
 	for _, link := range links {
@@ -203,9 +202,9 @@ func (s *Server) processes() []int {
 	return pids
 }
 
-// sharedMemory returns the id of the System V segment that the server uses as
-// its lock: the second number on line 7 of its pid file.
-func (s *Server) sharedMemory() (int, error) {
+// sharedMemoryID returns the ID of the System V segment that the server uses as its lock. The ID is the second number
+// on line 7 of postmaster.pid.
+func (s *Server) sharedMemoryID() (int, error) {
 	b, err := os.ReadFile(filepath.Join(s.Data, "postmaster.pid"))
 	if err != nil {
 		return 0, err
@@ -221,7 +220,7 @@ func (s *Server) sharedMemory() (int, error) {
 	return strconv.Atoi(fields[1])
 }
 
-// Exec runs SQL in a connection of its own.
+// Exec runs SQL on a new connection.
 func (s *Server) Exec(ctx context.Context, sql string, args ...any) error {
 	conn, err := pgx.Connect(ctx, s.DSN)
 	if err != nil {

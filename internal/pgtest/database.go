@@ -15,21 +15,24 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// patience bounds every wait of this package.
-const patience = time.Minute
+// waitTimeout limits every wait in this package.
+const waitTimeout = time.Minute
 
-// shared is the server that holds the databases of New. It listens on a socket
-// in its own folder, so it cannot collide with anything.
+// shared is the server that holds the databases that New creates. It listens only on a Unix socket in its own
+// directory, so it cannot conflict with other servers.
 type shared struct {
 	*pgtemp.Server
 
-	dir       *pgtemp.Dir // ends with the process
+	dir       *pgtemp.Dir // removed when the process exits
 	databases atomic.Uint32
+
+	migrateOnce sync.Once
+	migrateErr  error
 }
 
 //nolint:gochecknoglobals // one server for each test process
 var sharedServer = sync.OnceValues(func() (*shared, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	dir, err := pgtemp.NewDir()
 	if err != nil {
@@ -37,7 +40,8 @@ var sharedServer = sync.OnceValues(func() (*shared, error) {
 	}
 	s, err := pgtemp.NewServer(dir.Path, "data", "host="+dir.Path+" user=postgres dbname=postgres",
 		"listen_addresses = ''", "unix_socket_directories = '"+dir.Path+"'",
-		"shared_preload_libraries = pg_stat_statements", "pg_stat_statements.max = 50000") // of all tests
+		"jit = off", // as on a cluster
+		"shared_preload_libraries = pg_stat_statements", "pg_stat_statements.max = 50000") // enough for the statements of all tests
 	if err != nil {
 		return nil, err
 	}
@@ -48,14 +52,57 @@ var sharedServer = sync.OnceValues(func() (*shared, error) {
 // When the test ends the pool is closed and the database is dropped.
 func New(tb testing.TB) *pgxpool.Pool {
 	tb.Helper()
+	return startedServer(tb).newDatabase(tb, "template1")
+}
+
+// migratedTemplate is the database that NewMigrated copies.
+const migratedTemplate = "migrated"
+
+// NewMigrated is New for a database that already has a schema. Only the first call in a test
+// process runs migrate, and every call returns a copy of the result, which is several times faster.
+// All callers in one process must therefore pass the same function.
+func NewMigrated(tb testing.TB, migrate func(context.Context, *pgx.ConnConfig) error) *pgxpool.Pool {
+	tb.Helper()
+	s := startedServer(tb)
+	s.migrateOnce.Do(func() { s.migrateErr = s.createMigratedTemplate(migrate) })
+	if s.migrateErr != nil {
+		tb.Fatalf("create the migrated template database: %v", s.migrateErr)
+	}
+	return s.newDatabase(tb, migratedTemplate)
+}
+
+func startedServer(tb testing.TB) *shared {
+	tb.Helper()
 	BinDir(tb)
 	s, err := sharedServer()
 	if err != nil {
 		tb.Fatalf("start a PostgreSQL for the tests: %v", err)
 	}
+	return s
+}
+
+func (s *shared) createMigratedTemplate(migrate func(context.Context, *pgx.ConnConfig) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	defer cancel()
+	config, err := pgx.ParseConfig(s.DSN + " dbname=" + migratedTemplate)
+	if err != nil {
+		return err
+	}
+	if err := s.Exec(ctx, "CREATE DATABASE "+migratedTemplate); err != nil {
+		return err
+	}
+	if err := migrate(ctx, config); err != nil {
+		return err
+	}
+	// CREATE DATABASE fails while any session is connected to its template.
+	return s.Exec(ctx, "ALTER DATABASE "+migratedTemplate+" ALLOW_CONNECTIONS false")
+}
+
+func (s *shared) newDatabase(tb testing.TB, template string) *pgxpool.Pool {
+	tb.Helper()
 	name := fmt.Sprintf("test%d", s.databases.Add(1))
 	quoted := pgx.Identifier{name}.Sanitize()
-	if err := s.Exec(tb.Context(), "CREATE DATABASE "+quoted); err != nil {
+	if err := s.Exec(tb.Context(), "CREATE DATABASE "+quoted+" TEMPLATE "+template); err != nil {
 		tb.Fatalf("create a database: %v", err)
 	}
 	pool, err := pgxpool.New(tb.Context(), s.DSN+" dbname="+name)
@@ -63,7 +110,7 @@ func New(tb testing.TB) *pgxpool.Pool {
 		tb.Fatalf("open the test's database: %v", err)
 	}
 	tb.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(tb.Context()), patience)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(tb.Context()), waitTimeout)
 		defer cancel()
 		if err := closePool(ctx, pool); err != nil {
 			tb.Error(err)
@@ -75,23 +122,23 @@ func New(tb testing.TB) *pgxpool.Pool {
 	return pool
 }
 
-// DB stands in for the pools of a cluster: a primary that never changes.
+// DB replaces a cluster's connection pools in tests, with a primary that never changes.
 type DB struct{ Pool *pgxpool.Pool }
 
-// Do waits for a connection until ctx ends, and lets fn finish what it has begun.
+// Do acquires a connection and runs fn. Canceling ctx ends the wait for a connection, but does not cancel fn.
 func (d DB) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		return fn(context.WithoutCancel(ctx), c)
 	})
 }
 
-// Read is Do whose fn ends with ctx.
+// Read is like Do, but canceling ctx also cancels fn.
 func (d DB) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	return d.Pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return fn(ctx, c.Conn()) })
 }
 
-// closePool says so when the test kept a connection, instead of hanging until the
-// whole run times out.
+// closePool closes pool. If the test has leaked a connection, closePool returns an error when ctx ends, instead of
+// blocking until the test run times out.
 func closePool(ctx context.Context, pool *pgxpool.Pool) error {
 	closed := make(chan struct{})
 	go func() {

@@ -6,10 +6,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// Dir returns a new folder directly under os.TempDir() that PostgreSQL's OS user
-// owns and that everybody can enter, unlike t.TempDir(). When the test ends, or
-// its process dies, whatever process has its working directory inside is stopped
-// (a PostgreSQL server has it in its data directory) and the folder is removed.
+// Dir creates a directory directly under os.TempDir(). Unlike with t.TempDir(), PostgreSQL's OS user owns the directory
+// and all users can enter it. When the test ends or its process dies, the directory is removed, and every process whose
+// working directory is inside it is stopped. That includes a PostgreSQL server whose data directory is there.
 func Dir(tb testing.TB) string {
 	tb.Helper()
 	BinDir(tb)

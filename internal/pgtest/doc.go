@@ -1,12 +1,9 @@
-// Package pgtest gives tests a real PostgreSQL: a database for each test, a
-// streaming cluster for each test that asks for one, and what a test needs to
-// run servers by itself (programs, ports, folders, an unprivileged user).
+// Package pgtest provides real PostgreSQL servers for tests: a database per test, a streaming replication cluster on
+// request, and the binaries, ports, directories and unprivileged user that a test needs to run its own servers.
 //
-// Nothing outlives the test process, however it ends: every folder has a small
-// watcher process that, once the test or its whole process is gone, stops what
-// still runs inside the folder and removes it. So there is no TestMain to write.
+// Nothing outlives the test process, even after a crash, so tests need no TestMain. Each directory has a watcher
+// process that stops the remaining processes in the directory and removes it.
 //
-// Where PostgreSQL is not installed the test is skipped; with CI=true it fails.
-// The servers trust everybody on loopback and don't fsync: a power cut is not
-// among the faults that they are good for.
+// If PostgreSQL is not installed, the test is skipped, or fails if CI=true. The servers use trust authentication on
+// loopback and do not fsync, so they cannot be used to test power failures.
 package pgtest

@@ -16,8 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// BinDir returns the folder of PostgreSQL's programs. Without them, or without
-// an OS user that may run them, the test is skipped, or fails if CI=true.
+// BinDir returns the directory of the PostgreSQL binaries. If the binaries or an OS user to run them are missing, the
+// test is skipped, or fails if CI=true.
 func BinDir(tb testing.TB) string {
 	tb.Helper()
 	dir, err := pgtemp.BinDir()
@@ -34,8 +34,8 @@ func BinDir(tb testing.TB) string {
 	return ""
 }
 
-// Major returns the version that tests run with, as its programs tell it: the one that XPD_PG
-// names, or else the newest.
+// Major returns the major version that the binaries in BinDir report. That is the version in XPD_PG, or else the newest
+// installed version.
 func Major(tb testing.TB) string {
 	tb.Helper()
 	out, err := exec.CommandContext(tb.Context(), filepath.Join(BinDir(tb), "postgres"), "--version").Output()
@@ -52,13 +52,12 @@ func OSUser() string { return pgtemp.OSUser() }
 // Credential is pgtemp.Credential.
 func Credential() (*syscall.Credential, error) { return pgtemp.Credential() }
 
-// Ports are handed out below the range that Linux takes for outgoing
-// connections, so that none of those is in the way later, and below those of
-// simulation/localcluster, which draws its own.
+// The port range lies below Linux's ephemeral ports, so that outgoing connections cannot take a reserved port. It also
+// lies below the range of simulation/localcluster.
 const (
 	portMin    = 10000
 	portMax    = 15000
-	portStride = 89 // between processes whose ids are neighbours
+	portStride = 89 // separates the first ports of processes with consecutive PIDs
 )
 
 //nolint:gochecknoglobals // no two tests of a process may get the same port
@@ -67,9 +66,8 @@ var (
 	portsBase  = sync.OnceValue(func() uint32 { return uint32(os.Getpid()) * portStride })
 )
 
-// FreePorts returns n TCP ports of loopback that nobody listens on. They belong to
-// this process until it ends: no other test process gets them, also while what
-// listens there is being restarted.
+// FreePorts returns n unused loopback TCP ports. The ports stay reserved until this process exits, so no other test
+// process takes one while its server restarts.
 func FreePorts(tb testing.TB, n int) []int {
 	tb.Helper()
 	var ports []int
@@ -78,7 +76,7 @@ func FreePorts(tb testing.TB, n int) []int {
 			return ports
 		}
 		port := portMin + int((portsBase()+portsTaken.Add(1))%(portMax-portMin))
-		if !claim(port) {
+		if !reservePort(port) {
 			continue
 		}
 		ln, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
@@ -94,9 +92,9 @@ func FreePorts(tb testing.TB, n int) []int {
 	return nil
 }
 
-// claim takes a port for this process, by a socket with a name that only one process
-// of a network namespace can have. The kernel takes it back when the process ends.
-func claim(port int) bool {
+// reservePort reserves a port by binding an abstract Unix socket, whose name is unique in the network namespace. The
+// kernel releases the name when the process exits.
+func reservePort(port int) bool {
 	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return false

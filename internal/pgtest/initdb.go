@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// initdbScript runs initdb once for all that give it the same arguments.
+// initdbScript wraps initdb. It runs initdb once for each set of arguments, and copies the cached result.
 const initdbScript = `#!/bin/sh
 set -e
 real=REAL templates=TEMPLATES
@@ -26,8 +26,8 @@ mkdir -p "$to"
 exec cp -a "$made/." "$to"
 `
 
-// AgentBinDir is BinDir for agents under test: initdb copies there what it made before, which
-// takes a tenth of the time. So all their clusters have one system id.
+// AgentBinDir is like BinDir, but for agents under test. Its initdb copies a cached data directory, which is ten times
+// faster. As a result, clusters with the same initdb arguments have the same system identifier.
 func AgentBinDir(tb testing.TB) string {
 	tb.Helper()
 	BinDir(tb)
@@ -38,7 +38,7 @@ func AgentBinDir(tb testing.TB) string {
 	return d.Path
 }
 
-//nolint:gochecknoglobals // made once for each test process, with which it goes
+//nolint:gochecknoglobals // The directory is created once per test process, and is removed when the process ends.
 var agentBinDir = sync.OnceValues(func() (*pgtemp.Dir, error) {
 	bin, err := pgtemp.BinDir()
 	if err != nil {

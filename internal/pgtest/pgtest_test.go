@@ -85,7 +85,7 @@ const childEnv = "XPD_PGTEST_CHILD"
 // TestChild is not a test: it is what TestNothingOutlivesAKilledTestProcess kills.
 func TestChild(t *testing.T) { //nolint:paralleltest // alone in its process
 	if os.Getenv(childEnv) == "" {
-		t.Skip("run by TestNothingOutlivesAKilledTestProcess only")
+		t.Skip("TestNothingOutlivesAKilledTestProcess runs this test in a subprocess")
 	}
 	pool := pgtest.New(t)
 	var data string

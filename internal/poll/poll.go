@@ -1,4 +1,4 @@
-// Package poll waits for conditions that send no signal.
+// Package poll polls for conditions and runs periodic work.
 package poll
 
 import (
@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Until calls check at once and then every interval until it returns true or an
-// error, or ctx ends.
+// Until calls check immediately and then at every interval, until check returns true or an error, or ctx ends.
 func Until(ctx context.Context, interval time.Duration, check func(context.Context) (bool, error)) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -24,8 +23,8 @@ func Until(ctx context.Context, interval time.Duration, check func(context.Conte
 	}
 }
 
-// Every does work again and again until ctx ends: every so long, but resting so many times as
-// long as it worked, so that it never takes more than its share of a processor.
+// Every calls work repeatedly until ctx ends. The pause before each call is every, or rest times the duration of the
+// previous call if that is longer. The factor rest thus limits the share of a CPU that work uses.
 func Every(ctx context.Context, every time.Duration, rest int, work func(context.Context)) {
 	timer := time.NewTimer(every)
 	defer timer.Stop()
@@ -38,8 +37,8 @@ func Every(ctx context.Context, every time.Duration, rest int, work func(context
 		begun := time.Now()
 		work(ctx)
 		wait := max(every, time.Duration(rest)*time.Since(begun))
-		if wait == every && every >= 2*beat {
-			wait -= into(beat) // see Tick
+		if wait == every && every >= 2*tickGranularity {
+			wait -= sinceLastTick(tickGranularity) // align the wakeup with other loops; see Tick
 		}
 		timer.Reset(wait)
 	}

@@ -2,17 +2,18 @@ package poll
 
 import "time"
 
-// beat is what the intervals of loops that never end should be multiples of.
-const beat = 250 * time.Millisecond
+// tickGranularity is the common wakeup grid. The intervals of long-running loops should be multiples of it.
+const tickGranularity = 250 * time.Millisecond
 
-var began = time.Now() //nolint:gochecknoglobals // one beat for the whole process is the point
+var processStart = time.Now() //nolint:gochecknoglobals // all loops of the process must share one origin
 
-// Tick returns a channel that receives at the next multiple of interval since the process began.
-// Loops that wait so wake together, and it is waking that costs an idle process its time, not what
-// it then does.
-func Tick(interval time.Duration) <-chan time.Time { return time.After(interval - into(interval)) }
+// Tick returns a channel that receives at the next multiple of interval since the process started. Loops that use Tick
+// wake up together, which saves CPU because wakeups are the main cost of an idle process.
+func Tick(interval time.Duration) <-chan time.Time {
+	return time.After(interval - sinceLastTick(interval))
+}
 
-// into returns how long ago the last multiple of interval was.
-func into(interval time.Duration) time.Duration {
-	return (time.Since(began)%interval + interval) % interval // the clock of a test may be behind
+// sinceLastTick returns the time since the last multiple of interval.
+func sinceLastTick(interval time.Duration) time.Duration {
+	return (time.Since(processStart)%interval + interval) % interval // a test's fake clock can be earlier than processStart
 }

@@ -16,31 +16,30 @@ import (
 	"unicode/utf8"
 )
 
-// What is read of a body that is too large, before the answer: many programs send all
-// of it first, and take a connection that is closed meanwhile for a broken one.
+// Limits for draining an oversized request body before the response. Many clients send the whole body before they read,
+// and would report a broken connection if the server closed it earlier.
 const (
-	maxRest     = 64 << 20
-	restTimeout = 2 * time.Second
+	maxDrainBytes = 64 << 20
+	drainTimeout  = 2 * time.Second
 )
 
-// Decode reads the one JSON value that the request's body must be into v. It
-// takes at most limit bytes, also of what a packed body holds. What is wrong with the
-// body is returned as a *Problem.
+// Decode decodes the request body, which must be exactly one JSON value, into v. The size limit applies both before and
+// after decompression. An invalid body yields a *Problem.
 func Decode(w http.ResponseWriter, r *http.Request, limit int64, v any) error {
 	media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	patch := r.Method == http.MethodPatch && media == "application/merge-patch+json"
 	if err != nil || media != "application/json" && !patch {
 		return &Problem{Kind: MediaType(), Detail: "send Content-Type: application/json"}
 	}
-	body, err := read(w, r, limit)
+	body, err := readBody(w, r, limit)
 	if err != nil {
 		return err
 	}
 	return Unmarshal(body, v)
 }
 
-// read returns the whole body, unpacked.
-func read(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+// readBody returns the whole request body, decompressed.
+func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	var body io.Reader = http.MaxBytesReader(w, r.Body, limit)
 	switch encoding := strings.ToLower(r.Header.Get("Content-Encoding")); encoding {
 	case "", "identity":
@@ -58,20 +57,20 @@ func read(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 		return text, nil
 	}
 	if e, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		discard(w, r)
+		drainBody(w, r)
 		return nil, tooLarge(e.Limit)
 	}
 	return nil, &Problem{Kind: BadJSON(), Detail: "the body could not be read to its end"}
 }
 
-// Limit refuses requests with a body over limit bytes: before anything is done if they
-// say how long it is, and otherwise as soon as a handler has read that far.
+// Limit returns middleware that rejects request bodies over limit bytes. A request with a Content-Length is rejected
+// before the handler runs. Other requests fail when the handler reads past the limit.
 func Limit(limit int64) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.ContentLength > limit {
-				discard(w, r)
-				_ = tooLarge(limit).Write(w) // the client has gone: nobody is left to tell
+				drainBody(w, r)
+				_ = tooLarge(limit).Write(w) // a write fails only if the client has disconnected
 				return
 			}
 			r.Body = http.MaxBytesReader(w, r.Body, limit)
@@ -80,13 +79,13 @@ func Limit(limit int64) func(http.Handler) http.Handler {
 	}
 }
 
-// discard reads what is left of a body, unless the client waits to be asked for it.
-func discard(w http.ResponseWriter, r *http.Request) {
+// drainBody discards the rest of the request body, unless the client is waiting for 100 Continue.
+func drainBody(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Expect") != "" {
 		return
 	}
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(restTimeout)) // the server sets the next one itself
-	_, _ = io.CopyN(io.Discard, r.Body, maxRest)                                   // what fails here fails for the client, too
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(drainTimeout)) // the server resets the deadline for the next request
+	_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)                              // the client sees any read failure too
 }
 
 func tooLarge(limit int64) *Problem {
@@ -96,7 +95,7 @@ func tooLarge(limit int64) *Problem {
 // Unmarshal decodes data, which must be exactly one JSON value in UTF-8 without
 // unknown fields. It returns a *Problem that names a field relative to v.
 func Unmarshal(data []byte, v any) error {
-	// encoding/json would turn broken bytes into U+FFFD, and two broken ids into one.
+	// encoding/json would replace invalid bytes with U+FFFD, which could make two different IDs equal.
 	if !utf8.Valid(data) {
 		return &Problem{Kind: BadJSON(), Detail: "the body is not UTF-8"}
 	}
@@ -118,7 +117,7 @@ func jsonProblem(err error) *Problem {
 	if e, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return &Problem{Kind: BadJSON(), Detail: fmt.Sprintf("%s at byte %d", e.Error(), e.Offset)}
 	}
-	// encoding/json has no type for this one, and the field is worth naming.
+	// encoding/json has no error type for an unknown field, so the field name is parsed from the message.
 	if quoted, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
 		field, unquoteErr := strconv.Unquote(quoted)
 		if unquoteErr != nil {
@@ -132,8 +131,8 @@ func jsonProblem(err error) *Problem {
 	return &Problem{Kind: BadJSON(), Detail: err.Error()}
 }
 
-// jsonPath leaves out the embedded structs that encoding/json names among the fields: only
-// their names have capitals.
+// jsonPath removes the names of embedded structs from a field path of encoding/json. Only those names contain capital
+// letters.
 func jsonPath(path string) string {
 	names := strings.Split(path, ".")
 	return strings.Join(slices.DeleteFunc(names, func(name string) bool { return strings.ToLower(name) != name }), ".")

@@ -1,8 +1,8 @@
-// Package problem is how HTTP APIs here read JSON and report errors: bodies are
-// decoded strictly, and errors are answered as application/problem+json (RFC 9457).
+// Package problem decodes JSON requests strictly and writes errors as problem details (application/problem+json, RFC
+// 9457).
 //
-// It knows the kinds of trouble that reading a request can make. Every API has
-// its own for the rest, and its own table from errors to problems.
+// The package defines the common problem kinds. Each API can add its own kinds and its own mapping from errors to
+// problems.
 package problem
 
 import (
@@ -17,54 +17,54 @@ import (
 	"github.com/go-chi/chi/v5"
 )
 
-// Kind is one sort of trouble. Its slug, which is the last part of the type URI,
-// and its status are wire values: clients match them.
+// Kind is a problem type. Its slug is the last segment of the type URI. Clients match on the slug and the status, so
+// neither may change.
 type Kind struct {
 	Slug   string
 	Title  string
 	Status int
 }
 
-// URI returns the type of problems of this kind.
+// URI returns the type URI of the kind.
 func (k Kind) URI() string { return "/problems/" + k.Slug }
 
-// BadJSON is a body that cannot be read as JSON.
+// BadJSON means that the request body is not valid JSON.
 func BadJSON() Kind {
 	return Kind{"bad-json", "The body is not one JSON value of the right shape", http.StatusBadRequest}
 }
 
-// UnknownField is a field that is not meant to be there.
+// UnknownField means that the request body has an unknown field.
 func UnknownField() Kind {
 	return Kind{"unknown-field", "The body has a field that does not exist", http.StatusBadRequest}
 }
 
-// UnknownParameter is a name in the query that is not meant to be there.
+// UnknownParameter means that the query has an unknown parameter.
 func UnknownParameter() Kind {
 	return Kind{"unknown-parameter", "The query has a parameter that does not exist", http.StatusBadRequest}
 }
 
-// TooLarge is a body over the limit.
+// TooLarge means that the request body exceeds the size limit.
 func TooLarge() Kind {
 	return Kind{"too-large", "The body is too large", http.StatusRequestEntityTooLarge}
 }
 
-// MediaType is a body that is not declared as JSON.
+// MediaType means that the request's content type or encoding is not supported.
 func MediaType() Kind {
 	return Kind{"media-type", "The body must be application/json", http.StatusUnsupportedMediaType}
 }
 
-// Invalid is a value that can never be accepted.
+// Invalid means that a value fails validation, regardless of the server's state.
 func Invalid() Kind {
 	return Kind{"invalid", "A field has a value that cannot be accepted", http.StatusUnprocessableEntity}
 }
 
-// Internal is what nobody foresaw.
+// Internal means that an unexpected error occurred.
 func Internal() Kind {
 	return Kind{"internal", "Something broke", http.StatusInternalServerError}
 }
 
-// Problem is an error that knows how it looks on the wire. Clients see its detail.
-type Problem struct { //nolint:errname // the word of RFC 9457
+// Problem is an error that can be written as an HTTP response. Clients see its Detail.
+type Problem struct { //nolint:errname // the term that RFC 9457 uses
 	Kind   Kind
 	Detail string
 	Field  string // path into the request, such as events[3].unit.id
@@ -72,32 +72,36 @@ type Problem struct { //nolint:errname // the word of RFC 9457
 
 func (p *Problem) Error() string { return p.Kind.Slug + ": " + p.Detail }
 
-// MarshalJSON returns p as RFC 9457 has it.
-func (p *Problem) MarshalJSON() ([]byte, error) {
-	return json.Marshal(struct {
-		Type   string `json:"type"`
-		Title  string `json:"title"`
-		Status int    `json:"status"`
-		Detail string `json:"detail,omitempty"`
-		Field  string `json:"field,omitempty"`
-	}{p.Kind.URI(), p.Kind.Title, p.Kind.Status, p.Detail, p.Field})
+// Body describes an error in the format of RFC 9457.
+//
+//openapi:name Problem
+type Body struct {
+	Type   string `json:"type"`
+	Title  string `json:"title"`
+	Status int    `json:"status"`
+	Detail string `json:"detail,omitempty"`
+	Field  string `json:"field,omitempty"` // The invalid field of the request, such as treatments[0].weight.
 }
 
-// Write answers p.
+// MarshalJSON encodes p as a Body.
+func (p *Problem) MarshalJSON() ([]byte, error) {
+	return json.Marshal(Body{p.Kind.URI(), p.Kind.Title, p.Kind.Status, p.Detail, p.Field})
+}
+
+// Write writes p as the HTTP response.
 func (p *Problem) Write(w http.ResponseWriter) error {
 	if p.Kind.Status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
 	}
-	return write(w, p.Kind.Status, "application/problem+json", p)
+	return writeResponse(w, p.Kind.Status, "application/problem+json", p)
 }
 
-// Handle turns h, which returns an error, into an http.HandlerFunc that answers
-// the error. h must not write before it returns one. An error that is no Problem
-// goes through classify; one that classify returns nil for is a 500, whose cause
-// is not shown.
+// Handle adapts h to an http.HandlerFunc that writes the error of h as a problem. The handler must not write a response
+// if it returns an error. An error that is not a Problem is passed to classify. If classify returns nil, the response
+// is a 500 that hides the cause.
 //
-// Server errors are logged here, once. Not logged are the client's own mistakes,
-// and what ended because the client left.
+// Handle logs server errors, so handlers should not. It does not log client errors or errors that a client's disconnect
+// caused.
 func Handle(logger *slog.Logger, classify func(error) *Problem, h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		err := h(w, r)
@@ -111,8 +115,7 @@ func Handle(logger *slog.Logger, classify func(error) *Problem, h func(http.Resp
 	}
 }
 
-// Of returns the problem that Handle answers err with, and logs it as Handle does: for errors
-// that are a part of an answer.
+// Of converts err to a problem and logs it, as Handle does. Use Of for errors that are embedded in a larger response.
 func Of(logger *slog.Logger, classify func(error) *Problem, r *http.Request, err error) *Problem {
 	p, ok := errors.AsType[*Problem](err)
 	if !ok {
@@ -121,24 +124,25 @@ func Of(logger *slog.Logger, classify func(error) *Problem, r *http.Request, err
 	if p == nil {
 		p = &Problem{Kind: Internal()}
 	}
-	report(logger, r, p.Kind.Status, err)
+	logError(logger, r, p.Kind.Status, err)
 	return p
 }
 
-func report(logger *slog.Logger, r *http.Request, status int, err error) {
-	left := errors.Is(err, context.Canceled) && r.Context().Err() != nil
+func logError(logger *slog.Logger, r *http.Request, status int, err error) {
+	clientGone := errors.Is(err, context.Canceled) && r.Context().Err() != nil
 	switch {
-	case status < http.StatusInternalServerError || left:
+	case status < http.StatusInternalServerError || clientGone:
 	case status == http.StatusServiceUnavailable:
-		// The client is told to come again and the metrics count it; under overload
-		// there are thousands in a second.
+		// Log at debug level, because an overload causes thousands of these errors per second. The client retries, and
+		// the metrics count the errors.
 		logger.DebugContext(r.Context(), "request refused", "method", r.Method, "route", Route(r), "error", err)
 	default:
 		logger.ErrorContext(r.Context(), "request failed", "method", r.Method, "route", Route(r), "error", err)
 	}
 }
 
-// Route returns the pattern of the route, for logs and metrics: the path may name a customer.
+// Route returns the request's route pattern, for logs and metrics. They must not use the path, which can contain a
+// user's ID.
 func Route(r *http.Request) string {
 	if c := chi.RouteContext(r.Context()); c != nil && c.RoutePattern() != "" {
 		return c.RoutePattern()
@@ -146,13 +150,13 @@ func Route(r *http.Request) string {
 	return "none"
 }
 
-// WriteJSON answers v with one write that carries its Content-Length. It writes
-// nothing if it returns an error.
+// WriteJSON writes v as a JSON response, in one write and with a Content-Length. If it returns an error, it has written
+// nothing.
 func WriteJSON(w http.ResponseWriter, status int, v any) error {
-	return write(w, status, "application/json", v)
+	return writeResponse(w, status, "application/json", v)
 }
 
-func write(w http.ResponseWriter, status int, media string, v any) error {
+func writeResponse(w http.ResponseWriter, status int, media string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("encode answer: %w", err)
@@ -163,6 +167,6 @@ func write(w http.ResponseWriter, status int, media string, v any) error {
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(status)
-	_, _ = w.Write(body) // the client has gone: nobody is left to tell
+	_, _ = w.Write(body) // a write fails only if the client has disconnected
 	return nil
 }

@@ -13,13 +13,16 @@ import (
 // accepted are incompatible changes, as apidiff words them, that break no program that anybody
 // has a reason to write, and why; by the release that they differ from.
 var accepted = map[string]map[string]string{"403573d": {
-	"./client.Event: old is comparable, new is not":         byAddress,
-	"./client.ImportedEvent: old is comparable, new is not": byAddress,
-	"./experiment.Event: old is comparable, new is not":     byAddress,
+	"./experiment.Event: old is comparable, new is not": "see noLongerComparable",
+}, "e40197a": {
+	"./experiment.LeaseForm: value changed from 1 to 2": "the constant is the current protocol version, and nodes still serve version 1",
 }}
 
-// byAddress is why nobody asked whether two events are the same by ==.
-const byAddress = "== compared where their amounts are in memory; now they have a map, too"
+// noLongerComparable lists the types that were comparable in release 403573d, but no longer in e40197a4.
+// Comparing two events with == was never useful, because it compared the addresses of their amounts.
+var noLongerComparable = []string{
+	module + "/client.Event", module + "/client.ImportedEvent", module + "/experiment.Event", module + "/report.Result",
+}
 
 // Whatever compiles with the released packages compiles with those of today, but for internal
 // ones.
@@ -30,7 +33,7 @@ func TestCompat_goAPI(t *testing.T) {
 		t.Run(r.String(), func(t *testing.T) {
 			t.Parallel()
 			if r != all[len(all)-1] && os.Getenv("XPD_FAULTS") == "" {
-				t.Skip("the latest release has all its names; make compat checks it by itself")
+				t.Skip("make compat runs this test") // the latest release has the names of all earlier releases
 			}
 			compareAPI(t, r)
 		})

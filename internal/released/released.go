@@ -1,5 +1,5 @@
-// Package released gives tests the source and the programs of earlier releases, whose
-// users every later version serves. See docs/compatibility.md.
+// Package released provides the source and the binaries of earlier releases for compatibility tests. See
+// docs/reference/compatibility.md.
 package released
 
 import (
@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// Release is a version that people run.
+// Release is a published version of xpd.
 type Release struct {
-	Format int // version of what it stores
+	Format int // the version of its storage format
 	Commit string
 }
 
@@ -22,13 +22,14 @@ func All() []Release {
 	return []Release{
 		{Format: 1, Commit: "403573d58cb1f588d6eb187f10622cf4f16b1b12"},
 		{Format: 2, Commit: "ea72c75e224ecd3f46c06044203a27a08b2669b5"},
+		{Format: 3, Commit: "e40197a4c5ae7e3e49fb35915e908724e5a863f4"},
 	}
 }
 
 func (r Release) String() string { return r.Commit[:7] }
 
-// Source returns a folder with the source of the release, gone when the test ends. Where
-// the history lacks that commit, the test is skipped.
+// Source extracts the release's source into a temporary directory and returns the path. The test is skipped if the Git
+// history lacks the commit.
 func (r Release) Source(tb testing.TB) string {
 	tb.Helper()
 	root, err := moduleRoot(tb)
@@ -55,15 +56,15 @@ func (r Release) Source(tb testing.TB) string {
 	return dir
 }
 
-// moduleRoot returns the folder of the module under test.
+// moduleRoot returns the directory of the module under test.
 func moduleRoot(tb testing.TB) (string, error) {
 	tb.Helper()
 	out, err := exec.CommandContext(tb.Context(), "go", "env", "GOMOD").Output()
 	return filepath.Dir(strings.TrimSpace(string(out))), err
 }
 
-// Build builds programs of a source into a folder. Where that source lies makes no
-// difference to the build cache.
+// Build builds packages from the directory source into the directory into. It uses -trimpath, so the build cache works
+// regardless of where the source is.
 func Build(tb testing.TB, source, into string, packages ...string) {
 	tb.Helper()
 	cmd := exec.CommandContext(tb.Context(), "go", append([]string{"build", "-trimpath", "-buildvcs=false", "-o", into + "/"}, packages...)...)

@@ -24,8 +24,9 @@ const module = "github.com/xpd-platform/xpd"
 // unnamed is how export data calls a result whose name is blank.
 var unnamed = regexp.MustCompile(`#rv\d+`)
 
-// hidden matches types in the internal folder of another package, which cannot be named from here.
-var hidden = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+/internal/`)
+// hidden matches types that cannot be named from here: unexported types, and types in the internal
+// directory of another package.
+var hidden = regexp.MustCompile(regexp.QuoteMeta(module) + `/[\w/]+(/internal/|\.[a-z])`)
 
 // usage is a Go file that uses names as the types that they had.
 type usage struct {
@@ -67,9 +68,25 @@ func (u *usage) add(p *types.Package) {
 		case *types.Func:
 			fmt.Fprintf(&u.body, "var _ %s = %s\n", as, ref)
 		case *types.TypeName:
-			u.addType(ref, o.Type())
+			ref, t := instantiate(ref, o.Type())
+			u.addType(ref, t)
+			// apidiff does not compare a type that has moved to another package.
+			if types.Comparable(t) && !slices.Contains(noLongerComparable, p.Path()+"."+name) {
+				fmt.Fprintf(&u.body, "var _ map[%s]bool\n", ref)
+			}
 		}
 	}
+}
+
+// instantiate gives a generic type int for each type parameter, and returns any other type unchanged.
+func instantiate(ref string, t types.Type) (string, types.Type) {
+	named, ok := t.(*types.Named)
+	if !ok || named.TypeParams().Len() == 0 {
+		return ref, t
+	}
+	n := named.TypeParams().Len()
+	instance, _ := types.Instantiate(nil, named, slices.Repeat([]types.Type{types.Typ[types.Int]}, n), false) // only validation can fail
+	return ref + "[" + strings.Repeat("int,", n) + "]", instance
 }
 
 // addType uses the fields and methods of a type.

@@ -16,27 +16,28 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-// instanceRole as the key id stands for the role that Amazon gives the host. It is asked for in the file
-// of keys and not in the address, so that who may write addresses cannot borrow it.
+// instanceRole is the access key ID that selects the host's AWS IAM role. It is set in the credentials file and not in
+// the URL, so that users who can only configure URLs cannot use the role.
 const instanceRole = "instance-role"
 
 var (
 	endpointName = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$`)
 	plainWord    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+	kmsAction    = regexp.MustCompile(`\bkms:(GenerateDataKey|Decrypt)\b`)
 )
 
-// Bucket is a folder on a server of S3.
+// Bucket is a prefix (Folder) in an S3 bucket.
 type Bucket struct {
 	Name, Folder string
-	Client       *minio.Client // once it is open
+	Client       *minio.Client // set by Open
 
 	endpoint, region string
-	plain            bool // without TLS
+	noTLS            bool // without TLS
 	keyName          func(part string) string
 	transport        *http.Transport
 }
 
-// ParseBucket reads an address. keyName returns what its keys are called in the file of keys.
+// ParseBucket parses an s3:// URL. The function keyName maps "id" and "secret" to their names in the credentials file.
 func ParseBucket(address string, keyName func(part string) string) (*Bucket, error) {
 	u, err := url.Parse(address)
 	switch {
@@ -52,9 +53,9 @@ func ParseBucket(address string, keyName func(part string) string) (*Bucket, err
 		return nil, err
 	}
 	b := &Bucket{keyName: keyName, Name: u.Host, Folder: path.Clean("/" + u.Path)[1:], region: cmp.Or(options.Get("region"), "us-east-1")}
-	b.endpoint, b.plain = strings.CutPrefix(strings.TrimSuffix(options.Get("endpoint"), "/"), "http://")
+	b.endpoint, b.noTLS = strings.CutPrefix(strings.TrimSuffix(options.Get("endpoint"), "/"), "http://")
 	if b.endpoint = strings.TrimPrefix(b.endpoint, "https://"); !options.Has("endpoint") {
-		b.endpoint = "s3.amazonaws.com" // the library turns to that of the region
+		b.endpoint = "s3.amazonaws.com" // the library switches to the regional endpoint
 	}
 	switch {
 	case !endpointName.MatchString(b.endpoint):
@@ -65,9 +66,9 @@ func ParseBucket(address string, keyName func(part string) string) (*Bucket, err
 	return b, nil
 }
 
-// Open makes the client, without asking the server.
+// Open creates the client. It does not contact the server.
 func (b *Bucket) Open(keys func(part string) string, ca string) (err error) {
-	options := &minio.Options{Secure: !b.plain, Region: b.region, MaxRetries: 3}
+	options := &minio.Options{Secure: !b.noTLS, Region: b.region, MaxRetries: 3}
 	switch id, secret := keys("id"), keys("secret"); {
 	case id == instanceRole:
 		options.Creds = credentials.New(&credentials.IAM{Client: &http.Client{Timeout: 10 * time.Second}})
@@ -84,8 +85,8 @@ func (b *Bucket) Open(keys func(part string) string, ca string) (err error) {
 	return err
 }
 
-// Explain passes on none of the server's sentences, which may quote a key. The action, such as
-// s3:PutObject, is what was asked for.
+// Explain converts an S3 error to an error with advice. It omits the server's message, which could contain a
+// credential. The action is the attempted IAM action, such as s3:PutObject.
 func (b *Bucket) Explain(err error, action string) error {
 	answer := minio.ToErrorResponse(err)
 	if answer.StatusCode == 0 {
@@ -110,8 +111,14 @@ func (b *Bucket) Explain(err error, action string) error {
 		do = "correct " + keys + " in each host's file of keys"
 	case answer.Code == "RequestTimeTooSkewed":
 		do = "set this host's clock"
+	case kmsAction.MatchString(answer.Message):
+		do = fmt.Sprintf("the bucket encrypts with a KMS key, so allow %s the action %s on that key", b.keyName("id"), kmsAction.FindString(answer.Message))
+	case strings.HasPrefix(answer.Code, "KMS."):
+		do = "check that the bucket's KMS key exists and is enabled"
 	case answer.StatusCode >= http.StatusInternalServerError:
 		do = "if that lasts, see the server's log"
+	case answer.StatusCode == http.StatusForbidden && action == "s3:ListBucket": // This action applies to the bucket, not to its objects.
+		do = fmt.Sprintf("allow %s the action %s on %s", b.keyName("id"), action, b.Name)
 	case answer.StatusCode == http.StatusForbidden:
 		do = fmt.Sprintf("allow %s the action %s on %s/*", b.keyName("id"), action, path.Join(b.Name, b.Folder))
 	}
@@ -121,5 +128,5 @@ func (b *Bucket) Explain(err error, action string) error {
 	return fmt.Errorf("%s answers %d %s: %s", b.endpoint, answer.StatusCode, answer.Code, do)
 }
 
-// Close ends the connections of one that is open.
+// Close closes the idle connections. It must be called only after Open has succeeded.
 func (b *Bucket) Close() { b.transport.CloseIdleConnections() }

@@ -1,5 +1,5 @@
-// Package remote holds what sinks and feeds on other hosts have in common: options, TLS, buckets, and
-// the words for a connection that fails.
+// Package remote has the code that sinks and feeds share for connecting to other hosts: URL options, TLS, S3 buckets,
+// and advice for connection errors.
 package remote
 
 import (
@@ -15,7 +15,8 @@ import (
 	"syscall"
 )
 
-// Options reads what follows the ? of an address. No error repeats it, as it may hold a key by mistake.
+// Options parses a URL query that may contain each known option once. Errors omit the query, which could contain a
+// credential by mistake.
 func Options(query string, known ...string) (url.Values, error) {
 	values, err := url.ParseQuery(query)
 	ok := err == nil
@@ -28,7 +29,7 @@ func Options(query string, known ...string) (url.Values, error) {
 	return values, nil
 }
 
-// TLS believes the certificates in ca or, if that is empty, the host's.
+// TLS returns a client configuration that trusts the PEM certificates in ca, or the system's CAs if ca is empty.
 func TLS(ca string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca == "" {
@@ -40,7 +41,7 @@ func TLS(ca string) (*tls.Config, error) {
 	return c, nil
 }
 
-// Transport is TLS for HTTP, with connections of its own.
+// Transport returns a new HTTP transport with the configuration that TLS returns.
 func Transport(ca string) (*http.Transport, error) {
 	c, err := TLS(ca)
 	if err != nil {
@@ -51,7 +52,7 @@ func Transport(ca string) (*http.Transport, error) {
 	return t, nil
 }
 
-// Advise adds what to do to an error of a connection, where that is known.
+// Advise appends advice to a connection error whose cause it recognizes.
 func Advise(err error) error {
 	var do string
 	switch {

@@ -1,4 +1,4 @@
-// Package sheet keeps what people wrote as text in the spreadsheets that CSV is opened with.
+// Package sheet prevents CSV injection: it escapes user-supplied text that a spreadsheet would evaluate as a formula.
 package sheet
 
 import (
@@ -7,21 +7,21 @@ import (
 	"unicode"
 )
 
-// EscapeFormulas puts an apostrophe wherever a spreadsheet might see a formula begin, in place:
-// at the start of a cell, and after every separator, as one that splits lines at another
-// separator than the file's ignores its quotes. Numbers stay as they are.
+// EscapeFormulas inserts an apostrophe wherever a spreadsheet could see the start of a formula, and modifies cells in
+// place. It checks the start of each cell and the position after every common separator, because a spreadsheet that
+// splits lines at a different separator ignores the file's quotes. Numbers are not changed.
 func EscapeFormulas(cells []string) []string {
-	return beforeFormulas(cells, func(text string) string { return text + "'" })
+	return rewriteFormulaPrefixes(cells, func(text string) string { return text + "'" })
 }
 
 // UnescapeFormulas undoes EscapeFormulas exactly, in place.
 func UnescapeFormulas(cells []string) []string {
-	return beforeFormulas(cells, func(text string) string { return strings.TrimSuffix(text, "'") })
+	return rewriteFormulaPrefixes(cells, func(text string) string { return strings.TrimSuffix(text, "'") })
 }
 
-// beforeFormulas changes the text that leads up to each sign that may begin a formula. Apostrophes
-// count as blanks, so that those which were there already survive the way back.
-func beforeFormulas(cells []string, change func(string) string) []string {
+// rewriteFormulaPrefixes applies change to the text before each character that could start a formula. Apostrophes are
+// skipped like white space, so that existing apostrophes survive escaping and unescaping.
+func rewriteFormulaPrefixes(cells []string, change func(string) string) []string {
 	for i, cell := range cells {
 		var changed []byte
 		done, atStart := 0, true

@@ -1,8 +1,7 @@
-// Package webhook is the one sender of requests to addresses that people have named. It signs as
-// Standard Webhooks does, so that a receiver can check with a library of its own language.
+// Package webhook sends all requests to user-configured webhook URLs. It signs requests according to the Standard
+// Webhooks specification, so receivers can verify them with an existing library.
 //
-// An address may itself be a key, as Slack's are: no error of this package holds more of it
-// than its host.
+// A URL can itself be a credential, as with Slack. Errors from this package therefore contain only the URL's host.
 package webhook
 
 import (
@@ -20,23 +19,23 @@ import (
 	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
-// Hook is where requests go.
+// Hook is a webhook endpoint.
 type Hook struct {
 	URL           string
-	Secret        string // signs them; "": they are not signed
-	Authorization string // the value of that header; "": there is none
+	Secret        string // the signing secret; if empty, requests are not signed
+	Authorization string // the value of the Authorization header; optional
 
-	Transport http.RoundTripper // nil: the default one
+	Transport http.RoundTripper // nil for http.DefaultTransport
 }
 
-// ErrTimeout says that there was no answer before the context's deadline.
+// ErrTimeout means that the receiver did not respond before the context's deadline.
 var ErrTimeout = errors.New("does not answer in time")
 
-// RefusedError is an answer other than 2xx.
+// RefusedError is a response with a status other than 2xx.
 type RefusedError struct {
 	Host       string
 	Status     int
-	RetryAfter time.Duration // 0 unless the receiver has asked for a pause
+	RetryAfter time.Duration // from the Retry-After header; 0 if absent
 }
 
 func (e *RefusedError) Error() string {
@@ -47,7 +46,7 @@ func (e *RefusedError) Error() string {
 	return text
 }
 
-// CheckURL says what is wrong with an address, without repeating it.
+// CheckURL validates a webhook URL. The error does not contain the URL.
 func CheckURL(address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
@@ -56,7 +55,7 @@ func CheckURL(address string) error {
 	return nil
 }
 
-// Post sends JSON once. The receiver knows a repetition by its id.
+// Post sends a JSON body without retrying. The receiver can use id to detect duplicates.
 func (h Hook) Post(ctx context.Context, id string, body []byte) error {
 	if err := CheckURL(h.URL); err != nil {
 		return err
@@ -86,12 +85,25 @@ func (h Hook) Post(ctx context.Context, id string, body []byte) error {
 		return err
 	}
 	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // so that the connection can be used again
+	_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // drain the body so that the connection can be reused
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
-	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // a date is as good as none
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // an HTTP date is ignored
 	return &RefusedError{req.URL.Host, resp.StatusCode, time.Duration(min(max(0, seconds), 600)) * time.Second}
+}
+
+// secretPrefix marks a secret that is encoded in base64.
+const secretPrefix = "whsec_"
+
+// WarnAboutSecret returns a warning if Standard Webhooks libraries would, by default, derive another key from a secret
+// than xpd does. Otherwise it returns "". The warning has only the name of the credential.
+func WarnAboutSecret(name, secret string) string {
+	if secret == "" || strings.HasPrefix(secret, secretPrefix) {
+		return ""
+	}
+	return fmt.Sprintf("the secret %s does not start with %s, so Standard Webhooks libraries reject its signatures unless they use the secret as a raw key. "+
+		"To avoid that, give both sides the output of: echo %[2]s$(openssl rand -base64 32)", name, secretPrefix)
 }
 
 func (h Hook) sign(header http.Header, id string, body []byte) error {
@@ -99,7 +111,7 @@ func (h Hook) sign(header http.Header, id string, body []byte) error {
 		return nil
 	}
 	signer, err := standard.NewWebhookRaw([]byte(h.Secret))
-	if strings.HasPrefix(h.Secret, "whsec_") {
+	if strings.HasPrefix(h.Secret, secretPrefix) {
 		signer, err = standard.NewWebhook(h.Secret)
 	}
 	if err != nil {

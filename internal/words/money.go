@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// CurrencyDigits returns how many digits the fraction of a currency has, by ISO 4217.
+// CurrencyDigits returns the number of decimal places of a currency, according to ISO 4217.
 func CurrencyDigits(currency string) int {
 	switch currency {
 	case "BIF", "CLP", "DJF", "GNF", "ISK", "JPY", "KMF", "KRW", "PYG", "RWF", "UGX", "VND", "VUV", "XAF", "XOF", "XPF":
@@ -17,7 +17,7 @@ func CurrencyDigits(currency string) int {
 	return 2
 }
 
-// PlainAmount is an amount in minor units, such as cents, for programs to read, such as 1234.50.
+// PlainAmount formats an amount in minor units, such as cents, as a machine-readable decimal: 1234.50.
 func PlainAmount(minor int64, currency string) string {
 	places := CurrencyDigits(currency)
 	digits, negative := strings.CutPrefix(strconv.FormatInt(minor, 10), "-")
@@ -33,13 +33,13 @@ func PlainAmount(minor int64, currency string) string {
 	return digits
 }
 
-// Amount is PlainAmount for people, such as 1,234.50.
-func Amount(minor int64, currency string) string { return group(PlainAmount(minor, currency)) }
+// Amount is like PlainAmount, but adds thousands separators: 1,234.50.
+func Amount(minor int64, currency string) string { return groupDigits(PlainAmount(minor, currency)) }
 
-// Money is Amount with its currency, such as 1,234.50 EUR.
+// Money is like Amount, but appends the currency: 1,234.50 EUR.
 func Money(minor int64, currency string) string { return Amount(minor, currency) + " " + currency }
 
-// RoundedMoney is Money of an amount that need not be whole, and may be beyond any int64.
+// RoundedMoney is like Money, but accepts an amount that is fractional or outside the range of int64.
 func RoundedMoney(minor float64, currency string) string {
 	if !(math.Abs(minor) <= 9e18) {
 		return Compact(minor/math.Pow10(CurrencyDigits(currency)), 3) + " " + currency

@@ -1,19 +1,20 @@
-// Package words writes numbers, shares, sizes, spans of time and money as people read them, so
-// that a figure is rounded the same way in a report, in advice and in the console. All is ASCII.
+// Package words formats numbers, percentages, sizes, durations and money for display, so that reports, recommendations
+// and the console round values in the same way. All output is ASCII.
 package words
 
 import (
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// Count groups digits by three: 1,234,567.
-func Count[T int | int64](n T) string { return group(strconv.FormatInt(int64(n), 10)) }
+// Count formats n with thousands separators: 1,234,567.
+func Count[T int | int64](n T) string { return groupDigits(strconv.FormatInt(int64(n), 10)) }
 
-// group puts commas into the whole part of a number.
-func group(number string) string {
+// groupDigits inserts thousands separators into the integer part of a number.
+func groupDigits(number string) string {
 	whole, _, _ := strings.Cut(number, ".")
 	for i := len(whole) - 3; i > 0 && number[i-1] != '-'; i -= 3 {
 		number = number[:i] + "," + number[i:]
@@ -21,7 +22,7 @@ func group(number string) string {
 	return number
 }
 
-// Counted is a number with the noun for what it counts: 1 day, 2,000 days.
+// Counted formats a number with a singular or plural noun: 1 day, 2,000 days.
 func Counted[T int | int64](n T, noun string) string {
 	if n != 1 {
 		noun = Plural(noun)
@@ -29,7 +30,7 @@ func Counted[T int | int64](n T, noun string) string {
 	return Count(n) + " " + noun
 }
 
-// Plural is that of a regular noun. One that ends in s is taken to be a plural already.
+// Plural returns the plural of a regular noun. A noun that ends in s is returned unchanged.
 func Plural(noun string) string {
 	if stem, ok := strings.CutSuffix(noun, "y"); ok && strings.TrimRight(stem, "aeou") == stem {
 		return stem + "ies"
@@ -37,8 +38,8 @@ func Plural(noun string) string {
 	return strings.TrimSuffix(noun, "s") + "s"
 }
 
-// Significant rounds v to that many significant digits, but keeps all of its whole part and no
-// more than eight decimal places: 0.0123, 12.3, 1,235.
+// Significant rounds v to the given number of significant digits. It always keeps the whole integer part, and at most
+// eight decimal places: 0.0123, 12.3, 1,235.
 func Significant(v float64, digits int) string {
 	a := math.Abs(v)
 	switch {
@@ -47,13 +48,13 @@ func Significant(v float64, digits int) string {
 	case a < 0.5e-8:
 		return "0"
 	case a >= math.Pow10(digits-1):
-		return group(strconv.FormatFloat(math.Round(v), 'f', 0, 64))
+		return groupDigits(strconv.FormatFloat(math.Round(v), 'f', 0, 64))
 	}
 	places := max(1, min(8, digits-1-int(math.Floor(math.Log10(a)))))
-	return group(strings.TrimSuffix(strings.TrimRight(strconv.FormatFloat(v, 'f', places, 64), "0"), "."))
+	return groupDigits(strings.TrimSuffix(strings.TrimRight(strconv.FormatFloat(v, 'f', places, 64), "0"), "."))
 }
 
-// Compact is Significant for a narrow column: huge and tiny numbers get an exponent.
+// Compact is like Significant, but uses an exponent for very large and very small numbers, to fit narrow columns.
 func Compact(v float64, digits int) string {
 	if a := math.Abs(v); math.Round(a) >= min(1e7, math.Pow10(digits+3)) || a > 0 && a < 1e-4 {
 		return strconv.FormatFloat(v, 'g', min(digits, 4), 64)
@@ -61,10 +62,10 @@ func Compact(v float64, digits int) string {
 	return Significant(v, digits)
 }
 
-// Percent is a share with three significant digits: 0.0432 is 4.32 %.
+// Percent formats a fraction as a percentage with three significant digits: 0.0432 becomes 4.32 %.
 func Percent(share float64) string { return Compact(100*share, 3) + " %" }
 
-// PValue has four decimal places, and is never 0.
+// PValue formats a p-value with four decimal places. Smaller values become "<0.0001".
 func PValue(p float64) string {
 	if p < 0.0001 {
 		return "<0.0001"
@@ -72,16 +73,16 @@ func PValue(p float64) string {
 	return strconv.FormatFloat(p, 'f', 4, 64)
 }
 
-// Size is a number of bytes in the units of PostgreSQL, whose kB has 1024: 512 B, 1.5 GB.
+// Size formats a number of bytes in PostgreSQL's units, in which 1 kB is 1024 bytes: 512 B, 1.5 GB.
 func Size(bytes int64) string {
 	n, units := float64(bytes), []string{"B", "kB", "MB", "GB", "TB"}
-	for n >= 1023.95 && len(units) > 1 { // what would be rounded to 1024
+	for n >= 1023.95 && len(units) > 1 { // from 1023.95, the value would round to 1024
 		n, units = n/1024, units[1:]
 	}
 	return strings.TrimSuffix(strconv.FormatFloat(n, 'f', 1, 64), ".0") + " " + units[0]
 }
 
-// Span is a duration in its largest unit, rounded down: 50 hours are 2 days.
+// Span formats a duration in its largest unit, rounded down: 50 hours become 2 days.
 func Span(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration
@@ -94,7 +95,7 @@ func Span(d time.Duration) string {
 	return Counted(max(0, int64(d/time.Second)), "second")
 }
 
-// Elapsed is Span for what may take less than a second: 0.4 s, 12 s, 3 minutes.
+// Elapsed is like Span, but more precise for short durations: 0.4 s, 12 s, 3 minutes.
 func Elapsed(d time.Duration) string {
 	switch {
 	case d < 10*time.Second:
@@ -105,7 +106,7 @@ func Elapsed(d time.Duration) string {
 	return Span(d)
 }
 
-// Brief is Elapsed for what may be as short as a request: 0.42 ms, 12 ms, 1.3 s.
+// Brief is like Elapsed, but uses milliseconds below one second: 0.42 ms, 12 ms, 1.3 s.
 func Brief(d time.Duration) string {
 	if d >= time.Second {
 		return Elapsed(d)
@@ -113,7 +114,7 @@ func Brief(d time.Duration) string {
 	return Significant(d.Seconds()*1000, 2) + " ms"
 }
 
-// ExactSpan is a duration as flags take it, without trailing units that are zero: 1h30m.
+// ExactSpan formats a duration in the syntax of flags, without trailing zero units: 1h30m.
 func ExactSpan(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
@@ -123,4 +124,14 @@ func ExactSpan(d time.Duration) string {
 		text = strings.TrimSuffix(text, "0m")
 	}
 	return text
+}
+
+// ShortList joins the first ten items with commas, and counts the rest: "a, b and 2 more".
+func ShortList(items []string) string {
+	const limit = 10
+	list := strings.Join(items[:min(len(items), limit)], ", ")
+	if more := len(items) - limit; more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return list
 }

@@ -19,42 +19,42 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Order is what the folder of a cluster's certificates should become: the CA and,
-// for each node, a folder that is ready to be a node's TLS folder.
+// Order specifies the desired state of a cluster's certificate directory, which holds the CA and one ready-to-copy TLS
+// directory for each node.
 type Order struct {
 	Dir      string
-	Cluster  string    // what a new CA is called
-	Nodes    []Request // Life is NodeLife's; nodes that are there already need no mention
+	Cluster  string    // the name for a new CA
+	Nodes    []Request // existing nodes can be omitted; NodeLife overrides each Life
 	CALife   time.Duration
 	NodeLife time.Duration
 
-	Renew     bool // every node's certificate, also one that is good for long
-	RotateCA  bool // begin to replace the CA: both are trusted from now on
-	DropOldCA bool // end it, once every node's certificate is from the new one
+	Renew     bool // renew every node certificate, even if it is far from expiry
+	RotateCA  bool // start a CA rotation, during which both CAs are trusted
+	DropOldCA bool // finish the rotation, after all nodes have certificates from the new CA
 }
 
-// Result is what Make did. Words are for people.
+// Result describes the changes that Make has made. Its texts are for display.
 type Result struct {
-	CA       string       `json:"ca"`        // made, kept, rotated, old dropped
-	CAs      int          `json:"cas"`       // that are trusted: two while one replaces the other
-	NotAfter time.Time    `json:"not_after"` // of the CA that issues
+	CA       string       `json:"ca"`        // DidMake, DidKeep, DidRotate or DidDrop
+	CAs      int          `json:"cas"`       // the number of trusted CAs, which is 2 during a rotation
+	NotAfter time.Time    `json:"not_after"` // the expiry of the issuing CA
 	Nodes    []NodeResult `json:"nodes"`
-	OldCA    []string     `json:"old_ca,omitempty"` // nodes whose certificate is from another CA than the one that issues
+	OldCA    []string     `json:"old_ca,omitempty"` // nodes whose certificate is not from the issuing CA
 
-	BrowserCA string `json:"browser_ca,omitempty"` // path of BrowserCAFile, if that has changed
+	BrowserCA string `json:"browser_ca,omitempty"` // the path of BrowserCAFile, if the file has changed
 }
 
-// NodeResult is what became of one node's folder.
+// NodeResult describes the changes to one node's directory.
 type NodeResult struct {
 	Node     pgcluster.NodeID `json:"node"`
 	Dir      string           `json:"dir"`
-	Did      string           `json:"did"` // made, renewed, kept, or given the new ca.crt
+	Did      string           `json:"did"` // DidMake, DidRenew, DidKeep or DidCA
 	Why      string           `json:"why,omitempty"`
 	Hosts    []string         `json:"hosts"`
 	NotAfter time.Time        `json:"not_after"`
 }
 
-// What Make does with a CA and with a node.
+// Actions that Make reports for the CA and for nodes.
 const (
 	DidMake   = "made"
 	DidKeep   = "kept"
@@ -64,19 +64,18 @@ const (
 	DidDrop   = "old one dropped"
 )
 
-// Make brings the folder up to date: it makes what is missing, and renews what has
-// less than a third of its life left. Done again it changes nothing. It never
-// overwrites a CA.
+// Make updates the certificate directory. It creates missing certificates, and renews node certificates with less than
+// a third of their lifetime left. Make is idempotent and never overwrites an existing CA.
 func Make(o Order) (Result, error) {
 	var r Result
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return r, err
 	}
-	known, err := o.known()
+	known, err := o.loadNodeCerts()
 	if err != nil {
 		return r, err
 	}
-	bundle, ca, err := o.authority(known, &r)
+	bundle, ca, err := o.prepareCA(known, &r)
 	if err != nil {
 		return r, err
 	}
@@ -88,12 +87,12 @@ func Make(o Order) (Result, error) {
 	if ca != nil {
 		r.NotAfter = ca.cert.NotAfter
 	}
-	nodes, err := o.all(known)
+	nodes, err := o.listRequests(known)
 	if err != nil {
 		return r, err
 	}
 	for _, n := range nodes {
-		done, cert, err := o.node(n, known[n.Node], bundle, all, ca)
+		done, cert, err := o.updateNode(n, known[n.Node], bundle, all, ca)
 		if err != nil {
 			return r, err
 		}
@@ -102,15 +101,14 @@ func Make(o Order) (Result, error) {
 		}
 		r.Nodes = append(r.Nodes, done)
 	}
-	if ca != nil && len(r.OldCA) == 0 { // until then browsers need the old CA
-		r.BrowserCA, err = o.browserCA(ca, r.Nodes)
+	if ca != nil && len(r.OldCA) == 0 { // browsers need the old CA until all nodes are renewed
+		r.BrowserCA, err = o.updateBrowserCA(ca, r.Nodes)
 	}
 	return r, err
 }
 
-// known returns the certificates of the nodes whose folders are there. One that
-// cannot be read is nil.
-func (o Order) known() (map[pgcluster.NodeID]*x509.Certificate, error) {
+// loadNodeCerts returns the certificates in the existing node directories. An unreadable certificate is nil.
+func (o Order) loadNodeCerts() (map[pgcluster.NodeID]*x509.Certificate, error) {
 	found := map[pgcluster.NodeID]*x509.Certificate{}
 	files, err := filepath.Glob(filepath.Join(o.Dir, "*", CertFile))
 	if err != nil {
@@ -130,9 +128,8 @@ func (o Order) known() (map[pgcluster.NodeID]*x509.Certificate, error) {
 	return found, nil
 }
 
-// all returns the nodes that were asked for and those that are there already, with
-// the names that each certificate has.
-func (o Order) all(known map[pgcluster.NodeID]*x509.Certificate) ([]Request, error) {
+// listRequests returns the requested nodes, plus the existing nodes with the hosts of their current certificates.
+func (o Order) listRequests(known map[pgcluster.NodeID]*x509.Certificate) ([]Request, error) {
 	all := slices.Clone(o.Nodes)
 	for _, id := range slices.Sorted(maps.Keys(known)) {
 		cert := known[id]
@@ -157,18 +154,18 @@ func hostsOf(c *x509.Certificate) []string {
 	return hosts
 }
 
-// node brings one node's folder up to date and returns its certificate, too.
-func (o Order) node(want Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
+// updateNode updates one node's directory, and returns the result and the node's certificate.
+func (o Order) updateNode(want Request, cert *x509.Certificate, bundle []byte, cas []*x509.Certificate, ca *CA) (NodeResult, *x509.Certificate, error) {
 	dir := filepath.Join(o.Dir, string(want.Node))
 	r := NodeResult{Node: want.Node, Dir: dir, Did: DidKeep}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return r, nil, err
 	}
-	if r.Did, r.Why = o.judge(want, cert, cas); r.Did != DidKeep {
+	if r.Did, r.Why = o.chooseAction(want, cert, cas); r.Did != DidKeep {
 		if ca == nil {
 			return r, nil, fmt.Errorf("%s needs a certificate, but %s is not here: bring it back from where it is kept", want.Node, filepath.Join(o.Dir, CAKeyFile))
 		}
-		if cert != nil { // a renewal need not name every host
+		if cert != nil { // a renewal keeps the existing hosts
 			want.Hosts = append(slices.Clone(want.Hosts), hostsOf(cert)...)
 		}
 		var err error
@@ -176,7 +173,7 @@ func (o Order) node(want Request, cert *x509.Certificate, bundle []byte, cas []*
 			return r, nil, err
 		}
 	}
-	changed, err := replace(filepath.Join(dir, CAFile), bundle, 0o644)
+	changed, err := replaceIfChanged(filepath.Join(dir, CAFile), bundle, 0o644)
 	if err != nil {
 		return r, nil, err
 	}
@@ -187,14 +184,14 @@ func (o Order) node(want Request, cert *x509.Certificate, bundle []byte, cas []*
 	return r, cert, nil
 }
 
-// judge returns what to do about a node's certificate, and why.
-func (o Order) judge(want Request, cert *x509.Certificate, cas []*x509.Certificate) (did, why string) {
+// chooseAction returns the action that a node's certificate needs, and the reason.
+func (o Order) chooseAction(want Request, cert *x509.Certificate, cas []*x509.Certificate) (did, why string) {
 	if cert == nil {
 		return DidMake, ""
 	}
 	now := time.Now()
 	have := hostsOf(cert)
-	missing := slices.DeleteFunc(slices.Clone(want.Hosts), func(h string) bool { return slices.Contains(have, plain(h)) })
+	missing := slices.DeleteFunc(slices.Clone(want.Hosts), func(h string) bool { return slices.Contains(have, normalizeHost(h)) })
 	id, ok := nodeOf(cert)
 	life, left := cert.NotAfter.Sub(cert.NotBefore), cert.NotAfter.Sub(now)
 	switch {
@@ -214,20 +211,20 @@ func (o Order) judge(want Request, cert *x509.Certificate, cas []*x509.Certifica
 
 const day = 24 * time.Hour
 
-// plain returns a host as hostsOf does.
-func plain(host string) string {
+// normalizeHost formats an IP address as hostsOf does, and returns a host name unchanged.
+func normalizeHost(host string) string {
 	if ip := net.ParseIP(host); ip != nil {
 		return ip.String()
 	}
 	return host
 }
 
-// issueInto writes a new key and certificate into a node's folder.
+// issueInto writes a new key and certificate into a node's directory.
 func (c *CA) issueInto(dir string, want Request, life time.Duration) (*x509.Certificate, error) {
 	want.Life = life
 	var hosts []string
 	for _, h := range want.Hosts {
-		if h = plain(h); !slices.Contains(hosts, h) {
+		if h = normalizeHost(h); !slices.Contains(hosts, h) {
 			hosts = append(hosts, h)
 		}
 	}
@@ -236,10 +233,10 @@ func (c *CA) issueInto(dir string, want Request, life time.Duration) (*x509.Cert
 	if err != nil {
 		return nil, err
 	}
-	if _, err := replace(filepath.Join(dir, KeyFile), key, 0o600); err != nil {
+	if _, err := replaceIfChanged(filepath.Join(dir, KeyFile), key, 0o600); err != nil {
 		return nil, err
 	}
-	if _, err := replace(filepath.Join(dir, CertFile), cert, 0o644); err != nil {
+	if _, err := replaceIfChanged(filepath.Join(dir, CertFile), cert, 0o644); err != nil {
 		return nil, err
 	}
 	all, err := parseCerts(cert)
@@ -249,16 +246,16 @@ func (c *CA) issueInto(dir string, want Request, life time.Duration) (*x509.Cert
 	return all[0], nil
 }
 
-// replace writes a file in one step and reports whether that changed it.
-func replace(path string, content []byte, mode fs.FileMode) (bool, error) {
+// replaceIfChanged atomically writes a file unless it already has the content, and reports whether it wrote.
+func replaceIfChanged(path string, content []byte, mode fs.FileMode) (bool, error) {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return false, nil
 	}
 	return true, atomicfile.Replace(path, content, mode)
 }
 
-// create writes a file that must not be there yet.
-func create(path string, content []byte, mode fs.FileMode) error {
+// createExclusive writes a new file, and fails if the file exists.
+func createExclusive(path string, content []byte, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err

@@ -50,7 +50,7 @@ func TestStore_Hold(t *testing.T) {
 		}
 		look := func(what string, conns map[string]func() bool, want map[string]bool) {
 			t.Helper()
-			time.Sleep(2 * lookInterval) // the bubble's clock
+			time.Sleep(2 * pollInterval) // the bubble's clock
 			synctest.Wait()
 			for name, closed := range conns {
 				if closed() != want[name] {
@@ -78,8 +78,8 @@ func TestStore_Hold(t *testing.T) {
 		write(t, dir, KeyFile, i.key)
 		write(t, dir, CAFile, next.pem)
 		look("one CA", conns, map[string]bool{"the old": true})
-		if len(s.held) != 1 {
-			t.Errorf("%d connections are held, want 1", len(s.held))
+		if len(s.conns) != 1 {
+			t.Errorf("%d connections are held, want 1", len(s.conns))
 		}
 		cancel()
 		if err := <-ended; err != nil {

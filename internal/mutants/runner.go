@@ -1,0 +1,181 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+)
+
+// suite is a selection of tests from one package.
+type suite struct {
+	name  string
+	pkg   string
+	run   string // pattern of test names
+	args  []string
+	limit time.Duration
+	live  bool // starts real processes and spends most of its time waiting for them
+}
+
+// pureSuites returns the suites that test the failover rules without I/O, the fastest first.
+func pureSuites() []suite {
+	return []suite{
+		{
+			name: "tables", pkg: "./failover", limit: time.Minute,
+			run: "^TestStep_|^TestSwitchover$|^TestRestart|^TestChangesOfMembers$|^TestRemoveMember|^TestForceFailover|^TestAbsences$",
+		},
+		{name: "histories", pkg: "./failover/failovertest", run: "^TestHistories$", args: []string{"-seeds=1500"}, limit: 3 * time.Minute},
+		{name: "search", pkg: "./failover", run: "^TestSyncSet_exhaustive$", limit: 5 * time.Minute},
+		{name: "replacements", pkg: "./failover/failovertest", run: "^TestRestoresAndUpgrades$", args: []string{"-seeds=3000"}, limit: 5 * time.Minute},
+	}
+}
+
+// runner compiles and runs tests, with or without a mutant. It is safe for concurrent use.
+type runner struct {
+	*module
+	dir     string   // directory for test binaries
+	passing sync.Map // names of the pure suites that are known to pass without a mutant
+}
+
+// selectSuites returns the suites that should detect a mutant, in the order in which to run them.
+func (r *runner) selectSuites(m mutant) ([]suite, error) {
+	if m.by == "" {
+		return pureSuites(), nil
+	}
+	for _, s := range pureSuites() {
+		if s.name == m.by {
+			return []suite{s}, nil
+		}
+	}
+	pkg, err := r.findPackage(m.by)
+	return []suite{{name: m.by, pkg: pkg, run: "^" + m.by + "$", limit: 2 * time.Minute, live: true}}, err
+}
+
+// verdict is the result of testing one mutant.
+type verdict struct {
+	mutant   mutant
+	killer   string   // the test that detected the mutant; "" if the mutant survived
+	missedBy []string // suites that did not detect the mutant
+	took     time.Duration
+}
+
+// String formats v as one line.
+func (v verdict) String() string {
+	fate, detail := "killed", v.killer
+	if v.killer == "" {
+		fate, detail = "SURVIVED", "not noticed by "+strings.Join(v.missedBy, ", ")
+	}
+	return fmt.Sprintf("%-8s  %s  %-55s %5.1f s  %s", fate, v.mutant.breaks, v.mutant.name, v.took.Seconds(), detail)
+}
+
+// testMutant runs the suites in order until one kills the mutant. A suite that also fails without the mutant does not
+// count as a kill.
+func (r *runner) testMutant(ctx context.Context, m mutant, suites []suite) (v verdict, err error) {
+	start := time.Now()
+	defer func() { v.took = time.Since(start) }()
+	v.mutant = m
+	dir, err := os.MkdirTemp(r.dir, "")
+	if err != nil {
+		return v, err
+	}
+	defer os.RemoveAll(dir)
+	overlay, err := r.writeOverlay(m, dir)
+	if err != nil {
+		return v, err
+	}
+	for _, s := range suites {
+		if err != nil || v.killer != "" {
+			break
+		}
+		if v.killer, err = r.runSuite(ctx, s, dir, overlay); v.killer == "" || err != nil {
+			v.missedBy = append(v.missedBy, s.name)
+			continue
+		}
+		var anyway string
+		if anyway, err = r.runBaseline(ctx, s, dir, strings.HasSuffix(v.killer, timeoutSuffix)); anyway != "" {
+			v.killer, v.missedBy = "", append(v.missedBy, fmt.Sprintf("%s (%s fails anyway)", s.name, anyway))
+		}
+	}
+	return v, err
+}
+
+// runBaseline runs a suite without a mutant and returns the failed test, if any. A pass is cached for all mutants,
+// except where machine load can cause failures: live suites are never cached, and again forces a new run after a
+// timeout.
+func (r *runner) runBaseline(ctx context.Context, s suite, dir string, again bool) (failed string, err error) {
+	if _, sound := r.passing.Load(s.name); sound && !again {
+		return "", nil
+	}
+	failed, err = r.runSuite(ctx, s, dir, "")
+	if err == nil && failed == "" && !s.live {
+		r.passing.Store(s.name, true)
+	}
+	return failed, err
+}
+
+// writeOverlay writes the mutated source and an overlay file into dir, and returns the path for the -overlay flag of go
+// test.
+func (r *runner) writeOverlay(m mutant, dir string) (string, error) {
+	file, changed, err := m.apply(r.code)
+	if err != nil {
+		return "", err
+	}
+	mutated, overlay := filepath.Join(dir, "mutated.go"), filepath.Join(dir, "overlay.json")
+	text, err := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(r.root, file): mutated}})
+	return overlay, errors.Join(err, os.WriteFile(mutated, []byte(changed), 0o600), os.WriteFile(overlay, text, 0o600))
+}
+
+// runSuite compiles a suite into dir and runs it. It returns the failed test, or "" if the suite passed.
+func (r *runner) runSuite(ctx context.Context, s suite, dir, overlay string) (string, error) {
+	binary := filepath.Join(dir, "suite.test")
+	compile := exec.CommandContext(ctx, "go", "test", "-vet=off", "-c", "-o", binary, "-overlay", overlay, "-ldflags=-s -w", s.pkg)
+	compile.Dir = r.root
+	if out, err := compile.CombinedOutput(); err != nil {
+		return "", errors.Join(ctx.Err(), fmt.Errorf("compile tests of %s: %w\n%s", s.pkg, err, out))
+	}
+	args := []string{"-test.run", s.run, "-test.failfast", "-test.timeout", s.limit.String()}
+	cmd := exec.CommandContext(ctx, binary, append(args, s.args...)...)
+	cmd.Dir = filepath.Join(r.root, s.pkg)
+	var out bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &out
+	err := cmd.Run()
+	if _, failed := errors.AsType[*exec.ExitError](err); failed && ctx.Err() == nil {
+		return findFailedTest(s, out.String()), nil
+	}
+	return "", errors.Join(ctx.Err(), err)
+}
+
+var (
+	failedTest = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
+	failedSeed = regexp.MustCompile(`seed \d+, \d nodes: at [0-9.]+s: \w+`)
+	endlessRun = regexp.MustCompile(`(?m)running tests:\n\s+(\S+)`)
+)
+
+// timeoutSuffix marks a test that was still running when the suite timed out.
+const timeoutSuffix = " (no end)"
+
+// findFailedTest extracts the first innermost failed test from the output, with the seed if the test is a simulated
+// history.
+func findFailedTest(s suite, out string) string {
+	if m := endlessRun.FindStringSubmatch(out); m != nil {
+		return m[1] + timeoutSuffix
+	}
+	name := s.name + " (panic)"
+	for i, m := range failedTest.FindAllStringSubmatch(out, -1) {
+		if i == 0 || strings.HasPrefix(m[1], name+"/") {
+			name = m[1]
+		}
+	}
+	if seed := failedSeed.FindString(out); seed != "" {
+		name += " (" + seed + ")"
+	}
+	return name
+}

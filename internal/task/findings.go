@@ -1,0 +1,35 @@
+package task
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/finding"
+)
+
+const codeTaskFails finding.Code = "XPD-D057"
+
+// A task is reported when its consecutive failures reach both limits. The limits are high enough to ignore the errors
+// during a failover.
+const (
+	reportAfterFailures = 3
+	reportAfter         = 2 * time.Minute
+)
+
+// Findings returns the tasks' own findings, and a warning about the tasks that keep failing.
+func (r *Runner) Findings() []finding.Finding {
+	var findings []finding.Finding
+	var failing []string
+	for _, t := range r.tasks {
+		if t.Findings != nil {
+			findings = append(findings, t.Findings()...)
+		}
+		// A long step or pause can delay the reset of a streak after the primary has moved.
+		if s := t.streak.Load(); s != nil && s.count >= reportAfterFailures && s.last.Sub(s.first) >= reportAfter && r.o.IsPrimary() {
+			failing = append(failing, fmt.Sprintf("%s (%.300s)", t.Name, strings.Join(strings.Fields(s.lastError), " ")))
+		}
+	}
+	return append(findings, finding.WarnAbout(failing, codeTaskFails, "these background tasks keep failing",
+		"fix the cause of the error, which xpd's log on that node shows in full; xpd retries the tasks automatically")...)
+}

@@ -1,0 +1,109 @@
+package yamlfile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// maxDepth limits the nesting of converted values.
+const maxDepth = 50
+
+// ToJSON converts n to JSON, and rejects duplicate keys. Integers stay integers and other numbers
+// keep a decimal point, because 4 and 4.0 are different values of a treatment. Its error is an *Error.
+func ToJSON(n *yaml.Node) (json.RawMessage, error) { return convertNode(n, 0) }
+
+func convertNode(n *yaml.Node, depth int) ([]byte, error) {
+	switch {
+	case depth > maxDepth:
+		return nil, &Error{Line: n.Line, Err: errors.New("goes too deep")}
+	case n.Kind == yaml.AliasNode:
+		return convertNode(n.Alias, depth+1)
+	case n.Kind == yaml.SequenceNode:
+		items := make([][]byte, len(n.Content))
+		for i, item := range n.Content {
+			var err error
+			if items[i], err = convertNode(item, depth+1); err != nil {
+				return nil, err
+			}
+		}
+		return fmt.Appendf(nil, "[%s]", bytes.Join(items, []byte(","))), nil
+	case n.Kind == yaml.MappingNode:
+		var members [][]byte
+		duplicate := FindDuplicate(n)
+		for key, value := range Fields(n) {
+			if key == duplicate {
+				return nil, &Error{Line: key.Line, Err: fmt.Errorf("%s is given twice", key.Value)}
+			}
+			text, err := convertNode(value, depth+1)
+			if err != nil {
+				return nil, err
+			}
+			members = append(members, fmt.Appendf(nil, "%s:%s", quoteString(key.Value), text))
+		}
+		return fmt.Appendf(nil, "{%s}", bytes.Join(members, []byte(","))), nil
+	}
+	return convertScalar(n)
+}
+
+func convertScalar(n *yaml.Node) ([]byte, error) {
+	switch n.ShortTag() {
+	case "!!null":
+		return []byte("null"), nil
+	case "!!bool":
+		return []byte(strings.ToLower(n.Value)), nil
+	case "!!int":
+		var i int64
+		if err := n.Decode(&i); err != nil {
+			return nil, &Error{Line: n.Line, Err: fmt.Errorf("%s is no whole number of 64 bits", n.Value)}
+		}
+		return strconv.AppendInt(nil, i, 10), nil
+	case "!!float":
+		var f float64
+		if err := n.Decode(&f); err != nil || math.IsInf(f, 0) || math.IsNaN(f) {
+			return nil, &Error{Line: n.Line, Err: fmt.Errorf("%s is no number", n.Value)}
+		}
+		text := strconv.FormatFloat(f, 'g', -1, 64)
+		if !strings.ContainsAny(text, ".e") {
+			text += ".0"
+		}
+		return []byte(text), nil
+	}
+	return quoteString(n.Value), nil // Timestamps are strings in JSON, too.
+}
+
+func quoteString(s string) []byte {
+	text, _ := json.Marshal(s) // Encoding a string cannot fail.
+	return text
+}
+
+// ToNode returns the JSON encoding of v as a node, with the fields in the same order.
+func ToNode(v any) (*yaml.Node, error) {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	return Parse(text)
+}
+
+// Write writes n in YAML's block style. It resets the style of n and its descendants.
+func Write(w io.Writer, n *yaml.Node) error {
+	resetStyle(n)
+	enc := yaml.NewEncoder(w)
+	enc.SetIndent(2)
+	return errors.Join(enc.Encode(n), enc.Close())
+}
+
+func resetStyle(n *yaml.Node) {
+	n.Style = 0
+	for _, c := range n.Content {
+		resetStyle(c)
+	}
+}

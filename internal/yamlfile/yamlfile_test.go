@@ -1,0 +1,107 @@
+package yamlfile_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/internal/yamlfile"
+)
+
+// convertText returns the JSON of each document, followed by the first error.
+func convertText(text string) string {
+	var out []string
+	docs, err := yamlfile.ParseAll([]byte(text))
+	for _, doc := range docs {
+		converted, err := yamlfile.ToJSON(doc.Content[0])
+		if err != nil {
+			return err.Error()
+		}
+		out = append(out, string(converted))
+	}
+	if err != nil {
+		out = append(out, err.Error())
+	}
+	return strings.Join(out, " ")
+}
+
+func TestParseAll(t *testing.T) {
+	t.Parallel()
+	const tab = "is indented with a tab: YAML wants blanks"
+	for text, want := range map[string]string{
+		"# only a comment\n":                  "",
+		"\ufeffa: 1\r\nb: [4.0, True, ~]\r\n": `{"a":1,"b":[4.0,true,null]}`,
+		"\xff\xfea\x00:\x00 \x001\x00":        `{"a":1}`,
+		"a: &x {b: 2026-01-31}\nc: *x\n":      `{"a":{"b":"2026-01-31"},"c":{"b":"2026-01-31"}}`,
+		"a: 1\n---\nb: 2\n---\nc: @\n":        `{"a":1} {"b":2} line 5: found character that cannot start any token`,
+		"a: 1\nb: 2\na: 3\n":                  "line 3: a is given twice",
+		"\na: &x [*x]\n":                      "line 2: has an alias inside its own anchor: remove the alias",
+		"a: .inf\n":                           "line 1: .inf is no number",
+		"a: 9223372036854775808\n":            "line 1: 9223372036854775808 is no whole number of 64 bits",
+		"\ta: 1\n":                            "line 1: " + tab,
+		"a:\n\tb: 1\n":                        "line 2: " + tab,
+		"a: |\n  x\n  \ty\nb: 1\n\tc: 2\n":    "line 5: " + tab,
+		"a: 1\nb: @\nsql: |\n  x\n  \ty\n":    "line 2: found character that cannot start any token",
+		"a: 1\nb: new: better\n":              "line 2: has a colon where none can be: put a text with one in quotes, and look at the indentation",
+	} {
+		if got := convertText(text); got != want {
+			t.Errorf("%q gives %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestUnmarshal(t *testing.T) {
+	t.Parallel()
+	var v struct{ A int }
+	for _, text := range []string{"a: 7\n", "# empty\n"} {
+		if err := yamlfile.Unmarshal([]byte(text), &v); err != nil || v.A != 7 {
+			t.Errorf("%q gives %+v, %v", text, v, err)
+		}
+	}
+	if err := yamlfile.Unmarshal([]byte("a: 1\nb: 2\n"), &v); err == nil || !strings.HasPrefix(err.Error(), "line 2: field b not found") {
+		t.Errorf("an unknown field gives %v", err)
+	}
+}
+
+func TestChild(t *testing.T) {
+	t.Parallel()
+	top, err := yamlfile.Parse([]byte("a: &x [p, q]\nb: *x\n---\nignored: @\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := yamlfile.Child(top, "b")
+	if got := yamlfile.Child(list, "1"); got == nil || got.Value != "q" {
+		t.Errorf("b[1] = %v, want q", got)
+	}
+	for _, name := range []string{"-1", "2", "p"} {
+		if got := yamlfile.Child(list, name); got != nil {
+			t.Errorf("b[%s] = %v, want nil", name, got)
+		}
+	}
+}
+
+func TestWrite(t *testing.T) {
+	t.Parallel()
+	node, err := yamlfile.ToNode(struct{ Z, A []string }{[]string{"x"}, []string{"1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var b strings.Builder
+	if err := yamlfile.Write(&b, node); err != nil || b.String() != "Z:\n  - x\nA:\n  - \"1\"\n" {
+		t.Errorf("Write() = %q, %v", b.String(), err)
+	}
+}
+
+func TestParse_limitsAliases(t *testing.T) {
+	t.Parallel()
+	var nested strings.Builder
+	nested.WriteString("a0: &a0 [x]\n")
+	for i := range 30 {
+		fmt.Fprintf(&nested, "a%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	for text, want := range map[string]string{"a: &x [*x]\n": "line 1: has an alias inside its own anchor", nested.String(): "more than 1,000,000"} {
+		if _, err := yamlfile.Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.20q gives %v, want %q", text, err, want)
+		}
+	}
+}

@@ -1,0 +1,26 @@
+package migrations_test
+
+import (
+	"testing"
+
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
+)
+
+// Under a publication for all tables, which tools for change data capture make, PostgreSQL refuses
+// to update or delete in a table without a replica identity.
+func TestSchema_canBePublished(t *testing.T) {
+	t.Parallel()
+	_, err := pgtest.NewMigrated(t, migrations.Apply).Exec(t.Context(), `
+CREATE PUBLICATION everything FOR ALL TABLES;
+DO $$
+DECLARE name text;
+BEGIN
+	FOR name IN SELECT format('%I.%I', schemaname, tablename) FROM pg_publication_tables LOOP
+		EXECUTE format('DELETE FROM %s WHERE false', name);
+	END LOOP;
+END $$`)
+	if err != nil {
+		t.Error(err)
+	}
+}
