@@ -11,7 +11,6 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/errand"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // tallied counts the writes on the connections that it accepts.
@@ -38,10 +37,10 @@ func (c talliedConn) Write(b []byte) (int, error) {
 }
 
 // What pages wait for leaves in one write, so that no part waits for the acknowledgement of another.
-func TestAnswers_leaveInOneWrite(t *testing.T) {
+func TestResponses_useOneWrite(t *testing.T) {
 	t.Parallel()
 	var writes atomic.Int64
-	server := httptest.NewUnstartedServer(apitest.Serve(t, pgtest.New(t)).Routes)
+	server := httptest.NewUnstartedServer(apitest.Serve(t, apitest.NewDB(t)).Routes)
 	server.Listener = tallied{server.Listener, &writes}
 	server.Start()
 	t.Cleanup(server.Close)

@@ -19,7 +19,6 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -48,7 +47,7 @@ func newShop(t *testing.T, change ...func(*api.Options)) shop {
 // newShopFor is newShop for the pages of some origins.
 func newShopFor(t *testing.T, origins []string, change ...func(*api.Options)) shop {
 	t.Helper()
-	s := shop{t: t, pool: pgtest.New(t), tokens: filepath.Join(t.TempDir(), "tokens")}
+	s := shop{t: t, pool: apitest.NewDB(t), tokens: filepath.Join(t.TempDir(), "tokens")}
 	check(t, os.WriteFile(s.tokens, fmt.Appendf(nil, "shop assign,ingest,experimenter,page sha256:%x\nweb page sha256:%x\n",
 		sha256.Sum256([]byte(server)), sha256.Sum256([]byte(public))), 0o600))
 	now := time.Now()
@@ -155,7 +154,7 @@ func TestEvents_sender(t *testing.T) {
 }
 
 // Shops derive ids from order numbers, so a visitor can know them in advance.
-func TestEvents_pageCannotUseUpAnID(t *testing.T) {
+func TestEvents_browserCannotClaimAnID(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	early := events(event(1, "eve", view), event(2, "eve", view), event(3, "eve", view))
@@ -175,7 +174,7 @@ func TestEvents_pageCannotUseUpAnID(t *testing.T) {
 	s.want(server, "/v1/events", events(event(4, "eve", view)), 200, `"duplicate":1`)
 }
 
-func TestEvents_pagesLeaveRoomForServers(t *testing.T) {
+func TestEvents_browsersLeaveCapacityForServers(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	batch := func(n int) string {
@@ -194,7 +193,7 @@ func TestEvents_pagesLeaveRoomForServers(t *testing.T) {
 	s.want(server, "/v1/events", batch(5), 200, `"accepted":1000`)
 }
 
-func TestAnswers_nosniff(t *testing.T) {
+func TestResponses_nosniff(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	for _, path := range []string{"/v1/layers", "/v1/export/events?format=csv", "/metrics", "/nothing"} {

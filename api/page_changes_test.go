@@ -8,7 +8,7 @@ import (
 )
 
 // The page does what OpenFeature's web provider does.
-func TestPage_hearsOfChanges(t *testing.T) {
+func TestPage_receivesChanges_inChromium(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	s.show(fmt.Sprintf(`<script type="module">
@@ -27,7 +27,7 @@ func TestPage_hearsOfChanges(t *testing.T) {
 	s.until(`button`, "default")
 }
 
-func TestChanges_noServersTokenInAnAddress(t *testing.T) {
+func TestChanges_refusesServerTokenInURL(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	s.want(server, "/ofrep/v1/evaluate/flags", `{"context":{"targetingKey":"ann"}}`, 200, `{"flags":[]}`)

@@ -83,7 +83,7 @@ func newSite(t *testing.T) *site {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("Chromium is missing, so that nobody tries the library for pages: apt-get install chromium")
+		t.Skip("Chromium is not installed: make test-cluster installs it")
 	}
 	s := &site{}
 	pages := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -233,7 +233,7 @@ func TestScript_inChromium(t *testing.T) { //nolint:tparallel // the parts share
 }
 
 func theManualsPage(s *site) {
-	manual, err := os.ReadFile("../docs/pages.md")
+	manual, err := os.ReadFile("../docs/sdks/browser.md")
 	check(s.t, err)
 	page := regexp.MustCompile(`(?m)^    <button(.*\n)+?\n`).Find(manual)
 	page = bytes.ReplaceAll(page, []byte("http://localhost:8301"), []byte(s.doors[0].url))
@@ -245,7 +245,7 @@ func theManualsPage(s *site) {
 }
 
 func followsAPreview(s *site) {
-	preview, err := s.Store.Targets().PreviewTreatment(s.t.Context(), "checkout_button", "blue", time.Now().AddDate(10, 0, 0))
+	preview, err := s.Store.PreviewTreatment(s.t.Context(), "checkout_button", "blue", time.Now().AddDate(10, 0, 0))
 	check(s.t, err)
 	defer func(plain string) { s.url = plain }(s.url)
 	s.url += "/?xpd_preview=" + preview

@@ -14,7 +14,6 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // send makes a request with headers, each a name and a value, and returns status and body.
@@ -166,11 +165,11 @@ func beacons(s shop) {
 
 // The rule is the one that the manual gives.
 func crawlers(s shop) {
-	page, err := os.ReadFile("../docs/experiments.md")
+	page, err := os.ReadFile("../docs/experiments/targeting.md")
 	check(s.t, err)
 	segment := regexp.MustCompile(`segments/crawlers --json '([^']*)'`).FindSubmatch(page)
 	if segment == nil {
-		s.t.Fatal("docs/experiments.md has no segment of crawlers")
+		s.t.Fatal("docs/experiments/targeting.md has no segment of crawlers")
 	}
 	s.put("/v1/segments/crawlers", string(segment[1]))
 	s.want(server, "/v1/layers", `{"key":"people","unit_type":"user"}`, 201, "")
@@ -198,10 +197,10 @@ func crawlers(s shop) {
 }
 
 // Libraries for tracing add their headers to every request of a page.
-func TestPreflight_takesHeadersOfTracing(t *testing.T) {
+func TestPreflight_allowsTracingHeaders(t *testing.T) {
 	t.Parallel()
 	const origin = "https://shop.example"
-	node := apitest.Serve(t, pgtest.New(t), func(o *api.Options) {
+	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
 		o.Guard = access.New(access.Options{Origins: []string{origin}, Logger: o.Logger, Registry: o.Registry})
 	})
 	for from, want := range map[string]string{origin: origin, "https://other.example": ""} {

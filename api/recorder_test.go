@@ -9,14 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // The shop's clock is an hour ahead of the service's.
 func TestRecorder_withAClockThatIsAhead(t *testing.T) {
 	t.Parallel()
 	now := func() time.Time { return time.Now().Add(-time.Hour) }
-	c, err := client.New([]string{apitest.Serve(t, pgtest.New(t), func(o *api.Options) { o.Now = now }).URL}, nil)
+	c, err := client.New([]string{apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) { o.Now = now }).URL}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,9 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/autopause"
 	"github.com/xpd-platform/xpd/report/content"
@@ -33,18 +31,21 @@ import (
 type office struct {
 	apitest.Server
 
-	t     *testing.T
-	later *atomic.Int64 // than the clock says
+	t      *testing.T
+	later  *atomic.Int64 // than the clock says
+	roster *atomic.Pointer[pgcluster.Roster]
 }
+
+func tokenHash(name string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(name))) }
 
 func newOffice(t *testing.T) office {
 	t.Helper()
-	hash := func(name string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(name))) }
 	var lines strings.Builder
 	for name, roles := range map[string]string{
 		"ann": "experimenter", "bob": "experimenter", "boss": "experimenter,admin", "vic": "viewer", "olga": "owner:Team%20A", "ingo": "owner:team%20a,ingest",
+		"web": "assign",
 	} {
-		fmt.Fprintln(&lines, name, roles, hash(name))
+		fmt.Fprintln(&lines, name, roles, tokenHash(name))
 	}
 	file := filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(file, []byte(lines.String()), 0o600); err != nil {
@@ -54,15 +55,16 @@ func newOffice(t *testing.T) office {
 	if err != nil {
 		t.Fatal(err)
 	}
-	roster := &pgcluster.Roster{Tokens: []pgcluster.Admission{
-		{Holder: pgcluster.Holder{Name: "bob-laptop", Person: "Bob", Roles: []string{"experimenter"}}, Hash: hash("bob-laptop")},
-	}}
-	tokens.Follow(func() *pgcluster.Roster { return roster })
+	roster := new(atomic.Pointer[pgcluster.Roster])
+	roster.Store(&pgcluster.Roster{Tokens: []pgcluster.Admission{
+		{Holder: pgcluster.Holder{Name: "bob-laptop", Person: "Bob", Roles: []string{"experimenter"}}, Hash: tokenHash("bob-laptop")},
+	}})
+	tokens.Follow(roster.Load)
 	later := new(atomic.Int64)
-	return office{apitest.Serve(t, pgtest.New(t), func(o *api.Options) {
+	return office{apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 		o.Now = func() time.Time { return time.Now().Add(time.Duration(later.Load())) }
-	}), t, later}
+	}), t, later, roster}
 }
 
 // ask sends "METHOD PATH [IF-MATCH]".
@@ -162,7 +164,7 @@ func TestRights_ofAnOwner(t *testing.T) {
 	o.want(403, "olga", "POST /v1/experiments/mine/stop", "")
 }
 
-func TestRights_secondPerson(t *testing.T) {
+func TestRights_approval(t *testing.T) {
 	t.Parallel()
 	const e, wants = " /v1/experiments/price", "/problems/second-person"
 	o := newOffice(t)
@@ -206,7 +208,7 @@ func TestRights_secondPerson(t *testing.T) {
 	o.want(200, "bob", "PUT"+e+"/agreement 10", "")
 	o.want(200, "ann", "POST"+e+"/switch-on", "")
 	o.want(200, "ann", "POST"+e+"/resume", "")
-	o.want(200, "ann", "POST"+e+"/stop", `{"ship":"new"}`) // 13
+	o.want(200, "ann", "POST"+e+"/stop", `{"ship":"new","tested_audience":true}`) // 13
 	o.want(409, "ann", "PATCH"+e, strings.Replace(dearer, "9", "99", 1), wants)
 	o.want(409, "ann", "POST"+e+"/new-run 13", "", wants)
 	o.want(200, "bob", "PUT"+e+"/agreement 13", "")
@@ -266,7 +268,7 @@ func (o office) lookOnce() {
 	defer cancel()
 	looked := false
 	err := autopause.Run(ctx, autopause.Options{
-		Experiments: o.Store, Versions: pgstore.NewPast(o.Store).Versions, Every: time.Millisecond, Logger: slog.New(slog.NewTextHandler(o.t.Output(), nil)),
+		Experiments: o.Store, Versions: o.Store.Versions, Every: time.Millisecond, Logger: slog.New(slog.NewTextHandler(o.t.Output(), nil)),
 		Report: func(ctx context.Context, key string) (content.Report, error) {
 			r, err := o.Reporter.Report(ctx, key)
 			if key == "a_broken" {
@@ -288,7 +290,7 @@ func (o office) lookOnce() {
 }
 
 // The same 800 users are in all experiments: with the new treatment a tenth buy, for half as much, and not six tenths.
-func TestHarm_stopsByItself(t *testing.T) {
+func TestGuardrail_stopsHarmAutomatically(t *testing.T) {
 	t.Parallel()
 	o, at := newOffice(t), time.Now().Add(-time.Hour)
 	var rows []experiment.ImportedAssignment

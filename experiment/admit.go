@@ -9,25 +9,26 @@ import (
 	"unicode/utf8"
 )
 
-// AdmitUnit is ParseUnit for a unit of which something is to be stored, whichever way it comes
-// in. It also refuses ids that many would share by a fault of their program. Those may be stored
-// from earlier, so what reads, deletes or restores uses ParseUnit.
+// AdmitUnit is ParseUnit for every path that stores data about a unit. It also rejects placeholder IDs, such as
+// "undefined", which a client bug would give to many users. Older data may contain such IDs, so code that reads,
+// deletes or restores uses ParseUnit.
 func AdmitUnit(unitType, id string) (Unit, error) {
 	u, err := ParseUnit(unitType, id)
 	if err != nil {
 		return u, err
 	}
-	if strings.ContainsRune(id, utf8.RuneError) { // what a JSON decoder makes of half a surrogate pair
+	if strings.ContainsRune(id, utf8.RuneError) { // JSON decoders produce this rune for an unpaired surrogate.
 		return Unit{}, invalid("unit.id", "must not hold U+FFFD, the mark of a broken character")
 	}
-	if standsForNothing(id) {
-		return Unit{}, invalid("unit.id", "%s", noID(id))
+	if isPlaceholderID(id) {
+		return Unit{}, invalid("unit.id", "%s", placeholderIDMessage(id))
 	}
 	return u, nil
 }
 
-// standsForNothing goes by how languages spell it: Nan and Nil are names of people.
-func standsForNothing(id string) bool {
+// isPlaceholderID reports whether id is how a programming language prints a missing value. The match is case-sensitive,
+// because Nan and Nil are personal names.
+func isPlaceholderID(id string) bool {
 	switch strings.TrimSpace(id) {
 	case "", "undefined", "null", "NULL", "(null)", "None", "nil", "<nil>", "<no value>", "NaN", "[object Object]", "[object Promise]":
 		return true
@@ -35,32 +36,32 @@ func standsForNothing(id string) bool {
 	return false
 }
 
-// AdmitOrder returns the id of an order that a purchase keeps, or why it keeps none: orders that
-// share one by a fault of their program would correct each other.
+// AdmitOrder returns the order ID to store with a purchase. It drops a placeholder ID and returns the reason, because
+// unrelated orders that share an ID would overwrite each other's totals.
 func AdmitOrder(id string) (kept string, dropped []*InvalidError) {
-	if id == "" || !standsForNothing(id) {
+	if id == "" || !isPlaceholderID(id) {
 		return id, nil
 	}
 	return "", []*InvalidError{{Field: "order_id", Reason: fmt.Sprintf("%q is what programs send when they have no id: the purchase is an order of its own", id)}}
 }
 
-// Doubt returns why the id of u looks like one that many share, or "". It may be somebody's all
-// the same.
+// Doubt returns a warning if the ID of u looks like a placeholder that many users share, and "" otherwise. Such an ID
+// may still belong to a real user.
 func (u Unit) Doubt() string {
 	switch strings.ToLower(strings.TrimSpace(u.ID)) {
 	case "undefined", "null", "nil", "none", "nan", "true", "false", "0", "-1", "[object object]",
 		"anonymous", "guest", "unknown", "00000000-0000-0000-0000-000000000000":
-		return noID(u.ID)
+		return placeholderIDMessage(u.ID)
 	}
 	return ""
 }
 
-func noID(id string) string {
+func placeholderIDMessage(id string) string {
 	return fmt.Sprintf("%q is what programs send when they have no id: give each visitor one, such as a random cookie", id)
 }
 
-// CheckJoin returns an *InvalidError if from and to can never be ids of one person. A doubt is
-// enough: all whose page is at fault would become one, and that cannot be undone.
+// CheckJoin returns an *InvalidError if from and to must not be merged into one identity. A suspected placeholder ID is
+// enough: it would merge all users of a faulty page, and a merge cannot be undone.
 func CheckJoin(from, to Unit) error {
 	if doubt := from.Doubt(); doubt != "" {
 		return invalid("from.id", "%s", doubt)
@@ -74,8 +75,9 @@ func CheckJoin(from, to Unit) error {
 	return nil
 }
 
-// AdmitProperties returns the properties that an event keeps, and what is wrong with each of the
-// others: none is worth the purchase that it belongs to. Of too many it keeps the first by name.
+// AdmitProperties returns the valid properties of an event and an error for each dropped property. An invalid property
+// is dropped so that the event, which may be a purchase, is not lost. If there are more than MaxProperties, the first
+// ones by name are kept.
 func AdmitProperties(all map[string]Value) (kept map[string]Value, dropped []*InvalidError) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		bad, _ := errors.AsType[*InvalidError](ValidateProperty(name, all[name]))

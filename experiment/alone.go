@@ -5,56 +5,57 @@ import (
 	"time"
 )
 
-// ReasonLeaseEnded is that of a process whose lease has ended, for a unit that it does not know.
+// ReasonLeaseEnded means that the SDK lease has expired and the process has no cached decision for the unit.
 const ReasonLeaseEnded Reason = "lease_ended"
 
-// ScheduleMargin is how near to a step of a schedule only nodes decide: clocks differ, and what
-// others have decided takes a moment to be heard of.
+// ScheduleMargin is the time around a scheduled step during which only nodes decide. Clocks differ, and assignments
+// made elsewhere take a moment to reach an SDK process.
 const ScheduleMargin = 2 * time.Second
 
-// Alone is what a process knows in the place of what is stored.
+// Alone is the state that local evaluation uses instead of the database.
 type Alone struct {
-	Layers    map[string]*LayerFilter // those that it holds
-	Catalogue bool                    // whether it holds that
-	Heard     time.Time               // when the filters were complete
-	Ended     bool                    // the lease has: nobody is enrolled, and nobody can be asked
+	Layers    map[string]*LayerFilter // the layers that the lease holds
+	Catalogue bool                    // whether the lease holds the Catalogue
+	Heard     time.Time               // when the filters were last complete
+	Ended     bool                    // the lease has expired: no unit is enrolled, and no node is reachable
 
-	Print  Print // of the unit
-	Person bool  // it may have other ids, or try treatments out
+	Print  Print // the unit's fingerprint
+	Person bool  // the unit may be a merged identity or a tester
 	Memos  []Memo
 }
 
-// Trust says what a Memo is worth.
+// Trust says how reliable a cached decision (Memo) is.
 type Trust uint8
 
-// Degrees of trust.
+// Trust levels.
 const (
-	TrustStale Trust = iota // of other definitions, or not sure to be of these: for when nobody can be asked
-	TrustDrawn              // the process has drawn it: it holds unless a filter has the unit
-	TrustTold               // a node has said so
+	TrustStale Trust = iota // possibly based on other definitions; used only when no node is reachable
+	TrustDrawn              // assigned by this process; valid unless a filter contains the unit
+	TrustTold               // returned by a node
 )
 
-// Memo is a decision in few bytes, for a process to remember.
+// Memo is a compact cached decision for local evaluation.
 type Memo struct {
 	experiment, run int32
 	treatment       int16
-	reason          uint8 // in lasting
+	reason          uint8 // index into cacheableReasons
 	Trust           Trust
 }
 
-// lasting are the reasons that hold whatever attributes a unit comes with.
-var lasting = [...]Reason{ //nolint:gochecknoglobals // a constant table
+// cacheableReasons lists the reasons that do not depend on the attributes of a request.
+var cacheableReasons = [...]Reason{ //nolint:gochecknoglobals // a constant table
 	ReasonAssigned, ReasonForced, ReasonShipped, // these come with a treatment
 	ReasonEmptied, ReasonTraffic, ReasonHoldout, ReasonLayerClaimed, ReasonPaused, ReasonNotStarted, ReasonEnded, ReasonStopped, ReasonDraft, ReasonArchived,
 }
 
-// Memo returns what can be remembered of a decision about a unit of a type, and false if nothing can.
+// Memo returns the cache entry for a decision about a unit of the given type, and false if the decision cannot be
+// cached.
 func (s *Snapshot) Memo(unitType string, d Decision, trust Trust) (Memo, bool) {
-	e, reason := s.entries[d.Experiment], slices.Index(lasting[:], d.Reason)
-	if e == nil || reason < 0 || e.layer.UnitType != unitType {
+	e, reason := s.entries[d.Experiment], slices.Index(cacheableReasons[:], d.Reason)
+	if e == nil || reason < 0 || e.layer.UnitType != unitType || d.Reason == ReasonShipped && e.shipsByAttributes() {
 		return Memo{}, false
 	}
-	if e.Version != d.Version { // an assignment outlasts it
+	if e.Version != d.Version { // Only an assignment outlives its version.
 		if trust = TrustStale; d.Reason != ReasonAssigned || e.Run == nil || e.Run.No != d.Run || e.treatment(d.Treatment) == nil {
 			return Memo{}, false
 		}
@@ -69,7 +70,7 @@ func (s *Snapshot) Memo(unitType string, d Decision, trust Trust) (Memo, bool) {
 	return m, true
 }
 
-// WithMemos returns old, which it does not change, with more in the place of those of the same experiments.
+// WithMemos merges more into a copy of old. An entry in more replaces the entry for the same experiment.
 func WithMemos(old, more []Memo) []Memo {
 	out := append(make([]Memo, 0, len(old)+len(more)), more...)
 	for _, m := range old {
@@ -80,123 +81,140 @@ func WithMemos(old, more []Memo) []Memo {
 	return out
 }
 
-// Enrolled is what a process has drawn, for the nodes and for its own memory.
+// Enrolled holds the assignments made by local evaluation: Given is sent to the nodes, and Memos is cached.
 type Enrolled struct {
 	Given []Given
 	Memos []Memo
 }
 
-// DecideAlone is Decide for a process with a lease. If it is sure, the decisions are those of a node
-// that knows what is stored, and drawn is to be stored: also what they require. If not, a node has
-// to be asked.
+// DecideAlone is Decide for local evaluation under an SDK lease. If sure is true, the decisions equal those of a node
+// with access to the database, and the caller must store drawn, which includes assignments in prerequisite experiments.
+// Otherwise the caller must ask a node.
 func (s *Snapshot) DecideAlone(q Question, with Alone, now time.Time) (decisions []Decision, drawn Enrolled, sure bool) {
-	a := &alone{Alone: with, fed: s.fed}
-	a.assigning = assigning{question: q, now: now, alone: a}
+	a := &localEvaluation{Alone: with, storedNames: s.storedNames}
+	a.evaluation = evaluation{question: q, now: now, local: a}
 	a.question.Stored = a
-	if a.room = len(q.Experiments); a.room == 0 {
-		a.room = len(s.byUnitType[q.Unit.Type])
+	if a.capacity = len(q.Experiments); a.capacity == 0 {
+		a.capacity = len(s.byUnitType[q.Unit.Type])
 	}
-	decisions = s.decideAll(&a.assigning)
+	decisions = s.decideAll(&a.evaluation)
 	if with.Ended {
 		return decisions, Enrolled{}, true
 	}
 	unknown := func(d Decision) bool { return d.Reason == ReasonUnknownExperiment }
-	if a.unsure || !with.Catalogue && (q.Experiments == nil || slices.ContainsFunc(decisions, unknown)) {
+	if a.needsNode || !with.Catalogue && (q.Experiments == nil || slices.ContainsFunc(decisions, unknown)) {
 		return nil, Enrolled{}, false
 	}
 	return decisions, a.drawn, true
 }
 
-// ValuesByUnit reports whether domains give some units other values than others.
+// ValuesByUnit reports whether the default values of domains differ between units.
 func (s *Snapshot) ValuesByUnit() bool {
 	return slices.ContainsFunc(s.source.Domains, func(d Domain) bool { return d.Key != EveryoneDomain && len(d.Values) > 0 })
 }
 
-// alone is one call of DecideAlone.
-type alone struct {
+// localEvaluation holds the state of one call of DecideAlone.
+type localEvaluation struct {
 	Alone
-	assigning
+	evaluation
 
-	fed    []string
-	unsure bool
-	drawn  Enrolled
-	room   int // for so many of them
+	storedNames []string
+	needsNode   bool
+	drawn       Enrolled
+	capacity    int // initial capacity of the slices in drawn
 }
 
-// Attribute implements StoredAttributes: it knows only which there may be.
-func (a *alone) Attribute(name string) (any, bool) {
-	a.unsure = a.unsure || slices.Contains(a.fed, name)
+// Attribute implements StoredAttributes. Only the names of stored attributes are known locally, so reading a stored
+// attribute defers the decision to a node.
+func (a *localEvaluation) Attribute(name string) (any, bool) {
+	a.needsNode = a.needsNode || slices.Contains(a.storedNames, name)
 	return nil, false
 }
 
-func (a *alone) decide(e *entry) Decision {
+func (a *localEvaluation) decide(e *entry) Decision {
 	if e.layer.UnitType != a.question.Unit.Type || e.SwitchedOff {
-		return a.byRules(e)
+		return a.runChecks(e)
 	}
-	memo, remembered := a.memo(e)
+	memo, remembered := a.findMemo(e)
 	keeps := e.State.Live() || e.keepsUnits()
 	if a.Ended {
 		switch {
-		case remembered && (memo.Trust == TrustTold || keeps && lasting[memo.reason] == ReasonAssigned):
-			return recall(e, memo)
+		case remembered && (memo.Trust == TrustTold || keeps && cacheableReasons[memo.reason] == ReasonAssigned):
+			return decideFromMemo(e, memo)
 		case keeps:
 			return e.refuse(ReasonLeaseEnded)
+		case e.shipsByAttributes():
+			return a.shipOffline(e)
 		}
-		return a.byRules(e)
+		return a.runChecks(e)
 	}
 	filter := a.Layers[e.Layer]
 	switch {
-	case a.unsure || filter == nil || nearStep(e, a.Heard, a.now):
-		return a.ask()
+	case a.needsNode || filter == nil || isNearScheduleStep(e, a.Heard, a.now):
+		return a.deferToNode()
 	case memo.Trust == TrustTold:
-		return recall(e, memo)
+		return decideFromMemo(e, memo)
 	case a.Person || keeps && filter.Strays.Has(a.Print):
-		return a.ask()
+		return a.deferToNode()
 	case memo.Trust == TrustDrawn:
-		return recall(e, memo)
+		return decideFromMemo(e, memo)
 	}
-	d := a.asIfNew(e, filter)
-	if keeps && remembered && lasting[memo.reason] == ReasonAssigned && d.Treatment != recall(e, memo).Treatment {
-		return a.ask() // it has had something else here, which no filter may know of yet
+	d := a.decideAsNew(e, filter)
+	if keeps && remembered && cacheableReasons[memo.reason] == ReasonAssigned && d.Treatment != decideFromMemo(e, memo).Treatment {
+		return a.deferToNode() // This process gave the unit another treatment, which the filters may not show yet.
 	}
 	return d
 }
 
-// asIfNew decides about a unit that is no stray: if it is enrolled, then with today's draw.
-func (a *alone) asIfNew(e *entry, filter *LayerFilter) Decision {
-	d := a.byRules(e)
-	switch d.Reason { //nolint:exhaustive // the others hold for whoever is no stray
+// shipOffline ships nothing if the audience depends on data that only nodes have, such as the list of a segment.
+func (a *localEvaluation) shipOffline(e *entry) Decision {
+	before := a.needsNode
+	a.needsNode = false
+	d := a.runChecks(e)
+	if a.needsNode {
+		d = e.refuse(ReasonLeaseEnded)
+	}
+	a.needsNode = a.needsNode || before
+	return d
+}
+
+// decideAsNew decides about a unit that is not in the Strays filter. If such a unit is enrolled, its assignment matches
+// the current bucketing.
+func (a *localEvaluation) decideAsNew(e *entry, filter *LayerFilter) Decision {
+	d := a.runChecks(e)
+	switch d.Reason { //nolint:exhaustive // the other reasons are correct for every unit outside the Strays filter
 	case ReasonAssigned:
-		a.unsure = a.unsure || e.MaxUnits > 0
+		a.needsNode = a.needsNode || e.MaxUnits > 0
 	case ReasonPaused, ReasonEnded, ReasonPrerequisite, ReasonNotEligible, ReasonRuleFailed:
-		_, foreign := e.rule.(failing)
-		a.unsure = a.unsure || foreign || filter.Members.Has(a.Print)
+		_, foreign := e.rule.(failingRule)
+		a.needsNode = a.needsNode || foreign || filter.Members.Has(a.Print)
 	}
 	return d
 }
 
-func (a *alone) ask() Decision {
-	a.unsure = true
+func (a *localEvaluation) deferToNode() Decision {
+	a.needsNode = true
 	return Decision{}
 }
 
-// enrol notes a draw. No row is needed for it, as its memo is found before the rules are gone through.
-func (a *alone) enrol(e *entry, t *Treatment) {
+// enroll records a local assignment. It adds no Assignment row, because decide finds the memo before it evaluates the
+// checks.
+func (a *localEvaluation) enroll(e *entry, t *Treatment) {
 	if a.drawn.Given == nil {
-		a.drawn = Enrolled{make([]Given, 0, a.room), make([]Memo, 0, a.room)}
+		a.drawn = Enrolled{make([]Given, 0, a.capacity), make([]Memo, 0, a.capacity)}
 	}
 	a.drawn.Given = append(a.drawn.Given, Given{e.Key, e.Run.No, t.Key, e.Version})
-	a.drawn.Memos = append(a.drawn.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // the first of lasting
+	a.drawn.Memos = append(a.drawn.Memos, Memo{experiment: e.ID, run: e.Run.ID, treatment: t.No, Trust: TrustDrawn}) // Reason 0 is ReasonAssigned.
 }
 
-// asksFor notes that a rule has come to a segment, of which the list and a newer language are unknown here.
-func (a *alone) asksFor(s *segmentTable) {
-	if _, foreign := s.rule.(failing); foreign || s.List != 0 {
-		a.unsure = true
+// checkSegment defers the decision to a node if the segment has a list, or a rule that this version cannot compile.
+func (a *localEvaluation) checkSegment(s *compiledSegment) {
+	if _, foreign := s.rule.(failingRule); foreign || s.List != 0 {
+		a.needsNode = true
 	}
 }
 
-func (a *alone) memo(e *entry) (Memo, bool) {
+func (a *localEvaluation) findMemo(e *entry) (Memo, bool) {
 	for _, memos := range [...][]Memo{a.drawn.Memos, a.Memos} {
 		for _, m := range memos {
 			if m.experiment == e.ID && (e.Run == nil || m.run == e.Run.ID) {
@@ -207,10 +225,10 @@ func (a *alone) memo(e *entry) (Memo, bool) {
 	return Memo{}, false
 }
 
-func recall(e *entry, m Memo) Decision {
-	reason, t := lasting[m.reason], e.byNo[m.treatment]
+func decideFromMemo(e *entry, m Memo) Decision {
+	reason, t := cacheableReasons[m.reason], e.byNo[m.treatment]
 	if reason == ReasonAssigned {
-		return e.keep(&Assignment{Treatment: m.treatment})
+		return e.decideFromRow(&Assignment{Treatment: m.treatment})
 	}
 	if reason == ReasonForced || reason == ReasonShipped {
 		return e.grant(t, reason)
@@ -218,11 +236,11 @@ func recall(e *entry, m Memo) Decision {
 	return e.refuse(reason)
 }
 
-// nearStep reports whether the schedule of e is within ScheduleMargin of a step. Its end is
-// near until the filters have all who came before it.
-func nearStep(e *entry, heard, now time.Time) bool {
+// isNearScheduleStep reports whether now is within ScheduleMargin of the start, the end or a ramp step of e. The end
+// counts as near until the filters contain all units that enrolled before it.
+func isNearScheduleStep(e *entry, heard, now time.Time) bool {
 	near := func(at time.Time) bool { return now.Sub(at).Abs() < ScheduleMargin }
-	return e.Start != nil && near(*e.Start) ||
-		e.End != nil && e.End.Sub(now) < ScheduleMargin && heard.Sub(*e.End) < ScheduleMargin ||
-		slices.ContainsFunc(e.Ramp, func(s RampStep) bool { return near(s.At) })
+	nearStart := e.Start != nil && near(*e.Start)
+	nearEnd := e.End != nil && e.End.Sub(now) < ScheduleMargin && heard.Sub(*e.End) < ScheduleMargin
+	return nearStart || nearEnd || slices.ContainsFunc(e.Ramp, func(s RampStep) bool { return near(s.At) })
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func TestFilter_missesNobody(t *testing.T) {
+func TestFilter_hasNoFalseNegatives(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 2))
 	var f, half experiment.Filter
@@ -68,7 +68,7 @@ func editAtRandom(rng *rand.Rand, d *experiment.Definitions, now time.Time) {
 		e.Eligible = []string{"", "x", "y"}[rng.IntN(3)]
 	case 3:
 		e.State = []experiment.State{experiment.StateRunning, experiment.StatePaused, experiment.StateStopped}[rng.IntN(3)]
-		e.Outcome = []experiment.Outcome{{}, {Keep: true}, {Ship: "b"}}[rng.IntN(3)]
+		e.Outcome = []experiment.Outcome{{}, {Keep: true}, {Ship: "b"}, {Ship: "b", TestedAudience: true}}[rng.IntN(4)]
 	case 4:
 		e.State, e.Run = experiment.StateRunning, &experiment.Run{ID: int32(d.Version) + 10, No: e.Run.No + 1, Salt: fmt.Append(nil, d.Version)}
 	case 5:
@@ -104,7 +104,7 @@ func (f filtered) add(s *experiment.Snapshot, l experiment.LayerRuns, u experime
 }
 
 // Whatever was edited, a process that is sure decides as a node does that has all rows.
-func TestDecideAlone_asANode(t *testing.T) {
+func TestDecideAlone_matchesNode(t *testing.T) {
 	t.Parallel()
 	sure, asked := 0, 0
 	for seed := range uint64(15) {

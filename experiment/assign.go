@@ -9,28 +9,28 @@ import (
 	"time"
 )
 
-// Assign is Decide for a unit of which only assignments are known.
+// Assign is Decide for a unit whose only stored data is its assignments.
 func (s *Snapshot) Assign(u Unit, existing []Assignment, keys []string, now time.Time) (decisions []Decision, fresh []Assignment) {
 	return s.Decide(Question{Unit: u, Experiments: keys}, Known{Assignments: existing}, now)
 }
 
-// Decide answers q for a unit of which known is everything that is stored. What it adds to
-// the assignments is returned as fresh; those decisions hold only once the rows are stored,
-// and the row that is stored wins over the one computed. Not being enrolled is never stored.
+// Decide evaluates q for a unit whose stored data is known, and returns new assignments as fresh. The decisions based
+// on fresh are valid only once those rows are stored, and a stored row takes precedence over a computed row. A decision
+// not to enroll is never stored.
 func (s *Snapshot) Decide(q Question, known Known, now time.Time) (decisions []Decision, fresh []Assignment) {
 	q.Unit = known.Speaker(q.Unit)
-	a := assigning{question: q, known: known, now: now}
+	a := evaluation{question: q, known: known, now: now}
 	if q.Trace != nil {
-		*q.Trace = Trace{} // of an earlier try
+		*q.Trace = Trace{} // Discard the trace of an earlier attempt.
 	}
 	decisions = s.decideAll(&a)
 	return decisions, a.fresh
 }
 
-func (s *Snapshot) decideAll(a *assigning) []Decision {
+func (s *Snapshot) decideAll(a *evaluation) []Decision {
 	keys := a.question.Experiments
 	if keys == nil {
-		return convert(s.byUnitType[a.question.Unit.Type], a.decide)
+		return mapSlice(s.byUnitType[a.question.Unit.Type], a.decide)
 	}
 	decisions := make([]Decision, 0, len(keys))
 	for i, key := range keys {
@@ -46,27 +46,26 @@ func (s *Snapshot) decideAll(a *assigning) []Decision {
 	return decisions
 }
 
-// assigning is one call of Decide.
-type assigning struct {
-	question Question
-	known    Known
-	now      time.Time
-	fresh    []Assignment
-	asked    Facts  // what rules are told, once one was asked
-	alone    *alone // nil where all that is stored is known
+// evaluation holds the state of one call of Decide.
+type evaluation struct {
+	question    Question
+	known       Known
+	now         time.Time
+	fresh       []Assignment
+	cachedFacts Facts            // the input of targeting rules, built on first use
+	local       *localEvaluation // nil except in local evaluation
 }
 
-func (a *assigning) decide(e *entry) Decision {
-	if a.alone != nil {
-		return a.alone.decide(e)
+func (a *evaluation) decide(e *entry) Decision {
+	if a.local != nil {
+		return a.local.decide(e)
 	}
-	return a.byRules(e)
+	return a.runChecks(e)
 }
 
-// byRules goes through the rules in their fixed order. A stored assignment comes
-// before the schedule and everything else that only gates enrolment, so that no
-// edit of a live experiment takes a treatment away.
-func (a *assigning) byRules(e *entry) Decision {
+// runChecks evaluates the checks in their fixed order. A stored assignment precedes the schedule and all other
+// enrollment checks, so that editing a live experiment never takes a treatment away.
+func (a *evaluation) runChecks(e *entry) Decision {
 	a.addTrace(e, "unit_type", func() string { return "layer " + e.Layer + " divides units of type " + e.layer.UnitType })
 	if e.layer.UnitType != a.question.Unit.Type {
 		return e.refuse(ReasonWrongUnitType)
@@ -75,83 +74,83 @@ func (a *assigning) byRules(e *entry) Decision {
 	if e.SwitchedOff && e.State != StateArchived {
 		return e.refuse(ReasonSwitchedOff)
 	}
-	t := a.forced(e)
-	a.addTrace(e, "tester", func() string { return nameOf(t) })
+	t := a.forcedTreatment(e)
+	a.addTrace(e, "tester", func() string { return keyOrNone(t) })
 	if t != nil {
 		return e.grant(t, ReasonForced)
 	}
 	a.addTrace(e, "state", func() string { return string(e.State) })
 	if !e.State.Live() {
-		return a.ended(e)
+		return a.decideNotLive(e)
 	}
-	row := a.row(e.Run.ID)
-	a.addTrace(e, "assignment", func() string { return e.sayAssignment(row) })
+	row := a.findAssignment(e.Run.ID)
+	a.addTrace(e, "assignment", func() string { return e.describeAssignment(row) })
 	if row != nil {
-		if a.outranked(e, row) {
+		if a.hasEarlierClaim(e, row) {
 			return e.refuse(ReasonLayerClaimed)
 		}
-		return e.keep(row)
+		return e.decideFromRow(row)
 	}
-	if refusal := a.gate(e); refusal.Reason != "" {
+	if refusal := a.checkEnrollment(e); refusal.Reason != "" {
 		return refusal
 	}
-	drawn := e.pick(a.question.Unit)
-	a.addTrace(e, "draw", func() string { return e.sayDraw(a.question.Unit, drawn) })
+	drawn := e.pickTreatment(a.question.Unit)
+	a.addTrace(e, "draw", func() string { return e.describeBucketing(a.question.Unit, drawn) })
 	if drawn == nil {
-		return e.refuse(ReasonTraffic) // of the system that it came from
+		return e.refuse(ReasonTraffic) // The imported bucketing excludes the unit.
 	}
-	if a.alone != nil {
-		a.alone.enrol(e, drawn)
+	if a.local != nil {
+		a.local.enroll(e, drawn)
 	} else {
 		a.fresh = append(a.fresh, Assignment{RunID: e.Run.ID, Treatment: drawn.No, Version: e.Version, At: a.now})
 	}
 	return e.grant(drawn, ReasonAssigned)
 }
 
-// gate returns why a unit is not enrolled, and no reason if it is. Slot and claim must both
-// allow it; the slot comes first because its verdict does not depend on what was asked
-// before, so that neither does the reason. Rules come last: a unit whose slot is the
-// experiment's own and that is not eligible is offered to no neighbour, which would get a
-// biased rest.
-func (a *assigning) gate(e *entry) Decision {
+// checkEnrollment returns a refusal if the unit may not enroll, and the zero Decision otherwise.
+//
+// Both the slot and the layer claim must allow enrollment. The slot is checked first, so that the reason does not
+// depend on earlier requests. Targeting comes last: an ineligible unit in this experiment's slots is not offered to
+// another experiment of the layer, which would get a biased sample.
+func (a *evaluation) checkEnrollment(e *entry) Decision {
 	u, domain := a.question.Unit, e.layer.domain
 	if e.State == StatePaused {
 		return e.refuse(ReasonPaused)
 	}
-	a.addTrace(e, "schedule", func() string { return e.saySchedule(a.now) })
+	a.addTrace(e, "schedule", func() string { return e.describeSchedule(a.now) })
 	switch {
 	case e.Start != nil && a.now.Before(*e.Start):
 		return e.refuse(ReasonNotStarted)
 	case e.End != nil && !a.now.Before(*e.End):
 		return e.refuse(ReasonEnded)
 	}
-	a.addTrace(e, "domain", func() string { return domain.sayDomain(u) })
-	if !domain.has(u) {
+	a.addTrace(e, "domain", func() string { return domain.describeDomain(u) })
+	if !domain.contains(u) {
 		return e.refuse(ReasonTraffic)
 	}
-	a.addTrace(e, "holdout", func() string { return domain.sayHoldout(u) })
-	if d := domain.holds(u); d != nil {
+	a.addTrace(e, "holdout", func() string { return domain.describeHoldout(u) })
+	if d := domain.findHoldout(u); d != nil {
 		return e.refuse(ReasonHoldout)
 	}
 	slot, open := e.layer.slot(u), e.openSlots(a.now)
 	owner, place := e.layer.owner(slot)
-	a.addTrace(e, "slot", func() string { return e.saySlot(slot, owner, place, open) })
+	a.addTrace(e, "slot", func() string { return e.describeSlot(slot, owner, place, open) })
 	if owner != e || place >= open {
 		return e.refuse(ReasonTraffic)
 	}
 	other := a.claimant(e)
-	a.addTrace(e, "claim", func() string { return sayClaim(other) })
+	a.addTrace(e, "claim", func() string { return describeClaim(other) })
 	if other != nil {
 		return e.refuse(ReasonLayerClaimed)
 	}
-	if !a.meets(e) {
+	if !a.meetsPrerequisites(e) {
 		return e.refuse(ReasonPrerequisite)
 	}
-	return a.eligible(e)
+	return a.checkTargeting(e)
 }
 
-// row returns the assignment of a run, nil if there is none.
-func (a *assigning) row(runID int32) *Assignment {
+// findAssignment returns the unit's stored or fresh assignment in a run, or nil.
+func (a *evaluation) findAssignment(runID int32) *Assignment {
 	for _, rows := range [][]Assignment{a.known.Assignments, a.fresh} {
 		for i := range rows {
 			if rows[i].RunID == runID {
@@ -162,8 +161,8 @@ func (a *assigning) row(runID int32) *Assignment {
 	return nil
 }
 
-// forced returns the treatment that somebody tries out, nil if nobody does.
-func (a *assigning) forced(e *entry) *Treatment {
+// forcedTreatment returns the treatment that a preview or a tester entry forces, or nil.
+func (a *evaluation) forcedTreatment(e *entry) *Treatment {
 	for _, list := range [][]Forced{a.question.Forced, a.known.Forced} {
 		for _, f := range list {
 			if f.Experiment == e.ID {
@@ -174,46 +173,44 @@ func (a *assigning) forced(e *entry) *Treatment {
 	return nil
 }
 
-// claimant returns another live experiment of the layer that the unit is in, nil if there is none.
-// Fresh assignments need no look: slots are disjoint, so that one call enrols a
-// unit at most once per layer.
-func (a *assigning) claimant(e *entry) *entry {
+// claimant returns another live experiment of the layer in which the unit is enrolled, or nil. Fresh assignments never
+// conflict: slots are disjoint, so one call enrolls a unit at most once per layer.
+func (a *evaluation) claimant(e *entry) *entry {
 	for _, other := range e.layer.claiming {
-		if other != e && a.row(other.Run.ID) != nil {
+		if other != e && a.findAssignment(other.Run.ID) != nil {
 			return other
 		}
 	}
 	return nil
 }
 
-// outranked reports whether a person with several ids came into another live experiment of
-// the layer before this one, by another id. Of anybody else see replaced.
-func (a *assigning) outranked(e *entry, row *Assignment) bool {
+// hasEarlierClaim reports whether a merged identity entered another live experiment of the layer before e, under
+// another ID. For other units, see hasLaterClaim.
+func (a *evaluation) hasEarlierClaim(e *entry, row *Assignment) bool {
 	if a.known.Person == nil {
 		return false
 	}
 	for _, other := range e.layer.claiming {
-		if r := a.row(other.Run.ID); other != e && r != nil && CompareAge(*r, *row) < 0 {
-			a.addTrace(e, "claim", func() string { return sayClaim(other) })
+		if r := a.findAssignment(other.Run.ID); other != e && r != nil && CompareAge(*r, *row) < 0 {
+			a.addTrace(e, "claim", func() string { return describeClaim(other) })
 			return true
 		}
 	}
 	return false
 }
 
-// replaced reports whether the unit came into another live experiment of the layer after this
-// one, which was stopped and gave up its units, and was to keep them only later.
-func (a *assigning) replaced(e *entry, row *Assignment) bool {
+// hasLaterClaim reports whether the unit entered another live experiment of the layer after e. That happens if e was
+// stopped and released its units, and its outcome was later changed to Keep.
+func (a *evaluation) hasLaterClaim(e *entry, row *Assignment) bool {
 	return a.known.Person == nil && slices.ContainsFunc(e.layer.claiming, func(other *entry) bool {
-		r := a.row(other.Run.ID)
+		r := a.findAssignment(other.Run.ID)
 		return other != e && r != nil && CompareAge(*r, *row) > 0
 	})
 }
 
-// meets reports whether the unit has the treatments that e requires. It decides about the
-// other experiments first, whether they were asked about or not: so the answer does not
-// depend on the order of questions.
-func (a *assigning) meets(e *entry) bool {
+// meetsPrerequisites reports whether the unit has the treatments that e requires. It evaluates the prerequisite
+// experiments even if the request does not name them, so that the result does not depend on the order of requests.
+func (a *evaluation) meetsPrerequisites(e *entry) bool {
 	for _, r := range e.requires {
 		d := a.decide(r.entry)
 		a.addTrace(e, "requires", func() string {
@@ -229,14 +226,14 @@ func (a *assigning) meets(e *entry) bool {
 	return true
 }
 
-// eligible returns a refusal if the rule of e does not match, or cannot tell.
-func (a *assigning) eligible(e *entry) Decision {
+// checkTargeting returns a refusal if the targeting rule of e does not match or cannot be evaluated.
+func (a *evaluation) checkTargeting(e *entry) Decision {
 	if e.rule == nil {
 		return Decision{}
 	}
 	match, err := e.rule.Match(a.facts(e))
-	if a.question.Trace != nil { // or the closure would cost memory
-		a.addTrace(e, "rule", func() string { return a.sayRule(e, match, err) })
+	if a.question.Trace != nil { // The check avoids allocating the closure.
+		a.addTrace(e, "rule", func() string { return a.describeRule(e, match, err) })
 	}
 	switch {
 	case err != nil:
@@ -249,41 +246,38 @@ func (a *assigning) eligible(e *entry) Decision {
 	return Decision{}
 }
 
-// facts are the same for every rule: there is one table of segments.
-func (a *assigning) facts(e *entry) Facts {
-	if a.asked.InSegment == nil {
-		a.asked = Facts{Unit: a.question.Unit, Attributes: a.question.Attributes, Stored: a.question.Stored, InSegment: a.inSegment(e.segments, nil, nil)}
+// facts returns the input of targeting rules. The result is reused for all rules, because all entries share one segment
+// table.
+func (a *evaluation) facts(e *entry) Facts {
+	if a.cachedFacts.InSegment == nil {
+		a.cachedFacts = Facts{Unit: a.question.Unit, Attributes: a.question.Attributes, Stored: a.question.Stored, InSegment: a.segmentMatcher(e.segments, nil, nil)}
 	}
-	return a.asked
+	return a.cachedFacts
 }
 
-// ended decides about an experiment that enrols nobody and will not again, or not yet.
-func (a *assigning) ended(e *entry) Decision {
+// decideNotLive decides about a draft, stopped or archived experiment.
+func (a *evaluation) decideNotLive(e *entry) Decision {
 	if e.State != StateStopped {
 		return e.refuse(e.State.refusal())
 	}
-	a.addTrace(e, "outcome", e.sayOutcome)
-	if domain := e.layer.domain; e.shipped != nil && domain.has(a.question.Unit) && domain.withholds(a.question.Unit) {
-		a.addTrace(e, "holdout", func() string { return domain.sayHoldout(a.question.Unit) })
-		return e.refuse(ReasonHoldout)
-	}
+	a.addTrace(e, "outcome", e.describeOutcome)
 	if e.shipped != nil {
-		return e.grant(e.shipped, ReasonShipped)
+		return a.decideShipped(e)
 	}
 	if e.keepsUnits() {
-		row := a.row(e.Run.ID)
-		a.addTrace(e, "assignment", func() string { return e.sayAssignment(row) })
-		if row != nil && a.replaced(e, row) {
+		row := a.findAssignment(e.Run.ID)
+		a.addTrace(e, "assignment", func() string { return e.describeAssignment(row) })
+		if row != nil && a.hasLaterClaim(e, row) {
 			return e.refuse(ReasonLayerClaimed)
 		}
-		if row != nil && !a.outranked(e, row) {
-			return e.keep(row)
+		if row != nil && !a.hasEarlierClaim(e, row) {
+			return e.decideFromRow(row)
 		}
 	}
 	return e.refuse(ReasonStopped)
 }
 
-// refusal returns why no unit has a treatment in this state, "" if some may.
+// refusal returns the reason why units get no treatment in this state, or "" for a live state.
 func (s State) refusal() Reason {
 	switch s {
 	case StateDraft:
@@ -297,9 +291,9 @@ func (s State) refusal() Reason {
 	return ""
 }
 
-// pick draws the treatment of u by weight with the salt of the run, or as another system did,
-// which may leave it out: nil.
-func (e *entry) pick(u Unit) *Treatment {
+// pickTreatment buckets u into a treatment by weight, with the salt of the run or with the imported bucketing. It
+// returns nil if the imported bucketing excludes u.
+func (e *entry) pickTreatment(u Unit) *Treatment {
 	if e.Bucketing != nil {
 		i := e.Bucketing.Draw(u.ID, e.weights)
 		if i < 0 {
@@ -307,7 +301,7 @@ func (e *entry) pick(u Unit) *Treatment {
 		}
 		return &e.Treatments[i]
 	}
-	point := draw(e.Run.Salt, u, e.totalWeight)
+	point := hashToBucket(e.Run.Salt, u, e.totalWeight)
 	for i := range e.Treatments {
 		t := &e.Treatments[i]
 		weight := uint64(t.Weight) //nolint:gosec // validated: not negative
@@ -323,8 +317,8 @@ func (e *entry) refuse(reason Reason) Decision {
 	return Decision{Experiment: e.Key, Reason: reason, Version: e.Version}
 }
 
-// keep answers with a stored assignment.
-func (e *entry) keep(row *Assignment) Decision {
+// decideFromRow returns the decision for a stored assignment.
+func (e *entry) decideFromRow(row *Assignment) Decision {
 	t := e.byNo[row.Treatment]
 	if t.Emptied {
 		return e.refuse(ReasonEmptied)

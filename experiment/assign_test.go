@@ -157,7 +157,7 @@ func TestAssign_keys(t *testing.T) {
 	}
 }
 
-func TestAssign_answerSaysWhatWasGiven(t *testing.T) {
+func TestAssign_returnsValuesAndVersion(t *testing.T) {
 	t.Parallel()
 	e := running(1, "a", "page", 0, experiment.SlotCount)
 	e.Version = 7

@@ -5,20 +5,20 @@ import (
 	"time"
 )
 
-// UnitAttributes is what another system knows of a unit. A zero Value takes that attribute away;
-// those that are not named stay.
+// UnitAttributes is an update of a unit's stored attributes from another system. A zero Value deletes the attribute.
+// Attributes that are not named stay unchanged.
 type UnitAttributes struct {
 	Unit   Unit
 	Values map[string]Value
-	AsOf   time.Time // if it is late, it does not replace values that have changed since
+	AsOf   time.Time // a late update does not replace values that changed after this time
 }
 
-// StoredAttributes are asked for one that a rule needs and the request does not have.
+// StoredAttributes provides the attributes that a rule needs and the request lacks.
 type StoredAttributes interface {
 	Attribute(name string) (value any, ok bool)
 }
 
-// Attribute returns what the request says, or else what is stored.
+// Attribute returns the attribute from the request, or else the stored attribute.
 func (f Facts) Attribute(name string) (any, bool) {
 	if v, ok := f.Attributes[name]; ok || f.Stored == nil {
 		return v, ok
@@ -26,8 +26,8 @@ func (f Facts) Attribute(name string) (any, bool) {
 	return f.Stored.Attribute(name)
 }
 
-// told returns the attributes of the request, and the stored ones that a rule names.
-func (f Facts) told(r Rule) map[string]any {
+// attributesFor returns the attributes of the request, plus the stored attributes that r uses.
+func (f Facts) attributesFor(r Rule) map[string]any {
 	all := map[string]any{}
 	maps.Copy(all, f.Attributes)
 	if named, ok := r.(interface{ Attributes() []string }); ok {

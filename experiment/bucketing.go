@@ -2,9 +2,8 @@ package experiment
 
 import "github.com/xpd-platform/xpd/experiment/internal/bucketing"
 
-// Bucketing is how another system drew the treatments of an experiment that came from there.
-// It decides for new units in the place of the run's salt, so that nobody changes treatment.
-// Its JSON form is also the one that is stored.
+// Bucketing is the hashing scheme of the system from which an experiment was migrated. It replaces the run's salt for
+// new units, so that no user changes treatment. Its JSON form is also its stored form.
 type Bucketing = bucketing.Scheme
 
 func (d Definition) validateBucketing() error {

@@ -8,132 +8,135 @@ import (
 	"strings"
 )
 
-// Effect is what a change of an experiment does.
+// Effect classifies how a change of an experiment affects its units and results.
 type Effect string
 
-// Effects. None moves a unit from one treatment to another: what is assigned wins over every
-// definition, and only a new run draws again.
+// Effects. No change moves a unit to another treatment: a stored assignment takes precedence over every definition, and
+// only a new run randomizes again.
 const (
-	EffectNothing  Effect = "nothing"   // to anybody
-	EffectNewUnits Effect = "new_units" // matters to units that are enrolled from now on
-	EffectBias     Effect = "bias"      // units before and after it cannot be compared
-	EffectUnits    Effect = "units"     // those that have a treatment get something else, or nothing
+	EffectNothing  Effect = "nothing"   // no unit is affected
+	EffectNewUnits Effect = "new_units" // only units that enroll later are affected
+	EffectBias     Effect = "bias"      // units from before and after the change cannot be compared
+	EffectUnits    Effect = "units"     // enrolled units get something else, or nothing
 )
 
-// Change is a difference between two versions of an experiment. From and To have the JSON form
-// that the field has in the API; nil stands for what is not there.
+// Change is a difference between two versions of a definition.
 type Change struct {
-	Field  string `json:"field"`
-	From   any    `json:"from,omitempty"`
-	To     any    `json:"to,omitempty"`
+	Field string `json:"field"`
+	From  any    `json:"from,omitempty"` // The old value, in the JSON form of the field. Absent if the field was not set.
+	To    any    `json:"to,omitempty"`   // The new value. Absent if the field is no longer set.
+	// nothing: no unit is affected. new_units: only units that enroll later are affected. bias: units from before and after the
+	// change cannot be compared. units: enrolled units get another treatment or none.
 	Effect Effect `json:"effect"`
-	Why    string `json:"why,omitempty"` // it has this effect, and what to do instead
+	Why    string `json:"why,omitempty"` // Why the change has this effect, and what to do instead.
 
-	refused bool // unless somebody accepts the bias
+	refused bool // the change is rejected unless the caller accepts the bias
 }
 
-// IsOfMethod reports whether c changes how results are judged.
+// IsOfMethod reports whether c changes the statistical method.
 func (c Change) IsOfMethod() bool {
-	return c.Field == "fixed_horizon" || c.Field == "planned_units" || c.Field == "expected_units"
+	return c.Field == "fixed_horizon" || c.Field == "planned_units" || c.Field == "follow_up_hours" || c.Field == "expected_units"
 }
 
-// AnyUnits stands for a number of units that nobody has counted, and is above 0.
+// AnyUnits stands for an unknown, positive number of units.
 const AnyUnits int64 = -1
 
-// part is something that versions of an experiment differ in.
-type part struct {
+// diffField is a field that Changes compares between two versions of an experiment.
+type diffField struct {
 	field  string
 	value  func(e *Experiment) any
-	effect func(old, next *Experiment) verdict
+	effect func(old, next *Experiment) impact
 }
 
-type verdict struct {
+// impact is the effect of changing one field, with its explanation.
+type impact struct {
 	effect  Effect
 	why     string
-	refused bool // as it was never allowed: other biased changes were, and so stay allowed
+	refused bool // rejected by default; biased changes that earlier releases allowed stay allowed
 }
 
-// parts is the table of what a change does, in the order in which changes are told. Those of
-// treatments follow in armParts.
-func parts() []part {
-	return []part{
+// diffFields lists the fields of an experiment and the impact of changing each, in the order in which changes are
+// reported. The fields of treatments follow in treatmentDiffFields.
+func diffFields() []diffField {
+	return []diffField{
 		{"state", func(e *Experiment) any { return e.State }, stateChange},
-		{"outcome", func(e *Experiment) any { return e.Outcome }, always(EffectUnits, "it says what units get from now on")},
-		{"switched_off", func(e *Experiment) any { return e.SwitchedOff }, always(EffectUnits, "it takes all treatments away for a while, or gives them back")},
-		{"run", func(e *Experiment) any { return runNo(e) }, always(EffectUnits, "all units are drawn anew")},
+		{"outcome", func(e *Experiment) any { return e.Outcome }, constantImpact(EffectUnits, "it says what units get from now on")},
+		{"switched_off", func(e *Experiment) any { return e.SwitchedOff }, constantImpact(EffectUnits, "it takes all treatments away for a while, or gives them back")},
+		{"run", func(e *Experiment) any { return runNo(e) }, constantImpact(EffectUnits, "all units are drawn anew")},
 
-		{"name", func(e *Experiment) any { return e.Name }, always(EffectNothing, "")},
-		{"description", func(e *Experiment) any { return e.Description }, always(EffectNothing, "")},
-		{"owner", func(e *Experiment) any { return e.Owner }, always(EffectNothing, "")},
-		{"metrics", func(e *Experiment) any { return e.Metrics }, always(EffectNothing, "")},
-		{"fixed_horizon", func(e *Experiment) any { return e.FixedHorizon }, otherMethod},
-		{"planned_units", func(e *Experiment) any { return sizeOf(e.PlannedUnits) }, otherMethod},
-		{"expected_units", func(e *Experiment) any { return sizeOf(e.ExpectedUnits) }, otherMethod},
-		{"aa", func(e *Experiment) any { return e.AA }, always(EffectNothing, "")},
-		{"factors", func(e *Experiment) any { return e.Factors }, always(EffectNothing, "")},
-		{"start", func(e *Experiment) any { return e.Start }, always(EffectNewUnits, "")},
-		{"end", func(e *Experiment) any { return e.End }, always(EffectNewUnits, "")},
+		{"name", func(e *Experiment) any { return e.Name }, constantImpact(EffectNothing, "")},
+		{"description", func(e *Experiment) any { return e.Description }, constantImpact(EffectNothing, "")},
+		{"owner", func(e *Experiment) any { return e.Owner }, constantImpact(EffectNothing, "")},
+		{"metrics", func(e *Experiment) any { return e.Metrics }, constantImpact(EffectNothing, "")},
+		{"fixed_horizon", func(e *Experiment) any { return e.FixedHorizon }, methodChange},
+		{"planned_units", func(e *Experiment) any { return nilIfZero(e.PlannedUnits) }, methodChange},
+		{"follow_up_hours", func(e *Experiment) any { return e.FollowUpHours }, followUpChange},
+		{"expected_units", func(e *Experiment) any { return nilIfZero(e.ExpectedUnits) }, methodChange},
+		{"aa", func(e *Experiment) any { return e.AA }, constantImpact(EffectNothing, "")},
+		{"factors", func(e *Experiment) any { return e.Factors }, constantImpact(EffectNothing, "")},
+		{"start", func(e *Experiment) any { return e.Start }, constantImpact(EffectNewUnits, "")},
+		{"end", func(e *Experiment) any { return e.End }, constantImpact(EffectNewUnits, "")},
 
 		{"slots", func(e *Experiment) any { return e.Slots }, slotsChange},
 		{"ramp", func(e *Experiment) any { return e.Ramp }, rampChange},
-		{"eligible", func(e *Experiment) any { return e.Eligible }, otherPeople},
-		{"requires", func(e *Experiment) any { return e.Requires }, otherPeople},
-		{"max_units", func(e *Experiment) any { return e.MaxUnits }, always(EffectNewUnits, "")},
-		{"bucketing", func(e *Experiment) any { return e.Bucketing }, func(_, _ *Experiment) verdict {
-			return verdict{EffectBias, "people who come back for the first time since the import may get another treatment than the old system gave them: begin a new run", true}
+		{"eligible", func(e *Experiment) any { return e.Eligible }, audienceChange},
+		{"requires", func(e *Experiment) any { return e.Requires }, audienceChange},
+		{"max_units", func(e *Experiment) any { return e.MaxUnits }, constantImpact(EffectNewUnits, "")},
+		{"bucketing", func(e *Experiment) any { return e.Bucketing }, func(_, _ *Experiment) impact {
+			return impact{EffectBias, "people who come back for the first time since the import may get another treatment than the old system gave them: begin a new run", true}
 		}},
 	}
 }
 
-// armParts is parts for the treatment called key, which both versions have.
-func armParts(key string) []part {
+// treatmentDiffFields is diffFields for the treatment with the given key, which both versions must have.
+func treatmentDiffFields(key string) []diffField {
 	field := "treatments." + key + "."
-	return []part{
-		{field + "name", func(e *Experiment) any { return arm(e, key).Name }, always(EffectNothing, "")},
-		{field + "control", func(e *Experiment) any { return arm(e, key).Control }, always(EffectNothing, "")},
-		{field + "weight", func(e *Experiment) any { return arm(e, key).Weight }, weightChange},
-		{field + "emptied", func(e *Experiment) any { return arm(e, key).Emptied }, always(EffectUnits, "it takes the treatment away from its units, or gives it back")},
-		{field + "values", func(e *Experiment) any { return arm(e, key).Values }, always(EffectBias,
+	return []diffField{
+		{field + "name", func(e *Experiment) any { return findTreatment(e, key).Name }, constantImpact(EffectNothing, "")},
+		{field + "control", func(e *Experiment) any { return findTreatment(e, key).Control }, constantImpact(EffectNothing, "")},
+		{field + "weight", func(e *Experiment) any { return findTreatment(e, key).Weight }, weightChange},
+		{field + "emptied", func(e *Experiment) any { return findTreatment(e, key).Emptied }, constantImpact(EffectUnits, "it takes the treatment away from its units, or gives it back")},
+		{field + "values", func(e *Experiment) any { return findTreatment(e, key).Values }, constantImpact(EffectBias,
 			"its units have seen other values before, and the result mixes both: add a treatment with the new values, or begin a new run")},
 	}
 }
 
-func always(effect Effect, why string) func(old, next *Experiment) verdict {
-	return func(_, _ *Experiment) verdict { return verdict{effect: effect, why: why} }
+func constantImpact(effect Effect, why string) func(old, next *Experiment) impact {
+	return func(_, _ *Experiment) impact { return impact{effect: effect, why: why} }
 }
 
-// Changes returns how next differs from old, the version before. Units is how many the run of
-// old has enrolled: before the first one, nothing can bias the result.
+// Changes returns how next differs from the previous version old. units is the number of units that the run of old has
+// enrolled. If units is 0, no change can bias the result.
 func Changes(old, next *Experiment, units int64) []Change {
 	var out []Change
-	compare := func(p part) {
+	compare := func(p diffField) {
 		from, to := jsonOf(p.value(old)), jsonOf(p.value(next))
 		if bytes.Equal(from, to) {
 			return
 		}
 		v := p.effect(old, next)
 		if units == 0 && (v.effect == EffectBias || v.effect == EffectNewUnits) {
-			v = verdict{effect: EffectNewUnits}
+			v = impact{effect: EffectNewUnits}
 		}
 		out = append(out, Change{Field: p.field, From: displayValue(from), To: displayValue(to), Effect: v.effect, Why: v.why, refused: v.refused})
 	}
-	for _, p := range parts() {
+	for _, p := range diffFields() {
 		compare(p)
 	}
-	if from, to := inBoth(old, next), inBoth(next, old); !slices.Equal(from, to) {
+	if from, to := commonTreatmentKeys(old, next), commonTreatmentKeys(next, old); !slices.Equal(from, to) {
 		out = append(out, Change{Field: "treatments", From: from, To: to, Effect: EffectNothing})
 	}
 	for _, t := range old.Treatments {
-		if arm(next, t.Key) == nil { // it never had units, or Revise would not have let it go
+		if findTreatment(next, t.Key) == nil { // The treatment never had units, or Revise would have rejected its removal.
 			out = append(out, Change{Field: "treatments." + t.Key, From: t, Effect: EffectNothing})
 			continue
 		}
-		for _, p := range armParts(t.Key) {
+		for _, p := range treatmentDiffFields(t.Key) {
 			compare(p)
 		}
 	}
 	for _, t := range next.Treatments {
-		if arm(old, t.Key) == nil {
+		if findTreatment(old, t.Key) == nil {
 			out = append(out, Change{
 				Field: "treatments." + t.Key, To: t, Effect: EffectNewUnits,
 				Why: "it has none of the units that came before: reports compare it with those of the control that come from now on",
@@ -143,37 +146,37 @@ func Changes(old, next *Experiment, units int64) []Change {
 	return out
 }
 
-// inBoth returns the keys of treatments that both have, in the order of e.
-func inBoth(e, other *Experiment) []string {
+// commonTreatmentKeys returns the keys of the treatments that both experiments have, in the order of e.
+func commonTreatmentKeys(e, other *Experiment) []string {
 	var keys []string
 	for _, t := range e.Treatments {
-		if arm(other, t.Key) != nil {
+		if findTreatment(other, t.Key) != nil {
 			keys = append(keys, t.Key)
 		}
 	}
 	return keys
 }
 
-func stateChange(_, next *Experiment) verdict {
+func stateChange(_, next *Experiment) impact {
 	switch next.State {
 	case StateStopped:
-		return verdict{effect: EffectUnits, why: "the outcome says what units get from now on"}
+		return impact{effect: EffectUnits, why: "the outcome says what units get from now on"}
 	case StateArchived:
-		return verdict{effect: EffectUnits, why: "what units still had ends"}
+		return impact{effect: EffectUnits, why: "what units still had ends"}
 	case StateDraft, StateRunning, StatePaused:
 	}
-	return verdict{effect: EffectNewUnits}
+	return impact{effect: EffectNewUnits}
 }
 
-func slotsChange(old, next *Experiment) verdict {
-	if fewerSlots(old.Slots, next.Slots) {
-		return lessTraffic(false)
+func slotsChange(old, next *Experiment) impact {
+	if losesSlots(old.Slots, next.Slots) {
+		return reducedTrafficImpact(false)
 	}
-	return verdict{effect: EffectNewUnits}
+	return impact{effect: EffectNewUnits}
 }
 
-// fewerSlots reports whether next lacks a slot of old.
-func fewerSlots(old, next []SlotRange) bool {
+// losesSlots reports whether old has a slot that next does not have.
+func losesSlots(old, next []SlotRange) bool {
 	for _, r := range old {
 		for slot := r.From; slot < r.To; {
 			i := slices.IndexFunc(next, func(n SlotRange) bool { return n.From <= slot && slot < n.To })
@@ -186,56 +189,67 @@ func fewerSlots(old, next []SlotRange) bool {
 	return false
 }
 
-func rampChange(old, next *Experiment) verdict {
+func rampChange(old, next *Experiment) impact {
 	owned := 0
 	for _, r := range next.Slots {
 		owned += r.To - r.From
 	}
 	if min(owned, next.openSlots(next.UpdatedAt)) < min(owned, old.openSlots(next.UpdatedAt)) {
-		return lessTraffic(true)
+		return reducedTrafficImpact(true)
 	}
-	return verdict{effect: EffectNewUnits}
+	return impact{effect: EffectNewUnits}
 }
 
-func lessTraffic(refused bool) verdict {
-	return verdict{EffectBias, "units of the slots that it gives up stay, and nobody joins them, so that those who come often count for more: " +
+func reducedTrafficImpact(refused bool) impact {
+	return impact{EffectBias, "units of the slots that it gives up stay, and nobody joins them, so that those who come often count for more: " +
 		"pause it to enrol nobody at all, or begin a new run", refused}
 }
 
-func otherMethod(_, _ *Experiment) verdict {
-	return verdict{EffectBias, "when a result counts must be settled before anybody has seen one: begin a new run", true}
+func methodChange(_, _ *Experiment) impact {
+	return impact{EffectBias, "when a result counts must be settled before anybody has seen one: begin a new run", true}
 }
 
-// sizeOf is nil for one that is not given.
-func sizeOf(units int64) *int64 {
+// followUpChange allows writing out the default period, which changes no result.
+func followUpChange(old, next *Experiment) impact {
+	if old.FollowUp() == next.FollowUp() {
+		return impact{effect: EffectNothing}
+	}
+	return methodChange(old, next)
+}
+
+// nilIfZero returns nil for an unset sample size.
+func nilIfZero(units int64) *int64 {
 	if units == 0 {
 		return nil
 	}
 	return &units
 }
 
-func otherPeople(_, _ *Experiment) verdict {
-	return verdict{EffectBias, "who is enrolled stays, so that the result is about two groups of people: begin a new run for the new one", true}
+func audienceChange(_, next *Experiment) impact {
+	if next.Outcome.TestedAudience {
+		return impact{EffectBias, "the shipped treatment follows the audience, so this also changes who gets the treatment now", true}
+	}
+	return impact{EffectBias, "who is enrolled stays, so that the result is about two groups of people: begin a new run for the new one", true}
 }
 
-// weightChange biases nothing, as reports compare units that came under the same weights. It has
-// no cost where treatments that stay open keep their proportions, as when another one is closed.
-func weightChange(old, next *Experiment) verdict {
+// weightChange never reports bias, because reports compare units that enrolled under the same weights. The change also
+// costs no precision if the open treatments keep their proportions, as when another treatment is closed.
+func weightChange(old, next *Experiment) impact {
 	var was, is int
 	for _, t := range old.Treatments {
-		n := arm(next, t.Key)
+		n := findTreatment(next, t.Key)
 		if n == nil || t.Weight == 0 || n.Weight == 0 {
 			continue
 		}
 		if was != 0 && t.Weight*is != n.Weight*was {
-			return verdict{effect: EffectNewUnits, why: "units before and after it are split differently: reports compare them apart, which costs some precision"}
+			return impact{effect: EffectNewUnits, why: "units before and after it are split differently: reports compare them apart, which costs some precision"}
 		}
 		was, is = t.Weight, n.Weight
 	}
-	return verdict{effect: EffectNewUnits}
+	return impact{effect: EffectNewUnits}
 }
 
-func arm(e *Experiment, key string) *Treatment {
+func findTreatment(e *Experiment, key string) *Treatment {
 	i := slices.IndexFunc(e.Treatments, func(t Treatment) bool { return t.Key == key })
 	if i < 0 {
 		return nil
@@ -243,7 +257,7 @@ func arm(e *Experiment, key string) *Treatment {
 	return &e.Treatments[i]
 }
 
-// runNo is 1 for a draft too: to start it draws nobody anew.
+// runNo returns the run number. A draft counts as run 1, because starting it rebuckets no units.
 func runNo(e *Experiment) int {
 	if e.Run == nil {
 		return 1
@@ -251,11 +265,11 @@ func runNo(e *Experiment) int {
 	return e.Run.No
 }
 
-// jsonOf returns the JSON form of a part of an experiment, nil if it is empty.
+// jsonOf returns the JSON form of a field, or nil if the field is empty.
 func jsonOf(v any) json.RawMessage {
 	text, err := json.Marshal(v)
 	if err != nil || slices.Contains([]string{"null", "[]", "{}", `""`, "false"}, string(text)) {
-		return nil // what cannot be written could not be stored either
+		return nil // A value that cannot be marshaled cannot have been stored either.
 	}
 	return text
 }
@@ -275,7 +289,7 @@ func Biased(changes []Change) []Change {
 // BiasError reports changes that would bias the result of an experiment.
 type BiasError struct {
 	Changes []Change
-	Units   int64 // that it has enrolled so far; AnyUnits: too many to count
+	Units   int64 // units enrolled so far; AnyUnits if there are too many to count
 }
 
 func (e *BiasError) Error() string {
@@ -295,7 +309,7 @@ func (e *BiasError) Error() string {
 	return units + " enrolled; " + strings.Join(why, "; ")
 }
 
-// CheckBias returns a *BiasError if changes has some that nobody may make unasked.
+// CheckBias returns a *BiasError if any of the changes requires the caller to accept bias explicitly.
 func CheckBias(changes []Change, units int64) error {
 	refused := slices.DeleteFunc(slices.Clone(changes), func(c Change) bool { return c.Effect != EffectBias || !c.refused })
 	if len(refused) == 0 {

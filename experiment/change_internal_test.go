@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// TestParts: a field that the table lacks would change without anybody being told.
-func TestParts(t *testing.T) {
+// TestDiffFields: a field that the table lacks would change without anybody being told.
+func TestDiffFields(t *testing.T) {
 	t.Parallel()
 	var known []string
-	for _, p := range parts() {
+	for _, p := range diffFields() {
 		known = append(known, p.field)
 	}
-	for _, p := range armParts("a") {
+	for _, p := range treatmentDiffFields("a") {
 		known = append(known, strings.TrimPrefix(p.field, "treatments.a."))
 	}
 	known = append(known, "key", "layer", "treatments") // the first two never change

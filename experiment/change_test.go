@@ -168,9 +168,9 @@ func TestChanges_steps(t *testing.T) {
 	}
 }
 
-// TestChanges_moveNobody makes random edits of every field, and holds that nobody who has a
+// TestChanges_neverReassignUnits makes random edits of every field, and holds that nobody who has a
 // treatment gets another one: so there is no such effect.
-func TestChanges_moveNobody(t *testing.T) {
+func TestChanges_neverReassignUnits(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))

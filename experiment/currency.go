@@ -2,8 +2,8 @@ package experiment
 
 import "strings"
 
-// Currencies by ISO 4217: those of today, and those that were withdrawn since 2000, as
-// old purchases may be loaded. Codes for metals, funds and tests are none to pay in.
+// The ISO 4217 currency codes. Codes withdrawn since 2000 are included, because old purchases may be imported. Codes
+// for metals, funds and tests are excluded.
 const (
 	currencies = `AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BHD BIF BMD BND BOB BRL BSD BTN BWP BYN BZD
 CAD CDF CHF CLF CLP CNY COP CRC CUP CVE CZK DJF DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GEL GHS GIP GMD GNF GTQ GYD
@@ -15,7 +15,8 @@ UAH UGX USD UYU UZS VED VES VND VUV WST XAF XCD XCG XOF XPF YER ZAR ZMW ZWG`
 LTL LUF LVL MGF MRO MTL MZM NLG PTE ROL RUR SDD SIT SKK SLL SRG STD TMM TRL VEB VEF YUM ZMK ZWD ZWL ZWN ZWR`
 )
 
-// IsCurrency reports whether s is a code of ISO 4217. Three letters in a row are always one code of the lists.
+// IsCurrency reports whether s is an ISO 4217 code. A substring search is enough, because any three consecutive letters
+// in the lists form one code.
 func IsCurrency(s string) bool {
 	if len(s) != 3 || strings.ContainsAny(s, " \n") {
 		return false

@@ -2,44 +2,41 @@ package experiment
 
 import "time"
 
-// Assignment is a stored fact: a unit belongs to a treatment of a run. It is
-// written once.
+// Assignment is the stored record of a unit's treatment in a run. It is written once.
 type Assignment struct {
 	RunID     int32
 	Treatment int16
-	Version   int64 // of the definition that drew it
+	Version   int64 // the version of the definition that made the assignment
 	At        time.Time
 }
 
-// Forced is a treatment that somebody gave to a unit to try it out. It is no assignment, and
-// nothing counts it.
+// Forced is a treatment that is forced for a tester or a preview. It is not an assignment, and reports do not count it.
 type Forced struct {
-	Experiment int32  // its ID
-	Treatment  string // its key
+	Experiment int32  // the experiment's ID
+	Treatment  string // the treatment's key
 }
 
-// Known is all that is stored about a unit, as far as it decides about treatments.
+// Known is the stored data about a unit that affects its treatments.
 type Known struct {
 	Assignments []Assignment
 	Forced      []Forced
-	Lists       []int32 // of segments, on which it is
+	Lists       []int32 // the segment lists that contain the unit
 
-	// Person is the unit that speaks for somebody with several ids; nil if there is one.
+	// Person is the canonical unit of a merged identity. It is nil if the unit has only one ID.
 	Person *Unit
 }
 
-// Question asks which treatments a unit has: in the experiments named by Experiments, each
-// once in the order of its first mention, or, if that is nil, in all that give any to
-// units of its type, sorted by key.
+// Question is an assignment request. The decisions follow the order of Experiments, without duplicates. If Experiments
+// is nil, they cover all experiments that give treatments to units of this type, sorted by key.
 type Question struct {
 	Unit        Unit
 	Experiments []string
 	Attributes  map[string]any   // as in Facts
-	Stored      StoredAttributes // likewise
-	Previews    []string         // as Snapshot.Preview made them
-	Forced      []Forced         // for this question alone; they come before what is stored
+	Stored      StoredAttributes // as in Facts
+	Previews    []string         // tokens from Snapshot.Preview
+	Forced      []Forced         // for this request only; takes precedence over stored data
 
-	Trace *Trace // of one experiment, to explain a decision; then nothing is stored
+	Trace *Trace // set to explain the decision about one experiment; nothing is then stored
 }
 
 // Reason says why a unit has, or does not have, a treatment.
@@ -60,26 +57,25 @@ const (
 	ReasonLayerClaimed      Reason = "layer_claimed" // the unit is in another experiment of the layer
 	ReasonTraffic           Reason = "traffic"       // the experiment does not own the unit's slot
 
-	ReasonForced       Reason = "forced"            // somebody tries the treatment out
-	ReasonShipped      Reason = "shipped"           // the experiment has ended, and everybody gets the treatment
-	ReasonSwitchedOff  Reason = "switched_off"      // nobody gets a treatment for now
+	ReasonForced       Reason = "forced"            // a tester or a preview forces the treatment
+	ReasonShipped      Reason = "shipped"           // the experiment has ended, and the treatment was shipped
+	ReasonSwitchedOff  Reason = "switched_off"      // the kill switch is on
 	ReasonEmptied      Reason = "treatment_emptied" // the unit's treatment was withdrawn
 	ReasonHoldout      Reason = "holdout"           // a domain keeps the unit out of experiments
-	ReasonPrerequisite Reason = "prerequisite"      // the unit lacks the treatment of another experiment that it needs
-	ReasonNotEligible  Reason = "not_eligible"      // the rule does not match
-	ReasonRuleFailed   Reason = "rule_failed"       // the rule cannot tell; Detail says why
+	ReasonPrerequisite Reason = "prerequisite"      // the unit does not meet a prerequisite
+	ReasonNotEligible  Reason = "not_eligible"      // the targeting rule does not match
+	ReasonRuleFailed   Reason = "rule_failed"       // the targeting rule cannot be evaluated; Detail says why
 )
 
-// Decision is the answer for one unit and experiment. Treatment, Values, Run and
-// RunID are set only if Reason comes with a treatment. Values belong to the snapshot
-// and must not be changed.
+// Decision is the result for one unit and experiment. Treatment, Values, Run and RunID are set only if Reason comes
+// with a treatment. Values belongs to the snapshot and must not be modified.
 type Decision struct {
 	Experiment string
 	Treatment  string
 	Values     map[string]Value
 	Reason     Reason
-	Detail     string // what a person should know about the reason, where it does not say all
+	Detail     string // a human-readable addition to Reason, if needed
 	Run        int
 	RunID      int32
-	Version    int64 // of the definition that gave Values; 0 if the experiment is unknown
+	Version    int64 // the version of the definition that gave Values; 0 if the experiment is unknown
 }

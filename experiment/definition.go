@@ -21,66 +21,93 @@ const (
 	valueNameLength = 64
 )
 
-// SlotRange is the half-open range of slots [From, To).
-type SlotRange struct {
-	From int `json:"from"`
-	To   int `json:"to"`
-}
-
-// Treatment is one arm of an experiment. No identifies it in assignments; New and
-// Revise give it, and it never changes once the experiment has run. A weight of 0
-// closes a treatment: it keeps its units and gets no more. An emptied one keeps them too,
-// and gives them nothing.
-type Treatment struct {
-	No      int16            `json:"-"`
-	Key     string           `json:"key"`
-	Name    string           `json:"name,omitempty"` // for people; programs get the key
-	Control bool             `json:"control,omitempty"`
-	Weight  int              `json:"weight"`
-	Emptied bool             `json:"emptied,omitempty"`
-	Values  map[string]Value `json:"values,omitempty"`
-}
-
-// Definition is the part of an experiment that experimenters write. Each accepted
-// change of it is a new version; the old ones are kept for ever.
+// SlotRange is the half-open range [from, to) of the 10,000 slots of a layer.
 //
-// Its JSON form, like that of the types in it and of Experiment, is that of the HTTP API.
+//openapi:name Slots
+//openapi:closed
+type SlotRange struct {
+	From int `json:"from" jsonschema:"minimum=0,maximum=9999"`
+	To   int `json:"to" jsonschema:"minimum=1,maximum=10000"`
+}
+
+// Treatment is one variant of an experiment.
+//
+// No identifies the treatment in assignments. New and Revise set No, which never changes after the experiment has run.
+//
+//openapi:name Arm
+//openapi:closed
+type Treatment struct {
+	No      int16  `json:"-"`
+	Key     string `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	Name    string `json:"name,omitempty" jsonschema:"maxLength=100"` // The display name. The default is the key.
+	Control bool   `json:"control,omitempty"`
+	// With weight 0, the treatment keeps its units but gets no new units.
+	Weight  int              `json:"weight" jsonschema:"minimum=0,maximum=1000000"`
+	Emptied bool             `json:"emptied,omitempty"` // The units stay assigned to the treatment, but get no treatment.
+	Values  map[string]Value `json:"values,omitempty" jsonschema:"maxProperties=32"`
+}
+
+// Definition is the part of an experiment that experimenters write. Each change creates a new version, and xpd keeps
+// all versions.
+//
+//openapi:closed
+//openapi:schema {"required": ["key", "layer", "slots"]}
 type Definition struct {
-	Key         string      `json:"key"`
-	Name        string      `json:"name,omitempty"` // for people; unlike the key it may change
-	Layer       string      `json:"layer"`          // key of the layer
-	Description string      `json:"description,omitempty"`
-	Owner       string      `json:"owner,omitempty"` // whom to ask about it: a team or a person
-	Slots       []SlotRange `json:"slots"`           // sorted, disjoint; none: no new units
-	Treatments  []Treatment `json:"treatments"`
-	Factors     []Factor    `json:"factors,omitempty"` // of a factorial experiment
+	Key         string      `json:"key" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	Name        string      `json:"name,omitempty" jsonschema:"maxLength=100"`       // The display name. The default is the key.
+	Layer       string      `json:"layer" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"` // The key of the layer.
+	Description string      `json:"description,omitempty" jsonschema:"maxLength=4096"`
+	Owner       string      `json:"owner,omitempty" jsonschema:"maxLength=200"` // The responsible team or person.
+	Slots       []SlotRange `json:"slots" jsonschema:"maxItems=1000"`           // Sorted, disjoint ranges. Without slots, no new units enroll.
+	// Exactly one treatment is the control. At least one weight is above zero.
+	Treatments []Treatment `json:"treatments" jsonschema:"minItems=1,maxItems=32"`
+	// The factors of a factorial experiment. If treatments is absent, xpd creates one treatment for each combination of levels.
+	Factors []Factor `json:"factors,omitempty"`
 
-	Start *time.Time `json:"start,omitempty"` // the experiment enrols units from Start
-	End   *time.Time `json:"end,omitempty"`   // until before End
-	Ramp  []RampStep `json:"ramp,omitempty"`  // by time; none: all slots at once
+	Start *time.Time `json:"start,omitempty"` // Enrollment begins at this time.
+	End   *time.Time `json:"end,omitempty"`   // Enrollment ends at this time.
+	// Steps sorted by time. Without a ramp, all slots enroll units from the start.
+	Ramp []RampStep `json:"ramp,omitempty" jsonschema:"maxItems=50"`
 
-	Eligible string        `json:"eligible,omitempty"`  // rule that new units must match
-	Requires []Requirement `json:"requires,omitempty"`  // all of them
-	MaxUnits int64         `json:"max_units,omitempty"` // enrolment is paused once there are as many; 0: no bound
+	// The targeting rule that new units must match, such as country == "DE".
+	Eligible string `json:"eligible,omitempty" jsonschema:"maxLength=4096"`
+	// The prerequisites, all of which new units must meet.
+	Requires []Requirement `json:"requires,omitempty" jsonschema:"maxItems=16"`
+	// Enrollment pauses at this number of units. The default is no limit.
+	MaxUnits int64 `json:"max_units,omitempty" jsonschema:"minimum=0"`
 
-	Bucketing *Bucketing `json:"bucketing,omitempty"` // of the system that the experiment came from
+	Bucketing *Bucketing `json:"bucketing,omitempty"` // The bucketing of the system from which the experiment was migrated.
 
-	AA      bool     `json:"aa,omitempty"` // an A/A test: its treatments are the same, and so should their results be
-	Metrics []Metric `json:"metrics,omitempty"`
+	AA      bool     `json:"aa,omitempty"` // The experiment is an A/A test, in which all treatments are the same.
+	Metrics []Metric `json:"metrics,omitempty" jsonschema:"maxItems=32"`
 
-	// FixedHorizon has the result judged once, when the run is over, which shows smaller
-	// effects. Otherwise it holds whenever somebody looks.
+	// Use a fixed-horizon test, which detects smaller effects but is only evaluated when the run ends. The default is an always-
+	// valid sequential test. Set it before the first unit is enrolled.
 	FixedHorizon bool `json:"fixed_horizon,omitempty"`
 
-	// PlannedUnits has the goals judged at each quarter of so many exposed units, which takes
-	// hardly more of them than a single look.
-	PlannedUnits int64 `json:"planned_units,omitempty"`
-	// ExpectedUnits is where what holds whenever somebody looks is at its sharpest; 0: at 5,000.
-	ExpectedUnits int64 `json:"expected_units,omitempty"`
+	// Evaluate the goals in an interim analysis at each quarter of this number of exposed units. Set it before the first unit is
+	// enrolled.
+	PlannedUnits int64 `json:"planned_units,omitempty" jsonschema:"minimum=0"`
+	// With planned_units: how long each interim analysis waits for the outcomes of its units, for goals without a window. The
+	// default is 24. Set it before the first unit is enrolled.
+	FollowUpHours *float64 `json:"follow_up_hours,omitempty" jsonschema:"minimum=0"`
+	// The number of units at which the sequential test is most sensitive. The default is 5,000. Set it before the first unit is
+	// enrolled.
+	ExpectedUnits int64 `json:"expected_units,omitempty" jsonschema:"minimum=0"`
 }
 
-// Validate returns an *InvalidError for the first part that can never be
-// accepted, nil if there is none.
+// DefaultFollowUp is the follow-up period of a plan that does not set one.
+const DefaultFollowUp = 24 * time.Hour
+
+// FollowUp returns how long an interim analysis waits for the outcomes of a goal without a window.
+func (d Definition) FollowUp() time.Duration {
+	if d.FollowUpHours == nil {
+		return DefaultFollowUp
+	}
+	return time.Duration(*d.FollowUpHours * float64(time.Hour))
+}
+
+// Validate returns an *InvalidError for the first invalid field, or nil.
 func (d Definition) Validate() error {
 	if reason := checkKey(d.Key); reason != "" {
 		return invalid("key", "%s", reason)
@@ -131,6 +158,10 @@ func (d Definition) validateSize() error {
 		return invalid("planned_units", "contradicts fixed_horizon, which has one look: choose one")
 	case d.MaxUnits > 0 && d.PlannedUnits > d.MaxUnits:
 		return invalid("planned_units", "would never be reached, as max_units is less")
+	case d.FollowUpHours != nil && d.PlannedUnits == 0:
+		return invalid("follow_up_hours", "applies only to the interim analyses of a plan: set planned_units, or remove follow_up_hours")
+	case d.FollowUpHours != nil && !(*d.FollowUpHours >= 0 && *d.FollowUpHours <= maxWindowHours):
+		return invalid("follow_up_hours", "must be between 0 and %d", maxWindowHours)
 	}
 	return nil
 }
@@ -225,15 +256,16 @@ func validateValues(field string, values map[string]Value) error {
 	return nil
 }
 
-// isValueName allows more than keys do: values go to programs, which have their
-// own customs in naming.
+// isValueName reports whether name is a valid parameter name. It allows more characters than keys do, because
+// applications have their own naming conventions.
 func isValueName(name string) bool {
 	if name == "" || len(name) > valueNameLength {
 		return false
 	}
 	for _, c := range []byte(name) {
 		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
-		if !letter && (c < '0' || c > '9') && c != '_' && c != '-' && c != '.' {
+		digit := c >= '0' && c <= '9'
+		if !letter && !digit && c != '_' && c != '-' && c != '.' {
 			return false
 		}
 	}

@@ -1,18 +1,14 @@
-// Package experiment says what an experiment is, what its life is like and which
-// treatment a unit gets.
+// Package experiment defines experiments and their life cycle, and decides which treatment a unit gets.
 //
-// It is pure: definitions, stored assignments and the time come in as arguments,
-// and the answer depends on nothing else. Two nodes that hold the same
-// definitions and the same rows therefore give the same answer, and a unit whose
-// rows are lost would be given the same treatment again as long as its
-// experiment was not changed.
+// The package is pure: definitions, stored assignments and the time are arguments, and results depend on nothing else.
+// Two nodes with the same definitions and rows therefore make the same decision. A unit whose rows are lost gets the
+// same treatment again, as long as the experiment has not changed.
 //
-// A Layer divides its units into SlotCount slots. Experiments of one layer own
-// disjoint slots and so exclude each other; layers are salted separately, so
-// that experiments of different layers overlap independently. Within an
-// experiment the salt of its run draws the treatment, which makes the draw
-// independent of the slots and of any other run.
+// A Layer divides its units into SlotCount slots. Experiments in one layer own disjoint slots, so they are mutually
+// exclusive. Each layer has its own salt, so experiments in different layers overlap independently. Within an
+// experiment, the salt of the run selects the treatment, which makes the treatment independent of the slots and of
+// other runs.
 //
-// An assignment is written once. From then on it wins over every change of
-// weights, slots and schedule, until its experiment is stopped.
+// An assignment is written once and is sticky: it takes precedence over every change of weights, slots and schedule
+// until the experiment is stopped.
 package experiment

@@ -8,38 +8,39 @@ import (
 	"time"
 )
 
-// EveryoneDomain is the key of the domain that all others are part of. It is always there.
+// EveryoneDomain is the key of the root domain, which always exists.
 const EveryoneDomain = "everyone"
 
-// Domain is a share of the units of another one, with the layers that divide only these
-// units. What is said of a domain holds for the domains in it as well.
+// Domain is a share of the units of its parent domain. The layers of a domain divide only these units. The settings of
+// a domain also apply to its subdomains.
 type Domain struct {
 	ID int32 `json:"-"`
 
-	Key         string           `json:"key"`
-	Parent      string           `json:"parent,omitempty"` // empty for EveryoneDomain only
-	Description string           `json:"description,omitempty"`
-	Slots       []SlotRange      `json:"slots,omitempty"`   // of the parent; sorted, disjoint
-	Holdout     int              `json:"holdout,omitempty"` // of SlotCount units, how many no experiment enrols
-	Values      map[string]Value `json:"values,omitempty"`  // for all units, unless an experiment says otherwise
+	Key string `json:"key" jsonschema:"optional"`
+	// The parent domain. The default is everyone, which is the only domain without a parent.
+	Parent      string      `json:"parent,omitempty"`
+	Description string      `json:"description,omitempty" jsonschema:"maxLength=4096"`
+	Slots       []SlotRange `json:"slots,omitempty"` // Sorted, disjoint ranges of the parent's slots.
+	// How many of every 10,000 units no experiment in the domain enrolls.
+	Holdout int `json:"holdout,omitempty" jsonschema:"minimum=0,maximum=10000"`
+	// The default values for all units. Experiments override them.
+	Values map[string]Value `json:"values,omitempty" jsonschema:"maxProperties=32"`
 
-	// Withhold keeps what was shipped from the units held out, too. So they show what all
-	// experiments have brought.
-	Withhold bool `json:"withhold_shipped,omitempty"`
+	// The holdout does not get shipped treatments either, so it measures the combined effect of all experiments.
+	Withhold bool `json:"withhold_shipped,omitempty" jsonschema:"default=false"`
 
-	// SecondPerson has an experiment in it start only once somebody else has agreed.
-	SecondPerson bool `json:"second_person,omitempty"`
+	SecondPerson bool `json:"second_person,omitempty"` // Experiments in the domain need approval before they start.
 
 	Version   int64     `json:"version,omitempty"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
 	UpdatedAt time.Time `json:"updated_at,omitzero"`
 
-	// Salt divides the units among the domains in it, HoldoutSalt chooses those held out.
+	// Salt divides the units among the subdomains. HoldoutSalt selects the holdout.
 	Salt        []byte `json:"-"`
 	HoldoutSalt []byte `json:"-"`
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
+// Validate returns an *InvalidError for the first invalid field.
 func (d Domain) Validate() error {
 	if reason := checkKey(d.Key); reason != "" {
 		return invalid("key", "%s", reason)
@@ -65,8 +66,8 @@ func (d Domain) Validate() error {
 	return validateValues("values", d.Values)
 }
 
-// CheckDomain returns an *InvalidError if d does not fit among the others: for a
-// parent that is not there or lies in d itself, and for slots of a neighbour.
+// CheckDomain returns an *InvalidError if d conflicts with the other domains: its parent is missing, its ancestors form
+// a cycle, or its slots overlap those of a sibling.
 func (d Domain) CheckDomain(others []Domain) error {
 	if d.Key == EveryoneDomain {
 		return nil
@@ -97,8 +98,8 @@ func (d Domain) CheckDomain(others []Domain) error {
 	return nil
 }
 
-// SecondPersonFor returns the key of the domain that wants a second person for a start in the one
-// called key: itself or one around it, or "" if none does. The empty key stands for EveryoneDomain.
+// SecondPersonFor returns the key of the domain that requires approval for experiments in the given domain. That is the
+// domain itself or its nearest such ancestor, or "" if there is none. The empty key stands for EveryoneDomain.
 func SecondPersonFor(key string, all []Domain) string {
 	for range len(all) + 1 {
 		key = cmp.Or(key, EveryoneDomain)
@@ -114,7 +115,7 @@ func SecondPersonFor(key string, all []Domain) string {
 	return ""
 }
 
-// overlap returns the first slots that are in both.
+// overlap returns the first range of slots that a and b share.
 func overlap(a, b []SlotRange) (SlotRange, bool) {
 	for _, x := range a {
 		for _, y := range b {
@@ -126,59 +127,59 @@ func overlap(a, b []SlotRange) (SlotRange, bool) {
 	return SlotRange{}, false
 }
 
-// domainTable is one domain with its way up to everyone.
-type domainTable struct {
+// domainNode is a domain in the tree of domains.
+type domainNode struct {
 	Domain
-	parent   *domainTable // nil for everyone
-	children []*domainTable
+	parent   *domainNode // nil for the root
+	children []*domainNode
 }
 
-// has reports whether u is a unit of the domain, and of those that it is part of.
-func (d *domainTable) has(u Unit) bool {
+// contains reports whether u belongs to the domain and to all its ancestors.
+func (d *domainNode) contains(u Unit) bool {
 	if d.parent == nil {
 		return true
 	}
-	slot := d.place(u)
+	slot := d.parentSlot(u)
 	inside := func(r SlotRange) bool { return r.From <= slot && slot < r.To }
-	return slices.ContainsFunc(d.Slots, inside) && d.parent.has(u)
+	return slices.ContainsFunc(d.Slots, inside) && d.parent.contains(u)
 }
 
-// place returns the slot of the parent that u is in.
-func (d *domainTable) place(u Unit) int { return int(draw(d.parent.Salt, u, SlotCount)) } //nolint:gosec // below SlotCount
+// parentSlot returns the slot of u in the parent domain.
+func (d *domainNode) parentSlot(u Unit) int { return int(hashToBucket(d.parent.Salt, u, SlotCount)) } //nolint:gosec // below SlotCount
 
-// holdoutPlace returns the place of u among those of which the first ones are held out.
-func (d *domainTable) holdoutPlace(u Unit) int { return int(draw(d.HoldoutSalt, u, SlotCount)) } //nolint:gosec // below SlotCount
+// holdoutSlot returns the holdout bucket of u. Buckets below Holdout are held out.
+func (d *domainNode) holdoutSlot(u Unit) int { return int(hashToBucket(d.HoldoutSalt, u, SlotCount)) } //nolint:gosec // below SlotCount
 
-// holds returns the domain that holds u out, nil if none does.
-func (d *domainTable) holds(u Unit) *domainTable {
+// findHoldout returns the nearest domain, starting at d, whose holdout contains u, or nil.
+func (d *domainNode) findHoldout(u Unit) *domainNode {
 	for ; d != nil; d = d.parent {
-		if d.Holdout > 0 && d.holdoutPlace(u) < d.Holdout {
+		if d.Holdout > 0 && d.holdoutSlot(u) < d.Holdout {
 			return d
 		}
 	}
 	return nil
 }
 
-// withholds reports whether a domain keeps from u what was shipped.
-func (d *domainTable) withholds(u Unit) bool {
+// withholds reports whether u is in a holdout of d or an ancestor that does not get shipped treatments.
+func (d *domainNode) withholds(u Unit) bool {
 	for ; d != nil; d = d.parent {
-		if d.Withhold && d.holdoutPlace(u) < d.Holdout {
+		if d.Withhold && d.holdoutSlot(u) < d.Holdout {
 			return true
 		}
 	}
 	return false
 }
 
-// addDomains arranges domains, which hold EveryoneDomain whether it is among them or not.
+// addDomains builds the domain tree. It adds EveryoneDomain if domains lacks it.
 func (s *Snapshot) addDomains(domains []Domain) error {
-	s.everyone = &domainTable{Domain: Domain{Key: EveryoneDomain}}
-	s.domains = map[string]*domainTable{"": s.everyone, EveryoneDomain: s.everyone}
+	s.everyone = &domainNode{Domain: Domain{Key: EveryoneDomain}}
+	s.domains = map[string]*domainNode{"": s.everyone, EveryoneDomain: s.everyone}
 	for _, d := range domains {
 		if d.Key == EveryoneDomain {
 			s.everyone.Domain = d
 			continue
 		}
-		s.domains[d.Key] = &domainTable{Domain: d}
+		s.domains[d.Key] = &domainNode{Domain: d}
 	}
 	for _, key := range slices.Sorted(maps.Keys(s.domains)) {
 		d := s.domains[key]
@@ -195,25 +196,25 @@ func (s *Snapshot) addDomains(domains []Domain) error {
 	return nil
 }
 
-// Answer is what a Question is answered with.
+// Answer is the response to an assignment request (Question).
 type Answer struct {
 	Decisions []Decision
-	Values    map[string]Value // what to show to the unit: those of all decisions, and of its domains
-	Warnings  []string         // about the question
+	Values    map[string]Value // the effective parameters, from all decisions and the unit's domains
+	Warnings  []string         // warnings about the request
 }
 
-// Merge adds the answer about another unit of the same person, to a question for all experiments or not.
+// Merge adds the answer for another unit of the same user. all says whether the request was for all experiments.
 func (a *Answer) Merge(other Answer, all bool) {
 	a.Warnings = append(a.Warnings, other.Warnings...)
-	a.Decisions = merged(a.Decisions, other.Decisions, all)
+	a.Decisions = mergeDecisions(a.Decisions, other.Decisions, all)
 	maps.Copy(a.Values, other.Values)
-	Overlay(a.Values, a.Decisions) // over what the domains of either say
+	Overlay(a.Values, a.Decisions) // Treatments override the domain defaults of both units.
 }
 
-// merged returns the decisions about two units of one person. Where all experiments were asked
-// for, each is about one of them; where some were named, both lists have all of these, and the
-// one with the right type of unit counts.
-func merged(a, b []Decision, all bool) []Decision {
+// mergeDecisions combines the decisions for two units of one user. If all experiments were requested, each experiment
+// appears in only one list. Otherwise both lists have every named experiment, and the decision for the matching unit
+// type is used.
+func mergeDecisions(a, b []Decision, all bool) []Decision {
 	if all {
 		out := slices.Concat(a, b)
 		slices.SortFunc(out, func(x, y Decision) int { return cmp.Compare(x.Experiment, y.Experiment) })
@@ -227,13 +228,13 @@ func merged(a, b []Decision, all bool) []Decision {
 	return a
 }
 
-// Answer returns decisions about u with the values that follow from them.
+// Answer returns the decisions about u together with the resulting parameter values.
 func (s *Snapshot) Answer(u Unit, decisions []Decision) Answer {
 	return Answer{Decisions: decisions, Values: s.Values(u, decisions)}
 }
 
-// Values returns what u gets, where several say so from the last one: from its domains, the
-// inner ones last, and from decisions as Overlay has it.
+// Values returns the effective parameters of u. In increasing precedence, they come from outer domains, inner domains,
+// and the decisions as Overlay applies them.
 func (s *Snapshot) Values(u Unit, decisions []Decision) map[string]Value {
 	size := len(s.everyone.Values)
 	for i := range decisions {
@@ -245,7 +246,8 @@ func (s *Snapshot) Values(u Unit, decisions []Decision) map[string]Value {
 	return out
 }
 
-// Overlay puts over values those of treatments: first what was shipped, then what is tried.
+// Overlay copies the parameters of the decisions into values. Shipped treatments are applied first, so that treatments
+// under test override them.
 func Overlay(values map[string]Value, decisions []Decision) {
 	for _, shipped := range []bool{true, false} {
 		for i := range decisions {
@@ -256,10 +258,10 @@ func Overlay(values map[string]Value, decisions []Decision) {
 	}
 }
 
-func (d *domainTable) addValues(u Unit, out map[string]Value) {
+func (d *domainNode) addValues(u Unit, out map[string]Value) {
 	maps.Copy(out, d.Values)
 	for _, c := range d.children {
-		if c.has(u) {
+		if c.contains(u) {
 			c.addValues(u, out)
 		}
 	}

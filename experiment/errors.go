@@ -1,25 +1,24 @@
 package experiment
 
 import (
-	"errors"
 	"fmt"
 )
 
 // Errors that callers may match with errors.Is.
 var (
-	ErrNotFound   = errors.New("not found")
-	ErrExists     = errors.New("already exists")
-	ErrConflict   = errors.New("changed by someone else")
-	ErrOverloaded = errors.New("too much work is waiting")
+	ErrNotFound   = newSentinel("not found", "not-found", "", "")
+	ErrExists     = newSentinel("already exists", "exists", "it exists with another definition", "key")
+	ErrConflict   = newSentinel("changed by someone else", "stale-etag", "read it again and repeat the change", "")
+	ErrOverloaded = newSentinel("too much work is waiting", "overloaded", "nothing was done; try again, or at another node", "")
 )
 
-// InvalidError reports input that can never be accepted. Field is the JSON path
-// of the offending value, such as treatments[0].weight.
+// InvalidError reports invalid input, for which a retry cannot succeed. Field is the JSON path of the offending value,
+// such as treatments[0].weight.
 type InvalidError struct{ Field, Reason string }
 
 func (e *InvalidError) Error() string { return e.Field + ": " + e.Reason }
 
-// TransitionError reports a change of state that the life cycle does not have.
+// TransitionError reports a change of state that the life cycle does not allow.
 type TransitionError struct{ From, To State }
 
 func (e *TransitionError) Error() string {

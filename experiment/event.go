@@ -9,20 +9,19 @@ import (
 	"time"
 )
 
-// Types of events that mean something to xpd. All others mean what their senders say.
+// Event types that have a meaning in xpd. Applications define all other types.
 const (
 	EventPurchase = "purchase" // carries money
 	EventSession  = "session"  // a visit has begun
 )
 
-// maxAhead bounds how far the clock of a client may be ahead of ours.
+// maxAhead limits how far a client's clock may be ahead of the node's clock.
 const maxAhead = 5 * time.Minute
 
-// EventID is a UUID that the client made, so that sending an event twice counts
-// it once.
+// EventID is a client-generated UUID. It is the idempotency key, so an event that is sent twice counts once.
 type EventID [16]byte
 
-// ParseEventID reads the 36-character form of a UUID. The nil UUID is no id.
+// ParseEventID parses the 36-character form of a UUID. It rejects the nil UUID.
 func ParseEventID(s string) (EventID, error) {
 	var id EventID
 	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
@@ -41,31 +40,31 @@ func (id EventID) String() string {
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// MaxProperties bounds what an event may say about itself.
+// MaxProperties is the maximum number of properties of an event.
 const MaxProperties = 32
 
 const (
-	maxOrderBytes    = 256 // of the id of an order
+	maxOrderBytes    = 256 // maximum length of an order ID
 	maxPropertyBytes = 256
 )
 
 // The largest numbers that an event may carry, with either sign. They keep sums and squares
 // finite, and are far above any real order: MaxAmount is a trillion rupiah.
 const (
-	MaxAmount = 100_000_000_000_000 // of ItemsTotal and Discounts, in minor units
+	MaxAmount = 100_000_000_000_000 // for ItemsTotal and Discounts, in minor units
 	MaxValue  = 1e19                // any int64, such as a time in nanoseconds
 )
 
-// Sender is the kind of token that sent an event, and so how far it can be trusted. Its
-// numbers are stored.
+// Sender is the kind of token that sent an event, which determines how far the event can be trusted. The numeric values
+// are stored.
 type Sender int16
 
 // Senders, from the most trusted to the least.
 const (
 	SenderUnknown      Sender = 0 // an older xpd stored the event; NULL in the database
-	SenderServer       Sender = 1 // a server of the shop, or an import
-	SenderSignedPage   Sender = 2 // a page, for the unit that the shop's server signed
-	SenderUnsignedPage Sender = 3 // a page with the public token: anybody, about any unit
+	SenderServer       Sender = 1 // an application server, or an import
+	SenderSignedPage   Sender = 2 // a browser with a signed user token for this unit
+	SenderUnsignedPage Sender = 3 // a browser with the public token, with which anyone can name any unit
 )
 
 // String returns the name that the API uses, "" for SenderUnknown.
@@ -84,8 +83,8 @@ func (s Sender) String() string {
 
 // Event is something that a unit did. Money is in minor units of Currency.
 //
-// The purchases of a unit that name one Order are one order. One of them says what it comes
-// to (see Standing), but for those with a negative total: they are refunds, and come off it.
+// A unit's purchases with the same Order form one order, and one of them determines the order's total (see Standing).
+// Purchases with a negative total are refunds and are subtracted from that total.
 type Event struct {
 	ID         EventID
 	Unit       Unit
@@ -93,17 +92,16 @@ type Event struct {
 	OccurredAt time.Time
 	Value      *float64
 	ItemsTotal *int64
-	Discounts  *int64 // nil in a purchase: none
+	Discounts  *int64 // nil in a purchase means no discounts
 	Currency   string
-	Order      string // id of a purchase's order; empty: one of its own
+	Order      string // the order ID of a purchase; if empty, the purchase is its own order
 	Sender     Sender // set by the service, never by the caller
 
-	// Properties say more about it, such as device.
+	// Properties are additional facts about the event, such as device.
 	Properties map[string]Value
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
-// It expects a Unit that ParseUnit made.
+// Validate returns an *InvalidError for the first invalid field. Unit must come from ParseUnit.
 func (e Event) Validate(now time.Time) error {
 	if e.ID == (EventID{}) {
 		return invalid("id", "is required")
@@ -137,8 +135,7 @@ func (e Event) Validate(now time.Time) error {
 	return e.validateMoney()
 }
 
-// ValidateProperty returns an *InvalidError, whose field is properties.NAME, if no event can
-// have such a property.
+// ValidateProperty returns an *InvalidError with the field properties.NAME if the property's name or value is invalid.
 func ValidateProperty(name string, v Value) error {
 	field := "properties." + name
 	if !isValueName(name) {
@@ -191,7 +188,7 @@ func validateAmount(field string, n *int64) error {
 	return nil
 }
 
-// EventOutcome is what became of a valid event.
+// EventOutcome is the result of recording a valid event.
 type EventOutcome string
 
 // Outcomes of recording an event.
@@ -200,8 +197,14 @@ const (
 	EventDuplicate EventOutcome = "duplicate"
 )
 
-// EventResult tells the outcome for one event, durable when it is told.
+// EventResult is the outcome for one event. The event is durable when the result is returned.
 type EventResult struct {
 	ID      EventID
 	Outcome EventOutcome
+}
+
+// EventTypes lists the types of the stored events.
+type EventTypes struct {
+	Types    []string `json:"types"`    // Sorted by name.
+	Complete bool     `json:"complete"` // False if only a sample of the events was read. Rare or new types may then be missing.
 }

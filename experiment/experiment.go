@@ -12,12 +12,12 @@ type Layer struct {
 	ID        int32     `json:"-"`
 	Key       string    `json:"key"`
 	UnitType  string    `json:"unit_type"`
-	Domain    string    `json:"domain,omitempty"` // whose units it divides; empty: everyone
+	Domain    string    `json:"domain,omitempty"` // the domain whose units the layer divides; empty means everyone
 	Salt      []byte    `json:"-"`
 	CreatedAt time.Time `json:"created_at"`
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
+// Validate returns an *InvalidError for the first invalid field.
 func (l Layer) Validate() error {
 	if reason := checkKey(l.Key); reason != "" {
 		return invalid("key", "%s", reason)
@@ -31,26 +31,25 @@ func (l Layer) Validate() error {
 	return nil
 }
 
-// Run is one randomisation of an experiment. A new run has a new salt, so that
-// its draws are independent of the one before.
+// Run is one randomization of an experiment. Each run has a new salt, so that its assignments are independent of
+// earlier runs.
 type Run struct {
 	ID        int32     `json:"-"`
 	No        int       `json:"no"` // 1 for the first run of an experiment
 	Salt      []byte    `json:"-"`
 	StartedAt time.Time `json:"started_at"`
-	StoppedAt time.Time `json:"stopped_at,omitzero"` // zero while it goes on
+	StoppedAt time.Time `json:"stopped_at,omitzero"` // zero until the run stops
 
-	Superseded bool `json:"-"` // by a later one; see EarlierRuns
+	Superseded bool `json:"-"` // a later run exists; see EarlierRuns
 }
 
-// Experiment is a definition with its life: where it is in it, under which
-// version, and the run that assigns units.
+// Experiment is a definition together with its state, its version and its current run.
 type Experiment struct {
 	ID int32 `json:"-"`
 	Definition
 	State       State   `json:"state"`
-	SwitchedOff bool    `json:"switched_off,omitempty"` // nobody gets a treatment for now, whatever the state
-	Outcome     Outcome `json:"outcome,omitzero"`       // once it is stopped
+	SwitchedOff bool    `json:"switched_off,omitempty"` // the kill switch: no unit gets a treatment, in any state
+	Outcome     Outcome `json:"outcome,omitzero"`       // set when the experiment is stopped
 
 	Version   int64     `json:"version"`
 	Run       *Run      `json:"run,omitempty"` // nil until the experiment is first started
@@ -64,19 +63,18 @@ func New(d Definition, now time.Time) (Experiment, error) {
 	if err := d.Validate(); err != nil {
 		return Experiment{}, err
 	}
-	d.Treatments = number(slices.Clone(d.Treatments), nil)
+	d.Treatments = numberTreatments(slices.Clone(d.Treatments), nil)
 	return Experiment{Definition: d, State: StateDraft, Version: 1, CreatedAt: now, UpdatedAt: now}, nil
 }
 
-// MoveTo changes the state of e and raises its version. It returns a
-// *TransitionError if the life cycle does not have that step. The caller that moves
-// an experiment to running for the first time gives it a Run.
+// MoveTo changes the state of e and increments its version. It returns a *TransitionError if the life cycle does not
+// allow the transition. A caller that starts an experiment for the first time must also set its Run.
 func (e *Experiment) MoveTo(to State, now time.Time) error {
 	if !e.State.canMoveTo(to) {
 		return &TransitionError{From: e.State, To: to}
 	}
 	if to == StateStopped && e.Run != nil {
-		ended := *e.Run // others may hold the run that goes on
+		ended := *e.Run // Copy the run, because other versions may share the pointer.
 		ended.StoppedAt = now
 		e.Run = &ended
 	}
@@ -86,15 +84,13 @@ func (e *Experiment) MoveTo(to State, now time.Time) error {
 	return nil
 }
 
-// Revise returns the next version of e, defined by d. Treatments keep the number
-// that their key had.
+// Revise returns the next version of e, defined by d. Treatments keep the number that their key had.
 //
-// The key and the layer are fixed for ever: slots of another layer would draw
-// other units. Once an experiment has run, its treatments may not be removed or
-// cease to be the control, as assignments point at them and a report compares
-// with one control; a treatment may be added or closed by weight 0. Weights,
-// slots and schedule are free, since what is assigned wins over them. Values are
-// free too, and the version in every answer says which ones were given.
+// The key and the layer can never change, because the slots of another layer contain other units. After an experiment
+// has run, treatments cannot be removed and the control cannot change: assignments refer to the treatments, and a
+// report compares with one control. A treatment can be added, or closed with weight 0. Weights, slots and the schedule
+// can change, because stored assignments take precedence over them. Values can change too, and the version in each
+// response identifies the values that were returned.
 func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	if err := d.Validate(); err != nil {
 		return Experiment{}, err
@@ -110,12 +106,12 @@ func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	}
 	d.Treatments = slices.Clone(d.Treatments)
 	if e.Run == nil {
-		d.Treatments = number(d.Treatments, nil)
+		d.Treatments = numberTreatments(d.Treatments, nil)
 	} else {
-		if err := keepsTreatments(e.Treatments, d.Treatments); err != nil {
+		if err := checkTreatmentsKept(e.Treatments, d.Treatments); err != nil {
 			return Experiment{}, err
 		}
-		d.Treatments = number(d.Treatments, e.Treatments)
+		d.Treatments = numberTreatments(d.Treatments, e.Treatments)
 	}
 	next := *e
 	next.Definition = d
@@ -124,7 +120,7 @@ func (e *Experiment) Revise(d Definition, now time.Time) (Experiment, error) {
 	return next, nil
 }
 
-func keepsTreatments(old, revised []Treatment) error {
+func checkTreatmentsKept(old, revised []Treatment) error {
 	for _, o := range old {
 		i := slices.IndexFunc(revised, func(t Treatment) bool { return t.Key == o.Key })
 		if i < 0 {
@@ -137,9 +133,9 @@ func keepsTreatments(old, revised []Treatment) error {
 	return nil
 }
 
-// number gives each treatment the number that its key has in old, or the next
-// free one; the numbers of old have no gaps, since none of them is ever removed.
-func number(ts, old []Treatment) []Treatment {
+// numberTreatments gives each treatment the number that its key has in old, or the next free number. The numbers in old
+// have no gaps, because treatments that have run are never removed.
+func numberTreatments(ts, old []Treatment) []Treatment {
 	next := int16(len(old)) //nolint:gosec // at most maxTreatments
 	nos := map[string]int16{}
 	for _, o := range old {
@@ -156,8 +152,7 @@ func number(ts, old []Treatment) []Treatment {
 	return ts
 }
 
-// CheckSlots returns a *SlotsError if one of the others, experiments of the same
-// layer, owns a slot that e wants.
+// CheckSlots returns a *SlotsError if another experiment of the same layer owns one of the slots of e.
 func (e *Experiment) CheckSlots(others []Experiment) error {
 	if !e.State.OwnsSlots() {
 		return nil
@@ -177,7 +172,7 @@ func (r SlotRange) intersect(o SlotRange) SlotRange {
 	return SlotRange{From: max(r.From, o.From), To: min(r.To, o.To)}
 }
 
-// CheckDelete returns an *InvalidError unless e never ran and none of others requires it.
+// CheckDelete returns an *InvalidError if e has run or is a prerequisite of another experiment.
 func (e *Experiment) CheckDelete(others []Experiment) error {
 	if e.Run != nil {
 		return invalid("key", "%s has run, and what units were given is never lost: stop and archive it instead", e.Key)

@@ -8,7 +8,7 @@ type ExposureRequest struct {
 	At         time.Time
 }
 
-// ExposureOutcome is what became of a confirmation.
+// ExposureOutcome is the result of reporting an exposure.
 type ExposureOutcome string
 
 // Outcomes of confirming an exposure.
@@ -19,39 +19,38 @@ const (
 	ExposureUnknownExperiment ExposureOutcome = "unknown_experiment"
 )
 
-// ExposureResult tells the outcome for one request, durable when it is told. At
-// is when the unit was first exposed, zero if it never was.
+// ExposureResult is the outcome for one request. The exposure is durable when the result is returned. At is the time of
+// the unit's first exposure, or zero if there is none.
 type ExposureResult struct {
 	Experiment string
 	Outcome    ExposureOutcome
 	At         time.Time
 }
 
-// History is what a unit got and did.
+// History holds the assignments and events of a unit.
 type History struct {
 	Unit        Unit
 	Assignments []PastAssignment // newest first
 	Events      []Event          // newest first, bounded
 	MoreEvents  bool             // older events exist beyond the bound
-	Excluded    string           // why no report counts the unit; empty: they do
+	Excluded    string           // why reports exclude the unit; empty if they include it
 
-	// IDs are all of the person's whose id Unit is, if there are several; the first one speaks
-	// for the person. What is here is then of all of them.
+	// IDs lists all IDs of a merged identity, with the canonical ID first. The history then covers all of these IDs.
 	IDs []Unit
 
-	// Received has when each of the Events arrived that names an order; nil if none does.
+	// Received holds the arrival time of each event that has an order ID. It is nil if no event has an order ID.
 	Received map[EventID]time.Time
 
-	Attributes map[string]Value // that feeds have brought
+	Attributes map[string]Value // attributes loaded by feeds
 }
 
-// PastAssignment is one assignment of a unit, of whatever state its experiment is in.
+// PastAssignment is an assignment of a unit, regardless of the experiment's state.
 type PastAssignment struct {
 	Experiment string
 	Treatment  string
 	Run        int
-	Version    int64 // of the definition that drew it
+	Version    int64 // the version of the definition that made the assignment
 	AssignedAt time.Time
 	ExposedAt  *time.Time // nil until confirmed
-	Unit       Unit       // the id that it was made for
+	Unit       Unit       // the ID for which the assignment was made
 }

@@ -7,14 +7,16 @@ import (
 	"strings"
 )
 
-// Factor is one thing that a factorial experiment varies. Each of its treatments is a cell:
-// it sets the value Name to one of the levels, and no two set all factors alike.
+// Factor is a value that a factorial experiment varies. Each treatment sets the value to one of the levels, and no two
+// treatments have the same combination of levels.
+//
+//openapi:closed
 type Factor struct {
-	Name   string  `json:"name"`
-	Levels []Value `json:"levels"`
+	Name   string  `json:"name" jsonschema:"maxLength=64"`
+	Levels []Value `json:"levels" jsonschema:"minItems=2"`
 }
 
-// validateFactors also holds for cells that were left out, or drawn more often than others.
+// validateFactors checks the factors. It accepts designs that omit cells or weight them unequally.
 func (d Definition) validateFactors() error {
 	for i, f := range d.Factors {
 		field := "factors[" + strconv.Itoa(i) + "]"
@@ -59,8 +61,8 @@ func (d Definition) validateCells() error {
 	return nil
 }
 
-// Cross returns a treatment of weight 1 for every combination of levels. The first one, of
-// all first levels, is the control.
+// Cross returns a treatment of weight 1 for every combination of levels. The control is the first treatment, which has
+// the first level of every factor.
 func Cross(factors []Factor) ([]Treatment, error) {
 	cells := []Treatment{{Weight: 1, Control: true}}
 	for i, f := range factors {
@@ -82,15 +84,15 @@ func Cross(factors []Factor) ([]Treatment, error) {
 	return cells, nil
 }
 
-// nameCells makes keys of the levels, such as green-3, or of their numbers where levels are
-// no keys.
+// nameCells builds each cell's key from its levels, such as green-3. If the levels do not give valid, distinct keys, it
+// uses the levels' numbers.
 func nameCells(factors []Factor, cells []Treatment) {
 	byLevel, byNumber := make([]string, len(cells)), make([]string, len(cells))
 	usable := true
 	for i, c := range cells {
 		var levels, numbers []string
 		for _, f := range factors {
-			levels = append(levels, keyOf(c.Values[f.Name]))
+			levels = append(levels, levelKey(c.Values[f.Name]))
 			numbers = append(numbers, strconv.Itoa(1+slices.Index(f.Levels, c.Values[f.Name])))
 		}
 		byLevel[i], byNumber[i] = strings.Join(levels, "-"), strings.Join(numbers, "-")
@@ -103,8 +105,8 @@ func nameCells(factors []Factor, cells []Treatment) {
 	}
 }
 
-// keyOf returns how a level reads in a key; what a key may not hold stays, and is noticed.
-func keyOf(v Value) string {
-	text, _ := v.MarshalJSON() // a valid value has a form
+// levelKey returns the text of a level for use in a key. It keeps invalid characters, which the caller detects.
+func levelKey(v Value) string {
+	text, _ := v.MarshalJSON() // A valid value always marshals.
 	return strings.ToLower(strings.Trim(string(text), `"`))
 }

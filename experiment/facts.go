@@ -1,20 +1,20 @@
 package experiment
 
-// Facts are what a rule may ask about a unit.
+// Facts is the input of a targeting rule.
 type Facts struct {
 	Unit Unit
 
-	// Attributes came with the request: string, bool, int64, float64, or []any of these.
+	// Attributes holds the attributes of the request. Each is a string, bool, int64, float64, or an []any of these.
 	Attributes map[string]any
 	Stored     StoredAttributes // may be nil
 
-	// InSegment reports whether the unit is in a saved segment. Its error says that there is
-	// no such segment, or that its own rule failed.
+	// InSegment reports whether the unit is in a saved segment. It returns an error if the segment does not exist or
+	// its rule fails.
 	InSegment func(segment string) (bool, error)
 }
 
-// Rule decides by facts who an experiment is for. Its error means that it cannot tell, such
-// as for want of an attribute.
+// Rule is a compiled targeting rule. Match returns an error if the rule cannot be evaluated, for example because an
+// attribute is missing.
 type Rule interface {
 	Match(f Facts) (bool, error)
 }

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// Print stands for a unit in a Filter: the first four bytes of its key, big-endian.
+// Print is the fingerprint of a unit in a Filter: the first four bytes of the unit's key, big-endian.
 type Print uint32
 
-// PrintBytes is how many bytes a Print has.
+// PrintBytes is the size of a Print in bytes.
 const PrintBytes = 4
 
-// Print returns that of the unit with the key.
+// Print returns the fingerprint of the key.
 func (k UnitKey) Print() Print { return Print(binary.BigEndian.Uint32(k[:])) }
 
-// ParsePrints reads prints that stand one behind the other.
+// ParsePrints decodes concatenated fingerprints.
 func ParsePrints(b []byte) []Print {
 	out := make([]Print, len(b)/PrintBytes)
 	for i := range out {
@@ -23,12 +23,12 @@ func ParsePrints(b []byte) []Print {
 	return out
 }
 
-// Filter is a set of units that never misses one, and takes another for one of them with a chance
-// of their number in 2³². Unlike a Bloom filter it grows without being made anew, and what is new
-// in it can be sent by itself. It is immutable, and its zero value is empty.
-type Filter struct{ old, young []Print } // each sorted; young is small, so that to add a few copies few
+// Filter is an approximate set of units. It has no false negatives, and its false positive rate is its size divided by
+// 2³². Unlike a Bloom filter, it grows without being rebuilt, and additions can be sent incrementally. A Filter is
+// immutable, and its zero value is empty.
+type Filter struct{ old, young []Print } // both sorted; young stays small, so that small additions copy little
 
-// Has reports whether the unit with the print may be in f.
+// Has reports whether the unit with the fingerprint p may be in f.
 func (f Filter) Has(p Print) bool {
 	if _, found := slices.BinarySearch(f.young, p); found {
 		return true
@@ -37,7 +37,7 @@ func (f Filter) Has(p Print) bool {
 	return found
 }
 
-// With returns f with more prints, which it may reorder.
+// With returns f with the fingerprints in more added. It may reorder more.
 func (f Filter) With(more []Print) Filter {
 	const few = 4096
 	if len(more) == 0 {
@@ -61,11 +61,11 @@ func union(a, b []Print) []Print {
 	return slices.Compact(append(append(out, a...), b...))
 }
 
-// LayerFilter names the units of a layer that may have another answer than a new unit would get.
+// LayerFilter identifies the units of a layer whose decision may differ from the decision for a new unit.
 type LayerFilter struct {
-	// Strays have an assignment that today's slots and weights would not give them.
+	// Strays contains the units whose assignment differs from what the current slots and weights would give them.
 	Strays Filter
-	// Members have one in an experiment that turns away some whom it once enrolled: by a rule, a
-	// requirement, a pause or its end.
+	// Members contains the units of experiments that may now refuse a unit that they once enrolled, because of a
+	// targeting rule, a prerequisite, a pause or an end time.
 	Members Filter
 }

@@ -6,21 +6,20 @@ import (
 	"slices"
 )
 
-// Flag is what a program can ask for by one name: an experiment, of which it wants to know the
-// treatment, or a value that treatments and domains set. A name that is both is the
-// experiment's.
+// Flag is a feature flag that an application evaluates by name. It is either an experiment, which evaluates to the
+// treatment, or a parameter that treatments and domains set. If a name is both, it refers to the experiment.
 type Flag struct {
 	Key        string
 	Experiment bool
-	Draft      bool // nobody gets it yet, but for those who try it out
+	Draft      bool // only testers and previews get the flag so far
 
-	// Deciders are the experiments to ask, sorted, by the type of their units. Where a domain
-	// sets the value there is the type of Snapshot.DomainUnits too, perhaps with none.
+	// Deciders holds the sorted keys of the experiments to evaluate, by unit type. If a domain sets the parameter, the
+	// map also has the type Snapshot.DomainUnits, possibly with no experiments.
 	Deciders map[string][]string
 }
 
-// Flag returns what programs mean by key, also if nobody gets it any more, and false if no
-// experiment and no domain knows it. It must not be changed.
+// Flag returns the flag with the given key, even if no unit gets it any more. It returns false if no experiment or
+// domain defines the key. The result must not be modified.
 func (s *Snapshot) Flag(key string) (Flag, bool) {
 	f, ok := s.flags[key]
 	if !ok {
@@ -29,10 +28,10 @@ func (s *Snapshot) Flag(key string) (Flag, bool) {
 	return *f, true
 }
 
-// Flags returns all that somebody may get, now or later, sorted by key. They must not be changed.
-func (s *Snapshot) Flags() []Flag { return s.current }
+// Flags returns the flags that units may get now or later, sorted by key. The result must not be modified.
+func (s *Snapshot) Flags() []Flag { return s.activeFlags }
 
-// Giving returns the names of the values that are v for somebody, now or later, by experiment of s.
+// Giving returns, by experiment key, the names of the parameters that have the value v for some unit, now or later.
 func Giving(s *Snapshot, v Value) map[string][]string {
 	found := map[string][]string{}
 	for _, e := range s.entries {
@@ -48,12 +47,12 @@ func Giving(s *Snapshot, v Value) map[string][]string {
 	return found
 }
 
-// DomainUnits returns the type of the units that a person's values of domains go by: that of
-// the oldest layer, since another one must not change what people see.
+// DomainUnits returns the unit type by which a user's domain defaults are chosen. It is the type of the oldest layer,
+// so that adding a layer does not change what users see.
 func (s *Snapshot) DomainUnits() string { return s.domainUnits }
 
-// nameFlags finds every name that programs can ask for.
-func (s *Snapshot) nameFlags() {
+// indexFlags builds the flags of all experiments and parameters.
+func (s *Snapshot) indexFlags() {
 	s.flags, s.domainUnits = map[string]*Flag{}, "user"
 	if len(s.layers) > 0 {
 		s.domainUnits = slices.MinFunc(s.layers, func(a, b layerTable) int { return cmp.Compare(a.ID, b.ID) }).UnitType
@@ -69,11 +68,11 @@ func (s *Snapshot) nameFlags() {
 		e := s.entries[key]
 		for _, t := range e.Treatments {
 			for name := range t.Values {
-				s.valueFlag(name).decidedBy(e)
+				s.valueFlag(name).addDecider(e)
 			}
 		}
 	}
-	for _, key := range keys { // last, since they win
+	for _, key := range keys { // Experiments come last, because they override parameters of the same name.
 		e := s.entries[key]
 		s.flags[key] = &Flag{
 			Key: key, Experiment: true, Draft: e.State == StateDraft,
@@ -83,7 +82,7 @@ func (s *Snapshot) nameFlags() {
 	for _, key := range slices.Sorted(maps.Keys(s.flags)) {
 		f := s.flags[key]
 		if archived := f.Experiment && s.entries[key].State == StateArchived; !archived && len(f.Deciders) > 0 {
-			s.current = append(s.current, *f)
+			s.activeFlags = append(s.activeFlags, *f)
 		}
 	}
 }
@@ -95,8 +94,8 @@ func (s *Snapshot) valueFlag(name string) *Flag {
 	return s.flags[name]
 }
 
-// decidedBy adds e, of whose treatments one sets the value, unless it never will again.
-func (f *Flag) decidedBy(e *entry) {
+// addDecider adds e, which sets the flag's parameter, unless e is archived.
+func (f *Flag) addDecider(e *entry) {
 	keys := f.Deciders[e.layer.UnitType]
 	if e.State == StateArchived || slices.Contains(keys, e.Key) {
 		return

@@ -9,8 +9,8 @@ import (
 // SlotCount is how many slots a layer has.
 const SlotCount = 10_000
 
-// appendPrefixed appends each part behind its length, four bytes big-endian, so
-// that no two lists of parts give the same bytes.
+// appendPrefixed appends each part after its length (four bytes, big-endian), so that different lists of parts never
+// give the same bytes.
 func appendPrefixed(b []byte, parts ...string) []byte {
 	for _, p := range parts {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(p))) //nolint:gosec // ids and salts are bounded far below 4 GiB
@@ -19,10 +19,9 @@ func appendPrefixed(b []byte, parts ...string) []byte {
 	return b
 }
 
-// draw returns a number below n that u and salt fix: the first 8 bytes of
-// SHA-256 over the length-prefixed salt, type and id, scaled by multiply-shift.
-// Weaker hashes correlate between salts on sequential ids.
-func draw(salt []byte, u Unit, n uint64) uint64 {
+// hashToBucket returns a deterministic number below n: the first 8 bytes of SHA-256 over the length-prefixed salt, type
+// and ID, scaled by multiply-shift. Weaker hashes correlate between salts on sequential IDs.
+func hashToBucket(salt []byte, u Unit, n uint64) uint64 {
 	var buf [160]byte
 	sum := sha256.Sum256(appendPrefixed(buf[:0], string(salt), u.Type, u.ID))
 	scaled, _ := bits.Mul64(binary.BigEndian.Uint64(sum[:8]), n)
@@ -30,4 +29,4 @@ func draw(salt []byte, u Unit, n uint64) uint64 {
 }
 
 // slot returns the slot of the layer in which u falls.
-func (l Layer) slot(u Unit) int { return int(draw(l.Salt, u, SlotCount)) } //nolint:gosec // below SlotCount
+func (l Layer) slot(u Unit) int { return int(hashToBucket(l.Salt, u, SlotCount)) } //nolint:gosec // below SlotCount

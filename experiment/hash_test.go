@@ -34,7 +34,7 @@ func TestHash_golden(t *testing.T) {
 		if got := (Layer{Salt: []byte("\x00\xff")}).slot(tt.unit); got != tt.inOther {
 			t.Errorf("slot of %v under another salt = %d, want %d", tt.unit, got, tt.inOther)
 		}
-		if got := draw([]byte("salt"), tt.unit, 3); got != tt.third {
+		if got := hashToBucket([]byte("salt"), tt.unit, 3); got != tt.third {
 			t.Errorf("draw of %v below 3 = %d, want %d", tt.unit, got, tt.third)
 		}
 	}
@@ -45,13 +45,13 @@ const sample = 50_000
 
 func sequential(i int) Unit { return Unit{"user", fmt.Sprint(i)} }
 
-func TestDraw_isUniformOnSequentialIDs(t *testing.T) {
+func TestHashToBucket_isUniformOnSequentialIDs(t *testing.T) {
 	t.Parallel()
 	for _, salt := range []string{"a", "b", "layer-1", "layer-2", "\x00"} {
 		const bins = 100
 		var counts [bins]float64
 		for i := range sample {
-			counts[draw([]byte(salt), sequential(i), SlotCount)*bins/SlotCount]++
+			counts[hashToBucket([]byte(salt), sequential(i), SlotCount)*bins/SlotCount]++
 		}
 		chi := 0.0
 		for _, n := range counts {
@@ -65,7 +65,7 @@ func TestDraw_isUniformOnSequentialIDs(t *testing.T) {
 
 // Salts of two layers, of two experiments, of two runs of one experiment, of an
 // experiment and its layer: all of them are pairs of different salts.
-func TestDraw_isIndependentBetweenSalts(t *testing.T) {
+func TestHashToBucket_isIndependentBetweenSalts(t *testing.T) {
 	t.Parallel()
 	salts := []string{"layer-1", "layer-2", "run-1", "run-2", "run-3", "run-10"}
 	for i, a := range salts {
@@ -74,7 +74,7 @@ func TestDraw_isIndependentBetweenSalts(t *testing.T) {
 			var counts [bins][bins]float64
 			for i := range sample {
 				u := sequential(i)
-				counts[draw([]byte(a), u, bins)][draw([]byte(b), u, bins)]++
+				counts[hashToBucket([]byte(a), u, bins)][hashToBucket([]byte(b), u, bins)]++
 			}
 			chi := contingency(counts[:])
 			if limit := chiSquareLimit((bins - 1) * (bins - 1)); chi > limit {
@@ -85,9 +85,9 @@ func TestDraw_isIndependentBetweenSalts(t *testing.T) {
 }
 
 // Two halves of a salt and an id must not be able to trade bytes.
-func TestDraw_separatesItsParts(t *testing.T) {
+func TestHashToBucket_separatesItsInputs(t *testing.T) {
 	t.Parallel()
-	whole := draw([]byte("salt"), Unit{"user", "1"}, math.MaxUint64)
+	whole := hashToBucket([]byte("salt"), Unit{"user", "1"}, math.MaxUint64)
 	for _, other := range []struct {
 		salt string
 		unit Unit
@@ -96,7 +96,7 @@ func TestDraw_separatesItsParts(t *testing.T) {
 		{"salt", Unit{"user1", ""}},
 		{"", Unit{"saltuser", "1"}},
 	} {
-		if draw([]byte(other.salt), other.unit, math.MaxUint64) == whole {
+		if hashToBucket([]byte(other.salt), other.unit, math.MaxUint64) == whole {
 			t.Errorf("%q %v draws the same as another salt and unit", other.salt, other.unit)
 		}
 	}

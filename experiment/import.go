@@ -6,11 +6,10 @@ import "time"
 type ImportedAssignment struct {
 	Unit      Unit
 	Treatment string    // key of a treatment
-	At        time.Time // zero: when the run started
+	At        time.Time // zero means the start of the run
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
-// It expects a Unit that ParseUnit made.
+// Validate returns an *InvalidError for the first invalid field. Unit must come from ParseUnit.
 func (a ImportedAssignment) Validate(now time.Time) error {
 	if reason := checkKey(a.Treatment); reason != "" {
 		return invalid("treatment", "%s", reason)
@@ -29,28 +28,42 @@ func (a ImportedAssignment) Validate(now time.Time) error {
 type AssignmentImport struct {
 	Experiment string
 	UnitType   string
-	Exposed    bool // the units also saw their treatment, when they were assigned
+	Exposed    bool // also record an exposure at the time of each assignment
 	Rows       []ImportedAssignment
 }
 
-// ImportResult accounts for every row of a batch, once: those that are not
-// rejected are stored, and were so before if they are Present.
+// ImportResult counts every row of a batch exactly once: as inserted, as already present, or as rejected.
 type ImportResult struct {
 	Inserted int
 	Present  int
-	Rejected []Rejection // by row
+	Rejected []Rejection // sorted by row
+
+	Corrected int      // orders whose total changed
+	Moved     int      // orders whose buyer changed
+	Remarks   []string // warnings about stored rows that may not count as the sender expects
 }
 
-// Rejection says why a row of a batch was left out.
+// IDOrigin says how the IDs of imported events were made, which decides whether a row can correct an order.
+type IDOrigin string
+
+// The origins of event IDs.
+const (
+	IDsFromSender  IDOrigin = ""        // the rows are not from a file, and only their IDs deduplicate them
+	IDsFromContent IDOrigin = "content" // derived from each row's unit, time and amounts
+	IDsFromColumn  IDOrigin = "column"  // derived from each row's unit and ID column
+)
+
+// Rejection says why a row of a batch was rejected.
 type Rejection struct {
-	Row    int // from 0
+	Row    int // zero-based
 	Reason string
 }
 
-// ImportPart names a part of a large import. One that is sent again, because its answer
-// was lost, gets that answer.
+// ImportPart identifies one part of a large import. If a part is sent again because its response was lost, it gets the
+// original response.
 type ImportPart struct {
 	Import [16]byte // a UUID
 	No     int      // from 1; parts are sent in this order
 	Last   bool
+	IDs    IDOrigin // only for events
 }

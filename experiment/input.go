@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// DefinitionInput is a Definition as people write it. What it has itself is
-// read with more care than encoding/json takes, so that a mistake is reported with its
-// field; all other fields are read as they are.
+// DefinitionInput is a Definition as users write it. Its own fields shadow those of Definition and are parsed more
+// strictly than by encoding/json, so that an error names its field. All other fields are decoded directly.
 type DefinitionInput struct {
 	Definition
 
@@ -21,17 +20,17 @@ type DefinitionInput struct {
 	Ramp       []RampInput      `json:"ramp"`
 }
 
-// RampInput is a RampStep as people write it.
+// RampInput is a RampStep as users write it.
 type RampInput struct {
 	At    string `json:"at"`
 	Slots int    `json:"slots"`
 }
 
-// TreatmentInput is a Treatment as people write it.
+// TreatmentInput is a Treatment as users write it.
 type TreatmentInput struct {
 	Treatment
 
-	Weight *int                       `json:"weight"` // nil is a mistake, 0 closes the treatment
+	Weight *int                       `json:"weight"` // required; 0 closes the treatment
 	Values map[string]json.RawMessage `json:"values"`
 }
 
@@ -91,14 +90,14 @@ func (in TreatmentInput) parse(field string) (Treatment, error) {
 
 func optionalTime(field, text string) (*time.Time, error) {
 	if text == "" {
-		return nil, nil //nolint:nilnil // no time is a valid answer
+		return nil, nil //nolint:nilnil // the time is optional
 	}
 	t, err := ParseTime(field, text)
 	return &t, err
 }
 
-// ParseTime reads a time with its offset. Other years than these have no place
-// in an experiment, and some no JSON form.
+// ParseTime parses an RFC 3339 time and returns it in UTC. It rejects years outside 1970 to 9999, which make no sense
+// in an experiment and may have no JSON form.
 func ParseTime(field, text string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {

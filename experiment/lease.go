@@ -11,41 +11,49 @@ const (
 	MinLease = time.Second
 	MaxLease = time.Hour
 
-	// LeaseForm grows whenever a client must know more to decide as the nodes do. A node gives no
-	// layer to a client whose form is too low for it.
-	LeaseForm = 1
+	// LeaseForm is the version of the local evaluation protocol. It increases whenever a client needs new logic to
+	// decide as the nodes do. A node does not grant a layer to a client whose version is too low for that layer.
+	LeaseForm = 2
+
+	testedAudienceForm = 2 // the first protocol version that supports Outcome.TestedAudience
 )
 
-// Catalogue is held like a layer, and says that no experiment starts which its holder does not know of.
+// Catalogue is a pseudo-layer that stands for the list of experiments. While a lease holds it, no experiment starts
+// without the holder's knowledge.
 const Catalogue = "*"
 
-// Lease lets a process decide by itself about the layers that it holds.
+// Lease allows an SDK process to evaluate the layers that it holds locally.
+//
+//openapi:name ShopLease
+//openapi:closed
 type Lease struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
 	Seconds   float64   `json:"seconds"`
 	RenewedAt time.Time `json:"renewed_at"`
 	EndsAt    time.Time `json:"ends_at"`
-	Holds     []string  `json:"holds"`
-	WaitedFor bool      `json:"waited_for"` // an edit needs something that it holds
+	Holds     []string  `json:"holds"`      // The keys of the layers. * stands for the list of experiments.
+	WaitedFor bool      `json:"waited_for"` // A change is waiting for this lease.
 }
 
-// Renewal asks for a lease, or for more of it. Whoever sends it has written all that it decided
-// about other layers than those of Holds, and decides no more about them.
+// Renewal acquires, extends or releases a lease. The sender must have stored all its decisions about the layers that it
+// no longer holds, and must make no further decisions about those layers.
+//
+//openapi:name LeaseRenewal
+//openapi:closed
 type Renewal struct {
-	Form    int     `json:"form"`
+	Form    int     `json:"form"` // 2 if the client evaluates outcome.tested_audience, otherwise 1.
 	Name    string  `json:"name"`
-	Seconds float64 `json:"seconds"`
-	No      int64   `json:"no"` // from 1; one that was overtaken by a later one is refused
+	Seconds float64 `json:"seconds" jsonschema:"minimum=1,maximum=3600"`
+	No      int64   `json:"no"` // A sequence number from 1. A renewal is rejected if a later renewal has already arrived.
 	End     bool    `json:"end,omitempty"`
 
-	// These are as the last Grant had them.
-	Holds   map[string]int64 `json:"holds,omitempty"`
-	Version int64            `json:"version,omitempty"`
-	Cursor  string           `json:"cursor,omitempty"`
+	Holds   map[string]int64 `json:"holds,omitempty"`   // As in the last grant.
+	Version int64            `json:"version,omitempty"` // As in the last grant.
+	Cursor  string           `json:"cursor,omitempty"`  // As in the last grant.
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
+// Validate returns an *InvalidError for the first invalid field.
 func (r Renewal) Validate() error {
 	switch {
 	case r.Form < 1:
@@ -67,25 +75,29 @@ func (r Renewal) Validate() error {
 	return nil
 }
 
-// Grant answers a Renewal. Its prints add to those of the Grant before, but for a layer whose
-// filter has another number now, and but for all of them if it is Whole.
+// Grant is the response to a renewal. Its fingerprints add to those of the previous grant. They replace those of a layer
+// whose filter number has changed, and they replace all fingerprints if whole is true.
+//
+//openapi:name LeaseGrant
+//openapi:closed
 type Grant struct {
 	Now         time.Time        `json:"now"`
 	Version     int64            `json:"version"`
-	Definitions *Portable        `json:"definitions,omitempty"` // nil: those of the Renewal are current
-	Holds       map[string]int64 `json:"holds"`                 // the number of the filter, by layer
+	Definitions *Portable        `json:"definitions,omitempty"` // Absent if the client's version is current.
+	Holds       map[string]int64 `json:"holds"`                 // The filter number of each layer.
 	Cursor      string           `json:"cursor"`
 	Whole       bool             `json:"whole,omitempty"`
 
-	People  []byte            `json:"people,omitempty"` // ids that were joined with others, and testers
-	Strays  map[string][]byte `json:"strays,omitempty"` // by layer, as LayerFilter has them
+	People  []byte            `json:"people,omitempty"` // The fingerprints of testers and of merged identities.
+	Strays  map[string][]byte `json:"strays,omitempty"` // Fingerprints by layer.
 	Members map[string][]byte `json:"members,omitempty"`
 }
 
-// LeasedError says that a change was not made, as processes may still decide by what it replaces.
+// LeasedError reports that a change was not made because SDK processes may still be evaluating the old definitions
+// under a lease.
 type LeasedError struct {
 	Leases []Lease
-	Left   time.Duration // until the last of them ends
+	Left   time.Duration // the time until the last lease expires
 }
 
 func (e *LeasedError) Error() string {
@@ -100,14 +112,17 @@ func (e *LeasedError) Error() string {
 	return fmt.Sprintf("the change waits for %s, whose lease lasts %s more at most", strings.Join(names, ", "), (e.Left + time.Second - 1).Truncate(time.Second))
 }
 
-// Decided is what a process has given a unit by itself.
+// Decided holds the treatments that an SDK process assigned to one unit by local evaluation.
 type Decided struct {
 	Unit       Unit
 	At         time.Time
 	Treatments []Given
 }
 
-// Given is one treatment of Decided.
+// Given is one treatment that an SDK process assigned.
+//
+//openapi:inline
+//openapi:closed
 type Given struct {
 	Experiment string `json:"experiment"`
 	Run        int    `json:"run"`
@@ -115,10 +130,13 @@ type Given struct {
 	Version    int64  `json:"version"`
 }
 
-// Written counts what became of the treatments that processes have given.
+// Written counts the results of storing the treatments that an SDK process assigned.
+//
+//openapi:name LeaseWritten
+//openapi:closed
 type Written struct {
 	Stored    int      `json:"stored"`
 	Present   int      `json:"present"`
-	Conflicts int      `json:"conflicts"`          // another one was stored first: it stands, and no report counts the unit
-	Rejected  []string `json:"rejected,omitempty"` // why, for each that can never be stored
+	Conflicts int      `json:"conflicts"`          // Another treatment was stored first. That treatment stays, and reports exclude the unit.
+	Rejected  []string `json:"rejected,omitempty"` // The reason for each treatment that can never be stored.
 }

@@ -15,73 +15,94 @@ const (
 	maxBaselineDays = 90
 )
 
-// Metric is what a report computes per unit from the events of type Event. What is a list or a
-// map is behind a pointer, so that metrics can be compared with ==.
+// Metric defines a value that reports compute for each unit from its events. A request must set kind and event, unless
+// the metric is shared. Responses always have both.
+//
+// Lists and maps are behind pointers, so that metrics can be compared with ==.
+//
+//openapi:closed
+//openapi:schema {"required": ["key"]}
 type Metric struct {
-	Key   string     `json:"key"`
-	Name  string     `json:"name,omitempty"` // for people
+	Key   string     `json:"key" jsonschema:"optional,pattern=^[a-z0-9_-]{1\\,64}$"`
+	Name  string     `json:"name,omitempty" jsonschema:"maxLength=100"` // The display name. The default is the key.
 	Kind  MetricKind `json:"kind"`
-	Event string     `json:"event"`
+	Event string     `json:"event" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
 
-	Shared        bool  `json:"shared,omitempty"`         // all but its role is that of the SharedMetric with this key
-	SharedVersion int64 `json:"shared_version,omitempty"` // of that one, as it was taken
+	Shared bool `json:"shared,omitempty"` // In an experiment: copy everything but the role from the shared metric with this key.
+	// In an experiment: the version of the shared metric that was copied. A run keeps its copy unless this field names the newest
+	// version.
+	SharedVersion int64 `json:"shared_version,omitempty"`
 
-	LowerIsBetter bool     `json:"lower_is_better,omitempty"` // such as of returns
-	Guardrail     bool     `json:"guardrail,omitempty"`       // must not get worse; a ramp stops if it does
-	Margin        float64  `json:"margin,omitempty"`          // share of the control's value by which a guardrail may be worse
-	OnHarm        OnHarm   `json:"on_harm,omitempty"`         // what xpd does whenever a guardrail shows harm
-	Observed      bool     `json:"observed,omitempty"`        // is shown, and decides nothing
-	Cap           *float64 `json:"cap,omitempty"`             // a unit that comes to more counts as this, for each of Per; nil: as it is
-	CapQuantile   float64  `json:"cap_quantile,omitempty"`    // the same, by the share of units below it
+	// The treatment with the lower value wins, as for returns or complaints.
+	LowerIsBetter bool `json:"lower_is_better,omitempty" jsonschema:"default=false"`
+	Guardrail     bool `json:"guardrail,omitempty"` // The metric must not get worse. A ramp stops if it does.
+	// The fraction of the control's value by which a guardrail may be worse. Must be below 1.
+	Margin float64 `json:"margin,omitempty" jsonschema:"minimum=0,maximum=1"`
+	// The action that xpd takes whenever this guardrail shows harm. By default, xpd only pauses the experiment during a ramp.
+	OnHarm   OnHarm `json:"on_harm,omitempty" jsonschema:"enum=pause,enum=switch_off"`
+	Observed bool   `json:"observed,omitempty"` // The metric is reported, but does not affect the verdict.
+	// The upper limit of a unit's total, or in a ratio of its total for each event of the type per. Must be above 0. Money is in
+	// minor units of each currency. Not allowed for a conversion.
+	Cap *float64 `json:"cap,omitempty" jsonschema:"minimum=0"`
+	// Sets the cap to this quantile of all exposed units. Must be above 0.5 and below 1.
+	CapQuantile float64 `json:"cap_quantile,omitempty" jsonschema:"minimum=0.5,maximum=1"`
 
-	Where        *Conditions `json:"where,omitempty"`         // only events with these properties
-	Per          string      `json:"per,omitempty"`           // a ratio: for each event of this type, not for each unit
-	Steps        *Steps      `json:"steps,omitempty"`         // of a funnel
-	Window       *Window     `json:"window,omitempty"`        // only events in it
-	BaselineDays int         `json:"baseline_days,omitempty"` // take account of what units did in these days before their exposure
-	Quantile     float64     `json:"quantile,omitempty"`      // which one
-	SkipUnsigned bool        `json:"skip_unsigned,omitempty"` // leave out the events of SenderUnsignedPage
+	Where *Conditions `json:"where,omitempty" jsonschema:"maxProperties=8"` // Count only events that have these properties.
+	// Makes the metric a ratio: the value per event of this type instead of per unit.
+	Per string `json:"per,omitempty" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	// For a funnel: the event types that must precede the event, in this order.
+	Steps *Steps `json:"steps,omitempty" jsonschema:"maxItems=10,pattern=^[a-z0-9_-]{1\\,64}$"`
+	// Count only events in these hours after the exposure, or after the first step of a funnel.
+	Window *Window `json:"window,omitempty"`
+	// Reduce the variance with each unit's events from this number of days before its exposure.
+	BaselineDays int `json:"baseline_days,omitempty" jsonschema:"minimum=0,maximum=90"`
+	// For the kind quantile. Must be above 0 and below 1.
+	Quantile     float64 `json:"quantile,omitempty" jsonschema:"minimum=0,maximum=1"`
+	SkipUnsigned bool    `json:"skip_unsigned,omitempty"` // Exclude events that browsers sent without a signed user token.
 }
 
-// OnHarm is what becomes of an experiment whose guardrail shows harm. Without one it is paused
-// while it has a ramp, and otherwise goes on.
+// OnHarm is the action that xpd takes when a guardrail shows harm. By default, an experiment is paused if it has a
+// ramp, and otherwise continues.
 type OnHarm string
 
-// What harm may lead to.
+// Guardrail actions.
 const (
-	OnHarmPause     OnHarm = "pause"      // nobody new is enrolled; units keep their treatments
-	OnHarmSwitchOff OnHarm = "switch_off" // nobody gets a treatment any more
+	OnHarmPause     OnHarm = "pause"      // stop enrollment; units keep their treatments
+	OnHarmSwitchOff OnHarm = "switch_off" // apply the kill switch; no unit gets a treatment
 )
 
 // Conditions are properties that an event must have, with these values.
 type Conditions map[string]Value
 
-// Steps are the types of event that must come before the Event of a funnel, in this order.
+// Steps lists the event types that must precede the Event of a funnel, in order.
 type Steps []string
 
-// Window is a span of time after the exposure of a unit. Units whose window is still open are
-// left out, since they may yet act. That of a funnel begins with its first step.
+// Window is a period after a unit's exposure, or after the first step of a funnel. Units whose window is still open are
+// excluded, because they may still act.
+//
+//openapi:inline
+//openapi:closed
 type Window struct {
-	FromHours float64 `json:"from_hours,omitempty"`
-	ToHours   float64 `json:"to_hours"`
+	FromHours float64 `json:"from_hours,omitempty" jsonschema:"minimum=0"`
+	ToHours   float64 `json:"to_hours" jsonschema:"minimum=0,maximum=8784"` // Must be above 0.
 }
 
-// IsGoal reports whether the metric takes part in the decision which treatment is best.
+// IsGoal reports whether the metric is a goal, which helps to decide the winning treatment.
 func (m Metric) IsGoal() bool { return !m.Guardrail && !m.Observed }
 
-// Bare returns m without what has no bearing on its figures: to rename a metric is no reason to
-// compute them again.
+// Bare returns m without the fields that do not affect its results, so that renaming a metric does not cause a
+// recomputation.
 func (m Metric) Bare() Metric {
 	m.Name, m.OnHarm, m.Shared, m.SharedVersion = "", "", false, 0
 	return m
 }
 
-// Measures reports whether m measures the same as o, whatever their names and roles are.
+// Measures reports whether m and o measure the same thing, ignoring their names and roles.
 func (m Metric) Measures(o Metric) bool {
 	return bytes.Equal(jsonOf(m.Bare().WithRole(o.Bare())), jsonOf(o.Bare()))
 }
 
-// WithRole returns m with the part that o plays in its experiment.
+// WithRole returns m with the role of o: goal, guardrail or observed.
 func (m Metric) WithRole(o Metric) Metric {
 	m.Guardrail, m.Margin, m.OnHarm, m.Observed = o.Guardrail, o.Margin, o.OnHarm, o.Observed
 	return m

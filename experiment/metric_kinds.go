@@ -12,37 +12,37 @@ const (
 	MetricDiscounts  MetricKind = "discounts"  // sum of the discounts of such events
 	MetricRetention  MetricKind = "retention"  // whether the unit has such an event in a later window
 	MetricFunnel     MetricKind = "funnel"     // whether the unit took all steps in their order
-	MetricQuantile   MetricKind = "quantile"   // of the values of such events, of all units together
+	MetricQuantile   MetricKind = "quantile"   // a quantile of the values of such events, pooled over all units
 )
 
-// MetricTraits is all that is particular to a kind of metric. Definitions, reports and the
-// console ask it, and never for the kind itself.
+// MetricTraits holds everything that is specific to a kind of metric. Definitions, reports and the console use the
+// traits and never switch on the kind itself.
 type MetricTraits struct {
 	Kind MetricKind
 
-	// One of these three says what the value of a treatment is, and so how two are compared.
-	Share    bool // of the units that have such an event; shown in percent
-	Additive bool // the mean of what the events of a unit add up to; takes cap, per and baseline_days
-	Quantile bool // of the values of all events; has no sums, so no window, history or plan
+	// Exactly one of these three fields is set. It determines the value of a treatment and how treatments are compared.
+	Share    bool // the proportion of units with a matching event; shown in percent
+	Additive bool // the mean of the per-unit sums; supports cap, per and baseline_days
+	Quantile bool // a quantile of all event values; has no sums, so no window, history or plan
 
-	Steps       bool // other events must come first, and its window begins with the first of them
+	Steps       bool // other events must come first, and the window begins with the first of them
 	LaterWindow bool // needs a window that begins after the exposure
-	Money       bool // of purchases only, in minor units; each currency has sums of its own
-	NeedsValue  bool // an event without a value adds nothing, and is named as left out
+	Money       bool // purchases only, in minor units; each currency is summed separately
+	NeedsValue  bool // an event without a value adds nothing and is reported as excluded
 
-	// Adds is SQL: what an event that counts adds to the value of its unit. It may use the
-	// column value and, with Money, those of purchases.
+	// Adds is the SQL expression for the amount that a matching event adds to its unit's value. It may use the column
+	// value and, if Money is set, the purchase columns.
 	Adds      string
-	AddsOrder string // the same for a purchase, where it differs
+	AddsOrder string // replaces Adds for purchases, if set
 
-	Choice  string // among the kinds in a form
-	Caption string // on a page, with {units}, {event}, {events}, {per} and {where} filled in
-	Heading string // of the column of values in a text
-	What    string // is measured, in a text; the currency may follow
-	From    string // stands between What and the type of event
+	Choice  string // the label of the kind in a form
+	Caption string // the caption in the console, with the placeholders {units}, {event}, {events}, {per} and {where}
+	Heading string // the heading of the value column in a text report
+	What    string // the measured quantity in a text report; the currency may follow
+	From    string // the text between What and the event type
 }
 
-// MetricKinds is the table of all kinds, in the order in which people are offered them.
+// MetricKinds returns the traits of all kinds, in the order in which forms offer them.
 func MetricKinds() []MetricTraits {
 	return []MetricTraits{{
 		Kind: MetricConversion, Share: true, Adds: "0::numeric",
@@ -79,8 +79,7 @@ func MetricKinds() []MetricTraits {
 	}}
 }
 
-// Traits returns the entry of k. A kind that is not Known, as a later version may define one, has
-// words only.
+// Traits returns the traits of k. For an unknown kind, which a later version may have defined, only the labels are set.
 func (k MetricKind) Traits() MetricTraits {
 	for _, t := range MetricKinds() {
 		if t.Kind == k {
@@ -90,5 +89,5 @@ func (k MetricKind) Traits() MetricTraits {
 	return MetricTraits{Kind: k, Caption: string(k) + " of {event}{where}", Heading: "value", What: string(k), From: ", from events "}
 }
 
-// Known reports whether this version can work out such a metric.
+// Known reports whether this version of xpd can compute the kind.
 func (t MetricTraits) Known() bool { return t.Share || t.Additive || t.Quantile }

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxName bounds a name for people, in characters: it stands in headings and legends.
+// maxName is the maximum length of a display name in characters. Names appear in headings and legends.
 const maxName = 100
 
 func validateName(field, name string) error {
@@ -20,13 +20,13 @@ func validateName(field, name string) error {
 	return nil
 }
 
-// Title is what people call the experiment: its name, or else its key.
+// Title returns the experiment's display name, or else its key.
 func (d Definition) Title() string { return cmp.Or(d.Name, d.Key) }
 
-// Title is what people call the treatment: its name, or else its key.
+// Title returns the treatment's display name, or else its key.
 func (t Treatment) Title() string { return cmp.Or(t.Name, t.Key) }
 
-// Title is what people call the metric: its name, or else its key.
+// Title returns the metric's display name, or else its key.
 func (m Metric) Title() string { return cmp.Or(m.Name, m.Key) }
 
 // TreatmentTitle returns the Title of the treatment with a key, or the key if there is none.

@@ -2,23 +2,23 @@ package experiment
 
 import "context"
 
-// Note is what somebody says about a change, beside the change itself.
+// Note holds the metadata and options of a change request.
 type Note struct {
 	Author string
 	Reason string
 
-	DryRun     bool // nothing is stored: the answer is what it would be
-	AcceptBias bool // also a change that is refused with a *BiasError
+	DryRun     bool // return the result without storing anything
+	AcceptBias bool // allow a change that would fail with a *BiasError
 }
 
 type noteKey struct{}
 
-// WithNote returns ctx for a change that n is about.
+// WithNote returns a context that carries n.
 func WithNote(ctx context.Context, n Note) context.Context {
 	return context.WithValue(ctx, noteKey{}, n)
 }
 
-// NoteOf returns what WithNote was given, the zero Note if it was not called.
+// NoteOf returns the Note in ctx, or the zero Note.
 func NoteOf(ctx context.Context) Note {
 	n, _ := ctx.Value(noteKey{}).(Note)
 	return n

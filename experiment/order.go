@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// ClockSkew is how far the clocks of a shop's servers may be apart. Of totals of an order that
-// are no further apart, the times say less than the order in which they arrived.
+// ClockSkew is the assumed maximum difference between the clocks of an application's servers. For order totals that are
+// no further apart, the order of arrival is more reliable than the timestamps.
 const ClockSkew = maxAhead
 
-// OrderTotal is what one purchase, which is no refund, says that its order comes to.
+// OrderTotal is the total of an order according to one purchase event that is not a refund.
 type OrderTotal struct {
 	ItemsTotal, Discounts  int64
 	OccurredAt, ReceivedAt time.Time
@@ -22,9 +22,10 @@ func byArrival(a, b OrderTotal) int {
 	return cmp.Or(a.ReceivedAt.Compare(b.ReceivedAt), byOccurrence(a, b))
 }
 
-// Standing returns the one that counts of the totals of an order, of which there is at least one:
-// a cancellation that is the last by its clock or by its arrival, or else the last to arrive of
-// those within ClockSkew of the latest. What is older by more came late, as the past does in an import.
+// Standing returns the effective total of an order. totals must not be empty.
+//
+// A cancellation wins if it is last by timestamp or by arrival. Otherwise the result is the last to arrive among the
+// totals within ClockSkew of the latest timestamp. Older totals are late arrivals, such as imported history.
 func Standing(totals []OrderTotal) OrderTotal {
 	latest, last := slices.MaxFunc(totals, byOccurrence).OccurredAt, slices.MaxFunc(totals, byArrival).ReceivedAt
 	var recent []OrderTotal

@@ -1,14 +1,31 @@
 package experiment
 
-// Outcome is what units get once an experiment has been stopped.
+import "slices"
+
+// Outcome says which treatment units get after an experiment stops. By default, no unit gets a treatment.
+//
+//openapi:closed
 type Outcome struct {
-	// Ship is the treatment that everybody gets from then on, and Keep says that those who
-	// have a treatment keep it. Without either, nobody gets one.
-	Ship string `json:"ship,omitempty"`
-	Keep bool   `json:"keep,omitempty"`
+	Ship string `json:"ship,omitempty"` // The treatment to ship: to everyone, unless tested_audience is set.
+	Keep bool   `json:"keep,omitempty"` // Units keep the treatments that they have.
+
+	// Ship only to units that are in the experiment's domain, meet its prerequisites and match its targeting rule. Rejected while a
+	// node runs an older version of xpd.
+	TestedAudience bool `json:"tested_audience,omitempty"`
+}
+
+// ShipsToEveryone reports whether a treatment is shipped regardless of the experiment's audience.
+func (o Outcome) ShipsToEveryone() bool { return o.Ship != "" && !o.TestedAudience }
+
+// ShipsWithdrawnTreatment reports whether the experiment ships a treatment that is marked as emptied.
+func (e *Experiment) ShipsWithdrawnTreatment() bool {
+	return slices.ContainsFunc(e.Treatments, func(t Treatment) bool { return t.Emptied && t.Key == e.Outcome.Ship })
 }
 
 func (o Outcome) validate(treatments []Treatment) error {
+	if o.Ship == "" && o.TestedAudience {
+		return invalid("tested_audience", "requires ship, which names the treatment to ship")
+	}
 	if o.Ship == "" {
 		return nil
 	}

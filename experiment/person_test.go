@@ -82,9 +82,9 @@ type signIns struct {
 	told   map[ack]string // by who speaks for the person
 }
 
-// TestDecide_people runs many seeded random histories with aliases. Once an alias is
+// TestDecide_mergedIdentities runs many seeded random histories with aliases. Once an alias is
 // answered, P1 and P9: all ids have the earliest treatment that any had, and keep it.
-func TestDecide_people(t *testing.T) {
+func TestDecide_mergedIdentities(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {
 		h := &signIns{

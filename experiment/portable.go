@@ -5,17 +5,23 @@ import (
 	"time"
 )
 
-// Portable is what of the definitions decides about treatments, in the form in which a process
-// with a lease gets it: with the salts, and without what is there for people and reports.
+// Portable holds the definitions that an SDK needs for local evaluation. It includes the salts, and omits descriptions
+// and metrics.
+//
+//openapi:name LeaseDefinitions
+//openapi:closed
 type Portable struct {
 	Domains     []PortableDomain     `json:"domains"`
 	Layers      []PortableLayer      `json:"layers"`
 	Segments    []PortableSegment    `json:"segments"`
 	Experiments []PortableExperiment `json:"experiments"`
-	Fed         []string             `json:"fed,omitempty"` // attributes that feeds have brought
+	Fed         []string             `json:"fed,omitempty"` // The names of the attributes that feeds have loaded.
 }
 
 // PortableDomain is a Domain of Portable.
+//
+//openapi:inline
+//openapi:closed
 type PortableDomain struct {
 	Key         string           `json:"key"`
 	Parent      string           `json:"parent,omitempty"`
@@ -28,6 +34,9 @@ type PortableDomain struct {
 }
 
 // PortableLayer is a Layer of Portable.
+//
+//openapi:inline
+//openapi:closed
 type PortableLayer struct {
 	ID       int32  `json:"id"`
 	Key      string `json:"key"`
@@ -37,13 +46,19 @@ type PortableLayer struct {
 }
 
 // PortableSegment is a Segment of Portable.
+//
+//openapi:inline
+//openapi:closed
 type PortableSegment struct {
 	Key    string `json:"key"`
 	Rule   string `json:"rule,omitempty"`
-	Listed bool   `json:"listed,omitempty"` // it has a list, which only the nodes know
+	Listed bool   `json:"listed,omitempty"` // The segment has a list of units, which only the nodes know.
 }
 
-// PortableExperiment is an Experiment of Portable.
+// PortableExperiment is an experiment in the form that an SDK needs for local evaluation.
+//
+//openapi:name LeaseExperiment
+//openapi:closed
 type PortableExperiment struct {
 	ID          int32               `json:"id"`
 	Key         string              `json:"key"`
@@ -65,6 +80,9 @@ type PortableExperiment struct {
 }
 
 // PortableRun is a Run of Portable.
+//
+//openapi:inline
+//openapi:closed
 type PortableRun struct {
 	ID   int32  `json:"id"`
 	No   int    `json:"no"`
@@ -72,6 +90,9 @@ type PortableRun struct {
 }
 
 // PortableTreatment is a Treatment of Portable.
+//
+//openapi:inline
+//openapi:closed
 type PortableTreatment struct {
 	No      int16            `json:"no"`
 	Key     string           `json:"key"`
@@ -81,12 +102,12 @@ type PortableTreatment struct {
 	Values  map[string]Value `json:"values,omitempty"`
 }
 
-// Portable returns the definitions that s was made of. Fed is left to the caller.
+// Portable returns the definitions from which s was built. The caller must set Fed.
 func (s *Snapshot) Portable() *Portable {
 	d := s.source
 	return &Portable{
-		Domains: convert(d.Domains, portableDomain), Segments: convert(d.Segments, portableSegment), Experiments: convert(d.Experiments, portableExperiment),
-		Layers: convert(d.Layers, func(l Layer) PortableLayer { return PortableLayer{l.ID, l.Key, l.UnitType, l.Domain, l.Salt} }),
+		Domains: mapSlice(d.Domains, portableDomain), Segments: mapSlice(d.Segments, portableSegment), Experiments: mapSlice(d.Experiments, portableExperiment),
+		Layers: mapSlice(d.Layers, func(l Layer) PortableLayer { return PortableLayer{l.ID, l.Key, l.UnitType, l.Domain, l.Salt} }),
 	}
 }
 
@@ -100,7 +121,7 @@ func portableExperiment(e Experiment) PortableExperiment {
 	p := PortableExperiment{
 		ID: e.ID, Key: e.Key, Layer: e.Layer, Version: e.Version, State: e.State, SwitchedOff: e.SwitchedOff, Outcome: e.Outcome, Slots: e.Slots,
 		Start: e.Start, End: e.End, Ramp: e.Ramp, Eligible: e.Eligible, Requires: e.Requires, MaxUnits: e.MaxUnits, Bucketing: e.Bucketing,
-		Treatments: convert(e.Treatments, func(t Treatment) PortableTreatment {
+		Treatments: mapSlice(e.Treatments, func(t Treatment) PortableTreatment {
 			return PortableTreatment{t.No, t.Key, t.Control, t.Weight, t.Emptied, t.Values}
 		}),
 	}
@@ -110,22 +131,22 @@ func portableExperiment(e Experiment) PortableExperiment {
 	return p
 }
 
-// Snapshot arranges p for DecideAlone.
+// Snapshot builds a snapshot of p for DecideAlone.
 func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, error)) (*Snapshot, error) {
 	s, err := Definitions{
-		Version: version, Compile: compile, Experiments: convert(p.Experiments, PortableExperiment.experiment),
-		Domains: convert(p.Domains, func(d PortableDomain) Domain {
+		Version: version, Compile: compile, Experiments: mapSlice(p.Experiments, PortableExperiment.experiment),
+		Domains: mapSlice(p.Domains, func(d PortableDomain) Domain {
 			return Domain{
 				Key: d.Key, Parent: d.Parent, Slots: d.Slots, Holdout: d.Holdout, Withhold: d.Withhold, Values: d.Values, Salt: d.Salt, HoldoutSalt: d.HoldoutSalt,
 			}
 		}),
-		Layers: convert(p.Layers, func(l PortableLayer) Layer {
+		Layers: mapSlice(p.Layers, func(l PortableLayer) Layer {
 			return Layer{ID: l.ID, Key: l.Key, UnitType: l.UnitType, Domain: l.Domain, Salt: l.Salt}
 		}),
-		Segments: convert(p.Segments, func(g PortableSegment) Segment {
+		Segments: mapSlice(p.Segments, func(g PortableSegment) Segment {
 			out := Segment{Key: g.Key, Rule: g.Rule}
 			if g.Listed {
-				out.List = 1 // whichever
+				out.List = 1 // Any nonzero ID will do.
 			}
 			return out
 		}),
@@ -133,7 +154,7 @@ func (p *Portable) Snapshot(version int64, compile func(text string) (Rule, erro
 	if err != nil {
 		return nil, err
 	}
-	s.fed = slices.Clone(p.Fed)
+	s.storedNames = slices.Clone(p.Fed)
 	return s, nil
 }
 
@@ -141,7 +162,7 @@ func (p PortableExperiment) experiment() Experiment {
 	e := Experiment{ID: p.ID, State: p.State, SwitchedOff: p.SwitchedOff, Outcome: p.Outcome, Version: p.Version, Definition: Definition{
 		Key: p.Key, Layer: p.Layer, Slots: p.Slots,
 		Start: p.Start, End: p.End, Ramp: p.Ramp, Eligible: p.Eligible, Requires: p.Requires, MaxUnits: p.MaxUnits, Bucketing: p.Bucketing,
-		Treatments: convert(p.Treatments, func(t PortableTreatment) Treatment {
+		Treatments: mapSlice(p.Treatments, func(t PortableTreatment) Treatment {
 			return Treatment{No: t.No, Key: t.Key, Control: t.Control, Weight: t.Weight, Emptied: t.Emptied, Values: t.Values}
 		}),
 	}}
@@ -151,7 +172,7 @@ func (p PortableExperiment) experiment() Experiment {
 	return e
 }
 
-func convert[A, B any](all []A, f func(A) B) []B {
+func mapSlice[A, B any](all []A, f func(A) B) []B {
 	out := make([]B, len(all))
 	for i, a := range all {
 		out[i] = f(a)

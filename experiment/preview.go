@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Preview returns a text that gives a treatment to everybody who sends it with a Question,
-// until it expires. Its signature needs a salt that only nodes and processes with a lease have. It returns
-// ErrNotFound for an experiment that does not exist, and an *InvalidError for a treatment.
+// Preview returns a signed token that forces a treatment in every request that includes it, until the token expires.
+// The signature needs a salt that only nodes and lease holders have. Preview returns ErrNotFound for an unknown
+// experiment, and an *InvalidError for an unknown treatment.
 func (s *Snapshot) Preview(key, treatment string, expires time.Time) (string, error) {
 	e, ok := s.entries[key]
 	if !ok {
@@ -22,22 +22,22 @@ func (s *Snapshot) Preview(key, treatment string, expires time.Time) (string, er
 	if e.treatment(treatment) == nil {
 		return "", invalid("treatment", "%s has no treatment %q", key, treatment)
 	}
-	return strings.Join([]string{key, treatment, e.sign(treatment, expires)}, "."), nil
+	return strings.Join([]string{key, treatment, e.signPreview(treatment, expires)}, "."), nil
 }
 
-// sign returns when a preview expires and the proof that xpd said so.
-func (e *entry) sign(treatment string, expires time.Time) string {
-	until := binary.BigEndian.AppendUint64(nil, uint64(expires.Unix())) //nolint:gosec // of this century
+// signPreview returns the encoded expiry time and signature of a preview token.
+func (e *entry) signPreview(treatment string, expires time.Time) string {
+	until := binary.BigEndian.AppendUint64(nil, uint64(expires.Unix())) //nolint:gosec // the time is after 1970
 	mac := hmac.New(sha256.New, e.layer.Salt)
 	mac.Write(appendPrefixed(nil, "preview", e.Key, treatment, string(until)))
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(until)[:len(until)+16])
 }
 
-// Previewed returns q with the treatments that its previews give, and what is wrong with those
-// that give none. That must not keep the page from those who follow an old link.
+// Previewed returns q with the treatments that its preview tokens force, and a warning for each invalid token. An
+// invalid token is not an error, so that the page still works for users who follow an old link.
 func (s *Snapshot) Previewed(q Question, now time.Time) (previewed Question, warnings []string) {
 	for _, text := range q.Previews {
-		f, reason := s.previewed(text, now)
+		f, reason := s.parsePreview(text, now)
 		if reason != "" {
 			warnings = append(warnings, "previews: "+reason)
 			continue
@@ -47,7 +47,7 @@ func (s *Snapshot) Previewed(q Question, now time.Time) (previewed Question, war
 	return q, warnings
 }
 
-func (s *Snapshot) previewed(text string, now time.Time) (f Forced, reason string) {
+func (s *Snapshot) parsePreview(text string, now time.Time) (f Forced, reason string) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 {
 		return f, fmt.Sprintf("%.40q is none", text)
@@ -57,9 +57,9 @@ func (s *Snapshot) previewed(text string, now time.Time) (f Forced, reason strin
 	if !ok || err != nil || len(proof) < 8 {
 		return f, fmt.Sprintf("%.40q is none", text)
 	}
-	expires := time.Unix(int64(binary.BigEndian.Uint64(proof)), 0) //nolint:gosec // the signature tells
+	expires := time.Unix(int64(binary.BigEndian.Uint64(proof)), 0) //nolint:gosec // the signature is verified below
 	switch {
-	case !hmac.Equal([]byte(parts[2]), []byte(e.sign(parts[1], expires))):
+	case !hmac.Equal([]byte(parts[2]), []byte(e.signPreview(parts[1], expires))):
 		return f, "that of " + e.Key + " was not made here, or was changed"
 	case !now.Before(expires):
 		return f, "that of " + e.Key + " has expired"
@@ -67,8 +67,8 @@ func (s *Snapshot) previewed(text string, now time.Time) (f Forced, reason strin
 	return Forced{Experiment: e.ID, Treatment: parts[1]}, ""
 }
 
-// Spoiled returns the runs in which a unit is assigned while its question forces a treatment.
-// Nobody can tell which of the two makes it do what it does.
+// Spoiled returns the runs in which the unit has an assignment while the request forces a treatment. The unit's
+// behavior in such a run cannot be attributed to either treatment.
 func (s *Snapshot) Spoiled(q Question, known Known) []int32 {
 	var runs []int32
 	for _, e := range s.entries {

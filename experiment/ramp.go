@@ -7,14 +7,17 @@ import (
 
 const maxRampSteps = 50
 
-// RampStep opens an experiment to more units from a time on.
+// RampStep opens an experiment to more units at a given time.
+//
+//openapi:closed
 type RampStep struct {
-	At    time.Time `json:"at"`
-	Slots int       `json:"slots"` // how many of its slots enrol units from then on
+	At time.Time `json:"at"`
+	// How many of the experiment's slots enroll units from that time.
+	Slots int `json:"slots" jsonschema:"minimum=1,maximum=10000"`
 }
 
-// validateRamp lets traffic only grow: who is enrolled stays, so less traffic would do
-// nothing but draw the split out of shape.
+// validateRamp requires traffic to increase with each step. Enrolled units stay enrolled, so a decrease would only
+// distort the sample.
 func (d Definition) validateRamp() error {
 	if len(d.Ramp) > maxRampSteps {
 		return invalid("ramp", "must be at most %d steps", maxRampSteps)
@@ -39,7 +42,7 @@ func (d Definition) validateRamp() error {
 	return nil
 }
 
-// openSlots returns how many slots of the definition enrol units at a time.
+// openSlots returns how many of the definition's slots enroll units at the given time.
 func (d Definition) openSlots(now time.Time) int {
 	if len(d.Ramp) == 0 {
 		return SlotCount

@@ -8,11 +8,12 @@ import (
 
 const maxRequirements = 16
 
-// Requirement lets an experiment enrol only units that another one has given one of some
-// treatments.
+// Requirement is a prerequisite: a unit only enrolls if it has one of the listed treatments in another experiment.
+//
+//openapi:closed
 type Requirement struct {
-	Experiment string   `json:"experiment"`
-	Treatments []string `json:"treatments,omitempty"` // none: any of them
+	Experiment string   `json:"experiment" jsonschema:"pattern=^[a-z0-9_-]{1\\,64}$"`
+	Treatments []string `json:"treatments,omitempty"` // If absent, any treatment qualifies.
 }
 
 func (d Definition) validateRequires() error {
@@ -33,9 +34,9 @@ func (d Definition) validateRequires() error {
 	return nil
 }
 
-// CheckRequires returns an *InvalidError if e asks for units that it can never get: of an
-// experiment that is not there, shares its layer or has units of another type, of a treatment
-// that there is not, or, round a circle, of itself.
+// CheckRequires returns an *InvalidError if a prerequisite of e can never be met. That is the case if the other
+// experiment does not exist, shares the layer of e, has another unit type or lacks a listed treatment, or if the
+// prerequisites form a cycle.
 func (e *Experiment) CheckRequires(others []Experiment, layers []Layer) error {
 	byKey := map[string]*Experiment{}
 	for i := range others {
@@ -69,7 +70,8 @@ func (e *Experiment) CheckRequires(others []Experiment, layers []Layer) error {
 	return nil
 }
 
-// findCycle returns the way from the first of path over at back to it, nil if there is none.
+// findCycle returns a chain of prerequisites that extends path through at and returns to path[0], or nil if there is
+// none.
 func findCycle(byKey map[string]*Experiment, path []string, at string) []string {
 	if at == path[0] {
 		return append(path, at)

@@ -161,9 +161,9 @@ func TestDecide_reasons(t *testing.T) {
 	}
 }
 
-// TestDecide_keptAtLast: an experiment gave up its units when it was stopped. If they are to keep
+// TestDecide_keepSetAfterStop: an experiment gave up its units when it was stopped. If they are to keep
 // their treatments after all, those who are in another experiment of the layer by then stay there.
-func TestDecide_keptAtLast(t *testing.T) {
+func TestDecide_keepSetAfterStop(t *testing.T) {
 	t.Parallel()
 	old := whole(func(e *experiment.Experiment) { e.State, e.Outcome.Keep = experiment.StateStopped, true })
 	s := arranged(t, experiment.Definitions{Experiments: []experiment.Experiment{old, running(2, "offer", "page", 0, experiment.SlotCount)}})

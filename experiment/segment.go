@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// MaxRuleBytes bounds the text of a rule.
+// MaxRuleBytes is the maximum length of a targeting rule.
 const MaxRuleBytes = 4096
 
-// Segment is a saved group of units: those that its rule matches, and those on its list.
+// Segment is a saved audience. It contains the units that match its rule and the units on its list.
 type Segment struct {
 	ID int32 `json:"-"`
 
-	Key         string `json:"key"`
-	Description string `json:"description,omitempty"`
-	Rule        string `json:"rule,omitempty"`
-	Listed      int64  `json:"listed"` // units on its list
-	List        int32  `json:"-"`      // which list that is, 0: none
+	Key         string `json:"key" jsonschema:"optional"`
+	Description string `json:"description,omitempty" jsonschema:"maxLength=4096"`
+	Rule        string `json:"rule,omitempty" jsonschema:"maxLength=4096"`
+	Listed      int64  `json:"listed" jsonschema:"optional"` // The number of units on the list.
+	List        int32  `json:"-"`                            // the ID of the list; 0 if there is none
 
 	Version   int64     `json:"version,omitempty"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
 	UpdatedAt time.Time `json:"updated_at,omitzero"`
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
+// Validate returns an *InvalidError for the first invalid field.
 func (s Segment) Validate() error {
 	if reason := checkKey(s.Key); reason != "" {
 		return invalid("key", "%s", reason)
@@ -43,25 +43,25 @@ func validateRule(field, text string) error {
 	return nil
 }
 
-// segmentTable is a segment with its rule ready to run.
-type segmentTable struct {
+// compiledSegment is a segment with its compiled rule.
+type compiledSegment struct {
 	Segment
-	rule Rule // nil if it has only a list
+	rule Rule // nil if the segment has only a list
 }
 
-type segmentAnswer struct {
+type segmentResult struct {
 	in  bool
 	err error
 }
 
-// inSegment returns how a rule finds out about segments. Those in whose rules it stands are
-// named by within, so that none asks for itself for ever. Below the outermost of them each is asked
-// once, or segments that name others twice would double the work with every level.
-func (a *assigning) inSegment(all map[string]*segmentTable, within []string, answers map[string]segmentAnswer) func(key string) (bool, error) {
+// segmentMatcher returns the Facts.InSegment function for a rule. within lists the segments whose rules are being
+// evaluated, to detect cycles. answers memoizes the results below the outermost segment, because segments that name
+// another segment twice would otherwise double the work at each level.
+func (a *evaluation) segmentMatcher(all map[string]*compiledSegment, within []string, answers map[string]segmentResult) func(key string) (bool, error) {
 	return func(key string) (bool, error) {
 		s, ok := all[key]
-		if ok && a.alone != nil {
-			a.alone.asksFor(s)
+		if ok && a.local != nil {
+			a.local.checkSegment(s)
 		}
 		switch {
 		case !ok:
@@ -78,40 +78,40 @@ func (a *assigning) inSegment(all map[string]*segmentTable, within []string, ans
 		}
 		below := answers
 		if below == nil {
-			below = map[string]segmentAnswer{}
+			below = map[string]segmentResult{}
 		}
 		in, err := s.rule.Match(Facts{
 			Unit:       a.question.Unit,
 			Attributes: a.question.Attributes,
 			Stored:     a.question.Stored,
-			InSegment:  a.inSegment(all, append(slices.Clip(within), key), below),
+			InSegment:  a.segmentMatcher(all, append(slices.Clip(within), key), below),
 		})
 		if err != nil {
 			in, err = false, fmt.Errorf("segment %q: %w", key, err)
 		}
 		if answers != nil {
-			answers[key] = segmentAnswer{in, err}
+			answers[key] = segmentResult{in, err}
 		}
 		return in, err
 	}
 }
 
-// compileWith returns text as a rule, nil if it is empty. One that does not compile, perhaps
-// because a later xpd wrote it, fails whenever it is asked, as nobody can tell who it means.
+// compileWith compiles text, and returns nil if text is empty. If the text does not compile, perhaps because a later
+// xpd wrote it, the audience is unknown and the returned rule fails on every evaluation.
 func compileWith(compile func(string) (Rule, error), text string) Rule {
 	if text == "" {
 		return nil
 	}
 	if compile == nil {
-		return failing{errors.New("this program has no rules")}
+		return failingRule{errors.New("this program has no rules")}
 	}
 	rule, err := compile(text)
 	if err != nil {
-		return failing{err}
+		return failingRule{err}
 	}
 	return rule
 }
 
-type failing struct{ err error }
+type failingRule struct{ err error }
 
-func (f failing) Match(Facts) (bool, error) { return false, f.err }
+func (f failingRule) Match(Facts) (bool, error) { return false, f.err }

@@ -8,22 +8,24 @@ import (
 	"time"
 )
 
-// maxDefaults leaves every new experiment room for metrics of its own.
+// maxDefaults limits the default metrics, so that a new experiment can still add its own.
 const maxDefaults = maxMetrics / 2
 
-// SharedMetric is a metric that is defined once for all experiments. Those that use it hold a
-// copy, so that a change here never alters a result that people have seen.
+// SharedMetric is a metric that is defined once for all experiments. Each experiment holds a copy, so a change never
+// alters an existing result. The fields shared and shared_version must be absent.
+//
+//openapi:closed
 type SharedMetric struct {
 	Metric
 
-	Description string `json:"description,omitempty"`
-	Default     bool   `json:"default,omitempty"` // every new experiment begins with it, in the role that it has here
+	Description string `json:"description,omitempty" jsonschema:"maxLength=4096"`
+	Default     bool   `json:"default,omitempty"` // Every new experiment starts with this metric, in the role that is set here.
 
 	Version   int64     `json:"version,omitempty"`
 	UpdatedAt time.Time `json:"updated_at,omitzero"`
 }
 
-// UsualMetrics are those of an experiment that names none.
+// UsualMetrics returns the metrics of an experiment that defines none.
 func UsualMetrics() []Metric {
 	return []Metric{
 		{Key: "conversion", Kind: MetricConversion, Event: EventPurchase},
@@ -31,7 +33,7 @@ func UsualMetrics() []Metric {
 	}
 }
 
-// Validate returns an *InvalidError for the first part that can never be accepted.
+// Validate returns an *InvalidError for the first invalid field.
 func (s SharedMetric) Validate() error {
 	if reason := checkKey(s.Key); reason != "" {
 		return invalid("key", "%s", reason)
@@ -51,7 +53,7 @@ func (s SharedMetric) Validate() error {
 	return err
 }
 
-// CheckDefaults returns an *InvalidError if s would be one default too many beside the others.
+// CheckDefaults returns an *InvalidError if s would exceed the maximum number of default metrics.
 func (s SharedMetric) CheckDefaults(others []SharedMetric) error {
 	n := 0
 	for _, o := range others {
@@ -65,20 +67,21 @@ func (s SharedMetric) CheckDefaults(others []SharedMetric) error {
 	return nil
 }
 
-// Taken returns s as an experiment holds it.
+// Taken returns the copy of s that an experiment stores.
 func (s SharedMetric) Taken() Metric {
 	m := s.Metric
 	m.Shared, m.SharedVersion = true, s.Version
 	return m
 }
 
-// Newer returns what the shared metric of m has become, if it measures something else by now.
+// Newer returns the current version of the shared metric that m was copied from, and reports whether that version
+// measures something different.
 func (m Metric) Newer(all []SharedMetric) (SharedMetric, bool) {
-	s, ok := sharedOf(all, m.Key)
+	s, ok := findShared(all, m.Key)
 	return s, ok && m.Shared && !m.Measures(s.Metric)
 }
 
-func sharedOf(all []SharedMetric, key string) (SharedMetric, bool) {
+func findShared(all []SharedMetric, key string) (SharedMetric, bool) {
 	i := slices.IndexFunc(all, func(s SharedMetric) bool { return s.Key == key })
 	if i < 0 {
 		return SharedMetric{}, false
@@ -86,15 +89,15 @@ func sharedOf(all []SharedMetric, key string) (SharedMetric, bool) {
 	return all[i], true
 }
 
-// isReference reports whether m only names a shared metric, which has yet to be filled in.
+// isReference reports whether m is an unresolved reference to a shared metric.
 func (m Metric) isReference() bool { return m.Shared && m.Kind == "" }
 
-// WithDefaults returns d with the metrics that every new experiment begins with. One of its own
-// with the same key stays. If it has none at all, it does not lose the usual goals by them.
+// WithDefaults returns d with the default metrics added, except where d has its own metric with the same key. If d has
+// no metrics and no default is a goal, the goals of UsualMetrics are added too.
 func (d Definition) WithDefaults(all []SharedMetric) Definition {
 	var defaults []Metric
 	for _, s := range all {
-		if s.Default && metricOf(d.Metrics, s.Key) == nil {
+		if s.Default && findMetric(d.Metrics, s.Key) == nil {
 			defaults = append(defaults, s.Taken())
 		}
 	}
@@ -102,15 +105,15 @@ func (d Definition) WithDefaults(all []SharedMetric) Definition {
 		return d
 	}
 	if len(d.Metrics) == 0 && !slices.ContainsFunc(defaults, Metric.IsGoal) {
-		d.Metrics = slices.DeleteFunc(UsualMetrics(), func(m Metric) bool { return metricOf(defaults, m.Key) != nil })
+		d.Metrics = slices.DeleteFunc(UsualMetrics(), func(m Metric) bool { return findMetric(defaults, m.Key) != nil })
 	}
 	d.Metrics = slices.Concat(d.Metrics, defaults)
 	return d
 }
 
-// WithShared returns d with its shared metrics filled in, or an *InvalidError. They are the newest,
-// unless was, the version before, has run: that keeps what it has, but where d names the newest
-// version. A new experiment has no was.
+// WithShared returns d with its references to shared metrics resolved, or an *InvalidError. was is the previous
+// version, or nil for a new experiment. References resolve to the newest shared version. If was has run, it keeps its
+// copies, except where d names the newest version.
 func (d Definition) WithShared(all []SharedMetric, was *Experiment) (Definition, error) {
 	d.Metrics = slices.Clone(d.Metrics)
 	for i, m := range d.Metrics {
@@ -119,20 +122,20 @@ func (d Definition) WithShared(all []SharedMetric, was *Experiment) (Definition,
 			continue
 		}
 		var err error
-		if d.Metrics[i], err = m.filledIn(fmt.Sprintf("metrics[%d]", i), all, was); err != nil {
+		if d.Metrics[i], err = m.resolveShared(fmt.Sprintf("metrics[%d]", i), all, was); err != nil {
 			return d, err
 		}
 	}
 	return d, nil
 }
 
-func (m Metric) filledIn(field string, all []SharedMetric, was *Experiment) (Metric, error) {
-	var known []Metric // what m may stand for; the first one counts
-	if s, ok := sharedOf(all, m.Key); ok {
+func (m Metric) resolveShared(field string, all []SharedMetric, was *Experiment) (Metric, error) {
+	var known []Metric // the candidates for m; the first is used
+	if s, ok := findShared(all, m.Key); ok {
 		known = append(known, s.Taken())
 	}
 	if was != nil {
-		if had := metricOf(was.Metrics, m.Key); had != nil && had.Shared {
+		if had := findMetric(was.Metrics, m.Key); had != nil && had.Shared {
 			known = append(known, *had)
 			if was.Run != nil && m.SharedVersion != known[0].SharedVersion {
 				slices.Reverse(known)
@@ -143,7 +146,7 @@ func (m Metric) filledIn(field string, all []SharedMetric, was *Experiment) (Met
 		return m, invalid(field+".shared", "there is no shared metric %q: define it first, or leave this out", m.Key)
 	}
 	unchanged := func(o Metric) bool { return m.Measures(o) && (m.Name == "" || m.Name == o.Name) }
-	// Of another version nothing is known here, and nothing is lost with it.
+	// A copy of an unknown version cannot be compared, and replacing it loses nothing.
 	other := m.SharedVersion != 0 && !slices.ContainsFunc(known, func(o Metric) bool { return o.SharedVersion == m.SharedVersion })
 	if !other && !unchanged(Metric{Key: m.Key}) && !slices.ContainsFunc(known, unchanged) {
 		return m, invalid(field+".shared", "%s differs from the shared metric: change that one, or leave this out to make it the experiment's own", m.Key)
@@ -151,19 +154,19 @@ func (m Metric) filledIn(field string, all []SharedMetric, was *Experiment) (Met
 	return known[0].WithRole(m), nil
 }
 
-// WithNewest returns d as a run begins with it: each shared metric is what it is now.
+// WithNewest returns d with each shared metric updated to its current version, as at the start of a run.
 func (d Definition) WithNewest(all []SharedMetric) Definition {
 	d.Metrics = slices.Clone(d.Metrics)
 	for i, m := range d.Metrics {
-		if s, ok := sharedOf(all, m.Key); ok && m.Shared {
+		if s, ok := findShared(all, m.Key); ok && m.Shared {
 			d.Metrics[i] = s.Taken().WithRole(m)
 		}
 	}
 	return d
 }
 
-// StoredAs returns what d has become if stored was made of it: with the shared metrics of that
-// one and, if it was new, with those that it may have begun with.
+// StoredAs returns d as it would have been stored, for comparison with stored. It resolves shared metrics from the
+// copies in stored and, if isNew is true, adds those copies as defaults.
 func (d Definition) StoredAs(stored Definition, isNew bool) Definition {
 	var all []SharedMetric
 	for _, m := range stored.Metrics {
@@ -178,7 +181,7 @@ func (d Definition) StoredAs(stored Definition, isNew bool) Definition {
 	return filled
 }
 
-func metricOf(all []Metric, key string) *Metric {
+func findMetric(all []Metric, key string) *Metric {
 	i := slices.IndexFunc(all, func(m Metric) bool { return m.Key == key })
 	if i < 0 {
 		return nil

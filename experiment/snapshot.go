@@ -8,61 +8,60 @@ import (
 	"time"
 )
 
-// Definitions are all that people have said about experiments, as of one version.
+// Definitions holds all domains, layers, segments and experiments as of one version.
 type Definitions struct {
 	Version     int64
 	Domains     []Domain // EveryoneDomain may be missing
 	Layers      []Layer
 	Segments    []Segment
 	Experiments []Experiment
-	Trying      bool // somebody tries treatments out: there are Forced ones
-	Aliased     bool // somebody has several ids of one type
+	Trying      bool // at least one tester exists
+	Aliased     bool // at least one merged identity exists
 
-	Compile func(text string) (Rule, error) // nil: rules cannot tell
+	Compile func(text string) (Rule, error) // if nil, every targeting rule fails
 }
 
-// Snapshot is every definition at one moment, arranged for answering. It is
-// immutable: any number of goroutines may use it.
+// Snapshot holds all definitions of one version, indexed for evaluation. It is immutable and safe for concurrent use.
 type Snapshot struct {
-	version    int64
-	everyone   *domainTable
-	domains    map[string]*domainTable // by key; the empty one is everyone's
-	segments   map[string]*segmentTable
-	layers     []layerTable
-	entries    map[string]*entry   // by experiment key
-	byUnitType map[string][]*entry // those that give treatments, sorted by key
-	boundaries []time.Time         // sorted, distinct: when a schedule changes an answer
-	unitTypes  []string            // sorted, distinct
-	lists      []int32             // of segments
-	trying     bool
-	aliased    bool
-	flags      map[string]*Flag // by key
-	current    []Flag           // those that somebody may get
+	version     int64
+	everyone    *domainNode
+	domains     map[string]*domainNode // by key; the empty key maps to the root
+	segments    map[string]*compiledSegment
+	layers      []layerTable
+	entries     map[string]*entry   // by experiment key
+	byUnitType  map[string][]*entry // the experiments that give treatments, sorted by key
+	boundaries  []time.Time         // sorted, distinct times at which a schedule changes decisions
+	unitTypes   []string            // sorted, distinct
+	lists       []int32             // the IDs of the segments' lists
+	hasTesters  bool
+	aliased     bool
+	flags       map[string]*Flag // by key
+	activeFlags []Flag           // the flags that units may get
 
 	domainUnits string
 
-	source Definitions
-	byRun  map[int32]*entry // those whose units keep their treatments
-	fed    []string         // as Portable has them
+	source      Definitions
+	byRun       map[int32]*entry // the experiments whose units keep their treatments
+	storedNames []string         // Portable.Fed
 }
 
-// entry is one experiment with what Decide looks up per unit.
+// entry is an experiment together with the indexes that Decide uses.
 type entry struct {
 	Experiment
 	layer       *layerTable
 	totalWeight uint64
-	weights     []int // of the treatments
+	weights     []int // in the order of Treatments
 	byNo        map[int16]*Treatment
-	rule        Rule // nil: everybody is eligible
+	rule        Rule // nil if every unit is eligible
 	compile     func(string) (Rule, error)
-	segments    map[string]*segmentTable
-	requires    []required
-	rivals      []*entry   // whose values are shown in the place of its own
-	shipped     *Treatment // nil if none was
+	segments    map[string]*compiledSegment
+	requires    []prerequisite
+	overriders  []*entry   // the experiments that override its parameters
+	shipped     *Treatment // nil if no treatment is shipped
 }
 
-// required is a Requirement of which the other experiment has been found.
-type required struct {
+// prerequisite is a Requirement whose experiment has been resolved.
+type prerequisite struct {
 	entry      *entry
 	treatments []string
 }
@@ -70,15 +69,15 @@ type required struct {
 // layerTable is one layer with the experiments in it.
 type layerTable struct {
 	Layer
-	domain   *domainTable
+	domain   *domainNode
 	owned    []ownedSlots // sorted, disjoint; live experiments only
-	claiming []*entry     // those whose units get no other experiment of the layer
+	claiming []*entry     // the experiments whose units are excluded from the rest of the layer
 }
 
 type ownedSlots struct {
 	SlotRange
 	owner  *entry
-	before int // slots of the owner in the ranges before this one
+	before int // the number of the owner's slots in earlier ranges
 }
 
 // NewSnapshot is Definitions.Snapshot without domains and rules.
@@ -86,16 +85,16 @@ func NewSnapshot(version int64, layers []Layer, experiments []Experiment) (*Snap
 	return Definitions{Version: version, Layers: layers, Experiments: experiments}.Snapshot()
 }
 
-// Snapshot arranges the definitions, which must be complete: an experiment of an unknown
-// layer, a live one without a run and overlapping slots are errors.
+// Snapshot indexes the definitions. It returns an error if they are inconsistent, such as an experiment in an unknown
+// layer, a live experiment without a run, or overlapping slots.
 func (d Definitions) Snapshot() (*Snapshot, error) {
 	s := &Snapshot{
 		version:    d.Version,
-		segments:   make(map[string]*segmentTable, len(d.Segments)),
+		segments:   make(map[string]*compiledSegment, len(d.Segments)),
 		layers:     make([]layerTable, len(d.Layers)),
 		entries:    make(map[string]*entry, len(d.Experiments)),
 		byUnitType: map[string][]*entry{},
-		trying:     d.Trying,
+		hasTesters: d.Trying,
 		aliased:    d.Aliased,
 		source:     d,
 		byRun:      map[int32]*entry{},
@@ -104,7 +103,7 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 		return nil, err
 	}
 	for _, g := range d.Segments {
-		s.segments[g.Key] = &segmentTable{Segment: g, rule: compileWith(d.Compile, g.Rule)}
+		s.segments[g.Key] = &compiledSegment{Segment: g, rule: compileWith(d.Compile, g.Rule)}
 		if g.List != 0 {
 			s.lists = append(s.lists, g.List)
 		}
@@ -126,19 +125,19 @@ func (d Definitions) Snapshot() (*Snapshot, error) {
 		if !ok {
 			return nil, fmt.Errorf("experiment %q is in unknown layer %q", e.Key, e.Layer)
 		}
-		if err := s.add(e, layer, d.Compile); err != nil {
+		if err := s.addExperiment(e, layer, d.Compile); err != nil {
 			return nil, err
 		}
 	}
-	return s, s.finish()
+	return s, s.finalize()
 }
 
-func (s *Snapshot) add(e Experiment, layer *layerTable, compile func(string) (Rule, error)) error {
+func (s *Snapshot) addExperiment(e Experiment, layer *layerTable, compile func(string) (Rule, error)) error {
 	en := &entry{
 		Experiment: e, layer: layer, byNo: make(map[int16]*Treatment, len(e.Treatments)),
 		compile: compile, segments: s.segments, weights: weights(e.Treatments),
 	}
-	if e.State != StateArchived { // which enrols nobody ever again
+	if e.State != StateArchived { // An archived experiment never evaluates its rule.
 		en.rule = compileWith(compile, e.Eligible)
 	}
 	for i := range en.Treatments {
@@ -179,10 +178,10 @@ func (s *Snapshot) add(e Experiment, layer *layerTable, compile func(string) (Ru
 	return nil
 }
 
-// keepsUnits reports whether the experiment was stopped, and who has a treatment keeps it.
+// keepsUnits reports whether the experiment is stopped and its units keep their treatments.
 func (e *entry) keepsUnits() bool { return e.State == StateStopped && e.Outcome.Keep && e.Run != nil }
 
-// treatment returns the one called key, nil if there is none.
+// treatment returns the treatment with the given key, or nil.
 func (e *entry) treatment(key string) *Treatment {
 	i := slices.IndexFunc(e.Treatments, func(t Treatment) bool { return t.Key == key })
 	if i < 0 {
@@ -191,9 +190,8 @@ func (e *entry) treatment(key string) *Treatment {
 	return &e.Treatments[i]
 }
 
-// finish puts in order what came one by one, and ties together experiments that require
-// each other.
-func (s *Snapshot) finish() error {
+// finalize sorts the indexes, resolves prerequisites and checks the slots, after all experiments have been added.
+func (s *Snapshot) finalize() error {
 	for _, entries := range s.byUnitType {
 		slices.SortFunc(entries, func(a, b *entry) int { return cmp.Compare(a.Key, b.Key) })
 	}
@@ -205,11 +203,11 @@ func (s *Snapshot) finish() error {
 			if !ok {
 				return fmt.Errorf("experiment %q requires unknown experiment %q", e.Key, r.Experiment)
 			}
-			e.requires = append(e.requires, required{other, r.Treatments})
+			e.requires = append(e.requires, prerequisite{other, r.Treatments})
 		}
 	}
-	s.nameFlags()
-	s.findRivals()
+	s.indexFlags()
+	s.indexOverrides()
 	return s.checkOwners()
 }
 
@@ -227,20 +225,19 @@ func (s *Snapshot) checkOwners() error {
 	return nil
 }
 
-// Version returns the version that the snapshot was made of.
+// Version returns the version of the definitions in the snapshot.
 func (s *Snapshot) Version() int64 { return s.version }
 
 // UnitTypes returns the types of units that layers divide, sorted.
 func (s *Snapshot) UnitTypes() []string { return s.unitTypes }
 
-// Lists returns which lists of segments matter, and whether Forced treatments do.
-func (s *Snapshot) Lists() (lists []int32, forced bool) { return s.lists, s.trying }
+// Lists returns the IDs of the segment lists in use, and whether any testers exist.
+func (s *Snapshot) Lists() (lists []int32, forced bool) { return s.lists, s.hasTesters }
 
-// Aliased reports whether anybody has several ids of one type.
+// Aliased reports whether any merged identity exists.
 func (s *Snapshot) Aliased() bool { return s.aliased }
 
-// Boundary returns the next moment after now at which a schedule changes an
-// answer, zero if there is none.
+// Boundary returns the next time after now at which a schedule changes decisions, or zero if there is none.
 func (s *Snapshot) Boundary(now time.Time) time.Time {
 	if i := s.Generation(now); i < len(s.boundaries) {
 		return s.boundaries[i]
@@ -248,8 +245,8 @@ func (s *Snapshot) Boundary(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// Generation counts the boundaries up to now. While it and the version stay the
-// same, so does what Decide computes from the same question and rows.
+// Generation counts the schedule boundaries up to now. While the generation and the version are unchanged, Decide
+// returns the same result for the same request and rows.
 func (s *Snapshot) Generation(now time.Time) int {
 	i, found := slices.BinarySearchFunc(s.boundaries, now, time.Time.Compare)
 	if found {
@@ -258,8 +255,8 @@ func (s *Snapshot) Generation(now time.Time) int {
 	return i
 }
 
-// Run returns the run that confirmations for the experiment belong to, and false
-// if there is no such experiment. A draft has run 0, in which no unit is assigned.
+// Run returns the ID of the run to which exposures of the experiment belong, and false for an unknown experiment. A
+// draft has run 0, which has no assignments.
 func (s *Snapshot) Run(experimentKey string) (runID int32, ok bool) {
 	e, ok := s.entries[experimentKey]
 	if !ok || e.Run == nil {
@@ -268,8 +265,7 @@ func (s *Snapshot) Run(experimentKey string) (runID int32, ok bool) {
 	return e.Run.ID, true
 }
 
-// Running returns the experiments in that state, sorted by key. They belong to the snapshot
-// and must not be changed.
+// Running returns the running experiments, sorted by key. They belong to the snapshot and must not be modified.
 func (s *Snapshot) Running() []*Experiment {
 	var all []*Experiment
 	for _, key := range slices.Sorted(maps.Keys(s.entries)) {
@@ -280,8 +276,8 @@ func (s *Snapshot) Running() []*Experiment {
 	return all
 }
 
-// owner returns the live experiment that owns the slot, nil if none does, and which of its
-// slots that is, from 0.
+// owner returns the live experiment that owns the slot, or nil, and the slot's zero-based index among that experiment's
+// slots.
 func (l *layerTable) owner(slot int) (e *entry, place int) {
 	i, found := slices.BinarySearchFunc(l.owned, slot, func(o ownedSlots, slot int) int {
 		switch {

@@ -2,24 +2,23 @@ package experiment
 
 import "time"
 
-// Step is something that people do to an experiment, other than to revise its definition.
+// Step is a life cycle action on an experiment, as opposed to an edit of its definition.
 type Step struct {
-	To      State   // the state that it leads to; empty: as it is
-	Outcome Outcome // for those who stop it
+	To      State   // the target state; empty leaves the state unchanged
+	Outcome Outcome // used when To is StateStopped
 
-	SwitchOff, SwitchOn bool // whether units get their treatments
+	SwitchOff, SwitchOn bool // the kill switch
 
-	// NewRun draws all units anew. What the run before assigned stays, and is its own.
+	// NewRun randomizes all units again. The assignments of the previous run stay with that run.
 	NewRun bool
 }
 
-// Take returns e after a step, in its next version. It returns a *TransitionError if the life
-// cycle does not have it, and an *InvalidError for an outcome that cannot be. A run that the
-// step begins has neither id nor salt yet.
+// Take applies a step and returns the next version of e. It returns a *TransitionError if the life cycle does not allow
+// the step, and an *InvalidError for an invalid outcome. If the step begins a run, that run has no ID or salt yet.
 func (e *Experiment) Take(s Step, now time.Time) (Experiment, error) {
 	next := *e
 	if s.NewRun {
-		return e.again(now)
+		return e.startNewRun(now)
 	}
 	if s.To == "" || s.To == e.State {
 		next.Version++
@@ -45,13 +44,13 @@ func (e *Experiment) Take(s Step, now time.Time) (Experiment, error) {
 	return next, nil
 }
 
-func (e *Experiment) again(now time.Time) (Experiment, error) {
+func (e *Experiment) startNewRun(now time.Time) (Experiment, error) {
 	if e.Run == nil || e.State == StateArchived {
 		return *e, &TransitionError{From: e.State, To: StateRunning}
 	}
 	next := *e
 	next.State, next.Outcome = StateRunning, Outcome{}
-	next.Bucketing = nil // which would draw what it drew before
+	next.Bucketing = nil // The imported bucketing would repeat the previous assignments.
 	next.Run = &Run{No: e.Run.No + 1, StartedAt: now}
 	next.Version++
 	next.UpdatedAt = now

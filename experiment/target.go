@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TargetKind is a kind of what says whom experiments are for.
+// TargetKind is the kind of a target. Targets are the objects that define the audience of experiments: domains, layers
+// and segments.
 type TargetKind string
 
 // Kinds of targets, as they are stored.
@@ -17,7 +18,7 @@ const (
 	TargetSegment TargetKind = "segment"
 )
 
-// TargetVersion is a domain, a layer or a segment as one change left it.
+// TargetVersion is one version of a domain, a layer or a segment.
 type TargetVersion struct {
 	Kind    TargetKind
 	Key     string
@@ -26,59 +27,58 @@ type TargetVersion struct {
 
 	Author  string
 	Reason  string
-	Changes []Change // against the version before; none of the first
+	Changes []Change // differences from the previous version; empty for the first version
 
 	Definition any // a Domain, a Layer or a Segment, without its version and its times
 }
 
-// ListChange counts the units that a new list of a segment brings and leaves out.
+// ListChange counts the units that a new list adds to a segment and removes from it.
 type ListChange struct {
 	Added   int64 `json:"added"`
 	Removed int64 `json:"removed"`
 }
 
-// DomainChanges returns how next differs from old, the version before, and what that does to
-// the experiments in the domain.
+// DomainChanges returns how next differs from the previous version old, and the effects on the domain's experiments.
 func DomainChanges(old, next Domain) []Change {
-	moved := verdict{effect: EffectBias, why: "who is enrolled stays, so that results are about two groups of people: begin new runs"}
-	slots, holdout := verdict{effect: EffectNewUnits}, verdict{effect: EffectNewUnits}
-	if fewerSlots(old.Slots, next.Slots) {
-		slots = fewerUnits()
+	moved := impact{effect: EffectBias, why: "who is enrolled stays, so that results are about two groups of people: begin new runs"}
+	slots, holdout := impact{effect: EffectNewUnits}, impact{effect: EffectNewUnits}
+	if losesSlots(old.Slots, next.Slots) {
+		slots = reducedDomainImpact()
 	}
 	if next.Holdout > old.Holdout {
-		holdout = fewerUnits()
+		holdout = reducedDomainImpact()
 	}
 	var out []Change
 	for _, p := range []struct {
 		field    string
 		from, to any
-		verdict  verdict
+		verdict  impact
 	}{
-		{"description", old.Description, next.Description, verdict{effect: EffectNothing}},
+		{"description", old.Description, next.Description, impact{effect: EffectNothing}},
 		{"parent", old.Parent, next.Parent, moved},
 		{"slots", old.Slots, next.Slots, slots},
 		{"holdout", old.Holdout, next.Holdout, holdout},
-		{"withhold_shipped", old.Withhold, next.Withhold, verdict{effect: EffectUnits, why: "it takes what was shipped from the units held out, or gives it to them"}},
-		{"second_person", old.SecondPerson, next.SecondPerson, verdict{effect: EffectNothing}},
-		{"values", old.Values, next.Values, verdict{effect: EffectUnits, why: "all of its units get these, unless an experiment says otherwise"}},
+		{"withhold_shipped", old.Withhold, next.Withhold, impact{effect: EffectUnits, why: "it takes what was shipped from the units held out, or gives it to them"}},
+		{"second_person", old.SecondPerson, next.SecondPerson, impact{effect: EffectNothing}},
+		{"values", old.Values, next.Values, impact{effect: EffectUnits, why: "all of its units get these, unless an experiment says otherwise"}},
 	} {
 		out = appendChange(out, p.field, p.from, p.to, p.verdict)
 	}
 	return out
 }
 
-func fewerUnits() verdict {
-	return verdict{effect: EffectBias, why: "units that it gives up stay enrolled, and nobody joins them, so that those who come often count for more: begin new runs"}
+func reducedDomainImpact() impact {
+	return impact{effect: EffectBias, why: "units that it gives up stay enrolled, and nobody joins them, so that those who come often count for more: begin new runs"}
 }
 
-// SegmentChanges returns how next differs from old, the version before, and what that does to
-// experiments that ask for the segment.
+// SegmentChanges returns how next differs from the previous version old, and the effects on the experiments that use
+// the segment.
 func SegmentChanges(old, next Segment, list ListChange) []Change {
-	others := verdict{
+	others := impact{
 		effect: EffectBias,
 		why:    "who is enrolled stays, so that results of experiments that ask for the segment are about two groups of people: begin new runs",
 	}
-	out := appendChange(nil, "description", old.Description, next.Description, verdict{effect: EffectNothing})
+	out := appendChange(nil, "description", old.Description, next.Description, impact{effect: EffectNothing})
 	out = appendChange(out, "rule", old.Rule, next.Rule, others)
 	if list != (ListChange{}) {
 		out = appendChange(out, "units", nil, list, others)
@@ -86,7 +86,7 @@ func SegmentChanges(old, next Segment, list ListChange) []Change {
 	return out
 }
 
-func appendChange(all []Change, field string, from, to any, v verdict) []Change {
+func appendChange(all []Change, field string, from, to any, v impact) []Change {
 	was, is := jsonOf(from), jsonOf(to)
 	if bytes.Equal(was, is) {
 		return all
@@ -94,14 +94,14 @@ func appendChange(all []Change, field string, from, to any, v verdict) []Change 
 	return append(all, Change{Field: field, From: displayValue(was), To: displayValue(is), Effect: v.effect, Why: v.why})
 }
 
-// Asked names the targets that decide who is enrolled in an experiment.
+// Asked lists the domains and segments on which an experiment's enrollment depends.
 type Asked struct {
-	Domains  []string // that of its layer first, then those around it
-	Segments []string // those that its rule asks for, and the rules of these
+	Domains  []string // the layer's domain, followed by its ancestors
+	Segments []string // the segments that the targeting rule uses, directly or indirectly
 }
 
-// Asked returns the targets of e as they are now. Which segments a rule asks for is told by its
-// method Segments, if it has one.
+// Asked returns the domains and segments on which e currently depends. It finds the segments of a rule through the
+// rule's optional Segments method.
 func (d Definitions) Asked(e Experiment) Asked {
 	var out Asked
 	around, rules := map[string]string{}, map[string]string{}

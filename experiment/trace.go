@@ -8,55 +8,59 @@ import (
 	"time"
 )
 
-// Finding is a step on the way to a decision: what was looked at, and what was found.
+// Finding is one check on the way to a decision.
+//
+//openapi:name ExplanationStep
 type Finding struct {
-	Experiment string `json:"experiment,omitempty"` // another one, which this one requires
-	Check      string `json:"check"`
-	Found      string `json:"found"`
+	Experiment string `json:"experiment,omitempty"` // Set if the check concerns a prerequisite experiment.
+	Check      string `json:"check"`                // The subject of the check.
+	Found      string `json:"found"`                // The result of the check.
 }
 
-// Trace is how the decision about one experiment comes about, in the order of the steps. The
-// last one decides.
+// Trace lists the checks that led to the decision about one experiment, in order. The last check determined the
+// decision.
 type Trace struct {
 	Findings []Finding
-	of       *entry
+	subject  *entry
 }
 
-// addTrace adds a finding if somebody asks for them. What is found is put into words only then.
-func (a *assigning) addTrace(e *entry, check string, found func() string) {
+// addTrace adds a finding if tracing is on. It calls found only in that case.
+func (a *evaluation) addTrace(e *entry, check string, found func() string) {
 	if a.question.Trace != nil {
 		a.question.Trace.add(e, check, found())
 	}
 }
 
 func (t *Trace) add(e *entry, check, found string) {
-	if t.of == nil {
-		t.of = e
+	if t.subject == nil {
+		t.subject = e
 	}
 	f := Finding{Check: check, Found: found}
-	if e != t.of {
+	if e != t.subject {
 		f.Experiment = e.Key
 	}
 	t.Findings = append(t.Findings, f)
 }
 
-// nameOf returns the key of a treatment, or what stands for none.
-func nameOf(t *Treatment) string {
+// keyOrNone returns the key of t, or "none" if t is nil.
+func keyOrNone(t *Treatment) string {
 	if t == nil {
 		return "none"
 	}
 	return t.Key
 }
 
-func (e *entry) sayAssignment(row *Assignment) string {
+func (e *entry) describeAssignment(row *Assignment) string {
 	if row == nil {
 		return fmt.Sprintf("none in run %d", e.Run.No)
 	}
 	return fmt.Sprintf("%s, by version %d on %s", e.byNo[row.Treatment].Key, row.Version, row.At.UTC().Format(time.RFC3339))
 }
 
-func (e *entry) sayOutcome() string {
+func (e *entry) describeOutcome() string {
 	switch {
+	case e.shipped != nil && e.Outcome.TestedAudience:
+		return "the tested audience gets " + e.shipped.Key
 	case e.shipped != nil:
 		return "everybody gets " + e.shipped.Key
 	case e.keepsUnits():
@@ -65,7 +69,7 @@ func (e *entry) sayOutcome() string {
 	return "nobody gets a treatment"
 }
 
-func (e *entry) saySchedule(now time.Time) string {
+func (e *entry) describeSchedule(now time.Time) string {
 	from, until := "any time", "any time"
 	if e.Start != nil {
 		from = e.Start.UTC().Format(time.RFC3339)
@@ -76,20 +80,20 @@ func (e *entry) saySchedule(now time.Time) string {
 	return fmt.Sprintf("from %s until %s; it is %s", from, until, now.UTC().Format(time.RFC3339))
 }
 
-// sayDomain names the slot of u in every domain on the way up.
-func (d *domainTable) sayDomain(u Unit) string {
+// describeDomain describes the slot of u in d and in each ancestor.
+func (d *domainNode) describeDomain(u Unit) string {
 	way := []string{d.Key}
 	for ; d.parent != nil; d = d.parent {
-		way = append(way, fmt.Sprintf("which has the slots %s of %s; the unit is in slot %d", saySlots(d.Slots), d.parent.Key, d.place(u)))
+		way = append(way, fmt.Sprintf("which has the slots %s of %s; the unit is in slot %d", describeSlotRanges(d.Slots), d.parent.Key, d.parentSlot(u)))
 	}
 	return strings.Join(way, ", ")
 }
 
-func (d *domainTable) sayHoldout(u Unit) string {
+func (d *domainNode) describeHoldout(u Unit) string {
 	var of []string
 	for ; d != nil; d = d.parent {
 		if d.Holdout > 0 {
-			of = append(of, fmt.Sprintf("%s holds out places below %d; the unit has place %d", d.Key, d.Holdout, d.holdoutPlace(u)))
+			of = append(of, fmt.Sprintf("%s holds out places below %d; the unit has place %d", d.Key, d.Holdout, d.holdoutSlot(u)))
 		}
 	}
 	if of == nil {
@@ -98,7 +102,7 @@ func (d *domainTable) sayHoldout(u Unit) string {
 	return strings.Join(of, "; ")
 }
 
-func saySlots(ranges []SlotRange) string {
+func describeSlotRanges(ranges []SlotRange) string {
 	var out []string
 	for _, r := range ranges {
 		out = append(out, fmt.Sprintf("%d to %d", r.From, r.To-1))
@@ -109,7 +113,7 @@ func saySlots(ranges []SlotRange) string {
 	return strings.Join(out, ", ")
 }
 
-func (e *entry) saySlot(slot int, owner *entry, place, open int) string {
+func (e *entry) describeSlot(slot int, owner *entry, place, open int) string {
 	text := fmt.Sprintf("slot %d of layer %s, which ", slot, e.Layer)
 	switch {
 	case owner == nil:
@@ -122,22 +126,23 @@ func (e *entry) saySlot(slot int, owner *entry, place, open int) string {
 	return text + "it owns"
 }
 
-func sayClaim(other *entry) string {
+func describeClaim(other *entry) string {
 	if other == nil {
 		return "by no other experiment of the layer"
 	}
 	return "by " + other.Key + ", which the unit is in"
 }
 
-// sayRule also names what each part of the rule comes to, where it has several.
-func (a *assigning) sayRule(e *entry, match bool, err error) string {
+// describeRule describes the result of the targeting rule. If the rule does not match, it adds the result of each
+// condition.
+func (a *evaluation) describeRule(e *entry, match bool, err error) string {
 	said := func(match bool, err error) string {
 		if err != nil {
 			return "cannot tell: " + err.Error()
 		}
 		return fmt.Sprint(match)
 	}
-	told := a.facts(e).told(e.rule)
+	told := a.facts(e).attributesFor(e.rule)
 	attributes, failed := json.Marshal(told)
 	if failed != nil || len(told) == 0 {
 		attributes = []byte("none")
@@ -146,7 +151,7 @@ func (a *assigning) sayRule(e *entry, match bool, err error) string {
 	if match || e.compile == nil {
 		return text
 	}
-	for _, part := range conditions(e.Eligible) {
+	for _, part := range splitConditions(e.Eligible) {
 		rule, err := e.compile(part)
 		if err != nil {
 			return text
@@ -156,9 +161,9 @@ func (a *assigning) sayRule(e *entry, match bool, err error) string {
 	return text
 }
 
-// conditions returns what a rule joins by && or, on the same level, by ||; nil if it is one
-// condition. Neither counts in brackets and in texts.
-func conditions(rule string) []string {
+// splitConditions splits a rule at its top-level || operators or, if there are none, at its top-level && operators. It
+// ignores operators in brackets and string literals, and returns nil for a single condition.
+func splitConditions(rule string) []string {
 	var quote rune
 	depth, begin := 0, 0
 	var and, or []int
@@ -186,7 +191,7 @@ func conditions(rule string) []string {
 			return nil
 		}
 	}
-	at := or // it binds less
+	at := or // || has the lower precedence.
 	if len(or) == 0 {
 		at = and
 	}
@@ -201,14 +206,14 @@ func conditions(rule string) []string {
 	return out
 }
 
-func (e *entry) sayDraw(u Unit, t *Treatment) string {
+func (e *entry) describeBucketing(u Unit, t *Treatment) string {
 	var weights []string
 	for _, t := range e.Treatments {
 		weights = append(weights, fmt.Sprintf("%s %d", t.Key, t.Weight))
 	}
 	of := "among the weights " + strings.Join(weights, ", ")
 	if e.Bucketing != nil {
-		return fmt.Sprintf("%s, %s as %s draws", nameOf(t), of, e.Bucketing.Method)
+		return fmt.Sprintf("%s, %s as %s draws", keyOrNone(t), of, e.Bucketing.Method)
 	}
-	return fmt.Sprintf("%s, %s: point %d of %d", nameOf(t), of, draw(e.Run.Salt, u, e.totalWeight), e.totalWeight)
+	return fmt.Sprintf("%s, %s: point %d of %d", keyOrNone(t), of, hashToBucket(e.Run.Salt, u, e.totalWeight), e.totalWeight)
 }

@@ -73,7 +73,7 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-func TestTrace_partsOfRules(t *testing.T) {
+func TestTrace_ruleConditions(t *testing.T) {
 	t.Parallel()
 	for rule, want := range map[string]string{
 		"a && b":                `a && b: cannot tell: needs the attribute a && b, with the attributes {"a":true,"b":false}; a: true; b: false`,

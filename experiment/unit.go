@@ -7,18 +7,18 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of what callers name things with.
+// Length limits of keys, unit IDs and string values.
 const (
 	maxKeyBytes   = 64
 	maxUnitBytes  = 256
 	maxValueBytes = 1024
 )
 
-// Unit is what is randomised: a user, a device, a session.
+// Unit is the entity that is randomized, such as a user, a device or a session.
 type Unit struct{ Type, ID string }
 
-// ParseUnit is the only way in which strings from outside become a Unit. It
-// returns an *InvalidError whose Field is unit.type or unit.id.
+// ParseUnit validates a unit's type and ID. All external input must pass through it. It returns an *InvalidError whose
+// Field is unit.type or unit.id.
 func ParseUnit(unitType, id string) (Unit, error) {
 	if reason := checkKey(unitType); reason != "" {
 		return Unit{}, &InvalidError{Field: "unit.type", Reason: reason}
@@ -32,7 +32,7 @@ func ParseUnit(unitType, id string) (Unit, error) {
 	return Unit{Type: unitType, ID: id}, nil
 }
 
-// UnitKey stands for a unit wherever it is stored: 16 bytes however long the id.
+// UnitKey is the fixed-size key under which a unit is stored, regardless of the length of its ID.
 type UnitKey [16]byte
 
 // Key returns the first 16 bytes of SHA-256 over the length-prefixed type and id.
@@ -41,21 +41,22 @@ func (u Unit) Key() UnitKey {
 	return UnitKey(sum[:16])
 }
 
-// checkKey returns what is wrong with the key of a layer, an experiment, a
-// treatment, a metric, a type of unit or event, or "".
+// checkKey returns why key is invalid, or "". It applies to the keys of layers, experiments, treatments and metrics,
+// and to unit and event types.
 func checkKey(key string) string {
 	if key == "" || len(key) > maxKeyBytes {
 		return fmt.Sprintf("must be 1 to %d characters long", maxKeyBytes)
 	}
 	for _, c := range []byte(key) {
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' && c != '-' {
+		letter, digit := c >= 'a' && c <= 'z', c >= '0' && c <= '9'
+		if !letter && !digit && c != '_' && c != '-' {
 			return "may hold a-z, 0-9, _ and - only"
 		}
 	}
 	return ""
 }
 
-// checkText returns what is wrong with a text from outside, or "".
+// checkText returns why a text from external input is invalid, or "".
 func checkText(text string, maxBytes int) string {
 	if len(text) > maxBytes {
 		return fmt.Sprintf("must be at most %d bytes long", maxBytes)

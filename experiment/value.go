@@ -9,9 +9,11 @@ import (
 	"strings"
 )
 
-// Value is what a treatment sets a parameter to: a string, a bool, an int64 or a
-// float64. In JSON an integer stays an integer: 4 and 4.0 are different values
-// and both survive a round trip. The zero Value holds nothing and is not valid.
+// Value is the value of a parameter: a string, a boolean or a number. Integers stay integers, so 4 and 4.0 differ.
+//
+// A number is an int64 or a float64. The zero Value holds nothing and is not valid.
+//
+//openapi:schema {"oneOf": [{"type": "string"}, {"type": "boolean"}, {"type": "number", "format": "double"}]}
 type Value struct{ v any }
 
 // StringValue returns a Value that holds s.
@@ -50,11 +52,10 @@ func (v Value) MarshalJSON() ([]byte, error) {
 	return text, nil
 }
 
-// UnmarshalJSON reads a string, a bool or a number. A number without fraction
-// and exponent is an integer, or a float if it does not fit one: PostgreSQL
-// writes the exponent of a stored float out.
+// UnmarshalJSON reads a string, a bool or a number. A number without fraction and exponent is an integer. If it
+// overflows int64 it is a float, because PostgreSQL prints stored floats without an exponent.
 func (v *Value) UnmarshalJSON(text []byte) error {
-	// Without a json.Decoder, which takes kilobytes for each attribute of each question.
+	// Avoid json.Decoder, which would allocate kilobytes for each attribute of each request.
 	if text = bytes.TrimSpace(text); json.Valid(text) && (text[0] == '-' || '0' <= text[0] && text[0] <= '9') {
 		number, err := parseNumber(string(text))
 		if err == nil {
@@ -75,7 +76,7 @@ func (v *Value) UnmarshalJSON(text []byte) error {
 	}
 }
 
-// parseNumber returns an integer where text is one that fits, else a float.
+// parseNumber returns an integer if text is an integer that fits int64, and a float otherwise.
 func parseNumber(text string) (Value, error) {
 	if !strings.ContainsAny(text, ".eE") {
 		if i, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -89,7 +90,7 @@ func parseNumber(text string) (Value, error) {
 	return FloatValue(f), nil
 }
 
-// check returns what is wrong with the value, or "".
+// check returns why the value is invalid, or "".
 func (v Value) check() string {
 	switch x := v.v.(type) {
 	case nil:

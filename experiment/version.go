@@ -1,24 +1,24 @@
 package experiment
 
-// Version is an experiment as one change left it.
+// Version is one version of an experiment, with its audit data.
 type Version struct {
 	Experiment
 
 	Author       string
 	Reason       string
-	AcceptedBias bool     // somebody insisted on a change that was refused
-	Changes      []Change // against the version before; none of the first
+	AcceptedBias bool     // the author overrode a *BiasError
+	Changes      []Change // differences from the previous version; empty for the first version
 }
 
 // Drawn counts the units that one version of a definition has enrolled in a run.
 type Drawn struct {
-	Run     int32 // its ID
+	Run     int32 // the run's ID
 	Version int64
 	Units   int64
 }
 
-// Enrolled returns how many units the run of e had before version, AnyUnits if drawn is nil,
-// which stands for too many to be counted.
+// Enrolled returns how many units the run of e enrolled before the given version. A nil drawn means that there were too
+// many units to count, and gives AnyUnits.
 func (e *Experiment) Enrolled(drawn []Drawn, version int64) int64 {
 	if e.Run == nil {
 		return 0
@@ -35,9 +35,9 @@ func (e *Experiment) Enrolled(drawn []Drawn, version int64) int64 {
 	return units
 }
 
-// EarlierRuns returns an experiment as each run but its last one ended, given all its versions
-// with the first one first. What was edited after a stop was meant for the next run, but for
-// metrics: they can be added to a result at any time.
+// EarlierRuns returns the experiment as it was at the end of each run except the last, given all its versions, oldest
+// first. Edits after a stop belong to the next run. Metrics are the exception, because they can be added to a result at
+// any time.
 func EarlierRuns(versions []Version) []Experiment {
 	var out []Experiment
 	var ended *Experiment

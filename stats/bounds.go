@@ -7,96 +7,120 @@ import (
 	"gonum.org/v1/gonum/integrate/quad"
 )
 
-// leastStep is how much of the information must come in between two looks for [Bounds].
-const leastStep = 1. / 500
+// minInformationStep is the smallest increase in the information fraction that [Bounds] allows between two interim
+// analyses.
+const minInformationStep = 1. / 500
 
-// Bounds returns beyond which |z| an experiment may stop at each of its planned looks. Early
-// looks spend little of alpha, so that the last bound is close to that of a single look (Lan
-// and DeMets 1983, Biometrika 70:659, with their spending function after O'Brien and Fleming;
-// alpha/2 is spent on each side). It has more power than [Sequence], but asks for the size of
-// the experiment in advance.
+// Bounds returns the boundaries of a group sequential test: the |z| above which an experiment may stop at each planned
+// interim analysis ("look"). It uses the O'Brien-Fleming spending function (Lan and DeMets 1983, Biometrika 70:659) and
+// spends alpha/2 on each side. Early analyses spend little alpha, so the last boundary is close to that of a
+// fixed-horizon test. The test has more power than [Sequence], but needs the sample size in advance.
 //
-// Information is the share of the planned units at each look: it grows, by 1/500 or more at a
-// time, and ends at 1 with the last look. Looks may be added or moved while the experiment
-// runs, but not in view of its results. A bound is undefined if the look is so early that no
-// result can be enough. Other information and an alpha outside (0, 1) are an [*InvalidError].
+// information is the fraction of the planned units at each analysis. It must grow by at least 1/500 each time, and is 1
+// at the final analysis. Analyses may be added or moved while the experiment runs, but not based on its results. A
+// boundary is undefined if the analysis is so early that no result could cross it. Invalid fractions and an alpha
+// outside (0, 1) are an [*InvalidError].
 func Bounds(information []float64, alpha float64) ([]Number, error) {
+	return SpendingBounds(information, information, alpha)
+}
+
+// SpendingBounds is [Bounds] for looks whose information differs from the plan, as it does when
+// outcomes are delayed or a treatment starts late. Schedule is the planned share at each look and
+// decides how much of alpha the look may spend. Information decides how the looks are correlated;
+// only its ratios matter. Both follow the rules of [Bounds] and must have the same length.
+func SpendingBounds(schedule, information []float64, alpha float64) ([]Number, error) {
 	if err := validateAlpha(alpha); err != nil {
 		return nil, err
 	}
-	before := 0.0
-	for i, t := range information {
-		if !(t-before >= leastStep*(1-1e-9) && t <= 1) {
-			return nil, &InvalidError{Field: "information", Reason: fmt.Sprintf("%g at look %d after %g", t, i+1, before)}
-		}
-		before = t
+	if err := validateShares("information", information); err != nil {
+		return nil, err
+	}
+	if err := validateShares("schedule", schedule); err != nil {
+		return nil, err
+	}
+	if len(schedule) != len(information) {
+		return nil, &InvalidError{Field: "schedule", Reason: fmt.Sprintf("has %d looks, but the information has %d", len(schedule), len(information))}
 	}
 	bounds := make([]Number, len(information))
-	var score scores
+	var score scoreDensity
 	spent := 0.0
 	for i, t := range information {
-		spend := normalTwoSided(normalCritical(alpha/2) / math.Sqrt(t))
+		spend := normalTwoSided(normalCritical(alpha/2) / math.Sqrt(schedule[i]))
 		bound := score.bound(t, spend-spent)
-		score = score.within(t, bound)
+		if i+1 < len(information) {
+			score = score.advance(t, bound)
+		}
 		spent = spend
 		bounds[i] = number(bound)
 	}
 	return bounds, nil
 }
 
-// scores is how z·sqrt(information) is distributed among experiments that have not stopped,
-// as a density at the points of a quadrature. It moves like a Brownian motion between looks
-// (Armitage, McPherson and Rowe 1969, JRSS A 132:235). The zero value is before the first.
-type scores struct {
-	information float64
-	at, mass    []float64
+// validateShares checks that shares grow by at least minInformationStep at a time and do not exceed 1.
+func validateShares(field string, shares []float64) error {
+	before := 0.0
+	for i, t := range shares {
+		if !(t-before >= minInformationStep*(1-1e-9) && t <= 1) {
+			return &InvalidError{Field: field, Reason: fmt.Sprintf("%g at look %d after %g", t, i+1, before)}
+		}
+		before = t
+	}
+	return nil
 }
 
-// beyond is the chance to be above a score at a later look.
-func (s scores) beyond(score, information float64) float64 {
+// scoreDensity is the density of the score z·sqrt(information) among experiments that have not stopped, evaluated at
+// quadrature nodes. Between interim analyses the score moves like a Brownian motion (Armitage, McPherson and Rowe 1969,
+// JRSS A 132:235). The zero value is the state before the first analysis.
+type scoreDensity struct {
+	information float64
+	nodes, mass []float64
+}
+
+// probabilityAbove returns the probability of exceeding score at a later analysis with the given information.
+func (s scoreDensity) probabilityAbove(score, information float64) float64 {
 	step := math.Sqrt(information - s.information)
-	if s.at == nil {
+	if s.nodes == nil {
 		return upperTail(score / step)
 	}
 	var p float64
-	for i, from := range s.at {
+	for i, from := range s.nodes {
 		p += s.mass[i] * upperTail((score-from)/step)
 	}
 	return p
 }
 
-// never is a z that no experiment reaches.
-const never = 38
+// unreachableZ is a z whose tail probability is effectively zero.
+const unreachableZ = 38
 
-// bound is the z that is exceeded with chance p at the next look, or infinite.
-func (s scores) bound(information, p float64) float64 {
-	exceeded := func(z float64) bool { return s.beyond(z*math.Sqrt(information), information) > p }
-	if exceeded(never) || p <= 0 {
+// bound returns the z that is exceeded with probability p at the next analysis, or +Inf if there is no such z.
+func (s scoreDensity) bound(information, p float64) float64 {
+	exceeded := func(z float64) bool { return s.probabilityAbove(z*math.Sqrt(information), information) > p }
+	if exceeded(unreachableZ) || p <= 0 {
 		return math.Inf(1)
 	}
-	return bisect(0, never, exceeded)
+	return bisect(0, unreachableZ, exceeded)
 }
 
-// within moves on to the next look and leaves out what is beyond its bound.
-func (s scores) within(information, bound float64) scores {
+// advance returns the density at the next analysis, truncated to the scores within that analysis's boundary.
+func (s scoreDensity) advance(information, bound float64) scoreDensity {
 	step := math.Sqrt(information - s.information)
-	edge := min(bound, never) * math.Sqrt(information)
+	edge := min(bound, unreachableZ) * math.Sqrt(information)
 	points := 32 + int(6*edge/step)
-	next := scores{information: information, at: make([]float64, points), mass: make([]float64, points)}
-	quad.Legendre{}.FixedLocations(next.at, next.mass, -edge, edge)
-	for i, to := range next.at {
+	next := scoreDensity{information: information, nodes: make([]float64, points), mass: make([]float64, points)}
+	quad.Legendre{}.FixedLocations(next.nodes, next.mass, -edge, edge)
+	for i, to := range next.nodes {
 		next.mass[i] *= s.density(to, step)
 	}
 	return next
 }
 
-func (s scores) density(to, step float64) float64 {
+func (s scoreDensity) density(to, step float64) float64 {
 	normal := func(z float64) float64 { return math.Exp(-z*z/2) / math.Sqrt(2*math.Pi) / step }
-	if s.at == nil {
+	if s.nodes == nil {
 		return normal(to / step)
 	}
 	var sum float64
-	for i, from := range s.at {
+	for i, from := range s.nodes {
 		sum += s.mass[i] * normal((to-from)/step)
 	}
 	return sum

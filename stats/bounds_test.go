@@ -2,6 +2,7 @@ package stats_test
 
 import (
 	"errors"
+	"math"
 	"testing"
 
 	"github.com/xpd-platform/xpd/stats"
@@ -85,5 +86,29 @@ func TestWatchedSplit(t *testing.T) {
 	}
 	if _, err := stats.WatchedSplit([]int64{1}, []float64{1, 1}); !isInvalid(err, "weights") {
 		t.Errorf("one count for two weights: %v", err)
+	}
+}
+
+// A look that is skipped leaves its alpha to the next, and less correlated looks need a higher bound.
+func TestSpendingBounds(t *testing.T) {
+	t.Parallel()
+	last := func(schedule, information []float64) float64 {
+		t.Helper()
+		bounds, err := stats.SpendingBounds(schedule, information, 0.05)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return bounds[len(bounds)-1].Value
+	}
+	if got := last([]float64{1}, []float64{0.3}); math.Abs(got-1.95996) > 1e-4 {
+		t.Errorf("the bound of a single look is %v", got)
+	}
+	schedule := []float64{0.75, 1}
+	planned, scaled, delayed := last(schedule, schedule), last(schedule, []float64{0.375, 0.5}), last(schedule, []float64{0.3, 1})
+	if math.Abs(planned-scaled) > 1e-6 || delayed < planned+0.05 {
+		t.Errorf("the last bound is %v as planned, %v with half the information, and %v with delayed information", planned, scaled, delayed)
+	}
+	if _, err := stats.SpendingBounds([]float64{1}, schedule, 0.05); err == nil {
+		t.Error("a schedule of another length is accepted")
 	}
 }

@@ -2,11 +2,8 @@ package stats_test
 
 import (
 	"encoding/json"
-	"errors"
-	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -106,11 +103,7 @@ func TestWorkedCases(t *testing.T) {
 
 func loadCases(t *testing.T) []workedCase {
 	t.Helper()
-	path := filepath.Join("..", "..", "shared", "stats", "cases.json")
-	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		t.Skipf("the worked examples are not on this machine: no %s", path)
-	}
+	data, err := os.ReadFile("testdata/cases.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// Holm corrects the p-values of one family of tests, such as all treatments by all goal
-// metrics: the chance that any of those without an effect is below alpha is at most alpha
-// (Holm 1979, Scandinavian Journal of Statistics 6:65). The adjusted p-values are in the
-// order given. Undefined ones stay undefined and do not count.
+// Holm adjusts the p-values of a family of tests, such as all treatments on all goal metrics, so that the family-wise
+// error rate is at most alpha (Holm 1979, Scandinavian Journal of Statistics 6:65). The result has the order of the
+// input. Undefined p-values stay undefined and do not count as tests.
 func Holm(p []Number) []Number {
-	adjusted, order := family(p)
+	adjusted, order := rankPValues(p)
 	least := 0.0
 	for rank, i := range order {
 		least = max(least, min(1, float64(len(order)-rank)*p[i].Value))
@@ -19,12 +18,11 @@ func Holm(p []Number) []Number {
 	return adjusted
 }
 
-// BenjaminiHochberg is for exploring many tests: of those below alpha, a share of at most
-// alpha has no effect on average, if the tests are independent or positively dependent
-// (Benjamini and Hochberg 1995, JRSS B 57:289). Order and undefined p-values are as in
-// [Holm].
+// BenjaminiHochberg adjusts the p-values of many exploratory tests so that the false discovery rate is at most alpha,
+// provided that the tests are independent or positively dependent (Benjamini and Hochberg 1995, JRSS B 57:289). Order
+// and undefined p-values are handled as in [Holm].
 func BenjaminiHochberg(p []Number) []Number {
-	adjusted, order := family(p)
+	adjusted, order := rankPValues(p)
 	most := 1.0
 	for rank, i := range slices.Backward(order) {
 		most = min(most, float64(len(order))/float64(rank+1)*p[i].Value)
@@ -33,9 +31,9 @@ func BenjaminiHochberg(p []Number) []Number {
 	return adjusted
 }
 
-// family returns room for the adjusted p-values, and the indexes of those that are defined
-// from the smallest to the largest.
-func family(p []Number) (adjusted []Number, order []int) {
+// rankPValues returns a zeroed slice for the adjusted p-values, and the indexes of the defined p-values in ascending
+// order of value.
+func rankPValues(p []Number) (adjusted []Number, order []int) {
 	for i, v := range p {
 		if v.Defined {
 			order = append(order, i)

@@ -1,23 +1,19 @@
-// Package stats holds the statistics that a report of an experiment needs: the
-// comparison of conversion rates, means, ratios and quantiles, of segments and of
-// factors, and the check that units were split as the weights say; and before it,
-// how many units an experiment needs.
+// Package stats implements the statistics for experiment reports: comparisons of conversion rates, means, ratios,
+// quantiles, segments and factors, the sample ratio mismatch (SRM) check, and sample size calculation.
 //
-// It is pure: it reads no data, keeps no state and does no I/O. What comes in
-// are counts and sums, never single values, so that a report over millions of
-// units costs one aggregate query. A result holds for one comparison, looked at
-// once: [Holm] and [BenjaminiHochberg] correct for several comparisons, [Sequence],
-// [Bounds], [Watched] and [WatchedSplit] for looking at a running experiment again
-// and again.
+// The package is pure: it reads no data, keeps no state and does no I/O. Its inputs are counts and sums, never
+// individual values, so a report over millions of units costs one aggregate query. By default, a result is valid for a
+// single comparison that is evaluated once. [Holm] and [BenjaminiHochberg] correct for multiple comparisons.
+// [Sequence], [Bounds], [Watched] and [WatchedSplit] allow repeated checks of a running experiment.
 //
-// Conventions, the same in every function:
+// All functions follow these conventions:
 //
-//   - differences are treatment minus control, lifts are relative to control;
-//   - p-values are two-sided and computed from the tail itself, so that they keep
-//     their digits far below 1e-16;
-//   - alpha is the error probability of an interval: 0.05 gives 95 % intervals;
-//   - a result which the data do not determine (no units, no variation, a control
-//     of zero) is an undefined [Number] or [Interval], never NaN, infinity or a
-//     made-up zero, and is null in JSON;
-//   - input that no data can produce is an [*InvalidError].
+//   - Differences are treatment minus control, and lifts are relative to control.
+//   - P-values are two-sided and computed directly from the tail, so they stay
+//     accurate far below 1e-16.
+//   - Alpha is the error probability of an interval: 0.05 gives 95 % intervals.
+//   - A result that the data do not determine (no units, no variance, a control
+//     of zero) is an undefined [Number] or [Interval], which is null in JSON. It is
+//     never NaN, infinity or a made-up zero.
+//   - Impossible input, such as a negative count, causes an [*InvalidError].
 package stats

@@ -8,38 +8,36 @@ import (
 	"gonum.org/v1/gonum/mat"
 )
 
-// FactorialEffect is what one factor does on average over the others, or what several do
-// together beyond that.
+// FactorialEffect is the main effect of one factor, averaged over the other factors, or the interaction of several
+// factors.
 type FactorialEffect struct {
-	Factors   []int      `json:"factors"`   // by their place: one for a main effect, more for an interaction
-	Contrasts []Contrast `json:"contrasts"` // one for each choice of levels but the first
-	Test      ChiSquare  `json:"test"`      // that all contrasts are zero
+	Factors   []int      `json:"factors"`   // factor indexes: one for a main effect, several for an interaction
+	Contrasts []Contrast `json:"contrasts"` // one per combination of levels, excluding each factor's first level
+	Test      ChiSquare  `json:"test"`      // joint test that all contrasts are zero
 }
 
 // Contrast compares levels of factors with the first level of each.
 type Contrast struct {
-	Levels     []int  `json:"levels"` // of the factors of the effect, in their order
+	Levels     []int  `json:"levels"` // one level for each of the effect's factors, in the same order
 	Difference Effect `json:"difference"`
 	SE         Number `json:"se"`
 	Z          Number `json:"z"`
 	P          Number `json:"p"`
 }
 
-// Factorial returns the main effects and all interactions of an experiment in which every
-// combination of the factors' levels is a treatment. Levels says how many each factor has,
-// at least two; cells are the estimates of the combinations, where the last factor changes
-// first: for two factors of two levels 00, 01, 10, 11. [RobustCells] makes them of means.
+// Factorial returns the main effects and all interactions of a full factorial experiment. levels has the number of
+// levels of each factor, at least two. cells has the estimate for each combination of levels, with the last factor
+// varying fastest: 00, 01, 10, 11 for a 2×2 design. [RobustCells] computes cells from means.
 //
-// A main effect is the difference from the factor's first level, where all combinations of
-// the others weigh the same, however many units they have. The interaction of two factors is
-// by how much the difference of the one grows with the level of the other (Box, Hunter and
-// Hunter 2005, Statistics for Experimenters, chapter 5, who halve it). Together they are as
-// many as a linear model with all interactions has coefficients. The test of an effect is
-// Wald's, with a chi-square distribution; contrasts are normal.
+// A main effect is the difference from the factor's first level, averaged with equal weight over all combinations of
+// the other factors, regardless of their numbers of units. The interaction of two factors is the change in one factor's
+// effect between levels of the other (Box, Hunter and Hunter 2005, Statistics for Experimenters, chapter 5, define it
+// as half of that). The contrasts correspond to the coefficients of a linear model with all interactions. Effects use
+// Wald's chi-square test, and contrasts use the normal approximation.
 //
-// Main effects come first, then the interactions of two, and so on. A contrast is undefined if
-// one of its cells is, and a test without a standard error or without variation. Another
-// number of cells than the levels ask for and an alpha outside (0, 1) are an [*InvalidError].
+// Main effects come first, then two-way interactions, and so on. A contrast is undefined if one of its cells is
+// undefined. A test is undefined without standard errors or without variance. A number of cells that does not match
+// levels and an alpha outside (0, 1) are an [*InvalidError].
 func Factorial(levels []int, cells []Estimate, alpha float64) ([]FactorialEffect, error) {
 	if err := validateAlpha(alpha); err != nil {
 		return nil, err
@@ -87,7 +85,7 @@ func factorialEffect(levels []int, cells []Estimate, factors []int, critical flo
 	return effect
 }
 
-// combinations returns each choice of levels but the first.
+// combinations returns all combinations of the given factors' levels, excluding each factor's first level.
 func combinations(levels, factors []int) [][]int {
 	chosen := [][]int{nil}
 	for _, f := range factors {
@@ -152,8 +150,8 @@ func contrastOf(weights []float64, cells []Estimate, critical float64, chosen []
 	return contrast
 }
 
-// wald tests whether all of the contrasts are zero (Wald 1943, Transactions of the American
-// Mathematical Society 54:426). Cells are independent, as no unit is in two.
+// wald tests whether all contrasts are zero (Wald 1943, Transactions of the American Mathematical Society 54:426). The
+// cells are independent, because each unit is in only one cell.
 func wald(contrasts [][]float64, cells []Estimate) ChiSquare {
 	df := len(contrasts)
 	differences := mat.NewVecDense(df, nil)

@@ -14,13 +14,13 @@ type Joint struct {
 	x, y, xx, xy, yy *big.Rat // exact sums; nil is 0
 }
 
-// ExactJoint returns the statistics of n units from the sums of x, y, x², x·y and y². No
-// rounding may have touched them, as they are judged by all of their digits.
+// ExactJoint returns the statistics of n units from the sums of x, y, x², x·y and y². The sums must be exact,
+// because validation allows no rounding error.
 func ExactJoint(n int64, x, y, xx, xy, yy *big.Rat) Joint {
 	return Joint{N: n, x: dot(one(), x), y: dot(one(), y), xx: dot(one(), xx), xy: dot(one(), xy), yy: dot(one(), yy)}
 }
 
-// Merge returns the statistics of the units of both, which must be disjoint.
+// Merge returns the combined statistics of j and o, whose units must be disjoint.
 func (j Joint) Merge(o Joint) Joint {
 	sum := func(a, b *big.Rat) *big.Rat { return dot(one(), a, one(), b) }
 	return Joint{
@@ -30,10 +30,9 @@ func (j Joint) Merge(o Joint) Joint {
 	}
 }
 
-// Ratio returns the sum of x over the sum of y, and the variance of the delta method, which
-// is that of (x - ratio·y) / mean y over units: the squared standard error of the ratio is
-// variance / N (Deng, Knoblich and Lu 2018, KDD, section 3). The value is undefined if y
-// adds up to zero, the variance also for fewer than two units.
+// Ratio returns sum x / sum y and its delta-method variance, which is the variance of (x - ratio·y) / mean y over
+// units. The squared standard error of the ratio is variance / N (Deng, Knoblich and Lu 2018, KDD, section 3). Both
+// results are undefined if the sum of y is zero. The variance is also undefined for fewer than two units.
 func (j Joint) Ratio() (value, variance Number) {
 	ratio := j.ratio()
 	if ratio == nil {
@@ -47,7 +46,7 @@ func (j Joint) Ratio() (value, variance Number) {
 	return number(float(ratio)), variance
 }
 
-// ratio is nil if there is none.
+// ratio returns sum x / sum y, or nil if there are no units or the denominator is zero.
 func (j Joint) ratio() *big.Rat {
 	x, y := dot(one(), j.x), dot(one(), j.y)
 	if j.N < 1 || y.Sign() == 0 {
@@ -56,12 +55,12 @@ func (j Joint) ratio() *big.Rat {
 	return x.Quo(x, y)
 }
 
-// mean is that of a·x + b·y over at least one unit.
+// mean returns the mean of a·x + b·y. It requires at least one unit.
 func (j Joint) mean(a, b *big.Rat) *big.Rat {
 	return dot(dot(a, j.x, b, j.y), big.NewRat(1, j.N))
 }
 
-// variance is the sample variance of a·x + b·y over at least two units.
+// variance returns the sample variance of a·x + b·y. It requires at least two units.
 func (j Joint) variance(a, b *big.Rat) *big.Rat {
 	sum := dot(a, j.x, b, j.y)
 	squares := dot(dot(a, a), j.xx, dot(b, b), j.yy, dot(a, b), j.xy, dot(a, b), j.xy)
@@ -69,8 +68,8 @@ func (j Joint) variance(a, b *big.Rat) *big.Rat {
 	return spread.Quo(spread, dot(big.NewRat(j.N, 1), big.NewRat(j.N-1, 1)))
 }
 
-// validate holds the sums to what no values can break: squares are not negative, and the
-// covariance is at most the geometric mean of the variances.
+// validate checks that real values could produce the sums: the variances are not negative, and the covariance is at
+// most their geometric mean.
 func (j Joint) validate(field string) error {
 	invalid := func(format string, args ...any) error {
 		return &InvalidError{Field: field, Reason: fmt.Sprintf(format, args...)}

@@ -91,8 +91,8 @@ func TestRatios_edges(t *testing.T) {
 	}
 }
 
-// TestAdjusted_unknownBefore: without a covariate the plain difference is left.
-func TestAdjusted_unknownBefore(t *testing.T) {
+// TestAdjusted_noPreExperimentData: without a covariate the plain difference is left.
+func TestAdjusted_noPreExperimentData(t *testing.T) {
 	t.Parallel()
 	got, err := stats.Adjusted([]stats.Joint{whole(1, 0, 4, 0, 2, 0), whole(3, 0, 9, 0, 5, 0, 5, 0), {}, whole(3, 0)}, 0.05)
 	if err != nil {
@@ -142,8 +142,8 @@ func TestSequence_narrowest(t *testing.T) {
 	}
 }
 
-// TestSequence_agreesWithItself: the p-value is below alpha where the interval excludes zero.
-func TestSequence_agreesWithItself(t *testing.T) {
+// TestSequence_intervalMatchesPValue: the p-value is below alpha where the interval excludes zero.
+func TestSequence_intervalMatchesPValue(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(5, 5))
 	told := 0

@@ -1,13 +1,11 @@
 package stats
 
-// NonInferior returns the one-sided p-value of "worse by the margin or more": if it is below
-// alpha, the treatment is at most that much worse than control (Wellek 2010, Testing
-// Statistical Hypotheses of Equivalence and Noninferiority). It takes a
-// difference where more is better; where less is better, turn its sign. Without degrees of
-// freedom the estimate is taken for normal.
+// NonInferior returns the one-sided p-value of a non-inferiority test, whose null hypothesis is that the treatment is
+// worse than control by margin or more (Wellek 2010, Testing Statistical Hypotheses of Equivalence and Noninferiority).
+// The estimate is a difference for which higher is better; negate it if lower is better. If df is undefined, the test
+// uses the normal distribution.
 //
-// It is undefined unless all numbers are finite, and the standard error and the degrees of
-// freedom positive.
+// The result is undefined unless all inputs are finite and the standard error and the degrees of freedom are positive.
 func NonInferior(estimate, se, margin float64, df Number) Number {
 	distance := number((estimate + margin) / se)
 	if !distance.Defined || !number(se).Defined || se <= 0 || df.Defined && df.Value <= 0 {

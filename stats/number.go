@@ -2,18 +2,18 @@ package stats
 
 import "github.com/xpd-platform/xpd/stats/figure"
 
-// SRMThreshold is the p-value below which a split counts as a sample ratio mismatch.
+// SRMThreshold is the p-value below which group sizes count as a sample ratio mismatch.
 const SRMThreshold = figure.SRMThreshold
 
 type (
-	// Number is what results are told in. It and the types below are apart in package
-	// figure for those who only read results.
+	// Number is a result that may be undefined. Number and the types below are declared in package figure, so that code
+	// that only reads results need not import stats.
 	Number = figure.Number
-	// Interval is between two numbers.
+	// Interval is a confidence interval that may be undefined.
 	Interval = figure.Interval
 	// Effect is an estimate with its interval.
 	Effect = figure.Effect
-	// ChiSquare is a test.
+	// ChiSquare is the result of a chi-square test.
 	ChiSquare = figure.ChiSquare
 )
 

@@ -6,37 +6,36 @@ import (
 	"slices"
 )
 
-// Baseline is a metric as it is without a treatment.
+// Baseline describes a metric's distribution in the absence of any treatment.
 type Baseline struct {
 	Mean     float64
-	Variance float64 // of the units' values
+	Variance float64 // variance of the units' values
 
-	// Converts makes Mean the share of units that convert. Variance then follows from it and
-	// is not used.
+	// Converts marks a conversion metric. Mean is then the conversion rate, and Variance is ignored because it follows
+	// from the rate.
 	Converts bool
 
-	// Correlation is that of units' values with the covariate of [Adjusted], if there will
-	// be one. Its square is the share of units that this spares, and the Reduction that past
-	// experiments have found.
+	// Correlation is the correlation between the units' values and the CUPED covariate of [Adjusted], or 0 without
+	// CUPED. Its square is the fraction of the sample size that CUPED saves, and can be estimated by the Reduction of
+	// past experiments.
 	Correlation float64
 }
 
-// Design is how an experiment splits its units, and what its tests promise.
+// Design describes an experiment's allocation of units and its error rates.
 type Design struct {
 	Shares []float64 // weights of the arms, control first
-	Alpha  float64   // of the two-sided tests
-	Power  float64   // the chance to find an effect that is there
-	Tests  int       // the alpha is divided among so many (Bonferroni); 0 is 1
+	Alpha  float64   // significance level of the two-sided tests
+	Power  float64   // probability of detecting a real effect
+	Tests  int       // number of tests that share Alpha (Bonferroni); 0 means 1
 }
 
-// SampleSize returns how many units all arms need together until a difference from control
-// is found with the power of the design, before rounding up (Fleiss, Levin and Paik 2003,
-// section 4.3, for conversion rates, whose test is pooled as in [TwoProportions]; for means
-// the normal limit of the t test). With several treatments it is for the one with the
-// smallest share, so all have the power.
+// SampleSize returns the total number of units, not rounded, that is needed to detect a difference from control with
+// the design's power. Conversion rates use the pooled test of [TwoProportions] (Fleiss, Levin and Paik 2003, section
+// 4.3), and means use the normal limit of the t test. The calculation uses the treatment with the smallest share, so
+// that every treatment reaches the power.
 //
-// It is undefined for no difference and for a metric that does not vary. A conversion rate
-// that would leave [0, 1] and a design that is none are an [*InvalidError].
+// The result is undefined if the difference is zero or the metric has no variance. A conversion rate that would leave
+// [0, 1] and an invalid design are an [*InvalidError].
 func SampleSize(d Design, b Baseline, difference float64) (Number, error) {
 	if err := d.validate(b); err != nil {
 		return Number{}, err
@@ -48,13 +47,12 @@ func SampleSize(d Design, b Baseline, difference float64) (Number, error) {
 	if alternative == 0 {
 		return Number{}, nil
 	}
-	root := (d.critical()*null + d.reserve()*alternative) / math.Abs(difference)
+	root := (d.critical()*null + d.powerQuantile()*alternative) / math.Abs(difference)
 	return number(root * root), nil
 }
 
-// Power returns the chance to find a difference from control with so many units in all arms.
-// It does not use the power of the design. What is undefined or invalid for [SampleSize] is
-// so here.
+// Power returns the probability of detecting a difference from control with the given total number of units. It does
+// not use d.Power. Undefined results and errors are as in [SampleSize].
 func Power(d Design, b Baseline, difference float64, units int64) (Number, error) {
 	if err := d.validate(b); err != nil {
 		return Number{}, err
@@ -70,10 +68,10 @@ func Power(d Design, b Baseline, difference float64, units int64) (Number, error
 	return number(upperTail(-z)), nil
 }
 
-// Detectable returns the smallest rise over control that so many units in all arms find with
-// the power of the design, as a difference and relative to the baseline. Both are undefined
-// if no rise is large enough, the lift also for a mean of zero. A fall of a conversion rate
-// is as hard to find as a rise of its complement. For what is invalid see [SampleSize].
+// Detectable returns the minimum detectable effect (MDE): the smallest increase over control that the given total
+// number of units detects with the design's power, as a difference and as a lift. Both are undefined if no increase is
+// large enough. The lift is also undefined for a mean of zero. For a decrease in a conversion rate, use the increase in
+// its complement. Errors are as in [SampleSize].
 func Detectable(d Design, b Baseline, units int64) (difference, lift Number, err error) {
 	if err := d.validate(b); err != nil {
 		return Number{}, Number{}, err
@@ -84,13 +82,13 @@ func Detectable(d Design, b Baseline, units int64) (difference, lift Number, err
 	root := math.Sqrt(float64(units))
 	missed := func(rise float64) bool {
 		null, alternative := d.standardErrors(b, rise)
-		return rise*root < d.critical()*null+d.reserve()*alternative
+		return rise*root < d.critical()*null+d.powerQuantile()*alternative
 	}
 	most := 1 - b.Mean
 	if !b.Converts {
 		// The standard errors do not depend on the difference.
 		null, alternative := d.standardErrors(b, 0)
-		most = 2 * (d.critical()*null + d.reserve()*alternative) / root
+		most = 2 * (d.critical()*null + d.powerQuantile()*alternative) / root
 	}
 	if missed(most) || most <= 0 {
 		return Number{}, Number{}, nil
@@ -99,21 +97,20 @@ func Detectable(d Design, b Baseline, units int64) (difference, lift Number, err
 	return number(rise), number(rise / math.Abs(b.Mean)), nil
 }
 
-// Runtime returns on which day, counted from 1, an experiment has its units, from how many
-// different ones have been seen by the end of each day. It takes sums because a unit that
-// returns is not a new one: a week has fewer than seven times a day's. It is not ok if the
-// days are too few.
+// Runtime returns the day, counted from 1, on which an experiment reaches the given number of units. seen has the
+// cumulative number of distinct units at the end of each day. The counts are cumulative because units return, so a week
+// has fewer than seven times the units of a day. ok is false if seen never reaches the number.
 func Runtime(units float64, seen []int64) (days int, ok bool) {
 	day := slices.IndexFunc(seen, func(n int64) bool { return float64(n) >= units })
 	return day + 1, day >= 0
 }
 
-// FactorialShare returns which share of the units a full factorial design needs of those
-// that an experiment with one treatment for each change needs, given how many levels each
-// factor has. Every unit tells about every factor, so the factor with the most levels sets
-// the size, where otherwise control and every changed level want an arm of that size (Box,
-// Hunter and Hunter 2005, Statistics for Experimenters, section 5). It holds for main effects
-// with equal shares, and is undefined without a factor of two levels.
+// FactorialShare returns the sample size of a full factorial design as a fraction of the sample size of an experiment
+// with one treatment per change, given the number of levels of each factor. In a factorial design every unit
+// contributes to every factor, so the factor with the most levels determines the size. The other design needs a
+// separate arm for the control and for every changed level (Box, Hunter and Hunter 2005, Statistics for Experimenters,
+// section 5). The result applies to main effects with equal shares, and is undefined unless some factor has at least
+// two levels.
 func FactorialShare(levels ...int) Number {
 	arms, most := 1, 1
 	for _, n := range levels {
@@ -129,27 +126,28 @@ func FactorialShare(levels ...int) Number {
 	return number(float64(most) / float64(arms))
 }
 
-// standardErrors returns the standard errors of the difference, times the root of all arms' units:
-// the one that the test assumes, and the one under the difference.
+// standardErrors returns the standard error of the difference under the null hypothesis and under the alternative, each
+// multiplied by the square root of the total number of units.
 func (d Design) standardErrors(b Baseline, difference float64) (null, alternative float64) {
 	shares := normalize(d.Shares)
 	control, treatment := shares[0], slices.Min(shares[1:])
-	left := 1 - b.Correlation*b.Correlation
+	unexplained := 1 - b.Correlation*b.Correlation
 	if !b.Converts {
-		se := math.Sqrt(left * b.Variance * (1/control + 1/treatment))
+		se := math.Sqrt(unexplained * b.Variance * (1/control + 1/treatment))
 		return se, se
 	}
-	spread := func(rate float64) float64 { return left * rate * (1 - rate) }
+	variance := func(rate float64) float64 { return unexplained * rate * (1 - rate) }
 	changed := b.Mean + difference
 	pooled := (control*b.Mean + treatment*changed) / (control + treatment)
-	return math.Sqrt(spread(pooled) * (1/control + 1/treatment)),
-		math.Sqrt(spread(b.Mean)/control + spread(changed)/treatment)
+	return math.Sqrt(variance(pooled) * (1/control + 1/treatment)),
+		math.Sqrt(variance(b.Mean)/control + variance(changed)/treatment)
 }
 
 func (d Design) critical() float64 { return normalCritical(d.Alpha / float64(max(d.Tests, 1))) }
 
-// reserve is how many standard errors the effect must lie beyond the critical value.
-func (d Design) reserve() float64 { return normalCritical(2 * (1 - d.Power)) }
+// powerQuantile returns the number of standard errors by which the effect must exceed the critical value to reach the
+// design's power.
+func (d Design) powerQuantile() float64 { return normalCritical(2 * (1 - d.Power)) }
 
 func (d Design) validate(b Baseline) error {
 	if err := validateAlpha(d.Alpha); err != nil {

@@ -10,27 +10,27 @@ type ProportionTest struct {
 	P          Number `json:"p"`
 }
 
-// TwoProportions compares treatment with control by
+// TwoProportions compares the conversion rates of treatment and control. It computes:
 //
-//   - the pooled two-proportion z test and its p-value, undefined if no unit or
-//     every unit converted (Fleiss, Levin and Paik 2003, section 3.2; its square
-//     is Pearson's chi-square of the 2x2 table);
-//   - the interval of the difference by Newcombe's hybrid score method (Newcombe
-//     1998, Statistics in Medicine 17:873, method 10). It is preferred to Wald's
-//     because it stays within [-1, 1], keeps a width where nobody or everybody
-//     converted, and covers as often as it says for the small rates that shops
-//     have; for large counts the two agree;
-//   - the lift, treatment rate / control rate - 1, with Katz's log interval
-//     (Katz et al. 1978, Biometrics 34:469). The lift is undefined if nobody
-//     converted in control, its interval also if nobody did in treatment or
-//     everybody in both.
+//   - The pooled two-proportion z test and its p-value, which are undefined if no
+//     unit or every unit converted (Fleiss, Levin and Paik 2003, section 3.2; z² is
+//     Pearson's chi-square of the 2x2 table).
+//   - The interval of the difference by Newcombe's hybrid score method (Newcombe
+//     1998, Statistics in Medicine 17:873, method 10). Unlike Wald's interval, it
+//     stays within [-1, 1], has a nonzero width at rates of 0 and 1, and keeps its
+//     nominal coverage at the low rates that are common in practice. For large counts
+//     the two intervals agree.
+//   - The lift, treatment rate / control rate - 1, with Katz's log interval
+//     (Katz et al. 1978, Biometrics 34:469). The lift is undefined if no control unit
+//     converted. Its interval is also undefined if no treatment unit converted, or if
+//     all units of both arms converted.
 //
-// Test and intervals rest on different standard errors, so that close to alpha one
-// could exclude zero where the other does not. There the end next to zero is taken from
-// the test (Miettinen and Nurminen's score interval), and they always agree.
+// The test and the intervals use different standard errors, so they could disagree when the p-value is close to alpha.
+// In that case the interval's end nearest to zero is derived from the test (Miettinen and Nurminen's score interval),
+// so the results are always consistent.
 //
-// Everything is undefined if a treatment has no units. Impossible counts and an
-// alpha outside (0, 1) are an [*InvalidError].
+// All results are undefined if an arm has no units. Impossible counts and an alpha outside (0, 1) are an
+// [*InvalidError].
 func TwoProportions(control, treatment Proportion, alpha float64) (ProportionTest, error) {
 	if err := control.validate("control"); err != nil {
 		return ProportionTest{}, err
@@ -54,14 +54,14 @@ func TwoProportions(control, treatment Proportion, alpha float64) (ProportionTes
 		P:          number(normalTwoSided(z)),
 	}
 	if test.Z.Defined {
-		test.Difference.Interval = agree(test.Difference.Interval, diff, critical, 1, func(difference float64) float64 {
-			return line{factor: 1, shift: difference}.score(control, treatment)
+		test.Difference.Interval = alignWithTest(test.Difference.Interval, diff, critical, 1, func(difference float64) float64 {
+			return rateHypothesis{factor: 1, shift: difference}.score(control, treatment)
 		})
 	}
 	return test, nil
 }
 
-// pooledZ is NaN if the pooled rate is 0 or 1.
+// pooledZ returns the pooled two-proportion z statistic, or NaN if the pooled rate is 0 or 1.
 func pooledZ(c, t Proportion) float64 {
 	nc, nt := float64(c.N), float64(t.N)
 	successes := float64(c.Successes) + float64(t.Successes)
@@ -71,8 +71,8 @@ func pooledZ(c, t Proportion) float64 {
 	return (t.rate() - c.rate()) / se
 }
 
-// newcombe squares and adds the distances from each rate to the end of its own
-// score interval.
+// newcombe returns the interval of the difference of two rates. It adds, in quadrature, the distances from each rate to
+// the ends of that rate's Wilson interval.
 func newcombe(c, t Proportion, z float64) Interval {
 	diff := t.rate() - c.rate()
 	lowC, highC := wilson(c, z)
@@ -104,8 +104,8 @@ func ratioLift(c, t Proportion, z float64) Effect {
 		return lift
 	}
 	half := z * math.Sqrt(variance)
-	logs := agree(interval(math.Log(ratio)-half, math.Log(ratio)+half), math.Log(ratio), z, 100, func(logRatio float64) float64 {
-		return line{factor: math.Exp(logRatio)}.score(c, t)
+	logs := alignWithTest(interval(math.Log(ratio)-half, math.Log(ratio)+half), math.Log(ratio), z, 100, func(logRatio float64) float64 {
+		return rateHypothesis{factor: math.Exp(logRatio)}.score(c, t)
 	})
 	lift.Interval = interval(math.Expm1(logs.Low), math.Expm1(logs.High))
 	return lift

@@ -5,19 +5,19 @@ import (
 	"math"
 )
 
-// QuantilePoints tell a quantile of units' values, such as their median, by three of these
-// values.
+// QuantilePoints summarizes a quantile of the units' values, such as the median, by three order statistics: the
+// quantile and the ends of its interval.
 type QuantilePoints struct {
 	N         int64
 	Q         float64 // which quantile: 0.5 is the median
-	At        float64 // the quantile
+	At        float64 // the value at the quantile
 	Low, High float64 // the values at ranks N·Q ∓ z·sqrt(N·Q·(1-Q))
 }
 
-// QuantileRanks returns where the ends of a quantile's interval are among n units, as
-// fractions for percentile_disc: the binomial number of units below the quantile is taken
-// for normal (Conover 1999, Practical Nonparametric Statistics, section 3.2). It is not ok
-// if n is too small for both ends to lie among the units, or if q or alpha are outside (0, 1).
+// QuantileRanks returns the ranks of the ends of a quantile's confidence interval among n units, as fractions for
+// percentile_disc. It uses the normal approximation for the binomial number of units below the quantile (Conover 1999,
+// Practical Nonparametric Statistics, section 3.2). ok is false if n is too small for both ends to lie within the
+// sample, or if q or alpha is outside (0, 1).
 func QuantileRanks(n int64, q, alpha float64) (low, high float64, ok bool) {
 	if n < 1 || !(q > 0 && q < 1) || validateAlpha(alpha) != nil {
 		return 0, 0, false
@@ -29,15 +29,14 @@ func QuantileRanks(n int64, q, alpha float64) (low, high float64, ok bool) {
 	return q - half, q + half, true
 }
 
-// Quantiles compares a quantile of treatment with that of control. A quantile's standard
-// error is the width of its interval from [QuantileRanks], which must be for the same alpha,
-// over two normal quantiles (Deng, Knoblich and Lu 2018, KDD); test and
-// intervals are normal, so DF is undefined. The lift is as in [WelchT].
+// Quantiles compares a quantile between treatment and control. A quantile's standard error is the width of its interval
+// from [QuantileRanks], which must use the same alpha, divided by twice the normal critical value (Deng, Knoblich and
+// Lu 2018, KDD). The test and the intervals use the normal approximation, so DF is undefined. The lift is as in
+// [WelchT].
 //
-// Undefined are the difference if a treatment has no units, and the test and both intervals
-// if one has too few for QuantileRanks or so many equal values that its interval has no
-// width. Different quantiles, points that are not in order and an alpha outside (0, 1) are an
-// [*InvalidError].
+// The difference is undefined if an arm has no units. The test and both intervals are undefined if an arm has too few
+// units for QuantileRanks, or so many ties that its interval has zero width. Different quantiles, points that are out
+// of order and an alpha outside (0, 1) are an [*InvalidError].
 func Quantiles(control, treatment QuantilePoints, alpha float64) (MeanTest, error) {
 	if err := validateAlpha(alpha); err != nil {
 		return MeanTest{}, err
@@ -55,20 +54,20 @@ func Quantiles(control, treatment QuantilePoints, alpha float64) (MeanTest, erro
 		return MeanTest{}, nil
 	}
 	critical := normalCritical(alpha)
-	c, t := control.side(alpha), treatment.side(alpha)
-	if c.squared == 0 || t.squared == 0 {
-		return compare(side{value: c.value}, side{value: t.value}, 0), nil
+	c, t := control.estimate(alpha), treatment.estimate(alpha)
+	if c.squaredSE == 0 || t.squaredSE == 0 {
+		return compareArms(armEstimate{value: c.value}, armEstimate{value: t.value}, 0), nil
 	}
-	test := compare(c, t, critical)
-	test.P = number(normalTwoSided((t.value - c.value) / math.Sqrt(c.squared+t.squared)))
+	test := compareArms(c, t, critical)
+	test.P = number(normalTwoSided((t.value - c.value) / math.Sqrt(c.squaredSE+t.squaredSE)))
 	return test, nil
 }
 
-func (p QuantilePoints) side(alpha float64) side {
-	e := side{value: p.At}
+func (p QuantilePoints) estimate(alpha float64) armEstimate {
+	e := armEstimate{value: p.At}
 	if _, _, ok := QuantileRanks(p.N, p.Q, alpha); ok {
 		se := (p.High - p.Low) / 2 / normalCritical(alpha)
-		e.squared = se * se
+		e.squaredSE = se * se
 	}
 	return e
 }

@@ -5,25 +5,25 @@ import (
 	"math/big"
 )
 
-// RatioTest compares a ratio of sums, such as money per order, in two treatments.
+// RatioTest compares a ratio of sums, such as revenue per order, in two treatments.
 type RatioTest struct {
 	Difference Effect `json:"difference"`
 	Lift       Effect `json:"lift"`
-	SE         Number `json:"se"` // of the difference
+	SE         Number `json:"se"` // standard error of the difference
 	Z          Number `json:"z"`
 	P          Number `json:"p"`
 }
 
-// Ratios compares sum x / sum y in treatment and control. Units were randomised and not
-// what y counts, so the standard errors are those of [Joint.Ratio], and the test and both
-// intervals are normal. The lift is difference / |control ratio| with the interval of the
-// delta method, which for a noisy control can hold zero where that of the difference does
-// not: the p-value is that of the difference.
+// Ratios compares sum x / sum y between treatment and control. The randomization unit differs from the items that y
+// counts, so the standard errors come from the delta method of [Joint.Ratio]. The test and both intervals use the
+// normal approximation. The lift is difference / |control ratio|, with a delta-method interval. For a noisy control,
+// that interval can contain zero although the interval of the difference does not. The p-value belongs to the
+// difference.
 //
-// Undefined are the difference if one of the ratios is, the test and both intervals if a
-// treatment has fewer than two units or neither ratio varies, the lift if the control ratio
-// is zero, and its interval also if all of treatment's x are. Sums that no units can have and
-// an alpha outside (0, 1) are an [*InvalidError].
+// The difference is undefined if either ratio is undefined. The test and both intervals are undefined if an arm has
+// fewer than two units or neither ratio has variance. The lift is undefined if the control ratio is zero, and its
+// interval also if every x in the treatment is zero. Inconsistent sums and an alpha outside (0, 1) are an
+// [*InvalidError].
 func Ratios(control, treatment Joint, alpha float64) (RatioTest, error) {
 	if err := control.validate("control"); err != nil {
 		return RatioTest{}, err
@@ -50,30 +50,30 @@ func Ratios(control, treatment Joint, alpha float64) (RatioTest, error) {
 	return compared.test(alpha), nil
 }
 
-// RatiosFieller is [Ratios] with Fieller's interval of the lift, as in [WelchT]: that of the delta
-// method is too narrow where the control is noisy. It is also undefined if the control ratio is not
-// told from zero.
+// RatiosFieller is like [Ratios] but uses Fieller's interval for the lift, as [WelchT] does, because the delta-method
+// interval is too narrow for a noisy control. The interval is also undefined if the control ratio is not significantly
+// different from zero.
 func RatiosFieller(control, treatment Joint, alpha float64) (RatioTest, error) {
 	test, err := Ratios(control, treatment, alpha)
 	if err != nil || !test.Lift.Interval.Defined {
 		return test, err
 	}
-	of := func(j Joint) side {
+	of := func(j Joint) armEstimate {
 		value, variance := j.Ratio()
-		return side{value.Value, variance.Value / float64(j.N)}
+		return armEstimate{value.Value, variance.Value / float64(j.N)}
 	}
-	test.Lift.Interval = compare(of(control), of(treatment), normalCritical(alpha)).Lift.Interval
+	test.Lift.Interval = compareArms(of(control), of(treatment), normalCritical(alpha)).Lift.Interval
 	return test, nil
 }
 
-// contrast is a difference, and the value in control that its lift is relative to. A
-// standard error of 0 is none.
+// contrast is a difference between two arms, together with the control value (base) that the lift is relative to. A
+// standard error of 0 means unknown.
 type contrast struct {
 	difference, base *big.Rat
 	se, liftSE       float64
 }
 
-// test takes the estimates for normal.
+// test returns the z test and the intervals of the contrast, using the normal approximation.
 func (c contrast) test(alpha float64) RatioTest {
 	critical := normalCritical(alpha)
 	difference := float(c.difference)

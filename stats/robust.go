@@ -5,13 +5,13 @@ import (
 	"math"
 )
 
-// Robust is an estimate of the standard errors of a linear model that does not take the
-// variance for the same everywhere (MacKinnon and White 1985, Journal of Econometrics 29:305).
+// Robust selects a heteroskedasticity-consistent estimator for the standard errors of a linear model (MacKinnon and
+// White 1985, Journal of Econometrics 29:305).
 type Robust uint8
 
-// HC2 is what [WelchT] uses, and right on average. HC0 is too small for few units, HC1
-// corrects it by the number of cells, HC3 is on the safe side. CR0 and CR1 are HC0 and HC1 for
-// clusters.
+// The robust estimators. HC2 is unbiased, and is the estimator that [WelchT] uses. HC0 is too small for few units, HC1
+// corrects HC0 for the number of cells, and HC3 is conservative. CR0 and CR1 are the cluster-robust versions of HC0 and
+// HC1.
 const (
 	HC0 Robust = iota + 1
 	HC1
@@ -21,10 +21,9 @@ const (
 	CR1
 )
 
-// RobustCells returns the means of the cells of an experiment with the standard errors that a
-// linear model with a coefficient for each cell has, for [Factorial]. A cell's mean is
-// undefined without units, its standard error for fewer than two. Sums that no units can have
-// and a kind for clusters are an [*InvalidError].
+// RobustCells returns the cell means of an experiment, as input for [Factorial]. The standard errors are those of a
+// linear model with one coefficient per cell. A cell's mean is undefined without units, and its standard error with
+// fewer than two units. Inconsistent sums and a cluster-robust kind are an [*InvalidError].
 func RobustCells(cells []Summary, kind Robust) ([]Estimate, error) {
 	if kind < HC0 || kind > HC3 {
 		return nil, &InvalidError{Field: "kind", Reason: fmt.Sprintf("%d is not for single units", kind)}
@@ -48,14 +47,14 @@ func RobustCells(cells []Summary, kind Robust) ([]Estimate, error) {
 	return means, nil
 }
 
-// correction is by how much a cell of n units has another squared error than with HC2. Freedom
-// is how many units there are for each degree of freedom.
-func (r Robust) correction(n, freedom float64) float64 {
+// correction returns the ratio of r's squared standard error to HC2's, for a cell of n units. unitsPerDF is the total
+// number of units divided by the residual degrees of freedom.
+func (r Robust) correction(n, unitsPerDF float64) float64 {
 	switch r {
 	case HC0:
 		return (n - 1) / n
 	case HC1:
-		return (n - 1) / n * freedom
+		return (n - 1) / n * unitsPerDF
 	case HC3:
 		return n / (n - 1)
 	case HC2, CR0, CR1:
@@ -63,10 +62,9 @@ func (r Robust) correction(n, freedom float64) float64 {
 	return 1
 }
 
-// ClusteredCells is [RobustCells] where the mean is over something smaller than what was
-// randomised, such as sessions of users: of each unit x is the sum of the values and y their
-// number, and units count as clusters (Liang and Zeger 1986, Biometrika 73:13). The kind is CR0
-// or CR1.
+// ClusteredCells is like [RobustCells] for a mean over items that are smaller than the randomization unit, such as the
+// sessions of users. Each unit is a cluster, with x the sum of its values and y their count (Liang and Zeger 1986,
+// Biometrika 73:13). kind must be CR0 or CR1.
 func ClusteredCells(cells []Joint, kind Robust) ([]Estimate, error) {
 	if kind != CR0 && kind != CR1 {
 		return nil, &InvalidError{Field: "kind", Reason: fmt.Sprintf("%d is not for clusters", kind)}
@@ -88,7 +86,7 @@ func ClusteredCells(cells []Joint, kind Robust) ([]Estimate, error) {
 		mean, variance := cell.Ratio()
 		means[i].Value = mean
 		if variance.Defined {
-			// The variance has the divisor N-1, in whose place there is the correction.
+			// Undo the variance's divisor N-1, because the correction replaces it.
 			n := float64(cell.N)
 			means[i].SE = number(math.Sqrt(variance.Value / n * (n - 1) / n * correction))
 		}

@@ -2,23 +2,22 @@ package stats
 
 import "math"
 
-// line is the hypothesis that the rate in treatment is factor times that in control,
-// plus shift.
-type line struct{ factor, shift float64 }
+// rateHypothesis is the hypothesis that treatment rate = factor · control rate + shift.
+type rateHypothesis struct{ factor, shift float64 }
 
-// score is the distance of the observed rates from the hypothesis, in standard errors
-// under it (Miettinen and Nurminen 1985, Statistics in Medicine 4:213). For equal rates
-// it is the pooled z.
-func (h line) score(c, t Proportion) float64 {
-	rateC := h.likeliest(c, t)
+// score returns the distance of the observed rates from the hypothesis, in standard errors under the hypothesis
+// (Miettinen and Nurminen 1985, Statistics in Medicine 4:213). For the hypothesis of equal rates, the score is the
+// pooled z.
+func (h rateHypothesis) score(c, t Proportion) float64 {
+	rateC := h.controlRateMLE(c, t)
 	rateT := h.factor*rateC + h.shift
 	variance := rateT*(1-rateT)/float64(t.N) + h.factor*h.factor*rateC*(1-rateC)/float64(c.N)
 	return (t.rate() - h.factor*c.rate() - h.shift) / math.Sqrt(max(variance, 0))
 }
 
-// likeliest is the rate in control that explains the counts best if h is true. The
-// likelihood has one maximum, so halving finds it.
-func (h line) likeliest(c, t Proportion) float64 {
+// controlRateMLE returns the maximum-likelihood estimate of the control rate under h. The likelihood has a single
+// maximum, so bisection finds it.
+func (h rateHypothesis) controlRateMLE(c, t Proportion) float64 {
 	low, high := max(0, -h.shift/h.factor), min(1, (1-h.shift)/h.factor)
 	return bisect(low, high, func(rate float64) bool {
 		rateT := h.factor*rate + h.shift
@@ -27,15 +26,15 @@ func (h line) likeliest(c, t Proportion) float64 {
 	})
 }
 
-// bisect returns the last number from yes towards no for which is holds, where it holds
-// for all up to some point.
-func bisect(yes, no float64, is func(float64) bool) float64 {
+// bisect returns the last number on the way from yes to no for which holds is true. The predicate must be true up to
+// some point and false after it.
+func bisect(yes, no float64, holds func(float64) bool) float64 {
 	for range 100 {
 		middle := yes + (no-yes)/2
 		if middle == yes || middle == no {
 			break
 		}
-		if is(middle) {
+		if holds(middle) {
 			yes = middle
 		} else {
 			no = middle
@@ -44,11 +43,11 @@ func bisect(yes, no float64, is func(float64) bool) float64 {
 	return yes
 }
 
-// agree returns i, an interval of an effect that is estimated, with the end next to no
-// effect moved if i and the test contradict each other. That end then comes from the
-// test itself: it is the effect that just is not rejected. Effects are on a scale where 0
-// is none and far is beyond all that could be found; score tests one.
-func agree(i Interval, estimate, critical, far float64, score func(effect float64) float64) Interval {
+// alignWithTest makes the confidence interval i consistent with the score test. If the two disagree about significance,
+// the interval's end nearest to zero is replaced with the last effect that the test does not reject. Effects are on a
+// scale where 0 means no effect and far exceeds every possible effect. score returns the test statistic for a
+// hypothesized effect.
+func alignWithTest(i Interval, estimate, critical, far float64, score func(effect float64) float64) Interval {
 	excludes := i.Low > 0 || i.High < 0
 	significant := math.Abs(score(0)) > critical
 	if !i.Defined || excludes == significant || estimate == 0 {

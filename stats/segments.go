@@ -13,24 +13,23 @@ type Estimate struct {
 	SE    Number `json:"se"`
 }
 
-// usable reports whether e can be weighed against others.
+// usable reports whether e has a value and a positive standard error, as inverse-variance weighting requires.
 func (e Estimate) usable() bool { return e.Value.Defined && e.SE.Defined && e.SE.Value > 0 }
 
-// Heterogeneity tells whether an effect differs between segments of the units.
+// Heterogeneity is the result of testing whether an effect differs between segments.
 type Heterogeneity struct {
-	Test   ChiSquare `json:"test"`   // of the interaction of treatment and segment: Cochran's Q
-	Share  Number    `json:"share"`  // of the variation between segments that chance does not explain: I²
-	Common Estimate  `json:"common"` // the effect if it is the same in all segments
+	Test   ChiSquare `json:"test"`   // Cochran's Q test of the interaction between treatment and segment
+	Share  Number    `json:"share"`  // I²: the fraction of the variation between segments that chance does not explain
+	Common Estimate  `json:"common"` // the pooled effect, assuming that all segments have the same effect
 }
 
-// Heterogeneous tests whether segments of the units have the same effect, by Cochran's Q
-// (Cochran 1954, Biometrics 10:101) with I² (Higgins and Thompson 2002, Statistics in
-// Medicine 21:1539). It is the test to ask for before one believes in an effect that is
-// significant in some segments only. The segments must not share units; the estimates can be
-// of any kind, as long as all are of the same.
+// Heterogeneous tests whether segments have the same effect, using Cochran's Q (Cochran 1954, Biometrics 10:101) and
+// I² (Higgins and Thompson 2002, Statistics in Medicine 21:1539). Use it before trusting an effect that is significant
+// in only some segments. The segments must be disjoint. The estimates can be of any kind, but must all be of the same
+// kind.
 //
-// An estimate without a standard error above zero does not count. Test and share are
-// undefined for fewer than two that do.
+// Estimates without a positive standard error are ignored. Test and Share are undefined if fewer than two estimates
+// remain.
 func Heterogeneous(effects []Estimate) Heterogeneity {
 	var weights, sum float64
 	df := -1
@@ -66,16 +65,14 @@ func chiSquare(statistic float64, df int) ChiSquare {
 	return ChiSquare{Statistic: number(statistic), DF: df, P: number(mathext.GammaIncRegComp(float64(df)/2, statistic/2))}
 }
 
-// PostStratified compares the means of a metric as if each segment of the units had the same
-// share in both treatments: the segments' means are weighted with the segments' sizes. That
-// takes out what the segments explain of the variance, and the bias if one segment was
-// treated more often than another (Miratrix, Sekhon and Yu 2013, JRSS B 75:369). Control and
-// treatment list the same segments, and every unit is in one of them. The test is normal, so
-// DF is undefined; the lift is as in [WelchT].
+// PostStratified compares the means of a metric as if each segment had the same share in both arms, by weighting the
+// segments' means with the segments' sizes. This removes the variance that the segments explain, and the bias that
+// arises if one segment was treated more often than another (Miratrix, Sekhon and Yu 2013, JRSS B 75:369). control and
+// treatment list the same segments, and every unit is in exactly one segment. The test uses the normal approximation,
+// so DF is undefined. The lift is as in [WelchT].
 //
-// Everything is undefined if a segment has units in one treatment only, and the test and both
-// intervals if one has a single unit there: better merge it with another. For what is invalid
-// see WelchT.
+// All results are undefined if a segment has units in only one arm. The test and both intervals are undefined if a
+// segment has a single unit in an arm; merge such a segment with another. Errors are as in WelchT.
 func PostStratified(control, treatment []Summary, alpha float64) (MeanTest, error) {
 	if err := validateAlpha(alpha); err != nil {
 		return MeanTest{}, err
@@ -96,7 +93,7 @@ func PostStratified(control, treatment []Summary, alpha float64) (MeanTest, erro
 	if units == 0 {
 		return MeanTest{}, nil
 	}
-	var c, t side
+	var c, t armEstimate
 	tested := true
 	for i := range control {
 		size := float64(control[i].N) + float64(treatment[i].N)
@@ -107,19 +104,19 @@ func PostStratified(control, treatment []Summary, alpha float64) (MeanTest, erro
 			return MeanTest{}, nil
 		}
 		tested = tested && control[i].N > 1 && treatment[i].N > 1
-		c.add(size/units, control[i])
-		t.add(size/units, treatment[i])
+		c.addSegment(size/units, control[i])
+		t.addSegment(size/units, treatment[i])
 	}
-	if !tested || c.squared+t.squared == 0 {
-		return compare(side{value: c.value}, side{value: t.value}, 0), nil
+	if !tested || c.squaredSE+t.squaredSE == 0 {
+		return compareArms(armEstimate{value: c.value}, armEstimate{value: t.value}, 0), nil
 	}
-	test := compare(c, t, normalCritical(alpha))
-	test.P = number(normalTwoSided((t.value - c.value) / math.Sqrt(c.squared+t.squared)))
+	test := compareArms(c, t, normalCritical(alpha))
+	test.P = number(normalTwoSided((t.value - c.value) / math.Sqrt(c.squaredSE+t.squaredSE)))
 	return test, nil
 }
 
-// add weighs in the mean of a segment.
-func (s *side) add(weight float64, segment Summary) {
+// addSegment adds a segment's weighted mean and its variance to the estimate.
+func (s *armEstimate) addSegment(weight float64, segment Summary) {
 	s.value += weight * segment.Mean().Value
-	s.squared += weight * weight * segment.Variance().Value / float64(segment.N)
+	s.squaredSE += weight * weight * segment.Variance().Value / float64(segment.N)
 }

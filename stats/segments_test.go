@@ -91,8 +91,8 @@ func TestPostStratified(t *testing.T) {
 	}
 }
 
-// TestPostStratified_one: with one segment it is the plain comparison.
-func TestPostStratified_one(t *testing.T) {
+// TestPostStratified_singleSegment: with one segment it is the plain comparison.
+func TestPostStratified_singleSegment(t *testing.T) {
 	t.Parallel()
 	control, treatment := summarize([]float64{1, 4, 2}), summarize([]float64{3, 9, 5, 5})
 	plain := mustWelch(t, control, treatment)

@@ -26,17 +26,17 @@ func ChiSquareGOF(observed []int64, weights []float64) (ChiSquare, error) {
 	}
 	shares := normalize(weights)
 	df := -1
-	var units, strays float64
+	var units, unexpected float64
 	for i, share := range shares {
 		units += float64(observed[i])
 		if share > 0 {
 			df++
 		} else {
-			strays += float64(observed[i])
+			unexpected += float64(observed[i])
 		}
 	}
 	switch {
-	case strays > 0:
+	case unexpected > 0:
 		return ChiSquare{DF: df, P: number(0)}, nil
 	case units == 0 || df == 0:
 		return ChiSquare{DF: df}, nil
@@ -50,7 +50,7 @@ func ChiSquareGOF(observed []int64, weights []float64) (ChiSquare, error) {
 		}
 	}
 	p := 0.0
-	if !math.IsInf(statistic, 1) { // as a share close to 0 can make it
+	if !math.IsInf(statistic, 1) { // infinity is possible for a share close to 0
 		p = mathext.GammaIncRegComp(float64(df)/2, statistic/2)
 	}
 	return ChiSquare{Statistic: number(statistic), DF: df, P: number(p)}, nil

@@ -5,10 +5,10 @@ import (
 	"math"
 )
 
-// Stratum is a part of the units within which control and treatment can be compared, such as those
-// that came while the weights were the same. An estimate without a standard error does not vary.
+// Stratum is a subset of the units within which control and treatment are comparable, such as the units that enrolled
+// while the weights were constant. An estimate without a standard error is treated as having no variance.
 type Stratum struct {
-	Weight             float64 // of its estimates among those of all strata
+	Weight             float64 // relative weight among all strata
 	Control, Treatment Estimate
 }
 
@@ -19,14 +19,14 @@ type StratifiedTest struct {
 	Control, Treatment Estimate
 }
 
-// Stratified compares treatment and control within each stratum and puts the results together, so
-// that it does no harm if one of them has more of its units in a good stratum (Simpson's paradox).
-// Weights must not depend on the results; 1/(1/n + 1/m) of the numbers of units gives the most
-// precise difference (Cochran 1954, Biometrics 10:417). The estimates may be of any kind. The test
-// is normal, so DF is undefined; the lift is as in [WelchT].
+// Stratified compares treatment and control within each stratum and combines the results. This avoids Simpson's
+// paradox, in which an arm looks better only because more of its units are in a good stratum. Weights must not depend
+// on the results. For arms of n and m units, the weight 1/(1/n + 1/m) gives the most precise difference (Cochran 1954,
+// Biometrics 10:417). The estimates may be of any kind. The test uses the normal approximation, so DF is undefined. The
+// lift is as in [WelchT].
 //
-// Everything is undefined without strata. A weight that is not above 0, an estimate without a value
-// and an alpha outside (0, 1) are an [*InvalidError].
+// All results are undefined without strata. A non-positive weight, an estimate without a value and an alpha outside (0,
+// 1) are an [*InvalidError].
 func Stratified(strata []Stratum, alpha float64) (StratifiedTest, error) {
 	if err := validateAlpha(alpha); err != nil || len(strata) == 0 {
 		return StratifiedTest{}, err
@@ -38,23 +38,23 @@ func Stratified(strata []Stratum, alpha float64) (StratifiedTest, error) {
 		}
 		weights += s.Weight
 	}
-	var c, t side
+	var c, t armEstimate
 	for _, s := range strata {
-		c.weigh(s.Weight/weights, s.Control)
-		t.weigh(s.Weight/weights, s.Treatment)
+		c.addWeighted(s.Weight/weights, s.Control)
+		t.addWeighted(s.Weight/weights, s.Treatment)
 	}
-	test := StratifiedTest{MeanTest: compare(c, t, normalCritical(alpha)), Control: c.estimate(), Treatment: t.estimate()}
+	test := StratifiedTest{MeanTest: compareArms(c, t, normalCritical(alpha)), Control: c.estimate(), Treatment: t.estimate()}
 	if test.T.Defined {
 		test.P = number(normalTwoSided(test.T.Value))
 	}
 	return test, nil
 }
 
-func (s *side) weigh(weight float64, e Estimate) {
+func (s *armEstimate) addWeighted(weight float64, e Estimate) {
 	s.value += weight * e.Value.Value
-	s.squared += weight * e.SE.Value * weight * e.SE.Value
+	s.squaredSE += weight * e.SE.Value * weight * e.SE.Value
 }
 
-func (s *side) estimate() Estimate {
-	return Estimate{Value: number(s.value), SE: number(math.Sqrt(s.squared))}
+func (s *armEstimate) estimate() Estimate {
+	return Estimate{Value: number(s.value), SE: number(math.Sqrt(s.squaredSE))}
 }

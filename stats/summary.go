@@ -6,24 +6,21 @@ import (
 	"math/big"
 )
 
-// Summary holds the sufficient statistics of a metric over the units of one
-// treatment: all that its mean and variance depend on.
+// Summary holds the sufficient statistics for the mean and variance of a metric over the units of one treatment.
 //
-// The sums must be right to the last digits of a float64, which they are when the
-// database adds bigint or numeric values; errors of a long float8 addition would
-// come back as variance. Where values are large and differ little, even that is not
-// enough: use [Exactly].
+// The sums must be accurate to float64 precision, as they are when the database adds bigint or numeric values. The
+// rounding errors of a long float8 addition would appear as variance. If the values are large and differ little,
+// float64 precision is not enough: use [Exactly].
 type Summary struct {
 	N          int64   // units, those with value zero included
-	Sum        float64 // of the units' values
-	SumSquares float64 // of the squares of the units' values
+	Sum        float64 // sum of the units' values
+	SumSquares float64 // sum of the squares of the units' values
 
-	spread Number // the sum of squared deviations from the mean, if Exactly made the summary
+	exactDeviations Number // sum of squared deviations from the mean; set only by Exactly
 }
 
-// Exactly returns the summary of n units from sums that no rounding has touched, so
-// that the variance keeps its digits however large the values are. Sums that no
-// float64 can hold are infinite in the summary.
+// Exactly returns the summary of n units from exact sums, so that the variance stays accurate however large the values
+// are. Sums that overflow a float64 are infinite in the summary.
 func Exactly(n int64, sum, squares *big.Rat) Summary {
 	s := Summary{N: n}
 	s.Sum, _ = sum.Float64()
@@ -31,7 +28,7 @@ func Exactly(n int64, sum, squares *big.Rat) Summary {
 	if n > 0 {
 		mean := new(big.Rat).Quo(sum, new(big.Rat).SetInt64(n))
 		spread, _ := new(big.Rat).Sub(squares, mean.Mul(mean, sum)).Float64()
-		s.spread = number(spread)
+		s.exactDeviations = number(spread)
 	}
 	return s
 }
@@ -39,26 +36,26 @@ func Exactly(n int64, sum, squares *big.Rat) Summary {
 const (
 	epsilon = 0x1p-52
 
-	// noise bounds the rounding of Sum and SumSquares, relative to SumSquares.
-	// What is left below it is no variation of the units.
-	noise = 16 * epsilon
+	// roundingNoise bounds the rounding error of Sum and SumSquares, relative to SumSquares. Smaller deviations do not
+	// count as variance.
+	roundingNoise = 16 * epsilon
 
-	// inconsistent is the deficit, relative to SumSquares, that rounding cannot
-	// explain any more: the two sums do not belong together.
-	inconsistent = 1e-9
+	// maxDeficit is the largest negative sum of squared deviations, relative to SumSquares, that rounding can explain.
+	// Beyond it, the two sums are inconsistent.
+	maxDeficit = 1e-9
 )
 
-// Merge returns the summary of the units of both, which must be disjoint.
+// Merge returns the combined summary of s and o, whose units must be disjoint.
 func (s Summary) Merge(o Summary) Summary {
 	merged := Summary{N: s.N + o.N, Sum: s.Sum + o.Sum, SumSquares: s.SumSquares + o.SumSquares}
-	if s.spread.Defined && o.spread.Defined {
+	if s.exactDeviations.Defined && o.exactDeviations.Defined {
 		apart := s.Sum/float64(s.N) - o.Sum/float64(o.N)
-		merged.spread = number(s.spread.Value + o.spread.Value + apart*apart*float64(s.N)*(float64(o.N)/float64(merged.N)))
+		merged.exactDeviations = number(s.exactDeviations.Value + o.exactDeviations.Value + apart*apart*float64(s.N)*(float64(o.N)/float64(merged.N)))
 	}
 	return merged
 }
 
-// Mean is undefined without units.
+// Mean returns the mean, which is undefined without units.
 func (s Summary) Mean() Number {
 	if s.N < 1 {
 		return Number{}
@@ -66,28 +63,26 @@ func (s Summary) Mean() Number {
 	return number(s.Sum / float64(s.N))
 }
 
-// Variance is the sample variance, with divisor N-1; it is undefined for fewer
-// than two units. Unless the sums are exact, variation too small to be told from their
-// rounding (a coefficient of variation below 6e-8) is 0: otherwise a constant such as
-// 0.1 would have a tiny variance and every difference would be significant.
+// Variance returns the sample variance, with divisor N-1. It is undefined for fewer than two units. Unless the sums are
+// exact, a variance that is indistinguishable from rounding error (a coefficient of variation below 6e-8) is returned
+// as 0. Otherwise a constant such as 0.1 would have a tiny variance and every difference would be significant.
 func (s Summary) Variance() Number {
 	if s.N < 2 {
 		return Number{}
 	}
-	if s.spread.Defined {
-		return number(s.spread.Value / float64(s.N-1))
+	if s.exactDeviations.Defined {
+		return number(s.exactDeviations.Value / float64(s.N-1))
 	}
 	deviations := s.deviations()
-	if deviations <= noise*s.SumSquares {
+	if deviations <= roundingNoise*s.SumSquares {
 		return number(0)
 	}
 	return number(deviations / float64(s.N-1))
 }
 
-// deviations is the sum of squared deviations from the mean, (N·SumSquares - Sum²)/N,
-// which the rounding of the sums can make negative. Hardly anything may be left of
-// the two products after the subtraction, so FMA adds back what rounding took from
-// them: from sums of whole numbers it is right to the last digits.
+// deviations returns the sum of squared deviations from the mean, (N·SumSquares - Sum²)/N, which rounded sums can
+// make negative. The subtraction can cancel almost all digits, so FMA restores the rounding errors of the two products.
+// For sums of integers, the result is accurate to the last digits.
 func (s Summary) deviations() float64 {
 	n := float64(s.N)
 	scaled, squared := n*s.SumSquares, s.Sum*s.Sum
@@ -108,7 +103,7 @@ func (s Summary) validate(field string) error {
 		return invalid("sum of squares %g is negative", s.SumSquares)
 	case s.N == 0 && (s.Sum != 0 || s.SumSquares != 0):
 		return invalid("sums %g and %g without units", s.Sum, s.SumSquares)
-	case s.spread.Defined && s.spread.Value < 0, s.N > 0 && s.deviations() < -inconsistent*s.SumSquares:
+	case s.exactDeviations.Defined && s.exactDeviations.Value < 0, s.N > 0 && s.deviations() < -maxDeficit*s.SumSquares:
 		return invalid("sum %g of %d units is too large for sum of squares %g", s.Sum, s.N, s.SumSquares)
 	}
 	return nil
@@ -120,7 +115,7 @@ type Proportion struct {
 	N         int64
 }
 
-// Rate is undefined without units.
+// Rate returns the conversion rate, which is undefined without units.
 func (p Proportion) Rate() Number {
 	if p.N < 1 {
 		return Number{}
@@ -137,7 +132,7 @@ func (p Proportion) Summary() Summary {
 
 func (p Proportion) rate() float64 { return float64(p.Successes) / float64(p.N) }
 
-// complement is 1 - rate, without the digits that a subtraction loses.
+// complement returns 1 - rate, computed from the counts to avoid cancellation.
 func (p Proportion) complement() float64 { return float64(p.N-p.Successes) / float64(p.N) }
 
 func (p Proportion) validate(field string) error {

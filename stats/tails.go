@@ -7,7 +7,7 @@ import (
 	"gonum.org/v1/gonum/stat/distuv"
 )
 
-// normalTwoSided is P(|Z| >= |z|). Erfc keeps its digits where 1-CDF is 0.
+// normalTwoSided is P(|Z| >= |z|). Erfc stays accurate where 1-CDF rounds to 0.
 func normalTwoSided(z float64) float64 { return math.Erfc(math.Abs(z) / math.Sqrt2) }
 
 // upperTail is P(Z >= z).
@@ -16,21 +16,21 @@ func upperTail(z float64) float64 { return math.Erfc(z/math.Sqrt2) / 2 }
 // normalCritical is the z with normalTwoSided(z) = alpha.
 func normalCritical(alpha float64) float64 { return -mathext.NormalQuantile(alpha / 2) }
 
-// manyDF is where Student's t is taken from its expansion around the normal
-// distribution. gonum's incomplete beta function subtracts logarithms of gamma
-// functions that grow with the degrees of freedom: p-values have 12 digits at
-// 2,000, 6 at 1e9 and 2 at 1e13, while the expansion only gets better.
-const manyDF = 2000
+// largeDF is the number of degrees of freedom from which Student's t is computed by its expansion around the normal
+// distribution. gonum's incomplete beta function subtracts log-gamma values that grow with the degrees of freedom, so
+// its p-values have 12 correct digits at 2,000, 6 at 1e9 and 2 at 1e13. The expansion becomes more accurate instead.
+const largeDF = 2000
 
-// vast is a t whose tail is 0 from manyDF on; beyond it the expansion overflows.
-const vast = 1e9
+// maxT caps t, because larger values overflow the expansion. With largeDF or more degrees of freedom, the tail at maxT
+// is already 0.
+const maxT = 1e9
 
 // studentTwoSided is P(|T| >= |t|) with df degrees of freedom.
 func studentTwoSided(t, df float64) float64 {
 	t = math.Abs(t)
 	switch {
-	case df >= manyDF:
-		return normalTwoSided(hill(min(t, vast), df))
+	case df >= largeDF:
+		return normalTwoSided(hill(min(t, maxT), df))
 	case t < 1:
 		// df/(df+t²) would round away a small t.
 		return 1 - mathext.RegIncBeta(0.5, df/2, t*t/(df+t*t))
@@ -52,12 +52,11 @@ func hill(t, df float64) float64 {
 
 // studentCritical is the t with studentTwoSided(t, df) = alpha.
 func studentCritical(alpha, df float64) float64 {
-	if df >= manyDF {
+	if df >= largeDF {
 		return fisher(normalCritical(alpha), df)
 	}
-	// gonum's inverse has 13 digits for everyday alphas and as few as two for tiny
-	// ones. The tail is close to a power of t, so that Newton's method on the
-	// logarithms restores the rest at once.
+	// gonum's inverse has 13 correct digits for common alphas, and as few as two for tiny alphas. The tail is close to
+	// a power of t, so Newton's method on the logarithms quickly restores full precision.
 	t := -distuv.StudentsT{Sigma: 1, Nu: df}.Quantile(alpha / 2)
 	for range 3 {
 		p := studentTwoSided(t, df)

@@ -1,5 +1,5 @@
-// Package apitest runs the real experiment side for this module's tests, on one PostgreSQL
-// instead of a cluster. Shops use client/clienttest, which needs none.
+// Package apitest runs the real A/B testing service for this module's tests, on a single PostgreSQL server instead of a
+// cluster. Applications should use client/clienttest, which needs no database.
 package apitest
 
 import (
@@ -15,9 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/api"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 // Server is one node, which runs until its test ends.
@@ -25,14 +25,21 @@ type Server struct {
 	*api.Service
 
 	Routes http.Handler
-	URL    string // where Routes are served
+	URL    string // the base URL of Routes
 }
 
-// Serve starts a node on the database of pool, which several may share. It asks for no
-// tokens unless change gives it another guard.
+// NewDB returns a new database with xpd's schema. Serve also accepts an empty database, but starts
+// faster on this one.
+func NewDB(tb testing.TB) *pgxpool.Pool {
+	tb.Helper()
+	return pgtest.NewMigrated(tb, migrations.Apply)
+}
+
+// Serve starts a node on the database of pool, which several nodes may share. The node requires no tokens unless a
+// function in change replaces the guard.
 func Serve(tb testing.TB, pool *pgxpool.Pool, change ...func(*api.Options)) Server {
 	tb.Helper()
-	if err := pgstore.Migrate(tb.Context(), pool.Config().ConnConfig); err != nil {
+	if err := migrations.Apply(tb.Context(), pool.Config().ConnConfig); err != nil {
 		tb.Fatal(err)
 	}
 	logger := slog.New(slog.DiscardHandler)

@@ -9,42 +9,46 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Reasons of OFREP. OpenFeature has more, but these alone may be sent.
+// The reasons that OFREP allows, which are a subset of OpenFeature's reasons.
 const (
-	reasonStatic   = "STATIC"          // everybody gets it
-	reasonMatch    = "TARGETING_MATCH" // this unit was given it by name
-	reasonSplit    = "SPLIT"           // it was drawn
-	reasonDisabled = "DISABLED"        // the default of the code counts
+	reasonStatic   = "STATIC"          // a shipped treatment or a domain default
+	reasonMatch    = "TARGETING_MATCH" // the treatment is forced for this unit
+	reasonSplit    = "SPLIT"           // the unit was bucketed into the treatment
+	reasonDisabled = "DISABLED"        // the application's default applies
 )
 
-// Evaluation is what a flag is for a person. Without a value it is the default of the code.
+// Evaluation is the result of a flag for one user. If the value is absent, the application's default applies.
+//
+//openapi:name FlagEvaluation
 type Evaluation struct {
 	Key      string            `json:"key"`
-	Reason   string            `json:"reason"`
-	Variant  string            `json:"variant,omitempty"`
+	Reason   string            `json:"reason" jsonschema:"enum=STATIC,enum=TARGETING_MATCH,enum=SPLIT,enum=DISABLED"`
+	Variant  string            `json:"variant,omitempty"` // The key of the treatment.
 	Value    *experiment.Value `json:"value,omitempty"`
-	Metadata Metadata          `json:"metadata"` // the Java provider fails without one
+	Metadata Metadata          `json:"metadata"` // Always present, because the Java provider requires it.
 }
 
-// Metadata tells what xpd itself says. The telemetry of OpenFeature wants its version as a text.
+// Metadata holds the details of xpd's decision. The version is a string, because OpenFeature's telemetry requires one.
+//
+//openapi:name FlagMetadata
 type Metadata struct {
 	Experiment string            `json:"experiment,omitempty"`
-	Reason     experiment.Reason `json:"reason,omitempty"`
+	Reason     experiment.Reason `json:"reason,omitempty"` // As in Decision.
 	Detail     string            `json:"detail,omitempty"`
 	Run        int               `json:"run,omitempty"`
-	Version    int64             `json:"version,omitempty,string"`
-	Warning    string            `json:"warning,omitempty"`
+	Version    int64             `json:"version,omitempty,string" jsonschema:"format="`
+	Warning    string            `json:"warning,omitempty"` // Set if many users may share the ID.
 }
 
-// Found is what was decided about a person.
+// Found holds the decisions for one evaluation context.
 type Found struct {
 	decisions []experiment.Decision       // sorted by experiment
-	units     map[string]experiment.Unit  // that the experiments decided about
-	domains   map[string]experiment.Value // where no treatment sets a value, what domains say
+	units     map[string]experiment.Unit  // the evaluated unit, by experiment key
+	domains   map[string]experiment.Value // the values to use where no treatment sets one
 }
 
-// Decide asks all that decide about flags. A person is a unit of each type, and has the values
-// that domains give to the one of type domainUnits.
+// Decide calls ask to evaluate all experiments that determine the flags. The user is evaluated as one unit of each
+// type, and gets the domain defaults of the unit whose type is domainUnits.
 func Decide(p Person, domainUnits string, flags []experiment.Flag, ask func(experiment.Question) (experiment.Answer, error)) (Found, error) {
 	questions := map[string][]string{}
 	for _, f := range flags {
@@ -58,7 +62,7 @@ func Decide(p Person, domainUnits string, flags []experiment.Flag, ask func(expe
 		if err != nil {
 			return out, err
 		}
-		keys := append([]string{}, questions[unitType]...) // not nil, which would ask for all
+		keys := append([]string{}, questions[unitType]...) // A nil slice would request all experiments.
 		slices.Sort(keys)
 		a, err := ask(experiment.Question{Unit: u, Experiments: slices.Compact(keys), Attributes: p.attributes})
 		if err != nil {
@@ -76,9 +80,9 @@ func Decide(p Person, domainUnits string, flags []experiment.Flag, ask func(expe
 	return out, nil
 }
 
-// Seen returns what the person is exposed to, with the unit of each. That is all that decides about
-// the flags, also where another one covers the value or a treatment has none: exposures that depend
-// on the treatment would break the experiment.
+// Seen returns the assignments for which to record exposures, each with its unit. It includes every experiment that
+// determines the flags, even if another experiment overrides the value or the treatment does not set it. Exposures that
+// depend on the treatment would bias the experiment.
 func (a Found) Seen() iter.Seq2[experiment.Unit, experiment.Decision] {
 	return func(yield func(experiment.Unit, experiment.Decision) bool) {
 		for _, d := range a.decisions {
@@ -89,38 +93,38 @@ func (a Found) Seen() iter.Seq2[experiment.Unit, experiment.Decision] {
 	}
 }
 
-// Evaluate returns what f is for the person.
+// Evaluate returns the result of f for the user.
 func (a Found) Evaluate(f experiment.Flag) Evaluation {
-	by := a.by(f)
-	value, ok := by.Values[f.Key]
+	winner := a.winningDecision(f)
+	value, ok := winner.Values[f.Key]
 	switch {
 	case f.Experiment:
-		value, ok = experiment.StringValue(by.Treatment), by.Treatment != ""
+		value, ok = experiment.StringValue(winner.Treatment), winner.Treatment != ""
 	case !ok:
 		if value, ok = a.domains[f.Key]; ok {
-			by = experiment.Decision{}
+			winner = experiment.Decision{}
 		}
 	}
 	e := Evaluation{
-		Key: f.Key, Reason: reasonDisabled, Variant: by.Treatment,
-		Metadata: Metadata{by.Experiment, by.Reason, by.Detail, by.Run, by.Version, a.units[by.Experiment].Doubt()},
+		Key: f.Key, Reason: reasonDisabled, Variant: winner.Treatment,
+		Metadata: Metadata{winner.Experiment, winner.Reason, winner.Detail, winner.Run, winner.Version, a.units[winner.Experiment].Doubt()},
 	}
 	if !ok {
 		return e
 	}
 	e.Value, e.Reason = &value, reasonStatic
-	if by.Reason == experiment.ReasonAssigned {
+	if winner.Reason == experiment.ReasonAssigned {
 		e.Reason = reasonSplit
 	}
-	if by.Reason == experiment.ReasonForced {
+	if winner.Reason == experiment.ReasonForced {
 		e.Reason = reasonMatch
 	}
 	return e
 }
 
-// by returns the decision that f follows from. Of several that set a value it is the one whose
-// values experiment.Overlay puts on top; if none does, one with a treatment says most.
-func (a Found) by(f experiment.Flag) (by experiment.Decision) {
+// winningDecision returns the decision that determines f. If several decisions set the value, it is the one that
+// experiment.Overlay applies last. If none does, a decision with a treatment is preferred.
+func (a Found) winningDecision(f experiment.Flag) (by experiment.Decision) {
 	rank := func(d experiment.Decision) int {
 		_, sets := d.Values[f.Key]
 		switch {

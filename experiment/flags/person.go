@@ -1,12 +1,10 @@
-// Package flags says what experiments are in the words of OpenFeature, alike for SDKs that ask
-// over HTTP and for those that decide in their own process.
+// Package flags maps experiments to OpenFeature flags, both for remote evaluation over HTTP and for local evaluation.
 //
-// A flag is an experiment, whose value is the key of the unit's treatment, or one of the values
-// that treatments and domains set. Who gets nothing of a flag that is there has the reason
-// DISABLED and no value, whatever xpd's own reason; that is in the metadata. SDKs then return the
-// default that the caller's code names. Without that reason the Go provider takes a missing value
-// for one of the wrong type, and a value of the control instead would count as a treatment that
-// the unit does not have.
+// A flag is either an experiment, whose value is the key of the unit's treatment, or a parameter that treatments and
+// domains set. If a flag exists but gives the user no value, the reason is DISABLED, and xpd's own reason is in the
+// metadata. SDKs then return the application's default. With any other reason, the Go provider would report the missing
+// value as a type mismatch. Returning the control's value instead would look like a treatment that the unit does not
+// have.
 package flags
 
 import (
@@ -18,39 +16,39 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/sent"
 )
 
-// Names in the context that mean something here.
+// Keys with a special meaning in the evaluation context.
 const (
 	TargetingKey = "targetingKey"
-	exposureKey  = "xpd.exposure" // false: being asked is not being seen
+	exposureKey  = "xpd.exposure" // if false, the evaluation records no exposure
 )
 
-// Errors that OpenFeature has codes for. A context that is wrong otherwise is an *experiment.InvalidError.
+// Errors for which OpenFeature has error codes. Any other invalid context gives an *experiment.InvalidError.
 var (
 	ErrNoTarget = errors.New("the context needs a " + TargetingKey + ": the id of the user, device or session")
 	ErrNoFlag   = errors.New("no experiment, treatment or domain has this name")
 )
 
-// Person is whom a context is about.
+// Person is the user that an evaluation context describes.
 type Person struct {
 	ID      string
-	Exposes bool // being asked for one flag is being seen
+	Exposes bool // evaluating a single flag records an exposure
 
 	context    map[string]json.RawMessage
 	attributes map[string]any
 }
 
-// ReadPerson leaves out what rules cannot ask for instead of refusing it: SDKs send all that they
-// have, such as nested objects.
+// ReadPerson parses an evaluation context. It drops attributes that rules cannot use, such as nested objects, instead
+// of rejecting them, because SDKs send everything that they have.
 func ReadPerson(context map[string]json.RawMessage) (Person, error) {
 	p := Person{Exposes: true, context: context}
 	var err error
-	if p.ID, err = targetOf(context[TargetingKey]); err != nil {
+	if p.ID, err = parseTargetingKey(context[TargetingKey]); err != nil {
 		return Person{}, err
 	}
 	if raw, ok := context[exposureKey]; ok && json.Unmarshal(raw, &p.Exposes) != nil {
 		return Person{}, invalid(exposureKey, "must be true or false")
 	}
-	p.attributes, _ = sent.Attributes(context) // OpenFeature has no place for warnings
+	p.attributes, _ = sent.Attributes(context) // OpenFeature has no way to return warnings.
 	delete(p.attributes, TargetingKey)
 	delete(p.attributes, exposureKey)
 	if len(p.attributes) > sent.MaxAttributes {
@@ -59,8 +57,8 @@ func ReadPerson(context map[string]json.RawMessage) (Person, error) {
 	return p, nil
 }
 
-func targetOf(raw json.RawMessage) (string, error) {
-	id, ok := idOf(raw)
+func parseTargetingKey(raw json.RawMessage) (string, error) {
+	id, ok := parseID(raw)
 	switch {
 	case len(raw) == 0 || string(raw) == "null" || ok && id == "":
 		return "", ErrNoTarget
@@ -70,7 +68,7 @@ func targetOf(raw json.RawMessage) (string, error) {
 	return id, nil
 }
 
-func idOf(raw json.RawMessage) (string, bool) {
+func parseID(raw json.RawMessage) (string, bool) {
 	if len(raw) == 0 {
 		return "", false
 	}
@@ -79,15 +77,15 @@ func idOf(raw json.RawMessage) (string, bool) {
 	return string(id), err == nil
 }
 
-// Unit returns the person as a unit of a type: by the id under the name of the type, such as
-// "company": "acme", or else by the targeting key.
+// Unit returns the user's unit of the given type. Its ID is the context entry that is named after the type, such as
+// "company": "acme", or else the targeting key.
 func (p Person) Unit(unitType string) (experiment.Unit, error) {
 	field, id := TargetingKey, p.ID
-	if own, ok := idOf(p.context[unitType]); ok && own != "" {
+	if own, ok := parseID(p.context[unitType]); ok && own != "" {
 		field, id = unitType, own
 	}
 	u, err := experiment.AdmitUnit(unitType, id)
-	if e, ok := err.(*experiment.InvalidError); ok { //nolint:errorlint // it is returned as it is
+	if e, ok := err.(*experiment.InvalidError); ok { //nolint:errorlint // AdmitUnit does not wrap its error
 		return u, invalid(field, "%s", e.Reason)
 	}
 	return u, err

@@ -2,67 +2,56 @@ package httpapi
 
 import (
 	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
-	"log/slog"
-	"net/http"
-
-	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-//go:embed aliases_openapi.json
-var aliasesOpenAPI []byte
-
-// Aliaser makes two ids one person's. It returns experiment.ErrOtherPerson or
-// experiment.ErrTooManyIDs where they have to stay two, and nil as often as it is asked again.
+// Aliaser merges two IDs into one identity. Alias is idempotent. It returns experiment.ErrOtherPerson or
+// experiment.ErrTooManyIDs if the IDs cannot be merged.
 type Aliaser interface {
 	Alias(ctx context.Context, from, to experiment.Unit) error
 }
 
-// AliasRoutes returns the route by which a shop tells who signed in, for Options.Extra.
-func AliasRoutes(aliases Aliaser, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
+func listAliasRoutes(aliases Aliaser) []route.Route {
 	s := &aliasServer{aliases}
-	return func(r chi.Router) {
-		r.With(deadline(defaultTimeout), guard.Require(access.RoleAssign)).
-			Post("/v1/aliases", problem.Handle(logger, Classify, s.alias))
-	}
+	return withDeadline(defaultTimeout, []route.Route{{
+		Pattern: "POST /v1/aliases", ID: "alias", Summary: "Merge two IDs of one user at sign-in",
+		Access: route.Roles(access.RoleAssign), Handler: route.Decoding[wire.Alias](s.alias),
+	}})
 }
-
-// AliasOpenAPI describes the route of AliasRoutes, for Options.OpenAPI.
-func AliasOpenAPI() json.RawMessage { return aliasesOpenAPI }
 
 type aliasServer struct{ aliases Aliaser }
 
-type aliasJSON struct {
-	From unitJSON `json:"from"` // the anonymous id
-	To   unitJSON `json:"to"`   // the id after signing in
+// aliasInput is the input form of wire.Alias.
+type aliasInput struct {
+	From unitInput `json:"from"`
+	To   unitInput `json:"to"`
 }
 
-func (s *aliasServer) alias(w http.ResponseWriter, r *http.Request) error {
-	var req aliasJSON
-	if err := problem.Decode(w, r, maxBody, &req); err != nil {
-		return err
+func (s *aliasServer) alias(r *route.Request) (wire.Alias, error) {
+	var req aliasInput
+	if err := r.Decode(&req); err != nil {
+		return wire.Alias{}, err
 	}
 	var units [2]experiment.Unit
 	for i, side := range []struct {
 		field string
-		raw   unitJSON
+		raw   unitInput
 	}{{"from", req.From}, {"to", req.To}} {
-		u, err := side.raw.domain()
+		u, err := side.raw.toUnit()
 		if err != nil {
-			return inList(side.field, err)
+			return wire.Alias{}, renameUnitField(side.field, err)
 		}
 		units[i] = u
 	}
 	if err := experiment.CheckJoin(units[0], units[1]); err != nil {
-		return err
+		return wire.Alias{}, err
 	}
 	if err := s.aliases.Alias(r.Context(), units[0], units[1]); err != nil {
-		return err
+		return wire.Alias{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, req)
+	return wire.Alias{From: req.From.echo(), To: req.To.echo()}, nil
 }

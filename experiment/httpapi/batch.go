@@ -8,64 +8,72 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
 const (
 	maxRequests = 1000
-	// atOnce is how many requests of a batch share a commit.
-	atOnce = 250
+	// batchConcurrency is the number of requests of a batch that run concurrently, and so can share a commit.
+	batchConcurrency = 250
 )
 
-type batchRequest struct {
+// batchInput is the input form of wire.BatchRequest. Each request is decoded separately.
+type batchInput struct {
 	Requests []json.RawMessage `json:"requests"`
 }
 
-type batchAnswer struct {
-	Results []batchResult `json:"results"`
+// batchResponse has one result for each request.
+//
+//openapi:name BatchResponse
+type batchResponse struct {
+	Results []batchResult `json:"results"` // In the order of the requests.
 }
 
 // batchResult has either an answer or a problem.
+//
+//openapi:name BatchResult
 type batchResult struct {
-	Answer  *treatmentsResponse `json:"answer,omitempty"`
-	Problem *problem.Problem    `json:"problem,omitempty"`
+	Answer  *wire.TreatmentsResponse `json:"answer,omitempty"`
+	Problem *problem.Problem         `json:"problem,omitempty"`
 }
 
-// treatmentsOfMany answers each request as if it had come alone. If the service could answer none
-// of them, that is the answer, so that a client asks another node.
-func (s *server) treatmentsOfMany(w http.ResponseWriter, r *http.Request) error {
-	var req batchRequest
-	if err := problem.Decode(w, r, maxBatchBody, &req); err != nil {
-		return err
+// getTreatmentsBatch handles each request of a batch independently. If all requests fail with a server error, the whole
+// batch fails, so that the client retries on another node.
+func (s *server) getTreatmentsBatch(r *route.Request) (batchResponse, error) {
+	var req batchInput
+	if err := r.Decode(&req); err != nil {
+		return batchResponse{}, err
 	}
 	if n := len(req.Requests); n == 0 || n > maxRequests {
-		return invalid("requests", "must be 1 to %d", maxRequests)
+		return batchResponse{}, invalid("requests", "must be 1 to %d", maxRequests)
 	}
 	results := make([]batchResult, len(req.Requests))
 	errs := make([]error, len(req.Requests))
 	var g errgroup.Group
-	g.SetLimit(atOnce)
+	g.SetLimit(batchConcurrency)
 	for i, text := range req.Requests {
 		g.Go(func() error {
 			defer func() {
-				if cause := recover(); cause != nil { // here it would end the program
+				if cause := recover(); cause != nil { // A panic in this goroutine would end the process.
 					errs[i] = fmt.Errorf("panic: %v\n%s", cause, debug.Stack())
 				}
 			}()
-			var one treatmentsRequest
+			var one treatmentsInput
 			if errs[i] = problem.Unmarshal(text, &one); errs[i] == nil {
-				results[i].Answer, errs[i] = s.answer(r.Context(), one, false)
+				results[i].Answer, errs[i] = s.resolveTreatments(r.Context(), one, false)
 			}
 			return nil
 		})
 	}
-	_ = g.Wait() // each has its own
+	_ = g.Wait() // The errors are in errs.
 	failed := 0
 	for i, err := range errs {
 		if err == nil {
 			continue
 		}
-		p := problem.Of(s.Logger, Classify, r, err)
+		p := problem.Of(s.Logger, problem.Classify, r.Request, err)
 		if p.Kind.Status >= http.StatusInternalServerError {
 			failed++
 		}
@@ -75,7 +83,7 @@ func (s *server) treatmentsOfMany(w http.ResponseWriter, r *http.Request) error 
 		results[i].Problem = p
 	}
 	if failed == len(errs) {
-		return results[0].Problem
+		return batchResponse{}, results[0].Problem
 	}
-	return problem.WriteJSON(w, http.StatusOK, batchAnswer{results})
+	return batchResponse{results}, nil
 }

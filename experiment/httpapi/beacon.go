@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// beacons is guard for a route that pages may call by navigator.sendBeacon, which sends its JSON
-// as text and can set no header: the token stands in the address.
-func (s *server) beacons(guard func(http.Handler) http.Handler) func(http.Handler) http.Handler {
+// allowBeacons wraps the guard of a route that browsers may call with navigator.sendBeacon. A beacon sends its JSON as
+// text/plain and cannot set headers, so the token is in the URL.
+func (s *server) allowBeacons(guard func(http.Handler) http.Handler) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		guarded := s.Guard.OrByAddress(guard)(next)
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

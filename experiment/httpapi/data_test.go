@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net/http"
 	"testing"
 	"time"
@@ -69,7 +68,7 @@ func (d rows) ExportEvents(_ context.Context, f experiment.EventFilter, write fu
 
 func withData(d httpapi.Data) func(*httpapi.Options) {
 	return func(o *httpapi.Options) {
-		o.Extra, o.OpenAPI = httpapi.DataRoutes(d, o.Guard, slog.New(slog.DiscardHandler)), append(o.OpenAPI, httpapi.DataOpenAPI())
+		o.Data = d
 	}
 }
 
@@ -110,8 +109,8 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// TestExport_brokenOff checks that half an export does not look like a whole one.
-func TestExport_brokenOff(t *testing.T) {
+// TestExport_abortsOnFailure checks that half an export does not look like a whole one.
+func TestExport_abortsOnFailure(t *testing.T) {
 	t.Parallel()
 	events := []experiment.EventRow{{Event: experiment.Event{OccurredAt: time.Unix(0, 0)}}}
 	for _, data := range []rows{{err: experiment.ErrNotFound}, {events: events, err: errors.New("the primary is gone")}} {

@@ -5,38 +5,34 @@ import (
 	"encoding/json"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// experimentAnswer is an experiment as the API gives it out.
-type experimentAnswer struct {
-	experiment.Experiment
-
-	Warnings []string            `json:"warnings,omitempty"` // about a change that was just made
-	Changes  []experiment.Change `json:"changes,omitempty"`  // that a dry run would make
-	Units    *int64              `json:"units,omitempty"`    // that the run has, in a dry run; absent: too many to count
+func encodeExperiment(e experiment.Experiment) wire.Experiment {
+	out := wire.Experiment{
+		Definition: withNonNilSlots(e.Definition), State: e.State, SwitchedOff: e.SwitchedOff, Outcome: e.Outcome,
+		Version: e.Version, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
+	}
+	if e.Run != nil {
+		out.Run = &wire.Run{No: e.Run.No, StartedAt: e.Run.StartedAt}
+		if stopped := e.Run.StoppedAt; !stopped.IsZero() {
+			out.Run.StoppedAt = &stopped
+		}
+	}
+	return out
 }
 
-type experimentsAnswer struct {
-	Experiments []experimentAnswer `json:"experiments"`
-}
-
-func newExperimentAnswer(e experiment.Experiment) experimentAnswer {
-	e.Definition = listed(e.Definition)
-	return experimentAnswer{Experiment: e}
-}
-
-// listed returns d with a list of slots, which has a JSON form where nil has none.
-func listed(d experiment.Definition) experiment.Definition {
+// withNonNilSlots returns d with nil slots replaced by an empty list, which encodes as [] instead of null.
+func withNonNilSlots(d experiment.Definition) experiment.Definition {
 	if d.Slots == nil {
 		d.Slots = []experiment.SlotRange{}
 	}
 	return d
 }
 
-// sameDefinition compares what experimenters wrote, not the numbers that the
-// domain gave to treatments.
+// sameDefinition compares the JSON forms of two definitions, which omit the internal treatment numbers.
 func sameDefinition(a, b experiment.Definition) bool {
-	x, errX := json.Marshal(listed(a))
-	y, errY := json.Marshal(listed(b))
+	x, errX := json.Marshal(withNonNilSlots(a))
+	y, errY := json.Marshal(withNonNilSlots(b))
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }

@@ -2,31 +2,26 @@ package httpapi
 
 import (
 	"context"
-	"net/http"
+
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Drafts deletes an experiment that never ran, if it has that version; 0 stands for any.
+// Drafts deletes experiments that never ran. version must be the current version, or 0 to skip that check.
 type Drafts interface {
 	Delete(ctx context.Context, key string, version int64) error
 }
 
-func deleteDraft(drafts Drafts) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		if drafts == nil {
-			return kindNoRoute.problem("this service deletes no experiments", "")
-		}
-		key, err := KeyParam(r)
-		if err != nil {
-			return err
-		}
-		version, err := ifMatch(r)
-		if err != nil {
-			return err
-		}
-		if err := drafts.Delete(r.Context(), key, version); err != nil {
-			return err
-		}
-		w.WriteHeader(http.StatusNoContent)
-		return nil
+func (s *server) deleteDraft(r *route.Request) (route.None, error) {
+	if s.Drafts == nil {
+		return route.None{}, kindNoRoute.problem("this service deletes no experiments")
 	}
+	key, err := KeyParam(r.Request)
+	if err != nil {
+		return route.None{}, err
+	}
+	version, err := parseIfMatch(r.Request)
+	if err != nil {
+		return route.None{}, err
+	}
+	return route.None{}, s.Drafts.Delete(r.Context(), key, version)
 }

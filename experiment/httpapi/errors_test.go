@@ -136,7 +136,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-func TestMethodNotAllowed_saysWhatIs(t *testing.T) {
+func TestMethodNotAllowed_listsMethods(t *testing.T) {
 	t.Parallel()
 	got := newAPI(t).send(t, "POST", "/v1/experiments/button", "")
 	if allow := got.Header.Get("Allow"); allow != "DELETE, GET, HEAD, PATCH, PUT" {
@@ -144,9 +144,9 @@ func TestMethodNotAllowed_saysWhatIs(t *testing.T) {
 	}
 }
 
-// TestEvents_eachOnItsOwn checks that broken events of a batch are rejected with
+// TestEvents_validatedIndependently checks that broken events of a batch are rejected with
 // their field, and that the others are stored.
-func TestEvents_eachOnItsOwn(t *testing.T) {
+func TestEvents_validatedIndependently(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	with := func(n int, old, repl string) string {

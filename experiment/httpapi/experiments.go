@@ -8,87 +8,81 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-func (s *server) listExperiments(w http.ResponseWriter, r *http.Request) error {
+func (s *server) listExperiments(r *route.Request) (wire.Experiments, error) {
 	var only experiment.State
 	if text := r.URL.Query().Get("state"); text != "" {
 		var err error
 		if only, err = experiment.ParseState(text); err != nil {
-			return err
+			return wire.Experiments{}, err
 		}
 	}
 	all, err := s.Experiments.Experiments(r.Context())
 	if err != nil {
-		return err
+		return wire.Experiments{}, err
 	}
-	resp := experimentsAnswer{Experiments: make([]experimentAnswer, 0, len(all))}
+	resp := wire.Experiments{Experiments: make([]wire.Experiment, 0, len(all))}
 	for _, e := range all {
 		if only == "" || e.State == only {
-			resp.Experiments = append(resp.Experiments, newExperimentAnswer(e))
+			resp.Experiments = append(resp.Experiments, encodeExperiment(e))
 		}
 	}
-	return problem.WriteJSON(w, http.StatusOK, resp)
+	return resp, nil
 }
 
-func (s *server) getExperiment(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
-	if err != nil {
-		return err
-	}
+func (s *server) getExperiment(r *route.Request, key string) (wire.Experiment, error) {
 	e, err := s.Experiments.Experiment(r.Context(), key)
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
-	if tag := etag(e.Version); isKnown(r, tag) {
-		w.Header().Set("ETag", tag)
-		w.WriteHeader(http.StatusNotModified)
-		return nil
+	setETag(r, e.Version)
+	if matchesIfNoneMatch(r.Request, etag(e.Version)) {
+		r.Status = http.StatusNotModified
 	}
-	return writeExperiment(w, http.StatusOK, newExperimentAnswer(e))
+	return encodeExperiment(e), nil
 }
 
-// createExperiment answers 201, or 200 if the key has this very definition
-// already: the answer to the first try may have been lost.
-func (s *server) createExperiment(w http.ResponseWriter, r *http.Request) error {
+// createExperiment returns 201, or 200 if an identical experiment exists, because the response to an earlier attempt
+// may have been lost.
+func (s *server) createExperiment(r *route.Request) (wire.Experiment, error) {
 	var req experiment.DefinitionInput
-	if err := problem.Decode(w, r, maxBody, &req); err != nil {
-		return err
+	if err := r.Decode(&req); err != nil {
+		return wire.Experiment{}, err
 	}
 	d, err := req.Parse()
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
-	status := http.StatusCreated
 	e, err := s.Experiments.CreateExperiment(r.Context(), d)
 	if errors.Is(err, experiment.ErrExists) {
-		status = http.StatusOK
+		r.Status = http.StatusOK
 		if e, err = s.Experiments.Experiment(r.Context(), d.Key); err == nil && !sameDefinition(e.Definition, d.StoredAs(e.Definition, true)) {
 			err = experiment.ErrExists
 		}
 	}
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
-	out := newExperimentAnswer(e)
-	out.Warnings = append(warningsOf(e, s.Now()), clashes(r.Context(), s, e)...)
+	out := encodeExperiment(e)
+	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
 	if experiment.NoteOf(r.Context()).DryRun {
-		return problem.WriteJSON(w, http.StatusOK, out)
+		r.Status = http.StatusOK
+		return out, nil
 	}
-	w.Header().Set("Location", "/v1/experiments/"+url.PathEscape(e.Key))
-	return writeExperiment(w, status, out)
+	r.ResponseHeader.Set("Location", "/v1/experiments/"+url.PathEscape(e.Key))
+	setETag(r, e.Version)
+	return out, nil
 }
 
-func writeExperiment(w http.ResponseWriter, status int, e experimentAnswer) error {
-	w.Header().Set("ETag", etag(e.Version))
-	return problem.WriteJSON(w, status, e)
-}
+func setETag(r *route.Request, version int64) { r.ResponseHeader.Set("ETag", etag(version)) }
 
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }
 
-// isKnown reports whether the client has what tag stands for, by its If-None-Match.
-func isKnown(r *http.Request, tag string) bool {
+// matchesIfNoneMatch reports whether the request's If-None-Match header matches tag.
+func matchesIfNoneMatch(r *http.Request, tag string) bool {
 	for _, list := range r.Header.Values("If-None-Match") {
 		for given := range strings.SplitSeq(list, ",") {
 			if given = strings.TrimPrefix(strings.TrimSpace(given), "W/"); given == tag || given == "*" {
@@ -99,18 +93,18 @@ func isKnown(r *http.Request, tag string) bool {
 	return false
 }
 
-// ifMatch returns the version that If-Match names, 0 for none or "*". An entity
-// tag that this API never gave out matches no version.
-func ifMatch(r *http.Request) (int64, error) {
+// parseIfMatch returns the version in the If-Match header, or 0 if the header is absent or "*". An entity tag that this
+// API never issues matches no version.
+func parseIfMatch(r *http.Request) (int64, error) {
 	tags := r.Header.Values("If-Match")
 	if len(tags) == 0 || tags[0] == "*" && len(tags) == 1 {
 		return 0, nil
 	}
-	// A proxy that packs answers makes their tags weak. A version is the same however it is packed.
+	// A compressing proxy makes ETags weak. The version does not depend on the encoding, so accept weak tags.
 	tag, opened := strings.CutPrefix(strings.TrimPrefix(tags[0], "W/"), `"`)
 	tag, closed := strings.CutSuffix(tag, `"`)
 	if len(tags) > 1 || !opened || !closed || strings.Contains(tag, `"`) {
-		return 0, kindBadIfMatch.problem(`send one entity tag as it was given, such as "3"`, "")
+		return 0, kindBadIfMatch.problem(`send one entity tag as it was given, such as "3"`)
 	}
 	version, err := strconv.ParseInt(tag, 10, 64)
 	if err != nil || version < 1 {

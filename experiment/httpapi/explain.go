@@ -7,49 +7,38 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/sent"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// explanation is how the decision about a unit comes about, and the decision itself, as
-// POST /v1/treatments would answer it now.
-type explanation struct {
-	Unit     unitJSON             `json:"unit"`
-	Steps    []experiment.Finding `json:"steps"`
-	Decision decisionJSON         `json:"decision"`
-}
-
-// explain goes by the id of the person that the experiment treats.
-func (s *server) explain(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
+// explain traces the decision for the unit in the request whose type matches the experiment.
+func (s *server) explain(r *route.Request, key string) (wire.Explanation, error) {
+	req, err := readExplainRequest(r)
 	if err != nil {
-		return err
-	}
-	req, err := explainRequest(w, r)
-	if err != nil {
-		return err
+		return wire.Explanation{}, err
 	}
 	if len(req.Experiments) > 0 && (len(req.Experiments) > 1 || req.Experiments[0] != key) {
-		return invalid("experiments", "must be left out, as the path names the experiment")
+		return wire.Explanation{}, invalid("experiments", "must be left out, as the path names the experiment")
 	}
-	units, q, err := req.question()
+	units, q, err := req.toQuestion()
 	if err != nil {
-		return err
+		return wire.Explanation{}, err
 	}
 	var left sent.LeftOut
 	q.Attributes, left = sent.Attributes(req.Attributes)
-	var out explanation
+	var out wire.Explanation
 	for i, u := range units {
 		q.Unit, q.Experiments, q.Trace = u, []string{key}, &experiment.Trace{}
-		answer, err := s.ask(r.Context(), q)
+		answer, err := s.decideForUnit(r.Context(), q)
 		if err != nil {
-			return err
+			return wire.Explanation{}, err
 		}
 		d := answer.Decisions[0]
 		if d.Reason == experiment.ReasonUnknownExperiment {
-			return experiment.ErrNotFound
+			return wire.Explanation{}, experiment.ErrNotFound
 		}
 		if i == 0 || d.Reason != experiment.ReasonWrongUnitType {
-			out = explanation{unitJSON{u.Type, sent.ID(u.ID)}, q.Trace.Findings, newDecisionJSON(d)}
+			out = wire.Explanation{Unit: wire.Unit(u), Steps: q.Trace.Findings, Decision: encodeDecision(d)}
 		}
 		if d.Reason != experiment.ReasonWrongUnitType {
 			break
@@ -58,17 +47,17 @@ func (s *server) explain(w http.ResponseWriter, r *http.Request) error {
 	for _, warning := range slices.Backward(left.Warnings()) {
 		out.Steps = slices.Insert(out.Steps, 0, experiment.Finding{Check: "request", Found: warning})
 	}
-	return problem.WriteJSON(w, http.StatusOK, out)
+	return out, nil
 }
 
-// explainRequest reads the question: from the body, or as a link has it.
-func explainRequest(w http.ResponseWriter, r *http.Request) (req treatmentsRequest, err error) {
+// readExplainRequest reads the request from the body of a POST or from the query of a GET.
+func readExplainRequest(r *route.Request) (req treatmentsInput, err error) {
 	if r.Method == http.MethodPost {
-		err = problem.Decode(w, r, maxBody, &req)
+		err = r.Decode(&req)
 		return req, err
 	}
 	q := r.URL.Query()
-	req.Unit = unitJSON{Type: q.Get("type"), ID: sent.ID(q.Get("id"))}
+	req.Unit = unitInput{Type: q.Get("type"), ID: sent.ID(q.Get("id"))}
 	if text := q.Get("attributes"); text != "" && json.Unmarshal([]byte(text), &req.Attributes) != nil {
 		return req, invalid("attributes", `must be a JSON object, such as {"country": "DE"}`)
 	}

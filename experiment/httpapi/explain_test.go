@@ -19,7 +19,7 @@ func TestExplain(t *testing.T) {
 	for i := range 20 {
 		u := client.Unit{Type: "user", ID: fmt.Sprintf("x%d", i)}
 		q := client.Question{Unit: client.Unit{Type: "device", ID: "d1"}, Units: []client.Unit{u}}
-		why, err := client.Explain(t.Context(), a.client, "button", q)
+		why, err := a.client.Explain(t.Context(), "button", q)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestExplain(t *testing.T) {
 	a.must(t, 422, "GET", "/v1/experiments/button/explain", "")
 }
 
-func TestTreatmentsOfMany(t *testing.T) {
+func TestTreatmentsBatch(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	sample(t, a)
@@ -56,7 +56,7 @@ func TestTreatmentsOfMany(t *testing.T) {
 		questions = append(questions, client.Question{Unit: client.Unit{Type: "user", ID: fmt.Sprintf("m%d", i)}, Experiments: []string{"button"}})
 	}
 	questions[7].Unit.ID = ""
-	answers, err := client.TreatmentsOfMany(t.Context(), a.client, questions)
+	answers, err := a.client.TreatmentsOfMany(t.Context(), questions)
 	if err != nil || len(answers) != 1000 {
 		t.Fatalf("%d answers, %v", len(answers), err)
 	}

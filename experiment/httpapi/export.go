@@ -5,34 +5,35 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/sheet"
 )
 
 const (
-	maxExports = 2 // at once, of one node: each keeps a processor busy
-	// pageTimeout is for a page to be read from the database and taken by the client. The
-	// whole has no bound.
+	maxExports = 2 // concurrent exports per node; each keeps a CPU busy
+	// pageTimeout limits the time to read one page from the database and send it to the client. The export as a whole
+	// has no limit.
 	pageTimeout = 2 * time.Minute
 )
 
-// exportedAssignment has the names that xpd import reads.
-type exportedAssignment struct {
-	UnitType   string     `json:"unit_type"`
-	Unit       string     `json:"unit"`
-	Experiment string     `json:"experiment"`
-	Run        int        `json:"run"`
-	Treatment  string     `json:"treatment"`
-	Version    int64      `json:"version"`
-	AssignedAt time.Time  `json:"assigned_at"`
-	ExposedAt  *time.Time `json:"exposed_at,omitempty"`
+// Workbook collects an export in the xlsx format. It is an interface so that this package does not
+// link the Excel library.
+type Workbook interface {
+	AddRow(columns, cells []string) error
+	Write(w io.Writer) error
+	Close() error
 }
 
-func (a exportedAssignment) names() []string {
+// exportedAssignment implements exportRow.
+type exportedAssignment wire.ExportedAssignment
+
+func (a exportedAssignment) columns() []string {
 	return []string{"unit_type", "unit", "experiment", "run", "treatment", "version", "assigned_at", "exposed_at"}
 }
 
@@ -47,26 +48,30 @@ func (a exportedAssignment) cells() []string {
 	}
 }
 
+// exportedEvent is one row of an export of events.
+//
+//openapi:name ExportedEvent
 type exportedEvent struct {
 	ID         string    `json:"id"`
 	UnitType   string    `json:"unit_type"`
-	Unit       string    `json:"unit"`
+	Unit       string    `json:"unit"` // Empty if the unit was deleted.
 	Type       string    `json:"type"`
 	OccurredAt time.Time `json:"occurred_at"`
 	ReceivedAt time.Time `json:"received_at"`
-	Value      *float64  `json:"value,omitempty"`
+	Value      *float64  `json:"value,omitempty" jsonschema:"format=double"`
 	ItemsTotal *int64    `json:"items_total,omitempty"`
 	Discounts  *int64    `json:"discounts,omitempty"`
 	Currency   string    `json:"currency,omitempty"`
 	OrderID    string    `json:"order_id,omitempty"`
 
-	Properties map[string]experiment.Value `json:"properties,omitempty"`
+	Properties map[string]experiment.Value `json:"properties,omitempty"` // In CSV, one column holds the JSON object.
 
-	// Not in CSV, where one more column would break those who load it into a table.
+	// One of server, signed_page and unsigned_page. Absent if an older version of xpd stored the event. CSV omits this
+	// field, because a new column would break existing table imports.
 	Sender string `json:"sender,omitempty"`
 }
 
-func (e exportedEvent) names() []string {
+func (e exportedEvent) columns() []string {
 	return []string{
 		"id", "unit_type", "unit", "type", "occurred_at", "received_at",
 		"value", "items_total", "discounts", "currency", "order_id", "properties",
@@ -79,16 +84,16 @@ func (e exportedEvent) cells() []string {
 		value = strconv.FormatFloat(*e.Value, 'g', -1, 64)
 	}
 	if len(e.Properties) > 0 {
-		text, _ := json.Marshal(e.Properties) // what is stored has a form
+		text, _ := json.Marshal(e.Properties) // Stored properties always marshal.
 		properties = string(text)
 	}
 	return []string{
 		e.ID, e.UnitType, e.Unit, e.Type, e.OccurredAt.Format(time.RFC3339Nano), e.ReceivedAt.Format(time.RFC3339Nano),
-		value, wholeText(e.ItemsTotal), wholeText(e.Discounts), e.Currency, e.OrderID, properties,
+		value, formatOptionalInt(e.ItemsTotal), formatOptionalInt(e.Discounts), e.Currency, e.OrderID, properties,
 	}
 }
 
-func wholeText(n *int64) string {
+func formatOptionalInt(n *int64) string {
 	if n == nil {
 		return ""
 	}
@@ -96,11 +101,11 @@ func wholeText(n *int64) string {
 }
 
 func (s *dataServer) exportAssignments(w http.ResponseWriter, r *http.Request) error {
-	out, err := newFile(w, r, "assignments")
+	out, err := s.newFile(w, r, "assignments")
 	if err != nil {
 		return err
 	}
-	return s.run(r, out, func() error {
+	return s.runExport(r, out, func() error {
 		return s.data.ExportAssignments(r.Context(), r.URL.Query().Get("experiment"), func(page []experiment.AssignmentRow) error {
 			lines := make([]exportedAssignment, len(page))
 			for i, a := range page {
@@ -125,11 +130,11 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 			}
 		}
 	}
-	out, err := newFile(w, r, "events")
+	out, err := s.newFile(w, r, "events")
 	if err != nil {
 		return err
 	}
-	return s.run(r, out, func() error {
+	return s.runExport(r, out, func() error {
 		return s.data.ExportEvents(r.Context(), f, func(page []experiment.EventRow) error {
 			lines := make([]exportedEvent, len(page))
 			for i, e := range page {
@@ -143,16 +148,16 @@ func (s *dataServer) exportEvents(w http.ResponseWriter, r *http.Request) error 
 	})
 }
 
-// run does the export when there is room for another one. Once lines have gone out, the
-// connection is broken off where something fails: half a file must not look like a whole one.
-func (s *dataServer) run(r *http.Request, out *file, do func() error) error {
+// runExport runs an export, unless maxExports are already running. If the export fails after rows have been sent, it
+// aborts the connection, so that a partial file does not look complete.
+func (s *dataServer) runExport(r *http.Request, out *exportFile, do func() error) error {
 	select {
 	case s.exports <- struct{}{}:
 		defer func() { <-s.exports }()
 	default:
 		return experiment.ErrOverloaded
 	}
-	out.extend()
+	out.extendDeadline()
 	err := out.write(do)
 	if err != nil && out.begun {
 		s.logger.WarnContext(r.Context(), "export broken off", "what", out.name, "error", err)
@@ -161,21 +166,28 @@ func (s *dataServer) run(r *http.Request, out *file, do func() error) error {
 	return err
 }
 
-// file is the answer that an export is written to.
-type file struct {
+// exportFile is the response to which an export is written.
+type exportFile struct {
 	w      http.ResponseWriter
 	name   string
 	format string
-	book   *workbook // of xlsx
 	begun  bool
+
+	// These fields are for the xlsx format.
+	newBook   func() (Workbook, error)
+	book      Workbook
+	hasHeader bool
 }
 
-func newFile(w http.ResponseWriter, r *http.Request, name string) (*file, error) {
+func (s *dataServer) newFile(w http.ResponseWriter, r *http.Request, name string) (*exportFile, error) {
 	format := cmp.Or(r.URL.Query().Get("format"), "ndjson")
 	if exportMediaType(format) == "" {
 		return nil, invalid("format", "must be ndjson, csv or xlsx")
 	}
-	return &file{w: w, name: name, format: format}, nil
+	if format == "xlsx" && s.newWorkbook == nil {
+		return nil, invalid("format", "must be ndjson or csv")
+	}
+	return &exportFile{w: w, name: name, format: format, newBook: s.newWorkbook}, nil
 }
 
 func exportMediaType(format string) string {
@@ -187,43 +199,43 @@ func exportMediaType(format string) string {
 }
 
 // write calls pages, which calls writePage. A workbook is sent when it is complete.
-func (f *file) write(pages func() error) (err error) {
+func (f *exportFile) write(pages func() error) (err error) {
 	if f.format != "xlsx" {
 		return pages()
 	}
-	if f.book, err = newWorkbook(); err != nil {
+	if f.book, err = f.newBook(); err != nil {
 		return err
 	}
-	defer f.book.file.Close()
+	defer f.book.Close()
 	if err := pages(); err != nil {
 		return err
 	}
 	f.begin()
-	return f.book.write(f.w)
+	return f.book.Write(f.w)
 }
 
-// extend gives the next page its time: the server's own bounds are for whole answers.
-func (f *file) extend() {
-	_ = http.NewResponseController(f.w).SetWriteDeadline(time.Now().Add(pageTimeout)) // of a connection that is closed, nobody reads
+// extendDeadline gives the next page its own write deadline, because the server's timeouts cover whole responses.
+func (f *exportFile) extendDeadline() {
+	_ = http.NewResponseController(f.w).SetWriteDeadline(time.Now().Add(pageTimeout)) // An error means that the connection is closed.
 }
 
-func (f *file) begin() {
+func (f *exportFile) begin() {
 	f.begun = true
 	f.w.Header().Set("Content-Type", exportMediaType(f.format))
 	f.w.Header().Set("Content-Disposition", `attachment; filename="`+f.name+"."+f.format+`"`)
 }
 
-// line is one of an export.
-type line interface {
-	names() []string // of the columns
+// exportRow is one row of an export.
+type exportRow interface {
+	columns() []string // the column names
 	cells() []string
 }
 
-// writePage writes lines in the format of f, and before the first of them what comes first.
-func writePage[L line](f *file, lines []L) error {
-	f.extend()
+// writePage writes rows in the format of f. The first call also writes the HTTP headers and the header row.
+func writePage[L exportRow](f *exportFile, rows []L) error {
+	f.extendDeadline()
 	if f.book != nil {
-		return addPage(f.book, lines)
+		return addToWorkbook(f, rows)
 	}
 	first := !f.begun
 	if first {
@@ -231,7 +243,7 @@ func writePage[L line](f *file, lines []L) error {
 	}
 	if f.format == "ndjson" {
 		enc := json.NewEncoder(f.w)
-		for _, l := range lines {
+		for _, l := range rows {
 			if err := enc.Encode(l); err != nil {
 				return fmt.Errorf("write %s: %w", f.name, err)
 			}
@@ -241,11 +253,29 @@ func writePage[L line](f *file, lines []L) error {
 	out := csv.NewWriter(f.w)
 	if first {
 		var l L
-		_ = out.Write(l.names()) // Error tells
+		_ = out.Write(l.columns()) // out.Error reports any failure.
 	}
-	for _, l := range lines {
-		_ = out.Write(sheet.EscapeFormulas(l.cells())) // likewise
+	for _, l := range rows {
+		_ = out.Write(sheet.EscapeFormulas(l.cells())) // out.Error reports any failure.
 	}
 	out.Flush()
 	return out.Error()
+}
+
+// addToWorkbook adds lines to the workbook of f. The first call adds the header, too.
+func addToWorkbook[L exportRow](f *exportFile, lines []L) error {
+	var zero L
+	columns := zero.columns()
+	if !f.hasHeader {
+		f.hasHeader = true
+		if err := f.book.AddRow(columns, columns); err != nil {
+			return err
+		}
+	}
+	for _, l := range lines {
+		if err := f.book.AddRow(columns, l.cells()); err != nil {
+			return err
+		}
+	}
+	return nil
 }

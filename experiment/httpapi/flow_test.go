@@ -49,9 +49,9 @@ func button() client.Definition {
 	}
 }
 
-// TestClient_wholeLife goes from a new layer to the history of a unit with the
+// TestClient_fullLifeCycle goes from a new layer to the history of a unit with the
 // typed client, which so proves that both sides speak the same language.
-func TestClient_wholeLife(t *testing.T) {
+func TestClient_fullLifeCycle(t *testing.T) {
 	t.Parallel()
 	a, ctx := newAPI(t), t.Context()
 	c := a.client
@@ -148,8 +148,8 @@ func checkUnit(t *testing.T, c *client.Client, u client.Unit) {
 	}
 }
 
-// TestRepeats sends every change twice, as a client does that lost the answer.
-func TestRepeats(t *testing.T) {
+// TestRetries sends every change twice, as a client does that lost the answer.
+func TestRetries(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	twice := func(first, second int, method, path, body string, header ...string) {
@@ -182,9 +182,9 @@ func TestRepeats(t *testing.T) {
 	}
 }
 
-// TestRepeats_atOnce sends every change many times at once, as a client does whose
+// TestRetries_concurrent sends every change many times at once, as a client does whose
 // first try is still on its way at another node.
-func TestRepeats_atOnce(t *testing.T) {
+func TestRetries_concurrent(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
@@ -226,8 +226,8 @@ func (m meetingStore) MoveExperiment(ctx context.Context, key string, to experim
 	return m.memStore.MoveExperiment(ctx, key, to, version)
 }
 
-// TestRepeats_overtaken has two requests find the same draft and start it.
-func TestRepeats_overtaken(t *testing.T) {
+// TestRetries_afterLaterChange has two requests find the same draft and start it.
+func TestRetries_afterLaterChange(t *testing.T) {
 	t.Parallel()
 	var awaited sync.WaitGroup
 	awaited.Add(2)
@@ -271,7 +271,7 @@ func (o overtakenStore) MoveExperiment(ctx context.Context, key string, to exper
 }
 
 // A step that names no version is taken whatever else happens to the experiment.
-func TestStep_overtaken(t *testing.T) {
+func TestStep_concurrentChange(t *testing.T) {
 	t.Parallel()
 	var left atomic.Int64
 	a := newAPI(t, func(o *httpapi.Options) {
@@ -290,7 +290,7 @@ func TestStep_overtaken(t *testing.T) {
 	a.must(t, 412, "POST", "/v1/experiments/button/resume", "", "If-Match", `"7"`)
 }
 
-func TestCreated_says_where(t *testing.T) {
+func TestCreate_setsLocation(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	layer := a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user"}`)
@@ -303,8 +303,8 @@ func TestCreated_says_where(t *testing.T) {
 	}
 }
 
-// TestTrouble breaks the store in the ways in which it may break.
-func TestTrouble(t *testing.T) {
+// TestStoreFailures breaks the store in the ways in which it may break.
+func TestStoreFailures(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name   string
@@ -442,9 +442,9 @@ func (c countingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// TestAnswer_isOneWrite checks that no answer leaves in two packets, the second
+// TestResponse_isOneWrite checks that no answer leaves in two packets, the second
 // of which would wait for the acknowledgement of the first.
-func TestAnswer_isOneWrite(t *testing.T) {
+func TestResponse_isOneWrite(t *testing.T) {
 	t.Parallel()
 	store := newMemStore(clock)
 	var writes atomic.Int64

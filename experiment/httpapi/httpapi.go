@@ -1,13 +1,12 @@
-// Package httpapi serves experiments over HTTP: treatments, exposures and events
-// of units, and the layers and experiments that decide about them.
+// Package httpapi is the HTTP API for experiments: the treatments, exposures and events of units, and the layers and
+// experiments that determine them.
 //
-// It reads requests strictly, checks that they can be accepted at all, and turns
-// errors into application/problem+json through one table. It decides nothing
-// about experiments and stores nothing: that is the domain's and the store's. No
+// The package parses requests strictly, validates them, and maps errors to application/problem+json in one place. It
+// makes no decisions about experiments and stores nothing, which is the job of package experiment and of the store. No
 // request is acknowledged before the store has returned.
 //
-// Every request may be sent again. A create or a change that finds itself already
-// done succeeds, so that a client which lost an answer gets it at another node.
+// Every request can be retried. A create or a change that was already applied succeeds, so a client that lost a
+// response can get it from another node.
 package httpapi
 
 import (
@@ -16,6 +15,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/go-chi/chi/v5"
@@ -25,36 +25,34 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Assigner answers which treatments a unit has; an answer is durable when it is
-// returned. Without keys it answers for every experiment that is running or
-// paused for the unit's type, otherwise for each key once.
+// Assigner returns the treatments of a unit. Assignments are durable when they are returned. With nil keys, it covers
+// every running or paused experiment for the unit's type. Otherwise it returns one decision per distinct key.
 type Assigner interface {
 	Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error)
 }
 
-// Recorder keeps what units saw and did, durable when it returns, with one result
-// per request or event and in their order. It may expect valid input.
+// Recorder stores exposures and events. They are durable when a method returns, with one result per request or event,
+// in order. Implementations may assume valid input.
 type Recorder interface {
 	Expose(ctx context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error)
 	Record(ctx context.Context, events []experiment.Event) ([]experiment.EventResult, error)
 	UnitHistory(ctx context.Context, u experiment.Unit) (experiment.History, error)
 }
 
-// Layers keeps layers. CreateLayer draws the salt and returns
-// experiment.ErrExists if the key is taken, Layer returns experiment.ErrNotFound.
+// Layers stores layers. CreateLayer generates the salt, and returns experiment.ErrExists if the key is taken. Layer
+// returns experiment.ErrNotFound for an unknown key.
 type Layers interface {
 	CreateLayer(ctx context.Context, l experiment.Layer) (experiment.Layer, error)
 	Layer(ctx context.Context, key string) (experiment.Layer, error)
 	Layers(ctx context.Context) ([]experiment.Layer, error)
 }
 
-// Experiments keeps experiments. A key that does not exist is an
-// experiment.ErrNotFound, one that is taken an ErrExists, a version that is not
-// the current one an ErrConflict (0 stands for any); an unknown layer is an
-// *InvalidError with field layer. Each change is done wholly or not at all, and
-// reads see every change that was answered before, whichever node answered it.
+// Experiments stores experiments. Its methods return experiment.ErrNotFound for an unknown key, ErrExists for a key
+// that is taken, and an *InvalidError with the field layer for an unknown layer. They return ErrConflict unless version
+// is the current version or 0. Each change is atomic, and reads see every change that any node has acknowledged.
 type Experiments interface {
 	CreateExperiment(ctx context.Context, d experiment.Definition) (experiment.Experiment, error)
 	Experiment(ctx context.Context, key string) (experiment.Experiment, error)
@@ -63,48 +61,69 @@ type Experiments interface {
 	MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error)
 }
 
-// Options is what the API is made of. All fields are required but for Past, UnitTypes,
-// Origins, Now, Timeout, Extra and OpenAPI.
+// Options holds the dependencies of the API. Assigner, Recorder, Layers, Experiments, Guard, Ready, Metrics, Logger and
+// Registry are required.
 type Options struct {
 	Assigner    Assigner
 	Recorder    Recorder
 	Layers      Layers
 	Experiments Experiments
-	Drafts      Drafts // nil: nothing can be deleted
-	Past        Past   // nil: nobody can ask for it
+	Drafts      Drafts // if nil, experiments cannot be deleted
+	Past        Past   // if nil, the version history is not served
 	Guard       *access.Guard
 
-	// UnitTypes returns the types of units that layers divide, as far as this node knows.
-	// A request for another one is answered with a warning.
+	// Each of these stores enables a group of routes. The OpenAPI document describes all groups.
+	Importer Importer // An Importer that is also a Loader accepts large imports in parts.
+	Data     Data
+	Targets  Targets
+	Aliaser  Aliaser
+	Leaser   Leaser
+	Reviews  Reviews // Requires Links.
+	Links    Links
+
+	// NewWorkbook enables exports in the xlsx format.
+	NewWorkbook func() (Workbook, error)
+
+	// Domains returns all domains. If it is nil, every layer is taken to cover all units.
+	Domains func(context.Context) ([]experiment.Domain, error)
+	// EventTypes returns the types of the stored events. If it is nil, they are not served.
+	EventTypes func(context.Context) (experiment.EventTypes, error)
+
+	// UnitTypes returns the unit types of all layers that this node knows. A request with another unit type gets a
+	// warning.
 	UnitTypes func() []string
 
-	// Origins are those of pages whose scripts may ask and report, such as
-	// https://shop.example. Guard knows them, too.
+	// Origins lists the CORS origins of browser clients, such as https://shop.example. Guard must have the same list.
 	Origins []string
 
 	Ready   func() error // why this node cannot serve requests now, or nil
 	Metrics http.Handler // served at /metrics, to DBAs and Prometheus
-	// Served, if set, is told of each answer: its route, its status, when, and how long it took.
+	// Served, if set, is called for each response with its route, status, time and duration.
 	Served   func(route string, code int, now time.Time, took time.Duration)
 	Logger   *slog.Logger
 	Registry prometheus.Registerer
 
 	Now     func() time.Time // default time.Now
-	Timeout time.Duration    // of one request; default 10 s
-	// Longer, if set, returns how much longer than that a request may take that comes now: a pause is planned.
+	Timeout time.Duration    // per request; default 10 s
+	// Longer, if set, returns the extra time that a new request gets during a planned pause.
 	Longer func() time.Duration
 
-	// Extra adds the routes of other packages. They are measured like the rest, and
-	// set their own deadlines, read limits and guards.
+	// Tables are the routes of other features. New mounts them and adds their OpenAPI documents.
+	Tables []route.Table
+	// Extra adds routes that set their own deadlines, read limits and guards.
+	//
+	// Deprecated: Use Tables.
 	Extra func(chi.Router)
-	// OpenAPI documents, each with the paths and components of routes in Extra.
+	// OpenAPI describes the routes of Extra.
+	//
+	// Deprecated: Use Tables.
 	OpenAPI []json.RawMessage
 }
 
-// defaultTimeout leaves a request enough time to see a failover through.
+// defaultTimeout is long enough for a request to outlast a failover.
 const defaultTimeout = 10 * time.Second
 
-// Largest bodies that are read.
+// Size limits of request bodies.
 const (
 	maxBody      = 64 << 10
 	maxBatchBody = 1 << 20
@@ -113,12 +132,12 @@ const (
 type server struct {
 	Options
 	openAPI    json.RawMessage
-	parameters parameters
+	parameters queryParams
+	router     chi.Routes
 }
 
-// New returns the handler of the API; it is a chi.Routes, too. Like regexp's
-// MustCompile it panics on what is wrong in the program itself: an OpenAPI
-// fragment that cannot be merged or a route that is no pattern.
+// New returns the API's handler, which also implements chi.Routes. Like regexp.MustCompile, it panics on programming
+// errors: an OpenAPI fragment that cannot be merged, or an invalid route pattern.
 func New(o Options) http.Handler {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -126,7 +145,11 @@ func New(o Options) http.Handler {
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
 	}
-	doc, err := mergeOpenAPI(o.OpenAPI)
+	fragments := slices.Clone(o.OpenAPI)
+	for _, t := range o.Tables {
+		fragments = append(fragments, t.OpenAPI)
+	}
+	doc, err := mergeOpenAPI(fragments)
 	if err != nil {
 		panic(fmt.Sprintf("httpapi: %v", err))
 	}
@@ -134,16 +157,18 @@ func New(o Options) http.Handler {
 	if err != nil {
 		panic(fmt.Sprintf("httpapi: %v", err))
 	}
-	s := &server{Options: o, openAPI: doc, parameters: known}
-
 	r := chi.NewRouter()
+	s := &server{Options: o, openAPI: doc, parameters: known, router: r}
 	r.Use(middleware.SetHeader("X-Content-Type-Options", "nosniff"))
-	r.Use(newMetrics(o.Registry, o.Served).observe, recoverPanics(o.Logger), trimSlash, middleware.GetHead, pages(o.Origins), limitBodies)
+	r.Use(newMetrics(o.Registry, o.Served).observe, recoverPanics(o.Logger), trimSlash, middleware.GetHead, allowBrowsers(o.Origins), limitBodies)
 	r.NotFound(s.handle(s.noRoute))
 	r.MethodNotAllowed(s.handle(methodNotAllowed(r)))
 	r.Group(func(r chi.Router) {
-		r.Use(s.knownParameters, prolong(o.Longer))
-		r.Group(s.routes)
+		r.Use(s.rejectUnknownParams, extendDeadlines(o.Longer))
+		s.buildTable().Mount(r)
+		for _, t := range o.Tables {
+			t.Mount(r)
+		}
 		if o.Extra != nil {
 			r.Group(o.Extra)
 		}
@@ -151,53 +176,6 @@ func New(o Options) http.Handler {
 	return r
 }
 
-// routes lists every route of this package.
-func (s *server) routes(r chi.Router) {
-	r.Use(deadline(s.Timeout))
-
-	r.Get("/healthz", s.handle(s.healthz))
-	r.Get("/readyz", s.handle(s.readyz))
-	r.Get("/openapi.json", s.handle(s.openapi))
-	r.Get("/xpd.js", serveScript())
-
-	r.With(s.Guard.Require(access.RoleAssign, access.RolePage)).Post("/v1/treatments", s.handle(s.treatments))
-	r.With(s.Guard.Require(access.RoleAssign)).Post("/v1/treatments/batch", s.handle(s.treatmentsOfMany))
-	r.With(s.beacons(s.Guard.Require(access.RoleAssign, access.RoleIngest, access.RolePage))).Post("/v1/exposures", s.handle(s.expose))
-	r.With(s.beacons(s.Guard.Require(access.RoleIngest, access.RolePage))).Post("/v1/events", s.handle(s.record))
-	r.With(s.Guard.Require(access.RoleAssign, access.RoleExperimenter)).Get("/v1/units/{type}/{id}", s.handle(s.history))
-
-	r.Group(s.definitions)
-	r.With(s.Guard.Require(access.RoleDBA, access.RoleMetrics)).Method(http.MethodGet, "/metrics", s.Metrics)
-}
-
-// definitions are the routes of those who decide what is tried.
-func (s *server) definitions(r chi.Router) {
-	r.Use(s.Guard.Experiments, noted(s.handle))
-
-	r.Get("/v1/layers", s.handle(s.listLayers))
-	r.Post("/v1/layers", s.handle(s.createLayer))
-	r.Get("/v1/layers/{key}", s.handle(s.getLayer))
-
-	r.Get("/v1/experiments", s.handle(s.listExperiments))
-	r.Post("/v1/experiments", s.handle(s.createExperiment))
-	r.Get("/v1/experiments/{key}", s.handle(s.getExperiment))
-	r.Get("/v1/experiments/{key}/versions", s.handle(s.listVersions))
-	r.Get("/v1/experiments/{key}/versions/{version}", s.handle(s.getVersion))
-	r.Get("/v1/experiments/{key}/explain", s.handle(s.explain))
-	r.Post("/v1/experiments/{key}/explain", s.handle(s.explain))
-	r.Put("/v1/experiments/{key}", s.handle(s.reviseExperiment))
-	r.Delete("/v1/experiments/{key}", s.handle(deleteDraft(s.Drafts)))
-	r.Patch("/v1/experiments/{key}", s.handle(s.patchExperiment))
-	r.Post("/v1/experiments/{key}/start", s.handle(s.move(start)))
-	r.Post("/v1/experiments/{key}/pause", s.handle(s.move(pause)))
-	r.Post("/v1/experiments/{key}/resume", s.handle(s.move(resume)))
-	r.Post("/v1/experiments/{key}/stop", s.handle(s.move(stop)))
-	r.Post("/v1/experiments/{key}/archive", s.handle(s.move(archive)))
-	r.Post("/v1/experiments/{key}/switch-off", s.handle(s.move(switchOff)))
-	r.Post("/v1/experiments/{key}/switch-on", s.handle(s.move(switchOn)))
-	r.Post("/v1/experiments/{key}/new-run", s.handle(s.move(newRun)))
-}
-
 func (s *server) handle(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
-	return problem.Handle(s.Logger, Classify, h)
+	return problem.Handle(s.Logger, problem.Classify, h)
 }

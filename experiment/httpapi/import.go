@@ -2,62 +2,78 @@ package httpapi
 
 import (
 	"context"
-	_ "embed" // for the fragment of OpenAPI
 	"encoding/json"
 	"errors"
-	"log/slog"
-	"net/http"
+	"slices"
 	"time"
-
-	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-//go:embed import_openapi.json
-var importOpenAPI []byte
+// importTimeout is long enough for a large batch to outlast a failover.
+const importTimeout = 30 * time.Second
 
-const (
-	maxImportRows = 10_000
-	// importTimeout leaves a large batch the time to see a failover through.
-	importTimeout = 30 * time.Second
-)
-
-// Importer keeps what was made elsewhere, in large batches that are durable when
-// it returns. Sending one again changes nothing. It may expect valid rows, and
-// returns an *experiment.InvalidError for a batch that can never be accepted.
+// Importer stores large batches of data from other systems. Its methods are idempotent, and a batch is durable when
+// they return. Implementations may assume valid rows, and return an *experiment.InvalidError for a batch that can never
+// be accepted.
 type Importer interface {
 	ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error)
 	ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error)
 }
 
-// ImportRoutes returns the routes of imports, for Options.Extra. An importer that is a
-// Loader takes large parts, too.
-func ImportRoutes(importer Importer, guard *access.Guard, now func() time.Time, logger *slog.Logger) func(chi.Router) {
+func listImportRoutes(importer Importer, now func() time.Time) []route.Route {
+	const partLimits = " A part has at most 50,000 lines and 8 MiB. Parts are stored in order, so send at most two at a time."
 	s := &importServer{importer: importer, now: now}
 	s.loader, _ = importer.(Loader)
-	return func(r chi.Router) {
-		r = r.With(deadline(importTimeout), guard.Require(access.RoleIngest))
-		r.Post("/v1/import/assignments", problem.Handle(logger, Classify, s.assignments))
-		r.Post("/v1/import/events", problem.Handle(logger, Classify, s.events))
-		r.Post("/v1/import/assignments/part", problem.Handle(logger, Classify, s.assignmentsPart))
-		r.Post("/v1/import/events/part", problem.Handle(logger, Classify, s.eventsPart))
+	ingest, lines := route.Roles(access.RoleIngest), &route.Body{Content: route.Content{"text/tab-separated-values": ""}}
+	part := []route.Param{
+		route.Query[string]("import", "A UUID that is the same for all parts of the import.").Require().Constrain("format=uuid"),
+		route.Query[int]("part", "The number of the part, from 1. Sending a part again returns the same response.").Require().Constrain("minimum=1"),
+		route.Query[bool]("last", "Set to 1 for the last part, so that all nodes see the rows immediately."),
+		route.Query[string]("unit_type", "The type of all units.").Require(),
 	}
+	return withDeadline(importTimeout, []route.Route{{
+		Pattern: "POST /v1/import/assignments", ID: "importAssignments", Summary: "Import assignments from another system",
+		Description: "Assignments are never overwritten. A row is rejected if its unit has another treatment in the run, or is in another " +
+			"live experiment of the layer. The experiment must have started. The body has at most 1 MiB.",
+		Access: ingest, Handler: route.Decoding[wire.ImportAssignmentsRequest](s.importAssignments), MaxBody: wire.MaxImportBytes,
+	}, {
+		Pattern: "POST /v1/import/events", ID: "importEvents", Summary: "Import events from another system",
+		Description: "An event whose ID is already stored counts as present and changes nothing. The body has at most 1 MiB.",
+		Access:      ingest, Handler: route.Decoding[wire.ImportEventsRequest](s.importEvents), MaxBody: wire.MaxImportBytes,
+	}, {
+		Pattern: "POST /v1/import/assignments/part", ID: "importAssignmentsPart", Summary: "Import one part of a large set of assignments",
+		Description: "Each line has three tab-separated values: the unit, the treatment, and the optional time of the assignment in " +
+			"microseconds since 1970." + partLimits,
+		Access: ingest, Handler: route.NoBody(s.importAssignmentsPart), Body: lines,
+		Params: slices.Concat(part, []route.Param{
+			route.Query[string]("experiment", "The key of the experiment.").Require(),
+			route.Query[bool]("exposed", "Set to 1 if the units were also exposed at the time of their assignment."),
+		}),
+	}, {
+		Pattern: "POST /v1/import/events/part", ID: "importEventsPart", Summary: "Import one part of a large set of events",
+		Description: "Each line has nine tab-separated values: the unit, the event ID (a UUID), the type, the time in microseconds since 1970, " +
+			"the value, the items total, the discounts, the currency and the order ID. Missing values are empty. An optional tenth value " +
+			"holds the properties as a JSON object." + partLimits,
+		Access: ingest, Handler: route.NoBody(s.importEventsPart), Body: lines,
+		Params: append(part, route.Header[string]("X-Xpd-Event-Ids", "Set by xpd import, whose event IDs are version 5 UUIDs that it derives "+
+			"from each row's content or ID column. With this header, a row can correct the total or the buyer of an order that an earlier "+
+			"file loaded.").Constrain("enum=content,enum=column")),
+	}})
 }
-
-// ImportOpenAPI describes the routes of imports, for Options.OpenAPI.
-func ImportOpenAPI() json.RawMessage { return importOpenAPI }
 
 type importServer struct {
 	importer Importer
-	loader   Loader // nil if importer is none
+	loader   Loader // nil if importer is not a Loader
 	now      func() time.Time
 }
 
-type importAssignmentsRequest struct {
+// importAssignmentsInput is the input form of wire.ImportAssignmentsRequest. An invalid time rejects only its row.
+type importAssignmentsInput struct {
 	Experiment string                `json:"experiment"`
 	UnitType   string                `json:"unit_type"`
 	Exposed    bool                  `json:"exposed"`
@@ -67,15 +83,15 @@ type importAssignmentsRequest struct {
 type importAssignmentRow struct {
 	Unit       string `json:"unit"`
 	Treatment  string `json:"treatment"`
-	AssignedAt string `json:"assigned_at"` // absent: when the run started
+	AssignedAt string `json:"assigned_at"` // the default is the start of the run
 }
 
-func (r importAssignmentRow) domain(unitType string, now time.Time, odd *warnings) (experiment.ImportedAssignment, error) {
+func (r importAssignmentRow) toAssignment(unitType string, now time.Time, warns *warnings) (experiment.ImportedAssignment, error) {
 	unit, err := experiment.AdmitUnit(unitType, r.Unit)
 	if err != nil {
 		return experiment.ImportedAssignment{}, err
 	}
-	odd.doubt(unit)
+	warns.addIfSuspicious(unit)
 	a := experiment.ImportedAssignment{Unit: unit, Treatment: r.Treatment}
 	if r.AssignedAt != "" {
 		if a.At, err = experiment.ParseTime("assigned_at", r.AssignedAt); err != nil {
@@ -85,46 +101,35 @@ func (r importAssignmentRow) domain(unitType string, now time.Time, odd *warning
 	return a, a.Validate(now)
 }
 
-type importResponse struct {
-	Inserted int               `json:"inserted"`
-	Present  int               `json:"present"`
-	Rejected []importRejection `json:"rejected"`
-	Warnings warnings          `json:"warnings,omitempty"`
-}
-
-type importRejection struct {
-	Row    int    `json:"row"`
-	Reason string `json:"reason"`
-}
-
-func (s *importServer) assignments(w http.ResponseWriter, r *http.Request) error {
-	var req importAssignmentsRequest
-	if err := problem.Decode(w, r, maxBatchBody, &req); err != nil {
-		return err
+func (s *importServer) importAssignments(r *route.Request) (wire.ImportResponse, error) {
+	var req importAssignmentsInput
+	if err := r.Decode(&req); err != nil {
+		return wire.ImportResponse{}, err
 	}
 	if req.Experiment == "" {
-		return invalid("experiment", "is required")
+		return wire.ImportResponse{}, invalid("experiment", "is required")
 	}
 	if err := checkImportRows(len(req.Rows)); err != nil {
-		return err
+		return wire.ImportResponse{}, err
 	}
 	batch := experiment.AssignmentImport{Experiment: req.Experiment, UnitType: req.UnitType, Exposed: req.Exposed}
 	now := s.now()
-	rows, places, resp := importRows(req.Rows, func(row importAssignmentRow, odd *warnings) (experiment.ImportedAssignment, error) {
-		return row.domain(req.UnitType, now, odd)
+	rows, indexes, resp := parseImportRows(req.Rows, func(row importAssignmentRow, warns *warnings) (experiment.ImportedAssignment, error) {
+		return row.toAssignment(req.UnitType, now, warns)
 	})
-	// Sent even without a valid row: that the experiment takes none is worth more
-	// to know than what is wrong with each.
+	// Call the importer even without valid rows, because an error about the experiment is more useful than the errors
+	// about the rows.
 	batch.Rows = rows
 	result, err := s.importer.ImportAssignments(r.Context(), batch)
 	if err != nil {
-		return err
+		return wire.ImportResponse{}, err
 	}
-	resp.add(result, places)
-	return problem.WriteJSON(w, http.StatusOK, resp)
+	addResult(&resp, result, indexes)
+	return resp, nil
 }
 
-type importEventsRequest struct {
+// importEventsInput is the input form of wire.ImportEventsRequest. An invalid time or property affects only its row.
+type importEventsInput struct {
 	UnitType string           `json:"unit_type"`
 	Rows     []importEventRow `json:"rows"`
 }
@@ -133,7 +138,7 @@ type importEventRow struct {
 	ID         string       `json:"id"`
 	Unit       string       `json:"unit"`
 	Type       string       `json:"type"`
-	OccurredAt string       `json:"occurred_at"` // absent: now
+	OccurredAt string       `json:"occurred_at"` // the default is now
 	Value      *float64     `json:"value"`
 	ItemsTotal *sent.Amount `json:"items_total"`
 	Discounts  *sent.Amount `json:"discounts"`
@@ -143,82 +148,82 @@ type importEventRow struct {
 	Properties map[string]json.RawMessage `json:"properties"`
 }
 
-func (r importEventRow) domain(unitType string, now time.Time, odd *warnings) (experiment.Event, error) {
-	in := eventJSON{
-		ID: r.ID, Unit: unitJSON{Type: unitType, ID: sent.ID(r.Unit)}, Type: r.Type,
+func (r importEventRow) toEvent(unitType string, now time.Time, warns *warnings) (experiment.Event, error) {
+	in := eventInput{
+		ID: r.ID, Unit: unitInput{Type: unitType, ID: sent.ID(r.Unit)}, Type: r.Type,
 		Value: r.Value, ItemsTotal: r.ItemsTotal, Discounts: r.Discounts, Currency: r.Currency, OrderID: sent.ID(r.OrderID),
 	}
 	if r.OccurredAt != "" {
 		in.OccurredAt = &r.OccurredAt
 	}
-	e, err := in.domain(now)
+	e, err := in.toEvent(now)
 	if err != nil {
 		return e, err
 	}
-	odd.doubt(e.Unit)
-	e.Order, e.Properties = importedOrder(e.Order, odd), importedProperties(r.Properties, odd)
+	warns.addIfSuspicious(e.Unit)
+	e.Order, e.Properties = importedOrder(e.Order, warns), importedProperties(r.Properties, warns)
 	return e, e.Validate(now)
 }
 
-func importedOrder(id string, odd *warnings) string {
+func importedOrder(id string, warns *warnings) string {
 	kept, left := experiment.AdmitOrder(id)
-	odd.add(sent.LeftOut(left).Warnings()...)
+	warns.add(sent.LeftOut(left).Warnings()...)
 	return kept
 }
 
-func importedProperties(in map[string]json.RawMessage, odd *warnings) map[string]experiment.Value {
+func importedProperties(in map[string]json.RawMessage, warns *warnings) map[string]experiment.Value {
 	kept, left := sent.Properties(in)
-	odd.add(left.Warnings()...)
+	warns.add(left.Warnings()...)
 	return kept
 }
 
-func (s *importServer) events(w http.ResponseWriter, r *http.Request) error {
-	var req importEventsRequest
-	if err := problem.Decode(w, r, maxBatchBody, &req); err != nil {
-		return err
+func (s *importServer) importEvents(r *route.Request) (wire.ImportResponse, error) {
+	var req importEventsInput
+	if err := r.Decode(&req); err != nil {
+		return wire.ImportResponse{}, err
 	}
 	if err := checkImportRows(len(req.Rows)); err != nil {
-		return err
+		return wire.ImportResponse{}, err
 	}
 	now := s.now()
-	events, places, resp := importRows(req.Rows, func(row importEventRow, odd *warnings) (experiment.Event, error) {
-		return row.domain(req.UnitType, now, odd)
+	events, indexes, resp := parseImportRows(req.Rows, func(row importEventRow, warns *warnings) (experiment.Event, error) {
+		return row.toEvent(req.UnitType, now, warns)
 	})
 	if len(events) > 0 {
 		result, err := s.importer.ImportEvents(r.Context(), events)
 		if err != nil {
-			return err
+			return wire.ImportResponse{}, err
 		}
-		resp.add(result, places)
+		addResult(&resp, result, indexes)
 	}
-	return problem.WriteJSON(w, http.StatusOK, resp)
+	return resp, nil
 }
 
 func checkImportRows(n int) error {
-	if n == 0 || n > maxImportRows {
-		return invalid("rows", "must be 1 to %d", maxImportRows)
+	if n == 0 || n > wire.MaxImportRows {
+		return invalid("rows", "must be 1 to %d", wire.MaxImportRows)
 	}
 	return nil
 }
 
-// importRows returns the valid rows with their places in the request, and an
-// answer that has the other ones rejected.
-func importRows[In, Out any](in []In, parse func(In, *warnings) (Out, error)) (rows []Out, places []int, resp *importResponse) {
-	rows, places = make([]Out, 0, len(in)), make([]int, 0, len(in))
-	resp = &importResponse{Rejected: []importRejection{}}
+// parseImportRows returns the valid rows, their indexes in the request, and a response that lists the rejected rows.
+func parseImportRows[In, Out any](in []In, parse func(In, *warnings) (Out, error)) (rows []Out, indexes []int, resp wire.ImportResponse) {
+	rows, indexes = make([]Out, 0, len(in)), make([]int, 0, len(in))
+	resp = wire.ImportResponse{Rejected: []wire.ImportRejection{}}
 	for i, raw := range in {
-		row, err := parse(raw, &resp.Warnings)
+		row, err := parse(raw, (*warnings)(&resp.Warnings))
 		if err != nil {
-			resp.Rejected = append(resp.Rejected, importRejection{i, rowReason(err)})
+			resp.Rejected = append(resp.Rejected, wire.ImportRejection{Row: i, Reason: rowReason(err)})
 			continue
 		}
 		rows = append(rows, row)
-		places = append(places, i)
+		indexes = append(indexes, i)
 	}
-	return rows, places, resp
+	return rows, indexes, resp
 }
 
-// rowReason names the field without the path to it, as the row says that.
+// rowReason returns the reason for a rejected row. It names the field without a path, because the rejection has the row
+// number.
 func rowReason(err error) string {
 	if e, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return e.Error()
@@ -226,10 +231,11 @@ func rowReason(err error) string {
 	return "is not valid"
 }
 
-// add takes in what the importer said about the rows that were in those places.
-func (resp *importResponse) add(result experiment.ImportResult, places []int) {
+// addResult copies the importer's result to resp. indexes maps the importer's rows to the rows of the request.
+func addResult(resp *wire.ImportResponse, result experiment.ImportResult, indexes []int) {
 	resp.Inserted, resp.Present = result.Inserted, result.Present
+	resp.Corrected, resp.Moved, resp.Remarks = result.Corrected, result.Moved, result.Remarks
 	for _, r := range result.Rejected {
-		resp.Rejected = append(resp.Rejected, importRejection{places[r.Row], r.Reason})
+		resp.Rejected = append(resp.Rejected, wire.ImportRejection{Row: indexes[r.Row], Reason: r.Reason})
 	}
 }

@@ -12,25 +12,21 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// Bounds of a part of a large import.
-const (
-	maxPartRows = 50_000
-	maxPartBody = 8 << 20
-)
-
-// Loader keeps large imports part by part, faster than batches by themselves. A part that
-// is sent again gets the same answer.
+// Loader stores large imports in parts, which is faster than independent batches. A part that is sent again gets the
+// same result.
 type Loader interface {
 	LoadAssignments(ctx context.Context, part experiment.ImportPart, in experiment.AssignmentImport) (experiment.ImportResult, error)
 	LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error)
 }
 
-// limitBodies lets parts of an import and lists of units be larger than other requests.
+// limitBodies limits the size of request bodies. Import parts, unit lists and item rules have higher limits.
 func limitBodies(next http.Handler) http.Handler {
-	usual, part, list := problem.Limit(maxBatchBody)(next), problem.Limit(maxPartBody)(next), problem.Limit(maxListBytes)(next)
+	usual, part, list := problem.Limit(maxBatchBody)(next), problem.Limit(wire.MaxPartBytes)(next), problem.Limit(maxListBytes)(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/v1/import/") && strings.HasSuffix(r.URL.Path, "/part") {
 			part.ServeHTTP(w, r)
@@ -44,19 +40,19 @@ func limitBodies(next http.Handler) http.Handler {
 	})
 }
 
-func (s *importServer) assignmentsPart(w http.ResponseWriter, r *http.Request) error {
-	part, lines, err := s.readPart(r)
+func (s *importServer) importAssignmentsPart(r *route.Request) (wire.ImportResponse, error) {
+	part, lines, err := s.readPart(r.Request)
 	if err != nil {
-		return err
+		return wire.ImportResponse{}, err
 	}
 	q := r.URL.Query()
 	in := experiment.AssignmentImport{Experiment: q.Get("experiment"), UnitType: q.Get("unit_type")}
-	if in.Exposed, err = flag(r, "exposed"); err != nil {
-		return err
+	if in.Exposed, err = boolParam(r.Request, "exposed"); err != nil {
+		return wire.ImportResponse{}, err
 	}
 	now := s.now()
-	rows, places, resp := importRows(lines, func(line string, odd *warnings) (experiment.ImportedAssignment, error) {
-		f, err := cells(line, 3, 3)
+	rows, indexes, resp := parseImportRows(lines, func(line string, warns *warnings) (experiment.ImportedAssignment, error) {
+		f, err := splitCells(line, 3, 3)
 		if err != nil {
 			return experiment.ImportedAssignment{}, err
 		}
@@ -64,8 +60,8 @@ func (s *importServer) assignmentsPart(w http.ResponseWriter, r *http.Request) e
 		if a.Unit, err = experiment.AdmitUnit(in.UnitType, f[0]); err != nil {
 			return a, err
 		}
-		odd.doubt(a.Unit)
-		if a.At, err = microseconds("assigned_at", f[2]); err != nil {
+		warns.addIfSuspicious(a.Unit)
+		if a.At, err = parseMicroseconds("assigned_at", f[2]); err != nil {
 			return a, err
 		}
 		return a, a.Validate(now)
@@ -73,20 +69,25 @@ func (s *importServer) assignmentsPart(w http.ResponseWriter, r *http.Request) e
 	in.Rows = rows
 	result, err := s.loader.LoadAssignments(r.Context(), part, in)
 	if err != nil {
-		return err
+		return wire.ImportResponse{}, err
 	}
-	resp.add(result, places)
-	return problem.WriteJSON(w, http.StatusOK, resp)
+	addResult(&resp, result, indexes)
+	return resp, nil
 }
 
-func (s *importServer) eventsPart(w http.ResponseWriter, r *http.Request) error {
-	part, lines, err := s.readPart(r)
+func (s *importServer) importEventsPart(r *route.Request) (wire.ImportResponse, error) {
+	part, lines, err := s.readPart(r.Request)
 	if err != nil {
-		return err
+		return wire.ImportResponse{}, err
+	}
+	// This is a header because nodes of earlier releases refuse unknown query parameters.
+	part.IDs = experiment.IDOrigin(r.Header.Get("X-Xpd-Event-Ids"))
+	if part.IDs != experiment.IDsFromSender && part.IDs != experiment.IDsFromContent && part.IDs != experiment.IDsFromColumn {
+		return wire.ImportResponse{}, invalid("X-Xpd-Event-Ids", "must be content or column")
 	}
 	unitType, now := r.URL.Query().Get("unit_type"), s.now()
-	events, places, resp := importRows(lines, func(line string, odd *warnings) (experiment.Event, error) {
-		e, err := parseEventLine(unitType, line, now, odd)
+	events, indexes, resp := parseImportRows(lines, func(line string, warns *warnings) (experiment.Event, error) {
+		e, err := parseEventLine(unitType, line, now, warns)
 		if err != nil {
 			return e, err
 		}
@@ -94,27 +95,27 @@ func (s *importServer) eventsPart(w http.ResponseWriter, r *http.Request) error 
 	})
 	result, err := s.loader.LoadEvents(r.Context(), part, events)
 	if err != nil {
-		return err
+		return wire.ImportResponse{}, err
 	}
-	resp.add(result, places)
-	return problem.WriteJSON(w, http.StatusOK, resp)
+	addResult(&resp, result, indexes)
+	return resp, nil
 }
 
-func parseEventLine(unitType, line string, now time.Time, odd *warnings) (experiment.Event, error) {
+func parseEventLine(unitType, line string, now time.Time, warns *warnings) (experiment.Event, error) {
 	var e experiment.Event
-	f, err := cells(line, 9, 10)
+	f, err := splitCells(line, 9, 10)
 	if err != nil {
 		return e, err
 	}
 	if e.Unit, err = experiment.AdmitUnit(unitType, f[0]); err != nil {
 		return e, err
 	}
-	odd.doubt(e.Unit)
+	warns.addIfSuspicious(e.Unit)
 	if e.ID, err = experiment.ParseEventID(f[1]); err != nil {
 		return e, err
 	}
-	e.Type, e.Currency, e.Order = f[2], f[7], importedOrder(f[8], odd)
-	if e.OccurredAt, err = microseconds("occurred_at", f[3]); err != nil {
+	e.Type, e.Currency, e.Order = f[2], f[7], importedOrder(f[8], warns)
+	if e.OccurredAt, err = parseMicroseconds("occurred_at", f[3]); err != nil {
 		return e, err
 	}
 	if e.OccurredAt.IsZero() {
@@ -127,26 +128,26 @@ func parseEventLine(unitType, line string, now time.Time, odd *warnings) (experi
 		}
 		e.Value = &v
 	}
-	if e.ItemsTotal, err = optionalInt("items_total", f[5]); err != nil {
+	if e.ItemsTotal, err = parseOptionalInt("items_total", f[5]); err != nil {
 		return e, err
 	}
-	if e.Discounts, err = optionalInt("discounts", f[6]); err != nil || len(f) < 10 || f[9] == "" {
+	if e.Discounts, err = parseOptionalInt("discounts", f[6]); err != nil || len(f) < 10 || f[9] == "" {
 		return e, err
 	}
 	var in map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(f[9]), &in); err != nil {
 		return e, invalid("properties", "must be a JSON object")
 	}
-	e.Properties = importedProperties(in, odd)
+	e.Properties = importedProperties(in, warns)
 	return e, nil
 }
 
-// readPart returns the lines of a body of tab-separated values. No value holds a tab or
-// the end of a line, which are control characters.
+// readPart returns the part's parameters and the lines of its tab-separated body. No escaping is needed, because valid
+// values contain no control characters.
 func (s *importServer) readPart(r *http.Request) (experiment.ImportPart, []string, error) {
 	var part experiment.ImportPart
 	if s.loader == nil {
-		return part, nil, kindNoRoute.problem("this node takes imports in batches only", "")
+		return part, nil, kindNoRoute.problem("this node takes imports in batches only")
 	}
 	q := r.URL.Query()
 	id, err := uuid.Parse(q.Get("import"))
@@ -157,22 +158,22 @@ func (s *importServer) readPart(r *http.Request) (experiment.ImportPart, []strin
 	if part.No, err = strconv.Atoi(q.Get("part")); err != nil || part.No < 1 {
 		return part, nil, invalid("part", "must be a number from 1")
 	}
-	if part.Last, err = flag(r, "last"); err != nil {
+	if part.Last, err = boolParam(r, "last"); err != nil {
 		return part, nil, err
 	}
 	var body strings.Builder
-	body.Grow(int(min(max(r.ContentLength, 0), maxPartBody)))
+	body.Grow(int(min(max(r.ContentLength, 0), wire.MaxPartBytes)))
 	if _, err := io.Copy(&body, r.Body); err != nil {
 		return part, nil, &problem.Problem{Kind: problem.BadJSON(), Detail: "the body could not be read to its end"}
 	}
 	lines := strings.Split(strings.TrimSuffix(body.String(), "\n"), "\n")
-	if body.Len() == 0 || len(lines) > maxPartRows {
-		return part, nil, invalid("body", "must be 1 to %d lines", maxPartRows)
+	if body.Len() == 0 || len(lines) > wire.MaxPartRows {
+		return part, nil, invalid("body", "must be 1 to %d lines", wire.MaxPartRows)
 	}
 	return part, lines, nil
 }
 
-func cells(line string, least, most int) ([]string, error) {
+func splitCells(line string, least, most int) ([]string, error) {
 	f := strings.Split(line, "\t")
 	if len(f) < least || len(f) > most {
 		return nil, invalid("row", "has %d values, not %d", len(f), most)
@@ -180,8 +181,8 @@ func cells(line string, least, most int) ([]string, error) {
 	return f, nil
 }
 
-// microseconds reads Unix time; nothing is the zero time.
-func microseconds(field, text string) (time.Time, error) {
+// parseMicroseconds parses a Unix time in microseconds. An empty text gives the zero time.
+func parseMicroseconds(field, text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
@@ -192,9 +193,9 @@ func microseconds(field, text string) (time.Time, error) {
 	return time.UnixMicro(n).UTC(), nil
 }
 
-func optionalInt(field, text string) (*int64, error) {
+func parseOptionalInt(field, text string) (*int64, error) {
 	if text == "" {
-		return nil, nil //nolint:nilnil // there is none
+		return nil, nil //nolint:nilnil // the value is optional
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -47,7 +46,7 @@ func newImportAPI(t *testing.T) (*api, *importer) {
 	t.Helper()
 	m := &importer{}
 	return newAPI(t, func(o *httpapi.Options) {
-		o.Extra = httpapi.ImportRoutes(m, openGuard(), clock, slog.New(slog.DiscardHandler))
+		o.Importer = m
 	}), m
 }
 
@@ -129,8 +128,7 @@ func TestImportEvents_properties(t *testing.T) {
 	t.Parallel()
 	m := &importer{}
 	a := newAPI(t, func(o *httpapi.Options) {
-		o.Extra = httpapi.ImportRoutes(loader{m}, openGuard(), clock, slog.New(slog.DiscardHandler))
-		o.OpenAPI = append(o.OpenAPI, httpapi.ImportOpenAPI())
+		o.Importer = loader{m}
 	})
 	const id = "0195a0f4-6c3e-7b1a-9f55-0123456789ab"
 	properties := map[string]experiment.Value{"device": experiment.StringValue("a\"<ä>"), "items": experiment.IntValue(3), "rate": experiment.FloatValue(3)}

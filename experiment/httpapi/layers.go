@@ -6,63 +6,48 @@ import (
 	"net/url"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-type layerRequest struct {
-	Key      string `json:"key"`
-	UnitType string `json:"unit_type"`
-	Domain   string `json:"domain"`
+func encodeLayer(l experiment.Layer) wire.Layer {
+	return wire.Layer{Key: l.Key, UnitType: l.UnitType, Domain: l.Domain, CreatedAt: l.CreatedAt}
 }
 
-type layersAnswer struct {
-	Layers []experiment.Layer `json:"layers"`
-}
-
-func (s *server) listLayers(w http.ResponseWriter, r *http.Request) error {
+func (s *server) listLayers(r *route.Request) (wire.Layers, error) {
 	layers, err := s.Layers.Layers(r.Context())
-	if err != nil {
-		return err
+	out := wire.Layers{Layers: make([]wire.Layer, len(layers))}
+	for i, l := range layers {
+		out.Layers[i] = encodeLayer(l)
 	}
-	return problem.WriteJSON(w, http.StatusOK, layersAnswer{append([]experiment.Layer{}, layers...)}) // a list, also of none
+	return out, err
 }
 
-func (s *server) getLayer(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
-	if err != nil {
-		return err
-	}
+func (s *server) getLayer(r *route.Request, key string) (wire.Layer, error) {
 	l, err := s.Layers.Layer(r.Context(), key)
-	if err != nil {
-		return err
-	}
-	return problem.WriteJSON(w, http.StatusOK, l)
+	return encodeLayer(l), err
 }
 
-// createLayer answers 201, or 200 if the very same layer is there already.
-func (s *server) createLayer(w http.ResponseWriter, r *http.Request) error {
-	var req layerRequest
-	if err := problem.Decode(w, r, maxBody, &req); err != nil {
-		return err
-	}
+// createLayer returns 201, or 200 if an identical layer exists.
+func (s *server) createLayer(r *route.Request, req wire.LayerDefinition) (wire.Layer, error) {
 	want := experiment.Layer{Key: req.Key, UnitType: req.UnitType, Domain: req.Domain}
 	if err := want.Validate(); err != nil {
-		return err
+		return wire.Layer{}, err
 	}
-	status := http.StatusCreated
 	got, err := s.Layers.CreateLayer(r.Context(), want)
 	if errors.Is(err, experiment.ErrExists) {
-		status = http.StatusOK
+		r.Status = http.StatusOK
 		if got, err = s.Layers.Layer(r.Context(), want.Key); err == nil && (got.UnitType != want.UnitType || got.Domain != want.Domain) {
 			err = experiment.ErrExists
 		}
 	}
 	if err != nil {
-		return err
+		return wire.Layer{}, err
 	}
 	if experiment.NoteOf(r.Context()).DryRun {
-		return problem.WriteJSON(w, http.StatusOK, got)
+		r.Status = http.StatusOK
+		return encodeLayer(got), nil
 	}
-	w.Header().Set("Location", "/v1/layers/"+url.PathEscape(got.Key))
-	return problem.WriteJSON(w, status, got)
+	r.ResponseHeader.Set("Location", "/v1/layers/"+url.PathEscape(got.Key))
+	return encodeLayer(got), nil
 }

@@ -2,8 +2,6 @@ package httpapi
 
 import (
 	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -13,15 +11,14 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-//go:embed leases_openapi.json
-var leasesOpenAPI []byte
-
-// Leaser keeps the leases of processes that decide by themselves. Renew returns
-// experiment.ErrConflict for a renewal that was overtaken, End experiment.ErrNotFound.
+// Leaser stores the leases of SDK processes that use local evaluation. Renew returns experiment.ErrConflict if a later
+// renewal has already arrived. End returns experiment.ErrNotFound for an unknown lease.
 type Leaser interface {
 	Leases(ctx context.Context) ([]experiment.Lease, error)
 	Renew(ctx context.Context, id [16]byte, r experiment.Renewal) (experiment.Grant, error)
@@ -29,32 +26,39 @@ type Leaser interface {
 	Write(ctx context.Context, all []experiment.Decided) (experiment.Written, error)
 }
 
-// LeaseRoutes returns the routes of shops that decide in their own process, for Options.Extra.
-func LeaseRoutes(leases Leaser, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
-	s := &leaseServer{leases, logger}
-	return func(r chi.Router) {
-		r.Use(deadline(defaultTimeout))
-		r.With(guard.Experiments).Get("/v1/leases", problem.Handle(logger, Classify, s.list))
-		r.With(guard.Require(access.RoleAssign)).Put("/v1/leases/{id}", problem.Handle(logger, Classify, s.renew))
-		r.With(guard.Require(access.RoleExperimenter)).Delete("/v1/leases/{id}", problem.Handle(logger, Classify, s.end))
-		r.With(guard.Require(access.RoleAssign)).Post("/v1/decisions", problem.Handle(logger, Classify, s.write))
-	}
+// tokenWatcher is a Leaser that ends a lease when the token of its last renewal is no longer valid.
+type tokenWatcher interface {
+	WatchToken(id [16]byte, r experiment.Renewal, tokenValid func() bool)
 }
 
-// LeaseOpenAPI describes the routes of LeaseRoutes, for Options.OpenAPI.
-func LeaseOpenAPI() json.RawMessage { return leasesOpenAPI }
+func listLeaseRoutes(leases Leaser, guard *access.Guard, logger *slog.Logger) []route.Route {
+	s := &leaseServer{leases, guard, logger}
+	id := []route.Param{route.Path("id", "A UUID that the SDK process generates at startup.")}
+	return withDeadline(defaultTimeout, []route.Route{{
+		Pattern: "GET /v1/leases", ID: "listLeases", Summary: "List the leases of SDK processes that use local evaluation",
+		Access: route.Experiments(), Handler: route.NoBody(s.list),
+	}, {
+		Pattern: "PUT /v1/leases/{id}", ID: "renewLease", Summary: "Acquire, renew or release an SDK lease",
+		Description: "docs/internals/local-evaluation-protocol.md specifies the protocol.",
+		Access:      route.Roles(access.RoleAssign), Handler: route.Decoding[experiment.Renewal](s.renew), Params: id, MaxBody: maxBatchBody,
+	}, {
+		Pattern: "DELETE /v1/leases/{id}", ID: "endLease", Summary: "End the lease of a dead SDK process",
+		Access: route.Roles(access.RoleExperimenter), Handler: route.NoBody(s.end), Params: id,
+	}, {
+		Pattern: "POST /v1/decisions", ID: "writeDecisions", Summary: "Store the treatments that an SDK process assigned locally",
+		Access: route.Roles(access.RoleAssign), Handler: route.JSON(s.writeDecisions), MaxBody: maxBatchBody,
+	}})
+}
 
 type leaseServer struct {
 	leases Leaser
+	guard  *access.Guard
 	log    *slog.Logger
 }
 
-func (s *leaseServer) list(w http.ResponseWriter, r *http.Request) error {
+func (s *leaseServer) list(r *route.Request) (wire.Leases, error) {
 	all, err := s.leases.Leases(r.Context())
-	if err != nil {
-		return err
-	}
-	return problem.WriteJSON(w, http.StatusOK, map[string]any{"leases": all})
+	return wire.Leases{Leases: all}, err
 }
 
 func leaseID(r *http.Request) (uuid.UUID, error) {
@@ -65,62 +69,69 @@ func leaseID(r *http.Request) (uuid.UUID, error) {
 	return id, nil
 }
 
-func (s *leaseServer) renew(w http.ResponseWriter, r *http.Request) error {
-	id, err := leaseID(r)
+func (s *leaseServer) renew(r *route.Request) (experiment.Grant, error) {
+	id, err := leaseID(r.Request)
 	if err != nil {
-		return err
+		return experiment.Grant{}, err
 	}
 	var req experiment.Renewal
-	if err := problem.Decode(w, r, maxBatchBody, &req); err != nil {
-		return err
+	if err := r.Decode(&req); err != nil {
+		return experiment.Grant{}, err
 	}
 	if err := req.Validate(); err != nil {
-		return err
+		return experiment.Grant{}, err
 	}
 	grant, err := s.leases.Renew(r.Context(), id, req)
 	if errors.Is(err, experiment.ErrConflict) {
-		return kindStaleETag.problem("a later renewal has overtaken this one", "no")
+		return experiment.Grant{}, &problem.Problem{Kind: problem.StaleETag(), Detail: "a later renewal has overtaken this one", Field: "no"}
 	}
 	if err != nil {
-		return err
+		return experiment.Grant{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, grant)
+	if watcher, ok := s.leases.(tokenWatcher); ok {
+		watcher.WatchToken(id, req, s.guard.Revalidator(r.Request, access.RoleAssign))
+	}
+	return grant, nil
 }
 
-func (s *leaseServer) end(w http.ResponseWriter, r *http.Request) error {
-	id, err := leaseID(r)
+func (s *leaseServer) end(r *route.Request) (route.None, error) {
+	id, err := leaseID(r.Request)
 	if err != nil {
-		return err
+		return route.None{}, err
 	}
 	if err := s.leases.End(r.Context(), id); err != nil {
-		return err
+		return route.None{}, err
 	}
 	s.log.WarnContext(r.Context(), "a lease was ended by hand", "lease", id)
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return route.None{}, nil
 }
 
+// decisionsRequest is a batch of local decisions.
+//
+//openapi:closed
 type decisionsRequest struct {
-	Decisions []struct {
-		Unit       unitJSON           `json:"unit"`
-		At         string             `json:"at"`
-		Treatments []experiment.Given `json:"treatments"`
-	} `json:"decisions"`
+	Decisions []leaseDecision `json:"decisions" jsonschema:"minItems=1,maxItems=1000"`
 }
 
-// write leaves out what is wrong, and stores the rest.
-func (s *leaseServer) write(w http.ResponseWriter, r *http.Request) error {
-	var req decisionsRequest
-	if err := problem.Decode(w, r, maxBatchBody, &req); err != nil {
-		return err
-	}
+// leaseDecision lists the treatments that an SDK process assigned to one unit.
+//
+//openapi:name LeaseDecision
+//openapi:closed
+type leaseDecision struct {
+	Unit       unitInput          `json:"unit"`
+	At         string             `json:"at" jsonschema:"format=date-time"`
+	Treatments []experiment.Given `json:"treatments"`
+}
+
+// writeDecisions stores the valid decisions and reports the others as rejected.
+func (s *leaseServer) writeDecisions(r *route.Request, req decisionsRequest) (experiment.Written, error) {
 	if n := len(req.Decisions); n == 0 || n > maxRequests {
-		return invalid("decisions", "must be 1 to %d", maxRequests)
+		return experiment.Written{}, invalid("decisions", "must be 1 to %d", maxRequests)
 	}
 	var all []experiment.Decided
 	var rejected []string
 	for _, d := range req.Decisions {
-		unit, err := d.Unit.domain()
+		unit, err := d.Unit.toUnit()
 		var at time.Time
 		if err == nil {
 			at, err = experiment.ParseTime("at", d.At)
@@ -138,11 +149,11 @@ func (s *leaseServer) write(w http.ResponseWriter, r *http.Request) error {
 	}
 	written, err := s.leases.Write(r.Context(), all)
 	if err != nil {
-		return err
+		return experiment.Written{}, err
 	}
 	if written.Conflicts > 0 {
 		s.log.WarnContext(r.Context(), "decisions of a shop came after others: reports leave their units out", "conflicts", written.Conflicts)
 	}
 	written.Rejected = append(rejected, written.Rejected...)
-	return problem.WriteJSON(w, http.StatusOK, written)
+	return written, nil
 }

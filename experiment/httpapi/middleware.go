@@ -16,11 +16,10 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// metrics holds the histogram of requests by route pattern, method and status:
-// small, closed sets.
+// metrics holds the request histogram. Its labels (route pattern, method and status) have few, fixed values.
 type metrics struct {
 	duration *prometheus.HistogramVec
-	served   func(route string, code int, now time.Time, took time.Duration) // nil: nobody asks
+	served   func(route string, code int, now time.Time, took time.Duration) // Options.Served; may be nil
 }
 
 func newMetrics(reg prometheus.Registerer, served func(string, int, time.Time, time.Duration)) *metrics {
@@ -62,11 +61,11 @@ func methodOf(r *http.Request) string {
 	}
 }
 
-// recoverPanics answers a panic with a 500 and logs it, so that one broken
-// request does not look like a lost connection, which clients send again.
+// recoverPanics logs a panic and responds with 500. Otherwise the client would see a lost connection and retry the
+// broken request.
 func recoverPanics(logger *slog.Logger) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
-		return problem.Handle(logger, Classify, func(w http.ResponseWriter, r *http.Request) (err error) {
+		return problem.Handle(logger, problem.Classify, func(w http.ResponseWriter, r *http.Request) (err error) {
 			defer func() {
 				switch cause := recover(); cause {
 				case nil:
@@ -82,12 +81,12 @@ func recoverPanics(logger *slog.Logger) func(http.Handler) http.Handler {
 	}
 }
 
-// deadline ends the context of a request after d. What then is still waiting for
-// a primary answers 503.
+// deadline cancels the context of a request after d, plus any extension from extendDeadlines. A request that is still
+// waiting for a primary then gets 503.
 func deadline(d time.Duration) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			longer, _ := r.Context().Value(longerKey{}).(time.Duration)
+			longer, _ := r.Context().Value(deadlineExtensionKey{}).(time.Duration)
 			ctx, cancel := context.WithTimeout(r.Context(), d+longer)
 			defer cancel()
 			next.ServeHTTP(w, r.WithContext(ctx))
@@ -95,17 +94,17 @@ func deadline(d time.Duration) func(http.Handler) http.Handler {
 	}
 }
 
-type longerKey struct{}
+type deadlineExtensionKey struct{}
 
-// prolong has every deadline of a request come later by what longer returns.
-func prolong(longer func() time.Duration) func(http.Handler) http.Handler {
+// extendDeadlines extends every deadline of a request by the duration that longer returns.
+func extendDeadlines(longer func() time.Duration) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		if longer == nil {
 			return next
 		}
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if d := longer(); d > 0 {
-				r = r.WithContext(context.WithValue(r.Context(), longerKey{}, d))
+				r = r.WithContext(context.WithValue(r.Context(), deadlineExtensionKey{}, d))
 			}
 			next.ServeHTTP(w, r)
 		})

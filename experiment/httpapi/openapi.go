@@ -6,11 +6,10 @@ import (
 	"fmt"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPIDocument []byte
 
-// document is the part of an OpenAPI document that fragments add to. The rest
-// passes through as it is.
+// document is the part of an OpenAPI document to which fragments add. Everything else passes through unchanged.
 type document struct {
 	OpenAPI    string                `json:"openapi,omitempty"`
 	Info       json.RawMessage       `json:"info,omitempty"`
@@ -18,7 +17,7 @@ type document struct {
 	Components components            `json:"components"`
 }
 
-// operations are those of one path, by method.
+// operations holds the operations of one path, by method.
 type operations map[string]json.RawMessage
 
 type components struct {
@@ -30,12 +29,12 @@ type components struct {
 	SecuritySchemes map[string]json.RawMessage `json:"securitySchemes,omitempty"`
 }
 
-// mergeOpenAPI returns the document of this package with the paths and components
-// of fragments added. Nothing may be described twice.
+// mergeOpenAPI returns this package's document with the paths and components of fragments added. A duplicate operation
+// or component is an error.
 func mergeOpenAPI(fragments []json.RawMessage) ([]byte, error) {
 	var doc document
 	if err := json.Unmarshal(openAPIDocument, &doc); err != nil {
-		return nil, fmt.Errorf("read openapi.json: %w", err)
+		return nil, fmt.Errorf("read openapi.gen.json: %w", err)
 	}
 	for i, raw := range fragments {
 		var f document

@@ -16,37 +16,141 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/internal/bucketing"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route/openapitest"
 )
 
-// routesOnly returns the API with imports but nothing behind it.
-func routesOnly() http.Handler {
+// stubOptions enables all routes, with stores that must not be called.
+func stubOptions() Options {
+	var stub struct {
+		Importer
+		Data
+		Aliaser
+		Leaser
+		Reviews
+	}
 	logger := slog.New(slog.DiscardHandler)
-	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()})
-	return New(Options{
-		Metrics: http.NotFoundHandler(), Guard: guard, Logger: logger, Registry: prometheus.NewRegistry(),
-		Extra: func(r chi.Router) {
-			r.Group(ImportRoutes(nil, guard, time.Now, logger))
-			r.Group(DataRoutes(nil, guard, logger))
-			r.Group(TargetRoutes(nil, guard, logger))
-			r.Group(AliasRoutes(nil, guard, logger))
-		},
-		OpenAPI: []json.RawMessage{ImportOpenAPI(), DataOpenAPI(), TargetOpenAPI(), AliasOpenAPI()},
-	})
+	return Options{
+		Importer: stub, Data: stub, Aliaser: stub, Leaser: stub, Reviews: stub,
+		Targets: struct {
+			Targets
+			optionalTargets
+		}{},
+		Guard:   access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}),
+		Metrics: http.NotFoundHandler(), Logger: logger, Registry: prometheus.NewRegistry(),
+	}
 }
 
-type schema struct {
-	Ref        string             `json:"$ref"`
-	Type       any                `json:"type"`
-	Format     string             `json:"format"`
-	Enum       []string           `json:"enum"`
-	Properties map[string]*schema `json:"properties"`
-	Required   []string           `json:"required"`
-	Items      *schema            `json:"items"`
-	Closed     *bool              `json:"additionalProperties"`
+// optionalTargets has the optional methods of Targets.
+type optionalTargets interface {
+	SharedMetrics
+	Whom
+}
+
+const openAPIBase = `{
+	"openapi": "3.1.0",
+	"info": {
+		"title": "xpd", "version": "1", "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"},
+		"description": "The HTTP API of xpd. Requests are safe to retry. See docs/reference/http-api.md for a guide."
+	},
+	"components": {"securitySchemes": {
+		"token": {"type": "http", "scheme": "bearer", "description": "A token from xpd token new. Each operation lists the roles of which the token needs one. A signed user token has the role page, for its own units only."},
+		"node": {"type": "http", "scheme": "bearer", "description": "The token with which the nodes of a cluster authenticate each other. With TLS, a node also presents its certificate."}
+	}}
+}`
+
+// anything is the value of a field of a definition.
+//
+//openapi:name Anything
+type anything any
+
+// history holds the assignments and events of a unit.
+//
+// The document describes stored events as PastEvent, because the constraints of Event only apply to requests.
+//
+//openapi:name History
+type history struct {
+	wire.History
+
+	Events []pastEvent `json:"events"` // The newest event is first.
+}
+
+// pastEvent is an event in the history of a unit.
+//
+//openapi:name PastEvent
+type pastEvent struct {
+	ID         string    `json:"id" jsonschema:"format=uuid"`
+	Type       string    `json:"type"`
+	OccurredAt time.Time `json:"occurred_at"`
+	Value      *float64  `json:"value,omitempty" jsonschema:"format=double"`
+	ItemsTotal *int64    `json:"items_total,omitempty"`
+	Discounts  *int64    `json:"discounts,omitempty"`
+	Currency   string    `json:"currency,omitempty"`
+	OrderID    string    `json:"order_id,omitempty"`
+	Unit       wire.Unit `json:"unit,omitzero"` // Only set for a merged identity.
+
+	Properties map[string]experiment.Value `json:"properties,omitempty"`
+}
+
+func TestOpenAPI_isCurrent(t *testing.T) {
+	t.Parallel()
+	enums := listExplainedEnums()
+	enums["Version.state"], enums["Account.state"] = enums["Experiment.state"], enums["Experiment.state"]
+	enums["Bucketing.method"] = words(bucketing.Methods()...)
+	for _, k := range experiment.MetricKinds() {
+		enums["Metric.kind"] = append(enums["Metric.kind"], string(k.Kind))
+	}
+	enums["SharedMetric.kind"] = enums["Metric.kind"]
+	s := &server{Options: stubOptions()}
+	openapitest.Check(t, openapitest.Document{Table: s.buildTable(), Base: openAPIBase, Enums: enums, Substitutes: map[reflect.Type]reflect.Type{
+		reflect.TypeFor[any]():                reflect.TypeFor[anything](),
+		reflect.TypeFor[problem.Problem]():    reflect.TypeFor[problem.Body](),
+		reflect.TypeFor[wire.History]():       reflect.TypeFor[history](),
+		reflect.TypeFor[unitInput]():          reflect.TypeFor[wire.Unit](),
+		reflect.TypeFor[experiment.Domain]():  reflect.TypeFor[domainJSON](),
+		reflect.TypeFor[experiment.Segment](): reflect.TypeFor[segmentJSON](),
+	}})
+}
+
+// The document describes the wire types, so the server's own forms of them must have the same fields.
+func TestOpenAPI_matchesInputForms(t *testing.T) {
+	t.Parallel()
+	for _, pair := range [][2]any{
+		{wire.Unit{}, unitInput{}},
+		{wire.Alias{}, aliasInput{}},
+		{wire.TreatmentsRequest{}, treatmentsInput{}},
+		{wire.BatchRequest{}, batchInput{}},
+		{wire.ExposuresRequest{}, exposuresInput{}},
+		{wire.EventsRequest{}, eventsInput{}},
+		{wire.Event{}, eventInput{}},
+		{wire.Event{}, pastEvent{}},
+		{wire.ImportAssignmentsRequest{}, importAssignmentsInput{}},
+		{wire.ImportAssignment{}, importAssignmentRow{}},
+		{wire.ImportEventsRequest{}, importEventsInput{}},
+		{wire.ImportEvent{}, importEventRow{}},
+		{experiment.Definition{}, experiment.DefinitionInput{}},
+		{experiment.Treatment{}, experiment.TreatmentInput{}},
+		{experiment.RampStep{}, experiment.RampInput{}},
+		{wire.Experiment{}, revisionRequest{}},
+	} {
+		if diff := cmp.Diff(listJSONFields(pair[0]), listJSONFields(pair[1])); diff != "" {
+			t.Errorf("%T and %T have different fields:\n%s", pair[0], pair[1], diff)
+		}
+	}
+}
+
+func listJSONFields(v any) map[string]bool {
+	names := map[string]bool{}
+	for _, f := range reflect.VisibleFields(reflect.TypeOf(v)) {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
+			names[name] = true
+		}
+	}
+	return names
 }
 
 type served struct {
@@ -68,7 +172,7 @@ func fetchOpenAPI(t *testing.T, h http.Handler) (doc served, text string) {
 
 func TestOpenAPI_matchesRoutes(t *testing.T) {
 	t.Parallel()
-	h := routesOnly()
+	h := New(stubOptions())
 	doc, text := fetchOpenAPI(t, h)
 
 	var routed, described []string
@@ -101,229 +205,44 @@ func TestOpenAPI_matchesRoutes(t *testing.T) {
 	}
 }
 
-// TestOpenAPI_matchesStructs compares each schema with the struct that is read or
-// written, and the client's struct with it.
-func TestOpenAPI_matchesStructs(t *testing.T) {
-	t.Parallel()
-	doc, _ := fetchOpenAPI(t, routesOnly())
-	tests := map[string][]any{
-		"Unit":               {unitJSON{}, client.Unit{}},
-		"TreatmentsRequest":  {treatmentsRequest{}},
-		"TreatmentsResponse": {treatmentsResponse{}},
-		"Decision":           {decisionJSON{}, client.Treatment{}},
-		"BatchRequest":       {batchRequest{}},
-		"BatchResponse":      {batchAnswer{}},
-		"BatchResult":        {batchResult{}},
-		"ExposuresRequest":   {exposuresRequest{}},
-		"ExposuresResponse":  {exposuresResponse{}},
-		"Exposure":           {exposureJSON{}, client.Exposure{}},
-		"EventsRequest":      {eventsRequest{}},
-		"Event":              {eventJSON{}, client.Event{}},
-		"EventsResponse":     {eventsResponse{}},
-		"EventResult":        {eventResultJSON{}, client.EventResult{}},
-		"History":            {historyJSON{}, client.History{}},
-		"Assignment":         {assignmentJSON{}, client.Assignment{}},
-		"PastEvent":          {pastEventJSON{}},
-		"LayerDefinition":    {layerRequest{}},
-		"Layer":              {experiment.Layer{}, client.Layer{}},
-		"Layers":             {layersAnswer{}},
-		"Slots":              {experiment.SlotRange{}},
-		"Arm":                {experiment.TreatmentInput{}, experiment.Treatment{}},
-		"Metric":             {experiment.Metric{}},
-		"Definition":         {experiment.DefinitionInput{}, experiment.Definition{}},
-		"Run":                {experiment.Run{}, client.Run{}},
-		"Experiment":         {experimentAnswer{}, client.Experiment{}},
-		"Experiments":        {experimentsAnswer{}},
-		"Problem":            {client.Problem{}},
-		"Status":             {statusJSON{}},
-
-		"Change":          {experiment.Change{}},
-		"Version":         {versionJSON{}, client.Version{}},
-		"Versions":        {versionsAnswer{}},
-		"Explanation":     {explanation{}, client.Explanation{}},
-		"ExplanationStep": {experiment.Finding{}},
-		"Factor":          {experiment.Factor{}},
-		"RampStep":        {experiment.RampInput{}, experiment.RampStep{}},
-		"Requirement":     {experiment.Requirement{}},
-		"Outcome":         {experiment.Outcome{}},
-		"Bucketing":       {experiment.Bucketing{}},
-		"Domain":          {domainJSON{}},
-		"Domains":         {domainsAnswer{}},
-		"Segment":         {segmentJSON{}},
-		"Segments":        {segmentsAnswer{}},
-		"Tester":          {testerJSON{}},
-		"Alias":           {aliasJSON{}},
-
-		"SharedMetric":  {experiment.SharedMetric{}},
-		"SharedMetrics": {sharedAnswer{}},
-		"UnitApart":     {apartJSON{}, client.ApartUnit{}},
-		"UnitsApart":    {apartAnswer{}, client.Apart{}},
-		"Account":       {accountJSON{}, client.Account{}},
-		"Accounts":      {accountsAnswer{}},
-
-		"TargetVersion":  {targetVersionJSON{}},
-		"TargetVersions": {targetVersionsAnswer{}},
-		"PreviewRequest": {previewRequest{}},
-		"Preview":        {previewAnswer{}},
-
-		"Exclusion":          {exclusionJSON{}},
-		"Forgotten":          {forgottenJSON{}},
-		"ExportedAssignment": {exportedAssignment{}},
-		"ExportedEvent":      {exportedEvent{}},
-
-		"ImportAssignmentsRequest": {importAssignmentsRequest{}, client.AssignmentImport{}},
-		"ImportAssignment":         {importAssignmentRow{}, client.ImportedAssignment{}},
-		"ImportEventsRequest":      {importEventsRequest{}, client.EventImport{}},
-		"ImportEvent":              {importEventRow{}, client.ImportedEvent{}},
-		"ImportResponse":           {importResponse{}, client.ImportResult{}},
-		"ImportRejection":          {importRejection{}, client.RejectedImport{}},
-	}
-	without := []string{"Value", "Anything"} // no struct
-	for name, raw := range doc.Components.Schemas {
-		structs, ok := tests[name]
-		if !ok {
-			if !slices.Contains(without, name) {
-				t.Errorf("schema %s is compared with nothing", name)
-			}
-			continue
-		}
-		var s schema
-		_ = json.Unmarshal(raw, &s) // what matters here fails below if it is not there
-		for _, v := range structs {
-			if diff := cmp.Diff(typesOf(s), fieldsOf(reflect.TypeOf(v))); diff != "" {
-				t.Errorf("schema %s and %T differ (-schema +struct):\n%s", name, v, diff)
-			}
-		}
-		for _, f := range s.Required {
-			if s.Properties[f] == nil {
-				t.Errorf("schema %s requires %s, which it does not have", name, f)
-			}
-		}
-	}
-	for name := range tests {
-		if _, ok := doc.Components.Schemas[name]; !ok {
-			t.Errorf("schema %s is missing", name)
-		}
-	}
-}
-
-// typesOf returns the JSON type of every property.
-func typesOf(s schema) map[string]string {
-	out := map[string]string{}
-	for name, p := range s.Properties {
-		switch {
-		case p.Ref != "":
-			out[name] = "object"
-		default:
-			out[name], _ = p.Type.(string)
-		}
-	}
-	return out
-}
-
-// fieldsOf returns the JSON type of every field that encoding/json would write.
-func fieldsOf(typ reflect.Type) map[string]string {
-	out := map[string]string{}
-	for f := range fields(typ) {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		out[name] = jsonType(f.Type)
-	}
-	return out
-}
-
-func fields(typ reflect.Type) func(yield func(reflect.StructField) bool) {
-	return func(yield func(reflect.StructField) bool) {
-		for _, f := range reflect.VisibleFields(typ) {
-			if tag := f.Tag.Get("json"); tag != "" && tag != "-" && !yield(f) {
-				return
-			}
-		}
-	}
-}
-
-func jsonType(typ reflect.Type) string {
-	if typ.Kind() == reflect.Pointer {
-		typ = typ.Elem()
-	}
-	if typ == reflect.TypeFor[time.Time]() {
-		return "string"
-	}
-	switch typ.Kind() { //nolint:exhaustive // the rest are objects
-	case reflect.String:
-		return "string"
-	case reflect.Bool:
-		return "boolean"
-	case reflect.Int, reflect.Int64:
-		return "integer"
-	case reflect.Float64:
-		return "number"
-	case reflect.Slice:
-		return "array"
-	default:
-		return "object"
-	}
-}
-
-// TestOpenAPI_matchesWords checks the closed sets of words, in the document and in
-// docs/api.md.
-func TestOpenAPI_matchesWords(t *testing.T) {
-	t.Parallel()
-	doc, _ := fetchOpenAPI(t, routesOnly())
-	page, err := os.ReadFile("../../docs/api.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+// listExplainedEnums returns the enums whose values docs/reference/http-api.md must explain.
+func listExplainedEnums() map[string][]string {
 	problems := []string{
 		problem.BadJSON().URI(), problem.UnknownField().URI(), problem.UnknownParameter().URI(), problem.TooLarge().URI(),
 		problem.MediaType().URI(), problem.Invalid().URI(), problem.Internal().URI(),
 		access.Unauthorized().URI(), access.Forbidden().URI(), access.TooManyFailures().URI(), access.TooManyRequests().URI(),
 	}
+	for _, k := range problem.DomainKinds() {
+		problems = append(problems, k.URI())
+	}
 	for k := kindBadIfMatch; k < kindEnd; k++ {
 		problems = append(problems, k.describe().URI())
 	}
-	tests := []struct {
-		schema, property string
-		want             []string
-	}{
-		{"Problem", "type", problems},
-		{"Decision", "reason", words(
+	return map[string][]string{
+		"Problem.type": problems,
+		"Decision.reason": words(
 			experiment.ReasonAssigned, experiment.ReasonUnknownExperiment, experiment.ReasonWrongUnitType,
 			experiment.ReasonDraft, experiment.ReasonPaused, experiment.ReasonStopped, experiment.ReasonArchived,
 			experiment.ReasonNotStarted, experiment.ReasonEnded, experiment.ReasonLayerClaimed, experiment.ReasonTraffic,
 			experiment.ReasonForced, experiment.ReasonShipped, experiment.ReasonSwitchedOff, experiment.ReasonEmptied,
-			experiment.ReasonHoldout, experiment.ReasonPrerequisite, experiment.ReasonNotEligible, experiment.ReasonRuleFailed)},
-		{"Exposure", "result", words(
-			experiment.ExposureConfirmed, experiment.ExposureAlready,
-			experiment.ExposureNotAssigned, experiment.ExposureUnknownExperiment)},
-		{"EventResult", "result", words(experiment.EventAccepted, experiment.EventDuplicate, eventRejected)},
-		{"Change", "effect", words(experiment.EffectNothing, experiment.EffectNewUnits, experiment.EffectBias, experiment.EffectUnits)},
-		{"Experiment", "state", words(
-			experiment.StateDraft, experiment.StateRunning, experiment.StatePaused,
-			experiment.StateStopped, experiment.StateArchived)},
+			experiment.ReasonHoldout, experiment.ReasonPrerequisite, experiment.ReasonNotEligible, experiment.ReasonRuleFailed),
+		"Exposure.result":    words(experiment.ExposureConfirmed, experiment.ExposureAlready, experiment.ExposureNotAssigned, experiment.ExposureUnknownExperiment),
+		"EventResult.result": words(experiment.EventAccepted, experiment.EventDuplicate, wire.EventRejected),
+		"Change.effect":      words(experiment.EffectNothing, experiment.EffectNewUnits, experiment.EffectBias, experiment.EffectUnits),
+		"Experiment.state":   words(experiment.StateDraft, experiment.StateRunning, experiment.StatePaused, experiment.StateStopped, experiment.StateArchived),
 	}
-	for _, tt := range tests {
-		var s schema
-		_ = json.Unmarshal(doc.Components.Schemas[tt.schema], &s) // what matters here fails below if it is not there
-		p := s.Properties[tt.property]
-		if p == nil {
-			t.Errorf("schema %s has no %s", tt.schema, tt.property)
-			continue
-		}
-		slices.Sort(p.Enum)
-		slices.Sort(tt.want)
-		if diff := cmp.Diff(tt.want, p.Enum); diff != "" {
-			t.Errorf("%s.%s (-code +document):\n%s", tt.schema, tt.property, diff)
-		}
-		for _, word := range tt.want {
-			if !strings.Contains(string(page), "`"+word+"`") {
-				t.Errorf("docs/api.md does not explain `%s` of %s.%s", word, tt.schema, tt.property)
-			}
-		}
+}
+
+func TestOpenAPI_enumsAreExplained(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/reference/http-api.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for path, methods := range doc.Paths {
-		for method := range methods {
-			if line := "`" + strings.ToUpper(method) + " " + path + "`"; !strings.HasPrefix(path, "/v1/import/") && !strings.Contains(string(page), line) {
-				t.Errorf("docs/api.md does not list %s", line)
+	for property, values := range listExplainedEnums() {
+		for _, value := range values {
+			if !strings.Contains(string(page), "`"+value+"`") {
+				t.Errorf("docs/reference/http-api.md does not explain `%s` of %s", value, property)
 			}
 		}
 	}
@@ -335,14 +254,6 @@ func words[S ~string](in ...S) []string {
 		out[i] = string(s)
 	}
 	return out
-}
-
-func TestImport_clientKnowsTheBounds(t *testing.T) {
-	t.Parallel()
-	if client.MaxImportRows != maxImportRows || client.MaxImportBytes != maxBatchBody {
-		t.Errorf("the client sends up to %d rows and %d bytes, the service takes %d and %d",
-			client.MaxImportRows, client.MaxImportBytes, maxImportRows, maxBatchBody)
-	}
 }
 
 func TestMergeOpenAPI_refusesTwoDescriptions(t *testing.T) {

@@ -17,7 +17,7 @@ func TestVersions(t *testing.T) {
 	sample(t, a)
 	a.must(t, 200, "PATCH", "/v1/experiments/button?reason=for%20the%20summer", `{"description":"summer"}`)
 	a.must(t, 200, "POST", "/v1/experiments/button/pause?reason=broken%20page", "")
-	all, err := client.Versions(t.Context(), a.client, "button")
+	all, err := a.client.Versions().List(t.Context(), "button")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestVersions(t *testing.T) {
 	}
 
 	// The definition of a version brings it back.
-	old, err := client.VersionOf(t.Context(), a.client, "button", 2)
+	old, err := a.client.Versions().Get(t.Context(), "button", 2)
 	if err != nil || old.Definition == nil || old.Definition.Description != "" {
 		t.Fatalf("version 2 = %+v, %v", old, err)
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// parameters are the names that may stand in the query of a route, such as
-// GET /v1/experiments, as the API's own description lists them.
-type parameters map[string][]string
+// queryParams maps each route, such as GET /v1/experiments, to the query parameters that the OpenAPI document lists for
+// it.
+type queryParams map[string][]string
 
 // readParameters returns the query parameters of every operation in doc.
-func readParameters(doc []byte) (parameters, error) {
+func readParameters(doc []byte) (queryParams, error) {
 	type parameter struct {
 		Ref  string `json:"$ref"`
 		Name string `json:"name"`
@@ -36,7 +36,7 @@ func readParameters(doc []byte) (parameters, error) {
 	if err := json.Unmarshal(doc, &read); err != nil {
 		return nil, fmt.Errorf("read the parameters of routes: %w", err)
 	}
-	all := parameters{}
+	all := queryParams{}
 	for path, operations := range read.Paths {
 		for method, operation := range operations {
 			route := strings.ToUpper(method) + " " + path
@@ -54,15 +54,15 @@ func readParameters(doc []byte) (parameters, error) {
 	return all, nil
 }
 
-// knownParameters refuses parameters that the route does not have: an answer that leaves out what
-// was asked for looks like a right one. It belongs behind the router. Probes of load
-// balancers carry what they like, and nodes of a later version may ask for more.
-func (s *server) knownParameters(next http.Handler) http.Handler {
+// rejectUnknownParams rejects query parameters that the route does not have, because a response that ignores a
+// parameter looks correct. It must run after routing. Paths outside /v1/ are exempt because load balancer probes add
+// arbitrary parameters, and /v1/node/ because newer nodes may send new ones.
+func (s *server) rejectUnknownParams(next http.Handler) http.Handler {
 	return s.handle(func(w http.ResponseWriter, r *http.Request) error {
 		if r.URL.RawQuery != "" {
 			pattern := chi.RouteContext(r.Context()).RoutePattern()
 			if strings.HasPrefix(pattern, "/v1/") && !strings.HasPrefix(pattern, "/v1/node/") {
-				if err := s.parameters.refuse(r, pattern); err != nil {
+				if err := s.parameters.checkQuery(r, pattern); err != nil {
 					return err
 				}
 			}
@@ -72,7 +72,7 @@ func (s *server) knownParameters(next http.Handler) http.Handler {
 	})
 }
 
-func (all parameters) refuse(r *http.Request, pattern string) error {
+func (all queryParams) checkQuery(r *http.Request, pattern string) error {
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
@@ -91,8 +91,8 @@ func (all parameters) refuse(r *http.Request, pattern string) error {
 	return nil
 }
 
-// flag reads a parameter that is on or off; without it, it is off.
-func flag(r *http.Request, name string) (bool, error) {
+// boolParam reads a boolean query parameter. The default is false.
+func boolParam(r *http.Request, name string) (bool, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
 		return false, nil

@@ -31,7 +31,7 @@ func packed(text string) string {
 	return out.String()
 }
 
-func TestPackedBody(t *testing.T) {
+func TestCompressedBody(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	sample(t, a)
@@ -114,8 +114,8 @@ func TestUnitID_number(t *testing.T) {
 	}
 }
 
-// TestRevise_whatWasRead sends back what GET gave, with one weight changed.
-func TestRevise_whatWasRead(t *testing.T) {
+// TestRevise_acceptsResponseAsRequest sends back what GET gave, with one weight changed.
+func TestRevise_acceptsResponseAsRequest(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	sample(t, a)
@@ -157,7 +157,7 @@ func TestIfNoneMatch(t *testing.T) {
 	}
 }
 
-func TestPaths_asPeopleTypeThem(t *testing.T) {
+func TestPaths_trailingSlashAndSuggestions(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	sample(t, a)

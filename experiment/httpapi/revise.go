@@ -8,10 +8,13 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// revisionRequest is a definition as people send it back: with all that they were given.
+// revisionRequest is a definition plus the read-only fields of a response, so that clients can send a response back as
+// a request.
 type revisionRequest struct {
 	experiment.DefinitionInput
 
@@ -24,13 +27,15 @@ type revisionRequest struct {
 	Changes   json.RawMessage  `json:"changes"`
 	Units     int64            `json:"units"`
 
+	NewlyIncluded []string `json:"newly_included"`
+
 	SwitchedOff *bool               `json:"switched_off"`
 	Outcome     *experiment.Outcome `json:"outcome"`
 }
 
-// changes returns an error if somebody tries to change with a definition what has ways of
-// its own, or none. When it was changed last, and what was wrong then, binds nobody.
-func (in revisionRequest) changes(e experiment.Experiment) error {
+// checkUnchanged returns an error if the request changes a field that is read-only or has its own route. It ignores
+// informational fields, such as updated_at and warnings.
+func (in revisionRequest) checkUnchanged(e experiment.Experiment) error {
 	const hint = "is not part of the definition: leave it out, or as it was (%v)"
 	switch {
 	case in.State != "" && in.State != e.State:
@@ -49,57 +54,58 @@ func (in revisionRequest) changes(e experiment.Experiment) error {
 	return nil
 }
 
-// reviseExperiment needs If-Match, so that nobody overwrites what they have not
-// seen. A change that was made from that version already is answered again.
-func (s *server) reviseExperiment(w http.ResponseWriter, r *http.Request) error {
-	version, err := ifMatch(r)
+// reviseExperiment requires If-Match, so that a client cannot overwrite a version that it has not seen. A retry of a
+// change that was already applied succeeds.
+func (s *server) reviseExperiment(r *route.Request) (wire.Experiment, error) {
+	version, err := parseIfMatch(r.Request)
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
 	if r.Header.Get("If-Match") == "" {
-		return kindIfMatchMissing.problem("send the ETag of the version that you change", "")
+		return wire.Experiment{}, kindIfMatchMissing.problem("send the ETag of the version that you change")
 	}
-	key, err := KeyParam(r)
+	key, err := KeyParam(r.Request)
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
 	var req revisionRequest
-	if err := problem.Decode(w, r, maxBody, &req); err != nil {
-		return err
+	if err := r.Decode(&req); err != nil {
+		return wire.Experiment{}, err
 	}
 	if req.Key == "" {
 		req.Key = key
 	}
 	if req.Key != key {
-		return invalid("key", "must be %q as in the path", key)
+		return wire.Experiment{}, invalid("key", "must be %q as in the path", key)
 	}
 	d, err := req.Parse()
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
-	was, err := s.checkReadOnly(r, req, version)
+	was, err := s.checkReadOnly(r.Request, req, version)
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
-	e, err := s.revise(r, d, version)
+	e, err := s.revise(r.Request, d, version)
 	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
-	return s.writeChanged(w, r, was, e)
+	return s.describeChange(r, was, e), nil
 }
 
-// checkReadOnly compares what the request may not change with the version that it is made
-// from. Once that is not the current one, there is nothing to compare with: then the
-// change was made already, or somebody else was faster. It returns the current one.
+// checkReadOnly returns the current experiment and checks that the request leaves its read-only fields unchanged. It
+// skips the check if the request is based on an older version, because the change was then already applied or will
+// conflict.
 func (s *server) checkReadOnly(r *http.Request, req revisionRequest, version int64) (experiment.Experiment, error) {
 	e, err := s.Experiments.Experiment(r.Context(), req.Key)
 	if err != nil || version != 0 && e.Version != version {
 		return e, err
 	}
-	return e, req.changes(e)
+	return e, req.checkUnchanged(e)
 }
 
-// revise replaces the definition of version, if it is not 0.
+// revise replaces the definition of the given version, or of any version if that is 0. A retry of an applied change
+// succeeds.
 func (s *server) revise(r *http.Request, d experiment.Definition, version int64) (experiment.Experiment, error) {
 	e, err := s.Experiments.ReviseExperiment(r.Context(), d, version)
 	if !errors.Is(err, experiment.ErrConflict) {
@@ -112,52 +118,48 @@ func (s *server) revise(r *http.Request, d experiment.Definition, version int64)
 	return e, err
 }
 
-// patchExperiment changes the parts that the body names (RFC 7396) of the version in
-// If-Match, or of the current one. What changes nothing makes no new version.
-func (s *server) patchExperiment(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
+// patchExperiment applies a JSON merge patch (RFC 7396) to the version in If-Match, or to the current version. A patch
+// that changes nothing creates no version.
+func (s *server) patchExperiment(r *route.Request, key string) (wire.Experiment, error) {
+	version, err := parseIfMatch(r.Request)
 	if err != nil {
-		return err
-	}
-	version, err := ifMatch(r)
-	if err != nil {
-		return err
+		return wire.Experiment{}, err
 	}
 	var patch map[string]json.RawMessage
-	if err := problem.Decode(w, r, maxBody, &patch); err != nil {
-		return err
+	if err := r.Decode(&patch); err != nil {
+		return wire.Experiment{}, err
 	}
 	for {
 		was, err := s.Experiments.Experiment(r.Context(), key)
 		if err != nil {
-			return err
+			return wire.Experiment{}, err
 		}
-		d, err := patched(was, patch)
+		d, err := applyPatch(was, patch)
 		if err != nil {
-			return err
+			return wire.Experiment{}, err
 		}
 		switch {
 		case sameDefinition(was.Definition, d):
-			return s.writeChanged(w, r, was, was)
+			return s.describeChange(r, was, was), nil
 		case version != 0 && version != was.Version:
-			return experiment.ErrConflict
+			return wire.Experiment{}, experiment.ErrConflict
 		}
-		e, err := s.revise(r, d, was.Version)
+		e, err := s.revise(r.Request, d, was.Version)
 		if errors.Is(err, experiment.ErrConflict) && version == 0 {
-			continue // somebody was faster; the patch says what to change, whatever the rest is
+			continue // A concurrent change won, so apply the patch to the new version.
 		}
 		if err != nil {
-			return err
+			return wire.Experiment{}, err
 		}
-		return s.writeChanged(w, r, was, e)
+		return s.describeChange(r, was, e), nil
 	}
 }
 
-// patched returns the definition of e with the changes of patch.
-func patched(e experiment.Experiment, patch map[string]json.RawMessage) (experiment.Definition, error) {
-	text, err := json.Marshal(newExperimentAnswer(e))
+// applyPatch returns the definition of e with patch applied.
+func applyPatch(e experiment.Experiment, patch map[string]json.RawMessage) (experiment.Definition, error) {
+	text, err := json.Marshal(encodeExperiment(e))
 	if err == nil {
-		text, err = merge(text, patch)
+		text, err = mergeJSON(text, patch)
 	}
 	if err != nil {
 		return experiment.Definition{}, fmt.Errorf("patch experiment %q: %w", e.Key, err)
@@ -166,7 +168,7 @@ func patched(e experiment.Experiment, patch map[string]json.RawMessage) (experim
 	if err := problem.Unmarshal(text, &out); err != nil {
 		return experiment.Definition{}, err
 	}
-	if err := out.changes(e); err != nil {
+	if err := out.checkUnchanged(e); err != nil {
 		return experiment.Definition{}, err
 	}
 	if out.Key != e.Key {
@@ -175,11 +177,11 @@ func patched(e experiment.Experiment, patch map[string]json.RawMessage) (experim
 	return out.Parse()
 }
 
-// merge puts patch over target: null removes, an object goes on inside, all else replaces.
-// Numbers stay as they are written.
-func merge(target json.RawMessage, patch map[string]json.RawMessage) (json.RawMessage, error) {
+// mergeJSON applies a merge patch to target: null removes a field, objects are merged recursively, and other values
+// replace the old value. Numbers keep their exact text.
+func mergeJSON(target json.RawMessage, patch map[string]json.RawMessage) (json.RawMessage, error) {
 	var out map[string]json.RawMessage
-	if json.Unmarshal(target, &out) != nil || out == nil { // it is no object
+	if json.Unmarshal(target, &out) != nil || out == nil { // The target is not an object.
 		out = map[string]json.RawMessage{}
 	}
 	for name, value := range patch {
@@ -190,7 +192,7 @@ func merge(target json.RawMessage, patch map[string]json.RawMessage) (json.RawMe
 		var inner map[string]json.RawMessage
 		if json.Unmarshal(value, &inner) == nil {
 			var err error
-			if value, err = merge(out[name], inner); err != nil {
+			if value, err = mergeJSON(out[name], inner); err != nil {
 				return nil, err
 			}
 		}

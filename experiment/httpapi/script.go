@@ -15,13 +15,13 @@ import (
 //go:embed xpd.js
 var script []byte
 
-// serveScript serves the library for pages. Browsers go on using the copy that they have while
-// they ask for a newer one, so that a node that hangs holds up no returning visitor.
+// serveScript serves the browser SDK. Browsers use their cached copy while they revalidate it, so a hung node does not
+// block returning visitors.
 func serveScript() http.HandlerFunc {
 	tag := fmt.Sprintf(`W/"%.8x"`, sha256.Sum256(script))
-	packed := sync.OnceValue(func() []byte {
+	gzipped := sync.OnceValue(func() []byte {
 		var b bytes.Buffer
-		w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is valid, and a buffer takes everything
+		w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // The level is valid, and writes to a buffer cannot fail.
 		_, _ = w.Write(script)
 		_ = w.Close()
 		return b.Bytes()
@@ -32,10 +32,10 @@ func serveScript() http.HandlerFunc {
 		h.Set("Cache-Control", "public, max-age=3600, stale-while-revalidate=604800")
 		h.Set("ETag", tag)
 		h.Set("Vary", "Accept-Encoding")
-		h.Set("Access-Control-Allow-Origin", "*") // a module needs it, and this one has no secret
+		h.Set("Access-Control-Allow-Origin", "*") // Modules need CORS, and the script is public.
 		if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 			h.Set("Content-Encoding", "gzip")
-			body = packed()
+			body = gzipped()
 		}
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 	}

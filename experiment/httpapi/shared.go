@@ -2,75 +2,75 @@ package httpapi
 
 import (
 	"context"
-	"net/http"
-
-	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// SharedMetrics are Targets that keep the metrics which experiments share. A change fails with
-// experiment.ErrConflict if the version is not the current one; 0 stands for any.
+// SharedMetrics is an optional interface of Targets that stores shared metrics. A change returns experiment.ErrConflict
+// unless version is the current version or 0.
 type SharedMetrics interface {
 	SharedMetrics(ctx context.Context) ([]experiment.SharedMetric, error)
 	PutSharedMetric(ctx context.Context, m experiment.SharedMetric, version int64) (experiment.SharedMetric, error)
 	DeleteSharedMetric(ctx context.Context, key string, version int64) error
 }
 
-type sharedServer struct{ kept SharedMetrics }
+type sharedServer struct{ store SharedMetrics }
 
-func (s sharedServer) routes(r chi.Router, handle handling) {
-	r.Get("/v1/metrics", handle(s.list))
-	r.Get("/v1/metrics/{key}", handle(s.get))
-	r.Put("/v1/metrics/{key}", handle(s.put))
-	r.Delete("/v1/metrics/{key}", handle(s.remove))
+func listSharedMetricRoutes(targets Targets) []route.Route {
+	kept, ok := targets.(SharedMetrics)
+	s := sharedServer{kept}
+	return disableUnless(ok, []route.Route{{
+		Pattern: "GET /v1/metrics", ID: "listSharedMetrics", Summary: "List shared metrics",
+		Access: route.Experiments(), Handler: route.NoBody(s.list),
+	}, {
+		Pattern: "GET /v1/metrics/{key}", ID: "getSharedMetric", Summary: "Get a shared metric",
+		Access: route.Experiments(), Handler: route.NoBody(s.get), Responses: describeETag(),
+	}, {
+		Pattern: "PUT /v1/metrics/{key}", ID: "putSharedMetric", Summary: "Create or change a shared metric",
+		Description: "A run keeps the definition with which it started.",
+		Access:      route.Experiments(), Handler: route.Decoding[experiment.SharedMetric](s.put), Params: changeParams(ifMatchParam()), Responses: describeETag(),
+	}, {
+		Pattern: "DELETE /v1/metrics/{key}", ID: "deleteSharedMetric", Summary: "Delete a shared metric",
+		Description: "Experiments keep their copies.",
+		Access:      route.Experiments(), Handler: route.NoBody(withKey(s.remove)), Params: changeParams(ifMatchParam()),
+	}})
 }
 
-type sharedAnswer struct {
-	Metrics []experiment.SharedMetric `json:"metrics"`
-}
-
-func (s sharedServer) list(w http.ResponseWriter, r *http.Request) error {
-	all, err := s.kept.SharedMetrics(r.Context())
+func (s sharedServer) list(r *route.Request) (wire.SharedMetrics, error) {
+	all, err := s.store.SharedMetrics(r.Context())
 	if err != nil {
-		return err
+		return wire.SharedMetrics{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, sharedAnswer{append([]experiment.SharedMetric{}, all...)})
+	return wire.SharedMetrics{Metrics: append([]experiment.SharedMetric{}, all...)}, nil
 }
 
-func (s sharedServer) get(w http.ResponseWriter, r *http.Request) error {
-	all, err := s.kept.SharedMetrics(r.Context())
+func (s sharedServer) get(r *route.Request) (experiment.SharedMetric, error) {
+	all, err := s.store.SharedMetrics(r.Context())
 	if err != nil {
-		return err
+		return experiment.SharedMetric{}, err
 	}
-	return writeNamed(w, r, all, func(m experiment.SharedMetric) (string, int64) { return m.Key, m.Version })
+	return findByPathKey(r, all, func(m experiment.SharedMetric) (string, int64) { return m.Key, m.Version })
 }
 
-func (s sharedServer) put(w http.ResponseWriter, r *http.Request) error {
+func (s sharedServer) put(r *route.Request) (experiment.SharedMetric, error) {
 	var m experiment.SharedMetric
-	version, err := readNamed(w, r, &m, &m.Key)
+	version, err := readKeyedBody(r, &m, &m.Key)
 	if err != nil {
-		return err
+		return experiment.SharedMetric{}, err
 	}
-	if m, err = s.kept.PutSharedMetric(r.Context(), m, version); err != nil {
-		return err
+	if m, err = s.store.PutSharedMetric(r.Context(), m, version); err != nil {
+		return experiment.SharedMetric{}, err
 	}
-	return writeStored(w, r, m.Version, m)
+	setStoredETag(r, m.Version)
+	return m, nil
 }
 
-func (s sharedServer) remove(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
+func (s sharedServer) remove(r *route.Request, key string) (route.None, error) {
+	version, err := parseIfMatch(r.Request)
 	if err != nil {
-		return err
+		return route.None{}, err
 	}
-	version, err := ifMatch(r)
-	if err != nil {
-		return err
-	}
-	if err := s.kept.DeleteSharedMetric(r.Context(), key, version); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+	return route.None{}, s.store.DeleteSharedMetric(r.Context(), key, version)
 }

@@ -2,93 +2,87 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strconv"
-	"time"
-
-	"github.com/go-chi/chi/v5"
+	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-// VersionedTargets are Targets that keep what every change made. TargetVersions returns all, the
-// first one first, or experiment.ErrNotFound. ReviseList replaces the list of the given version of
-// a segment, 0 for any, says what that changed, and makes no version where it changes nothing.
+// VersionedTargets is an optional interface of Targets that keeps a version history. TargetVersions returns all
+// versions, oldest first, or experiment.ErrNotFound. ReviseList replaces a segment's list and returns the changes. Its
+// version must be the current version or 0, and an unchanged list creates no version.
 type VersionedTargets interface {
 	TargetVersions(ctx context.Context, kind experiment.TargetKind, key string) ([]experiment.TargetVersion, error)
 	ReviseList(ctx context.Context, segment string, units []experiment.UnitKey, version int64) (experiment.Segment, []experiment.Change, error)
 }
 
-func (s *targetServer) versionRoutes(r chi.Router, handle func(func(http.ResponseWriter, *http.Request) error) http.HandlerFunc) {
-	for path, kind := range map[string]experiment.TargetKind{
-		"/v1/domains/{key}/versions":  experiment.TargetDomain,
-		"/v1/layers/{key}/versions":   experiment.TargetLayer,
-		"/v1/segments/{key}/versions": experiment.TargetSegment,
-	} {
-		r.Get(path, handle(s.listVersions(kind)))
-		r.Get(path+"/{version}", handle(s.getVersion(kind)))
+func (s *targetServer) listVersionRoutes() (rows []route.Route) {
+	for _, kind := range []experiment.TargetKind{experiment.TargetDomain, experiment.TargetLayer, experiment.TargetSegment} {
+		noun := string(kind)
+		pattern, name := "GET /v1/"+noun+"s/{key}/versions", strings.ToUpper(noun[:1])+noun[1:]
+		rows = append(rows, route.Route{
+			Pattern: pattern, ID: "list" + name + "Versions", Summary: "List the versions of a " + noun,
+			Access: route.Experiments(), Handler: route.NoBody(s.listVersions(kind)),
+		}, route.Route{
+			Pattern: pattern + "/{version}", ID: "get" + name + "Version", Summary: "Get a version of a " + noun,
+			Access: route.Experiments(), Handler: route.NoBody(s.getVersion(kind)),
+		})
 	}
+	return rows
 }
 
-// targetVersionJSON is one version of a domain, a layer or a segment. Its definition can be sent
-// back as it is.
-type targetVersionJSON struct {
-	Version    int64               `json:"version"`
-	At         time.Time           `json:"at"`
-	Author     string              `json:"author,omitempty"`
-	Reason     string              `json:"reason,omitempty"`
-	Changes    []experiment.Change `json:"changes,omitempty"`
-	Definition any                 `json:"definition,omitempty"`
+func encodeTargetVersion(v experiment.TargetVersion) wire.TargetVersion {
+	return wire.TargetVersion{Version: v.Version, At: v.At, Author: v.Author, Reason: v.Reason, Changes: v.Changes}
 }
 
-type targetVersionsAnswer struct {
-	Versions []targetVersionJSON `json:"versions"`
-}
-
-func newTargetVersionJSON(v experiment.TargetVersion) targetVersionJSON {
-	return targetVersionJSON{Version: v.Version, At: v.At, Author: v.Author, Reason: v.Reason, Changes: v.Changes}
-}
-
-func (s *targetServer) listVersions(kind experiment.TargetKind) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		all, err := s.versions(r, kind)
+func (s *targetServer) listVersions(kind experiment.TargetKind) func(*route.Request) (wire.TargetVersions, error) {
+	return func(r *route.Request) (wire.TargetVersions, error) {
+		all, err := s.loadVersions(r.Request, kind)
 		if err != nil {
-			return err
+			return wire.TargetVersions{}, err
 		}
-		out := targetVersionsAnswer{Versions: make([]targetVersionJSON, 0, len(all))}
+		out := wire.TargetVersions{Versions: make([]wire.TargetVersion, 0, len(all))}
 		for _, v := range slices.Backward(all) {
-			out.Versions = append(out.Versions, newTargetVersionJSON(v))
+			out.Versions = append(out.Versions, encodeTargetVersion(v))
 		}
-		return problem.WriteJSON(w, http.StatusOK, out)
+		return out, nil
 	}
 }
 
-func (s *targetServer) getVersion(kind experiment.TargetKind) func(http.ResponseWriter, *http.Request) error {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		all, err := s.versions(r, kind)
+func (s *targetServer) getVersion(kind experiment.TargetKind) func(*route.Request) (wire.TargetVersion, error) {
+	return func(r *route.Request) (wire.TargetVersion, error) {
+		all, err := s.loadVersions(r.Request, kind)
 		if err != nil {
-			return err
+			return wire.TargetVersion{}, err
 		}
-		text, err := pathParam(r, "version")
+		text, err := pathParam(r.Request, "version")
 		if err != nil {
-			return err
+			return wire.TargetVersion{}, err
 		}
 		i := slices.IndexFunc(all, func(v experiment.TargetVersion) bool { return strconv.FormatInt(v.Version, 10) == text })
 		if i < 0 {
-			return experiment.ErrNotFound
+			return wire.TargetVersion{}, experiment.ErrNotFound
 		}
-		out := newTargetVersionJSON(all[i])
-		out.Definition = all[i].Definition
-		if l, ok := out.Definition.(experiment.Layer); ok {
-			out.Definition = layerRequest{Key: l.Key, UnitType: l.UnitType, Domain: l.Domain}
+		out := encodeTargetVersion(all[i])
+		definition := all[i].Definition
+		if l, ok := definition.(experiment.Layer); ok { // Unlike wire.LayerDefinition, this response includes an empty domain.
+			definition = struct {
+				wire.LayerDefinition
+
+				Domain string `json:"domain"`
+			}{wire.LayerDefinition{Key: l.Key, UnitType: l.UnitType}, l.Domain}
 		}
-		return problem.WriteJSON(w, http.StatusOK, out)
+		out.Definition, err = json.Marshal(definition)
+		return out, err
 	}
 }
 
-func (s *targetServer) versions(r *http.Request, kind experiment.TargetKind) ([]experiment.TargetVersion, error) {
+func (s *targetServer) loadVersions(r *http.Request, kind experiment.TargetKind) ([]experiment.TargetVersion, error) {
 	key, err := KeyParam(r)
 	if err != nil {
 		return nil, err
@@ -100,29 +94,36 @@ func (s *targetServer) versions(r *http.Request, kind experiment.TargetKind) ([]
 	return kept.TargetVersions(r.Context(), kind, key)
 }
 
-// domainJSON is a domain as it is given out, and as people send it back.
+// domainJSON is a share of the units of its parent domain. Clients can send a response back as a request.
+//
+//openapi:name Domain
+//openapi:closed
 type domainJSON struct {
 	experiment.Domain
 
-	Changes []experiment.Change `json:"changes,omitempty"` // that a dry run would make
+	Changes []experiment.Change `json:"changes,omitempty"` // In a dry run, the changes that the request would make.
 }
 
+// segmentJSON is a saved audience: the units that match its rule and the units on its list.
+//
+//openapi:name Segment
+//openapi:closed
 type segmentJSON struct {
 	experiment.Segment
 
-	Changes  []experiment.Change `json:"changes,omitempty"`
-	Warnings warnings            `json:"warnings,omitempty"` // about the ids of a list
+	Changes  []experiment.Change `json:"changes,omitempty"`  // In a dry run, the changes that the request would make.
+	Warnings warnings            `json:"warnings,omitempty"` // Warnings about IDs in a new list that many users may share.
 }
 
-// withEveryone returns all domains with the one that is there before anybody changes it.
-func (s *targetServer) withEveryone(ctx context.Context) ([]experiment.Domain, error) {
+// domainsWithRoot returns all domains, followed by the implicit root domain.
+func (s *targetServer) domainsWithRoot(ctx context.Context) ([]experiment.Domain, error) {
 	all, err := s.targets.Domains(ctx)
 	return append(all, experiment.Domain{Key: experiment.EveryoneDomain}), err
 }
 
-// wouldChange returns how a dry run would change the one of all that key names; nil for a change
-// that was made, and for what is not there yet.
-func wouldChange[T any](
+// dryRunChanges returns the changes that a dry run would make to the listed element for which same is true. It returns
+// nil if the request is not a dry run or the element does not exist yet.
+func dryRunChanges[T any](
 	r *http.Request, list func(context.Context) ([]T, error), same func(T) bool, differ func(old T) []experiment.Change,
 ) ([]experiment.Change, error) {
 	if !experiment.NoteOf(r.Context()).DryRun {
@@ -138,9 +139,9 @@ func wouldChange[T any](
 	return nil, nil
 }
 
-// replaceList is Lister.ListUnits for a version, where there are versions.
+// replaceList replaces the list of a segment. It honors If-Match if the store implements VersionedTargets.
 func (s *targetServer) replaceList(r *http.Request, key string, units []experiment.UnitKey) (segmentJSON, error) {
-	version, err := ifMatch(r)
+	version, err := parseIfMatch(r)
 	if err != nil {
 		return segmentJSON{}, err
 	}

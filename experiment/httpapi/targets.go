@@ -4,27 +4,22 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-//go:embed targets_openapi.json
-var targetsOpenAPI []byte
-
-// Targets keeps whom experiments are for. A put makes what is not there, and fails with
-// experiment.ErrConflict if the version is not the current one; 0 stands for any.
+// Targets stores the domains and segments that define the audience of experiments. A Put method creates or updates an
+// object, and returns experiment.ErrConflict unless version is the current version or 0.
 type Targets interface {
 	Domains(ctx context.Context) ([]experiment.Domain, error)
 	PutDomain(ctx context.Context, d experiment.Domain, version int64) (experiment.Domain, error)
@@ -33,60 +28,68 @@ type Targets interface {
 	Lister
 }
 
-// Lister keeps lists of units. ListUnits replaces that of a segment; ForceTreatment gives a
-// unit a treatment to try, or, if it is empty, none any more.
+// Lister stores unit lists and testers, and creates preview tokens. ListUnits replaces the list of a segment.
+// ForceTreatment forces a treatment for a unit, and an empty treatment removes the tester.
 type Lister interface {
 	ListUnits(ctx context.Context, segment string, units []experiment.UnitKey) (experiment.Segment, error)
 	ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error
 	PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error)
 }
 
-// TargetRoutes returns the routes of domains, segments and testers, for Options.Extra.
-func TargetRoutes(targets Targets, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
+func listTargetRoutes(targets Targets, logger *slog.Logger) []route.Route {
 	s := &targetServer{targets, time.Now}
-	handle := func(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
-		return problem.Handle(logger, Classify, h)
-	}
-	return func(r chi.Router) {
-		shared, _ := targets.(SharedMetrics)
-		whom, _ := targets.(Whom)
-		r = r.With(deadline(listTimeout))
-		whomServer{whom}.routes(r, guard, onlyIf(whom != nil, handle))
-		r = r.With(guard.Experiments, noted(handle))
-		sharedServer{shared}.routes(r, onlyIf(shared != nil, handle))
-		r.Get("/v1/domains", handle(s.domains))
-		r.Get("/v1/domains/{key}", handle(s.domain))
-		r.Put("/v1/domains/{key}", handle(s.putDomain))
-		r.Get("/v1/segments", handle(s.segments))
-		r.Get("/v1/segments/{key}", handle(s.segment))
-		r.Put("/v1/segments/{key}", handle(s.putSegment))
-		r.Put("/v1/segments/{key}/units", handle(s.listUnits))
-		s.versionRoutes(r, handle)
-		r.Put("/v1/experiments/{key}/testers/{type}/{id}", handle(s.force))
-		r.Delete("/v1/experiments/{key}/testers/{type}/{id}", handle(s.unforce))
-		r.Post("/v1/experiments/{key}/previews", handle(s.preview))
-	}
+	rows := []route.Route{{
+		Pattern: "GET /v1/domains", ID: "listDomains", Summary: "List domains",
+		Access: route.Experiments(), Handler: route.NoBody(s.listDomains),
+	}, {
+		Pattern: "GET /v1/domains/{key}", ID: "getDomain", Summary: "Get a domain",
+		Access: route.Experiments(), Handler: route.NoBody(s.getDomain), Responses: describeETag(),
+	}, {
+		Pattern: "PUT /v1/domains/{key}", ID: "putDomain", Summary: "Create or change a domain",
+		Access: route.Experiments(), Handler: route.Decoding[domainJSON](s.putDomain), Params: changeParams(ifMatchParam()), Responses: describeETag(),
+	}, {
+		Pattern: "GET /v1/segments", ID: "listSegments", Summary: "List audience segments",
+		Access: route.Experiments(), Handler: route.NoBody(s.listSegments),
+	}, {
+		Pattern: "GET /v1/segments/{key}", ID: "getSegment", Summary: "Get an audience segment",
+		Access: route.Experiments(), Handler: route.NoBody(s.getSegment), Responses: describeETag(),
+	}, {
+		Pattern: "PUT /v1/segments/{key}", ID: "putSegment", Summary: "Create or change an audience segment",
+		Access: route.Experiments(), Handler: route.Decoding[segmentJSON](s.putSegment), Params: changeParams(ifMatchParam()), Responses: describeETag(),
+	}, {
+		Pattern: "PUT /v1/segments/{key}/units", ID: "listUnits", Summary: "Replace the list of units of a segment",
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.putSegmentUnits)), Responses: describeETag(),
+		Params: changeParams(route.Query[string]("type", "The unit type, such as user.").Require(), ifMatchParam()),
+		Body:   &route.Body{Description: "One ID on each line, at most 1,000,000.", Content: route.Content{"text/plain": ""}},
+	}, {
+		Pattern: "PUT /v1/experiments/{key}/testers/{type}/{id}", ID: "forceTreatment", Summary: "Force a treatment for a tester",
+		Description: "The treatment applies in every state of the experiment, and reports do not count it.",
+		Access:      route.Experiments(), Handler: route.JSON(s.putTester),
+	}, {
+		Pattern: "DELETE /v1/experiments/{key}/testers/{type}/{id}", ID: "endForcedTreatment", Summary: "Remove the forced treatment of a tester",
+		Access: route.Experiments(), Handler: route.NoBody(s.deleteTester),
+	}, {
+		Pattern: "POST /v1/experiments/{key}/previews", ID: "previewTreatment", Summary: "Create a preview token for a treatment",
+		Access: route.Experiments(), Handler: route.Decoding[wire.PreviewRequest](withKey(s.createPreview)),
+	}}
+	rows = withNote(logger, slices.Concat(rows, s.listVersionRoutes(), listSharedMetricRoutes(targets)))
+	return withDeadline(listTimeout, append(rows, listInspectionRoutes(targets)...))
 }
 
-// handling makes a handler of what may fail.
-type handling = func(func(http.ResponseWriter, *http.Request) error) http.HandlerFunc
-
-// onlyIf is handle for routes that not all Targets can serve.
-func onlyIf(served bool, handle handling) handling {
-	if served {
-		return handle
+// disableUnless makes rows return 404 unless the store supports them.
+func disableUnless(supported bool, rows []route.Route) []route.Route {
+	if supported {
+		return rows
 	}
-	return func(func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
-		return handle(func(http.ResponseWriter, *http.Request) error {
-			return kindNoRoute.problem("this service does not keep that", "")
+	for i := range rows {
+		rows[i].Handler = route.NoBody(func(*route.Request) (route.None, error) {
+			return route.None{}, kindNoRoute.problem("this service does not keep that")
 		})
 	}
+	return rows
 }
 
-// TargetOpenAPI describes the routes of TargetRoutes, for Options.OpenAPI.
-func TargetOpenAPI() json.RawMessage { return targetsOpenAPI }
-
-// listTimeout leaves a million units and a failover their time.
+// listTimeout is long enough for a million units and a failover.
 const listTimeout = 2 * time.Minute
 
 // Bounds of a list of units.
@@ -100,159 +103,136 @@ type targetServer struct {
 	now     func() time.Time
 }
 
-type domainsAnswer struct {
-	Domains []experiment.Domain `json:"domains"`
-}
-
-func (s *targetServer) domains(w http.ResponseWriter, r *http.Request) error {
+func (s *targetServer) listDomains(r *route.Request) (wire.Domains, error) {
 	all, err := s.targets.Domains(r.Context())
 	if err != nil {
-		return err
+		return wire.Domains{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, domainsAnswer{append([]experiment.Domain{}, all...)})
+	return wire.Domains{Domains: append([]experiment.Domain{}, all...)}, nil
 }
 
-func (s *targetServer) domain(w http.ResponseWriter, r *http.Request) error {
+func (s *targetServer) getDomain(r *route.Request) (experiment.Domain, error) {
 	all, err := s.targets.Domains(r.Context())
 	if err != nil {
-		return err
+		return experiment.Domain{}, err
 	}
-	return writeNamed(w, r, all, func(d experiment.Domain) (string, int64) { return d.Key, d.Version })
+	return findByPathKey(r, all, func(d experiment.Domain) (string, int64) { return d.Key, d.Version })
 }
 
-// putDomain takes back a domain as it was given out; what people do not write is not read.
-func (s *targetServer) putDomain(w http.ResponseWriter, r *http.Request) error {
+// putDomain accepts a domain as the API returned it, and ignores the read-only fields.
+func (s *targetServer) putDomain(r *route.Request) (domainJSON, error) {
 	var d domainJSON
-	version, err := readNamed(w, r, &d, &d.Key)
+	version, err := readKeyedBody(r, &d, &d.Key)
 	if err != nil {
-		return err
+		return domainJSON{}, err
 	}
 	if d.Parent == "" && d.Key != experiment.EveryoneDomain {
 		d.Parent = experiment.EveryoneDomain
 	}
 	stored, err := s.targets.PutDomain(r.Context(), d.Domain, version)
 	if err != nil {
-		return err
+		return domainJSON{}, err
 	}
-	changes, err := wouldChange(r, s.withEveryone, func(old experiment.Domain) bool { return old.Key == d.Key },
+	changes, err := dryRunChanges(r.Request, s.domainsWithRoot, func(old experiment.Domain) bool { return old.Key == d.Key },
 		func(old experiment.Domain) []experiment.Change { return experiment.DomainChanges(old, d.Domain) })
 	if err != nil {
-		return err
+		return domainJSON{}, err
 	}
-	return writeStored(w, r, stored.Version, domainJSON{stored, changes})
+	setStoredETag(r, stored.Version)
+	return domainJSON{stored, changes}, nil
 }
 
-type segmentsAnswer struct {
-	Segments []experiment.Segment `json:"segments"`
-}
-
-func (s *targetServer) segments(w http.ResponseWriter, r *http.Request) error {
+func (s *targetServer) listSegments(r *route.Request) (wire.Segments, error) {
 	all, err := s.targets.Segments(r.Context())
 	if err != nil {
-		return err
+		return wire.Segments{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, segmentsAnswer{append([]experiment.Segment{}, all...)})
+	return wire.Segments{Segments: append([]experiment.Segment{}, all...)}, nil
 }
 
-func (s *targetServer) segment(w http.ResponseWriter, r *http.Request) error {
+func (s *targetServer) getSegment(r *route.Request) (experiment.Segment, error) {
 	all, err := s.targets.Segments(r.Context())
 	if err != nil {
-		return err
+		return experiment.Segment{}, err
 	}
-	return writeNamed(w, r, all, func(g experiment.Segment) (string, int64) { return g.Key, g.Version })
+	return findByPathKey(r, all, func(g experiment.Segment) (string, int64) { return g.Key, g.Version })
 }
 
-func (s *targetServer) putSegment(w http.ResponseWriter, r *http.Request) error {
+func (s *targetServer) putSegment(r *route.Request) (segmentJSON, error) {
 	var g segmentJSON
-	version, err := readNamed(w, r, &g, &g.Key)
+	version, err := readKeyedBody(r, &g, &g.Key)
 	if err != nil {
-		return err
+		return segmentJSON{}, err
 	}
 	stored, err := s.targets.PutSegment(r.Context(), g.Segment, version)
 	if err != nil {
-		return err
+		return segmentJSON{}, err
 	}
-	changes, err := wouldChange(r, s.targets.Segments, func(old experiment.Segment) bool { return old.Key == g.Key },
+	changes, err := dryRunChanges(r.Request, s.targets.Segments, func(old experiment.Segment) bool { return old.Key == g.Key },
 		func(old experiment.Segment) []experiment.Change {
 			return experiment.SegmentChanges(old, g.Segment, experiment.ListChange{})
 		})
 	if err != nil {
-		return err
+		return segmentJSON{}, err
 	}
-	return writeStored(w, r, stored.Version, segmentJSON{Segment: stored, Changes: changes})
+	setStoredETag(r, stored.Version)
+	return segmentJSON{Segment: stored, Changes: changes}, nil
 }
 
-// listUnits reads an id a line. Only keys are kept, so that the list leads to nobody.
-func (s *targetServer) listUnits(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
-	if err != nil {
-		return err
-	}
+// putSegmentUnits reads one ID per line. Only the hashed keys are stored, so the list contains no IDs.
+func (s *targetServer) putSegmentUnits(r *route.Request, key string) (segmentJSON, error) {
 	unitType := r.URL.Query().Get("type")
 	if unitType == "" {
-		return invalid("type", "is required: the type of the units, such as user")
+		return segmentJSON{}, invalid("type", "is required: the type of the units, such as user")
 	}
 	var units []experiment.UnitKey
-	var odd warnings
-	lines := bufio.NewScanner(http.MaxBytesReader(w, r.Body, maxListBytes))
-	for no := 1; lines.Scan(); no++ {
+	var warns warnings
+	lines := bufio.NewScanner(r.Body) // limitBodies enforces maxListBytes.
+	no := 1
+	for ; lines.Scan(); no++ {
 		id := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff"))
 		if id == "" {
 			continue
 		}
 		if strings.ContainsAny(id, ",;\t\"") {
-			return invalid("line "+strconv.Itoa(no), "has several columns, or quotes: the body has one id a line")
+			return segmentJSON{}, invalid("line "+strconv.Itoa(no), "has several columns, or quotes: the body has one id a line")
 		}
 		if name := strings.ToLower(id); len(units) == 0 && (name == "id" || name == "unit_id" || name == unitType+"_id") {
-			continue // the heading of the column
+			continue // Skip a column heading.
 		}
 		u, err := experiment.AdmitUnit(unitType, id)
 		if err != nil {
-			return inList("line "+strconv.Itoa(no), err)
+			return segmentJSON{}, renameUnitField("line "+strconv.Itoa(no), err)
 		}
 		if len(units) == maxListed {
-			return &problem.Problem{Kind: problem.TooLarge(), Detail: "a list has at most 1,000,000 units"}
+			return segmentJSON{}, &problem.Problem{Kind: problem.TooLarge(), Detail: "a list has at most 1,000,000 units"}
 		}
-		odd.doubt(u)
+		warns.addIfSuspicious(u)
 		units = append(units, u.Key())
 	}
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return invalid("line "+strconv.Itoa(1+len(units)), "is too long: the body has one id a line")
+		return segmentJSON{}, invalid("line "+strconv.Itoa(no), "is too long: the body has one id a line")
 	} else if err != nil {
-		return err
+		return segmentJSON{}, err
 	}
-	stored, err := s.replaceList(r, key, units)
+	stored, err := s.replaceList(r.Request, key, units)
 	if err != nil {
-		return err
+		return segmentJSON{}, err
 	}
-	stored.Warnings = odd
-	return writeStored(w, r, stored.Version, stored)
+	stored.Warnings = warns
+	setStoredETag(r, stored.Version)
+	return stored, nil
 }
 
-type testerJSON struct {
-	Treatment string `json:"treatment"`
-}
-
-func (s *targetServer) force(w http.ResponseWriter, r *http.Request) error {
-	var req testerJSON
-	if err := problem.Decode(w, r, maxBody, &req); err != nil {
-		return err
-	}
+func (s *targetServer) putTester(r *route.Request, req wire.Tester) (wire.Tester, error) {
 	if req.Treatment == "" {
-		return invalid("treatment", "is required")
+		return wire.Tester{}, invalid("treatment", "is required")
 	}
-	if err := s.setTester(r, req.Treatment); err != nil {
-		return err
-	}
-	return problem.WriteJSON(w, http.StatusOK, req)
+	return req, s.setTester(r.Request, req.Treatment)
 }
 
-func (s *targetServer) unforce(w http.ResponseWriter, r *http.Request) error {
-	if err := s.setTester(r, ""); err != nil {
-		return err
-	}
-	w.WriteHeader(http.StatusNoContent)
-	return nil
+func (s *targetServer) deleteTester(r *route.Request) (route.None, error) {
+	return route.None{}, s.setTester(r.Request, "")
 }
 
 func (s *targetServer) setTester(r *http.Request, treatment string) error {
@@ -267,65 +247,50 @@ func (s *targetServer) setTester(r *http.Request, treatment string) error {
 	return s.targets.ForceTreatment(r.Context(), key, unit, treatment)
 }
 
-type previewRequest struct {
-	Treatment string `json:"treatment"`
-	Hours     int    `json:"hours"` // until it expires; 0: a day
-}
+// maxPreviewHours limits how long a leaked preview link works.
+const maxPreviewHours = 24 * 90
 
-type previewAnswer struct {
-	Preview string    `json:"preview"`
-	Expires time.Time `json:"expires"`
-}
-
-// maxPreview bounds how long a link that got about can do harm.
-const maxPreview = 24 * 90
-
-func (s *targetServer) preview(w http.ResponseWriter, r *http.Request) error {
-	key, err := KeyParam(r)
-	if err != nil {
-		return err
+func (s *targetServer) createPreview(r *route.Request, key string) (wire.Preview, error) {
+	var req wire.PreviewRequest
+	if err := r.Decode(&req); err != nil {
+		return wire.Preview{}, err
 	}
-	var req previewRequest
-	if err := problem.Decode(w, r, maxBody, &req); err != nil {
-		return err
-	}
-	if req.Hours < 0 || req.Hours > maxPreview {
-		return invalid("hours", "must be at most %d", maxPreview)
+	if req.Hours < 0 || req.Hours > maxPreviewHours {
+		return wire.Preview{}, invalid("hours", "must be at most %d", maxPreviewHours)
 	}
 	expires := s.now().Add(time.Duration(cmp.Or(req.Hours, 24)) * time.Hour).UTC().Truncate(time.Second)
 	text, err := s.targets.PreviewTreatment(r.Context(), key, req.Treatment, expires)
 	if err != nil {
-		return err
+		return wire.Preview{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, previewAnswer{text, expires})
+	return wire.Preview{Text: text, Expires: expires}, nil
 }
 
-// writeNamed answers with the one of all that the path names.
-func writeNamed[T any](w http.ResponseWriter, r *http.Request, all []T, describe func(T) (key string, version int64)) error {
-	key, err := KeyParam(r)
+// findByPathKey returns the element of all whose key is in the path, and sets its ETag.
+func findByPathKey[T any](r *route.Request, all []T, describe func(T) (key string, version int64)) (none T, _ error) {
+	key, err := KeyParam(r.Request)
 	if err != nil {
-		return err
+		return none, err
 	}
 	for _, one := range all {
 		if k, version := describe(one); k == key {
-			w.Header().Set("ETag", etag(version))
-			return problem.WriteJSON(w, http.StatusOK, one)
+			setETag(r, version)
+			return one, nil
 		}
 	}
-	return experiment.ErrNotFound
+	return none, experiment.ErrNotFound
 }
 
-// readNamed reads what is to be put at the path, whose last part is its key, and the version
-// that it replaces.
-func readNamed(w http.ResponseWriter, r *http.Request, into any, key *string) (version int64, err error) {
-	if version, err = ifMatch(r); err != nil {
+// readKeyedBody decodes the body of a PUT, sets its key from the path, and returns the version from If-Match.
+func readKeyedBody(r *route.Request, into any, key *string) (version int64, err error) {
+	if version, err = parseIfMatch(r.Request); err != nil {
 		return 0, err
 	}
-	named, err := KeyParam(r)
+	named, err := KeyParam(r.Request)
 	if err != nil {
 		return 0, err
 	}
-	if err := problem.Decode(w, r, maxBody, into); err != nil {
+	if err := r.Decode(into); err != nil {
 		return 0, err
 	}
 	if *key != "" && *key != named {

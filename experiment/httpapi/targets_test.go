@@ -2,16 +2,12 @@ package httpapi_test
 
 import (
 	"encoding/json"
-	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/xpd-platform/xpd/experiment/httpapi"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 )
 
 // withStore returns an API over PostgreSQL with all that decides about treatments.
@@ -28,12 +24,7 @@ func withStore(t *testing.T) *api {
 	})
 	return newAPI(t, func(o *httpapi.Options) {
 		o.Layers, o.Experiments, o.Assigner, o.Recorder = store, store, store, store
-		logger := slog.New(slog.DiscardHandler)
-		o.Extra = func(r chi.Router) {
-			r.Group(httpapi.TargetRoutes(store.Targets(), o.Guard, logger))
-			r.Group(httpapi.AliasRoutes(pgstore.AliasesOf(store), o.Guard, logger))
-		}
-		o.OpenAPI = append(o.OpenAPI, httpapi.TargetOpenAPI(), httpapi.AliasOpenAPI())
+		o.Targets, o.Aliaser = store, store
 	})
 }
 
@@ -163,7 +154,7 @@ func TestTargets_versions(t *testing.T) {
 }
 
 // A new run is begun once, however often the request for it arrives.
-func TestNewRun_sentAgain(t *testing.T) {
+func TestNewRun_retried(t *testing.T) {
 	t.Parallel()
 	a := newAPI(t)
 	sample(t, a)

@@ -8,9 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/errand"
 )
 
-// timed tells a service that asks for it where the time of its request went. Pages are not told:
-// it shows whether a unit was known.
-func timed(w http.ResponseWriter, r *http.Request) (_ context.Context, tell func()) {
+// startServerTiming measures a request if the client asks for it, and returns a function that sets the Server-Timing
+// header. Browsers never get the header, because it reveals whether a unit was known.
+func startServerTiming(w http.ResponseWriter, r *http.Request) (_ context.Context, setHeader func()) {
 	if r.Header.Get(errand.TimingHeader) == "" || access.PageOf(r.Context()) != nil {
 		return r.Context(), func() {}
 	}

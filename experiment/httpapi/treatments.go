@@ -9,63 +9,48 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
 )
 
-// maxIDs bounds the ids of one person in a request.
+// maxIDs limits the additional units of one user in a request.
 const maxIDs = 8
 
-// Decider is an Assigner that answers every question. One that is not is asked without
-// attributes.
+// Decider is an optional interface of Assigner that supports full assignment requests. Without it, attributes are
+// ignored.
 type Decider interface {
 	Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error)
 }
 
-type treatmentsRequest struct {
-	Unit        unitJSON                   `json:"unit"`
-	Units       []unitJSON                 `json:"units"` // other ids of the same person, each of another type
+// treatmentsInput is the input form of wire.TreatmentsRequest. An invalid attribute causes only a warning.
+type treatmentsInput struct {
+	Unit        unitInput                  `json:"unit"`
+	Units       []unitInput                `json:"units"` // other units of the same user, each of a different type
 	Attributes  map[string]json.RawMessage `json:"attributes"`
 	Previews    []string                   `json:"previews"`
-	Experiments []string                   `json:"experiments"` // absent: all that apply
+	Experiments []string                   `json:"experiments"` // the default is all experiments for the unit types
 }
 
-type treatmentsResponse struct {
-	Unit       unitJSON                    `json:"unit"`
-	Treatments []decisionJSON              `json:"treatments"`
-	Values     map[string]experiment.Value `json:"values,omitempty"`
-	Warnings   []string                    `json:"warnings,omitempty"`
-}
-
-type decisionJSON struct {
-	Experiment string                      `json:"experiment"`
-	Treatment  string                      `json:"treatment,omitempty"`
-	Values     map[string]experiment.Value `json:"values,omitempty"`
-	Reason     experiment.Reason           `json:"reason"`
-	Detail     string                      `json:"detail,omitempty"`
-	Run        int                         `json:"run,omitempty"`
-	Version    int64                       `json:"version,omitempty"`
-}
-
-func (s *server) treatments(w http.ResponseWriter, r *http.Request) error {
-	var req treatmentsRequest
+func (s *server) getTreatments(w http.ResponseWriter, r *http.Request) error {
+	var req treatmentsInput
 	if err := problem.Decode(w, r, maxBody, &req); err != nil {
 		return err
 	}
-	strict, err := flag(r, "strict")
+	strict, err := boolParam(r, "strict")
 	if err != nil {
 		return err
 	}
-	ctx, tell := timed(w, r)
-	resp, err := s.answer(ctx, req, strict)
-	tell()
+	ctx, setTimingHeader := startServerTiming(w, r)
+	resp, err := s.resolveTreatments(ctx, req, strict)
+	setTimingHeader()
 	if err != nil {
 		return err
 	}
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
-func (s *server) answer(ctx context.Context, req treatmentsRequest, strict bool) (*treatmentsResponse, error) {
-	units, q, err := req.question()
+func (s *server) resolveTreatments(ctx context.Context, req treatmentsInput, strict bool) (*wire.TreatmentsResponse, error) {
+	units, q, err := req.toQuestion()
 	if err != nil {
 		return nil, err
 	}
@@ -74,38 +59,38 @@ func (s *server) answer(ctx context.Context, req treatmentsRequest, strict bool)
 	}
 	var left sent.LeftOut
 	q.Attributes, left = sent.Attributes(req.Attributes)
-	odd := left.Warnings()
+	warns := left.Warnings()
 	for _, u := range units {
-		odd = append(odd, s.unitWarnings(u)...)
+		warns = append(warns, s.unitWarnings(u)...)
 	}
-	if strict && len(odd) > 0 { // before anything is stored
-		return nil, refusalFor(odd[0])
+	if strict && len(warns) > 0 { // Fail before anything is stored.
+		return nil, warningToError(warns[0])
 	}
-	answer, err := s.decide(ctx, units, q)
+	answer, err := s.decideForUnits(ctx, units, q)
 	if err != nil {
 		return nil, err
 	}
-	resp := treatmentsResponse{Unit: req.Unit, Treatments: make([]decisionJSON, len(answer.Decisions)), Values: answer.Values}
-	resp.Warnings = slices.Concat(answer.Warnings, odd)
+	resp := wire.TreatmentsResponse{Unit: req.Unit.echo(), Treatments: make([]wire.Decision, len(answer.Decisions)), Values: answer.Values}
+	resp.Warnings = slices.Concat(answer.Warnings, warns)
 	if strict && len(resp.Warnings) > 0 {
-		return nil, refusalFor(resp.Warnings[0])
+		return nil, warningToError(resp.Warnings[0])
 	}
 	for i, d := range answer.Decisions {
-		resp.Treatments[i] = newDecisionJSON(d)
+		resp.Treatments[i] = encodeDecision(d)
 	}
 	return &resp, nil
 }
 
-func newDecisionJSON(d experiment.Decision) decisionJSON {
-	return decisionJSON{
+func encodeDecision(d experiment.Decision) wire.Decision {
+	return wire.Decision{
 		Experiment: d.Experiment, Treatment: d.Treatment, Values: d.Values,
 		Reason: d.Reason, Detail: d.Detail, Run: d.Run, Version: d.Version,
 	}
 }
 
-// question returns what is asked, of each of the ids of a person, but for the attributes.
-func (in treatmentsRequest) question() (units []experiment.Unit, q experiment.Question, err error) {
-	if units, err = in.people(); err != nil {
+// toQuestion returns the request's units and the Question to evaluate for each, without attributes.
+func (in treatmentsInput) toQuestion() (units []experiment.Unit, q experiment.Question, err error) {
+	if units, err = in.parseUnits(); err != nil {
 		return nil, q, err
 	}
 	if len(in.Experiments) > maxKeys {
@@ -117,9 +102,9 @@ func (in treatmentsRequest) question() (units []experiment.Unit, q experiment.Qu
 	return units, experiment.Question{Experiments: in.Experiments, Previews: in.Previews}, nil
 }
 
-// people returns the ids of the person whom the request is about.
-func (in treatmentsRequest) people() ([]experiment.Unit, error) {
-	unit, err := in.Unit.domain()
+// parseUnits returns all units of the user in the request.
+func (in treatmentsInput) parseUnits() ([]experiment.Unit, error) {
+	unit, err := in.Unit.toUnit()
 	if err != nil {
 		return nil, err
 	}
@@ -129,9 +114,9 @@ func (in treatmentsRequest) people() ([]experiment.Unit, error) {
 	units := []experiment.Unit{unit}
 	for i, raw := range in.Units {
 		field := fmt.Sprintf("units[%d]", i)
-		u, err := raw.domain()
+		u, err := raw.toUnit()
 		if err != nil {
-			return nil, inList(field, err)
+			return nil, renameUnitField(field, err)
 		}
 		if slices.ContainsFunc(units, func(o experiment.Unit) bool { return o.Type == u.Type }) {
 			return nil, invalid(field+".type", "is given twice: an experiment needs one unit")
@@ -141,12 +126,12 @@ func (in treatmentsRequest) people() ([]experiment.Unit, error) {
 	return units, nil
 }
 
-// decide asks for each of a person's ids, as every experiment has units of one type.
-func (s *server) decide(ctx context.Context, units []experiment.Unit, q experiment.Question) (experiment.Answer, error) {
+// decideForUnits evaluates q for each unit of a user and merges the results, because each experiment has one unit type.
+func (s *server) decideForUnits(ctx context.Context, units []experiment.Unit, q experiment.Question) (experiment.Answer, error) {
 	var whole experiment.Answer
 	for i, u := range units {
 		q.Unit = u
-		a, err := s.ask(ctx, q)
+		a, err := s.decideForUnit(ctx, q)
 		if err != nil {
 			return whole, err
 		}
@@ -159,7 +144,7 @@ func (s *server) decide(ctx context.Context, units []experiment.Unit, q experime
 	return whole, nil
 }
 
-func (s *server) ask(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
+func (s *server) decideForUnit(ctx context.Context, q experiment.Question) (experiment.Answer, error) {
 	if d, ok := s.Assigner.(Decider); ok {
 		return d.Decide(ctx, q)
 	}

@@ -11,7 +11,9 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/internal/sent"
+	"github.com/xpd-platform/xpd/experiment/wire"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
 const (
@@ -19,77 +21,73 @@ const (
 	maxAhead = 5 * time.Minute // how far the clock of a client may be ahead
 )
 
-type unitJSON struct {
+// unitInput is the input form of wire.Unit, which also accepts an integer as the ID.
+//
+// The input forms keep times and nested values undecoded, so that an error names its field and affects no other row.
+type unitInput struct {
 	Type string  `json:"type"`
 	ID   sent.ID `json:"id"`
 }
 
-// domain returns an *experiment.InvalidError with field unit.type or unit.id.
-func (u unitJSON) domain() (experiment.Unit, error) {
+// echo returns the unit as the client sent it.
+func (u unitInput) echo() wire.Unit { return wire.Unit{Type: u.Type, ID: string(u.ID)} }
+
+// toUnit validates the unit. It returns an *experiment.InvalidError with the field unit.type or unit.id.
+func (u unitInput) toUnit() (experiment.Unit, error) {
 	return experiment.AdmitUnit(u.Type, string(u.ID))
 }
 
-type exposuresRequest struct {
-	Unit        unitJSON `json:"unit"`
-	Experiments []string `json:"experiments"`
-	ExposedAt   *string  `json:"exposed_at"` // absent: now
-	SentAt      *string  `json:"sent_at"`
+// exposuresInput is the input form of wire.ExposuresRequest.
+type exposuresInput struct {
+	Unit        unitInput `json:"unit"`
+	Experiments []string  `json:"experiments"`
+	ExposedAt   *string   `json:"exposed_at"` // the default is now
+	SentAt      *string   `json:"sent_at"`
 }
 
-type exposuresResponse struct {
-	Exposures []exposureJSON `json:"exposures"`
-	Warnings  []string       `json:"warnings,omitempty"`
-}
-
-type exposureJSON struct {
-	Experiment string                     `json:"experiment"`
-	Result     experiment.ExposureOutcome `json:"result"`
-	ExposedAt  *time.Time                 `json:"exposed_at,omitempty"`
-}
-
-func (s *server) expose(w http.ResponseWriter, r *http.Request) error {
-	var req exposuresRequest
+func (s *server) recordExposures(w http.ResponseWriter, r *http.Request) error {
+	var req exposuresInput
 	if err := problem.Decode(w, r, maxBody, &req); err != nil {
 		return err
 	}
-	unit, err := req.Unit.domain()
+	unit, err := req.Unit.toUnit()
 	if err != nil {
 		return err
 	}
 	if err := checkSigned(r.Context(), unit); err != nil {
 		return err
 	}
-	exposures, err := req.exposures(s.Now())
+	exposures, err := req.toRequests(s.Now())
 	if err != nil {
 		return err
 	}
-	strict, err := flag(r, "strict")
+	strict, err := boolParam(r, "strict")
 	if err != nil {
 		return err
 	}
-	odd := s.unitWarnings(unit)
-	if strict && len(odd) > 0 {
-		return refusalFor(odd[0])
+	warns := s.unitWarnings(unit)
+	if strict && len(warns) > 0 {
+		return warningToError(warns[0])
 	}
 	results, err := s.Recorder.Expose(r.Context(), unit, exposures)
 	if err != nil {
 		return err
 	}
-	resp := exposuresResponse{Exposures: make([]exposureJSON, len(results)), Warnings: odd}
+	resp := wire.ExposuresResponse{Exposures: make([]wire.Exposure, len(results)), Warnings: warns}
 	for i, res := range results {
-		resp.Exposures[i] = exposureJSON{
+		resp.Exposures[i] = wire.Exposure{
 			Experiment: res.Experiment, Result: res.Outcome, ExposedAt: utcOrNil(res.At),
 		}
 	}
 	return problem.WriteJSON(w, http.StatusOK, resp)
 }
 
-// exposures lists every experiment that the request names, once.
-func (req exposuresRequest) exposures(now time.Time) ([]experiment.ExposureRequest, error) {
+// toRequests returns one request for each distinct experiment.
+func (req exposuresInput) toRequests(now time.Time) ([]experiment.ExposureRequest, error) {
 	if n := len(req.Experiments); n == 0 || n > maxKeys {
 		return nil, invalid("experiments", "must be 1 to %d", maxKeys)
 	}
-	behind, err := clockBehind(req.SentAt, now)
+	offset, err := clockOffset(req.SentAt, now)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +96,7 @@ func (req exposuresRequest) exposures(now time.Time) ([]experiment.ExposureReque
 		if at, err = experiment.ParseTime("exposed_at", *req.ExposedAt); err != nil {
 			return nil, err
 		}
-		if at = at.Add(behind); at.After(now.Add(maxAhead)) {
+		if at = at.Add(offset); at.After(now.Add(maxAhead)) {
 			return nil, invalid("exposed_at", "is more than %s in the future", maxAhead)
 		}
 	}
@@ -113,60 +111,39 @@ func (req exposuresRequest) exposures(now time.Time) ([]experiment.ExposureReque
 	return out, nil
 }
 
-type historyJSON struct {
-	Unit        unitJSON         `json:"unit"`
-	Assignments []assignmentJSON `json:"assignments"`
-	Events      []pastEventJSON  `json:"events"`
-	MoreEvents  bool             `json:"more_events"`
-	Excluded    string           `json:"excluded,omitempty"`
-	IDs         []unitJSON       `json:"ids,omitempty"`
-
-	PageEvents map[string]string    `json:"page_events,omitempty"` // the sender, by the event's id
-	Received   map[string]time.Time `json:"received,omitempty"`    // of purchases that name an order, likewise
-
-	Attributes map[string]experiment.Value `json:"attributes,omitempty"`
-}
-
-type assignmentJSON struct {
-	Experiment string     `json:"experiment"`
-	Treatment  string     `json:"treatment"`
-	Run        int        `json:"run"`
-	Version    int64      `json:"version"`
-	AssignedAt time.Time  `json:"assigned_at"`
-	ExposedAt  *time.Time `json:"exposed_at,omitempty"`
-	Unit       *unitJSON  `json:"unit,omitempty"`
-}
-
-func (s *server) history(w http.ResponseWriter, r *http.Request) error {
-	unit, raw, err := unitParam(r)
+func (s *server) getHistory(r *route.Request) (wire.History, error) {
+	unit, raw, err := unitParam(r.Request)
 	if err != nil {
-		return err
+		return wire.History{}, err
 	}
 	h, err := s.Recorder.UnitHistory(r.Context(), unit)
 	if err != nil {
-		return err
+		return wire.History{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, newHistoryJSON(raw, h))
+	return encodeHistory(raw, h), nil
 }
 
-func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
-	resp := historyJSON{
-		Unit: raw, MoreEvents: h.MoreEvents, Excluded: h.Excluded, Attributes: h.Attributes, PageEvents: map[string]string{}, Received: map[string]time.Time{},
-		Assignments: make([]assignmentJSON, len(h.Assignments)),
-		Events:      make([]pastEventJSON, len(h.Events)),
+func encodeHistory(raw wire.Unit, h experiment.History) wire.History {
+	resp := wire.History{
+		Unit: raw, Assignments: make([]wire.Assignment, len(h.Assignments)), Events: make([]wire.Event, len(h.Events)),
+		MoreEvents: h.MoreEvents, Excluded: h.Excluded,
+		Attributes: map[string]any{}, PageEvents: map[string]string{}, Received: map[string]time.Time{},
+	}
+	for name, value := range h.Attributes {
+		resp.Attributes[name] = value
 	}
 	for _, id := range h.IDs {
-		resp.IDs = append(resp.IDs, unitJSON{id.Type, sent.ID(id.ID)})
+		resp.IDs = append(resp.IDs, wire.Unit(id))
 	}
-	// named says which id a row belongs to where that is a question.
-	named := func(u experiment.Unit) *unitJSON {
+	// Rows name their unit only in the history of a merged identity.
+	named := func(u experiment.Unit) wire.Unit {
 		if len(h.IDs) == 0 {
-			return nil
+			return wire.Unit{}
 		}
-		return &unitJSON{u.Type, sent.ID(u.ID)}
+		return wire.Unit(u)
 	}
 	for i, a := range h.Assignments {
-		resp.Assignments[i] = assignmentJSON{
+		resp.Assignments[i] = wire.Assignment{
 			Experiment: a.Experiment, Treatment: a.Treatment, Run: a.Run, Version: a.Version,
 			AssignedAt: a.AssignedAt.UTC(), Unit: named(a.Unit),
 		}
@@ -175,7 +152,7 @@ func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 		}
 	}
 	for i, e := range h.Events {
-		resp.Events[i] = newPastEvent(e)
+		resp.Events[i] = encodeEvent(e)
 		resp.Events[i].Unit = named(e.Unit)
 		if e.Sender > experiment.SenderServer {
 			resp.PageEvents[e.ID.String()] = e.Sender.String()
@@ -187,8 +164,8 @@ func newHistoryJSON(raw unitJSON, h experiment.History) historyJSON {
 	return resp
 }
 
-// unitParam returns the unit that the path names, also as it was sent.
-func unitParam(r *http.Request) (unit experiment.Unit, raw unitJSON, err error) {
+// unitParam returns the unit in the path, both parsed and as it was sent.
+func unitParam(r *http.Request) (unit experiment.Unit, raw wire.Unit, err error) {
 	if raw.Type, err = pathParam(r, "type"); err != nil {
 		return unit, raw, err
 	}
@@ -196,7 +173,7 @@ func unitParam(r *http.Request) (unit experiment.Unit, raw unitJSON, err error) 
 	if err != nil {
 		return unit, raw, err
 	}
-	raw.ID = sent.ID(id)
+	raw.ID = id
 	unit, err = experiment.ParseUnit(raw.Type, id)
 	return unit, raw, err
 }
@@ -215,9 +192,8 @@ func pathParam(r *http.Request, name string) (string, error) {
 	return plain, nil
 }
 
-// KeyParam returns the parameter key of the path, for routes here and in
-// Options.Extra. What PostgreSQL could not even compare is the key of nothing: an
-// experiment.ErrNotFound.
+// KeyParam returns the path parameter key, for the routes of this package and of Options.Tables. It returns
+// experiment.ErrNotFound for text that PostgreSQL would reject, which cannot be a key.
 func KeyParam(r *http.Request) (string, error) {
 	key, err := pathParam(r, "key")
 	if err != nil {

@@ -12,9 +12,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// warningsOf says what keeps an experiment from doing what people want of one, though
-// it is allowed.
-func warningsOf(e experiment.Experiment, now time.Time) []string {
+// experimentWarnings returns warnings about settings that are valid but probably unintended.
+func experimentWarnings(e experiment.Experiment, now time.Time) []string {
+	if e.State == experiment.StateStopped && e.ShipsWithdrawnTreatment() {
+		return []string{"ship: " + e.Outcome.Ship + " was withdrawn, but units get a shipped treatment regardless: " +
+			"to end that, stop the experiment again with another outcome, or switch the experiment off"}
+	}
 	if e.State != experiment.StateDraft && e.State != experiment.StateRunning {
 		return nil
 	}
@@ -29,12 +32,12 @@ func warningsOf(e experiment.Experiment, now time.Time) []string {
 	if len(open) == 1 {
 		out = append(out, fmt.Sprintf("treatments: only %s takes new units, so that there is nothing to compare", open[0].Key))
 	}
-	return out
+	return append(out, e.ValueWarnings()...)
 }
 
-// clashes warns of other experiments that set the same values. A change that was made must not fail
-// for want of them.
-func clashes(ctx context.Context, s *server, e experiment.Experiment) []string {
+// crossExperimentWarnings warns of other experiments that set the same parameters, or that require e although e gives
+// no treatment. It ignores read errors, because the change has already been made.
+func crossExperimentWarnings(ctx context.Context, s *server, e experiment.Experiment) []string {
 	others, err := s.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil
@@ -43,15 +46,34 @@ func clashes(ctx context.Context, s *server, e experiment.Experiment) []string {
 	if err != nil {
 		return nil
 	}
-	return e.Clashes(others, layers)
+	return append(e.Clashes(others, layers), warnAboutDependents(e, others)...)
 }
 
-// unitWarnings returns what is strange about a unit, each with the field that it is about. Ids
-// are compared byte by byte, since what is stored must not change: one that is
-// sent in two forms is two units.
+// warnAboutDependents names the experiments whose prerequisite no unit meets, because e has stopped giving treatments.
+func warnAboutDependents(e experiment.Experiment, others []experiment.Experiment) (out []string) {
+	ended := e.State == experiment.StateArchived || e.State == experiment.StateStopped && e.Outcome == experiment.Outcome{}
+	if !ended && !e.SwitchedOff {
+		return nil
+	}
+	for _, o := range others {
+		if !slices.ContainsFunc(o.Requires, func(r experiment.Requirement) bool { return r.Experiment == e.Key }) {
+			continue
+		}
+		const cause = "requires: the experiment %s requires %s, which gives no treatment, so %s"
+		if o.State == experiment.StateRunning {
+			out = append(out, fmt.Sprintf(cause, o.Key, e.Key, o.Key+" enrolls no new units"))
+		} else if o.State == experiment.StateStopped && o.Outcome.TestedAudience {
+			out = append(out, fmt.Sprintf(cause, o.Key, e.Key, "nobody gets the treatment that "+o.Key+" ships"))
+		}
+	}
+	return out
+}
+
+// unitWarnings returns warnings about a suspicious unit, each prefixed with its field. IDs are compared byte by byte,
+// because stored keys must not change. An ID that is sent in two forms is therefore two units.
 func (s *server) unitWarnings(u experiment.Unit) []string {
 	var out []string
-	if unused := s.unusedType(u.Type); unused != "" {
+	if unused := s.unusedTypeWarning(u.Type); unused != "" {
 		out = append(out, "unit.type: "+unused)
 	}
 	if doubt := u.Doubt(); doubt != "" {
@@ -66,16 +88,16 @@ func (s *server) unitWarnings(u experiment.Unit) []string {
 	return out
 }
 
-// refusalFor is what a strict caller gets in place of a warning.
-func refusalFor(warning string) error {
+// warningToError converts a warning to the error that a strict request gets instead.
+func warningToError(warning string) error {
 	field, reason, _ := strings.Cut(warning, ": ")
 	return invalid(field, "%s", strings.TrimPrefix(reason, "is left out: "))
 }
 
-// maxWarnings bounds those of a request with many rows.
+// maxWarnings limits the warnings of a request with many rows.
 const maxWarnings = 20
 
-// warnings has each text once.
+// warnings is a list of distinct warnings.
 type warnings []string
 
 func (ws *warnings) add(texts ...string) {
@@ -86,16 +108,16 @@ func (ws *warnings) add(texts ...string) {
 	}
 }
 
-// doubt adds what is to be said of an id that many may share.
-func (ws *warnings) doubt(u experiment.Unit) {
+// addIfSuspicious adds a warning if the ID of u looks like a placeholder.
+func (ws *warnings) addIfSuspicious(u experiment.Unit) {
 	if doubt := u.Doubt(); doubt != "" {
 		ws.add("unit.id: " + doubt)
 	}
 }
 
-// unusedType returns what is strange about asking or reporting for units of a type, or "".
-// Before the first layer nothing is: programs may be there before the experiments.
-func (s *server) unusedType(unitType string) string {
+// unusedTypeWarning returns a warning if no layer has the unit type, and "" otherwise. There is no warning before the
+// first layer exists, because applications may be deployed before any experiment.
+func (s *server) unusedTypeWarning(unitType string) string {
 	if s.UnitTypes == nil {
 		return ""
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 // everything has a value in each field that an experimenter may write.
@@ -51,7 +52,7 @@ func same() client.Definition {
 	return client.Definition{
 		Key: "same", Layer: "page", AA: true, Slots: []client.Slots{{From: 0, To: 100}},
 		Treatments: []client.Arm{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
-		MaxUnits:   1000, PlannedUnits: 800, Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "same", Coverage: new(0.5)},
+		MaxUnits:   1000, PlannedUnits: 800, FollowUpHours: new(0.5), Bucketing: &experiment.Bucketing{Method: "growthbook_v2", Seed: "same", Coverage: new(0.5)},
 	}
 }
 
@@ -60,16 +61,16 @@ func same() client.Definition {
 func TestWire_everyField(t *testing.T) {
 	t.Parallel()
 	store := newPGStore(t, clock)
-	a := newAPI(t, func(o *httpapi.Options) { o.Layers, o.Experiments, o.Past = store, store, pgstore.NewPast(store) })
+	a := newAPI(t, func(o *httpapi.Options) { o.Layers, o.Experiments, o.Past = store, store, store })
 	ctx, want := t.Context(), everything()
 	if empty := emptyFields("Definition", reflect.ValueOf(want), reflect.ValueOf(same())); len(empty) > 0 {
 		t.Fatalf("everything() lacks %q", empty)
 	}
-	if _, err := store.Targets().PutDomain(ctx, experiment.Domain{Key: "web", Parent: "everyone"}, 0); err != nil {
+	if _, err := store.PutDomain(ctx, experiment.Domain{Key: "web", Parent: "everyone"}, 0); err != nil {
 		t.Fatal(err)
 	}
 	shared := experiment.SharedMetric{Metric: want.Metrics[2].Bare()}
-	if _, err := store.Targets().PutSharedMetric(ctx, shared, 0); err != nil {
+	if _, err := store.PutSharedMetric(ctx, shared, 0); err != nil {
 		t.Fatal(err)
 	}
 	a.must(t, 201, "POST", "/v1/layers", `{"key":"checkout","unit_type":"user","domain":"web"}`)
@@ -108,7 +109,11 @@ func TestWire_everyField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.client.StopExperiment(ctx, want.Key, experiment.Outcome{Ship: "blue"}, 0); err != nil {
+	widened, err := a.client.StopExperiment(ctx, want.Key, experiment.Outcome{Ship: "blue"}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.client.StopExperiment(ctx, want.Key, experiment.Outcome{Ship: "blue", TestedAudience: true}, 0); err != nil {
 		t.Fatal(err)
 	}
 	stopped, err := a.client.Experiment(ctx, want.Key)
@@ -124,7 +129,7 @@ func TestWire_everyField(t *testing.T) {
 	if empty := emptyFields("", reflect.ValueOf(layer)); len(empty) > 0 {
 		t.Errorf("a layer is answered without %q", empty)
 	}
-	if empty := emptyFields("", reflect.ValueOf(created), reflect.ValueOf(kept), reflect.ValueOf(stopped), reflect.ValueOf(aa), reflect.ValueOf(tried)); len(empty) > 0 {
+	if empty := emptyFields("", reflect.ValueOf(created), reflect.ValueOf(kept), reflect.ValueOf(widened), reflect.ValueOf(stopped), reflect.ValueOf(aa), reflect.ValueOf(tried)); len(empty) > 0 {
 		t.Errorf("an experiment is answered without %q", empty)
 	}
 	stored, err := store.Experiment(ctx, want.Key)
@@ -139,10 +144,7 @@ func TestWire_everyField(t *testing.T) {
 
 func newPGStore(t *testing.T, now func() time.Time) *pgstore.Store {
 	t.Helper()
-	pool := pgtest.New(t)
-	if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
-		t.Fatal(err)
-	}
+	pool := pgtest.NewMigrated(t, migrations.Apply)
 	store, err := pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		Compile:    func(string) (experiment.Rule, error) { return nil, nil }, //nolint:nilnil // nothing is asked here

@@ -1,4 +1,4 @@
-// xpd for pages: asks once, exposes what is seen, and delivers events. See docs/pages.md.
+// xpd for pages: asks once, exposes what is seen, and delivers events. See docs/sdks/browser.md.
 // Apache License 2.0.
 
 const MINUTE = 60e3;

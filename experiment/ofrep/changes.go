@@ -21,56 +21,60 @@ import (
 
 const changesPath = "/ofrep/v1/changes"
 
-// Bounds of event streams.
+// Limits and intervals of event streams.
 const (
-	maxStreams = 1000 // half of the connections that a node leaves to pages
+	maxStreams = 1000 // half of the connections that a node allows browsers
 
-	// Each stream looks by its own clock, which spreads the questions that follow a change.
-	lookEvery    = 500 * time.Millisecond
-	hushFor      = 25 * time.Second // at most: proxies end a stream that is silent for a minute
-	writeFor     = 10 * time.Second
-	comeBackIn   = 2 * time.Second  // after a stream broke
-	whenFullIn   = 20 * time.Second // OpenFeature's web provider gives a stream up after 30 s
-	catchUpFor   = 2 * time.Second
-	catchUpEvery = 20 * time.Millisecond
+	// Each stream polls on its own timer, which spreads out the requests that follow a change.
+	streamPollInterval = 500 * time.Millisecond
+	keepAliveInterval  = 25 * time.Second // proxies close a stream that is idle for a minute
+	writeTimeout       = 10 * time.Second
+	reconnectDelay     = 2 * time.Second  // reconnection delay after a stream breaks
+	fullReconnectDelay = 20 * time.Second // reconnection delay at maxStreams; OpenFeature's web provider gives up after 30 s
+	catchUpTimeout     = 2 * time.Second
+	catchUpInterval    = 20 * time.Millisecond
 )
 
-// mark names the definitions that are in force: an edit makes a new one, and so does a date of a schedule.
-type mark struct {
+// revision identifies the effective definitions. It changes with every edit and at every schedule boundary.
+type revision struct {
 	version    int64
 	generation int
 }
 
-func markOf(s *experiment.Snapshot, now time.Time) mark { return mark{s.Version(), s.Generation(now)} }
+func revisionOf(s *experiment.Snapshot, now time.Time) revision {
+	return revision{s.Version(), s.Generation(now)}
+}
 
-// parseMark returns the mark before all others for what is none.
-func parseMark(text string) (m mark) {
+// parseRevision parses a revision. Invalid text gives the zero revision, which precedes all others.
+func parseRevision(text string) (m revision) {
 	if _, err := fmt.Sscanf(text, "%d-%d", &m.version, &m.generation); err != nil {
-		return mark{}
+		return revision{}
 	}
 	return m
 }
 
-func (m mark) String() string { return fmt.Sprintf("%d-%d", m.version, m.generation) }
+func (m revision) String() string { return fmt.Sprintf("%d-%d", m.version, m.generation) }
 
-func (m mark) before(o mark) bool {
+func (m revision) before(o revision) bool {
 	return m.version < o.version || m.version == o.version && m.generation < o.generation
 }
 
-// eventStream tells a provider where it hears of changes.
+// eventStream tells a browser client where to subscribe to changes.
+//
+//openapi:name FlagStream
 type eventStream struct {
-	Type     string `json:"type"`
+	Type     string `json:"type" jsonschema:"enum=sse"`
 	Endpoint struct {
 		RequestURI string `json:"requestUri"`
 	} `json:"endpoint"`
 }
 
-// plainPath is a prefix that leads to no other host.
+// plainPath matches a path prefix that cannot redirect to another host.
 var plainPath = regexp.MustCompile(`^(/[\w~-][\w.~-]*)+$`)
 
-// streamsFor returns where the caller of r hears of what changes after since. A browser sets no
-// header there, so its token stands in the address. A server's must not, and is offered nothing.
-func streamsFor(r *http.Request, since mark) []eventStream {
+// streamsFor returns the event stream on which the caller can follow changes after since. A browser cannot set headers
+// on that request, so its token goes into the URL. A server's token must not appear in a URL, so servers get no stream.
+func streamsFor(r *http.Request, since revision) []eventStream {
 	query := url.Values{"since": {since.String()}}
 	switch p, _ := access.PrincipalOf(r.Context()); {
 	case p.Name == "":
@@ -82,49 +86,50 @@ func streamsFor(r *http.Request, since mark) []eventStream {
 	}
 	s := eventStream{Type: "sse"}
 	s.Endpoint.RequestURI = changesPath + "?" + query.Encode()
-	// Providers take the origin of their address only, not its path.
+	// Providers use only the origin of their base URL, so the path prefix must be added here.
 	if prefix := strings.TrimSuffix(r.Header.Get("X-Forwarded-Prefix"), "/"); plainPath.MatchString(prefix) {
 		s.Endpoint.RequestURI = prefix + s.Endpoint.RequestURI
 	}
 	return []eventStream{s}
 }
 
-// definitionsFor returns definitions as new as those that the caller heard of, perhaps from
-// another node, or else after a while those that there are.
+// definitionsFor returns definitions that are at least as new as the revision in flagConfigEtag, which may come from
+// another node. After catchUpTimeout, it returns the current definitions instead.
 func (s *Server) definitionsFor(r *http.Request) (*experiment.Snapshot, error) {
-	heard := parseMark(r.URL.Query().Get("flagConfigEtag"))
-	for waited := time.Duration(0); ; waited += catchUpEvery {
+	wanted := parseRevision(r.URL.Query().Get("flagConfigEtag"))
+	for waited := time.Duration(0); ; waited += catchUpInterval {
 		definitions, err := s.Store.Definitions(r.Context())
-		if err != nil || waited >= catchUpFor || !markOf(definitions, s.Now()).before(heard) {
+		if err != nil || waited >= catchUpTimeout || !revisionOf(definitions, s.Now()).before(wanted) {
 			return definitions, err
 		}
 		select {
 		case <-r.Context().Done():
 			return nil, r.Context().Err()
-		case <-time.After(catchUpEvery):
+		case <-time.After(catchUpInterval):
 		}
 	}
 }
 
-// streams are those of open pages.
+// streams tracks the open event streams.
 type streams struct {
-	places chan struct{}
+	slots chan struct{}
 
 	mu      sync.Mutex
 	closing map[*http.Server]chan struct{}
 }
 
 func newStreams(reg prometheus.Registerer) *streams {
-	all := &streams{places: make(chan struct{}, maxStreams), closing: map[*http.Server]chan struct{}{}}
+	all := &streams{slots: make(chan struct{}, maxStreams), closing: map[*http.Server]chan struct{}{}}
 	promauto.With(reg).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "xpd_ofrep_streams",
 		Help: "Open pages that wait to hear of changes.",
-	}, func() float64 { return float64(len(all.places)) })
+	}, func() float64 { return float64(len(all.slots)) })
 	return all
 }
 
-// ending returns what is closed when the server of a request shuts down, which would else wait for streams.
-func (all *streams) ending(ctx context.Context) <-chan struct{} {
+// shutdownSignal returns a channel that is closed when the request's HTTP server shuts down. Without it, the shutdown
+// would wait for open streams.
+func (all *streams) shutdownSignal(ctx context.Context) <-chan struct{} {
 	server, ok := ctx.Value(http.ServerContextKey).(*http.Server)
 	if !ok {
 		return nil
@@ -139,19 +144,21 @@ func (all *streams) ending(ctx context.Context) <-chan struct{} {
 	return all.closing[server]
 }
 
-// changes serves an event stream. It begins after the guard has returned, so that it holds none
-// of the places that pages have for their requests.
-func (s *Server) changes(w http.ResponseWriter, r *http.Request) {
-	allowed := false
+// serveChanges serves an event stream. The stream starts after the guard has returned, so that it does not count
+// against the limit on concurrent browser requests.
+func (s *Server) serveChanges(w http.ResponseWriter, r *http.Request) {
+	var tokenValid func() bool
 	guard := s.Guard.OrByAddress(s.Guard.Require(access.RoleAssign, access.RolePage))
-	keyAsToken(guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { allowed = true }))).ServeHTTP(w, r)
-	if !allowed {
+	acceptAPIKey(guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		tokenValid = s.Guard.Revalidator(r, access.RoleAssign, access.RolePage)
+	}))).ServeHTTP(w, r)
+	if tokenValid == nil {
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store, no-transform")
 	w.Header().Set("X-Accel-Buffering", "no")                      // for nginx
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // that for a page's body would end the stream
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // The deadline for a browser's request body would end the stream.
 	if r.Method == http.MethodHead {
 		return
 	}
@@ -159,46 +166,51 @@ func (s *Server) changes(w http.ResponseWriter, r *http.Request) {
 	if known == "" {
 		known = r.URL.Query().Get("since")
 	}
-	l := listener{w: w, known: parseMark(known)}
+	l := listener{w: w, known: parseRevision(known)}
 	select {
-	case s.streams.places <- struct{}{}:
-		defer func() { <-s.streams.places }()
-		s.stream(r.Context(), &l)
-	default: // an error would end the browser's tries for good; so it asks now and then
-		l.say(retry(whenFullIn) + s.news(r.Context(), &l))
+	case s.streams.slots <- struct{}{}:
+		defer func() { <-s.streams.slots }()
+		s.stream(r.Context(), &l, tokenValid)
+	default: // An error status would stop the browser from reconnecting, so let it poll instead.
+		l.send(retryField(fullReconnectDelay) + s.nextEvent(r.Context(), &l))
 	}
 }
 
-func (s *Server) stream(ctx context.Context, l *listener) {
-	ending := s.streams.ending(ctx)
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
-	for heard := l.say(retry(comeBackIn) + s.news(ctx, l)); heard; {
+// stream sends events until the client leaves, the server shuts down, or the token is revoked or expires.
+func (s *Server) stream(ctx context.Context, l *listener, tokenValid func() bool) {
+	shutdown := s.streams.shutdownSignal(ctx)
+	ticker := time.NewTicker(streamPollInterval)
+	defer ticker.Stop()
+	for connected := l.send(retryField(reconnectDelay) + s.nextEvent(ctx, l)); connected; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ending:
+		case <-shutdown:
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
-		if news := s.news(ctx, l); news != "" {
-			heard = l.say(news)
-		} else if time.Since(l.told) >= hushFor {
-			heard = l.say(":\n\n")
+		if !tokenValid() {
+			return
+		}
+		if event := s.nextEvent(ctx, l); event != "" {
+			connected = l.send(event)
+		} else if time.Since(l.lastWrite) >= keepAliveInterval {
+			connected = l.send(":\n\n")
 		}
 	}
 }
 
-// news returns the event that l has yet to get, if any.
-func (s *Server) news(ctx context.Context, l *listener) string {
+// nextEvent returns the event that l has not received yet, or "".
+func (s *Server) nextEvent(ctx context.Context, l *listener) string {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	definitions, err := s.Store.Definitions(ctx)
 	if err != nil {
-		return "" // a node that has none yet; the next look tells
+		return "" // The node has no definitions yet. The next poll tries again.
 	}
-	// Also an earlier mark: a question too many costs less than a page that never hears again.
-	now := markOf(definitions, s.Now())
+	// An older revision counts as a change too. An extra request costs less than a client that misses all later
+	// changes.
+	now := revisionOf(definitions, s.Now())
 	if now == l.known {
 		return ""
 	}
@@ -206,22 +218,22 @@ func (s *Server) news(ctx context.Context, l *listener) string {
 	return fmt.Sprintf("id: %s\nevent: message\ndata: {\"type\":\"refetchEvaluation\",\"etag\":%q}\n\n", now, now)
 }
 
-func retry(in time.Duration) string { return fmt.Sprintf("retry: %d\n\n", in.Milliseconds()) }
+func retryField(in time.Duration) string { return fmt.Sprintf("retry: %d\n\n", in.Milliseconds()) }
 
-// listener is a page at the other end of a stream.
+// listener is the client of an event stream.
 type listener struct {
-	w     http.ResponseWriter
-	known mark
-	told  time.Time
+	w         http.ResponseWriter
+	known     revision
+	lastWrite time.Time
 }
 
-// say reports whether the page is still there.
-func (l *listener) say(text string) bool {
-	l.told = time.Now()
+// send writes and flushes text, and reports whether the client is still connected.
+func (l *listener) send(text string) bool {
+	l.lastWrite = time.Now()
 	c := http.NewResponseController(l.w)
-	_ = c.SetWriteDeadline(l.told.Add(writeFor)) // on a closed connection the write fails as well
+	_ = c.SetWriteDeadline(l.lastWrite.Add(writeTimeout)) // On a closed connection, the write fails too.
 	_, err := io.WriteString(l.w, text)
 	err = errors.Join(err, c.Flush())
-	_ = c.SetWriteDeadline(l.told.Add(hushFor + writeFor)) // for the stream's end
+	_ = c.SetWriteDeadline(l.lastWrite.Add(keepAliveInterval + writeTimeout)) // This deadline covers the end of the stream.
 	return err == nil
 }

@@ -12,17 +12,17 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Bounds of what is confirmed in the background.
+// Limits of background exposure recording.
 const (
-	maxWaiting    = 10_000           // exposures; some seconds of a failover
-	maxConfirming = 1000             // at once, which the store puts into one commit
-	patience      = 30 * time.Second // for one, over a failover
-	lastPatience  = 2 * time.Second  // for all, when the node stops
-	maxRemembered = 100_000
-	remembered    = 10 * time.Minute // a unit that was deleted and came back is exposed anew
+	maxQueued           = 10_000           // queued exposures; covers some seconds of a failover
+	maxConcurrentWrites = 1000             // concurrent writes, which the store combines into one commit
+	exposureTimeout     = 30 * time.Second // per exposure; long enough for a failover
+	drainTimeout        = 2 * time.Second  // for all remaining exposures at shutdown
+	dedupCacheSize      = 100_000
+	dedupTTL            = 10 * time.Minute // expires, so that an erased unit that returns is exposed again
 )
 
-// exposure is a treatment that a unit was told.
+// exposure records that a treatment was returned for a unit.
 type exposure struct {
 	unit       experiment.Unit
 	experiment string
@@ -30,27 +30,27 @@ type exposure struct {
 	at         time.Time
 }
 
-type told struct {
+type exposureKey struct {
 	unit experiment.UnitKey
 	run  int32
 }
 
-// exposures confirms in the background that units saw their treatments. What is lost, because
-// the node ends or too much waits, is made up for when the unit is evaluated the next time.
-type exposures struct {
+// exposureRecorder stores exposures in the background. An exposure that is lost to a shutdown or a full queue is
+// recorded when the unit is next evaluated.
+type exposureRecorder struct {
 	store  Store
 	queue  chan exposure
-	known  *lru.Cache[told, time.Time] // those confirmed or queued lately
+	recent *lru.Cache[exposureKey, time.Time] // recently stored or queued exposures
 	counts *prometheus.CounterVec
 }
 
-func newExposures(store Store, reg prometheus.Registerer) *exposures {
-	known, err := lru.New[told, time.Time](maxRemembered)
+func newExposureRecorder(store Store, reg prometheus.Registerer) *exposureRecorder {
+	known, err := lru.New[exposureKey, time.Time](dedupCacheSize)
 	if err != nil {
-		panic(err) // only for a size below 1
+		panic(err) // lru.New fails only for a size below 1.
 	}
-	return &exposures{
-		store: store, queue: make(chan exposure, maxWaiting), known: known,
+	return &exposureRecorder{
+		store: store, queue: make(chan exposure, maxQueued), recent: known,
 		counts: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_ofrep_exposures_total",
 			Help: "Exposures of evaluated flags, by whether they were stored.",
@@ -58,35 +58,35 @@ func newExposures(store Store, reg prometheus.Registerer) *exposures {
 	}
 }
 
-// note has e confirmed soon, unless it was lately. It never waits.
-func (x *exposures) note(e exposure) {
-	key := told{e.unit.Key(), e.run}
-	if at, ok := x.known.Get(key); ok && e.at.Sub(at) < remembered {
+// enqueue queues e, unless it was recently queued. It never blocks.
+func (x *exposureRecorder) enqueue(e exposure) {
+	key := exposureKey{e.unit.Key(), e.run}
+	if at, ok := x.recent.Get(key); ok && e.at.Sub(at) < dedupTTL {
 		return
 	}
-	x.known.Add(key, e.at)
+	x.recent.Add(key, e.at)
 	select {
 	case x.queue <- e:
 	default:
-		x.lose(key)
+		x.markLost(key)
 	}
 }
 
-func (x *exposures) lose(key told) {
-	x.known.Remove(key)
+func (x *exposureRecorder) markLost(key exposureKey) {
+	x.recent.Remove(key)
 	x.counts.WithLabelValues("lost").Inc()
 }
 
-// run confirms until ctx ends, and then what is left, for as long as lastPatience.
-func (x *exposures) run(ctx context.Context) error {
+// run stores exposures until ctx ends, and then drains the queue for up to drainTimeout.
+func (x *exposureRecorder) run(ctx context.Context) error {
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(lastPatience, stop) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(drainTimeout, stop) })()
 	var g errgroup.Group
-	g.SetLimit(maxConfirming)
+	g.SetLimit(maxConcurrentWrites)
 	confirm := func(e exposure) {
 		g.Go(func() error {
-			x.confirm(work, e)
+			x.record(work, e)
 			return nil
 		})
 	}
@@ -103,11 +103,11 @@ func (x *exposures) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-func (x *exposures) confirm(ctx context.Context, e exposure) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (x *exposureRecorder) record(ctx context.Context, e exposure) {
+	ctx, cancel := context.WithTimeout(ctx, exposureTimeout)
 	defer cancel()
 	if _, err := x.store.Expose(ctx, e.unit, []experiment.ExposureRequest{{Experiment: e.experiment, At: e.at}}); err != nil {
-		x.lose(told{e.unit.Key(), e.run})
+		x.markLost(exposureKey{e.unit.Key(), e.run})
 		return
 	}
 	x.counts.WithLabelValues("stored").Inc()

@@ -1,10 +1,9 @@
-// Package ofrep serves the OpenFeature Remote Evaluation Protocol (OFREP) 0.3, so that every
-// OpenFeature SDK is a client of xpd. Package flags says what a flag is.
+// Package ofrep serves the OpenFeature Remote Evaluation Protocol (OFREP) 0.3, so that every OpenFeature SDK can be a
+// client of xpd. Package flags defines how experiments map to flags.
 //
-// OpenFeature has no call by which a program says that a treatment was seen. So being asked for
-// one flag confirms the exposure, unless the context says otherwise. That takes a commit, which
-// no answer waits for: see exposures. Being asked for all flags confirms none, since clients
-// fetch them ahead.
+// OpenFeature has no call for reporting an exposure. Evaluating a single flag therefore records an exposure, unless the
+// context disables that. The commit happens in the background (see exposureRecorder). Bulk evaluation records no
+// exposures, because clients prefetch all flags.
 package ofrep
 
 import (
@@ -16,26 +15,26 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/flags"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// Store answers for units, durably when it returns.
+// Store provides definitions and decisions, and records exposures. Its writes are durable when a method returns.
 type Store interface {
 	Definitions(ctx context.Context) (*experiment.Snapshot, error)
 	Decide(ctx context.Context, q experiment.Question) (experiment.Answer, error)
 	Expose(ctx context.Context, u experiment.Unit, reqs []experiment.ExposureRequest) ([]experiment.ExposureResult, error)
 }
 
-// Options is what a Server is made of. All fields are required but for Timeout and Longer.
+// Options configures a Server. All fields except Timeout and Longer are required.
 type Options struct {
 	Store    Store
 	Guard    *access.Guard
@@ -43,22 +42,22 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer
 
-	Timeout time.Duration // of one request; default 10 s, which leaves time for a failover
-	// Longer, if set, returns how much longer a request may take that comes now: a pause is planned.
+	Timeout time.Duration // per request; default 10 s, which leaves time for a failover
+	// Longer, if set, returns the extra time that a new request gets during a planned pause.
 	Longer func() time.Duration
 }
 
 const defaultTimeout = 10 * time.Second
 
-// Server answers OpenFeature SDKs.
+// Server serves OFREP requests.
 type Server struct {
 	Options
 
-	exposures *exposures
+	exposures *exposureRecorder
 	streams   *streams
 }
 
-// New returns a Server. Exposures are confirmed while its Run runs.
+// New returns a Server. Exposures are stored only while its Run method is running.
 func New(o Options) *Server {
 	if o.Timeout == 0 {
 		o.Timeout = defaultTimeout
@@ -66,25 +65,51 @@ func New(o Options) *Server {
 	if o.Longer == nil {
 		o.Longer = func() time.Duration { return 0 }
 	}
-	return &Server{o, newExposures(o.Store, o.Registry), newStreams(o.Registry)}
+	return &Server{o, newExposureRecorder(o.Store, o.Registry), newStreams(o.Registry)}
 }
 
-// Run confirms exposures until ctx ends. End it after the last request.
+// Run stores exposures until ctx ends. Cancel ctx after the last request has completed.
 func (s *Server) Run(ctx context.Context) error { return s.exposures.run(ctx) }
 
-// Routes adds the routes, for the Extra of experiment/httpapi.Options.
-func (s *Server) Routes(r chi.Router) {
-	r.Get(changesPath, s.changes)
-	r = r.With(keyAsToken, s.Guard.Require(access.RoleAssign, access.RolePage))
-	r.Post("/ofrep/v1/evaluate/flags", s.handle(s.evaluateAll))
-	r.Post("/ofrep/v1/evaluate/flags/{key}", s.handle(s.evaluate))
+// Table returns the routes.
+func (s *Server) Table() route.Table {
+	clients, apiKey := route.Roles(access.RoleAssign, access.RolePage), []route.Middleware{acceptAPIKey}
+	refusal := &route.Response{
+		Component: "FlagRefusal", Description: "The evaluation failed. The status is 404 for an unknown flag. Token errors are reported as in Refusal.",
+		Content: route.Content{route.MediaJSON: flagError{}, "application/problem+json": problem.Problem{}},
+	}
+	return route.Table{OpenAPI: openAPI, Guard: s.Guard, Routes: []route.Route{{
+		Pattern: "GET " + changesPath, ID: "followFlags", Summary: "Subscribe to flag changes as server-sent events",
+		// The handler runs the guard itself, so that the stream outlives the guard.
+		Access:  clients.WrapGuard(func(route.Middleware) route.Middleware { return func(next http.Handler) http.Handler { return next } }),
+		Handler: route.HTTP[route.None, route.Binary](http.HandlerFunc(s.serveChanges)),
+		Params: []route.Param{
+			route.Query[string]("since", "The ID of the last event that the client received. The header Last-Event-ID takes precedence. "+
+				"Without either, the first event is sent immediately."),
+			route.Query[string]("token", "A signed user token or a page token, for browsers, which cannot set headers on this request."),
+		},
+		Responses: map[int]route.Response{http.StatusOK: {
+			Description: "Events of the type refetchEvaluation, until the client disconnects.", Content: route.Content{"text/event-stream": route.Binary("")},
+		}},
+	}, {
+		Pattern: "POST /ofrep/v1/evaluate/flags", ID: "evaluateFlags", Summary: "Evaluate all flags with the OpenFeature Remote Evaluation Protocol",
+		Access: clients, Before: apiKey, Handler: route.HTTP[flagRequest, evaluations](s.handle(s.evaluateAll)), Errors: refusal,
+		Params: []route.Param{
+			route.Query[string]("flagConfigEtag", "The etag of the event that caused this request. A node that lags waits up to 2 seconds."),
+		},
+		Responses: map[int]route.Response{
+			http.StatusOK:          {Headers: []route.Param{route.Header[string]("ETag", "Identifies this response, for If-None-Match.")}},
+			http.StatusNotModified: {Description: "The response would match If-None-Match."},
+		},
+	}, {
+		Pattern: "POST /ofrep/v1/evaluate/flags/{key}", ID: "evaluateFlag", Summary: "Evaluate one flag and confirm the exposure",
+		Access: clients, Before: apiKey, Handler: route.HTTP[flagRequest, flags.Evaluation](s.handle(s.evaluate)), Errors: refusal,
+		Params: []route.Param{route.Path("key", "The key of an experiment, or the name of a value that treatments or domains set.")},
+	}}}
 }
 
-// OpenAPI describes the routes, for the OpenAPI of experiment/httpapi.Options.
-func OpenAPI() json.RawMessage { return openAPI }
-
-// keyAsToken takes a token from X-API-Key too, which many OpenFeature providers send.
-func keyAsToken(next http.Handler) http.Handler {
+// acceptAPIKey accepts a token in the X-API-Key header, which many OpenFeature providers send.
+func acceptAPIKey(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if key := r.Header.Get("X-API-Key"); key != "" {
 			r = r.Clone(r.Context())
@@ -95,7 +120,7 @@ func keyAsToken(next http.Handler) http.Handler {
 }
 
 func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
-	p, err := readPerson(w, r)
+	p, err := readContext(w, r)
 	if err != nil {
 		return err
 	}
@@ -113,20 +138,25 @@ func (s *Server) evaluate(w http.ResponseWriter, r *http.Request) error {
 	}
 	if p.Exposes {
 		for u, d := range found.Seen() {
-			s.exposures.note(exposure{u, d.Experiment, d.RunID, s.Now()})
+			s.exposures.enqueue(exposure{u, d.Experiment, d.RunID, s.Now()})
 		}
 	}
 	return problem.WriteJSON(w, http.StatusOK, found.Evaluate(flag))
 }
 
+// evaluations holds the results of all flags.
+//
+//openapi:name FlagEvaluations
 type evaluations struct {
+	//openapi:schema {"type": "array", "items": {"$ref": "#/components/schemas/FlagEvaluation"}}
 	Flags   json.RawMessage `json:"flags"`
 	Streams []eventStream   `json:"eventStreams,omitempty"`
 }
 
-// evaluateAll leaves out what is not for everybody's eyes yet: in browsers all can read it.
+// evaluateAll evaluates all flags. It omits draft flags that give the user no value, because anyone can read the
+// response in a browser.
 func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
-	p, err := readPerson(w, r)
+	p, err := readContext(w, r)
 	if err != nil {
 		return err
 	}
@@ -134,7 +164,7 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	current, since := definitions.Flags(), markOf(definitions, s.Now())
+	current, since := definitions.Flags(), revisionOf(definitions, s.Now())
 	found, err := s.decide(r.Context(), p, definitions, current)
 	if err != nil {
 		return err
@@ -149,8 +179,9 @@ func (s *Server) evaluateAll(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return fmt.Errorf("encode answer: %w", err)
 	}
-	// Who keeps an old answer keeps an old mark, and only asks once more. An old token would end.
-	if isKnown(w, r, body, r.Header.Get("Authorization")) {
+	// A client that keeps its cached response also keeps an old revision, which costs only one extra request. The ETag
+	// includes the token, because the cached stream URL would stop working with an old token.
+	if checkETag(w, r, body, r.Header.Get("Authorization")) {
 		w.WriteHeader(http.StatusNotModified)
 		return nil
 	}

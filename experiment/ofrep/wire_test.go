@@ -20,6 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/experiment/ofrep"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
 // served is xpd's API over a memStore, and a token for it.
@@ -53,7 +54,7 @@ func serveFrom(t *testing.T, store *memStore) served {
 	flags := ofrep.New(ofrep.Options{Store: store, Guard: guard, Now: time.Now, Logger: logger, Registry: registry})
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
 		Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: registry, Origins: []string{shop},
-		Extra: flags.Routes, OpenAPI: []json.RawMessage{ofrep.OpenAPI()},
+		Tables: []route.Table{flags.Table()},
 	}))
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	ended := make(chan error, 1)
@@ -247,7 +248,7 @@ func TestEvaluateAll(t *testing.T) {
 }
 
 // A page finds a list before there is anything in it.
-func TestEvaluateAll_nothing(t *testing.T) {
+func TestEvaluateAll_noFlags(t *testing.T) {
 	t.Parallel()
 	empty, err := experiment.Definitions{}.Snapshot()
 	if err != nil {
@@ -289,7 +290,7 @@ func TestEvaluateAll_values(t *testing.T) {
 }
 
 // A single flag is what it is among all of them.
-func TestEvaluateAll_agrees(t *testing.T) {
+func TestEvaluateAll_matchesSingleEvaluation(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	_, text, _ := s.post(t, "", ann)
@@ -308,7 +309,7 @@ func TestEvaluateAll_agrees(t *testing.T) {
 	}
 }
 
-func TestEvaluateAll_tag(t *testing.T) {
+func TestEvaluateAll_etag(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	_, _, header := s.post(t, "", ann)
@@ -381,7 +382,7 @@ func TestEvaluate_exposes(t *testing.T) {
 }
 
 // What could not be confirmed is when the flag is evaluated the next time.
-func TestEvaluate_exposesAgain(t *testing.T) {
+func TestEvaluate_retriesLostExposure(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	s.store.lose = true

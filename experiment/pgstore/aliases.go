@@ -11,38 +11,33 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// Aliases keeps which ids belong to one person.
-type Aliases struct{ s *Store }
+// aliasRequest is a request to merge two IDs into one identity.
+type aliasRequest struct{ from, to experiment.Unit }
 
-// AliasesOf returns those of a store.
-func AliasesOf(s *Store) Aliases { return Aliases{s} }
-
-// aliasing asks to make two ids one person's.
-type aliasing struct{ from, to experiment.Unit }
-
-// Alias makes the person with the id from and the one with the id to one, as People.Join
-// does. From then on each of their ids answers with the earliest treatment that any got of a
-// run: on this node at once, on the others as soon as they hear of it, and nobody is enrolled
-// before. A person who had two treatments of a run is noted for reports. Again changes nothing.
+// Alias merges the identities of from and to, as People.Join does. For each run, all their IDs then get the treatment
+// that was assigned first. This node applies the merge immediately. Other nodes apply it when they learn of it, and
+// cannot enroll the identity before then. An identity that had two treatments in a run is recorded as a conflict for
+// reports. Alias is idempotent.
 //
-// It returns an *experiment.InvalidError, experiment.ErrOtherPerson or
-// experiment.ErrTooManyIDs.
-func (a Aliases) Alias(ctx context.Context, from, to experiment.Unit) error {
+// It returns an *experiment.InvalidError, experiment.ErrOtherPerson or experiment.ErrTooManyIDs.
+func (s *Store) Alias(ctx context.Context, from, to experiment.Unit) error {
 	if from.Type != to.Type {
 		return &experiment.InvalidError{Field: "to.type", Reason: fmt.Sprintf("must be %q, as that of the other id", from.Type)}
 	}
-	snap, err := a.s.definitions(ctx)
+	snap, err := s.Definitions(ctx)
 	if err != nil {
 		return err
 	}
 	var refusal error
 	if snap.Aliased() {
-		refusal, err = a.s.aliases.do(ctx, aliasing{from, to}, 1)
+		refusal, err = s.aliases.submit(ctx, aliasRequest{from, to}, 1)
 	} else {
-		refusal, err = a.first(ctx, aliasing{from, to})
+		refusal, err = s.storeFirstAlias(ctx, aliasRequest{from, to})
 	}
 	if err = errors.Join(refusal, err); err != nil {
 		return fmt.Errorf("join ids: %w", err)
@@ -50,13 +45,13 @@ func (a Aliases) Alias(ctx context.Context, from, to experiment.Unit) error {
 	return nil
 }
 
-// first changes the definitions too, so that every node asks for other ids from then on.
-func (a Aliases) first(ctx context.Context, q aliasing) (refusal, err error) {
-	err = a.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		if err := everyNodeKnows(ctx, tx, "from", "one id of each person only"); err != nil {
+// storeFirstAlias also increments the version of the definitions, so that every node starts to look up aliases.
+func (s *Store) storeFirstAlias(ctx context.Context, q aliasRequest) (refusal, err error) {
+	err = s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		if err := requireForm3(ctx, tx, "from", "one id of each person only"); err != nil {
 			return false, err
 		}
-		j := newJoining([]aliasing{q})
+		j := newAliasBatch([]aliasRequest{q})
 		err = j.run(ctx, tx)
 		refusal = j.refusals[0]
 		return false, err
@@ -64,35 +59,35 @@ func (a Aliases) first(ctx context.Context, q aliasing) (refusal, err error) {
 	return refusal, err
 }
 
-// flush joins people in one transaction.
-func (a Aliases) flush(ctx context.Context, qs []aliasing) ([]error, error) {
-	var j *joining
-	err := a.s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		j = newJoining(qs)
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error { return j.run(ctx, tx) })
+// flushAliases merges a batch of identities in one transaction.
+func (s *Store) flushAliases(ctx context.Context, qs []aliasRequest) ([]error, error) {
+	var j *aliasBatch
+	err := pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
+		j = newAliasBatch(qs)
+		return j.run(ctx, tx)
 	})
 	if err != nil {
 		return nil, err
 	}
-	a.s.cache.forget(j.touched)
+	s.cache.invalidate(j.touched)
 	return j.refusals, nil
 }
 
-// joining is one try to join people.
-type joining struct {
-	asked    []aliasing
-	refusals []error // one for each, nil if they are one person now
+// aliasBatch holds the state of one attempt to merge a batch of identities.
+type aliasBatch struct {
+	requests []aliasRequest
+	refusals []error // one per request; nil if the IDs are now merged
 
 	before, people experiment.People
-	touched        [][16]byte // all ids of the joined people
+	touched        [][16]byte // all IDs of the merged identities
 }
 
-func newJoining(asked []aliasing) *joining {
-	return &joining{asked: asked, refusals: make([]error, len(asked)), before: experiment.People{}, people: experiment.People{}}
+func newAliasBatch(asked []aliasRequest) *aliasBatch {
+	return &aliasBatch{requests: asked, refusals: make([]error, len(asked)), before: experiment.People{}, people: experiment.People{}}
 }
 
 const (
-	// One at a time on all nodes, so that what was read of people holds.
+	// Merges are serialized across all nodes, so that the aliases that a merge has read stay valid.
 	lockAliasesSQL = `SELECT pg_advisory_xact_lock(` + dblock.Aliases + `)`
 
 	readPeopleSQL = `
@@ -107,9 +102,9 @@ SELECT unit_key, person, pg_current_xact_id()::text::bigint
 FROM unnest($1::uuid[], $2::uuid[]) AS a (unit_key, person)
 ON CONFLICT (unit_key) DO UPDATE SET person = excluded.person, changed = excluded.changed`
 
-	// A person who had two treatments of a run, or was in two live experiments of a layer, says nothing
-	// sure about either.
-	spoilJoinedSQL = `
+	// An identity that had two treatments in a run, or was in two live experiments of a layer, is excluded from the
+	// reports of those runs.
+	insertAliasConflictsSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT DISTINCT run_id, person
 FROM (
@@ -127,35 +122,35 @@ ORDER BY run_id, person
 ON CONFLICT DO NOTHING`
 )
 
-func (j *joining) run(ctx context.Context, tx pgx.Tx) error {
+func (j *aliasBatch) run(ctx context.Context, tx pgx.Tx) error {
 	if err := j.read(ctx, tx); err != nil {
 		return err
 	}
-	var speakers [][16]byte // of before, whom somebody may be enrolling
-	for i, q := range j.asked {
+	var canonicalIDs [][16]byte // the previous canonical IDs, which other transactions may be enrolling
+	for i, q := range j.requests {
 		from, to := q.from.Key(), q.to.Key()
 		old := j.people.Of(to)
 		joined, err := j.people.Join(from, to)
 		if j.refusals[i] = err; joined {
-			speakers = append(speakers, from, old)
+			canonicalIDs = append(canonicalIDs, from, old)
 		}
 	}
-	if len(speakers) == 0 {
-		_, err := tx.Exec(ctx, proveSQL)
+	if len(canonicalIDs) == 0 {
+		_, err := tx.Exec(ctx, tables.AwaitStandbysSQL)
 		return err
 	}
-	return j.write(ctx, tx, speakers)
+	return j.write(ctx, tx, canonicalIDs)
 }
 
-// read waits until nobody else joins people, and learns who has the ids.
-func (j *joining) read(ctx context.Context, tx pgx.Tx) error {
-	keys := make([][16]byte, 0, 2*len(j.asked))
-	for _, q := range j.asked {
+// read takes the alias lock and loads the current identities of the requested IDs.
+func (j *aliasBatch) read(ctx context.Context, tx pgx.Tx) error {
+	keys := make([][16]byte, 0, 2*len(j.requests))
+	for _, q := range j.requests {
 		keys = append(keys, q.from.Key(), q.to.Key())
 	}
 	var b pgx.Batch
-	b.Queue(byKeySQL)
-	b.Queue(shareSQL)
+	b.Queue(tables.ByKeySQL)
+	b.Queue(tables.ShareDefinitionsSQL)
 	b.Queue(lockAliasesSQL)
 	b.Queue(readPeopleSQL, keys).Query(func(r pgx.Rows) error {
 		var id, canonical [16]byte
@@ -170,9 +165,9 @@ func (j *joining) read(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-func (j *joining) write(ctx context.Context, tx pgx.Tx, speakers [][16]byte) error {
-	changed := map[experiment.UnitKey]bool{} // people, by their new canonical id
-	for _, s := range speakers {
+func (j *aliasBatch) write(ctx context.Context, tx pgx.Tx, canonicalIDs [][16]byte) error {
+	changed := map[experiment.UnitKey]bool{} // the changed identities, by new canonical ID
+	for _, s := range canonicalIDs {
 		changed[j.people.Of(s)] = true
 	}
 	var ids, of, people [][16]byte
@@ -190,14 +185,14 @@ func (j *joining) write(ctx context.Context, tx pgx.Tx, speakers [][16]byte) err
 		}
 	}
 	units := map[experiment.UnitKey]experiment.Unit{}
-	for _, q := range j.asked {
+	for _, q := range j.requests {
 		units[q.from.Key()], units[q.to.Key()] = q.from, q.to
 	}
-	u := newUnitColumns(units)
+	u := tables.NewUnits(units)
 	var b pgx.Batch
-	b.Queue(lockPeopleSQL, lockParts(speakers))
-	b.Queue(insertUnitsSQL, u.keys, u.types, u.ids)
+	b.Queue(lockPeopleSQL, lockStripes(canonicalIDs))
+	b.Queue(tables.InsertUnitsSQL, u.Keys, u.Types, u.IDs)
 	b.Queue(writeAliasesSQL, ids, of)
-	b.Queue(spoilJoinedSQL, people)
+	b.Queue(insertAliasConflictsSQL, people)
 	return tx.SendBatch(ctx, &b).Close()
 }

@@ -12,11 +12,12 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 func mustAlias(tb testing.TB, s *pgstore.Store, from, to experiment.Unit) {
 	tb.Helper()
-	if err := pgstore.AliasesOf(s).Alias(tb.Context(), from, to); err != nil {
+	if err := s.Alias(tb.Context(), from, to); err != nil {
 		tb.Fatal(err)
 	}
 }
@@ -25,7 +26,7 @@ func mustAlias(tb testing.TB, s *pgstore.Store, from, to experiment.Unit) {
 func awaitTreatment(tb testing.TB, s *pgstore.Store, u experiment.Unit, key, treatment string) {
 	tb.Helper()
 	for deadline := time.Now().Add(30 * time.Second); ; {
-		d := mustTreat(tb, s, u, key)
+		d := storetest.MustTreat(tb, s, u, key)
 		if d.Treatment == treatment {
 			return
 		}
@@ -43,7 +44,7 @@ func visitor(i int) experiment.Unit {
 func otherVisitor(tb testing.TB, s *pgstore.Store, key, treatment string, from int) experiment.Unit {
 	tb.Helper()
 	for i := from; ; i++ {
-		if d := mustTreat(tb, s, visitor(i), key); d.Treatment != treatment {
+		if d := storetest.MustTreat(tb, s, visitor(i), key); d.Treatment != treatment {
 			return visitor(i)
 		}
 	}
@@ -52,58 +53,58 @@ func otherVisitor(tb testing.TB, s *pgstore.Store, key, treatment string, from i
 // TestAlias: a visitor who signs in keeps what was seen, on every node, by either id.
 func TestAlias(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s, other := start(t, options(pool)), start(t, options(pool))
+	pool := storetest.NewDB(t)
+	s, other := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
 	ctx := t.Context()
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, experiment.SlotCount))
-	mustLayer(t, s, "later")
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+	storetest.MustLayer(t, s, "later")
 
 	// Ann is new, and comes to what the visitor had.
-	seen := mustTreat(t, s, visitor(0), "button")
-	mustAlias(t, s, visitor(0), user(1))
-	if d := mustTreat(t, s, user(1), "button"); d.Treatment != seen.Treatment || d.Reason != experiment.ReasonAssigned {
+	seen := storetest.MustTreat(t, s, visitor(0), "button")
+	mustAlias(t, s, visitor(0), storetest.User(1))
+	if d := storetest.MustTreat(t, s, storetest.User(1), "button"); d.Treatment != seen.Treatment || d.Reason != experiment.ReasonAssigned {
 		t.Errorf("who signs in gets %+v, and saw %s", d, seen.Treatment)
 	}
-	if n := count(t, pool, "SELECT count(*) FROM assignment_conflict"); n != 0 {
+	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); n != 0 {
 		t.Errorf("%d conflicts of somebody who had one treatment", n)
 	}
 
 	// She has one by now, and on another device another one: the first stands.
-	mustTreat(t, other, user(1), "button")
+	storetest.MustTreat(t, other, storetest.User(1), "button")
 	device := otherVisitor(t, other, "button", seen.Treatment, 1)
-	mustAlias(t, s, device, user(1))
-	if d := mustTreat(t, s, device, "button"); d.Treatment != seen.Treatment {
+	mustAlias(t, s, device, storetest.User(1))
+	if d := storetest.MustTreat(t, s, device, "button"); d.Treatment != seen.Treatment {
 		t.Errorf("the other device gets %+v, want %s", d, seen.Treatment)
 	}
 	awaitTreatment(t, other, device, "button", seen.Treatment)
-	if n := count(t, pool, "SELECT count(*) FROM assignment_conflict WHERE unit_key = $1", [16]byte(user(1).Key())); n != 1 {
+	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict WHERE unit_key = $1", [16]byte(storetest.User(1).Key())); n != 1 {
 		t.Errorf("%d conflicts of somebody who had both treatments, want 1", n)
 	}
 
 	// What starts later is drawn for the person, whichever id asks first.
-	mustRun(t, s, half("cart", "later", 0, experiment.SlotCount))
-	first := mustTreat(t, s, device, "cart").Treatment
+	storetest.MustRun(t, s, storetest.EvenSplit("cart", "later", 0, experiment.SlotCount))
+	first := storetest.MustTreat(t, s, device, "cart").Treatment
 	awaitTreatment(t, other, device, "cart", first) // which has yet to hear of the experiment
-	for _, u := range []experiment.Unit{device, user(1), visitor(0)} {
+	for _, u := range []experiment.Unit{device, storetest.User(1), visitor(0)} {
 		for _, node := range []*pgstore.Store{other, s} {
-			d := mustTreat(t, node, u, "cart")
+			d := storetest.MustTreat(t, node, u, "cart")
 			if d.Reason != experiment.ReasonAssigned || d.Treatment != first {
 				t.Errorf("%s gets %+v, want %s as the others", u.ID, d, first)
 			}
 		}
 	}
-	if n := count(t, pool, "SELECT count(*) FROM assignment a JOIN run r ON r.id = a.run_id JOIN experiment e ON e.id = r.experiment_id WHERE e.key = 'cart'"); n != 1 {
+	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment a JOIN run r ON r.id = a.run_id JOIN experiment e ON e.id = r.experiment_id WHERE e.key = 'cart'"); n != 1 {
 		t.Errorf("%d assignments of one person, want 1", n)
 	}
 
 	// Somebody else signs in on the first device: the id stays hers.
-	if err := pgstore.AliasesOf(s).Alias(ctx, visitor(0), user(2)); !errors.Is(err, experiment.ErrOtherPerson) {
+	if err := s.Alias(ctx, visitor(0), storetest.User(2)); !errors.Is(err, experiment.ErrOtherPerson) {
 		t.Errorf("the id of another person = %v, want ErrOtherPerson", err)
 	}
-	mustAlias(t, s, visitor(0), user(1)) // again
-	mustAlias(t, s, user(1), visitor(0)) // and the other way round
-	if err := pgstore.AliasesOf(s).Alias(ctx, visitor(0), experiment.Unit{Type: "device", ID: "d"}); invalidField(err) != "to.type" {
+	mustAlias(t, s, visitor(0), storetest.User(1)) // again
+	mustAlias(t, s, storetest.User(1), visitor(0)) // and the other way round
+	if err := s.Alias(ctx, visitor(0), experiment.Unit{Type: "device", ID: "d"}); invalidField(err) != "to.type" {
 		t.Errorf("ids of two types = %v", err)
 	}
 }
@@ -111,12 +112,12 @@ func TestAlias(t *testing.T) {
 // TestAlias_import: what a person has stands, whatever an import says of another id.
 func TestAlias_import(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, experiment.SlotCount))
-	mustAlias(t, s, visitor(1), user(1))
-	has := mustTreat(t, s, user(1), "button").Treatment
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+	mustAlias(t, s, visitor(1), storetest.User(1))
+	has := storetest.MustTreat(t, s, storetest.User(1), "button").Treatment
 	other := map[string]string{"green": "control", "control": "green"}[has]
 	in := experiment.AssignmentImport{Experiment: "button", UnitType: "user", Rows: []experiment.ImportedAssignment{
 		{Unit: visitor(1), Treatment: other, At: time.Now().Add(-time.Hour)}, {Unit: visitor(2), Treatment: other},
@@ -125,10 +126,10 @@ func TestAlias_import(t *testing.T) {
 	if err != nil || got.Inserted != 1 || len(got.Rejected) != 1 {
 		t.Errorf("ImportAssignments() = %+v, %v, want the first row rejected", got, err)
 	}
-	if d := mustTreat(t, s, visitor(1), "button"); d.Treatment != has {
+	if d := storetest.MustTreat(t, s, visitor(1), "button"); d.Treatment != has {
 		t.Errorf("after the import the person gets %+v, want %s", d, has)
 	}
-	if n := count(t, pool, "SELECT count(*) FROM assignment_conflict"); n != 1 {
+	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); n != 1 {
 		t.Errorf("%d conflicts, want that of the person", n)
 	}
 }
@@ -136,8 +137,8 @@ func TestAlias_import(t *testing.T) {
 // TestAlias_olderNodes: a node that knows nothing of aliases would enrol one person twice.
 func TestAlias_olderNodes(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
 	older, err := pgx.ConnectConfig(t.Context(), pool.Config().ConnConfig)
 	if err != nil {
 		t.Fatal(err)
@@ -146,7 +147,7 @@ func TestAlias_olderNodes(t *testing.T) {
 	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions"); err != nil {
 		t.Fatal(err)
 	}
-	if err := pgstore.AliasesOf(s).Alias(t.Context(), visitor(1), user(1)); invalidField(err) != "from" {
+	if err := s.Alias(t.Context(), visitor(1), storetest.User(1)); invalidField(err) != "from" {
 		t.Errorf("Alias() = %v, want that every node is to be upgraded", err)
 	}
 }
@@ -156,46 +157,46 @@ func TestAlias_olderNodes(t *testing.T) {
 // one treatment for ever; and whom a node enrols after the alias gets what the person has.
 func TestAlias_races(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	nodes := []*pgstore.Store{start(t, options(pool)), start(t, options(pool))}
-	mustLayer(t, nodes[0], "page")
-	mustRun(t, nodes[0], half("button", "page", 0, experiment.SlotCount))
-	mustAlias(t, nodes[0], visitor(-1), user(-1)) // so that aliases are nothing new
+	pool := storetest.NewDB(t)
+	nodes := []*pgstore.Store{storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))}
+	storetest.MustLayer(t, nodes[0], "page")
+	storetest.MustRun(t, nodes[0], storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+	mustAlias(t, nodes[0], visitor(-1), storetest.User(-1)) // so that aliases are nothing new
 	const people = 150
 	var wg sync.WaitGroup
 	for i := range people {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(i), 1))
 			if i%3 == 0 { // was there before, with both ids
-				mustTreat(t, nodes[0], visitor(i), "button")
-				mustTreat(t, nodes[1], user(i), "button")
+				storetest.MustTreat(t, nodes[0], visitor(i), "button")
+				storetest.MustTreat(t, nodes[1], storetest.User(i), "button")
 			}
 			var asking sync.WaitGroup
-			for _, u := range []experiment.Unit{visitor(i), user(i)} {
+			for _, u := range []experiment.Unit{visitor(i), storetest.User(i)} {
 				if rng.IntN(3) == 0 {
 					continue // asks only after the alias
 				}
 				node := nodes[rng.IntN(2)]
-				asking.Go(func() { mustTreat(t, node, u, "button") })
+				asking.Go(func() { storetest.MustTreat(t, node, u, "button") })
 			}
-			mustAlias(t, nodes[rng.IntN(2)], visitor(i), user(i))
-			asked := []experiment.Unit{visitor(i), user(i)}
+			mustAlias(t, nodes[rng.IntN(2)], visitor(i), storetest.User(i))
+			asked := []experiment.Unit{visitor(i), storetest.User(i)}
 			if rng.IntN(2) == 0 {
-				asked = []experiment.Unit{user(i), visitor(i)}
+				asked = []experiment.Unit{storetest.User(i), visitor(i)}
 			}
 			for _, u := range asked {
 				node := nodes[rng.IntN(2)]
-				asking.Go(func() { mustTreat(t, node, u, "button") })
+				asking.Go(func() { storetest.MustTreat(t, node, u, "button") })
 			}
 			asking.Wait()
 		})
 	}
 	wg.Wait()
-	fresh := start(t, options(pool)) // remembers nobody from before
+	fresh := storetest.Start(t, storetest.Options(pool)) // remembers nobody from before
 	for i := range people {
-		want := mustTreat(t, fresh, user(i), "button").Treatment
+		want := storetest.MustTreat(t, fresh, storetest.User(i), "button").Treatment
 		for _, node := range nodes {
-			for _, u := range []experiment.Unit{visitor(i), user(i)} {
+			for _, u := range []experiment.Unit{visitor(i), storetest.User(i)} {
 				awaitTreatment(t, node, u, "button", want)
 			}
 		}
@@ -206,10 +207,10 @@ SELECT count(*) FROM (
 	SELECT m.person FROM alias m JOIN assignment a ON a.unit_key = m.unit_key
 	GROUP BY m.person HAVING min(a.treatment) <> max(a.treatment)
 ) two WHERE person NOT IN (SELECT unit_key FROM assignment_conflict)`
-	if n := count(t, pool, unnoted); n != 0 {
+	if n := storetest.Count(t, pool, unnoted); n != 0 {
 		t.Errorf("%d people had two treatments, and reports do not know", n)
 	}
-	if n := count(t, pool, "SELECT count(*) FROM assignment_conflict"); n == 0 {
+	if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); n == 0 {
 		t.Error("nobody had two treatments: the test shows little")
 	}
 }

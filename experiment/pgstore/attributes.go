@@ -2,24 +2,22 @@ package pgstore
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// fedNames are those of the attributes that feeds have brought, as of a version of the definitions.
-type fedNames struct {
+// attributeNames lists the names of the attributes that feeds have loaded, as of one version of the definitions.
+type attributeNames struct {
 	version int64
 	names   []string
 }
 
-// attributesOfSQL has those of all ids of a person. Of two that differ the id that is asked about wins.
+// attributesOfSQL returns the attributes of all IDs of an identity. The requested ID comes last, so its values win.
 const attributesOfSQL = `
 SELECT latest.attributes
 FROM (` + idsOfSQL + `) id
@@ -39,26 +37,27 @@ func queueAttributes(b *pgx.Batch, u experiment.Unit, all *map[string]experiment
 	})
 }
 
-// storedAttributes reads those of one unit when a rule first asks for a name that a feed has
-// brought. They are not cached: nothing tells a node of a change.
+// storedAttributes reads a unit's stored attributes when a rule first uses a name that a feed has loaded. The values
+// are not cached, because nodes are not notified of changes.
 type storedAttributes struct {
-	read   func(queue func(*pgx.Batch)) error
-	s      *Store
-	of     int64 // version
-	unit   experiment.Unit
-	values map[string]experiment.Value // nil: not read yet
-	err    error                       // if there is one, decisions that asked are void
+	read    func(queue func(*pgx.Batch)) error
+	s       *Store
+	version int64 // of the definitions
+	unit    experiment.Unit
+	values  map[string]experiment.Value // nil until read
+	err     error                       // if set, decisions that used stored attributes are invalid
 }
 
-// withAttributes returns q with a way to them, and what tells whether that has failed.
+// withAttributes returns q with lazy access to the unit's stored attributes, and a function that returns any error from
+// reading them.
 func withAttributes(ctx context.Context, s *Store, snap *experiment.Snapshot, q experiment.Question) (experiment.Question, func() error) {
-	if known := s.fed.Load(); known != nil && known.version == snap.Version() && len(known.names) == 0 {
+	if known := s.attributeNames.Load(); known != nil && known.version == snap.Version() && len(known.names) == 0 {
 		return q, func() error { return nil }
 	}
-	stored := &storedAttributes{s: s, of: snap.Version(), unit: q.Unit, read: func(queue func(*pgx.Batch)) error {
+	stored := &storedAttributes{s: s, version: snap.Version(), unit: q.Unit, read: func(queue func(*pgx.Batch)) error {
 		return s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 			var b pgx.Batch
-			b.Queue(byKeySQL)
+			b.Queue(tables.ByKeySQL)
 			queue(&b)
 			return c.SendBatch(ctx, &b).Close()
 		})
@@ -82,76 +81,16 @@ func (a *storedAttributes) Attribute(name string) (any, bool) {
 	return v.Any(), ok
 }
 
-const fedNamesSQL = `SELECT ARRAY(SELECT name FROM attribute_name)`
-
 func (a *storedAttributes) names() []string {
-	if known := a.s.fed.Load(); known != nil && known.version == a.of {
+	if known := a.s.attributeNames.Load(); known != nil && known.version == a.version {
 		return known.names
 	}
-	found := fedNames{version: a.of}
+	found := attributeNames{version: a.version}
 	a.err = a.read(func(b *pgx.Batch) {
-		b.Queue(fedNamesSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&found.names) })
+		b.Queue(tables.AttributeNamesSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&found.names) })
 	})
 	if a.err == nil {
-		a.s.fed.Store(&found)
+		a.s.attributeNames.Store(&found)
 	}
 	return found.names
-}
-
-// NameAttributes has all nodes look for attributes of these names from now on.
-func (f Feeding) NameAttributes(ctx context.Context, names []string) error {
-	var known bool
-	err := f.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return c.QueryRow(ctx, `SELECT ARRAY(SELECT name FROM attribute_name) @> $1`, names).Scan(&known)
-	})
-	if err != nil || known {
-		return err
-	}
-	return f.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) {
-		tag, err := tx.Exec(ctx, `INSERT INTO attribute_name SELECT unnest($1::text[]) ON CONFLICT DO NOTHING`, names)
-		return tag.RowsAffected() == 0, err
-	})
-}
-
-const mergeAttributesSQL = `
-INSERT INTO unit_attribute (unit_key, since, attributes)
-SELECT told.key, greatest($3, was.since + interval '1 microsecond'), merged
-FROM unnest($1::uuid[], $2::text[], $4::timestamptz[]) told (key, patch, as_of)
-LEFT JOIN LATERAL (SELECT since, attributes FROM unit_attribute WHERE unit_key = told.key ORDER BY since DESC LIMIT 1) was ON true
-CROSS JOIN jsonb_strip_nulls(coalesce(was.attributes, '{}') || told.patch::jsonb) merged
-WHERE merged <> coalesce(was.attributes, '{}') AND (told.as_of IS NULL OR NOT EXISTS (
-	SELECT FROM jsonb_object_keys(told.patch::jsonb) name
-	WHERE was.attributes -> name IS DISTINCT FROM
-		(SELECT attributes -> name FROM unit_attribute WHERE unit_key = told.key AND since <= told.as_of ORDER BY since DESC LIMIT 1)))`
-
-// Attributes stores those that differ from what units have; the others are Present. Of two rows of
-// one unit the last counts.
-func (f Feeding) Attributes(ctx context.Context, rows []experiment.UnitAttributes, around Around) error {
-	sorted := make([]loadRow, len(rows))
-	for i, r := range rows {
-		sorted[i] = loadRow{r.Unit.Key(), int32(i)}
-	}
-	sortRows(sorted)
-	var units unitColumns
-	var patches []string
-	var times []pgtype.Timestamptz
-	for i, r := range sorted {
-		if i+1 < len(sorted) && sorted[i+1].key == r.key {
-			continue
-		}
-		row := rows[r.row]
-		patch, err := json.Marshal(row.Values)
-		if err != nil {
-			return fmt.Errorf("encode attributes: %w", err)
-		}
-		units.keys, units.types, units.ids = append(units.keys, r.key), append(units.types, row.Unit.Type), append(units.ids, row.Unit.ID)
-		patches, times = append(patches, string(patch)), append(times, pgtype.Timestamptz{Time: row.AsOf, Valid: !row.AsOf.IsZero()})
-	}
-	return f.transact(ctx, around, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
-		if _, err := tx.Exec(ctx, insertUnitsSQL, units.keys, units.types, units.ids); err != nil {
-			return experiment.ImportResult{}, fmt.Errorf("insert units: %w", err)
-		}
-		tag, err := tx.Exec(ctx, mergeAttributesSQL, units.keys, patches, f.s.stamp(), times)
-		return experiment.ImportResult{Inserted: int(tag.RowsAffected()), Present: len(rows) - int(tag.RowsAffected())}, err
-	})
 }

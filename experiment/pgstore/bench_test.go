@@ -12,7 +12,9 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 // newSyncDB returns a migrated database that commits on a standby too.
@@ -25,7 +27,7 @@ func newSyncDB(b *testing.B) *pgxpool.Pool {
 		b.Fatal(err)
 	}
 	b.Cleanup(pool.Close)
-	if err := pgstore.Migrate(b.Context(), pool.Config().ConnConfig); err != nil {
+	if err := migrations.Apply(b.Context(), pool.Config().ConnConfig); err != nil {
 		b.Fatal(err)
 	}
 	return pool
@@ -33,10 +35,10 @@ func newSyncDB(b *testing.B) *pgxpool.Pool {
 
 func newBenchStore(b *testing.B) *pgstore.Store {
 	b.Helper()
-	s := start(b, options(newSyncDB(b)))
+	s := storetest.Start(b, storetest.Options(newSyncDB(b)))
 	for _, layer := range []string{"page", "price"} {
-		mustLayer(b, s, layer)
-		mustRun(b, s, half(layer+"-test", layer, 0, 10000))
+		storetest.MustLayer(b, s, layer)
+		storetest.MustRun(b, s, storetest.EvenSplit(layer+"-test", layer, 0, 10000))
 	}
 	return s
 }
@@ -49,7 +51,7 @@ func BenchmarkTreatments_newUnits(b *testing.B) {
 	for _, callers := range []int{1, 8, 64, 256} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			measure(b, callers, func() error {
-				_, err := s.Treatments(b.Context(), user(int(next.Add(1))), nil)
+				_, err := s.Treatments(b.Context(), storetest.User(int(next.Add(1))), nil)
 				return err
 			})
 		})
@@ -59,31 +61,31 @@ func BenchmarkTreatments_newUnits(b *testing.B) {
 // BenchmarkTreatments_returningUnits answers from the cache.
 func BenchmarkTreatments_returningUnits(b *testing.B) {
 	s := newBenchStore(b)
-	if _, err := s.Treatments(b.Context(), user(0), nil); err != nil {
+	if _, err := s.Treatments(b.Context(), storetest.User(0), nil); err != nil {
 		b.Fatal(err)
 	}
 	measure(b, 8, func() error {
-		_, err := s.Treatments(b.Context(), user(0), nil)
+		_, err := s.Treatments(b.Context(), storetest.User(0), nil)
 		return err
 	})
 }
 
 // BenchmarkTreatments_coldUnits answers from rows that have to be read again, and proven.
 func BenchmarkTreatments_coldUnits(b *testing.B) {
-	o := options(newSyncDB(b))
+	o := storetest.Options(newSyncDB(b))
 	o.CacheUnits = 1
-	s := start(b, o)
-	mustLayer(b, s, "page")
-	mustRun(b, s, half("page-test", "page", 0, experiment.SlotCount))
+	s := storetest.Start(b, o)
+	storetest.MustLayer(b, s, "page")
+	storetest.MustRun(b, s, storetest.EvenSplit("page-test", "page", 0, experiment.SlotCount))
 	const units = 1000
 	for i := range units {
-		mustTreat(b, s, user(i), "page-test")
+		storetest.MustTreat(b, s, storetest.User(i), "page-test")
 	}
 	var next atomic.Int64
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			measure(b, callers, func() error {
-				_, err := s.Treatments(b.Context(), user(int(next.Add(1))%units), nil)
+				_, err := s.Treatments(b.Context(), storetest.User(int(next.Add(1))%units), nil)
 				return err
 			})
 		})
@@ -99,7 +101,7 @@ func BenchmarkRecord(b *testing.B) {
 		events := make([]experiment.Event, each)
 		for i := range events {
 			n := int(next.Add(1))
-			events[i] = view(n, user(n/10))
+			events[i] = storetest.PageView(n, storetest.User(n/10))
 		}
 		_, err := s.Record(b.Context(), events)
 		return err

@@ -8,10 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Beside lets what is kept beside experiments hear of changes as they do, without a query of its own.
+// Beside lets other stores share the version and change notifications of the definitions, so that they need no polling
+// query of their own.
 type Beside struct{ Store *Store }
 
-// Version is that of the definitions, as this node knows them; 0: not yet. It changes when a unit is erased, too.
+// Version returns this node's version of the definitions, or 0 before the first load. Erasing a unit also changes the
+// version.
 func (b Beside) Version() int64 {
 	if snap := b.Store.snapshot.Load(); snap != nil {
 		return snap.Version()
@@ -19,7 +21,7 @@ func (b Beside) Version() int64 {
 	return 0
 }
 
-// Giving is [experiment.Giving] of the definitions that this node knows.
+// Giving calls [experiment.Giving] with this node's definitions.
 func (b Beside) Giving(v experiment.Value) map[string][]string {
 	if snap := b.Store.snapshot.Load(); snap != nil {
 		return experiment.Giving(snap, v)
@@ -27,7 +29,7 @@ func (b Beside) Giving(v experiment.Value) map[string][]string {
 	return nil
 }
 
-// Change runs fn, which may run again, in a transaction that gives the definitions a new version.
+// Change runs fn in a transaction that increments the version of the definitions. fn may be retried.
 func (b Beside) Change(ctx context.Context, fn func(context.Context, pgx.Tx) error) error {
 	return b.Store.change(ctx, func(ctx context.Context, tx pgx.Tx) (bool, error) { return false, fn(ctx, tx) })
 }

@@ -8,74 +8,73 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// period is one in which the rows of a unit that were complete once remain
-// as good as complete: one version of the definitions between two boundaries of
-// their schedules.
-type period struct {
+// cachePeriod is the period for which a unit's cached rows are valid: one version of the definitions, between two
+// schedule boundaries.
+type cachePeriod struct {
 	version    int64
 	generation int
 }
 
-// cache holds the rows of the units that were asked for last.
+// cache is an LRU cache of the stored data of units.
 type cache struct {
-	units   *lru.Cache[experiment.UnitKey, cached]
-	forgets *atomic.Uint64 // counts calls of forget that had something to forget
+	units         *lru.Cache[experiment.UnitKey, cacheEntry]
+	invalidations *atomic.Uint64 // counts invalidations; see put
 }
 
-// kept is what is remembered of a unit. It is never changed once in a cache.
-type kept struct {
-	known  experiment.Known
-	person *person // nil if the unit is the only id of its person
+// unitState is the stored data of one unit. It is immutable once it is cached.
+type unitState struct {
+	known    experiment.Known
+	identity *identity // nil if the unit has no aliases
 
-	remembered bool // it was not read for this question
+	fromCache bool // the state came from the cache, not from a read for this request
 }
 
-type cached struct {
-	kept
+type cacheEntry struct {
+	unitState
 
-	at period
+	at cachePeriod
 }
 
 func newCache(units int) (cache, error) {
-	c, err := lru.New[experiment.UnitKey, cached](units)
+	c, err := lru.New[experiment.UnitKey, cacheEntry](units)
 	return cache{c, new(atomic.Uint64)}, err
 }
 
-// get returns what is stored about a unit if it was complete in that period.
-func (c cache) get(key experiment.UnitKey, at period) (kept, bool) {
+// get returns the state of a unit if it was cached in the given period.
+func (c cache) get(key experiment.UnitKey, at cachePeriod) (unitState, bool) {
 	hit, ok := c.units.Get(key)
 	if !ok || hit.at != at {
-		return kept{}, false
+		return unitState{}, false
 	}
-	return hit.kept, true
+	return hit.unitState, true
 }
 
-func (c cache) has(key experiment.UnitKey, at period) bool {
+func (c cache) has(key experiment.UnitKey, at cachePeriod) bool {
 	hit, ok := c.units.Peek(key)
 	return ok && hit.at == at
 }
 
-// put remembers what began to be read when forgets was since. If anything was forgotten in
-// the meantime, this might be it, as it was before.
-func (c cache) put(key experiment.UnitKey, at period, k kept, since uint64) {
-	c.units.Add(key, cached{k, at})
-	if c.forgets.Load() != since {
+// put caches a unit's state. since is the value of invalidations from before the state was read. If an invalidation has
+// happened since then, the state may be stale, and put discards it.
+func (c cache) put(key experiment.UnitKey, at cachePeriod, k unitState, since uint64) {
+	c.units.Add(key, cacheEntry{k, at})
+	if c.invalidations.Load() != since {
 		c.units.Remove(key)
 	}
 }
 
-// forget drops units whose person has other ids now.
-func (c cache) forget(keys [][16]byte) {
+// invalidate removes the units whose identity has gained IDs.
+func (c cache) invalidate(keys [][16]byte) {
 	if len(keys) == 0 {
 		return
 	}
-	c.forgets.Add(1)
+	c.invalidations.Add(1)
 	for _, k := range keys {
 		c.units.Remove(k)
 	}
 }
 
-func (c cache) forgetAll() {
-	c.forgets.Add(1)
+func (c cache) invalidateAll() {
+	c.invalidations.Add(1)
 	c.units.Purge()
 }

@@ -9,10 +9,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// spareRules is room for rules that no definition has: of dry runs and explanations.
+// spareRules is the extra cache capacity for rules that are in no definition, such as those of dry runs and
+// explanations.
 const spareRules = 1024
 
-// compiler makes rules of their texts, each once: every change of anything loads all definitions.
+// compiler compiles targeting rules and caches them by text, because every change reloads all definitions.
 type compiler struct {
 	compile func(text string) (experiment.Rule, error)
 	limit   func(text string) error
@@ -36,15 +37,15 @@ func (c compiler) rule(text string) (experiment.Rule, error) {
 	return once()
 }
 
-// snapshot arranges definitions with their rules.
+// snapshot builds a snapshot of d with compiled rules.
 func (c compiler) snapshot(d experiment.Definitions) (*experiment.Snapshot, error) {
 	c.rules.Resize(len(d.Experiments) + len(d.Segments) + spareRules)
 	d.Compile = c.rule
 	return d.Snapshot()
 }
 
-// check returns an *experiment.InvalidError for a rule that is wrong, or past the limits without
-// being the stored one. Call it before the definitions are locked: new units wait for that lock.
+// check returns an *experiment.InvalidError if a rule is invalid, or if it exceeds the limits and differs from the
+// stored rule. Call check before locking the definitions, because enrollment waits for that lock.
 func (c compiler) check(field, text string, stored func() (string, error)) error {
 	if text == "" {
 		return nil

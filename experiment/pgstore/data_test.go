@@ -1,6 +1,7 @@
 package pgstore_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -9,62 +10,70 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
+	"github.com/xpd-platform/xpd/internal/poll"
 )
 
 func TestForgetUnit(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s, other := start(t, options(pool)), start(t, options(pool))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, 10000))
-	mustTreat(t, s, user(2), "button")
-	mustTreat(t, other, user(1), "button") // both remember it
-	mustTreat(t, s, user(1), "button")
-	if _, err := s.Expose(t.Context(), user(1), []experiment.ExposureRequest{{Experiment: "button", At: noon}}); err != nil {
+	pool := storetest.NewDB(t)
+	s, other := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
+	storetest.MustTreat(t, s, storetest.User(2), "button")
+	storetest.MustTreat(t, other, storetest.User(1), "button") // both remember it
+	storetest.MustTreat(t, s, storetest.User(1), "button")
+	if _, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: storetest.Noon}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Record(t.Context(), []experiment.Event{view(1, user(1)), view(2, user(1))}); err != nil {
+	if _, err := s.Record(t.Context(), []experiment.Event{storetest.PageView(1, storetest.User(1)), storetest.PageView(2, storetest.User(1))}); err != nil {
 		t.Fatal(err)
 	}
-	got, err := s.ForgetUnit(t.Context(), user(1))
+	got, err := s.ForgetUnit(t.Context(), storetest.User(1))
 	if want := (experiment.Forgotten{Assignments: 1, Exposures: 1, Events: 2}); err != nil || got != want {
 		t.Errorf("ForgetUnit() = %+v, %v, want %+v", got, err, want)
 	}
-	if n := count(t, pool, "SELECT count(*) FROM unit WHERE id = 'u1'"); n != 0 {
+	if n := storetest.Count(t, pool, "SELECT count(*) FROM unit WHERE id = 'u1'"); n != 0 {
 		t.Error("the id is still there")
 	}
 	// What a report counts stays, and belongs together.
-	if n := count(t, pool, `SELECT count(*) FROM assignment JOIN exposure USING (unit_key, run_id) JOIN event USING (unit_key)`); n != 2 {
+	if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment JOIN exposure USING (unit_key, run_id) JOIN event USING (unit_key)`); n != 2 {
 		t.Errorf("%d events belong to an exposed unit, want 2", n)
 	}
-	h, err := s.UnitHistory(t.Context(), user(1))
+	h, err := s.UnitHistory(t.Context(), storetest.User(1))
 	if err != nil || len(h.Assignments)+len(h.Events) != 0 {
 		t.Errorf("the history of a deleted unit is %+v, %v", h, err)
 	}
-	if again, err := s.ForgetUnit(t.Context(), user(1)); err != nil || again != (experiment.Forgotten{}) {
+	if again, err := s.ForgetUnit(t.Context(), storetest.User(1)); err != nil || again != (experiment.Forgotten{}) {
 		t.Errorf("a second time: %+v, %v, want nothing", again, err)
 	}
-	// Who comes back is enrolled anew, also where the old answer was remembered.
-	if d := mustTreat(t, other, user(1), "button"); d.Reason != experiment.ReasonAssigned {
-		t.Errorf("who comes back gets %+v", d)
+	// A returning unit is enrolled again, also by a store that had cached it, once that store is notified.
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	assignments := 0
+	for ; assignments < 3 && ctx.Err() == nil; <-poll.Tick(10 * time.Millisecond) {
+		if d := storetest.MustTreat(t, other, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
+			t.Errorf("the returning unit gets %+v", d)
+		}
+		assignments = storetest.Count(t, pool, "SELECT count(*) FROM assignment")
 	}
-	if n := count(t, pool, "SELECT count(*) FROM assignment"); n != 3 {
-		t.Errorf("%d assignments, want 3: another unit's, the forgotten one's and the new one's", n)
+	if assignments != 3 {
+		t.Errorf("%d assignments, want 3: another unit's, the forgotten one's and the new one's", assignments)
 	}
 }
 
 func TestExport(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, 10000))
-	mustLayer(t, s, "other")
-	mustRun(t, s, half("cart", "other", 0, 10000))
-	told := mustTreat(t, s, user(1), "button")
-	mustTreat(t, s, user(2), "button")
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
+	storetest.MustLayer(t, s, "other")
+	storetest.MustRun(t, s, storetest.EvenSplit("cart", "other", 0, 10000))
+	told := storetest.MustTreat(t, s, storetest.User(1), "button")
+	storetest.MustTreat(t, s, storetest.User(2), "button")
 	seen := time.Now().Truncate(time.Microsecond)
-	if _, err := s.Expose(t.Context(), user(1), []experiment.ExposureRequest{{Experiment: "button", At: seen}}); err != nil {
+	if _, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: seen}}); err != nil {
 		t.Fatal(err)
 	}
 	found := map[string]experiment.AssignmentRow{}
@@ -78,7 +87,7 @@ func TestExport(t *testing.T) {
 		t.Fatalf("%d assignments of button, %v, want 2: %+v", len(found), err, found)
 	}
 	want := experiment.AssignmentRow{
-		Unit: user(1), Experiment: "button", Run: 1, Treatment: told.Treatment, Version: told.Version,
+		Unit: storetest.User(1), Experiment: "button", Run: 1, Treatment: told.Treatment, Version: told.Version,
 		AssignedAt: found["u1"].AssignedAt, ExposedAt: &seen,
 	}
 	if diff := cmp.Diff(want, found["u1"], cmp.Comparer(time.Time.Equal)); diff != "" {
@@ -88,8 +97,8 @@ func TestExport(t *testing.T) {
 		t.Errorf("of an unknown experiment: %v, want ErrNotFound", err)
 	}
 
-	sent := view(1, user(1))
-	sent.Properties, sent.Sender = details(), experiment.SenderSignedPage
+	sent := storetest.PageView(1, storetest.User(1))
+	sent.Properties, sent.Sender = storetest.Properties(), experiment.SenderSignedPage
 	if _, err := s.Record(t.Context(), []experiment.Event{sent}); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +115,7 @@ func TestExport(t *testing.T) {
 	const many = 20_000 // with the one that is there, three pages
 	_, err = pool.Exec(t.Context(), `INSERT INTO event (id, unit_key, occurred_at, received_at, type)
 		SELECT gen_random_uuid(), gen_random_uuid(), $1::timestamptz + n * interval '1 second', $1, CASE n WHEN 7 THEN 'click' ELSE 'view' END
-		FROM generate_series(0, $2 - 1) n`, noon, many)
+		FROM generate_series(0, $2 - 1) n`, storetest.Noon, many)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +125,7 @@ func TestExport(t *testing.T) {
 	}{
 		{experiment.EventFilter{}, many + 1},
 		{experiment.EventFilter{Type: "click"}, 1},
-		{experiment.EventFilter{From: noon.Add(time.Minute), To: noon.Add(2 * time.Minute)}, 60},
+		{experiment.EventFilter{From: storetest.Noon.Add(time.Minute), To: storetest.Noon.Add(2 * time.Minute)}, 60},
 	} {
 		ids := map[experiment.EventID]bool{}
 		err := s.ExportEvents(t.Context(), tt.filter, func(page []experiment.EventRow) error {

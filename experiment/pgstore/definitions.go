@@ -10,10 +10,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// A run ends with the first version that is stopped after it began; to go on is to begin another.
-// For a definition in an earlier form, fuller is the last one in the newest form that there is.
+// A run ends at the first stopped version after its start, because continuing requires a new run. For a definition in
+// an older record format, the column fuller holds the latest definition in the newest stored format.
 const experimentsSQL = `
 SELECT e.id, e.key, l.key AS layer, e.state, e.version, v.definition, e.created_at, e.updated_at,
 	CASE WHEN coalesce((v.definition ->> 'form')::int, 1) < $2 THEN (
@@ -36,8 +37,8 @@ LEFT JOIN run r ON r.id = e.run_id
 WHERE $1 = '' OR e.key = $1
 ORDER BY e.key`
 
-// readExperiments returns the experiment called key, or all for an empty key.
-func readExperiments(ctx context.Context, q querier, key string) ([]experiment.Experiment, error) {
+// readExperiments returns the experiment with the given key, or all experiments if key is empty.
+func readExperiments(ctx context.Context, q tables.Querier, key string) ([]experiment.Experiment, error) {
 	rows, err := q.Query(ctx, experimentsSQL, key, recordForm)
 	if err != nil {
 		return nil, err
@@ -47,16 +48,16 @@ func readExperiments(ctx context.Context, q querier, key string) ([]experiment.E
 		if err != nil {
 			return experiment.Experiment{}, err
 		}
-		return row.domain()
+		return row.toExperiment()
 	})
 }
 
-func readExperiment(ctx context.Context, q querier, key string) (experiment.Experiment, error) {
+func readExperiment(ctx context.Context, q tables.Querier, key string) (experiment.Experiment, error) {
 	found, err := readExperiments(ctx, q, key)
 	switch {
 	case err != nil:
 		return experiment.Experiment{}, err
-	case len(found) != 1: // also for the empty key, which names nothing
+	case len(found) != 1: // An empty key matches all experiments, but names none.
 		return experiment.Experiment{}, experiment.ErrNotFound
 	case found[0].Key != key:
 		return experiment.Experiment{}, experiment.ErrNotFound
@@ -77,7 +78,7 @@ func (s *Store) Experiments(ctx context.Context) ([]experiment.Experiment, error
 	return all, nil
 }
 
-// Experiment returns experiment.ErrNotFound if no experiment has the key.
+// Experiment returns the experiment with the given key, or experiment.ErrNotFound.
 func (s *Store) Experiment(ctx context.Context, key string) (experiment.Experiment, error) {
 	var found experiment.Experiment
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
@@ -102,7 +103,7 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 		if err != nil {
 			return experiment.Experiment{}, err
 		}
-		e, err := experiment.New(filled, s.stamp())
+		e, err := experiment.New(filled, s.timestamp())
 		if err != nil {
 			return e, err
 		}
@@ -121,10 +122,9 @@ func (s *Store) CreateExperiment(ctx context.Context, d experiment.Definition) (
 	})
 }
 
-// ReviseExperiment replaces the definition of the experiment d.Key, whose version
-// must be the given one; 0 stands for any. It returns what
-// experiment.Experiment.Revise does, an *experiment.SlotsError, an *experiment.BiasError,
-// experiment.ErrNotFound or experiment.ErrConflict.
+// ReviseExperiment replaces the definition of the experiment d.Key. version must be the current version, or 0 to skip
+// that check. It returns the errors of experiment.Experiment.Revise, an *experiment.SlotsError, an
+// *experiment.BiasError, experiment.ErrNotFound or experiment.ErrConflict.
 func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, version int64) (experiment.Experiment, error) {
 	if err := checkEligible(ctx, s, d); err != nil {
 		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
@@ -134,7 +134,7 @@ func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, v
 		return experiment.Experiment{}, fmt.Errorf("revise experiment %q: %w", d.Key, err)
 	}
 	return s.changeExperiment(ctx, "revise", d.Key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
-		e, err := readVersion(ctx, tx, d.Key, version)
+		e, err := readExperimentAtVersion(ctx, tx, d.Key, version)
 		if err != nil {
 			return e, err
 		}
@@ -142,30 +142,32 @@ func (s *Store) ReviseExperiment(ctx context.Context, d experiment.Definition, v
 		if err != nil {
 			return e, err
 		}
-		return e.Revise(filled, s.stamp())
+		return e.Revise(filled, s.timestamp())
 	})
 }
 
-// MoveExperiment changes the state of an experiment, whose version must be the
-// given one; 0 stands for any. Its first start begins run 1. It returns an
-// *experiment.TransitionError, experiment.ErrNotFound or experiment.ErrConflict.
+// MoveExperiment changes the state of an experiment. version must be the current version, or 0 to skip that check. The
+// first start begins run 1. It returns an *experiment.TransitionError, experiment.ErrNotFound or
+// experiment.ErrConflict.
 func (s *Store) MoveExperiment(ctx context.Context, key string, to experiment.State, version int64) (experiment.Experiment, error) {
 	return s.StepExperiment(ctx, key, experiment.Step{To: to}, version)
 }
 
-// StepExperiment is MoveExperiment for every step. It also returns what
-// experiment.Experiment.Take does, and an *experiment.SlotsError where a new run needs slots
-// that others own by now.
+// StepExperiment is MoveExperiment for any life cycle step. It also returns the errors of experiment.Experiment.Take,
+// and an *experiment.SlotsError if a new run needs slots that another experiment now owns.
 func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.Step, version int64) (experiment.Experiment, error) {
 	salt := newSalt()
 	return s.changeExperiment(ctx, "move", key, func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error) {
-		e, err := readVersion(ctx, tx, key, version)
+		e, err := readExperimentAtVersion(ctx, tx, key, version)
 		if err != nil {
 			return e, err
 		}
-		next, err := e.Take(step, s.stamp())
+		next, err := e.Take(step, s.timestamp())
 		if err != nil {
 			return e, err
+		}
+		if next.Outcome.TestedAudience && next.Outcome != e.Outcome {
+			return next, requireAudienceSupport(ctx, tx)
 		}
 		if next.Run == nil || next.Run.ID != 0 {
 			return next, nil
@@ -180,15 +182,15 @@ func (s *Store) StepExperiment(ctx context.Context, key string, step experiment.
 	})
 }
 
-// changeExperiment stores, as one change, the next version of an experiment that
-// next computes from what is stored.
+// changeExperiment calls next to compute the next version of an experiment, then checks and stores that version in the
+// same transaction.
 func (s *Store) changeExperiment(
 	ctx context.Context, what, key string, next func(ctx context.Context, tx pgx.Tx) (experiment.Experiment, error),
 ) (experiment.Experiment, error) {
 	changeID, note := uuid.New(), experiment.NoteOf(ctx)
 	var changed experiment.Experiment
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		if done, err := isDone(ctx, tx, changeID); err != nil || done {
+		if done, err := isChangeCommitted(ctx, tx, changeID); err != nil || done {
 			if err == nil {
 				changed, err = readExperiment(ctx, tx, key)
 			}
@@ -198,7 +200,7 @@ func (s *Store) changeExperiment(
 		if err != nil {
 			return false, err
 		}
-		if err := checkRights(ctx, tx, e); err != nil {
+		if err := s.checkRights(ctx, tx, e); err != nil {
 			return false, err
 		}
 		others, err := readExperiments(ctx, tx, "")
@@ -220,7 +222,7 @@ func (s *Store) changeExperiment(
 	return changed, nil
 }
 
-func readVersion(ctx context.Context, tx pgx.Tx, key string, version int64) (experiment.Experiment, error) {
+func readExperimentAtVersion(ctx context.Context, tx pgx.Tx, key string, version int64) (experiment.Experiment, error) {
 	e, err := readExperiment(ctx, tx, key)
 	if err == nil && version != 0 && e.Version != version {
 		err = experiment.ErrConflict
@@ -228,10 +230,10 @@ func readVersion(ctx context.Context, tx pgx.Tx, key string, version int64) (exp
 	return e, err
 }
 
-const isDoneSQL = `SELECT EXISTS (SELECT FROM experiment_version WHERE change_id = $1)`
+const changeCommittedSQL = `SELECT EXISTS (SELECT FROM experiment_version WHERE change_id = $1)`
 
-func isDone(ctx context.Context, tx pgx.Tx, changeID uuid.UUID) (done bool, err error) {
-	err = tx.QueryRow(ctx, isDoneSQL, [16]byte(changeID)).Scan(&done)
+func isChangeCommitted(ctx context.Context, tx pgx.Tx, changeID uuid.UUID) (done bool, err error) {
+	err = tx.QueryRow(ctx, changeCommittedSQL, [16]byte(changeID)).Scan(&done)
 	return done, err
 }
 
@@ -245,7 +247,7 @@ func insertExperiment(ctx context.Context, tx pgx.Tx, e experiment.Experiment, l
 		"key": e.Key, "layer_id": layerID, "state": e.State, "version": e.Version,
 		"created_at": e.CreatedAt, "updated_at": e.UpdatedAt,
 	}).Scan(&id)
-	return id, translate(err)
+	return id, translateError(err)
 }
 
 const insertRunSQL = `
@@ -269,7 +271,7 @@ const insertVersionSQL = `
 INSERT INTO experiment_version (experiment_id, version, definition, state, change_id, at)
 VALUES (@id, @version, @definition, @state, @change_id, @at)`
 
-// A draft may still drop and renumber its treatments, as no unit has one.
+// A draft can still drop and renumber its treatments, because no assignment refers to them.
 const deleteTreatmentsSQL = `
 DELETE FROM treatment
 WHERE experiment_id = $1`
@@ -281,12 +283,12 @@ ON CONFLICT (experiment_id, no) DO NOTHING`
 
 const insertNoteSQL = `INSERT INTO change_note (change_id, author, reason) VALUES ($1, $2, $3)`
 
-// writeVersion stores e as the current version and keeps the ones before.
+// writeVersion stores e as the current version. Earlier versions are kept.
 func writeVersion(ctx context.Context, tx pgx.Tx, e experiment.Experiment, changeID uuid.UUID, note experiment.Note) error {
 	record := newRecord(e)
 	record.AcceptedBias = note.AcceptBias
-	if record.targets() {
-		if err := everyNodeTargets(ctx, tx); err != nil {
+	if record.usesTargeting() {
+		if err := requireTargetingSupport(ctx, tx); err != nil {
 			return err
 		}
 	}
@@ -317,7 +319,7 @@ func writeVersion(ctx context.Context, tx pgx.Tx, e experiment.Experiment, chang
 	return tx.SendBatch(ctx, &b).Close()
 }
 
-// errorOr returns err, or fallback if there is none.
+// errorOr returns err, or fallback if err is nil.
 func errorOr(err, fallback error) error {
 	if err != nil {
 		return err

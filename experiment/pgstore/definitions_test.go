@@ -14,7 +14,9 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 // lostReplies is a DB where the reply to every work is lost once: it has been
@@ -37,13 +39,13 @@ func eachDB(t *testing.T, test func(t *testing.T, pool *pgxpool.Pool, o pgstore.
 	t.Helper()
 	t.Run("replies arrive", func(t *testing.T) {
 		t.Parallel()
-		pool := newDB(t)
-		test(t, pool, options(pool))
+		pool := storetest.NewDB(t)
+		test(t, pool, storetest.Options(pool))
 	})
 	t.Run("replies are lost", func(t *testing.T) {
 		t.Parallel()
-		pool := newDB(t)
-		o := options(pool)
+		pool := storetest.NewDB(t)
+		o := storetest.Options(pool)
 		o.DB = lostReplies{pgtest.DB{Pool: pool}}
 		test(t, pool, o)
 	})
@@ -52,9 +54,9 @@ func eachDB(t *testing.T, test func(t *testing.T, pool *pgxpool.Pool, o pgstore.
 func TestLayers(t *testing.T) {
 	t.Parallel()
 	eachDB(t, func(t *testing.T, _ *pgxpool.Pool, o pgstore.Options) { //nolint:thelper // a test, not a helper
-		s := start(t, o)
+		s := storetest.Start(t, o)
 		ctx := t.Context()
-		created := mustLayer(t, s, "page")
+		created := storetest.MustLayer(t, s, "page")
 		if len(created.Salt) != 16 || created.ID == 0 {
 			t.Errorf("CreateLayer() = %+v, want an id and a salt of 16 bytes", created)
 		}
@@ -64,7 +66,7 @@ func TestLayers(t *testing.T) {
 		if _, err := s.CreateLayer(ctx, experiment.Layer{Key: "x y", UnitType: "user"}); err == nil {
 			t.Error("CreateLayer() accepts a broken key")
 		}
-		other := mustLayer(t, s, "offer")
+		other := storetest.MustLayer(t, s, "offer")
 		if got, err := s.Layer(ctx, "page"); err != nil || !cmp.Equal(got, created) {
 			t.Errorf("Layer() = %+v, %v, want %+v", got, err, created)
 		}
@@ -84,10 +86,10 @@ func TestLayers(t *testing.T) {
 func TestExperiments(t *testing.T) {
 	t.Parallel()
 	eachDB(t, func(t *testing.T, pool *pgxpool.Pool, o pgstore.Options) { //nolint:thelper // a test, not a helper
-		s := start(t, o)
+		s := storetest.Start(t, o)
 		ctx := t.Context()
-		mustLayer(t, s, "page")
-		d := half("button", "page", 0, 5000)
+		storetest.MustLayer(t, s, "page")
+		d := storetest.EvenSplit("button", "page", 0, 5000)
 		d.Description = "Which button?"
 		at := time.Date(2026, 1, 2, 3, 4, 5, 6000, time.UTC)
 		d.Start, d.End = &at, new(at.AddDate(10, 0, 0))
@@ -127,8 +129,8 @@ func TestExperiments(t *testing.T) {
 		if err != nil || revised.Version != 3 || revised.Treatments[2].No != 2 {
 			t.Errorf("ReviseExperiment() = %+v, %v", revised, err)
 		}
-		paused := mustMove(t, s, "button", experiment.StatePaused)
-		resumed := mustMove(t, s, "button", experiment.StateRunning)
+		paused := storetest.MustMove(t, s, "button", experiment.StatePaused)
+		resumed := storetest.MustMove(t, s, "button", experiment.StateRunning)
 		if paused.Version != 4 || resumed.Version != 5 || resumed.Run.ID != running.Run.ID {
 			t.Errorf("paused %+v, resumed %+v: want versions 4 and 5 of one run", paused, resumed)
 		}
@@ -136,10 +138,10 @@ func TestExperiments(t *testing.T) {
 		if err != nil || len(all) != 1 || !cmp.Equal(all[0], resumed, cmpopts.EquateEmpty()) {
 			t.Errorf("Experiments() = %+v, %v, want %+v", all, err, resumed)
 		}
-		if got := count(t, pool, "SELECT count(*) FROM experiment_version"); got != 5 {
+		if got := storetest.Count(t, pool, "SELECT count(*) FROM experiment_version"); got != 5 {
 			t.Errorf("%d versions are kept, want 5", got)
 		}
-		if got := count(t, pool, "SELECT count(*) FROM treatment"); got != 3 {
+		if got := storetest.Count(t, pool, "SELECT count(*) FROM treatment"); got != 3 {
 			t.Errorf("%d treatments are listed, want 3", got)
 		}
 	})
@@ -147,25 +149,25 @@ func TestExperiments(t *testing.T) {
 
 func TestExperiments_refused(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
 	ctx := t.Context()
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("a", "page", 0, 5000))
-	if _, err := s.CreateExperiment(ctx, half("draft", "page", 5000, 6000)); err != nil {
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("a", "page", 0, 5000))
+	if _, err := s.CreateExperiment(ctx, storetest.EvenSplit("draft", "page", 5000, 6000)); err != nil {
 		t.Fatal(err)
 	}
-	before := count(t, pool, "SELECT version FROM definitions")
+	before := storetest.Count(t, pool, "SELECT version FROM definitions")
 
-	_, err := s.CreateExperiment(ctx, half("b", "page", 4000, 5500))
+	_, err := s.CreateExperiment(ctx, storetest.EvenSplit("b", "page", 4000, 5500))
 	if taken, ok := errors.AsType[*experiment.SlotsError](err); !ok || taken.Owner != "a" || taken.Slots != (experiment.SlotRange{From: 4000, To: 5000}) {
 		t.Errorf("CreateExperiment() on taken slots = %v", err)
 	}
-	_, err = s.ReviseExperiment(ctx, half("draft", "page", 4999, 6000), 0)
+	_, err = s.ReviseExperiment(ctx, storetest.EvenSplit("draft", "page", 4999, 6000), 0)
 	if _, ok := errors.AsType[*experiment.SlotsError](err); !ok {
 		t.Errorf("ReviseExperiment() onto taken slots = %v", err)
 	}
-	_, err = s.CreateExperiment(ctx, half("b", "nowhere", 0, 1))
+	_, err = s.CreateExperiment(ctx, storetest.EvenSplit("b", "nowhere", 0, 1))
 	if invalid, ok := errors.AsType[*experiment.InvalidError](err); !ok || invalid.Field != "layer" {
 		t.Errorf("CreateExperiment() in an unknown layer = %v", err)
 	}
@@ -181,10 +183,10 @@ func TestExperiments_refused(t *testing.T) {
 			t.Errorf("Experiment(%q) = %v, want ErrNotFound", key, err)
 		}
 	}
-	if after := count(t, pool, "SELECT version FROM definitions"); after != before {
+	if after := storetest.Count(t, pool, "SELECT version FROM definitions"); after != before {
 		t.Errorf("definitions went from version %d to %d by changes that were refused", before, after)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM experiment"); got != 2 {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM experiment"); got != 2 {
 		t.Errorf("%d experiments, want 2", got)
 	}
 }
@@ -192,10 +194,10 @@ func TestExperiments_refused(t *testing.T) {
 // Two writers hold version 1; exactly one wins.
 func TestExperiments_oneWriterWins(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s, other := start(t, options(pool)), start(t, options(pool))
-	mustLayer(t, s, "page")
-	if _, err := s.CreateExperiment(t.Context(), half("a", "page", 0, 5000)); err != nil {
+	pool := storetest.NewDB(t)
+	s, other := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	if _, err := s.CreateExperiment(t.Context(), storetest.EvenSplit("a", "page", 0, 5000)); err != nil {
 		t.Fatal(err)
 	}
 	var wg sync.WaitGroup
@@ -203,7 +205,7 @@ func TestExperiments_oneWriterWins(t *testing.T) {
 	for i := range errs {
 		wg.Go(func() {
 			store := []*pgstore.Store{s, other}[i%2]
-			_, errs[i] = store.ReviseExperiment(t.Context(), half("a", "page", 0, 100+i), 1)
+			_, errs[i] = store.ReviseExperiment(t.Context(), storetest.EvenSplit("a", "page", 0, 100+i), 1)
 		})
 	}
 	wg.Wait()
@@ -227,25 +229,25 @@ func TestFollow(t *testing.T) {
 	for name, listens := range map[string]bool{"notified": true, "polling": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			pool := newDB(t)
-			s := start(t, options(pool))
-			mustLayer(t, s, "page")
-			o := options(pool)
+			pool := storetest.NewDB(t)
+			s := storetest.Start(t, storetest.Options(pool))
+			storetest.MustLayer(t, s, "page")
+			o := storetest.Options(pool)
 			if !listens {
 				o.ListenConn = func(context.Context) (*pgx.Conn, error) { return nil, errors.New("no connection") }
 			}
-			other := start(t, o)
-			mustTreat(t, other, user(1), "button")
+			other := storetest.Start(t, o)
+			storetest.MustTreat(t, other, storetest.User(1), "button")
 			if err := other.Ready(); err != nil {
 				t.Errorf("Ready() after the first answer = %v", err)
 			}
-			mustRun(t, s, half("button", "page", 0, experiment.SlotCount))
-			if d := mustTreat(t, s, user(1), "button"); d.Reason != experiment.ReasonAssigned {
+			storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+			if d := storetest.MustTreat(t, s, storetest.User(1), "button"); d.Reason != experiment.ReasonAssigned {
 				t.Errorf("where it was started: %s", d.Reason)
 			}
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
-			for begun := time.Now(); mustTreat(t, other, user(1), "button").Reason != experiment.ReasonAssigned; <-tick.C {
+			for begun := time.Now(); storetest.MustTreat(t, other, storetest.User(1), "button").Reason != experiment.ReasonAssigned; <-tick.C {
 				if time.Since(begun) > 30*time.Second { // the promise is 1 s, on a machine that is not crowded
 					t.Fatal("the other node does not see the start")
 				}
@@ -268,7 +270,7 @@ func TestMigrate_onceForAllNodes(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 3 {
 		wg.Go(func() {
-			if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
+			if err := migrations.Apply(t.Context(), pool.Config().ConnConfig); err != nil {
 				t.Error(err)
 			}
 		})
@@ -277,7 +279,7 @@ func TestMigrate_onceForAllNodes(t *testing.T) {
 	if err := pgstore.Prepare(t.Context(), conn.Conn()); err != nil {
 		t.Errorf("Prepare() = %v", err)
 	}
-	if got := count(t, pool, "SELECT version FROM definitions"); got != 1 {
+	if got := storetest.Count(t, pool, "SELECT version FROM definitions"); got != 1 {
 		t.Errorf("definitions are at version %d, want 1", got)
 	}
 }

@@ -10,9 +10,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// domainRecord is how a domain is stored, apart from what has columns.
+// domainRecord is the stored JSON form of a domain, without the fields that have their own columns.
 type domainRecord struct {
 	Parent      string                      `json:"parent,omitempty"`
 	Description string                      `json:"description,omitempty"`
@@ -36,7 +37,7 @@ type domainRow struct {
 	UpdatedAt   time.Time    `db:"updated_at"`
 }
 
-func (r domainRow) domain() experiment.Domain {
+func (r domainRow) toDomain() experiment.Domain {
 	d := experiment.Domain{
 		ID: r.ID, Key: r.Key, Parent: r.Definition.Parent, Description: r.Definition.Description,
 		Holdout: r.Definition.Holdout, Values: r.Definition.Values, Withhold: r.Definition.Withhold, SecondPerson: r.Definition.SecondPerson,
@@ -62,27 +63,21 @@ SELECT id, key, definition, version, salt, holdout_salt, created_at, updated_at
 FROM domain
 ORDER BY key`
 
-func readDomains(ctx context.Context, q querier) ([]experiment.Domain, error) {
+func readDomains(ctx context.Context, q tables.Querier) ([]experiment.Domain, error) {
 	rows, err := q.Query(ctx, domainsSQL)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (experiment.Domain, error) {
 		d, err := pgx.RowToStructByName[domainRow](r)
-		return d.domain(), err
+		return d.toDomain(), err
 	})
 }
 
-// Targets keeps whom experiments are for: domains, segments and testers.
-type Targets struct{ s *Store }
-
-// Targets returns those of the store.
-func (s *Store) Targets() Targets { return Targets{s} }
-
 // Domains returns all domains, sorted by key.
-func (t Targets) Domains(ctx context.Context) ([]experiment.Domain, error) {
+func (s *Store) Domains(ctx context.Context) ([]experiment.Domain, error) {
 	var all []experiment.Domain
-	err := t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		all, err = readDomains(ctx, c)
 		return err
 	})
@@ -92,7 +87,7 @@ func (t Targets) Domains(ctx context.Context) ([]experiment.Domain, error) {
 	return all, nil
 }
 
-// Everyone's own row is made with the first domain, as the others are shares of it.
+// The row of the root domain is created with the first domain, because all other domains are shares of the root.
 const insertDomainSQL = `
 INSERT INTO domain (key, definition, version, salt, holdout_salt, created_at, updated_at)
 VALUES (@key, @definition, 1, @salt, @holdout_salt, @at, @at)
@@ -102,39 +97,39 @@ const updateDomainSQL = `
 UPDATE domain SET definition = @definition, version = version + 1, updated_at = @at
 WHERE key = @key`
 
-// PutDomain makes or changes a domain, whose version must be the given one; 0 stands for any.
-// It returns an *experiment.InvalidError or experiment.ErrConflict. Whom an experiment has
-// enrolled already stays, also where the domain gets smaller or its holdout larger.
-func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int64) (experiment.Domain, error) {
+// PutDomain creates or updates a domain. version must be the current version, or 0 to skip that check. It returns an
+// *experiment.InvalidError or experiment.ErrConflict. Enrolled units stay enrolled, even if the domain shrinks or its
+// holdout grows.
+func (s *Store) PutDomain(ctx context.Context, d experiment.Domain, version int64) (experiment.Domain, error) {
 	if err := d.Validate(); err != nil {
 		return experiment.Domain{}, err
 	}
 	salts := [4][]byte{newSalt(), newSalt(), newSalt(), newSalt()}
 	note := experiment.NoteOf(ctx)
 	var stored experiment.Domain
-	err := t.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		all, err := readDomains(ctx, tx)
 		if err != nil {
 			return false, err
 		}
-		old, found := byKey(all, d.Key)
+		old, found := findDomain(all, d.Key)
 		stored = old
-		if found && sameDomain(old, d) { // perhaps by an earlier try of this very call
+		if found && sameDomain(old, d) { // An earlier attempt of this call may have stored it.
 			return true, nil
 		}
 		if version != 0 && old.Version != version {
 			return false, experiment.ErrConflict
 		}
-		if err := admitDomain(ctx, tx, d, all); err != nil {
+		if err := checkDomainChange(ctx, tx, d, all); err != nil {
 			return false, err
 		}
-		if stored, err = writeDomain(ctx, tx, d, found, salts, t.s.stamp()); err != nil {
+		if stored, err = writeDomain(ctx, tx, d, found, salts, s.timestamp()); err != nil {
 			return false, err
 		}
-		if !found && d.Key == experiment.EveryoneDomain { // it was there, though nobody had said anything of it
+		if !found && d.Key == experiment.EveryoneDomain { // The root domain existed implicitly.
 			old = experiment.Domain{Key: d.Key, Version: 1, UpdatedAt: stored.CreatedAt}
 		}
-		return false, keepTarget(ctx, tx, note, domainVersion(old), domainVersion(stored))
+		return false, saveTargetVersion(ctx, tx, note, domainVersion(old), domainVersion(stored))
 	})
 	if err != nil {
 		return experiment.Domain{}, fmt.Errorf("domain %q: %w", d.Key, err)
@@ -142,15 +137,16 @@ func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int
 	return stored, nil
 }
 
-// admitDomain returns why d cannot be stored beside the others, or not by whoever asks, or not yet.
-func admitDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, all []experiment.Domain) error {
+// checkDomainChange returns an error if d conflicts with the other domains, the caller may not store it, or a node is
+// too old to support it.
+func checkDomainChange(ctx context.Context, tx pgx.Tx, d experiment.Domain, all []experiment.Domain) error {
 	if err := d.CheckDomain(all); err != nil {
 		return err
 	}
 	if err := checkDomainRights(ctx, all, d); err != nil {
 		return err
 	}
-	return everyNodeServes(ctx, tx, d)
+	return requireDomainSupport(ctx, tx, d)
 }
 
 func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, exists bool, salts [4][]byte, at time.Time) (experiment.Domain, error) {
@@ -170,11 +166,11 @@ func writeDomain(ctx context.Context, tx pgx.Tx, d experiment.Domain, exists boo
 		return d, err
 	}
 	all, err := readDomains(ctx, tx)
-	stored, _ := byKey(all, d.Key)
+	stored, _ := findDomain(all, d.Key)
 	return stored, err
 }
 
-func byKey(all []experiment.Domain, key string) (experiment.Domain, bool) {
+func findDomain(all []experiment.Domain, key string) (experiment.Domain, bool) {
 	i := slices.IndexFunc(all, func(d experiment.Domain) bool { return d.Key == key })
 	if i < 0 {
 		return experiment.Domain{}, false
@@ -188,8 +184,9 @@ func sameDomain(a, b experiment.Domain) bool {
 	return errX == nil && errY == nil && string(x) == string(y)
 }
 
-// checkDomainOf returns an *experiment.InvalidError if the domain of l is not there.
-func checkDomainOf(ctx context.Context, tx pgx.Tx, l experiment.Layer) error {
+// checkLayerDomain returns an *experiment.InvalidError if the domain of l does not exist or a node is too old to
+// support domains.
+func checkLayerDomain(ctx context.Context, tx pgx.Tx, l experiment.Layer) error {
 	if l.Domain == "" || l.Domain == experiment.EveryoneDomain {
 		return nil
 	}
@@ -197,8 +194,8 @@ func checkDomainOf(ctx context.Context, tx pgx.Tx, l experiment.Layer) error {
 	if err != nil {
 		return err
 	}
-	if _, ok := byKey(all, l.Domain); !ok {
+	if _, ok := findDomain(all, l.Domain); !ok {
 		return &experiment.InvalidError{Field: "domain", Reason: fmt.Sprintf("there is no domain %q", l.Domain)}
 	}
-	return everyNodeTargets(ctx, tx)
+	return requireTargetingSupport(ctx, tx)
 }

@@ -10,9 +10,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Drafts deletes experiments that never ran.
-type Drafts struct{ Store *Store }
-
 const deleteDraftSQL = `
 WITH versions AS (DELETE FROM experiment_version WHERE experiment_id = $1 RETURNING change_id),
 	notes AS (DELETE FROM change_note WHERE change_id IN (SELECT change_id FROM versions)),
@@ -20,13 +17,12 @@ WITH versions AS (DELETE FROM experiment_version WHERE experiment_id = $1 RETURN
 	testers AS (DELETE FROM forced WHERE experiment_id = $1)
 DELETE FROM experiment WHERE id = $1`
 
-// Delete removes an experiment with its versions and testers. Its version must be the given one;
-// 0 stands for any. It returns an *experiment.InvalidError, experiment.ErrNotFound or
-// experiment.ErrConflict.
-func (d Drafts) Delete(ctx context.Context, key string, version int64) error {
-	var tried int32 // by an earlier try, whose answer was lost
-	err := d.Store.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
-		e, err := readVersion(ctx, tx, key, version)
+// Delete removes a draft experiment with its versions and testers. version must be the current version, or 0 to skip
+// that check. It returns an *experiment.InvalidError, experiment.ErrNotFound or experiment.ErrConflict.
+func (s *Store) Delete(ctx context.Context, key string, version int64) error {
+	var tried int32 // the ID that an earlier attempt with an unknown outcome tried to delete
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		e, err := readExperimentAtVersion(ctx, tx, key, version)
 		if tried != 0 && (errors.Is(err, experiment.ErrNotFound) || err == nil && e.ID != tried) {
 			return true, nil
 		}
@@ -47,8 +43,8 @@ func (d Drafts) Delete(ctx context.Context, key string, version int64) error {
 	if err != nil {
 		return fmt.Errorf("delete experiment %q: %w", key, err)
 	}
-	if note := experiment.NoteOf(ctx); !note.DryRun { // its history is gone with it
-		d.Store.log.InfoContext(ctx, "a draft was deleted", "experiment", key, "by", note.Author, "reason", note.Reason)
+	if note := experiment.NoteOf(ctx); !note.DryRun { // Log the deletion, because the draft's history is deleted too.
+		s.log.InfoContext(ctx, "a draft was deleted", "experiment", key, "by", note.Author, "reason", note.Reason)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 type onePool struct{ *pgxpool.Pool }
@@ -28,10 +29,7 @@ func (p onePool) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.C
 // idle returns a store that does not run: its flushes are called by hand.
 func idle(t *testing.T) (*Store, *pgxpool.Pool) {
 	t.Helper()
-	pool := pgtest.New(t)
-	if err := Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
-		t.Fatal(err)
-	}
+	pool := pgtest.NewMigrated(t, migrations.Apply)
 	s, err := New(Options{
 		DB:         onePool{pool},
 		ListenConn: func(context.Context) (*pgx.Conn, error) { return nil, context.Canceled },
@@ -47,14 +45,14 @@ func idle(t *testing.T) (*Store, *pgxpool.Pool) {
 
 // The flush that the races of other tests hit by chance, step by step: a version
 // that is not in force stores nothing, in the database and beside a newer one.
-func TestEnrol_refusesOldDefinitions(t *testing.T) {
+func TestEnroll_rejectsStaleDefinitions(t *testing.T) {
 	t.Parallel()
 	s, pool := idle(t)
 	ctx := t.Context()
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	request := func(id string, version int64) enrolment {
+	request := func(id string, version int64) enrollRequest {
 		u := experiment.Unit{Type: "user", ID: id}
-		return enrolment{unit: u, key: u.Key(), version: version, fresh: []experiment.Assignment{{RunID: 7, Treatment: 1, Version: 1, At: at}}}
+		return enrollRequest{unit: u, key: u.Key(), version: version, fresh: []experiment.Assignment{{RunID: 7, Treatment: 1, Version: 1, At: at}}}
 	}
 	rows := func() (n int) {
 		t.Helper()
@@ -64,39 +62,39 @@ func TestEnrol_refusesOldDefinitions(t *testing.T) {
 		return n
 	}
 	for _, version := range []int64{0, 2} { // version 1 is in force
-		got, err := s.enrol(ctx, []enrolment{request("a", version)})
+		got, err := s.flushEnrollments(ctx, []enrollRequest{request("a", version)})
 		if err != nil || !got[0].stale || rows() != 0 {
 			t.Errorf("enrol() under version %d = %+v, %v with %d rows; want stale and no row", version, got, err, rows())
 		}
 	}
-	got, err := s.enrol(ctx, []enrolment{request("a", 0), request("b", 1)})
+	got, err := s.flushEnrollments(ctx, []enrollRequest{request("a", 0), request("b", 1)})
 	if err != nil || !got[0].stale || got[1].stale || rows() != 2 {
 		t.Errorf("enrol() of both = %+v, %v with %d rows; want only the current one stored", got, err, rows())
 	}
 }
 
-func TestEnrol_answersWhatIsStored(t *testing.T) {
+func TestEnroll_returnsStoredRows(t *testing.T) {
 	t.Parallel()
 	s, _ := idle(t)
 	u := experiment.Unit{Type: "user", ID: "a"}
 	first := experiment.Assignment{RunID: 7, Treatment: 1, Version: 3, At: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	second := experiment.Assignment{RunID: 7, Treatment: 2, Version: 4, At: first.At.Add(time.Hour)}
 	fresh := experiment.Assignment{RunID: 8, Treatment: 0, Version: 4, At: second.At}
-	if _, err := s.enrol(t.Context(), []enrolment{{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{first}}}); err != nil {
+	if _, err := s.flushEnrollments(t.Context(), []enrollRequest{{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{first}}}); err != nil {
 		t.Fatal(err)
 	}
-	got, err := s.enrol(t.Context(), []enrolment{
+	got, err := s.flushEnrollments(t.Context(), []enrollRequest{
 		{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{second}},
 		{unit: u, key: u.Key(), version: 1, fresh: []experiment.Assignment{fresh, second}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []enrolled{{rows: []experiment.Assignment{first}}, {rows: []experiment.Assignment{fresh, first}}}
-	if diff := cmp.Diff(want, got, cmp.AllowUnexported(enrolled{})); diff != "" {
+	want := []enrollResult{{rows: []experiment.Assignment{first}}, {rows: []experiment.Assignment{fresh, first}}}
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(enrollResult{})); diff != "" {
 		t.Errorf("enrol() (-want +got):\n%s", diff)
 	}
-	found, err := s.lookUp(t.Context(), []experiment.UnitKey{{1}, u.Key()})
+	found, err := s.flushLookups(t.Context(), []experiment.UnitKey{{1}, u.Key()})
 	if err != nil {
 		t.Fatal(err)
 	}

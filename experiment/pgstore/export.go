@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// exportPage is how many rows are read at once: few enough to be read again when the
-// primary is lost, and to keep no old row alive for long.
+// exportPage is the number of rows per query. It is small enough that a page is cheap to repeat after a failover and
+// does not hold back vacuum for long.
 const exportPage = 10_000
 
 const exportAssignmentsSQL = `
@@ -26,8 +26,8 @@ WHERE (a.unit_key, a.run_id) > ($1, $2) AND ($3 = '' OR x.key = $3)
 ORDER BY a.unit_key, a.run_id
 LIMIT $4`
 
-// ExportAssignments gives write every assignment of an experiment, or of all if it has no
-// key, page by page. Each that was stored before the call is among them, once.
+// ExportAssignments passes the assignments of an experiment to write, page by page. An empty key exports all
+// experiments. Every assignment that was stored before the call appears exactly once.
 func (s *Store) ExportAssignments(ctx context.Context, key string, write func([]experiment.AssignmentRow) error) error {
 	if key != "" {
 		if _, err := s.Experiment(ctx, key); err != nil {
@@ -39,7 +39,7 @@ func (s *Store) ExportAssignments(ctx context.Context, key string, write func([]
 		run  int32
 	}
 	var last cursor
-	return export(ctx, s, write, func(ctx context.Context, c *pgx.Conn) (page []experiment.AssignmentRow, next func(), err error) {
+	return exportPages(ctx, s, write, func(ctx context.Context, c *pgx.Conn) (page []experiment.AssignmentRow, next func(), err error) {
 		at := last
 		rows, err := c.Query(ctx, exportAssignmentsSQL, last.unit, last.run, key, exportPage)
 		if err != nil {
@@ -63,14 +63,14 @@ WHERE e.id > $1 AND ($2 = '' OR e.type = $2) AND e.occurred_at >= $3 AND e.occur
 ORDER BY e.id
 LIMIT $5`
 
-// ExportEvents gives write every event that f wants, page by page. Each that was stored
-// before the call is among them, once.
+// ExportEvents passes the events that match f to write, page by page. Every such event that was stored before the call
+// appears exactly once.
 func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, write func([]experiment.EventRow) error) error {
 	if f.To.IsZero() {
-		f.To = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC) // later than any that is accepted
+		f.To = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC) // later than any valid event
 	}
 	var last [16]byte
-	return export(ctx, s, write, func(ctx context.Context, c *pgx.Conn) (page []experiment.EventRow, next func(), err error) {
+	return exportPages(ctx, s, write, func(ctx context.Context, c *pgx.Conn) (page []experiment.EventRow, next func(), err error) {
 		at := last
 		rows, err := c.Query(ctx, exportEventsSQL, last, f.Type, f.From, f.To, exportPage)
 		if err != nil {
@@ -87,7 +87,7 @@ func (s *Store) ExportEvents(ctx context.Context, f experiment.EventFilter, writ
 	})
 }
 
-// longReader is a DB that need not keep the primary busy with what takes long.
+// longReader is a DB that can run long reads somewhere other than on the primary.
 type longReader interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
@@ -99,9 +99,9 @@ func readLong(ctx context.Context, db DB, fn func(ctx context.Context, c *pgx.Co
 	return db.Read(ctx, fn)
 }
 
-// export reads pages until one is not full. read returns a page with what makes the next
-// one follow it, which must not happen before the page is known to be right.
-func export[Row any](
+// exportPages reads and writes pages until a page is not full. read returns a page and a function that advances the
+// cursor. The cursor advances only after the read has succeeded, because read may be retried.
+func exportPages[Row any](
 	ctx context.Context, s *Store, write func([]Row) error, read func(context.Context, *pgx.Conn) ([]Row, func(), error),
 ) error {
 	for {

@@ -9,18 +9,19 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// exposing asks to confirm that a unit saw its treatments of some runs.
-type exposing struct {
-	rows []rowKey // run 0 for an experiment without one, as far as the caller knows
+// exposureRequest is a request to record that a unit saw its treatments in some runs.
+type exposureRequest struct {
+	rows []rowKey // the run is 0 if the experiment has no run in the caller's snapshot
 	ats  []time.Time
 
-	overridden []rowKey // those of rows of which the unit is shown another experiment's value
+	overridden []rowKey // the rows for which another experiment overrides a parameter
 }
 
-func newExposing(u experiment.Unit, k kept, snap *experiment.Snapshot, requests []experiment.ExposureRequest, now time.Time) exposing {
-	var work exposing
+func newExposureRequest(u experiment.Unit, k unitState, snap *experiment.Snapshot, requests []experiment.ExposureRequest, now time.Time) exposureRequest {
+	var work exposureRequest
 	key := u.Key()
 	for _, r := range requests {
 		run, _ := snap.Run(r.Experiment)
@@ -36,34 +37,31 @@ func newExposing(u experiment.Unit, k kept, snap *experiment.Snapshot, requests 
 	return work
 }
 
-// hasRunsOf reports whether e is about the runs that snap has for the requests.
-func (e exposing) hasRunsOf(snap *experiment.Snapshot, requests []experiment.ExposureRequest) bool {
+// matchesRuns reports whether e names the runs that snap has for the requests.
+func (e exposureRequest) matchesRuns(snap *experiment.Snapshot, requests []experiment.ExposureRequest) bool {
 	return slices.EqualFunc(e.rows, requests, func(k rowKey, r experiment.ExposureRequest) bool {
 		run, _ := snap.Run(r.Experiment)
 		return k.run == run
 	})
 }
 
-// exposed are the outcomes for the runs of an exposing, and the version of the definitions
-// that was in force.
-type exposed struct {
+// exposureResult holds the outcome for each run of an exposureRequest, and the current version of the definitions.
+type exposureResult struct {
 	version int64
-	runs    []exposedRun
+	runs    []runExposure
 }
 
-type exposedRun struct {
+type runExposure struct {
 	outcome experiment.ExposureOutcome
 	at      time.Time
 }
 
-// Expose confirms that u saw its treatments and returns one result per request,
-// in their order. The first confirmation fixes the time, which is never taken to be in
-// the future or before the assignment: the clock that says so is wrong. Without an assignment in
-// the current run nothing is stored; a stopped experiment still takes
-// confirmations, as they may arrive late.
+// Expose records that u saw its treatments, and returns one result per request, in order. The first exposure fixes the
+// time. A time in the future or before the assignment comes from a wrong clock and is clamped. Nothing is stored
+// without an assignment in the current run. A stopped experiment still accepts exposures, because they may arrive late.
 //
-// A run may have been started a moment ago, and the unit assigned on another node. So it asks
-// again whenever the definitions turn out to have other runs.
+// A run may have just started, with the unit assigned on another node. Expose therefore retries whenever newer
+// definitions have other runs.
 func (s *Store) Expose(
 	ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest,
 ) ([]experiment.ExposureResult, error) {
@@ -72,7 +70,7 @@ func (s *Store) Expose(
 		return nil, fmt.Errorf("confirm exposures: %w", err)
 	}
 	for _, r := range results {
-		s.metrics.experiments.exposed(r)
+		s.metrics.experiments.countExposure(r)
 	}
 	return results, nil
 }
@@ -80,22 +78,22 @@ func (s *Store) Expose(
 func (s *Store) exposeUnit(
 	ctx context.Context, u experiment.Unit, requests []experiment.ExposureRequest,
 ) ([]experiment.ExposureResult, error) {
-	snap, err := s.definitions(ctx)
+	snap, err := s.Definitions(ctx)
 	if err != nil || len(requests) == 0 {
 		return nil, err
 	}
-	return exposeBy(ctx, s, snap, u, requests)
+	return exposeWithSnapshot(ctx, s, snap, u, requests)
 }
 
-// exposeBy begins with snap, and goes on with newer definitions where the database has such.
-func exposeBy(
+// exposeWithSnapshot starts with snap, and retries with newer definitions if the database has them.
+func exposeWithSnapshot(
 	ctx context.Context, s *Store, snap *experiment.Snapshot, u experiment.Unit, requests []experiment.ExposureRequest,
 ) ([]experiment.ExposureResult, error) {
 	results := make([]experiment.ExposureResult, len(requests))
-	now := s.stamp()
-	afresh := false
+	now := s.timestamp()
+	skipCache := false
 	for {
-		k, current, err := heldBy(ctx, s, u.Key(), snap, requests, afresh)
+		k, current, err := stateForExposure(ctx, s, u.Key(), snap, requests, skipCache)
 		if err != nil {
 			return nil, err
 		}
@@ -105,14 +103,14 @@ func exposeBy(
 			}
 			continue
 		}
-		work := newExposing(u, k, snap, requests, now)
-		found, err := s.exposures.do(ctx, work, len(requests))
+		work := newExposureRequest(u, k, snap, requests, now)
+		found, err := s.exposures.submit(ctx, work, len(requests))
 		if err != nil {
 			return nil, err
 		}
 		found.fill(results, snap, requests)
-		if snap.Aliased() && !afresh && slices.ContainsFunc(results, notAssigned) {
-			afresh = true // another node may just have heard that somebody else's assignment is this unit's
+		if snap.Aliased() && !skipCache && slices.ContainsFunc(results, isNotAssigned) {
+			skipCache = true // Another node may have just merged the unit with an ID that has an assignment.
 			continue
 		}
 		if found.version == snap.Version() {
@@ -121,14 +119,14 @@ func exposeBy(
 		if snap, err = s.refresh(ctx, snap.Version()); err != nil {
 			return nil, err
 		}
-		if work.hasRunsOf(snap, requests) {
+		if work.matchesRuns(snap, requests) {
 			return results, nil
 		}
 	}
 }
 
-// fill fills in results, but for those that a try before has confirmed.
-func (found exposed) fill(results []experiment.ExposureResult, snap *experiment.Snapshot, requests []experiment.ExposureRequest) {
+// fill sets the results, except those that an earlier attempt has confirmed.
+func (found exposureResult) fill(results []experiment.ExposureResult, snap *experiment.Snapshot, requests []experiment.ExposureRequest) {
 	for i, r := range requests {
 		if results[i].Outcome == experiment.ExposureConfirmed {
 			continue
@@ -140,24 +138,24 @@ func (found exposed) fill(results []experiment.ExposureResult, snap *experiment.
 	}
 }
 
-func notAssigned(r experiment.ExposureResult) bool {
+func isNotAssigned(r experiment.ExposureResult) bool {
 	return r.Outcome == experiment.ExposureNotAssigned
 }
 
-// heldBy returns what is stored about a unit where that matters: its assignments may be those of
-// another id of the same person, or override each other; afresh does not take it from the cache.
-func heldBy(
-	ctx context.Context, s *Store, key experiment.UnitKey, snap *experiment.Snapshot, requests []experiment.ExposureRequest, afresh bool,
-) (k kept, current bool, err error) {
-	// Another node may have enrolled the unit in a rival since this one has read it.
+// stateForExposure returns the unit's stored data if the exposure depends on it: an assignment may belong to another ID
+// of the identity, or another experiment may override a parameter. skipCache forces a read from the database.
+func stateForExposure(
+	ctx context.Context, s *Store, key experiment.UnitKey, snap *experiment.Snapshot, requests []experiment.ExposureRequest, skipCache bool,
+) (k unitState, current bool, err error) {
+	// Another node may have enrolled the unit in an overriding experiment since the unit was cached.
 	rivals := slices.ContainsFunc(requests, func(r experiment.ExposureRequest) bool { return snap.HasRivals(r.Experiment) })
 	if !snap.Aliased() && !rivals {
-		return kept{}, true, nil
+		return unitState{}, true, nil
 	}
-	return s.knownOf(ctx, key, period{snap.Version(), snap.Generation(s.now())}, afresh || rivals)
+	return s.loadUnit(ctx, key, cachePeriod{snap.Version(), snap.Generation(s.now())}, skipCache || rivals)
 }
 
-// The assignment is looked up row by row, for which LIMIT makes sure: a join might not be.
+// LIMIT forces one index lookup per row, which a plain join would not guarantee.
 const toExposeSQL = `
 SELECT e.unit_key, e.run_id, greatest(e.exposed_at, a.assigned_at)
 FROM unnest($1::uuid[], $2::int4[], $3::timestamptz[]) AS e (unit_key, run_id, exposed_at)
@@ -170,7 +168,7 @@ INSERT INTO exposure (unit_key, run_id, exposed_at)` + toExposeSQL + `
 ON CONFLICT DO NOTHING
 RETURNING unit_key, run_id`
 
-// Only the first exposure decides whether a unit is left out: who comes back may depend on the treatment.
+// Only the first exposure decides whether a unit is excluded, because returning may depend on the treatment.
 const insertOverriddenSQL = `
 WITH exposed AS (` + insertExposuresSQL + `
 ), left_out AS (
@@ -181,7 +179,7 @@ WITH exposed AS (` + insertExposuresSQL + `
 )
 SELECT unit_key, run_id FROM exposed`
 
-// A second try tells what the first one may have stored by its time.
+// A retry recognizes the rows of the first attempt by their exposure time.
 const readOwnExposuresSQL = `
 SELECT unit_key, run_id
 FROM exposure
@@ -192,11 +190,10 @@ SELECT unit_key, run_id, exposed_at
 FROM exposure
 WHERE unit_key = ANY ($1::uuid[])`
 
-// expose stores the confirmations in one transaction and reads all of them back,
-// since most of them were confirmed before. That a unit is not assigned has to be proven
-// as well: it must come from the primary of this moment, not from one that was replaced
-// and does not know yet, for nobody asks again after that answer.
-func (s *Store) expose(ctx context.Context, es []exposing) ([]exposed, error) {
+// flushExposures stores the exposures in one transaction and reads them all back, because most were already recorded.
+// The result "not assigned" also needs a confirmed commit. Clients do not retry after that result, so it must not come
+// from a primary that has been replaced without noticing.
+func (s *Store) flushExposures(ctx context.Context, es []exposureRequest) ([]exposureResult, error) {
 	first := map[rowKey]time.Time{}
 	var overridden []rowKey
 	for _, e := range es {
@@ -211,16 +208,16 @@ func (s *Store) expose(ctx context.Context, es []exposing) ([]exposed, error) {
 	if err != nil {
 		return nil, err
 	}
-	answers := make([]exposed, len(es))
+	answers := make([]exposureResult, len(es))
 	for i, e := range es {
 		answers[i].version = db.version
 		for _, k := range e.rows {
 			at, ok := db.stored[k]
-			o := exposedRun{experiment.ExposureNotAssigned, at}
+			o := runExposure{experiment.ExposureNotAssigned, at}
 			switch {
 			case db.inserted[k]:
 				o.outcome = experiment.ExposureConfirmed
-				delete(db.inserted, k) // one request confirms, the others find it done
+				delete(db.inserted, k) // Only the first request gets "confirmed", and the others get "already".
 			case ok:
 				o.outcome = experiment.ExposureAlready
 			}
@@ -230,7 +227,7 @@ func (s *Store) expose(ctx context.Context, es []exposing) ([]exposed, error) {
 	return answers, nil
 }
 
-// exposureRows are what the database holds for some units after an insert.
+// exposureRows holds the stored exposures of some units after an insert.
 type exposureRows struct {
 	version  int64 // of the definitions
 	inserted map[rowKey]bool
@@ -260,7 +257,7 @@ func insertExposures(ctx context.Context, on DB, first map[rowKey]time.Time, ove
 	err := on.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		db = exposureRows{inserted: map[rowKey]bool{}, stored: map[rowKey]time.Time{}}
 		var b pgx.Batch
-		b.Queue(plannedOnceSQL)
+		b.Queue(tables.GenericPlanSQL)
 		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&db.version) })
 		inserted := func(r pgx.Rows) error {
 			var k rowKey
@@ -271,7 +268,7 @@ func insertExposures(ctx context.Context, on DB, first map[rowKey]time.Time, ove
 			return err
 		}
 		b.Queue(insert, args...).Query(inserted)
-		b.Queue(proveUnwrittenSQL)
+		b.Queue(tables.AwaitStandbysIfUnwrittenSQL)
 		if tries++; tries > 1 {
 			b.Queue(readOwnExposuresSQL, units, runs, ats).Query(inserted)
 		}

@@ -9,24 +9,25 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
 const (
-	pollInterval   = 500 * time.Millisecond // bounds how late a change is seen if its notification is lost
-	listenInterval = time.Second            // between two tries to listen; a new primary has more urgent things to do
+	pollInterval   = 500 * time.Millisecond // limits the delay of a change whose notification is lost
+	listenInterval = time.Second            // delay before reconnecting, which spares a newly promoted primary
 )
 
-// definitions returns the snapshot to answer from, and loads the first one if
-// nobody has yet.
-func (s *Store) definitions(ctx context.Context) (*experiment.Snapshot, error) {
+// Definitions returns the snapshot from which the store currently serves requests. It loads the first
+// snapshot if necessary.
+func (s *Store) Definitions(ctx context.Context) (*experiment.Snapshot, error) {
 	if snap := s.snapshot.Load(); snap != nil {
 		return snap, nil
 	}
 	return s.refresh(ctx, 0)
 }
 
-// UnitTypes returns the types of units that layers divide, as this node last heard of them.
+// UnitTypes returns the unit types of all layers in this node's current snapshot.
 func (s *Store) UnitTypes() []string {
 	if snap := s.snapshot.Load(); snap != nil {
 		return snap.UnitTypes()
@@ -34,47 +35,46 @@ func (s *Store) UnitTypes() []string {
 	return nil
 }
 
-// refresh replaces the snapshot if it still is at the version that the caller
-// found to be out of date. Of many callers one loads, the others wait for it.
+// refresh reloads the snapshot if it still has the version that the caller found outdated. Concurrent callers share one
+// load.
 func (s *Store) refresh(ctx context.Context, outdated int64) (*experiment.Snapshot, error) {
-	if err := s.loading.take(ctx); err != nil {
+	if err := s.loading.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer s.loading.end()
+	defer s.loading.Release(1)
 	if snap := s.snapshot.Load(); snap != nil && snap.Version() != outdated {
 		return snap, nil
 	}
 	return s.reload(ctx)
 }
 
-// reach returns once the snapshot includes the change that made version. It does not ask
-// which is greater: a node may know a version that was lost with its primary.
-func (s *Store) reach(ctx context.Context, version int64) error {
-	if err := s.loading.take(ctx); err != nil {
-		return err
+// awaitVersion returns a snapshot that includes the change that created version. It reloads even a snapshot with a
+// higher version, because that version may have been lost in a failover.
+func (s *Store) awaitVersion(ctx context.Context, version int64) (*experiment.Snapshot, error) {
+	if err := s.loading.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
-	defer s.loading.end()
+	defer s.loading.Release(1)
 	if snap := s.snapshot.Load(); snap != nil && snap.Version() == version {
-		return nil
+		return snap, nil
 	}
-	_, err := s.reload(ctx)
-	return err
+	return s.reload(ctx)
 }
 
-// reload replaces the snapshot. It is the caller's turn to load.
+// reload replaces the snapshot. The caller must hold s.loading.
 func (s *Store) reload(ctx context.Context) (*experiment.Snapshot, error) {
-	snap, err := s.load(ctx)
+	snap, err := s.loadSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	now := s.now()
 	s.checked.Store(&now)
-	s.metrics.experiments.follow(snap.Running())
+	s.metrics.experiments.syncSeries(snap.Running())
 	s.snapshot.Store(snap)
 	return snap, nil
 }
 
-// snapshotAge returns for how many seconds the snapshot has not been checked.
+// snapshotAge returns the seconds since the snapshot was last known to be current, or -1 before the first load.
 func (s *Store) snapshotAge() float64 {
 	if at := s.checked.Load(); at != nil {
 		return s.now().Sub(*at).Seconds()
@@ -82,21 +82,18 @@ func (s *Store) snapshotAge() float64 {
 	return -1
 }
 
-// load reads the definitions as they are at one moment.
-func (s *Store) load(ctx context.Context) (*experiment.Snapshot, error) {
+// loadSnapshot reads a consistent view of the definitions.
+func (s *Store) loadSnapshot(ctx context.Context) (*experiment.Snapshot, error) {
 	var d experiment.Definitions
-	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		oneMoment := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
-		return pgx.BeginTxFunc(ctx, c, oneMoment, func(tx pgx.Tx) error {
-			var version int64
-			if err := tx.QueryRow(ctx, versionSQL).Scan(&version); err != nil {
-				return err
-			}
-			var err error
-			d, err = readDefinitions(ctx, tx)
-			d.Version = version
+	err := pgtx.ReadSnapshot(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
+		var version int64
+		if err := tx.QueryRow(ctx, versionSQL).Scan(&version); err != nil {
 			return err
-		})
+		}
+		var err error
+		d, err = readDefinitions(ctx, tx)
+		d.Version = version
+		return err
 	})
 	var snap *experiment.Snapshot
 	if err == nil {
@@ -127,9 +124,9 @@ func readDefinitions(ctx context.Context, tx pgx.Tx) (d experiment.Definitions, 
 	return d, err
 }
 
-// follow keeps the snapshot current until ctx ends: at once when the primary
-// notifies, else within pollInterval.
-func (s *Store) follow(ctx context.Context) error {
+// followDefinitions keeps the snapshot current until ctx ends. It reacts immediately to a notification from the
+// primary, and otherwise within pollInterval.
+func (s *Store) followDefinitions(ctx context.Context) error {
 	notified := make(chan struct{}, 1)
 	stopped := make(chan struct{})
 	go func() {
@@ -139,7 +136,7 @@ func (s *Store) follow(ctx context.Context) error {
 	defer func() { <-stopped }()
 	failing := false
 	for {
-		err := s.check(ctx)
+		err := s.pollChanges(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -158,10 +155,10 @@ func (s *Store) follow(ctx context.Context) error {
 	}
 }
 
-// check loads the definitions if they have another version than the snapshot, and forgets
-// people who got another id.
-func (s *Store) check(ctx context.Context) error {
-	snap, err := s.definitions(ctx)
+// pollChanges reloads the definitions if their version has changed, and invalidates the cached identities that have
+// gained an ID.
+func (s *Store) pollChanges(ctx context.Context) error {
+	snap, err := s.Definitions(ctx)
 	if err != nil {
 		return err
 	}
@@ -178,20 +175,20 @@ func (s *Store) check(ctx context.Context) error {
 		}
 	}
 	if snap.Aliased() {
-		if err := s.people.check(ctx); err != nil {
+		if err := s.aliasFollower.poll(ctx); err != nil {
 			return err
 		}
 	}
 	if version != snap.Version() {
-		return nil // it may have changed again
+		return nil // The definitions may have changed again.
 	}
 	now := s.now()
 	s.checked.Store(&now)
-	return s.invalidateAfterLoads(ctx)
+	return s.imports.InvalidateStaleCaches(ctx)
 }
 
-// listenUntil pokes notified for every change that the primary announces, and
-// connects again when the connection is lost, until ctx ends.
+// listenUntil signals notified for every notification from the primary until ctx ends. It reconnects when the
+// connection is lost.
 func (s *Store) listenUntil(ctx context.Context, notified chan<- struct{}) {
 	for ctx.Err() == nil {
 		err := s.listenOnce(ctx, notified)
@@ -220,7 +217,7 @@ func (s *Store) listenOnce(ctx context.Context, notified chan<- struct{}) (err e
 		return err
 	}
 	for {
-		select { // also once at the start: what changed before LISTEN was not announced
+		select { // Also signal once at the start, because changes before LISTEN were not announced.
 		case notified <- struct{}{}:
 		default:
 		}

@@ -15,22 +15,22 @@ const forceSQL = `
 INSERT INTO forced (unit_key, experiment_id, treatment, at) VALUES ($1, $2, $3, $4)
 ON CONFLICT (unit_key, experiment_id) DO UPDATE SET treatment = excluded.treatment`
 
-// So that testers can be listed.
-const nameTesterSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
+// The unit's ID is stored so that testers can be listed.
+const insertTesterUnitSQL = `INSERT INTO unit (key, type, id) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`
 
-// A unit that has seen two treatments says nothing about either.
+// A unit that has seen two treatments is excluded from reports.
 const excludeForcedSQL = `
 INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, unit_key FROM assignment
 WHERE unit_key IN (` + idsOfSQL + `) AND run_id IN (SELECT id FROM run WHERE experiment_id = $2)
 ON CONFLICT DO NOTHING`
 
-// ForceTreatment has u try a treatment out, whatever the state of its experiment; an empty one
-// ends that. Nothing that the unit sees or does then is counted, nor is what it did before as
-// an ordinary unit. It returns experiment.ErrNotFound or an *experiment.InvalidError.
-func (t Targets) ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error {
-	unit, at := [16]byte(u.Key()), t.s.stamp()
-	err := t.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+// ForceTreatment makes u a tester with the given treatment, in any state of the experiment. An empty treatment removes
+// the tester. The experiment's reports then ignore the unit, including its earlier activity as a regular unit. It
+// returns experiment.ErrNotFound or an *experiment.InvalidError.
+func (s *Store) ForceTreatment(ctx context.Context, key string, u experiment.Unit, treatment string) error {
+	unit, at := [16]byte(u.Key()), s.timestamp()
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		e, err := readExperiment(ctx, tx, key)
 		if err != nil {
 			return false, err
@@ -42,11 +42,11 @@ func (t Targets) ForceTreatment(ctx context.Context, key string, u experiment.Un
 		if !slices.ContainsFunc(e.Treatments, func(o experiment.Treatment) bool { return o.Key == treatment }) {
 			return false, &experiment.InvalidError{Field: "treatment", Reason: fmt.Sprintf("%s has no treatment %q", key, treatment)}
 		}
-		if err := everyNodeTargets(ctx, tx); err != nil {
+		if err := requireTargetingSupport(ctx, tx); err != nil {
 			return false, err
 		}
 		var b pgx.Batch
-		b.Queue(nameTesterSQL, unit, u.Type, u.ID)
+		b.Queue(insertTesterUnitSQL, unit, u.Type, u.ID)
 		b.Queue(forceSQL, unit, e.ID, treatment, at)
 		b.Queue(excludeForcedSQL, unit, e.ID)
 		return false, tx.SendBatch(ctx, &b).Close()
@@ -62,7 +62,7 @@ INSERT INTO assignment_conflict (run_id, unit_key)
 SELECT run_id, $1 FROM unnest($2::int4[]) AS r (run_id)
 ON CONFLICT DO NOTHING`
 
-// excludePreviewed has reports on the runs leave a unit out.
+// excludePreviewed excludes a unit from the reports of the given runs.
 func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int32) error {
 	if len(runs) == 0 {
 		return nil
@@ -73,10 +73,10 @@ func excludePreviewed(ctx context.Context, db DB, u experiment.Unit, runs []int3
 	})
 }
 
-// PreviewTreatment returns a text for questions that gives a treatment to whoever sends it,
-// until it expires.
-func (t Targets) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
-	snap, err := t.s.refresh(ctx, 0) // it may have been made a moment ago, at another node
+// PreviewTreatment returns a preview token, which forces a treatment in every request that includes it, until the token
+// expires.
+func (s *Store) PreviewTreatment(ctx context.Context, key, treatment string, expires time.Time) (string, error) {
+	snap, err := s.refresh(ctx, 0) // Another node may have just created the experiment.
 	if err != nil {
 		return "", fmt.Errorf("preview %q: %w", key, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 // asBeforeSQL stores one more version as nodes of an earlier xpd do, which know fewer fields.
@@ -16,21 +17,21 @@ WITH e AS (UPDATE experiment SET version = version + 1 RETURNING id, version, st
 INSERT INTO experiment_version (experiment_id, version, definition, state, change_id, at)
 SELECT id, version, $1, state, gen_random_uuid(), now() FROM e`
 
-// TestForm_upgradeNodeByNode: a change on a node that is not upgraded yet takes nothing away
+// TestForm_rollingUpgrade: a change on a node that is not upgraded yet takes nothing away
 // that one of the others stored.
-func TestForm_upgradeNodeByNode(t *testing.T) {
+func TestForm_rollingUpgrade(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	d := half("button", "page", 0, 5000)
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	d := storetest.EvenSplit("button", "page", 0, 5000)
 	d.Metrics = []experiment.Metric{
 		{Key: "sales", Kind: experiment.MetricSales, Event: "purchase", Cap: new(99.5)},
 		{Key: "returned", Kind: experiment.MetricConversion, Event: "returned", LowerIsBetter: true, SkipUnsigned: true},
 		{Key: "minutes", Kind: experiment.MetricMean, Event: "visit", Cap: new(60.0)},
 	}
 	d.Owner, d.Name, d.Treatments[1].Name, d.Metrics[1].Name = "Checkout", "Green button", "Green", "Returns"
-	mustRun(t, s, d)
+	storetest.MustRun(t, s, d)
 	before := func(definition string) {
 		t.Helper()
 		if _, err := pool.Exec(t.Context(), asBeforeSQL, definition); err != nil {
@@ -68,7 +69,7 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 	metrics(d.Metrics...)
 
 	// What a guardrail does stays while it is one; a shared metric that was changed is the experiment's own.
-	_, err := s.Targets().PutSharedMetric(t.Context(), experiment.SharedMetric{Metric: d.Metrics[0]}, 0)
+	_, err := s.PutSharedMetric(t.Context(), experiment.SharedMetric{Metric: d.Metrics[0]}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,11 +88,32 @@ func TestForm_upgradeNodeByNode(t *testing.T) {
 	metrics(plain)
 }
 
-// A node of the release before would start experiments without the second person.
-func TestForm_secondPersonWaitsForAllNodes(t *testing.T) {
+// An edit on a node that does not know the follow-up period keeps the period, unless the edit removes the plan.
+func TestForm_followUpSurvivesOlderNodes(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	d := storetest.EvenSplit("button", "page", 0, 5000)
+	d.PlannedUnits, d.FollowUpHours = 1000, new(2.0)
+	storetest.MustRun(t, s, d)
+	const rest = `"slots": [[0, 5000]], "treatments": [{"no": 0, "key": "control", "control": true, "weight": 1}, {"no": 1, "key": "green", "weight": 2}]}`
+	for record, want := range map[string]*float64{`{"form": 8, "planned_units": 1000, `: d.FollowUpHours, `{"form": 8, `: nil} {
+		if _, err := pool.Exec(t.Context(), asBeforeSQL, record+rest); err != nil {
+			t.Fatal(err)
+		}
+		e, err := s.Experiment(t.Context(), "button")
+		if diff := cmp.Diff(want, e.FollowUpHours); err != nil || diff != "" {
+			t.Errorf("after %s: %v (-want +got):\n%s", record, err, diff)
+		}
+	}
+}
+
+// A node of the release before would start experiments without the second person.
+func TestForm_approvalWaitsForAllNodes(t *testing.T) {
+	t.Parallel()
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
 	older, err := pgx.ConnectConfig(t.Context(), pool.Config().ConnConfig)
 	if err != nil {
 		t.Fatal(err)
@@ -101,9 +123,43 @@ func TestForm_secondPersonWaitsForAllNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, asks := range []bool{true, false} {
-		_, err := s.Targets().PutDomain(t.Context(), experiment.Domain{Key: "everyone", Holdout: 100, SecondPerson: asks}, 0)
+		_, err := s.PutDomain(t.Context(), experiment.Domain{Key: "everyone", Holdout: 100, SecondPerson: asks}, 0)
 		if asks && invalidField(err) != "second_person" || !asks && err != nil {
 			t.Errorf("with a second person %v: %v", asks, err)
 		}
+	}
+}
+
+func TestForm_audienceShippingWaitsForAllNodes(t *testing.T) {
+	t.Parallel()
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 5000))
+	ship := func(treatment string) error {
+		step := experiment.Step{To: experiment.StateStopped, Outcome: experiment.Outcome{Ship: treatment, TestedAudience: true}}
+		_, err := s.StepExperiment(t.Context(), "button", step, 0)
+		return err
+	}
+	if err := ship("green"); err != nil {
+		t.Fatal(err)
+	}
+	if n := storetest.Count(t, pool, `SELECT count(*) FROM experiment_version WHERE definition ? 'ship'`); n != 0 {
+		t.Error("an older node would read the stored outcome as shipping to everyone")
+	}
+
+	older, err := pgx.ConnectConfig(t.Context(), pool.Config().ConnConfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = older.Close(t.Context()) })
+	if _, err := older.Exec(t.Context(), "LISTEN xpd_definitions /* form 8, leases */"); err != nil {
+		t.Fatal(err)
+	}
+	if err := ship("control"); invalidField(err) != "tested_audience" {
+		t.Errorf("shipping while an older node runs: %v, want a refusal", err)
+	}
+	if _, err := s.StepExperiment(t.Context(), "button", experiment.Step{SwitchOff: true}, 0); err != nil {
+		t.Errorf("the kill switch while an older node runs: %v", err)
 	}
 }

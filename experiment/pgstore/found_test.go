@@ -10,7 +10,9 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 // newPair returns a cluster that commits on a standby too, and a pool to its primary.
@@ -23,7 +25,7 @@ func newPair(t *testing.T) (*pgtest.Cluster, *pgxpool.Pool) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
+	if err := migrations.Apply(t.Context(), pool.Config().ConnConfig); err != nil {
 		t.Fatal(err)
 	}
 	return cluster, pool
@@ -31,13 +33,13 @@ func newPair(t *testing.T) (*pgtest.Cluster, *pgxpool.Pool) {
 
 // F33 between nodes: what another node left behind when the wait of its commit was cut
 // short is visible, but no answer before a standby has it.
-func TestStore_doesNotTrustWhatItFinds(t *testing.T) {
+func TestStore_waitsForStandbysOnExistingRows(t *testing.T) {
 	t.Parallel()
 	cancelled := "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 	terminated := "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 	treat := func(t *testing.T, s *pgstore.Store) (any, error) {
 		t.Helper()
-		return s.Treatments(t.Context(), user(1), []string{"button"})
+		return s.Treatments(t.Context(), storetest.User(1), []string{"button"})
 	}
 	tests := []struct {
 		name   string
@@ -52,18 +54,18 @@ func TestStore_doesNotTrustWhatItFinds(t *testing.T) {
 			name: "an assignment that it was about to make itself", end: cancelled, ask: treat,
 			before: func(t *testing.T, _, second *pgstore.Store) {
 				t.Helper()
-				mustTreat(t, second, user(1), "nothing") // it remembers that there are no rows
+				storetest.MustTreat(t, second, storetest.User(1), "nothing") // it remembers that there are no rows
 			},
 		},
 		{
 			name: "an exposure", end: cancelled,
 			before: func(t *testing.T, first, _ *pgstore.Store) {
 				t.Helper()
-				mustTreat(t, first, user(1), "button")
+				storetest.MustTreat(t, first, storetest.User(1), "button")
 			},
 			ask: func(t *testing.T, s *pgstore.Store) (any, error) {
 				t.Helper()
-				got, err := s.Expose(t.Context(), user(1), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}})
+				got, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}})
 				for i := range got {
 					got[i].At = time.Time{}
 				}
@@ -75,19 +77,19 @@ func TestStore_doesNotTrustWhatItFinds(t *testing.T) {
 			name: "an event", end: cancelled,
 			ask: func(t *testing.T, s *pgstore.Store) (any, error) {
 				t.Helper()
-				return s.Record(t.Context(), []experiment.Event{view(1, user(1))})
+				return s.Record(t.Context(), []experiment.Event{storetest.PageView(1, storetest.User(1))})
 			},
-			want: []experiment.EventResult{{ID: view(1, user(1)).ID, Outcome: experiment.EventDuplicate}},
+			want: []experiment.EventResult{{ID: storetest.PageView(1, storetest.User(1)).ID, Outcome: experiment.EventDuplicate}},
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			cluster, pool := newPair(t)
-			first, second := start(t, options(pool)), start(t, options(pool))
-			mustLayer(t, first, "page")
-			mustRun(t, first, half("button", "page", 0, experiment.SlotCount))
-			mustTreat(t, second, user(0), "button") // it has the definitions
+			first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
+			storetest.MustLayer(t, first, "page")
+			storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+			storetest.MustTreat(t, second, storetest.User(0), "button") // it has the definitions
 			if tt.before != nil {
 				tt.before(t, first, second)
 			}
@@ -133,21 +135,21 @@ func TestStore_doesNotTrustWhatItFinds(t *testing.T) {
 }
 
 // Most units that are looked up have no rows: they cost no commit, and need no standby.
-func TestTreatments_commitsOnlyForWhatItFound(t *testing.T) {
+func TestTreatments_commitsOnlyIfRowsExist(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
-	first, second := start(t, options(pool)), start(t, options(pool))
-	mustLayer(t, first, "page")
-	mustRun(t, first, half("button", "page", 0, experiment.SlotCount/2))
-	mustTreat(t, second, user(0), "button") // it has the definitions
+	first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, first, "page")
+	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount/2))
+	storetest.MustTreat(t, second, storetest.User(0), "button") // it has the definitions
 	out := 1
-	for mustTreat(t, first, user(out), "button").Reason != experiment.ReasonTraffic {
+	for storetest.MustTreat(t, first, storetest.User(out), "button").Reason != experiment.ReasonTraffic {
 		out++
 	}
 	cluster.Stop(1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	got, err := second.Treatments(ctx, user(out), []string{"button"})
+	got, err := second.Treatments(ctx, storetest.User(out), []string{"button"})
 	if err != nil || got[0].Reason != experiment.ReasonTraffic {
 		t.Errorf("Treatments() = %+v, %v without a standby, want that the unit is not in", got, err)
 	}

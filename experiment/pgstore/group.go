@@ -10,66 +10,66 @@ import (
 	"github.com/xpd-platform/xpd/internal/errand"
 )
 
-// maxFlush bounds what one transaction carries, in units or events.
+// maxFlush limits the units or events in one transaction.
 const maxFlush = 1000
 
 var errStopped = errors.New("the store has stopped")
 
-// group is an adaptive group commit. Requests queue; one flusher takes all that
-// wait, up to maxFlush, and answers each after flush has returned. (Two flushers
-// were slower at any load: the flushes get smaller, not faster.)
+// group is an adaptive group commit. Requests wait in a queue. One goroutine takes all waiting requests, up to
+// maxFlush, and responds to each after flush has returned. Two flushing goroutines were slower at every load, because
+// the flushes got smaller but not faster.
 type group[Q, A any] struct {
-	// flush answers qs one by one, in their order. An error fails all of them.
+	// flush returns one result per request, in order. An error fails all requests.
 	flush   func(ctx context.Context, qs []Q) ([]A, error)
-	limit   int64 // cost that may wait
+	limit   int64 // the maximum total cost of queued requests
 	now     func() time.Time
 	metrics groupMetrics
 
-	queue   chan *waiting[Q, A]
-	pending atomic.Int64 // cost that waits
+	queue   chan *queuedRequest[Q, A]
+	pending atomic.Int64 // the total cost of queued requests
 	stopped chan struct{}
 
-	// For those who look on.
-	inside  atomic.Int64 // requests that wait for their answer
-	carried atomic.Int64 // requests in the flush that is under way
-	errand  errand.Errand
+	// These fields are for monitoring only.
+	active   atomic.Int64 // requests that are queued or being flushed
+	flushing atomic.Int64 // requests in the current flush
+	errand   errand.Errand
 }
 
-// waiting is one queued request.
-type waiting[Q, A any] struct {
-	request Q
-	cost    int64 // units or events in it, at least 1
-	since   time.Time
-	gone    <-chan struct{} // closed if nobody waits for the answer any more
-	answer  chan answer[A]  // buffered: the flusher never waits
-	watch   *errand.Stopwatch
+// queuedRequest is one request in the queue.
+type queuedRequest[Q, A any] struct {
+	request  Q
+	cost     int64 // its number of units or events, at least 1
+	since    time.Time
+	canceled <-chan struct{}     // closed when the caller stops waiting
+	answer   chan flushResult[A] // buffered, so that the flusher never blocks
+	watch    *errand.Stopwatch
 }
 
-type answer[A any] struct {
+type flushResult[A any] struct {
 	value A
 	err   error
 }
 
-// newGroup makes the group commit called name. Every request costs at least 1, so
-// that a queue of limit entries never blocks a sender that keeps the limit.
+// newGroup returns a group commit with the given name. Every request costs at least 1, so a queue with limit entries
+// never blocks a sender that is within the limit.
 func newGroup[Q, A any](s *Store, name string, limit int64, flush func(context.Context, []Q) ([]A, error)) *group[Q, A] {
 	return &group[Q, A]{
 		flush:   flush,
 		limit:   limit,
 		now:     s.now,
 		metrics: s.metrics.group(name),
-		queue:   make(chan *waiting[Q, A], limit),
+		queue:   make(chan *queuedRequest[Q, A], limit),
 		stopped: make(chan struct{}),
 		errand:  errand.Errand{Name: "the " + name + " queue"},
 	}
 }
 
-// do returns the answer once it is durable. It returns
-// experiment.ErrOverloaded at once if too much waits already.
-func (g *group[Q, A]) do(ctx context.Context, request Q, cost int) (A, error) {
+// submit queues a request and returns its result once that is durable. It returns experiment.ErrOverloaded immediately
+// if the queue is full.
+func (g *group[Q, A]) submit(ctx context.Context, request Q, cost int) (A, error) {
 	var none A
-	w := &waiting[Q, A]{
-		request: request, cost: int64(cost), since: g.now(), gone: ctx.Done(), answer: make(chan answer[A], 1),
+	w := &queuedRequest[Q, A]{
+		request: request, cost: int64(cost), since: g.now(), canceled: ctx.Done(), answer: make(chan flushResult[A], 1),
 		watch: errand.StopwatchOf(ctx),
 	}
 	if g.pending.Add(w.cost) > g.limit {
@@ -77,8 +77,8 @@ func (g *group[Q, A]) do(ctx context.Context, request Q, cost int) (A, error) {
 		g.metrics.overloaded.Inc()
 		return none, experiment.ErrOverloaded
 	}
-	g.inside.Add(1)
-	defer g.inside.Add(-1)
+	g.active.Add(1)
+	defer g.active.Add(-1)
 	g.queue <- w
 	select {
 	case a := <-w.answer:
@@ -99,15 +99,15 @@ func (g *group[Q, A]) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case first := <-g.queue:
-			g.flushAll(ctx, g.gather(first))
+			g.flushBatch(ctx, g.collectBatch(first))
 		}
 	}
 }
 
-// gather takes what waits behind first, as far as it fits one flush. The last one
-// taken may exceed maxFlush: it was in the queue and cannot be put back.
-func (g *group[Q, A]) gather(first *waiting[Q, A]) []*waiting[Q, A] {
-	batch := []*waiting[Q, A]{first}
+// collectBatch returns first and the requests queued behind it, up to maxFlush. The last request may exceed maxFlush,
+// because it cannot be put back into the queue.
+func (g *group[Q, A]) collectBatch(first *queuedRequest[Q, A]) []*queuedRequest[Q, A] {
+	batch := []*queuedRequest[Q, A]{first}
 	size := first.cost
 	for size < maxFlush {
 		select {
@@ -121,14 +121,14 @@ func (g *group[Q, A]) gather(first *waiting[Q, A]) []*waiting[Q, A] {
 	return batch
 }
 
-// flushAll flushes those of batch that are still waited for.
-func (g *group[Q, A]) flushAll(ctx context.Context, batch []*waiting[Q, A]) {
+// flushBatch flushes the requests whose callers are still waiting.
+func (g *group[Q, A]) flushBatch(ctx context.Context, batch []*queuedRequest[Q, A]) {
 	start := g.now()
 	live, requests, size := batch[:0], make([]Q, 0, len(batch)), int64(0)
 	for _, w := range batch {
 		g.pending.Add(-w.cost)
 		select {
-		case <-w.gone:
+		case <-w.canceled:
 			continue
 		default:
 		}
@@ -140,18 +140,18 @@ func (g *group[Q, A]) flushAll(ctx context.Context, batch []*waiting[Q, A]) {
 	if len(live) == 0 {
 		return
 	}
-	g.carried.Store(int64(len(live)))
+	g.flushing.Store(int64(len(live)))
 	answers, err := g.flush(ctx, requests)
-	g.carried.Store(0)
+	g.flushing.Store(0)
 	g.metrics.size.Observe(float64(size))
 	end := g.now()
 	g.metrics.duration.Observe(end.Sub(start).Seconds())
 	for i, w := range live {
 		w.watch.Add(errand.Trip{Queued: w.since, Taken: start, Connected: g.errand.Connected(start), Ended: end})
 		if err != nil {
-			w.answer <- answer[A]{err: err}
+			w.answer <- flushResult[A]{err: err}
 			continue
 		}
-		w.answer <- answer[A]{value: answers[i]}
+		w.answer <- flushResult[A]{value: answers[i]}
 	}
 }

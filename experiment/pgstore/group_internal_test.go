@@ -27,7 +27,7 @@ func TestGroup(t *testing.T) {
 	go func() { done <- g.run(ctx) }()
 	answers := make(chan int, 10)
 	ask := func(n int) {
-		if a, err := g.do(t.Context(), n, 1); err == nil {
+		if a, err := g.submit(t.Context(), n, 1); err == nil {
 			answers <- a
 		}
 	}
@@ -37,7 +37,7 @@ func TestGroup(t *testing.T) {
 	}
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := g.do(impatient, 2, 1); !errors.Is(err, context.Canceled) {
+	if _, err := g.submit(impatient, 2, 1); !errors.Is(err, context.Canceled) {
 		t.Errorf("do() = %v, want Canceled", err)
 	}
 	for n := 3; n <= 5; n++ {
@@ -50,7 +50,7 @@ func TestGroup(t *testing.T) {
 			t.Fatal("requests do not queue")
 		}
 	}
-	if got := g.queueNow(); got.Carried != 1 || got.Waiting != 3 {
+	if got := g.status(); got.Carried != 1 || got.Waiting != 3 {
 		t.Errorf("queueNow() = %+v, want 1 carried and 3 that wait", got)
 	}
 	release <- struct{}{}
@@ -69,7 +69,7 @@ func TestGroup(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("run() = %v, want nil", err)
 	}
-	if _, err := g.do(t.Context(), 6, 1); !errors.Is(err, errStopped) {
+	if _, err := g.submit(t.Context(), 6, 1); !errors.Is(err, errStopped) {
 		t.Errorf("do() after run() = %v, want errStopped", err)
 	}
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// maxHistory bounds the events of a history.
+// maxHistory limits the events that UnitHistory returns.
 const maxHistory = 1000
 
-// maxWholeHistory bounds those of a history that is given out: nobody has as many.
+// maxWholeHistory limits the events that WholeHistory returns. No real user has that many.
 const maxWholeHistory = 100_000
 
 // assignmentsOfSQL also lists assignments of experiments that have ended long ago.
@@ -37,18 +38,17 @@ LIMIT $2`
 
 const exclusionOfSQL = `SELECT reason FROM exclusion WHERE unit_key = $1`
 
-// UnitHistory returns what u got and did, or the person whose id it is; a unit that nobody has
-// seen has an empty history.
+// UnitHistory returns the assignments and recent events of u and of its aliases. An unknown unit has an empty history.
 func (s *Store) UnitHistory(ctx context.Context, u experiment.Unit) (experiment.History, error) {
-	return historyOf(ctx, s.db, u, maxHistory)
+	return readHistory(ctx, s.db, u, maxHistory)
 }
 
 // WholeHistory is UnitHistory with all events.
 func (s *Store) WholeHistory(ctx context.Context, u experiment.Unit) (experiment.History, error) {
-	return historyOf(ctx, s.db, u, maxWholeHistory)
+	return readHistory(ctx, s.db, u, maxWholeHistory)
 }
 
-// personOfSQL returns nothing for a unit that is the only id of its person.
+// personOfSQL lists the IDs of a merged identity. It returns no rows for a unit without aliases.
 const personOfSQL = `
 SELECT u.type, u.id
 FROM alias m
@@ -57,14 +57,14 @@ JOIN unit u ON u.key = o.unit_key
 WHERE m.unit_key = $1
 ORDER BY o.unit_key <> o.person, u.id`
 
-func historyOf(ctx context.Context, db DB, u experiment.Unit, events int) (experiment.History, error) {
+func readHistory(ctx context.Context, db DB, u experiment.Unit, events int) (experiment.History, error) {
 	var h experiment.History
 	err := db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		h = experiment.History{Unit: u, Assignments: []experiment.PastAssignment{}, Events: []experiment.Event{}}
 		var b pgx.Batch
-		b.Queue(byKeySQL)
+		b.Queue(tables.ByKeySQL)
 		b.Queue(personOfSQL, [16]byte(u.Key())).Query(func(r pgx.Rows) (err error) {
-			h.IDs, err = pgx.AppendRows(h.IDs, r, pgx.RowToStructByPos[experiment.Unit]) // nil if there is only the one
+			h.IDs, err = pgx.AppendRows(h.IDs, r, pgx.RowToStructByPos[experiment.Unit]) // nil for a unit without aliases
 			return err
 		})
 		queueHistory(&b, u, events, &h)
@@ -73,7 +73,7 @@ func historyOf(ctx context.Context, db DB, u experiment.Unit, events int) (exper
 			return err
 		}
 		b = pgx.Batch{}
-		b.Queue(byKeySQL)
+		b.Queue(tables.ByKeySQL)
 		for _, id := range h.IDs {
 			if id != u {
 				queueHistory(&b, id, events, &h)
@@ -97,16 +97,16 @@ func historyOf(ctx context.Context, db DB, u experiment.Unit, events int) (exper
 	return h, nil
 }
 
-// queueHistory adds what one id got and did to h.
+// queueHistory queues the queries that add the assignments, events and exclusion of one ID to h.
 func queueHistory(b *pgx.Batch, u experiment.Unit, events int, h *experiment.History) {
 	key := [16]byte(u.Key())
 	b.Queue(assignmentsOfSQL, key).Query(func(r pgx.Rows) error {
-		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.PastAssignment, error) { return pastAssignment(r, u) })
+		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.PastAssignment, error) { return scanAssignment(r, u) })
 		h.Assignments = append(h.Assignments, found...)
 		return err
 	})
 	b.Queue(eventsOfSQL, key, events+1).Query(func(r pgx.Rows) error {
-		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.Event, error) { return pastEvent(r, u, h) })
+		found, err := pgx.CollectRows(r, func(r pgx.CollectableRow) (experiment.Event, error) { return scanEvent(r, u, h) })
 		h.Events = append(h.Events, found...)
 		return err
 	})
@@ -116,7 +116,7 @@ func queueHistory(b *pgx.Batch, u experiment.Unit, events int, h *experiment.His
 	})
 }
 
-func pastAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAssignment, error) {
+func scanAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAssignment, error) {
 	p := experiment.PastAssignment{Unit: u}
 	var exposedAt *time.Time
 	err := r.Scan(&p.Experiment, &p.Treatment, &p.Run, &p.Version, &p.AssignedAt, &exposedAt)
@@ -128,8 +128,8 @@ func pastAssignment(r pgx.CollectableRow, u experiment.Unit) (experiment.PastAss
 	return p, err
 }
 
-// pastEvent notes in h when a purchase of an order was received.
-func pastEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (experiment.Event, error) {
+// scanEvent scans an event. If the event has an order ID, it also records the arrival time in h.
+func scanEvent(r pgx.CollectableRow, u experiment.Unit, h *experiment.History) (experiment.Event, error) {
 	e := experiment.Event{Unit: u}
 	var id [16]byte
 	var received time.Time

@@ -10,15 +10,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// saltBytes makes salts that nobody meets twice.
+// saltBytes is large enough that random salts never collide.
 const saltBytes = 16
-
-// querier is a connection or a transaction.
-type querier interface {
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-}
 
 // layerRow mirrors the layer table.
 type layerRow struct {
@@ -30,7 +26,7 @@ type layerRow struct {
 	CreatedAt time.Time `db:"created_at"`
 }
 
-func (r layerRow) domain() experiment.Layer {
+func (r layerRow) toLayer() experiment.Layer {
 	l := experiment.Layer(r)
 	l.CreatedAt = r.CreatedAt.UTC()
 	return l
@@ -43,14 +39,14 @@ LEFT JOIN layer_domain d ON d.layer_id = l.id
 WHERE $1 = '' OR l.key = $1
 ORDER BY l.key`
 
-func readLayers(ctx context.Context, q querier) ([]experiment.Layer, error) {
+func readLayers(ctx context.Context, q tables.Querier) ([]experiment.Layer, error) {
 	rows, err := q.Query(ctx, layersSQL, "")
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(rows, func(r pgx.CollectableRow) (experiment.Layer, error) {
 		l, err := pgx.RowToStructByName[layerRow](r)
-		return l.domain(), err
+		return l.toLayer(), err
 	})
 }
 
@@ -67,8 +63,8 @@ func (s *Store) Layers(ctx context.Context) ([]experiment.Layer, error) {
 	return layers, nil
 }
 
-func readLayer(ctx context.Context, q querier, key string) (experiment.Layer, error) {
-	if key == "" { // which stands for all
+func readLayer(ctx context.Context, q tables.Querier, key string) (experiment.Layer, error) {
+	if key == "" { // The query would treat an empty key as all layers.
 		return experiment.Layer{}, experiment.ErrNotFound
 	}
 	rows, err := q.Query(ctx, layersSQL, key)
@@ -76,10 +72,10 @@ func readLayer(ctx context.Context, q querier, key string) (experiment.Layer, er
 		return experiment.Layer{}, err
 	}
 	l, err := pgx.CollectExactlyOneRow(rows, pgx.RowToStructByName[layerRow])
-	return l.domain(), translate(err)
+	return l.toLayer(), translateError(err)
 }
 
-// Layer returns experiment.ErrNotFound if no layer has the key.
+// Layer returns the layer with the given key, or experiment.ErrNotFound.
 func (s *Store) Layer(ctx context.Context, key string) (experiment.Layer, error) {
 	var layer experiment.Layer
 	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
@@ -108,19 +104,19 @@ func (s *Store) CreateLayer(ctx context.Context, l experiment.Layer) (experiment
 		return experiment.Layer{}, err
 	}
 	salt := newSalt()
-	createdAt, note := s.stamp(), experiment.NoteOf(ctx)
+	createdAt, note := s.timestamp(), experiment.NoteOf(ctx)
 	var stored experiment.Layer
 	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		stored, err = readLayer(ctx, tx, l.Key)
 		switch {
 		case err == nil && string(stored.Salt) == string(salt):
-			return true, nil // an earlier try of this very call stored it
+			return true, nil // An earlier attempt of this call stored it.
 		case err == nil:
 			return false, experiment.ErrExists
 		case !errors.Is(err, experiment.ErrNotFound):
 			return false, err
 		}
-		if err := checkDomainOf(ctx, tx, l); err != nil {
+		if err := checkLayerDomain(ctx, tx, l); err != nil {
 			return false, err
 		}
 		_, err = tx.Exec(ctx, insertLayerSQL, pgx.NamedArgs{
@@ -132,84 +128,12 @@ func (s *Store) CreateLayer(ctx context.Context, l experiment.Layer) (experiment
 		if stored, err = readLayer(ctx, tx, l.Key); err != nil {
 			return false, err
 		}
-		return false, keepTarget(ctx, tx, note, targetRow{}, layerVersion(stored))
+		return false, saveTargetVersion(ctx, tx, note, targetRow{}, layerVersion(stored))
 	})
 	if err != nil {
 		return experiment.Layer{}, fmt.Errorf("create layer %q: %w", l.Key, err)
 	}
 	return stored, nil
-}
-
-// change runs fn in a transaction that holds the definitions alone, and then
-// tells every node; this one answers from the new definitions before change
-// returns. fn may run again; done says that an earlier try has been committed. In a dry
-// run nothing of it stays. Where it redraws a layer that processes hold, it waits a while for
-// them, and then returns an *experiment.LeasedError.
-func (s *Store) change(ctx context.Context, fn changeFunc) error {
-	return changing{s: s, fn: fn}.run(ctx)
-}
-
-type changeFunc = func(ctx context.Context, tx pgx.Tx) (done bool, err error)
-
-// try makes the change unless a lease is in its way.
-func (ch changing) try(ctx context.Context) error {
-	s := ch.s
-	if err := s.changing.take(ctx); err != nil {
-		return err
-	}
-	defer s.changing.end()
-	dry := experiment.NoteOf(ctx).DryRun
-	var version int64
-	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return unlessDry(pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			if err := lockExclusive(ctx, tx); err != nil {
-				return err
-			}
-			before, err := ch.before(ctx, tx)
-			if err != nil {
-				return err
-			}
-			done, err := ch.fn(ctx, tx)
-			if err == nil && dry {
-				err = errDryRun
-			}
-			if err != nil {
-				return err
-			}
-			if version, err = newVersion(ctx, tx, done); err != nil || before == nil {
-				return err
-			}
-			return ch.fence(ctx, tx, before, version)
-		}))
-	})
-	if err != nil || dry {
-		return err
-	}
-	return s.reach(ctx, version)
-}
-
-// lockExclusive holds the definitions alone. It waits for an import first: whoever waits for the
-// definitions holds up all new units.
-func lockExclusive(ctx context.Context, tx pgx.Tx) error {
-	if _, err := tx.Exec(ctx, lockLoadSQL); err != nil {
-		return fmt.Errorf("wait for an import: %w", err)
-	}
-	_, err := tx.Exec(ctx, "SELECT lock_definitions()")
-	return err
-}
-
-// newVersion returns the version that a change makes, or, if an earlier try has done it, the
-// one that there is.
-func newVersion(ctx context.Context, tx pgx.Tx, done bool) (version int64, err error) {
-	if !done {
-		err = tx.QueryRow(ctx, "SELECT bump_definitions()").Scan(&version)
-		return version, err
-	}
-	if _, err := tx.Exec(ctx, proveSQL); err != nil {
-		return 0, err
-	}
-	err = tx.QueryRow(ctx, versionSQL).Scan(&version)
-	return version, err
 }
 
 func newSalt() []byte {
@@ -218,5 +142,5 @@ func newSalt() []byte {
 	return salt
 }
 
-// stamp returns the time as PostgreSQL stores it.
-func (s *Store) stamp() time.Time { return s.now().UTC().Truncate(time.Microsecond) }
+// timestamp returns the current time in UTC, at PostgreSQL's microsecond precision.
+func (s *Store) timestamp() time.Time { return s.now().UTC().Truncate(time.Microsecond) }

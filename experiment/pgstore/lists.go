@@ -10,45 +10,46 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// ListUnits is ReviseList for any version.
-func (t Targets) ListUnits(ctx context.Context, key string, units []experiment.UnitKey) (experiment.Segment, error) {
-	g, _, err := t.ReviseList(ctx, key, units, 0)
+// ListUnits is ReviseList without the version check.
+func (s *Store) ListUnits(ctx context.Context, key string, units []experiment.UnitKey) (experiment.Segment, error) {
+	g, _, err := s.ReviseList(ctx, key, units, 0)
 	return g, err
 }
 
-// errListMoved says that a segment has another list than the one that was compared.
-var errListMoved = errors.New("the list was replaced meanwhile")
+// errListReplaced means that a segment's list changed after it was compared.
+var errListReplaced = errors.New("the list was replaced meanwhile")
 
-// ReviseList replaces the list of a segment, whose version must be the given one, 0 for any, by
-// units, each once however often it is named. The lists are compared and the rows are written
-// first, which disturbs nobody; then one short change puts them in the place of the old ones. The
-// same units make no version. It returns experiment.ErrNotFound without such a segment, or
+// ReviseList replaces the list of a segment with units, ignoring duplicates. version must be the segment's current
+// version, or 0 to skip that check. An unchanged list creates no new version. It returns experiment.ErrNotFound or
 // experiment.ErrConflict.
-func (t Targets) ReviseList(
+//
+// The new list is compared and written without locking the definitions. One short change then swaps the lists.
+func (s *Store) ReviseList(
 	ctx context.Context, key string, units []experiment.UnitKey, version int64,
 ) (stored experiment.Segment, changes []experiment.Change, err error) {
 	units = slices.Clone(units)
 	slices.SortFunc(units, func(a, b experiment.UnitKey) int { return bytes.Compare(a[:], b[:]) })
 	units = slices.Compact(units)
 	for {
-		old, list, err := t.compareList(ctx, key, units)
+		old, list, err := s.compareList(ctx, key, units)
 		switch {
 		case err != nil:
 			return old, nil, fmt.Errorf("list of segment %q: %w", key, err)
-		case list == experiment.ListChange{}: // perhaps by an earlier try of this very call
+		case list == experiment.ListChange{}: // An earlier attempt of this call may have stored it.
 			return old, nil, nil
 		case version != 0 && old.Version != version:
 			return old, nil, fmt.Errorf("list of segment %q: %w", key, experiment.ErrConflict)
 		}
 		changes = experiment.SegmentChanges(old, old, list)
 		if experiment.NoteOf(ctx).DryRun {
-			old.Listed, old.Version, old.UpdatedAt = int64(len(units)), old.Version+1, t.s.stamp()
+			old.Listed, old.Version, old.UpdatedAt = int64(len(units)), old.Version+1, s.timestamp()
 			return old, changes, nil
 		}
-		stored, err = t.replaceList(ctx, old, units, list)
-		if errors.Is(err, errListMoved) {
+		stored, err = s.replaceList(ctx, old, units, list)
+		if errors.Is(err, errListReplaced) {
 			continue
 		}
 		if err != nil {
@@ -64,8 +65,8 @@ FROM unnest($2::uuid[]) AS given (unit_key)
 JOIN segment_unit u ON u.list = $1 AND u.unit_key = given.unit_key`
 
 // compareList returns a segment, and how units differ from its list.
-func (t Targets) compareList(ctx context.Context, key string, units []experiment.UnitKey) (g experiment.Segment, d experiment.ListChange, err error) {
-	err = t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+func (s *Store) compareList(ctx context.Context, key string, units []experiment.UnitKey) (g experiment.Segment, d experiment.ListChange, err error) {
+	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		if g, err = readSegment(ctx, c, key); err != nil {
 			return err
 		}
@@ -89,70 +90,68 @@ const useListSQL = `
 UPDATE segment SET list = @list, listed = @listed, version = version + 1, updated_at = @at
 WHERE key = @key`
 
-// replaceList returns errListMoved if the segment does not have the list of old any more.
-func (t Targets) replaceList(
+// replaceList writes the new list and swaps it in. It returns errListReplaced if the segment has changed since old was
+// read.
+func (s *Store) replaceList(
 	ctx context.Context, old experiment.Segment, units []experiment.UnitKey, d experiment.ListChange,
 ) (stored experiment.Segment, err error) {
-	list, err := t.writeList(ctx, units)
+	list, err := s.writeList(ctx, units)
 	if err != nil {
 		return old, err
 	}
 	note := experiment.NoteOf(ctx)
-	err = t.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err = s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		g, err := readSegment(ctx, tx, old.Key)
 		switch {
 		case err != nil:
 			return false, err
-		case g.List == list && list != 0: // by an earlier try
+		case g.List == list && list != 0: // An earlier attempt committed.
 			stored = g
 			return true, nil
 		case g.List != old.List || g.Version != old.Version:
-			return false, errListMoved
+			return false, errListReplaced
 		}
-		if _, err := tx.Exec(ctx, useListSQL, pgx.NamedArgs{"key": g.Key, "list": list, "listed": len(units), "at": t.s.stamp()}); err != nil {
+		if _, err := tx.Exec(ctx, useListSQL, pgx.NamedArgs{"key": g.Key, "list": list, "listed": len(units), "at": s.timestamp()}); err != nil {
 			return false, err
 		}
 		if stored, err = readSegment(ctx, tx, g.Key); err != nil {
 			return false, err
 		}
-		return false, keepTarget(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), segmentVersion(stored, d))
+		return false, saveTargetVersion(ctx, tx, note, segmentVersion(g, experiment.ListChange{}), segmentVersion(stored, d))
 	})
 	unused := old.List
-	if errors.Is(err, errListMoved) || errors.As(err, new(*experiment.LeasedError)) {
+	if errors.Is(err, errListReplaced) || errors.As(err, new(*experiment.LeasedError)) {
 		unused = list
 	} else if err != nil {
-		return stored, err // whether the new list is used is not known for sure
+		return stored, err // The new list may be in use, so drop neither.
 	}
-	if err := t.dropList(ctx, unused); err != nil {
-		t.s.log.WarnContext(ctx, "an old list of a segment is left over", "segment", old.Key, "error", err)
+	if err := s.dropList(ctx, unused); err != nil {
+		s.log.WarnContext(ctx, "an old list of a segment is left over", "segment", old.Key, "error", err)
 	}
 	return stored, err
 }
 
-// writeList stores units as a list that no segment has yet, and returns its number, 0 for an
-// empty one.
-func (t Targets) writeList(ctx context.Context, units []experiment.UnitKey) (list int32, err error) {
+// writeList stores units as a list that no segment uses yet. It returns the list's ID, or 0 for an empty list.
+func (s *Store) writeList(ctx context.Context, units []experiment.UnitKey) (list int32, err error) {
 	if len(units) == 0 {
 		return 0, nil
 	}
-	err = t.s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			if err := tx.QueryRow(ctx, `SELECT nextval('segment_list')::int4`).Scan(&list); err != nil {
-				return err
-			}
-			_, err := tx.CopyFrom(ctx, pgx.Identifier{"segment_unit"}, []string{"unit_key", "list"},
-				pgx.CopyFromSlice(len(units), func(i int) ([]any, error) { return []any{[16]byte(units[i]), list}, nil }))
+	err = pgtx.Write(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
+		if err := tx.QueryRow(ctx, `SELECT nextval('segment_list')::int4`).Scan(&list); err != nil {
 			return err
-		})
+		}
+		_, err := tx.CopyFrom(ctx, pgx.Identifier{"segment_unit"}, []string{"unit_key", "list"},
+			pgx.CopyFromSlice(len(units), func(i int) ([]any, error) { return []any{[16]byte(units[i]), list}, nil }))
+		return err
 	})
 	return list, err
 }
 
-func (t Targets) dropList(ctx context.Context, list int32) error {
+func (s *Store) dropList(ctx context.Context, list int32) error {
 	if list == 0 {
 		return nil
 	}
-	return t.s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	return s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, `DELETE FROM segment_unit WHERE list = $1`, list)
 		return err
 	})

@@ -7,84 +7,83 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// lookedUp is what is stored about a unit, with the version of the definitions under which
-// it was complete.
-type lookedUp struct {
-	kept
+// lookupResult is the stored data of a unit, with the version of the definitions under which it was read.
+type lookupResult struct {
+	unitState
 
-	version int64
-	lists   int64 // the version whose lists were looked through
+	version      int64
+	listsVersion int64 // the version of the snapshot that determined which segment lists were read
 }
 
-// One statement sees one moment: version and rows belong together. The proof is written
-// once, when the first row is found; a unit without rows, which most that are looked up
-// are, costs no commit.
+// A single statement reads the version and the rows from the same snapshot. AwaitStandbysSQL runs once, when the first
+// row is found. Most lookups find no rows and therefore cost no commit.
 const lookUpSQL = `
 SELECT d.version, a.unit_key, a.run_id, a.treatment, a.version, a.assigned_at,
-	CASE WHEN a.unit_key IS NOT NULL THEN (` + proveSQL + `) END
+	CASE WHEN a.unit_key IS NOT NULL THEN (` + tables.AwaitStandbysSQL + `) END
 FROM definitions d LEFT JOIN assignment a ON a.unit_key = ANY ($1::uuid[])
 WHERE d.one`
 
-// Lists and forced treatments change with the version only, so that it need not be the
-// same moment.
+// Lists and forced treatments change only with the version, so they can be read in separate statements.
 const lookUpListsSQL = `SELECT unit_key, list FROM segment_unit WHERE list = ANY ($2::int4[]) AND unit_key = ANY ($1::uuid[])`
 
 const lookUpForcedSQL = `SELECT unit_key, experiment_id, treatment FROM forced WHERE unit_key = ANY ($1::uuid[])`
 
-// lookUp reads what is stored about many units.
-func (s *Store) lookUp(ctx context.Context, keys []experiment.UnitKey) ([]lookedUp, error) {
+// flushLookups reads the stored data of a batch of units.
+func (s *Store) flushLookups(ctx context.Context, keys []experiment.UnitKey) ([]lookupResult, error) {
 	return lookUpAfter(ctx, s.db, s.snapshot.Load(), keys, nil)
 }
 
-// lookUpAfter reads in the transaction of what first queues. Both first and snap may be nil.
-func lookUpAfter(ctx context.Context, db DB, snap *experiment.Snapshot, keys []experiment.UnitKey, first func(*pgx.Batch)) ([]lookedUp, error) {
-	var by reading
-	var of int64
+// lookUpAfter reads the stored data of units, in the same transaction as the statements that first queues. Both first
+// and snap may be nil.
+func lookUpAfter(ctx context.Context, db DB, snap *experiment.Snapshot, keys []experiment.UnitKey, first func(*pgx.Batch)) ([]lookupResult, error) {
+	var template unitLookup
+	var listsVersion int64
 	if snap != nil {
-		by.lists, by.forced = snap.Lists()
-		by.aliased = snap.Aliased()
-		of = snap.Version()
+		template.lists, template.forced = snap.Lists()
+		template.aliased = snap.Aliased()
+		listsVersion = snap.Version()
 	}
-	var found reading
+	var found unitLookup
 	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		found = by
+		found = template
 		found.byUnit = make(map[experiment.UnitKey]*experiment.Known, len(keys))
-		found.people = map[experiment.UnitKey]*foundPerson{}
+		found.people = map[experiment.UnitKey]*foundIdentity{}
 		if err := found.read(ctx, c, keys, first); err != nil {
 			return err
 		}
-		others := found.others(keys)
+		others := found.unreadAliases(keys)
 		if len(others) == 0 {
 			return nil
 		}
-		found.aliased = false // all their ids are known by now
+		found.aliased = false // All IDs of these identities are already known.
 		return found.read(ctx, c, others, nil)
 	})
 	if err != nil {
 		return nil, err
 	}
-	out := make([]lookedUp, len(keys))
+	out := make([]lookupResult, len(keys))
 	for i, k := range keys {
-		out[i] = lookedUp{kept: found.of(k), version: found.version(), lists: of}
+		out[i] = lookupResult{unitState: found.stateOf(k), version: found.version(), listsVersion: listsVersion}
 	}
 	return out, nil
 }
 
-// reading is one try to look units up.
-type reading struct {
-	lists   []int32 // of segments, that matter
+// unitLookup holds the state of one attempt to look up units.
+type unitLookup struct {
+	lists   []int32 // the segment lists to check
 	forced  bool
 	aliased bool
 
-	versions []int64 // of the definitions, before and after each part
+	versions []int64 // the versions of the definitions seen before and after each part
 	byUnit   map[experiment.UnitKey]*experiment.Known
-	people   map[experiment.UnitKey]*foundPerson // by each id that was asked for
+	people   map[experiment.UnitKey]*foundIdentity // by requested ID
 }
 
-// version returns that of the definitions, or 0, which none has, if it changed in between.
-func (r *reading) version() int64 {
+// version returns the version of the definitions, or the invalid version 0 if it changed during the lookup.
+func (r *unitLookup) version() int64 {
 	for _, v := range r.versions {
 		if v != r.versions[0] {
 			return 0
@@ -93,7 +92,7 @@ func (r *reading) version() int64 {
 	return r.versions[0]
 }
 
-func (r *reading) known(unit [16]byte) *experiment.Known {
+func (r *unitLookup) known(unit [16]byte) *experiment.Known {
 	k := r.byUnit[unit]
 	if k == nil {
 		k = &experiment.Known{}
@@ -102,19 +101,19 @@ func (r *reading) known(unit [16]byte) *experiment.Known {
 	return k
 }
 
-// of returns what was found about a unit, or about the person whose id it is.
-func (r *reading) of(key experiment.UnitKey) kept {
+// stateOf returns the data found for a unit, combined with that of its aliases.
+func (r *unitLookup) stateOf(key experiment.UnitKey) unitState {
 	if p := r.people[key]; p != nil {
-		return p.known(r.byUnit)
+		return p.mergedState(r.byUnit)
 	}
 	if k := r.byUnit[key]; k != nil {
-		return kept{known: *k}
+		return unitState{known: *k}
 	}
-	return kept{}
+	return unitState{}
 }
 
-// others returns the ids of people that are not among keys.
-func (r *reading) others(keys []experiment.UnitKey) []experiment.UnitKey {
+// unreadAliases returns the IDs of the found identities that are not in keys.
+func (r *unitLookup) unreadAliases(keys []experiment.UnitKey) []experiment.UnitKey {
 	if len(r.people) == 0 {
 		return nil
 	}
@@ -134,14 +133,14 @@ func (r *reading) others(keys []experiment.UnitKey) []experiment.UnitKey {
 	return out
 }
 
-func (r *reading) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitKey, first func(*pgx.Batch)) error {
+func (r *unitLookup) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitKey, first func(*pgx.Batch)) error {
 	var b pgx.Batch
 	var version, after int64
-	b.Queue(plannedOnceSQL)
+	b.Queue(tables.GenericPlanSQL)
 	if first != nil {
 		first(&b)
 	}
-	if r.aliased { // before the rows: who gets another id after this is found out when something is written
+	if r.aliased { // Read aliases before assignments. A later merge is detected when rows are written.
 		queuePeople(&b, keys, r.people)
 	}
 	queueAssignments(&b, keys, &version, r.known)
@@ -155,7 +154,7 @@ func (r *reading) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitK
 		b.Queue(versionSQL).QueryRow(func(r pgx.Row) error { return r.Scan(&after) })
 	}
 	if first != nil {
-		b.Queue(guessedSQL)
+		b.Queue(uncachedDoneSQL)
 	}
 	if err := c.SendBatch(ctx, &b).Close(); err != nil {
 		return err
@@ -168,8 +167,8 @@ func (r *reading) read(ctx context.Context, c *pgx.Conn, keys []experiment.UnitK
 }
 
 func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, known func([16]byte) *experiment.Known) {
-	b.Queue(lookUpSQL, uuids(keys)).Query(func(r pgx.Rows) error {
-		// All but the version are null if no unit has a row.
+	b.Queue(lookUpSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
+		// If no unit has a row, all columns except the version are null.
 		var unit *[16]byte
 		var run *int32
 		var treatment *int16
@@ -189,7 +188,7 @@ func queueAssignments(b *pgx.Batch, keys []experiment.UnitKey, version *int64, k
 }
 
 func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, known func([16]byte) *experiment.Known) {
-	b.Queue(lookUpListsSQL, uuids(keys), lists).Query(func(r pgx.Rows) error {
+	b.Queue(lookUpListsSQL, tables.UUIDs(keys), lists).Query(func(r pgx.Rows) error {
 		var unit [16]byte
 		var list int32
 		_, err := pgx.ForEachRow(r, []any{&unit, &list}, func() error {
@@ -202,7 +201,7 @@ func queueLists(b *pgx.Batch, keys []experiment.UnitKey, lists []int32, known fu
 }
 
 func queueForced(b *pgx.Batch, keys []experiment.UnitKey, known func([16]byte) *experiment.Known) {
-	b.Queue(lookUpForcedSQL, uuids(keys)).Query(func(r pgx.Rows) error {
+	b.Queue(lookUpForcedSQL, tables.UUIDs(keys)).Query(func(r pgx.Rows) error {
 		var unit [16]byte
 		var f experiment.Forced
 		_, err := pgx.ForEachRow(r, []any{&unit, &f.Experiment, &f.Treatment}, func() error {

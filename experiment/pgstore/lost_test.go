@@ -6,10 +6,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
@@ -41,11 +43,11 @@ func (m *moving) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.C
 func TestTreatments_lostDefinitions(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
-	first := start(t, options(pool))
-	mustLayer(t, first, "page")
-	mustRun(t, first, half("button", "page", 0, experiment.SlotCount))
+	first := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, first, "page")
+	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 	with := func(treatment string) experiment.Definition {
-		d := half("button", "page", 0, experiment.SlotCount)
+		d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 		for i := range d.Treatments {
 			d.Treatments[i].Weight = 0
 		}
@@ -66,10 +68,10 @@ func TestTreatments_lostDefinitions(t *testing.T) {
 	}
 	db := &moving{}
 	db.pool.Store(pool)
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB = db
-	second := start(t, o)
-	mustTreat(t, second, user(0), "nothing") // it has the definitions
+	second := storetest.Start(t, o)
+	storetest.MustTreat(t, second, storetest.User(0), "nothing") // it has the definitions
 
 	db.reads.Lock()
 	unlock := db.reads.Unlock
@@ -83,12 +85,12 @@ func TestTreatments_lostDefinitions(t *testing.T) {
 	}
 	t.Cleanup(next.Close)
 	db.pool.Store(next)
-	third := start(t, options(next))
+	third := storetest.Start(t, storetest.Options(next))
 	if _, err := third.ReviseExperiment(t.Context(), with("kept"), 0); err != nil {
 		t.Fatal(err)
 	}
-	told := mustTreat(t, second, user(1), "button").Treatment
-	if now := mustTreat(t, third, user(1), "button").Treatment; told != now || now != "kept" {
+	told := storetest.MustTreat(t, second, storetest.User(1), "button").Treatment
+	if now := storetest.MustTreat(t, third, storetest.User(1), "button").Treatment; told != now || now != "kept" {
 		t.Errorf("a unit was told %q by one node and %q by the other, want kept", told, now)
 	}
 }
@@ -105,11 +107,11 @@ func TestLoadAssignments_lostUnits(t *testing.T) {
 	t.Cleanup(next.Close)
 	db := &moving{}
 	db.pool.Store(pool)
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB = db
-	s := start(t, o)
-	mustLayer(t, s, "checkout")
-	mustRun(t, s, closed("button"))
+	s := storetest.Start(t, o)
+	storetest.MustLayer(t, s, "checkout")
+	storetest.MustRun(t, s, storetest.WithoutTraffic("button"))
 	lose := func() {
 		cluster.Kill9(0)
 		cluster.Promote(1)
@@ -117,8 +119,13 @@ func TestLoadAssignments_lostUnits(t *testing.T) {
 		db.pool.Store(next)
 	}
 	db.unlock.Store(&lose)
-	wantResult(t, loadInto(t, s, "button", part(1), imported(1, "control"), imported(2, "green")), experiment.ImportResult{Inserted: 2})
-	if got := count(t, next, "SELECT count(*) FROM unit JOIN assignment ON unit_key = key"); got != 2 {
+	got, err := s.LoadAssignments(t.Context(), experiment.ImportPart{Import: [16]byte{1}, No: 1, Last: true}, experiment.AssignmentImport{
+		Experiment: "button", UnitType: "user", Exposed: true, Rows: []experiment.ImportedAssignment{storetest.Imported(1, "control"), storetest.Imported(2, "green")},
+	})
+	if diff := cmp.Diff(experiment.ImportResult{Inserted: 2}, got); err != nil || diff != "" {
+		t.Fatalf("LoadAssignments() = %v (-want +got):\n%s", err, diff)
+	}
+	if got := storetest.Count(t, next, "SELECT count(*) FROM unit JOIN assignment ON unit_key = key"); got != 2 {
 		t.Errorf("%d units are known by their ids, want 2", got)
 	}
 }

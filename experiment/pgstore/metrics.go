@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Labels of the group commits; a closed set.
+// The values of the label "group". This list is complete.
 const (
 	groupLookup     = "lookup"
 	groupAssignment = "assignment"
@@ -21,7 +21,7 @@ type metrics struct {
 	groupWait     *prometheus.HistogramVec
 	groupDuration *prometheus.HistogramVec
 	overloaded    *prometheus.CounterVec
-	experiments   *tallies
+	experiments   *experimentCounters
 	cacheHits     prometheus.Counter
 	cacheMisses   prometheus.Counter
 }
@@ -67,7 +67,7 @@ func newMetrics(s *Store, reg prometheus.Registerer) *metrics {
 		overloaded: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "xpd_group_overloaded_total", Help: "Requests refused because too much was waiting.",
 		}, []string{"group"}),
-		experiments: newTallies(f),
+		experiments: newExperimentCounters(f),
 		cacheHits: f.NewCounter(prometheus.CounterOpts{
 			Name: "xpd_unit_cache_hits_total", Help: "Units answered from the cache.",
 		}),
@@ -86,11 +86,11 @@ func (m *metrics) group(name string) groupMetrics {
 	}
 }
 
-// count counts what has to be looked after.
-func (m *metrics) count(decisions []experiment.Decision) {
+// countRuleFailures counts the decisions whose targeting rule failed.
+func (m *metrics) countRuleFailures(decisions []experiment.Decision) {
 	for _, d := range decisions {
 		if d.Reason == experiment.ReasonRuleFailed {
-			m.experiments.of(d.Experiment).ruleFailures.Inc()
+			m.experiments.forExperiment(d.Experiment).ruleFailures.Inc()
 		}
 	}
 }

@@ -11,26 +11,26 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 func note(ctx context.Context, n experiment.Note) context.Context { return experiment.WithNote(ctx, n) }
 
-// TestPast changes an experiment with units, and reads who did what and why.
-func TestPast(t *testing.T) {
+// TestVersions_recordAuthorsAndChanges changes an experiment with units, and reads who did what and why.
+func TestVersions_recordAuthorsAndChanges(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	o := storetest.Options(pool)
 	o.Compile = compile
-	s := start(t, o)
+	s := storetest.Start(t, o)
 	ctx := t.Context()
-	mustLayer(t, s, "page")
-	d := half("button", "page", 0, experiment.SlotCount)
+	storetest.MustLayer(t, s, "page")
+	d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 	anna := note(ctx, experiment.Note{Author: "anna (experimenter)", Reason: "more tea"})
 	if _, err := s.CreateExperiment(anna, d); err != nil {
 		t.Fatal(err)
 	}
-	mustMove(t, s, "button", experiment.StateRunning)
+	storetest.MustMove(t, s, "button", experiment.StateRunning)
 	revise := func(ctx context.Context) error {
 		_, err := s.ReviseExperiment(ctx, d, 0)
 		return err
@@ -40,7 +40,7 @@ func TestPast(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		mustTreat(t, s, user(i), "button")
+		storetest.MustTreat(t, s, storetest.User(i), "button")
 	}
 	d.Treatments[0].Weight = 5 // was always allowed
 	if err := revise(ctx); err != nil {
@@ -59,7 +59,7 @@ func TestPast(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	all, err := pgstore.NewPast(s).Versions(ctx, "button")
+	all, err := s.Versions(ctx, "button")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,10 +84,10 @@ func TestPast(t *testing.T) {
 	if all[1].Treatments[0].Weight != 1 || all[1].Run == nil || all[0].Run != nil {
 		t.Errorf("version 2 = %+v, want it as it was", all[1])
 	}
-	if units, err := pgstore.NewPast(s).Enrolled(ctx, all[5].Experiment); err != nil || units != 3 {
+	if units, err := s.Enrolled(ctx, all[5].Experiment); err != nil || units != 3 {
 		t.Errorf("Enrolled() = %d, %v, want 3", units, err)
 	}
-	if _, err := pgstore.NewPast(s).Versions(ctx, "nope"); !errors.Is(err, experiment.ErrNotFound) {
+	if _, err := s.Versions(ctx, "nope"); !errors.Is(err, experiment.ErrNotFound) {
 		t.Errorf("Versions() of nothing = %v, want ErrNotFound", err)
 	}
 }
@@ -111,12 +111,12 @@ func contents(t *testing.T, pool *pgxpool.Pool) string {
 // TestDryRun makes every sort of change, and nothing of it stays.
 func TestDryRun(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	d := half("button", "page", 0, 5000)
-	mustRun(t, s, d)
-	if _, err := s.Targets().PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	d := storetest.EvenSplit("button", "page", 0, 5000)
+	storetest.MustRun(t, s, d)
+	if _, err := s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
 		t.Fatal(err)
 	}
 	before := contents(t, pool)
@@ -131,11 +131,11 @@ func TestDryRun(t *testing.T) {
 	if err != nil || again.Run.No != 2 {
 		t.Errorf("StepExperiment() = %+v, %v", again, err)
 	}
-	created, err := s.CreateExperiment(ctx, half("new", "page", 5000, 6000))
+	created, err := s.CreateExperiment(ctx, storetest.EvenSplit("new", "page", 5000, 6000))
 	if err != nil || created.Version != 1 {
 		t.Errorf("CreateExperiment() = %+v, %v", created, err)
 	}
-	_, err = s.CreateExperiment(ctx, half("new", "page", 4999, 6000))
+	_, err = s.CreateExperiment(ctx, storetest.EvenSplit("new", "page", 4999, 6000))
 	if _, taken := errors.AsType[*experiment.SlotsError](err); !taken {
 		t.Errorf("CreateExperiment() with slots of another = %v, want a SlotsError", err)
 	}
@@ -143,16 +143,16 @@ func TestDryRun(t *testing.T) {
 	if err != nil || layer.Key != "cart" {
 		t.Errorf("CreateLayer() = %+v, %v", layer, err)
 	}
-	domain, err := s.Targets().PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 100}, 0)
+	domain, err := s.PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 100}, 0)
 	if err != nil || domain.Holdout != 100 {
 		t.Errorf("PutDomain() = %+v, %v", domain, err)
 	}
-	segment, err := s.Targets().PutSegment(ctx, experiment.Segment{Key: "staff", Description: "us"}, 0)
+	segment, err := s.PutSegment(ctx, experiment.Segment{Key: "staff", Description: "us"}, 0)
 	if err != nil || segment.Version != 2 {
 		t.Errorf("PutSegment() = %+v, %v", segment, err)
 	}
-	units := []experiment.UnitKey{user(1).Key(), user(2).Key()}
-	if segment, err = s.Targets().ListUnits(ctx, "staff", slices.Repeat(units, 2)); err != nil || segment.Listed != 2 {
+	units := []experiment.UnitKey{storetest.User(1).Key(), storetest.User(2).Key()}
+	if segment, err = s.ListUnits(ctx, "staff", slices.Repeat(units, 2)); err != nil || segment.Listed != 2 {
 		t.Errorf("ListUnits() = %+v, %v", segment, err)
 	}
 	if diff := cmp.Diff(before, contents(t, pool)); diff != "" {
@@ -163,22 +163,22 @@ func TestDryRun(t *testing.T) {
 // TestDecide_trace: to ask why stores nothing, and says what the shop is told then.
 func TestDecide_trace(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, 5000))
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 5000))
 	for i := range 30 {
-		q := experiment.Question{Unit: user(i), Experiments: []string{"button"}, Trace: &experiment.Trace{}}
+		q := experiment.Question{Unit: storetest.User(i), Experiments: []string{"button"}, Trace: &experiment.Trace{}}
 		why, err := s.Decide(t.Context(), q)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if i == 29 {
-			if n := count(t, pool, "SELECT count(*) FROM assignment WHERE unit_key = $1", [16]byte(user(i).Key())); n != 0 {
+			if n := storetest.Count(t, pool, "SELECT count(*) FROM assignment WHERE unit_key = $1", [16]byte(storetest.User(i).Key())); n != 0 {
 				t.Errorf("%d rows were stored", n)
 			}
 		}
-		if diff := cmp.Diff(mustTreat(t, s, user(i), "button"), why.Decisions[0], cmp.Comparer(experiment.Value.Equal)); diff != "" {
+		if diff := cmp.Diff(storetest.MustTreat(t, s, storetest.User(i), "button"), why.Decisions[0], cmp.Comparer(experiment.Value.Equal)); diff != "" {
 			t.Errorf("unit %d (-treatments +explained):\n%s", i, diff)
 		}
 	}

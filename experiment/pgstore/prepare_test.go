@@ -7,6 +7,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
 // After a promotion everybody waits for sessions that were prepared on a standby.
@@ -17,7 +18,7 @@ func TestPrepare_plansOnAStandby(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := pgstore.Migrate(t.Context(), primary); err != nil {
+	if err := migrations.Apply(t.Context(), primary); err != nil {
 		t.Fatal(err)
 	}
 	cluster.WaitUntil(1, "SELECT to_regprocedure('check_definitions(bigint)') IS NOT NULL")

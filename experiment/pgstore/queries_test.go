@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/tuning/pgexplain"
 )
 
@@ -17,7 +18,7 @@ import (
 // no index is there twice.
 func TestStatements_haveTheirIndexes(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
+	pool := storetest.NewDB(t)
 	exec := func(sql string) {
 		t.Helper()
 		if _, err := pool.Exec(t.Context(), sql); err != nil {
@@ -30,11 +31,11 @@ a AS (INSERT INTO assignment SELECT key, now(), 1, 1000, 1 FROM u), x AS (INSERT
 INSERT INTO event (id, unit_key, occurred_at, received_at, type, value) SELECT gen_random_uuid(), key, now(), now(), 'view', random() FROM u`)
 	exec("ANALYZE")
 
-	s := start(t, options(pool))
-	mustLayer(t, s, "checkout")
-	mustRun(t, s, half("button", "checkout", 0, 10000))
-	u, id := user(1), experiment.EventID(uuid.New())
-	mustTreat(t, s, u, "button")
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "checkout")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "checkout", 0, 10000))
+	u, id := storetest.User(1), experiment.EventID(uuid.New())
+	storetest.MustTreat(t, s, u, "button")
 	_, err := s.Record(t.Context(), []experiment.Event{{ID: id, Unit: u, Type: "view", OccurredAt: time.Now()}})
 	for _, do := range []func() error{
 		func() error { return err },

@@ -4,32 +4,33 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 	"github.com/xpd-platform/xpd/internal/errand"
 )
 
-// Queue is a group commit at one moment.
+// Queue is the status of one group commit.
 type Queue struct {
-	Reads   bool // it looks units up; the others write
-	Waiting int  // requests, for their turn
-	Carried int  // requests in the flush that is under way
+	Reads   bool // true for the lookup queue; all other queues write
+	Waiting int  // queued requests
+	Carried int  // requests in the current flush
 	Step    errand.Step
 }
 
-// Queues returns where the requests about units are. It takes no lock, and asks nobody.
+// Queues returns the status of all group commits. It takes no lock and does no I/O.
 func Queues(s *Store) []Queue {
-	all := []Queue{s.lookups.queueNow(), s.strangers.queueNow(), s.assignments.queueNow(), s.exposures.queueNow(), s.events.queueNow(), s.aliases.queueNow()}
+	all := []Queue{s.lookups.status(), s.uncached.status(), s.assignments.status(), s.exposures.status(), s.events.status(), s.aliases.status()}
 	all[0].Reads = true
 	return all
 }
 
-func (g *group[Q, A]) queueNow() Queue {
-	inside := g.inside.Load()
-	carried := min(g.carried.Load(), inside) // the others have given up
+func (g *group[Q, A]) status() Queue {
+	inside := g.active.Load()
+	carried := min(g.flushing.Load(), inside) // Callers may have stopped waiting.
 	return Queue{Waiting: int(inside - carried), Carried: int(carried), Step: g.errand.Step()}
 }
 
-// OfQueues reports whether a statement, or the beginning of it that PostgreSQL shows, is one that
-// the queues run, and whether it is that of a look-up.
+// OfQueues reports whether sql is a statement of the group commits (ok), and whether it belongs to a lookup (reads).
+// sql may be truncated, as PostgreSQL shows it.
 func OfQueues(sql string) (reads, ok bool) {
 	begins := func(whole string) bool { return sql != "" && strings.HasPrefix(whole, sql) }
 	if slices.ContainsFunc(readingSQL(), begins) {
@@ -38,17 +39,17 @@ func OfQueues(sql string) (reads, ok bool) {
 	return false, slices.ContainsFunc(writingSQL(), begins)
 }
 
-// readingSQL and writingSQL are all statements that requests about units may wait for.
+// readingSQL and writingSQL list all statements for which requests about units may wait.
 func readingSQL() []string {
 	return []string{lookUpSQL, lookUpListsSQL, lookUpForcedSQL, lookUpPeopleSQL, versionSQL}
 }
 
 func writingSQL() []string {
 	return []string{
-		plannedOnceSQL, byKeySQL, tryShareSQL, insertStrangersSQL, insertGuessesSQL, guessedSQL,
-		checkDefinitionsSQL, insertUnitsSQL, insertAssignmentsSQL, proveSQL, readAssignmentsSQL,
-		insertExposuresSQL, proveUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, insertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
+		tables.GenericPlanSQL, tables.ByKeySQL, tryShareSQL, insertUnknownUnitsSQL, insertOptimisticSQL, uncachedDoneSQL,
+		tables.CheckDefinitionsSQL, tables.InsertUnitsSQL, insertAssignmentsSQL, tables.AwaitStandbysSQL, readAssignmentsSQL,
+		insertExposuresSQL, tables.AwaitStandbysIfUnwrittenSQL, readExposuresSQL, readOwnExposuresSQL, tables.InsertEventsSQL, readOwnEventsSQL, replaceEventsSQL,
 		insertOverriddenSQL, sharePeopleSQL, joinedSQL, insertUnjoinedSQL,
-		shareSQL, lockAliasesSQL, readPeopleSQL, lockPeopleSQL, writeAliasesSQL, spoilJoinedSQL,
+		tables.ShareDefinitionsSQL, lockAliasesSQL, readPeopleSQL, lockPeopleSQL, writeAliasesSQL, insertAliasConflictsSQL,
 	}
 }

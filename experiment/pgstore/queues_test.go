@@ -5,19 +5,20 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 // pgctl top puts together what a queue and what PostgreSQL say: both have to call a commit a write.
 func TestQueues_agreeWithPostgreSQL(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, experiment.SlotCount))
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 	cluster.Stop(1)
 	answered := make(chan error, 1)
 	go func() {
-		_, err := s.Treatments(t.Context(), user(1), nil)
+		_, err := s.Treatments(t.Context(), storetest.User(1), nil)
 		answered <- err
 	}()
 	cluster.WaitUntil(0, "SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'")

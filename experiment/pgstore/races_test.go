@@ -14,6 +14,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 )
@@ -22,15 +23,15 @@ import (
 // every row is there once.
 func TestTreatments_racingNodes(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	a := start(t, options(pool))
-	mustLayer(t, a, "page")
-	mustLayer(t, a, "price")
-	mustRun(t, a, half("button", "page", 0, 10000))
-	mustRun(t, a, half("offer", "price", 0, 5000))
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	a := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, a, "page")
+	storetest.MustLayer(t, a, "price")
+	storetest.MustRun(t, a, storetest.EvenSplit("button", "page", 0, 10000))
+	storetest.MustRun(t, a, storetest.EvenSplit("offer", "price", 0, 5000))
+	o := storetest.Options(pool)
 	o.DB = lostReplies{pgtest.DB{Pool: pool}}
-	b := start(t, o)
+	b := storetest.Start(t, o)
 
 	const units, callers = 100, 8
 	answers := [callers][units][]experiment.Decision{}
@@ -39,7 +40,7 @@ func TestTreatments_racingNodes(t *testing.T) {
 		wg.Go(func() {
 			store := []*pgstore.Store{a, b}[c%2]
 			for i := range units {
-				d, err := store.Treatments(t.Context(), user(i), nil)
+				d, err := store.Treatments(t.Context(), storetest.User(i), nil)
 				if err != nil {
 					t.Error(err)
 					return
@@ -64,10 +65,10 @@ func TestTreatments_racingNodes(t *testing.T) {
 			}
 		}
 	}
-	if got := count(t, pool, "SELECT count(*) FROM assignment"); got != enrolled {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment"); got != enrolled {
 		t.Errorf("%d rows, want %d", got, enrolled)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM unit"); got != units {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM unit"); got != units {
 		t.Errorf("%d units, want %d", got, units)
 	}
 }
@@ -93,16 +94,16 @@ func (d interrupting) Read(ctx context.Context, fn func(ctx context.Context, c *
 // though its snapshot may be older: nobody is enrolled any more.
 func TestTreatments_pausedElsewhere(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	a := start(t, options(pool))
-	mustLayer(t, a, "page")
-	mustRun(t, a, half("button", "page", 0, 10000))
+	pool := storetest.NewDB(t)
+	a := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, a, "page")
+	storetest.MustRun(t, a, storetest.EvenSplit("button", "page", 0, 10000))
 	var next atomic.Pointer[func()]
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB = interrupting{pgtest.DB{Pool: pool}, &next}
-	b := start(t, o)
+	b := storetest.Start(t, o)
 	for i := range 40 {
-		mustTreat(t, b, user(1000+i), "button") // b serves the running experiment again
+		storetest.MustTreat(t, b, storetest.User(1000+i), "button") // b serves the running experiment again
 		paused := make(chan struct{})
 		pause := func() {
 			defer close(paused)
@@ -111,17 +112,17 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 			}
 		}
 		next.Store(&pause)
-		d := mustTreat(t, b, user(i), "button")
+		d := storetest.MustTreat(t, b, storetest.User(i), "button")
 		<-paused
-		rows := count(t, pool, "SELECT count(*) FROM assignment a JOIN unit u ON u.key = a.unit_key WHERE u.id = $1", user(i).ID)
+		rows := storetest.Count(t, pool, "SELECT count(*) FROM assignment a JOIN unit u ON u.key = a.unit_key WHERE u.id = $1", storetest.User(i).ID)
 		if assigned := d.Reason == experiment.ReasonAssigned; assigned != (rows == 1) {
 			t.Fatalf("unit %d: %s with %d rows", i, d.Reason, rows)
 		}
-		late := mustTreat(t, b, user(2000+i), "button")
-		if n := count(t, pool, "SELECT count(*) FROM unit WHERE id = $1", user(2000+i).ID); late.Reason != experiment.ReasonPaused || n != 0 {
+		late := storetest.MustTreat(t, b, storetest.User(2000+i), "button")
+		if n := storetest.Count(t, pool, "SELECT count(*) FROM unit WHERE id = $1", storetest.User(2000+i).ID); late.Reason != experiment.ReasonPaused || n != 0 {
 			t.Fatalf("a unit that came after the pause: %s with %d rows", late.Reason, n)
 		}
-		mustMove(t, a, "button", experiment.StateRunning)
+		storetest.MustMove(t, a, "button", experiment.StateRunning)
 	}
 }
 
@@ -129,20 +130,20 @@ func TestTreatments_pausedElsewhere(t *testing.T) {
 // both, whatever attributes come with the next question.
 func TestTreatments_eligibleElsewhere(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	o := storetest.Options(pool)
 	o.Compile = targeting.Rules()
-	a := start(t, o)
-	o = options(pool)
+	a := storetest.Start(t, o)
+	o = storetest.Options(pool)
 	o.Compile = targeting.Rules()
-	b := start(t, o)
-	mustLayer(t, a, "page")
-	d := half("button", "page", 0, experiment.SlotCount)
+	b := storetest.Start(t, o)
+	storetest.MustLayer(t, a, "page")
+	d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 	d.Eligible = `country == "DE"`
-	mustRun(t, a, d)
+	storetest.MustRun(t, a, d)
 	ask := func(s *pgstore.Store, attributes map[string]any, want experiment.Reason) {
 		t.Helper()
-		got, err := s.Decide(t.Context(), experiment.Question{Unit: user(1), Attributes: attributes})
+		got, err := s.Decide(t.Context(), experiment.Question{Unit: storetest.User(1), Attributes: attributes})
 		if err != nil || len(got.Decisions) != 1 || got.Decisions[0].Reason != want {
 			t.Errorf("with %v: %+v, %v; want %s", attributes, got.Decisions, err, want)
 		}
@@ -157,17 +158,17 @@ func TestTreatments_eligibleElsewhere(t *testing.T) {
 // are read with their version, so it is fetched first.
 func TestTreatments_addedElsewhere(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	a := start(t, options(pool))
-	mustLayer(t, a, "page")
-	mustRun(t, a, half("button", "page", 0, 10000))
+	pool := storetest.NewDB(t)
+	a := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, a, "page")
+	storetest.MustRun(t, a, storetest.EvenSplit("button", "page", 0, 10000))
 	var next atomic.Pointer[func()]
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB = interrupting{pgtest.DB{Pool: pool}, &next}
-	b := start(t, o)
-	d := half("button", "page", 0, 10000)
+	b := storetest.Start(t, o)
+	d := storetest.EvenSplit("button", "page", 0, 10000)
 	for i := range 20 {
-		mustTreat(t, b, user(1000+i), "button")
+		storetest.MustTreat(t, b, storetest.User(1000+i), "button")
 		added := fmt.Sprintf("t%d", i)
 		var told experiment.Decision
 		done := make(chan struct{})
@@ -181,7 +182,7 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			ds, err := a.Treatments(t.Context(), user(i), []string{"button"})
+			ds, err := a.Treatments(t.Context(), storetest.User(i), []string{"button"})
 			if err != nil {
 				t.Error(err) // not Fatal: a flusher runs this
 				return
@@ -189,9 +190,9 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 			told = ds[0]
 		}
 		next.Store(&add)
-		mustTreat(t, b, user(i), "button")
+		storetest.MustTreat(t, b, storetest.User(i), "button")
 		<-done
-		if got := mustTreat(t, b, user(i), "button"); got.Treatment != told.Treatment {
+		if got := storetest.MustTreat(t, b, storetest.User(i), "button"); got.Treatment != told.Treatment {
 			t.Fatalf("unit %d got %q on one node and %q on the other", i, told.Treatment, got.Treatment)
 		}
 	}
@@ -201,12 +202,12 @@ func TestTreatments_addedElsewhere(t *testing.T) {
 // its experiment lives, and it is in one experiment of the layer at most.
 func TestTreatments_whileDefinitionsChange(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	editor := start(t, options(pool))
-	mustLayer(t, editor, "page")
-	mustRun(t, editor, half("a", "page", 0, 5000))
-	mustRun(t, editor, half("b", "page", 5000, 10000))
-	nodes := []*pgstore.Store{start(t, options(pool)), start(t, options(pool))}
+	pool := storetest.NewDB(t)
+	editor := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, editor, "page")
+	storetest.MustRun(t, editor, storetest.EvenSplit("a", "page", 0, 5000))
+	storetest.MustRun(t, editor, storetest.EvenSplit("b", "page", 5000, 10000))
+	nodes := []*pgstore.Store{storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))}
 
 	var over atomic.Bool
 	var told sync.Map // unit and run → treatment
@@ -216,7 +217,7 @@ func TestTreatments_whileDefinitionsChange(t *testing.T) {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(1, uint64(c)))
 			for !over.Load() {
-				u := user(rng.IntN(300))
+				u := storetest.User(rng.IntN(300))
 				ds, err := nodes[c%2].Treatments(t.Context(), u, nil)
 				if err != nil {
 					t.Error(err)
@@ -241,7 +242,7 @@ func TestTreatments_whileDefinitionsChange(t *testing.T) {
 		split := 1 + rng.IntN(9999)
 		weight := rng.IntN(3)
 		// One gives slots up before the other takes them.
-		for _, d := range []experiment.Definition{half("a", "page", 0, 1), half("b", "page", split, 10000), half("a", "page", 0, split)} {
+		for _, d := range []experiment.Definition{storetest.EvenSplit("a", "page", 0, 1), storetest.EvenSplit("b", "page", split, 10000), storetest.EvenSplit("a", "page", 0, split)} {
 			d.Treatments[1].Weight = weight
 			if _, err := editor.ReviseExperiment(t.Context(), d, 0); err != nil {
 				t.Error(err)
@@ -251,10 +252,10 @@ func TestTreatments_whileDefinitionsChange(t *testing.T) {
 	over.Store(true)
 	wg.Wait()
 	const claims = `SELECT count(*) FROM (SELECT unit_key FROM assignment GROUP BY unit_key HAVING count(*) > 1) AS twice`
-	if got := count(t, pool, claims); got != 0 {
+	if got := storetest.Count(t, pool, claims); got != 0 {
 		t.Errorf("%d units are in two experiments of one layer", got)
 	}
-	if got := count(t, pool, "SELECT count(DISTINCT version) FROM assignment"); got < 5 {
+	if got := storetest.Count(t, pool, "SELECT count(DISTINCT version) FROM assignment"); got < 5 {
 		t.Errorf("units were enrolled under %d versions only: the test shows little", got)
 	}
 }
@@ -300,17 +301,17 @@ func (d entering) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.
 // who has all the time in the world.
 func TestDefinitions_deadline(t *testing.T) {
 	t.Parallel()
-	o := options(newDB(t))
+	o := storetest.Options(storetest.NewDB(t))
 	db, _ := o.DB.(pgtest.DB)
 	gate, entered := make(chan struct{}), make(chan struct{}, 1)
 	o.DB = entering{gated{db, gate}, entered}
-	s := start(t, o)
+	s := storetest.Start(t, o)
 	<-entered // Run loads the first definitions
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	answered := make(chan error, 1)
 	go func() {
-		_, err := s.Treatments(ctx, user(1), nil)
+		_, err := s.Treatments(ctx, storetest.User(1), nil)
 		answered <- err
 	}()
 	select {
@@ -348,11 +349,11 @@ func (d counting) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.
 // However many import at once, they leave the connections to everybody else.
 func TestImportAssignments_leavesConnections(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, 10000))
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, 10000))
+	o := storetest.Options(pool)
 	var running, most atomic.Int64
 	gate := make(chan struct{})
 	o.DB = counting{gated{pgtest.DB{Pool: pool}, gate}, &running, &most}
@@ -367,7 +368,7 @@ func TestImportAssignments_leavesConnections(t *testing.T) {
 		wg.Go(func() {
 			_, err := s.ImportAssignments(t.Context(), experiment.AssignmentImport{
 				Experiment: "button", UnitType: "user",
-				Rows: []experiment.ImportedAssignment{{Unit: user(i), Treatment: "green"}},
+				Rows: []experiment.ImportedAssignment{{Unit: storetest.User(i), Treatment: "green"}},
 			})
 			switch {
 			case err == nil:
@@ -385,7 +386,7 @@ func TestImportAssignments_leavesConnections(t *testing.T) {
 	if most.Load() != 1 {
 		t.Errorf("%d connections were in use at a time, want 1", most.Load())
 	}
-	if got := count(t, pool, "SELECT count(*) FROM assignment"); int64(got) != stored.Load() || refused.Load() != senders-wait {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment"); int64(got) != stored.Load() || refused.Load() != senders-wait {
 		t.Errorf("%d stored, %d acknowledged, %d refused at once", got, stored.Load(), refused.Load())
 	}
 }
@@ -394,11 +395,11 @@ func TestImportAssignments_leavesConnections(t *testing.T) {
 // others are refused at once. When it goes on, those that waited are answered.
 func TestRecord_overload(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
+	pool := storetest.NewDB(t)
 	gate := make(chan struct{})
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB, o.MaxQueue = gated{pgtest.DB{Pool: pool}, gate}, 1000
-	s := start(t, o)
+	s := storetest.Start(t, o)
 	const senders, each = 40, 100 // 1,000 events may wait while up to 1,000 are being flushed
 	var refused, accepted atomic.Int64
 	var wg sync.WaitGroup
@@ -407,7 +408,7 @@ func TestRecord_overload(t *testing.T) {
 		wg.Go(func() {
 			events := make([]experiment.Event, each)
 			for j := range events {
-				events[j] = view(i*each+j, user(i))
+				events[j] = storetest.PageView(i*each+j, storetest.User(i))
 			}
 			_, err := s.Record(t.Context(), events)
 			switch {
@@ -432,7 +433,7 @@ func TestRecord_overload(t *testing.T) {
 	if refused.Load()+accepted.Load() != senders || refused.Load() < senders-20 {
 		t.Errorf("%d refused and %d accepted of %d", refused.Load(), accepted.Load(), senders)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM event"); got != int(accepted.Load())*each {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM event"); got != int(accepted.Load())*each {
 		t.Errorf("%d events are stored, want %d", got, accepted.Load()*each)
 	}
 }
@@ -441,24 +442,24 @@ func TestRecord_overload(t *testing.T) {
 // carried out later.
 func TestTreatments_deadline(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	setup := start(t, options(pool))
-	mustLayer(t, setup, "page")
-	mustRun(t, setup, half("button", "page", 0, 10000))
+	pool := storetest.NewDB(t)
+	setup := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, setup, "page")
+	storetest.MustRun(t, setup, storetest.EvenSplit("button", "page", 0, 10000))
 	gate := make(chan struct{})
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB = gated{pgtest.DB{Pool: pool}, gate}
-	s := start(t, o)
+	s := storetest.Start(t, o)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := s.Treatments(ctx, user(1), nil); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := s.Treatments(ctx, storetest.User(1), nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Treatments() = %v, want DeadlineExceeded", err)
 	}
 	close(gate)
-	if d := mustTreat(t, s, user(2), "button"); d.Reason != experiment.ReasonAssigned {
+	if d := storetest.MustTreat(t, s, storetest.User(2), "button"); d.Reason != experiment.ReasonAssigned {
 		t.Errorf("after the gate opened: %+v", d)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM unit"); got != 1 {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM unit"); got != 1 {
 		t.Errorf("%d units are stored, want 1", got)
 	}
 }

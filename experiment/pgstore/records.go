@@ -9,13 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// recordForm grows by one with every field that definitionRecord gets. While an upgrade goes
-// from node to node, those of an earlier version write definitions without the fields that
-// they do not know; inherit puts them back.
-const recordForm = 8
+// recordForm is the version of the record format ("form"). Increment it whenever definitionRecord gains a field. During
+// a rolling upgrade, older nodes write definitions without the fields that they do not know, and inherit restores those
+// fields.
+const recordForm = 9
 
-// definitionRecord is how a definition is stored. It is apart from the domain types, so
-// that a rename there cannot change what is stored.
+// definitionRecord is the stored JSON form of a definition. It is separate from the types of package experiment, so
+// that a rename there cannot change stored data.
 type definitionRecord struct {
 	Form        int               `json:"form"` // 0 stands for 1
 	Description string            `json:"description,omitempty"`
@@ -25,7 +25,7 @@ type definitionRecord struct {
 	End         *time.Time        `json:"end,omitempty"`
 	Metrics     []metricRecord    `json:"metrics,omitempty"`
 
-	// From form 3 on. They are written only where every node knows them.
+	// These fields exist from form 3 on. They are written only if every node supports them.
 	Factors     []factorRecord        `json:"factors,omitempty"`
 	Ramp        []rampRecord          `json:"ramp,omitempty"`
 	Eligible    string                `json:"eligible,omitempty"`
@@ -37,6 +37,11 @@ type definitionRecord struct {
 	Ship        string                `json:"ship,omitempty"`
 	Keep        bool                  `json:"keep,omitempty"`
 
+	// ShipToAudience replaces Ship for Outcome.TestedAudience, from form 9 on. An older node that starts
+	// later ignores the field, and so ships to nobody rather than to everyone. The field is not inherited,
+	// because a version that such a node writes may be meant to end the shipping.
+	ShipToAudience string `json:"ship_to_audience,omitempty"`
+
 	FixedHorizon bool   `json:"fixed_horizon,omitempty"` // from form 4 on
 	Owner        string `json:"owner,omitempty"`         // from form 5 on
 
@@ -45,7 +50,9 @@ type definitionRecord struct {
 
 	Name string `json:"name,omitempty"` // from form 8 on
 
-	AcceptedBias bool `json:"accepted_bias,omitempty"` // of this version, not of the next
+	FollowUpHours *float64 `json:"follow_up_hours,omitempty"` // from form 9 on
+
+	AcceptedBias bool `json:"accepted_bias,omitempty"` // applies to this version only
 }
 
 type treatmentRecord struct {
@@ -99,14 +106,17 @@ type metricRecord struct {
 	SkipUnsigned bool                   `json:"skip_unsigned,omitempty"` // from form 6 on
 }
 
-// inherit takes the fields that the writer of r did not know from the last definition of the
-// experiment that has them.
+// inherit copies the fields that the writer of r did not know from fuller, the experiment's latest definition that has
+// them.
 func (r *definitionRecord) inherit(fuller definitionRecord) {
 	if r.Form < 8 {
 		r.inheritNames(fuller)
 	}
 	if r.Form < 7 && !r.FixedHorizon {
 		r.PlannedUnits, r.ExpectedUnits = fuller.PlannedUnits, fuller.ExpectedUnits
+	}
+	if r.Form < 9 && r.PlannedUnits != 0 {
+		r.FollowUpHours = fuller.FollowUpHours
 	}
 	if r.Form < 5 {
 		r.Owner = fuller.Owner
@@ -132,8 +142,8 @@ func (r *definitionRecord) inheritNames(fuller definitionRecord) {
 	}
 }
 
-// inheritLabels is inherit for the fields of form 8, as far as they still fit: a metric that was
-// changed is the experiment's own.
+// inheritLabels is inherit for the fields of form 8, where they still apply. A metric that was changed is no longer
+// shared.
 func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
 	if form >= 8 {
 		return m
@@ -148,7 +158,7 @@ func (m metricRecord) inheritLabels(form int, old metricRecord) metricRecord {
 	return m
 }
 
-// inherit returns m, which was written in a form, with the fields of old that came later.
+// inherit returns m, which was written in the given form, with the newer fields copied from old.
 func (m metricRecord) inherit(form int, old metricRecord) metricRecord {
 	if form < 6 {
 		m.SkipUnsigned = old.SkipUnsigned
@@ -165,20 +175,24 @@ func (m metricRecord) inherit(form int, old metricRecord) metricRecord {
 	return old
 }
 
-// targets reports whether r asks for what nodes of form 2 do not know, which would give people
-// treatments that are not meant for them.
-func (r *definitionRecord) targets() bool {
+// usesTargeting reports whether r uses features that nodes of form 2 ignore. Such nodes would give treatments to the
+// wrong users.
+func (r *definitionRecord) usesTargeting() bool {
 	return r.Ramp != nil || r.Bucketing != nil || r.MaxUnits != 0 || r.Eligible != "" || r.Requires != nil || r.SwitchedOff || r.Ship != "" || r.Keep ||
 		slices.ContainsFunc(r.Treatments, func(t treatmentRecord) bool { return t.Emptied })
 }
 
-// newRecord leaves out the key and the layer: they have columns.
+// newRecord returns the stored form of e. It omits the key and the layer, which have their own columns.
 func newRecord(e experiment.Experiment) definitionRecord {
 	d := e.Definition
 	r := definitionRecord{
 		Form: recordForm, Description: d.Description, Slots: [][2]int{}, Start: d.Start, End: d.End,
 		Eligible: d.Eligible, AA: d.AA, MaxUnits: d.MaxUnits, Bucketing: d.Bucketing, SwitchedOff: e.SwitchedOff, Ship: e.Outcome.Ship, Keep: e.Outcome.Keep,
 		FixedHorizon: d.FixedHorizon, Owner: d.Owner, Name: d.Name, PlannedUnits: d.PlannedUnits, ExpectedUnits: d.ExpectedUnits,
+		FollowUpHours: d.FollowUpHours,
+	}
+	if e.Outcome.TestedAudience {
+		r.Ship, r.ShipToAudience = "", e.Outcome.Ship
 	}
 	for _, s := range d.Slots {
 		r.Slots = append(r.Slots, [2]int{s.From, s.To})
@@ -201,8 +215,7 @@ func newRecord(e experiment.Experiment) definitionRecord {
 	return r
 }
 
-// decodeDefinition fills in what newRecord made of an experiment, and what is only in fuller,
-// which may be nil.
+// decodeDefinition decodes a stored record into e. It inherits missing fields from fuller, which may be nil.
 func decodeDefinition(text, fuller []byte, e *experiment.Experiment) error {
 	d := &e.Definition
 	var r, earlier definitionRecord
@@ -217,8 +230,11 @@ func decodeDefinition(text, fuller []byte, e *experiment.Experiment) error {
 	}
 	d.Description, d.Start, d.End, d.Eligible, d.AA = r.Description, r.Start, r.End, r.Eligible, r.AA
 	d.MaxUnits, d.Bucketing, d.FixedHorizon, d.Owner = r.MaxUnits, r.Bucketing, r.FixedHorizon, r.Owner
-	d.PlannedUnits, d.ExpectedUnits, d.Name = r.PlannedUnits, r.ExpectedUnits, r.Name
+	d.PlannedUnits, d.FollowUpHours, d.ExpectedUnits, d.Name = r.PlannedUnits, r.FollowUpHours, r.ExpectedUnits, r.Name
 	e.SwitchedOff, e.Outcome = r.SwitchedOff, experiment.Outcome{Ship: r.Ship, Keep: r.Keep}
+	if r.ShipToAudience != "" {
+		e.Outcome = experiment.Outcome{Ship: r.ShipToAudience, TestedAudience: true}
+	}
 	for _, s := range r.Slots {
 		d.Slots = append(d.Slots, experiment.SlotRange{From: s[0], To: s[1]})
 	}
@@ -258,7 +274,7 @@ type experimentRow struct {
 	RunStopped *time.Time `db:"run_stopped"`
 }
 
-func (r experimentRow) domain() (experiment.Experiment, error) {
+func (r experimentRow) toExperiment() (experiment.Experiment, error) {
 	state, err := experiment.ParseState(r.State)
 	if err != nil {
 		return experiment.Experiment{}, fmt.Errorf("stored experiment %q: %w", r.Key, err)

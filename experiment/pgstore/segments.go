@@ -9,9 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// segmentRecord is how a segment is stored, apart from what has columns.
+// segmentRecord is the stored JSON form of a segment, without the fields that have their own columns.
 type segmentRecord struct {
 	Description string `json:"description,omitempty"`
 	Rule        string `json:"rule,omitempty"`
@@ -35,11 +36,11 @@ FROM segment
 WHERE $1 = '' OR key = $1
 ORDER BY key`
 
-func readSegments(ctx context.Context, q querier) ([]experiment.Segment, error) {
+func readSegments(ctx context.Context, q tables.Querier) ([]experiment.Segment, error) {
 	return querySegments(ctx, q, "")
 }
 
-func querySegments(ctx context.Context, q querier, key string) ([]experiment.Segment, error) {
+func querySegments(ctx context.Context, q tables.Querier, key string) ([]experiment.Segment, error) {
 	rows, err := q.Query(ctx, segmentsSQL, key)
 	if err != nil {
 		return nil, err
@@ -54,7 +55,7 @@ func querySegments(ctx context.Context, q querier, key string) ([]experiment.Seg
 	})
 }
 
-func readSegment(ctx context.Context, q querier, key string) (experiment.Segment, error) {
+func readSegment(ctx context.Context, q tables.Querier, key string) (experiment.Segment, error) {
 	found, err := querySegments(ctx, q, key)
 	if err == nil && (key == "" || len(found) == 0) {
 		err = experiment.ErrNotFound
@@ -66,9 +67,9 @@ func readSegment(ctx context.Context, q querier, key string) (experiment.Segment
 }
 
 // Segments returns all segments, sorted by key.
-func (t Targets) Segments(ctx context.Context) ([]experiment.Segment, error) {
+func (s *Store) Segments(ctx context.Context) ([]experiment.Segment, error) {
 	var all []experiment.Segment
-	err := t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		all, err = readSegments(ctx, c)
 		return err
 	})
@@ -83,21 +84,21 @@ INSERT INTO segment (key, definition, version, list, listed, created_at, updated
 VALUES (@key, @definition, 1, 0, 0, @at, @at)
 ON CONFLICT (key) DO UPDATE SET definition = excluded.definition, version = segment.version + 1, updated_at = excluded.updated_at`
 
-// PutSegment makes or changes a segment, whose version must be the given one; 0 stands for
-// any. Its list stays. It returns an *experiment.InvalidError or experiment.ErrConflict.
-func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version int64) (experiment.Segment, error) {
+// PutSegment creates or updates a segment, and leaves its list unchanged. version must be the current version, or 0 to
+// skip that check. It returns an *experiment.InvalidError or experiment.ErrConflict.
+func (s *Store) PutSegment(ctx context.Context, g experiment.Segment, version int64) (experiment.Segment, error) {
 	if err := g.Validate(); err != nil {
 		return experiment.Segment{}, err
 	}
 	storedRule := func() (rule string, err error) {
-		err = t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 			old, err := readSegment(ctx, c, g.Key)
 			rule = old.Rule
 			return err
 		})
 		return rule, err
 	}
-	if err := t.s.compiler.check("rule", g.Rule, storedRule); err != nil {
+	if err := s.compiler.check("rule", g.Rule, storedRule); err != nil {
 		return experiment.Segment{}, err
 	}
 	definition, err := json.Marshal(segmentRecord{Description: g.Description, Rule: g.Rule})
@@ -106,18 +107,18 @@ func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version i
 	}
 	note := experiment.NoteOf(ctx)
 	var stored experiment.Segment
-	err = t.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err = s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		old, err := querySegments(ctx, tx, g.Key)
 		switch {
 		case err != nil:
 			return false, err
 		case len(old) == 1 && old[0].Rule == g.Rule && old[0].Description == g.Description:
-			stored = old[0] // perhaps by an earlier try of this very call
+			stored = old[0] // An earlier attempt of this call may have stored it.
 			return true, nil
 		case version != 0 && (len(old) == 0 || old[0].Version != version):
 			return false, experiment.ErrConflict
 		}
-		if _, err := tx.Exec(ctx, putSegmentSQL, pgx.NamedArgs{"key": g.Key, "definition": definition, "at": t.s.stamp()}); err != nil {
+		if _, err := tx.Exec(ctx, putSegmentSQL, pgx.NamedArgs{"key": g.Key, "definition": definition, "at": s.timestamp()}); err != nil {
 			return false, err
 		}
 		if stored, err = readSegment(ctx, tx, g.Key); err != nil {
@@ -127,7 +128,7 @@ func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version i
 		if len(old) == 1 {
 			before = segmentVersion(old[0], experiment.ListChange{})
 		}
-		return false, keepTarget(ctx, tx, note, before, segmentVersion(stored, experiment.ListChange{}))
+		return false, saveTargetVersion(ctx, tx, note, before, segmentVersion(stored, experiment.ListChange{}))
 	})
 	if err != nil {
 		return experiment.Segment{}, fmt.Errorf("segment %q: %w", g.Key, err)

@@ -11,9 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// sharedRecord is how a shared metric is stored.
+// sharedRecord is the stored JSON form of a shared metric.
 type sharedRecord struct {
 	metricRecord
 
@@ -22,11 +23,11 @@ type sharedRecord struct {
 }
 
 func encodeShared(m experiment.SharedMetric) []byte {
-	text, _ := json.Marshal(sharedRecord{metricRecord(m.Metric), m.Description, m.Default}) // a valid one has a form
+	text, _ := json.Marshal(sharedRecord{metricRecord(m.Metric), m.Description, m.Default}) // A valid metric always marshals.
 	return text
 }
 
-func (r sharedRecord) domain(version int64, at time.Time) experiment.SharedMetric {
+func (r sharedRecord) toSharedMetric(version int64, at time.Time) experiment.SharedMetric {
 	return experiment.SharedMetric{
 		Metric: experiment.Metric(r.metricRecord), Description: r.Description, Default: r.Default, Version: version, UpdatedAt: at.UTC(),
 	}
@@ -38,7 +39,7 @@ FROM (SELECT DISTINCT ON (key) key, definition, version, at FROM shared_metric O
 WHERE definition IS NOT NULL
 ORDER BY key`
 
-func readShared(ctx context.Context, q querier) ([]experiment.SharedMetric, error) {
+func readShared(ctx context.Context, q tables.Querier) ([]experiment.SharedMetric, error) {
 	rows, err := q.Query(ctx, sharedMetricsSQL)
 	if err != nil {
 		return nil, err
@@ -48,14 +49,14 @@ func readShared(ctx context.Context, q querier) ([]experiment.SharedMetric, erro
 		var version int64
 		var at time.Time
 		err := row.Scan(&r, &version, &at)
-		return r.domain(version, at), err
+		return r.toSharedMetric(version, at), err
 	})
 }
 
 // SharedMetrics returns the metrics that experiments share, sorted by key.
-func (t Targets) SharedMetrics(ctx context.Context) ([]experiment.SharedMetric, error) {
+func (s *Store) SharedMetrics(ctx context.Context) ([]experiment.SharedMetric, error) {
 	var all []experiment.SharedMetric
-	err := t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		all, err = readShared(ctx, c)
 		return err
 	})
@@ -70,20 +71,20 @@ INSERT INTO shared_metric (key, version, definition, at, author, reason)
 SELECT $1, coalesce(max(version), 0) + 1, $2, $3, $4, $5 FROM shared_metric WHERE key = $1
 RETURNING version`
 
-// PutSharedMetric makes or changes one, whose version must be the given one; 0 stands for any. It
-// returns an *experiment.InvalidError or experiment.ErrConflict. No experiment changes by it.
-func (t Targets) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, version int64) (experiment.SharedMetric, error) {
+// PutSharedMetric creates or updates a shared metric, without changing any experiment. version must be the current
+// version, or 0 to skip that check. It returns an *experiment.InvalidError or experiment.ErrConflict.
+func (s *Store) PutSharedMetric(ctx context.Context, m experiment.SharedMetric, version int64) (experiment.SharedMetric, error) {
 	if err := m.Validate(); err != nil {
 		return experiment.SharedMetric{}, err
 	}
 	note, text := experiment.NoteOf(ctx), encodeShared(m)
-	err := t.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		all, err := readShared(ctx, tx)
 		if err != nil {
 			return false, err
 		}
 		old := sharedByKey(all, m.Key)
-		if bytes.Equal(encodeShared(old), text) { // perhaps by an earlier try of this very call
+		if bytes.Equal(encodeShared(old), text) { // An earlier attempt of this call may have stored it.
 			m = old
 			return true, nil
 		}
@@ -93,7 +94,7 @@ func (t Targets) PutSharedMetric(ctx context.Context, m experiment.SharedMetric,
 		if err := m.CheckDefaults(all); err != nil {
 			return false, err
 		}
-		m.UpdatedAt = t.s.stamp()
+		m.UpdatedAt = s.timestamp()
 		return false, tx.QueryRow(ctx, insertSharedSQL, m.Key, text, m.UpdatedAt, note.Author, note.Reason).Scan(&m.Version)
 	})
 	if err != nil {
@@ -102,11 +103,11 @@ func (t Targets) PutSharedMetric(ctx context.Context, m experiment.SharedMetric,
 	return m, nil
 }
 
-// DeleteSharedMetric deletes the given version of one, 0 for any, or returns experiment.ErrConflict.
-// Experiments keep their copies. To delete what is not there is no mistake.
-func (t Targets) DeleteSharedMetric(ctx context.Context, key string, version int64) error {
+// DeleteSharedMetric deletes a shared metric. Experiments keep their copies. It returns experiment.ErrConflict unless
+// version is the current version or 0. Deleting an unknown metric is not an error.
+func (s *Store) DeleteSharedMetric(ctx context.Context, key string, version int64) error {
 	note := experiment.NoteOf(ctx)
-	err := t.s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
 		all, err := readShared(ctx, tx)
 		switch old := sharedByKey(all, key); {
 		case err != nil || old.Version == 0:
@@ -114,7 +115,7 @@ func (t Targets) DeleteSharedMetric(ctx context.Context, key string, version int
 		case version != 0 && old.Version != version:
 			return false, experiment.ErrConflict
 		}
-		_, err = tx.Exec(ctx, insertSharedSQL, key, nil, t.s.stamp(), note.Author, note.Reason)
+		_, err = tx.Exec(ctx, insertSharedSQL, key, nil, s.timestamp(), note.Author, note.Reason)
 		return false, err
 	})
 	if err != nil {
@@ -123,7 +124,7 @@ func (t Targets) DeleteSharedMetric(ctx context.Context, key string, version int
 	return nil
 }
 
-// sharedByKey returns the zero one if there is none.
+// sharedByKey returns the metric with the given key, or the zero value.
 func sharedByKey(all []experiment.SharedMetric, key string) experiment.SharedMetric {
 	if i := slices.IndexFunc(all, func(m experiment.SharedMetric) bool { return m.Key == key }); i >= 0 {
 		return all[i]
@@ -131,8 +132,9 @@ func sharedByKey(all []experiment.SharedMetric, key string) experiment.SharedMet
 	return experiment.SharedMetric{}
 }
 
-// withShared fills in the shared metrics of d, which follows was or, if that is nil, is new.
-func withShared(ctx context.Context, q querier, d experiment.Definition, was *experiment.Experiment) (experiment.Definition, error) {
+// withShared resolves the shared metrics of d. was is the previous version, or nil for a new experiment, which also
+// gets the default metrics.
+func withShared(ctx context.Context, q tables.Querier, d experiment.Definition, was *experiment.Experiment) (experiment.Definition, error) {
 	all, err := readShared(ctx, q)
 	if err != nil {
 		return d, err

@@ -9,17 +9,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 // A primary that no standby follows may have been replaced, and then cannot know
 // what is assigned: it must not say that nothing is, for that answer is final.
-func TestExpose_notAssignedTakesAPrimary(t *testing.T) {
+func TestExpose_notAssignedNeedsCurrentPrimary(t *testing.T) {
 	t.Parallel()
 	cluster, pool := newPair(t)
-	s := start(t, options(pool))
-	mustLayer(t, s, "layer")
-	mustRun(t, s, half("button", "layer", 0, experiment.SlotCount))
-	mustTreat(t, s, user(1), "button")
+	s := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, s, "layer")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "layer", 0, experiment.SlotCount))
+	storetest.MustTreat(t, s, storetest.User(1), "button")
 	expose := func(ctx context.Context, u experiment.Unit) (experiment.ExposureOutcome, error) {
 		got, err := s.Expose(ctx, u, []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}})
 		if err != nil {
@@ -27,7 +28,7 @@ func TestExpose_notAssignedTakesAPrimary(t *testing.T) {
 		}
 		return got[0].Outcome, nil
 	}
-	if got, err := expose(t.Context(), user(1)); err != nil || got != experiment.ExposureConfirmed {
+	if got, err := expose(t.Context(), storetest.User(1)); err != nil || got != experiment.ExposureConfirmed {
 		t.Fatalf("with a standby: %s, %v", got, err)
 	}
 
@@ -35,12 +36,12 @@ func TestExpose_notAssignedTakesAPrimary(t *testing.T) {
 	const lull = 500 * time.Millisecond
 	ctx, cancel := context.WithTimeout(t.Context(), lull)
 	defer cancel()
-	if got, err := expose(ctx, user(2)); !errors.Is(err, context.DeadlineExceeded) {
+	if got, err := expose(ctx, storetest.User(2)); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("what is not stored, without a standby: %q, %v; want no answer", got, err)
 	}
 
 	cluster.Start(1)
-	if got, err := expose(t.Context(), user(2)); err != nil || got != experiment.ExposureNotAssigned {
+	if got, err := expose(t.Context(), storetest.User(2)); err != nil || got != experiment.ExposureNotAssigned {
 		t.Errorf("what is not stored, with a standby again: %q, %v; want %s", got, err, experiment.ExposureNotAssigned)
 	}
 }
@@ -49,40 +50,40 @@ func TestExpose_notAssignedTakesAPrimary(t *testing.T) {
 // unit is not in it, to which another node has given a treatment.
 func TestExpose_startedElsewhere(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	atNoon := options(pool)
-	atNoon.Now = func() time.Time { return noon }
-	a := start(t, atNoon)
+	pool := storetest.NewDB(t)
+	atNoon := storetest.Options(pool)
+	atNoon.Now = func() time.Time { return storetest.Noon }
+	a := storetest.Start(t, atNoon)
 	for _, layer := range []string{"old", "draft", "new"} {
-		mustLayer(t, a, layer)
+		storetest.MustLayer(t, a, layer)
 	}
-	whole := func(key string) experiment.Definition { return half(key, key, 0, experiment.SlotCount) }
-	mustRun(t, a, whole("old"))
+	whole := func(key string) experiment.Definition { return storetest.EvenSplit(key, key, 0, experiment.SlotCount) }
+	storetest.MustRun(t, a, whole("old"))
 	if _, err := a.CreateExperiment(t.Context(), whole("draft")); err != nil {
 		t.Fatal(err)
 	}
 	db := &moving{}
 	db.pool.Store(pool)
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB, o.Now = db, atNoon.Now
-	b := start(t, o)
-	mustTreat(t, b, user(0), "nothing") // it has the definitions
+	b := storetest.Start(t, o)
+	storetest.MustTreat(t, b, storetest.User(0), "nothing") // it has the definitions
 
 	db.reads.Lock() // and learns of no others before it has asked for the exposures
 	unlock := db.reads.Unlock
 	db.unlock.Store(&unlock)
-	mustMove(t, a, "draft", experiment.StateRunning)
-	mustRun(t, a, whole("new"))
+	storetest.MustMove(t, a, "draft", experiment.StateRunning)
+	storetest.MustRun(t, a, whole("new"))
 	var requests []experiment.ExposureRequest
 	var want []experiment.ExposureResult
 	for _, key := range []string{"old", "draft", "new"} {
-		if d := mustTreat(t, a, user(1), key); d.Reason != experiment.ReasonAssigned {
+		if d := storetest.MustTreat(t, a, storetest.User(1), key); d.Reason != experiment.ReasonAssigned {
 			t.Fatalf("%s: %s", key, d.Reason)
 		}
-		requests = append(requests, experiment.ExposureRequest{Experiment: key, At: noon})
-		want = append(want, experiment.ExposureResult{Experiment: key, Outcome: experiment.ExposureConfirmed, At: noon})
+		requests = append(requests, experiment.ExposureRequest{Experiment: key, At: storetest.Noon})
+		want = append(want, experiment.ExposureResult{Experiment: key, Outcome: experiment.ExposureConfirmed, At: storetest.Noon})
 	}
-	got, err := b.Expose(t.Context(), user(1), requests)
+	got, err := b.Expose(t.Context(), storetest.User(1), requests)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,18 +95,18 @@ func TestExpose_startedElsewhere(t *testing.T) {
 // A node that has not heard of a new run yet must not take an exposure for one to the run before.
 func TestExpose_newRunElsewhere(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	a := start(t, options(pool))
-	mustLayer(t, a, "layer")
-	mustRun(t, a, half("button", "layer", 0, experiment.SlotCount))
+	pool := storetest.NewDB(t)
+	a := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, a, "layer")
+	storetest.MustRun(t, a, storetest.EvenSplit("button", "layer", 0, experiment.SlotCount))
 	db := &moving{}
 	db.pool.Store(pool)
-	o := options(pool)
+	o := storetest.Options(pool)
 	o.DB = db
-	b := start(t, o)
-	mustTreat(t, b, user(1), "button")
+	b := storetest.Start(t, o)
+	storetest.MustTreat(t, b, storetest.User(1), "button")
 	seen := []experiment.ExposureRequest{{Experiment: "button", At: time.Now()}}
-	if _, err := b.Expose(t.Context(), user(1), seen); err != nil {
+	if _, err := b.Expose(t.Context(), storetest.User(1), seen); err != nil {
 		t.Fatal(err)
 	}
 
@@ -115,8 +116,8 @@ func TestExpose_newRunElsewhere(t *testing.T) {
 	if _, err := a.StepExperiment(t.Context(), "button", experiment.Step{NewRun: true}, 0); err != nil {
 		t.Fatal(err)
 	}
-	mustTreat(t, a, user(1), "button")
-	if got, err := b.Expose(t.Context(), user(1), seen); err != nil || got[0].Outcome != experiment.ExposureConfirmed {
+	storetest.MustTreat(t, a, storetest.User(1), "button")
+	if got, err := b.Expose(t.Context(), storetest.User(1), seen); err != nil || got[0].Outcome != experiment.ExposureConfirmed {
 		t.Errorf("Expose() = %+v, %v, want it confirmed in the new run", got, err)
 	}
 }

@@ -11,15 +11,22 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/links"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
-// DB runs work on the primary. Do may run fn again if the first try was cut off,
-// also if its commit may have succeeded, and it never cancels fn; so every fn is
-// idempotent, and what fn stores outside is read only if Do returned nil. Read is for
-// an fn that only reads; it waits while the primary may have been replaced unnoticed,
-// which Do leaves to the commit to find out.
+// DB runs functions on the primary.
+//
+// Do retries fn if an attempt was interrupted, even if its commit may have succeeded, and never cancels fn. Every fn
+// must therefore be idempotent, and its results may be used only if Do returns nil.
+//
+// Read is for a read-only fn. It waits while the primary may have been replaced unnoticed. Do relies on the commit to
+// detect that case.
 type DB interface {
 	Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 	Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
@@ -34,13 +41,16 @@ type Options struct {
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer
 
-	// Compile makes rules of their texts. Without it, no experiment can have any.
+	// Compile compiles targeting rules. If it is nil, experiments cannot have rules.
 	Compile func(text string) (experiment.Rule, error)
-	// LimitRule refuses a new rule that would cost too much. It may be nil.
+	// LimitRule rejects a new rule that would be too expensive to evaluate. It may be nil.
 	LimitRule func(text string) error
+	// MayApprove reports whether a person can still approve the experiments of an owner. If it is nil,
+	// approvals never lapse.
+	MayApprove func(person, owner string) bool
 
-	CacheUnits int // units kept in memory; 0: 200,000
-	MaxQueue   int // units or events that may wait in each queue; 0: 20,000
+	CacheUnits int // the capacity of the unit cache; the default is 200,000
+	MaxQueue   int // the units or events that may wait in each queue; the default is 20,000
 }
 
 func (o *Options) validate() error {
@@ -59,7 +69,7 @@ func (o *Options) validate() error {
 	return nil
 }
 
-// Store answers for units and keeps definitions. Requests are served while Run runs.
+// Store serves requests about units and stores the definitions. It serves requests only while Run is running.
 type Store struct {
 	db       DB
 	listen   func(ctx context.Context) (*pgx.Conn, error)
@@ -69,36 +79,31 @@ type Store struct {
 	cache    cache
 	compiler compiler
 
+	mayApprove func(person, owner string) bool
+
+	imports *imports.Importer
+	leases  *leases.Manager
+
 	snapshot atomic.Pointer[experiment.Snapshot]
 	checked  atomic.Pointer[time.Time] // when snapshot was last known to be current
-	loading  semaphore                 // of the caller that loads a snapshot
+	loading  *semaphore.Weighted       // held while a snapshot is loaded
 
-	// One change at a time: another would only hold a connection to wait for the
-	// definitions lock, and a few of them would leave none to anybody else.
-	changing  semaphore
-	importing semaphore     // of the caller that imports assignments
-	imports   chan struct{} // taken by each import, also one that waits
-	imported  cooldown      // between two batches of imported assignments
+	// changing serializes this node's changes. Concurrent changes would each hold a connection while they wait for the
+	// definitions lock, and could exhaust the pool.
+	changing *semaphore.Weighted
 
-	loads         chan struct{} // taken by each part of a large import, also one that waits
-	cachesStale   atomic.Bool   // caches may lack what was loaded
-	invalidatedAt time.Time     // importing guards it
+	lookups     *group[experiment.UnitKey, lookupResult]
+	uncached    *group[enrollRequest, lookupResult]
+	assignments *group[enrollRequest, enrollResult]
+	exposures   *group[exposureRequest, exposureResult]
+	events      *group[tables.EventBatch, []experiment.EventResult]
+	aliases     *group[aliasRequest, error]
 
-	newUnits, newAssignments, newEvents allNewGuess
-
-	lookups     *group[experiment.UnitKey, lookedUp]
-	strangers   *group[enrolment, lookedUp]
-	assignments *group[enrolment, enrolled]
-	exposures   *group[exposing, exposed]
-	events      *group[recording, []experiment.EventResult]
-	aliases     *group[aliasing, error]
-
-	people peopleFollower
-	unmade chan struct{} // a lease lacks a filter
-	fed    atomic.Pointer[fedNames]
+	aliasFollower  aliasFollower
+	attributeNames atomic.Pointer[attributeNames]
 }
 
-// New returns a Store; its schema must have been brought up to date by Migrate
+// New returns a Store; its schema must have been brought up to date by migrations.Apply
 // before the first request.
 func New(o Options) (*Store, error) {
 	if err := o.validate(); err != nil {
@@ -114,34 +119,44 @@ func New(o Options) (*Store, error) {
 	}
 	s := &Store{
 		db: o.DB, listen: o.ListenConn, now: o.Now, log: o.Logger, cache: units, compiler: rules,
-		loading: newSemaphore(), changing: newSemaphore(), importing: newSemaphore(), imports: make(chan struct{}, maxImports),
-		loads: make(chan struct{}, maxLoads), people: peopleFollower{db: o.DB, cache: units}, unmade: make(chan struct{}, 1),
+		loading: semaphore.NewWeighted(1), changing: semaphore.NewWeighted(1), aliasFollower: aliasFollower{db: o.DB, cache: units},
+		mayApprove: o.MayApprove,
 	}
+	s.imports = imports.New(o.DB, o.Now, s.applyChange)
+	s.leases = leases.NewManager(o.DB, leases.Store{
+		Definitions: s.Definitions, Refresh: s.refresh, Reach: s.awaitVersion, CheckNodes: requireLeaseSupport, WriteDecisions: s.writeDecisions,
+	}, o.Now, o.Logger)
 	s.metrics = newMetrics(s, o.Registry)
 	limit := int64(o.MaxQueue)
-	s.lookups = newGroup(s, groupLookup, limit, s.lookUp)
-	s.strangers = newGroup(s, groupAssignment, limit, strangers{s}.flush)
-	s.assignments = newGroup(s, groupAssignment, limit, s.enrol)
-	s.exposures = newGroup(s, groupExposure, limit, s.expose)
-	s.events = newGroup(s, groupEvent, limit, s.record)
-	s.aliases = newGroup(s, groupAlias, limit, AliasesOf(s).flush)
+	s.lookups = newGroup(s, groupLookup, limit, s.flushLookups)
+	s.uncached = newGroup(s, groupAssignment, limit, s.flushUncached)
+	s.assignments = newGroup(s, groupAssignment, limit, s.flushEnrollments)
+	s.exposures = newGroup(s, groupExposure, limit, s.flushExposures)
+	s.events = newGroup(s, groupEvent, limit, s.flushEvents)
+	s.aliases = newGroup(s, groupAlias, limit, s.flushAliases)
 	return s, nil
 }
 
-// Run follows the definitions and flushes writes until ctx ends. End ctx only
-// after the last request has been answered: requests that wait then fail.
+// Run follows the definitions and flushes writes until ctx ends. Cancel ctx only after the last request has completed,
+// because waiting requests then fail.
 func (s *Store) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.follow(ctx) })
+	g.Go(func() error { return s.followDefinitions(ctx) })
 	g.Go(func() error { return s.lookups.run(ctx) })
-	g.Go(func() error { return s.strangers.run(ctx) })
+	g.Go(func() error { return s.uncached.run(ctx) })
 	g.Go(func() error { return s.assignments.run(ctx) })
 	g.Go(func() error { return s.exposures.run(ctx) })
 	g.Go(func() error { return s.events.run(ctx) })
 	g.Go(func() error { return s.aliases.run(ctx) })
-	g.Go(func() error { return filters{s}.run(ctx) })
+	g.Go(func() error { return leases.Run(ctx, s.leases) })
 	return g.Wait()
 }
+
+// Leases returns the manager of the SDK leases.
+func (s *Store) Leases() *leases.Manager { return s.leases }
+
+// Links returns the store of share links.
+func (s *Store) Links() links.Store { return links.Store{DB: s.db, Now: s.timestamp} }
 
 // Ready returns nil once the definitions have been loaded.
 func (s *Store) Ready() error {

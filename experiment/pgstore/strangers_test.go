@@ -12,6 +12,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 // trips counts batches, which are the round trips of the queues.
@@ -32,11 +33,11 @@ func (n *trips) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBat
 // planned for it.
 func TestRequests_takeOneRoundTrip(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	other := start(t, options(pool))
-	mustLayer(t, other, "page")
-	mustRun(t, other, half("button", "page", 0, experiment.SlotCount))
-	mustTreat(t, other, user(0), "button")
+	pool := storetest.NewDB(t)
+	other := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, other, "page")
+	storetest.MustRun(t, other, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+	storetest.MustTreat(t, other, storetest.User(0), "button")
 	var made trips
 	config := pool.Config()
 	config.MaxConns, config.ConnConfig.Tracer, config.AfterConnect = 1, &made, pgstore.Prepare
@@ -45,12 +46,12 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(one.Close)
-	s := start(t, options(one))
-	mustTreat(t, s, user(9), "button") // it has the definitions
+	s := storetest.Start(t, storetest.Options(one))
+	storetest.MustTreat(t, s, storetest.User(9), "button") // it has the definitions
 	const preparedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE statement NOT LIKE '%pg_prepared_statements%'`
-	prepared := count(t, one, preparedSQL)
+	prepared := storetest.Count(t, one, preparedSQL)
 	treat := func(u int) func() error {
-		return func() error { _, err := s.Treatments(t.Context(), user(u), nil); return err }
+		return func() error { _, err := s.Treatments(t.Context(), storetest.User(u), nil); return err }
 	}
 	for _, tt := range []struct {
 		name string
@@ -61,21 +62,24 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 		{"one that another node has enrolled", treat(0), 1},
 		{"one that comes back", treat(1), 0},
 		{"an exposure", func() error {
-			_, err := s.Expose(t.Context(), user(1), []experiment.ExposureRequest{{Experiment: "button"}})
+			_, err := s.Expose(t.Context(), storetest.User(1), []experiment.ExposureRequest{{Experiment: "button"}})
 			return err
 		}, 1},
-		{"an event", func() error { _, err := s.Record(t.Context(), []experiment.Event{view(1, user(1))}); return err }, 1},
+		{"an event", func() error {
+			_, err := s.Record(t.Context(), []experiment.Event{storetest.PageView(1, storetest.User(1))})
+			return err
+		}, 1},
 	} {
 		made.Store(0)
 		if err := tt.do(); err != nil || made.Load() != tt.want {
 			t.Errorf("%s: %d round trips, %v; want %d", tt.name, made.Load(), err, tt.want)
 		}
 	}
-	if n := count(t, one, preparedSQL); n != prepared {
+	if n := storetest.Count(t, one, preparedSQL); n != prepared {
 		t.Errorf("%d statements were prepared on the way of a request", n-prepared)
 	}
 	const replannedSQL = `SELECT count(*) FROM pg_prepared_statements WHERE custom_plans > 0 AND 'uuid[]'::regtype = ANY (parameter_types)`
-	if n := count(t, one, replannedSQL); n > 0 {
+	if n := storetest.Count(t, one, replannedSQL); n > 0 {
 		t.Errorf("%d statements were planned for one execution", n)
 	}
 }
@@ -83,24 +87,24 @@ func TestRequests_takeOneRoundTrip(t *testing.T) {
 // What a node would decide for a new unit is not stored for one that is known in any way.
 func TestTreatments_storesNoWrongGuess(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	first := start(t, options(pool))
-	mustLayer(t, first, "page")
-	mustRun(t, first, half("before", "page", 0, experiment.SlotCount))
-	mustTreat(t, first, user(1), "before")
-	narrow := half("before", "page", 0, 1)
+	pool := storetest.NewDB(t)
+	first := storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, first, "page")
+	storetest.MustRun(t, first, storetest.EvenSplit("before", "page", 0, experiment.SlotCount))
+	storetest.MustTreat(t, first, storetest.User(1), "before")
+	narrow := storetest.EvenSplit("before", "page", 0, 1)
 	if _, err := first.ReviseExperiment(t.Context(), narrow, 0); err != nil {
 		t.Fatal(err)
 	}
-	mustRun(t, first, half("after", "page", 1, experiment.SlotCount))
-	second := start(t, options(pool))
-	if got := mustTreat(t, second, user(2), "after"); got.Reason != experiment.ReasonAssigned {
+	storetest.MustRun(t, first, storetest.EvenSplit("after", "page", 1, experiment.SlotCount))
+	second := storetest.Start(t, storetest.Options(pool))
+	if got := storetest.MustTreat(t, second, storetest.User(2), "after"); got.Reason != experiment.ReasonAssigned {
 		t.Fatalf("a new unit: %+v, want it assigned", got)
 	}
-	if got := mustTreat(t, second, user(1), "after"); got.Reason == experiment.ReasonAssigned {
+	if got := storetest.MustTreat(t, second, storetest.User(1), "after"); got.Reason == experiment.ReasonAssigned {
 		t.Errorf("a unit of another experiment of the layer: %+v", got)
 	}
-	if n := count(t, pool, `SELECT count(*) FROM assignment`); n != 2 {
+	if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment`); n != 2 {
 		t.Errorf("%d assignments, want one of each unit", n)
 	}
 }
@@ -108,12 +112,12 @@ func TestTreatments_storesNoWrongGuess(t *testing.T) {
 // While somebody holds the definitions, a known unit is answered and a new one is not enrolled.
 func TestTreatments_strangersDuringAChange(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	first, second := start(t, options(pool)), start(t, options(pool))
-	mustLayer(t, first, "page")
-	mustRun(t, first, half("button", "page", 0, experiment.SlotCount))
-	want := mustTreat(t, first, user(1), "button")
-	mustTreat(t, second, user(0), "button") // it has the definitions
+	pool := storetest.NewDB(t)
+	first, second := storetest.Start(t, storetest.Options(pool)), storetest.Start(t, storetest.Options(pool))
+	storetest.MustLayer(t, first, "page")
+	storetest.MustRun(t, first, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
+	want := storetest.MustTreat(t, first, storetest.User(1), "button")
+	storetest.MustTreat(t, second, storetest.User(0), "button") // it has the definitions
 	change, err := pool.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -122,19 +126,19 @@ func TestTreatments_strangersDuringAChange(t *testing.T) {
 	if _, err := change.Exec(t.Context(), `SELECT lock_definitions()`); err != nil {
 		t.Fatal(err)
 	}
-	if got := mustTreat(t, second, user(1), "button"); got.Treatment != want.Treatment {
+	if got := storetest.MustTreat(t, second, storetest.User(1), "button"); got.Treatment != want.Treatment {
 		t.Errorf("a known unit: %+v, want %+v", got, want)
 	}
 	answered := make(chan error, 1)
 	go func() {
-		_, err := second.Treatments(t.Context(), user(2), nil)
+		_, err := second.Treatments(t.Context(), storetest.User(2), nil)
 		answered <- err
 	}()
 	const waitsSQL = `SELECT count(*) FROM pg_locks WHERE NOT granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
-	for len(answered) == 0 && count(t, pool, waitsSQL) == 0 {
+	for len(answered) == 0 && storetest.Count(t, pool, waitsSQL) == 0 {
 		runtime.Gosched()
 	}
-	if n := count(t, pool, `SELECT count(*) FROM unit`); n != 2 {
+	if n := storetest.Count(t, pool, `SELECT count(*) FROM unit`); n != 2 {
 		t.Errorf("%d units while the definitions are held, want the 2 from before", n)
 	}
 	if err := errors.Join(change.Commit(t.Context()), <-answered); err != nil {
@@ -156,37 +160,37 @@ func TestTreatments_storesNoGuessAboutWhoIsKnown(t *testing.T) {
 	for name, know := range map[string]func(*testing.T, *pgstore.Store) error{
 		"a tester": func(t *testing.T, s *pgstore.Store) error {
 			t.Helper()
-			return s.Targets().ForceTreatment(t.Context(), "button", user(1), "green")
+			return s.ForceTreatment(t.Context(), "button", storetest.User(1), "green")
 		},
 		"on a list": func(t *testing.T, s *pgstore.Store) error {
 			t.Helper()
-			_, err := s.Targets().ListUnits(t.Context(), "staff", []experiment.UnitKey{user(1).Key()})
+			_, err := s.ListUnits(t.Context(), "staff", []experiment.UnitKey{storetest.User(1).Key()})
 			return err
 		},
 		"another id of somebody": func(t *testing.T, s *pgstore.Store) error {
 			t.Helper()
-			return pgstore.AliasesOf(s).Alias(t.Context(), user(0), user(1))
+			return s.Alias(t.Context(), storetest.User(0), storetest.User(1))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			pool := newDB(t)
-			o := options(pool)
+			pool := storetest.NewDB(t)
+			o := storetest.Options(pool)
 			o.Compile = func(text string) (experiment.Rule, error) { return notOn(text), nil }
-			s := start(t, o)
-			mustLayer(t, s, "page")
-			if _, err := s.Targets().PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
+			s := storetest.Start(t, o)
+			storetest.MustLayer(t, s, "page")
+			if _, err := s.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0); err != nil {
 				t.Fatal(err)
 			}
-			d := half("button", "page", 0, experiment.SlotCount)
+			d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 			d.Eligible = "staff"
-			mustRun(t, s, d)
-			mustTreat(t, s, user(0), "button")
+			storetest.MustRun(t, s, d)
+			storetest.MustTreat(t, s, storetest.User(0), "button")
 			if err := know(t, s); err != nil {
 				t.Fatal(err)
 			}
-			mustTreat(t, s, user(1), "button")
-			if n := count(t, pool, `SELECT count(*) FROM assignment`); n != 1 {
+			storetest.MustTreat(t, s, storetest.User(1), "button")
+			if n := storetest.Count(t, pool, `SELECT count(*) FROM assignment`); n != 1 {
 				t.Errorf("%d assignments, want that of the other unit alone", n)
 			}
 		})

@@ -21,9 +21,9 @@ func manyRunning(n int32) []*experiment.Experiment {
 	return all
 }
 
-func TestTallies_areBounded(t *testing.T) {
+func TestExperimentCounters_areBounded(t *testing.T) {
 	t.Parallel()
-	all, running := newTallies(promauto.With(prometheus.NewRegistry())), manyRunning(250)
+	all, running := newExperimentCounters(promauto.With(prometheus.NewRegistry())), manyRunning(250)
 	want := func(experiments int) {
 		t.Helper()
 		got := [3]int{testutil.CollectAndCount(all.units), testutil.CollectAndCount(all.exposures), testutil.CollectAndCount(all.ruleFailures)}
@@ -31,15 +31,15 @@ func TestTallies_areBounded(t *testing.T) {
 			t.Errorf("series = %v, want %v", got, want)
 		}
 	}
-	all.follow(running)
+	all.syncSeries(running)
 	for _, e := range running {
-		all.enrolled(experiment.Assignment{RunID: e.Run.ID, Treatment: 1})
+		all.countEnrollments(experiment.Assignment{RunID: e.Run.ID, Treatment: 1})
 	}
 	want(200)
 	if got := testutil.ToFloat64(all.units.WithLabelValues("", "")); got != 50 {
 		t.Errorf("%v units are counted without a label, want 50", got)
 	}
-	all.follow(running[199:202])
+	all.syncSeries(running[199:202])
 	want(3)
 	if got := testutil.ToFloat64(all.units.WithLabelValues("e199", "b")); got != 1 {
 		t.Errorf("an experiment that runs on has %v units, want 1", got)
@@ -47,10 +47,10 @@ func TestTallies_areBounded(t *testing.T) {
 }
 
 func BenchmarkTallies(b *testing.B) {
-	all := newTallies(promauto.With(prometheus.NewRegistry()))
-	all.follow(manyRunning(200))
+	all := newExperimentCounters(promauto.With(prometheus.NewRegistry()))
+	all.syncSeries(manyRunning(200))
 	for b.Loop() {
-		all.enrolled(experiment.Assignment{RunID: 7, Treatment: 1})
-		all.exposed(experiment.ExposureResult{Experiment: "e007", Outcome: experiment.ExposureConfirmed})
+		all.countEnrollments(experiment.Assignment{RunID: 7, Treatment: 1})
+		all.countExposure(experiment.ExposureResult{Experiment: "e007", Outcome: experiment.ExposureConfirmed})
 	}
 }

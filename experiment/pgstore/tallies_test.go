@@ -10,6 +10,7 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 // series returns the values of a counter by its labels' values, summed over nodes.
@@ -35,15 +36,15 @@ func series(t *testing.T, name string, nodes ...*prometheus.Registry) map[string
 // Two nodes are asked about the same units at once, and count each once between them.
 func TestMetrics_ofExperiments(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
+	pool := storetest.NewDB(t)
 	nodes := []*prometheus.Registry{prometheus.NewRegistry(), prometheus.NewRegistry()}
 	var stores []*pgstore.Store
 	for i, node := range nodes {
-		o := options(pool)
+		o := storetest.Options(pool)
 		o.Registry = node
-		if stores = append(stores, start(t, o)); i == 0 {
-			mustLayer(t, stores[0], "checkout")
-			mustRun(t, stores[0], half("button", "checkout", 0, experiment.SlotCount))
+		if stores = append(stores, storetest.Start(t, o)); i == 0 {
+			storetest.MustLayer(t, stores[0], "checkout")
+			storetest.MustRun(t, stores[0], storetest.EvenSplit("button", "checkout", 0, experiment.SlotCount))
 		}
 	}
 	const units = 20
@@ -52,11 +53,11 @@ func TestMetrics_ofExperiments(t *testing.T) {
 		wg.Go(func() {
 			for i := range units + 1 {
 				if i < units {
-					if _, err := s.Treatments(t.Context(), user(i), nil); err != nil {
+					if _, err := s.Treatments(t.Context(), storetest.User(i), nil); err != nil {
 						t.Error(err)
 					}
 				}
-				if _, err := s.Expose(t.Context(), user(i), []experiment.ExposureRequest{{Experiment: "button"}, {Experiment: user(i).ID}}); err != nil {
+				if _, err := s.Expose(t.Context(), storetest.User(i), []experiment.ExposureRequest{{Experiment: "button"}, {Experiment: storetest.User(i).ID}}); err != nil {
 					t.Error(err)
 				}
 			}
@@ -66,7 +67,7 @@ func TestMetrics_ofExperiments(t *testing.T) {
 
 	green := 0
 	for i := range units {
-		if mustTreat(t, stores[0], user(i), "button").Treatment == "green" {
+		if storetest.MustTreat(t, stores[0], storetest.User(i), "button").Treatment == "green" {
 			green++
 		}
 	}

@@ -10,20 +10,22 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-const versionsAskedSQL = `
+const targetVersionsForSQL = `
 SELECT kind, key, version, definition, at, author, reason
 FROM target_version
 WHERE kind = 'domain' AND key = ANY ($1::text[]) OR kind = 'segment' AND key = ANY ($2::text[])
 ORDER BY kind, key, version`
 
-// Targets returns the versions of domains and segments that bias the current run of e, the first
-// one first, each with those changes only.
-func (p Past) Targets(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error) {
+// TargetEdits returns the versions of domains and segments that bias the current run of e, oldest
+// first. Each version lists only the changes that cause a bias.
+func (s *Store) TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error) {
 	var rows []targetRow
-	err := p.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
-		rows, err = p.readAsked(ctx, c, e)
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+		rows, err = s.readTargetVersionsFor(ctx, c, e)
 		return err
 	})
 	var out []experiment.TargetVersion
@@ -33,7 +35,7 @@ func (p Past) Targets(ctx context.Context, e experiment.Experiment) ([]experimen
 			n = len(rows)
 		}
 		var versions []experiment.TargetVersion
-		versions, err = targetVersionsOf(rows[:n])
+		versions, err = decodeTargetVersions(rows[:n])
 		for _, v := range versions {
 			v.Changes = experiment.Biased(v.Changes)
 			if len(v.Changes) > 0 && e.Run != nil && v.At.After(e.Run.StartedAt) && (e.Run.StoppedAt.IsZero() || v.At.Before(e.Run.StoppedAt)) {
@@ -45,7 +47,7 @@ func (p Past) Targets(ctx context.Context, e experiment.Experiment) ([]experimen
 	slices.SortStableFunc(out, func(a, b experiment.TargetVersion) int { return a.At.Compare(b.At) })
 	for len(out) > 0 && err == nil {
 		var enrolled bool
-		if enrolled, err = p.hadUnits(ctx, *e.Run, out[0].At); enrolled {
+		if enrolled, err = s.hadUnits(ctx, *e.Run, out[0].At); enrolled {
 			break
 		}
 		out = out[1:]
@@ -56,8 +58,8 @@ func (p Past) Targets(ctx context.Context, e experiment.Experiment) ([]experimen
 	return out, nil
 }
 
-func (p Past) readAsked(ctx context.Context, c *pgx.Conn, e experiment.Experiment) ([]targetRow, error) {
-	d := experiment.Definitions{Compile: p.s.compiler.rule}
+func (s *Store) readTargetVersionsFor(ctx context.Context, c *pgx.Conn, e experiment.Experiment) ([]targetRow, error) {
+	d := experiment.Definitions{Compile: s.compiler.rule}
 	var err error
 	if d.Layers, err = readLayers(ctx, c); err != nil {
 		return nil, err
@@ -69,25 +71,23 @@ func (p Past) readAsked(ctx context.Context, c *pgx.Conn, e experiment.Experimen
 		return nil, err
 	}
 	asked := d.Asked(e)
-	found, err := c.Query(ctx, versionsAskedSQL, asked.Domains, asked.Segments)
+	found, err := c.Query(ctx, targetVersionsForSQL, asked.Domains, asked.Segments)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(found, pgx.RowToStructByName[targetRow])
 }
 
-// hadUnits reports whether a run had enrolled anybody by then: before, nothing biases it. If it
-// takes too long to find out, somebody was.
-func (p Past) hadUnits(ctx context.Context, run experiment.Run, at time.Time) (had bool, err error) {
-	err = p.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, limitCountSQL); err != nil {
-				return err
-			}
-			return tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM assignment WHERE run_id = $1 AND assigned_at < $2)`, run.ID, at).Scan(&had)
-		})
+// hadUnits reports whether a run had enrolled any unit by the given time. Earlier edits cannot bias the run. If the
+// query times out, hadUnits assumes true.
+func (s *Store) hadUnits(ctx context.Context, run experiment.Run, at time.Time) (had bool, err error) {
+	err = pgtx.Read(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, limitCountSQL); err != nil {
+			return err
+		}
+		return tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM assignment WHERE run_id = $1 AND assigned_at < $2)`, run.ID, at).Scan(&had)
 	})
-	if hasCode(err, pgerrcode.QueryCanceled) {
+	if tables.HasCode(err, pgerrcode.QueryCanceled) {
 		return true, nil
 	}
 	return had, err

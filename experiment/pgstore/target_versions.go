@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
 )
 
 // targetRow mirrors the target_version table.
@@ -22,7 +23,7 @@ type targetRow struct {
 	Reason     string                `db:"reason"`
 }
 
-// listRecord is a segment as its versions have it.
+// listRecord is the stored form of a segment version, including the size and change of its list.
 type listRecord struct {
 	segmentRecord
 	experiment.ListChange
@@ -36,7 +37,7 @@ type layerRecord struct {
 }
 
 func newTargetRow(kind experiment.TargetKind, key string, version int64, record any, at time.Time) targetRow {
-	text, _ := json.Marshal(record) // valid definitions have a form
+	text, _ := json.Marshal(record) // Valid definitions always marshal.
 	return targetRow{Kind: kind, Key: key, Version: version, Definition: text, At: at}
 }
 
@@ -53,19 +54,19 @@ func segmentVersion(g experiment.Segment, list experiment.ListChange) targetRow 
 	return newTargetRow(experiment.TargetSegment, g.Key, g.Version, record, g.UpdatedAt)
 }
 
-const keepTargetSQL = `
+const saveTargetVersionSQL = `
 INSERT INTO target_version (kind, key, version, definition, at, author, reason)
 VALUES (@kind, @key, @version, @definition, @at, @author, @reason)
 ON CONFLICT DO NOTHING`
 
-// keepTarget stores what a change made of old, which has version 0 if it was not there. Old itself is
-// stored too, unless it is: an xpd that kept no versions may have left it.
-func keepTarget(ctx context.Context, tx pgx.Tx, note experiment.Note, old, made targetRow) error {
+// saveTargetVersion stores the new version made. It also stores old if that is missing, because an earlier xpd kept no
+// versions. old has version 0 if the target is new.
+func saveTargetVersion(ctx context.Context, tx pgx.Tx, note experiment.Note, old, made targetRow) error {
 	made.Author, made.Reason = note.Author, note.Reason
 	var b pgx.Batch
 	for _, r := range []targetRow{old, made} {
 		if r.Version > 0 {
-			b.Queue(keepTargetSQL, pgx.NamedArgs{
+			b.Queue(saveTargetVersionSQL, pgx.NamedArgs{
 				"kind": r.Kind, "key": r.Key, "version": r.Version, "definition": []byte(r.Definition),
 				"at": r.At, "author": r.Author, "reason": r.Reason,
 			})
@@ -80,17 +81,16 @@ FROM target_version
 WHERE kind = $1 AND key = $2
 ORDER BY version`
 
-// TargetVersions returns all versions of a domain, a layer or a segment, the first one first, or
-// experiment.ErrNotFound.
-func (t Targets) TargetVersions(ctx context.Context, kind experiment.TargetKind, key string) ([]experiment.TargetVersion, error) {
+// TargetVersions returns all versions of a domain, a layer or a segment, oldest first, or experiment.ErrNotFound.
+func (s *Store) TargetVersions(ctx context.Context, kind experiment.TargetKind, key string) ([]experiment.TargetVersion, error) {
 	var rows []targetRow
-	err := t.s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		rows, err = readTarget(ctx, c, kind, key)
 		return err
 	})
 	var versions []experiment.TargetVersion
 	if err == nil {
-		versions, err = targetVersionsOf(rows)
+		versions, err = decodeTargetVersions(rows)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("versions of %s %q: %w", kind, key, err)
@@ -98,8 +98,8 @@ func (t Targets) TargetVersions(ctx context.Context, kind experiment.TargetKind,
 	return versions, nil
 }
 
-// readTarget returns what is stored of a target, and last what it is now.
-func readTarget(ctx context.Context, q querier, kind experiment.TargetKind, key string) ([]targetRow, error) {
+// readTarget returns the stored versions of a target, ending with its current state.
+func readTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKind, key string) ([]targetRow, error) {
 	now, err := currentTarget(ctx, q, kind, key)
 	if err != nil {
 		return nil, err
@@ -115,11 +115,11 @@ func readTarget(ctx context.Context, q querier, kind experiment.TargetKind, key 
 	return rows, err
 }
 
-func currentTarget(ctx context.Context, q querier, kind experiment.TargetKind, key string) (targetRow, error) {
+func currentTarget(ctx context.Context, q tables.Querier, kind experiment.TargetKind, key string) (targetRow, error) {
 	switch kind {
 	case experiment.TargetDomain:
 		all, err := readDomains(ctx, q)
-		d, ok := byKey(all, key)
+		d, ok := findDomain(all, key)
 		if err == nil && !ok {
 			err = experiment.ErrNotFound
 		}
@@ -134,8 +134,8 @@ func currentTarget(ctx context.Context, q querier, kind experiment.TargetKind, k
 	return targetRow{}, experiment.ErrNotFound
 }
 
-// targetVersionsOf decodes the rows of one target, and says what each version changed.
-func targetVersionsOf(rows []targetRow) ([]experiment.TargetVersion, error) {
+// decodeTargetVersions decodes the rows of one target and computes the changes of each version.
+func decodeTargetVersions(rows []targetRow) ([]experiment.TargetVersion, error) {
 	out := make([]experiment.TargetVersion, len(rows))
 	for i, r := range rows {
 		v := experiment.TargetVersion{Kind: r.Kind, Key: r.Key, Version: r.Version, At: r.At.UTC(), Author: r.Author, Reason: r.Reason}
@@ -164,7 +164,7 @@ func (r targetRow) definition() (definition any, list experiment.ListChange, err
 	case experiment.TargetDomain:
 		var d domainRecord
 		err = json.Unmarshal(r.Definition, &d)
-		return domainRow{Key: r.Key, Definition: d}.domain(), list, err
+		return domainRow{Key: r.Key, Definition: d}.toDomain(), list, err
 	case experiment.TargetLayer:
 		var l layerRecord
 		err = json.Unmarshal(r.Definition, &l)

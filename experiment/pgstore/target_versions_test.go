@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 func changeText(t *testing.T, c experiment.Change) string {
@@ -24,10 +25,10 @@ func changeText(t *testing.T, c experiment.Change) string {
 // its lists, only the numbers are kept.
 func TestTargetVersions(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	o := storetest.Options(pool)
 	o.Compile = compile
-	targets := start(t, o).Targets()
+	targets := storetest.Start(t, o)
 	if _, err := pool.Exec(t.Context(), `
 INSERT INTO segment (key, definition, version, list, listed, created_at, updated_at) VALUES ('staff', '{"rule": "old"}', 4, 0, 0, now(), now())`); err != nil {
 		t.Fatal(err)
@@ -61,7 +62,7 @@ INSERT INTO segment (key, definition, version, list, listed, created_at, updated
 	}{{[]int{1, 2, 2, 3}, 5, nil}, {[]int{3, 2, 1}, 5, nil}, {[]int{2, 4}, 5, experiment.ErrConflict}, {[]int{2, 4}, 6, nil}, {nil, 0, nil}} {
 		var units []experiment.UnitKey
 		for _, i := range tt.users {
-			units = append(units, user(i).Key())
+			units = append(units, storetest.User(i).Key())
 		}
 		if _, _, err := targets.ReviseList(anna, "staff", units, tt.version); !errors.Is(err, tt.want) {
 			t.Errorf("ReviseList(%v, %d) = %v, want %v", tt.users, tt.version, err, tt.want)
@@ -73,7 +74,7 @@ INSERT INTO segment (key, definition, version, list, listed, created_at, updated
 	}, changed()); diff != "" {
 		t.Errorf("versions (-want +got):\n%s", diff)
 	}
-	if n := count(t, pool, `SELECT count(*) FROM segment_unit`); n != 0 {
+	if n := storetest.Count(t, pool, `SELECT count(*) FROM segment_unit`); n != 0 {
 		t.Errorf("%d rows of lists are left that no segment has", n)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/storetest"
 )
 
 // inSegment is a rule that asks for one segment.
@@ -34,60 +35,60 @@ func invalidField(err error) string {
 // TestSegments: a list decides on every node from when it was answered, whoever asked before.
 func TestSegments(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	o := storetest.Options(pool)
 	o.Compile = compile
-	s := start(t, o)
+	s := storetest.Start(t, o)
 	ctx := t.Context()
-	mustLayer(t, s, "page")
-	d := half("button", "page", 0, experiment.SlotCount)
+	storetest.MustLayer(t, s, "page")
+	d := storetest.EvenSplit("button", "page", 0, experiment.SlotCount)
 	d.Eligible = "no segment"
 	if _, err := s.CreateExperiment(ctx, d); invalidField(err) != "eligible" {
 		t.Fatalf("CreateExperiment() with a wrong rule = %v, want an error at eligible", err)
 	}
 	d.Eligible = "staff"
-	mustRun(t, s, d)
-	if got := mustTreat(t, s, user(1), "button"); got.Reason != experiment.ReasonRuleFailed || got.Detail == "" {
+	storetest.MustRun(t, s, d)
+	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonRuleFailed || got.Detail == "" {
 		t.Fatalf("without the segment: %+v, want that the rule failed, and why", got)
 	}
-	if _, err := s.Targets().PutSegment(ctx, experiment.Segment{Key: "staff"}, 0); err != nil {
+	if _, err := s.PutSegment(ctx, experiment.Segment{Key: "staff"}, 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := mustTreat(t, s, user(1), "button"); got.Reason != experiment.ReasonNotEligible {
+	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonNotEligible {
 		t.Fatalf("on no list: %+v", got)
 	}
 	list := func(users ...int) []experiment.UnitKey {
 		var keys []experiment.UnitKey
 		for _, i := range users {
-			keys = append(keys, user(i).Key())
+			keys = append(keys, storetest.User(i).Key())
 		}
 		return keys
 	}
-	g, err := s.Targets().ListUnits(ctx, "staff", list(1, 2, 2))
+	g, err := s.ListUnits(ctx, "staff", list(1, 2, 2))
 	if err != nil || g.Listed != 2 {
 		t.Fatalf("ListUnits() = %+v, %v, want 2 units", g, err)
 	}
-	if got := mustTreat(t, s, user(1), "button"); got.Reason != experiment.ReasonAssigned {
+	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonAssigned {
 		t.Fatalf("on the list: %+v", got)
 	}
-	if _, err := s.Targets().ListUnits(ctx, "staff", list(3)); err != nil {
+	if _, err := s.ListUnits(ctx, "staff", list(3)); err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range map[int]experiment.Reason{1: experiment.ReasonAssigned, 2: experiment.ReasonNotEligible, 3: experiment.ReasonAssigned} {
-		if got := mustTreat(t, s, user(i), "button"); got.Reason != want {
+		if got := storetest.MustTreat(t, s, storetest.User(i), "button"); got.Reason != want {
 			t.Errorf("with another list, unit %d: %+v, want %s", i, got, want)
 		}
 	}
-	if got := count(t, pool, "SELECT count(*) FROM segment_unit"); got != 1 {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM segment_unit"); got != 1 {
 		t.Errorf("%d units are on lists, want that of the current one", got)
 	}
-	if _, err := s.ForgetUnit(ctx, user(3)); err != nil {
+	if _, err := s.ForgetUnit(ctx, storetest.User(3)); err != nil {
 		t.Fatal(err)
 	}
-	if all, err := s.Targets().Segments(ctx); err != nil || all[0].Listed != 0 || count(t, pool, "SELECT count(*) FROM segment_unit") != 0 {
+	if all, err := s.Segments(ctx); err != nil || all[0].Listed != 0 || storetest.Count(t, pool, "SELECT count(*) FROM segment_unit") != 0 {
 		t.Errorf("a deleted person is still on the list: %+v, %v", all, err)
 	}
-	if _, err := s.Targets().ListUnits(ctx, "nobody", list(1)); !errors.Is(err, experiment.ErrNotFound) {
+	if _, err := s.ListUnits(ctx, "nobody", list(1)); !errors.Is(err, experiment.ErrNotFound) {
 		t.Errorf("ListUnits() without a segment = %v, want ErrNotFound", err)
 	}
 }
@@ -95,55 +96,55 @@ func TestSegments(t *testing.T) {
 // TestForceTreatment: a tester sees a draft, and is no unit that counts, then or later.
 func TestForceTreatment(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	s := start(t, options(pool))
+	pool := storetest.NewDB(t)
+	s := storetest.Start(t, storetest.Options(pool))
 	ctx := t.Context()
-	mustLayer(t, s, "page")
-	if _, err := s.CreateExperiment(ctx, half("button", "page", 0, experiment.SlotCount)); err != nil {
+	storetest.MustLayer(t, s, "page")
+	if _, err := s.CreateExperiment(ctx, storetest.EvenSplit("button", "page", 0, experiment.SlotCount)); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Targets().ForceTreatment(ctx, "button", user(1), "gren"); invalidField(err) != "treatment" {
+	if err := s.ForceTreatment(ctx, "button", storetest.User(1), "gren"); invalidField(err) != "treatment" {
 		t.Errorf("a treatment that is not there = %v", err)
 	}
-	if err := s.Targets().ForceTreatment(ctx, "button", user(1), "green"); err != nil {
+	if err := s.ForceTreatment(ctx, "button", storetest.User(1), "green"); err != nil {
 		t.Fatal(err)
 	}
-	if got := mustTreat(t, s, user(1), "button"); got.Reason != experiment.ReasonForced || got.Treatment != "green" {
+	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonForced || got.Treatment != "green" {
 		t.Fatalf("a tester of a draft: %+v", got)
 	}
-	mustMove(t, s, "button", experiment.StateRunning)
-	before := mustTreat(t, s, user(2), "button")
+	storetest.MustMove(t, s, "button", experiment.StateRunning)
+	before := storetest.MustTreat(t, s, storetest.User(2), "button")
 	other := map[string]string{"green": "control", "control": "green"}[before.Treatment]
-	if err := s.Targets().ForceTreatment(ctx, "button", user(2), other); err != nil {
+	if err := s.ForceTreatment(ctx, "button", storetest.User(2), other); err != nil {
 		t.Fatal(err)
 	}
-	if got := mustTreat(t, s, user(2), "button"); got.Treatment != other {
+	if got := storetest.MustTreat(t, s, storetest.User(2), "button"); got.Treatment != other {
 		t.Fatalf("a unit that tries the other treatment: %+v", got)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 1 {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 1 {
 		t.Errorf("%d units are left out of reports, want the one that saw both treatments", got)
 	}
-	if err := s.Targets().ForceTreatment(ctx, "button", user(2), ""); err != nil {
+	if err := s.ForceTreatment(ctx, "button", storetest.User(2), ""); err != nil {
 		t.Fatal(err)
 	}
-	if got := mustTreat(t, s, user(2), "button"); got.Treatment != before.Treatment || got.Reason != experiment.ReasonAssigned {
+	if got := storetest.MustTreat(t, s, storetest.User(2), "button"); got.Treatment != before.Treatment || got.Reason != experiment.ReasonAssigned {
 		t.Errorf("afterwards: %+v, want %+v", got, before)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM assignment"); got != 1 {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment"); got != 1 {
 		t.Errorf("%d rows, want that of the unit which was assigned first", got)
 	}
 
 	// Who follows a link has the treatment for that question, and does not count either.
-	mustTreat(t, s, user(3), "button")
-	preview, err := s.Targets().PreviewTreatment(ctx, "button", "green", time.Now().Add(time.Hour))
+	storetest.MustTreat(t, s, storetest.User(3), "button")
+	preview, err := s.PreviewTreatment(ctx, "button", "green", time.Now().Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := s.Decide(ctx, experiment.Question{Unit: user(3), Previews: []string{preview}})
+	a, err := s.Decide(ctx, experiment.Question{Unit: storetest.User(3), Previews: []string{preview}})
 	if err != nil || a.Decisions[0].Treatment != "green" || a.Decisions[0].Reason != experiment.ReasonForced {
 		t.Errorf("Decide() with a preview = %+v, %v", a, err)
 	}
-	if got := count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 2 {
+	if got := storetest.Count(t, pool, "SELECT count(*) FROM assignment_conflict"); got != 2 {
 		t.Errorf("%d units are left out of reports, want the two that saw both treatments", got)
 	}
 }
@@ -151,9 +152,9 @@ func TestForceTreatment(t *testing.T) {
 // TestStepExperiment takes an experiment through a second run, off and on, and to its outcome.
 func TestStepExperiment(t *testing.T) {
 	t.Parallel()
-	s := start(t, options(newDB(t)))
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("button", "page", 0, experiment.SlotCount))
+	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("button", "page", 0, experiment.SlotCount))
 	step := func(st experiment.Step) experiment.Experiment {
 		t.Helper()
 		e, err := s.StepExperiment(t.Context(), "button", st, 0)
@@ -164,13 +165,13 @@ func TestStepExperiment(t *testing.T) {
 	}
 	treatments := func() (all string) {
 		for i := range 40 {
-			all += mustTreat(t, s, user(i), "button").Treatment + " "
+			all += storetest.MustTreat(t, s, storetest.User(i), "button").Treatment + " "
 		}
 		return all
 	}
 	first := treatments()
 	step(experiment.Step{SwitchOff: true})
-	if got := mustTreat(t, s, user(1), "button"); got.Reason != experiment.ReasonSwitchedOff {
+	if got := storetest.MustTreat(t, s, storetest.User(1), "button"); got.Reason != experiment.ReasonSwitchedOff {
 		t.Errorf("switched off: %+v", got)
 	}
 	step(experiment.Step{SwitchOn: true})
@@ -184,7 +185,7 @@ func TestStepExperiment(t *testing.T) {
 	if again := treatments(); again == first || len(strings.Fields(again)) != 40 {
 		t.Errorf("a new run draws\n%s, the first drew\n%s", again, first)
 	}
-	h, err := s.UnitHistory(t.Context(), user(1))
+	h, err := s.UnitHistory(t.Context(), storetest.User(1))
 	if err != nil || len(h.Assignments) != 2 {
 		t.Errorf("a unit of two runs has %+v, %v", h.Assignments, err)
 	}
@@ -192,7 +193,7 @@ func TestStepExperiment(t *testing.T) {
 	if stopped.Run.StoppedAt.IsZero() {
 		t.Error("the run goes on after the stop")
 	}
-	if got := mustTreat(t, s, user(99), "button"); got.Reason != experiment.ReasonShipped || got.Treatment != "green" {
+	if got := storetest.MustTreat(t, s, storetest.User(99), "button"); got.Reason != experiment.ReasonShipped || got.Treatment != "green" {
 		t.Errorf("after green was shipped a new unit gets %+v", got)
 	}
 	if third := step(experiment.Step{NewRun: true}); third.Run.No != 3 || !third.Run.StoppedAt.IsZero() || third.Outcome != (experiment.Outcome{}) {
@@ -203,10 +204,10 @@ func TestStepExperiment(t *testing.T) {
 // TestTargets_olderNodes: what an older xpd would not heed waits until there is none.
 func TestTargets_olderNodes(t *testing.T) {
 	t.Parallel()
-	pool := newDB(t)
-	o := options(pool)
+	pool := storetest.NewDB(t)
+	o := storetest.Options(pool)
 	o.Compile = compile
-	s := start(t, o)
+	s := storetest.Start(t, o)
 	ctx := t.Context()
 	older, err := pgx.ConnectConfig(ctx, pool.Config().ConnConfig)
 	if err != nil {
@@ -215,21 +216,21 @@ func TestTargets_olderNodes(t *testing.T) {
 	if _, err := older.Exec(ctx, "LISTEN xpd_definitions"); err != nil {
 		t.Fatal(err)
 	}
-	mustLayer(t, s, "page")
-	mustRun(t, s, half("plain", "page", 0, 100))
-	d := half("button", "page", 5000, 6000)
+	storetest.MustLayer(t, s, "page")
+	storetest.MustRun(t, s, storetest.EvenSplit("plain", "page", 0, 100))
+	d := storetest.EvenSplit("button", "page", 5000, 6000)
 	d.Eligible = "staff"
 	_, err = s.CreateExperiment(ctx, d)
 	if invalidField(err) != "eligible" || !strings.Contains(err.Error(), "upgrade every node first") {
 		t.Errorf("a rule that one node does not know = %v", err)
 	}
-	if _, err := s.Targets().PutDomain(ctx, experiment.Domain{Key: "everyone", Holdout: 100}, 0); err == nil {
+	if _, err := s.PutDomain(ctx, experiment.Domain{Key: "everyone", Holdout: 100}, 0); err == nil {
 		t.Error("a holdout that one node does not know is accepted")
 	}
 	if err := older.Close(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for count(t, pool, "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN xpd_definitions'") > 0 {
+	for storetest.Count(t, pool, "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND query = 'LISTEN xpd_definitions'") > 0 {
 		continue // until the session has ended
 	}
 	if _, err := s.CreateExperiment(ctx, d); err != nil {
@@ -240,10 +241,10 @@ func TestTargets_olderNodes(t *testing.T) {
 // TestDomains: everyone is there from the start, and values come from the innermost domain.
 func TestDomains(t *testing.T) {
 	t.Parallel()
-	s := start(t, options(newDB(t)))
+	s := storetest.Start(t, storetest.Options(storetest.NewDB(t)))
 	ctx := t.Context()
 	put := func(d experiment.Domain, version int64) (experiment.Domain, error) {
-		return s.Targets().PutDomain(ctx, d, version)
+		return s.PutDomain(ctx, d, version)
 	}
 	web := experiment.Domain{
 		Key: "web", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: experiment.SlotCount}},
@@ -278,7 +279,7 @@ func TestDomains(t *testing.T) {
 	if l, err := s.CreateLayer(ctx, experiment.Layer{Key: "page", UnitType: "user", Domain: "web"}); err != nil || l.Domain != "web" {
 		t.Errorf("CreateLayer() = %+v, %v", l, err)
 	}
-	a, err := s.Decide(ctx, experiment.Question{Unit: user(1)})
+	a, err := s.Decide(ctx, experiment.Question{Unit: storetest.User(1)})
 	if err != nil || a.Values["theme"] != experiment.StringValue("dark") {
 		t.Errorf("Decide() = %+v, %v, want the values of the domain", a, err)
 	}

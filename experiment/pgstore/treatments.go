@@ -9,30 +9,29 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Treatments answers which treatments u has: of the experiments named by keys,
-// or, if keys is nil, of all that run or are paused for units of its type. What
-// is answered is durable, and never changes while the experiment lives. It
-// returns experiment.ErrOverloaded at once if too many requests wait.
+// Treatments returns the decisions for u in the experiments named by keys. If keys is nil, it covers all experiments
+// that give treatments to units of that type. Returned assignments are durable and never change while the experiment is
+// live. It returns experiment.ErrOverloaded immediately if too many requests are waiting.
 //
-// A unit in the cache costs nothing, another one, or one that a rule leaves out, a read;
-// having been enrolled anywhere, or being enrolled now, costs one commit. It starts again
-// whenever the definitions turn out to have changed in between.
+// A cached unit needs no query. An uncached unit, or one that a targeting rule excludes, costs a read. If the unit is
+// enrolled anywhere or enrolls now, the request costs one commit. Treatments retries whenever the definitions change
+// concurrently.
 func (s *Store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
 	a, err := s.Decide(ctx, experiment.Question{Unit: u, Experiments: keys})
 	return a.Decisions, err
 }
 
-// Decide is Treatments for every question, and also returns the values that follow.
+// Decide is Treatments for any assignment request. It also returns the resulting parameter values.
 func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment.Answer, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("treatments of a unit: %w", err)
 		}
 		if q.Trace == nil {
-			s.metrics.count(a.Decisions)
+			s.metrics.countRuleFailures(a.Decisions)
 		}
 	}()
-	snap, err := s.definitions(ctx)
+	snap, err := s.Definitions(ctx)
 	if err != nil {
 		return a, err
 	}
@@ -42,7 +41,7 @@ func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment
 		defer func() { a.Warnings = warnings }()
 	}
 	for {
-		answer, done, err := deciding{s, snap, q}.try(ctx)
+		answer, done, err := decideAttempt{s, snap, q}.run(ctx)
 		if err != nil || done {
 			return answer, err
 		}
@@ -52,86 +51,87 @@ func (s *Store) Decide(ctx context.Context, q experiment.Question) (a experiment
 	}
 }
 
-// deciding is a question that is answered by one version of the definitions.
-type deciding struct {
+// decideAttempt evaluates a request against one version of the definitions.
+type decideAttempt struct {
 	s    *Store
 	snap *experiment.Snapshot
 	q    experiment.Question
 }
 
-// try returns the answer, or that it is not done, as another version is in force.
-func (d deciding) try(ctx context.Context) (a experiment.Answer, done bool, err error) {
+// run returns the answer. done is false if the definitions have changed, and the caller must retry.
+func (d decideAttempt) run(ctx context.Context) (a experiment.Answer, done bool, err error) {
 	key, now := d.q.Unit.Key(), d.s.now()
-	at := period{d.snap.Version(), d.snap.Generation(now)}
-	var unread func() error
-	d.q, unread = withAttributes(ctx, d.s, d.snap, d.q)
-	guess := func() []experiment.Assignment { return d.guess(now, unread) }
-	for afresh := false; ; afresh = true {
-		since := d.s.cache.forgets.Load()
-		k, current, err := d.known(ctx, key, at, afresh, guess)
+	at := cachePeriod{d.snap.Version(), d.snap.Generation(now)}
+	var attributesErr func() error
+	d.q, attributesErr = withAttributes(ctx, d.s, d.snap, d.q)
+	guess := func() []experiment.Assignment { return d.assignmentsIfNew(now, attributesErr) }
+	for skipCache := false; ; skipCache = true {
+		since := d.s.cache.invalidations.Load()
+		k, current, err := d.loadOrEnroll(ctx, key, at, skipCache, guess)
 		if err != nil || !current {
 			return a, false, err
 		}
-		if len(d.q.Previews) > 0 && d.q.Trace == nil { // who asks why changes nothing
+		if len(d.q.Previews) > 0 && d.q.Trace == nil { // An explanation request must have no side effects.
 			if err := excludePreviewed(ctx, d.s.db, d.q.Unit, d.snap.Spoiled(d.q, k.known)); err != nil {
 				return a, false, err
 			}
 		}
 		decisions, fresh := d.snap.Decide(d.q, k.known, now)
-		if err := unread(); err != nil {
+		if err := attributesErr(); err != nil {
 			return a, false, err
 		}
-		if d.q.Trace == nil && k.remembered && slices.ContainsFunc(decisions, dependsOnAttributes) {
+		if d.q.Trace == nil && k.fromCache && slices.ContainsFunc(decisions, d.dependsOnAttributes) {
 			continue
 		}
 		who := k.known.Speaker(d.q.Unit)
 		if len(fresh) == 0 || d.q.Trace != nil {
 			return d.snap.Answer(who, decisions), true, nil
 		}
-		stored, err := d.s.assignments.do(ctx, newEnrolment(who, k.canonical(key), d.snap, k.person, fresh), 1)
+		stored, err := d.s.assignments.submit(ctx, newEnrollRequest(who, k.canonical(key), d.snap, k.identity, fresh), 1)
 		switch {
 		case err != nil, stored.stale:
 			return a, false, err
-		case stored.joined: // by another id, with which the person is read anew
-			d.s.cache.forget([][16]byte{key})
+		case stored.joined: // The identity gained an ID, so read it again.
+			d.s.cache.invalidate([][16]byte{key})
 			continue
 		}
 		k.known.Assignments = append(slices.Clip(k.known.Assignments), stored.rows...)
 		d.s.cache.put(key, at, k, since)
 		decisions, _ = d.snap.Decide(d.q, k.known, now)
-		return d.snap.Answer(who, decisions), true, unread()
+		return d.snap.Answer(who, decisions), true, attributesErr()
 	}
 }
 
-// guess returns what to store for the unit if it is new.
-func (d deciding) guess(now time.Time, unread func() error) []experiment.Assignment {
-	if _, fresh := d.snap.Decide(d.q, experiment.Known{}, now); unread() == nil {
+// assignmentsIfNew returns the assignments to store if the unit is new.
+func (d decideAttempt) assignmentsIfNew(now time.Time, attributesErr func() error) []experiment.Assignment {
+	if _, fresh := d.snap.Decide(d.q, experiment.Known{}, now); attributesErr() == nil {
 		return fresh
 	}
 	return nil
 }
 
-// dependsOnAttributes reports whether other attributes might have led to another decision. Then
-// another node may have been told them, and have enrolled the unit since its rows were read here.
-func dependsOnAttributes(d experiment.Decision) bool {
-	return d.Reason == experiment.ReasonNotEligible || d.Reason == experiment.ReasonRuleFailed || d.Reason == experiment.ReasonPrerequisite
+// dependsOnAttributes reports whether other attributes might have led to another decision. In that case, another node
+// may have received such attributes and enrolled the unit since it was cached here. An experiment that ships enrolls no
+// units, but its prerequisites may.
+func (d decideAttempt) dependsOnAttributes(made experiment.Decision) bool {
+	byRule := made.Reason == experiment.ReasonNotEligible || made.Reason == experiment.ReasonRuleFailed
+	return byRule && !d.snap.Ships(made.Experiment) || made.Reason == experiment.ReasonPrerequisite
 }
 
-// knownOf returns all that is stored about a unit, from memory unless it is to be
-// read afresh. It is current if no other version than that of the moment is in force; otherwise
-// it must not be used.
-func (s *Store) knownOf(ctx context.Context, key experiment.UnitKey, at period, afresh bool) (k kept, current bool, err error) {
-	if k, ok := s.cache.get(key, at); ok && !afresh {
-		k.remembered = true
+// loadUnit returns the stored data of a unit, from the cache unless skipCache is set. If current is false, the
+// definitions have changed and the data must not be used.
+func (s *Store) loadUnit(ctx context.Context, key experiment.UnitKey, at cachePeriod, skipCache bool) (k unitState, current bool, err error) {
+	if k, ok := s.cache.get(key, at); ok && !skipCache {
+		k.fromCache = true
 		s.metrics.cacheHits.Inc()
 		return k, true, nil
 	}
 	s.metrics.cacheMisses.Inc()
-	since := s.cache.forgets.Load()
-	found, err := s.lookups.do(ctx, key, 1)
-	if err != nil || found.version != at.version || found.lists != at.version {
-		return kept{}, false, err
+	since := s.cache.invalidations.Load()
+	found, err := s.lookups.submit(ctx, key, 1)
+	if err != nil || found.version != at.version || found.listsVersion != at.version {
+		return unitState{}, false, err
 	}
-	s.cache.put(key, at, found.kept, since)
-	return found.kept, true, nil
+	s.cache.put(key, at, found.unitState, since)
+	return found.unitState, true, nil
 }

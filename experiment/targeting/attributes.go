@@ -9,15 +9,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment/internal/sent"
 )
 
-// Attributes returns a program's attributes as a node would have them after their way through JSON,
-// and false if it would refuse or leave out any. It does not change in, but may return it.
+// Attributes normalizes an application's attributes to what a node would decode from their JSON form. It returns false
+// if a node would reject or drop any of them. It does not modify in, but may return it.
 func Attributes(in map[string]any) (map[string]any, bool) {
 	if len(in) > sent.MaxAttributes {
 		return nil, false
 	}
 	out, shared := in, true
 	for name, v := range in {
-		if asItIs(v) {
+		if survivesJSON(v) {
 			continue
 		}
 		if shared {
@@ -35,20 +35,21 @@ func Attributes(in map[string]any) (map[string]any, bool) {
 		if len(left) > 0 {
 			return nil, false
 		}
-		delete(out, name) // null is not there
+		delete(out, name) // A null attribute counts as absent.
 		maps.Copy(out, read)
 	}
 	return out, true
 }
 
-func asItIs(v any) bool {
+// survivesJSON reports whether a JSON round trip leaves v unchanged.
+func survivesJSON(v any) bool {
 	switch v := v.(type) {
 	case bool, int64:
 		return true
 	case string:
 		return len(v) <= sent.MaxAttributeBytes && utf8.ValidString(v)
 	case float64:
-		return v != math.Trunc(v) && !math.IsNaN(v) // a whole one is written as an integer
+		return v != math.Trunc(v) && !math.IsNaN(v) // A whole float is encoded as an integer.
 	}
 	return false
 }

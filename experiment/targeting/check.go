@@ -11,7 +11,7 @@ import (
 	"cel.dev/cel-go/common/types"
 )
 
-// synonyms are what other languages call a function.
+// synonyms maps function names from other languages to their equivalents in rules.
 var synonyms = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"count": "size", "len": "size", "length": "size",
 	"has": `"age" in attributes`, "exist": `"age" in attributes`, "isset": `"age" in attributes`, "defined": `"age" in attributes`,
@@ -22,11 +22,11 @@ var synonyms = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"float": "double", "number": "double", "str": "string", "ingroup": "segment", "insegment": "segment", "cohort": "segment",
 }
 
-// clocks are functions that other languages have, and rules must not.
-var clocks = []string{"now", "today", "current_date", "current_timestamp", "time"} //nolint:gochecknoglobals // a constant list
+// clockFunctions lists time functions of other languages, which rules must not have.
+var clockFunctions = []string{"now", "today", "current_date", "current_timestamp", "time"} //nolint:gochecknoglobals // a constant list
 
-// checkFunction tells of functions that are not there, or not written like this.
-func (n *names) checkFunction(e ast.Expr) error {
+// checkFunction returns an error for an unknown function, or for a call in the wrong form.
+func (n *resolver) checkFunction(e ast.Expr) error {
 	call := e.AsCall()
 	name := call.FunctionName()
 	if strings.Trim(name[:1], "@_!-") == "" && !call.IsMemberFunction() {
@@ -34,24 +34,25 @@ func (n *names) checkFunction(e ast.Expr) error {
 	}
 	usage, ok := functions[name]
 	switch lower := strings.ToLower(name); {
-	case ok && (name == "size" || strings.Contains(usage, "."+name) == call.IsMemberFunction()) && !expanded(usage):
+	case ok && (name == "size" || strings.Contains(usage, "."+name) == call.IsMemberFunction()) && !isMacro(usage):
 		return nil
 	case ok:
 		return n.fail(e, name+" is not written like this", "write it as in "+usage)
-	case slices.Contains(clocks, lower):
+	case slices.Contains(clockFunctions, lower):
 		return n.fail(e, "a rule has no clock, so that all nodes give the same answer", "let the experiment start and end instead")
 	default:
-		return n.fail(e, "there is no function "+name, "write "+near(lower))
+		return n.fail(e, "there is no function "+name, "write "+suggestFunction(lower))
 	}
 }
 
-// expanded reports whether no call is left of a function that is written as in usage.
-func expanded(usage string) bool {
+// isMacro reports whether the function with the given usage is rewritten during compilation, so that a correct use
+// leaves no call in the tree.
+func isMacro(usage string) bool {
 	return strings.Contains(usage, "(tag,") || strings.HasPrefix(usage, "segment(")
 }
 
-// near returns how to write the function that name probably stands for, or all of them.
-func near(name string) string {
+// suggestFunction returns the usage of the function that name most likely means, or a list of all functions.
+func suggestFunction(name string) string {
 	if known, ok := synonyms[name]; ok {
 		if usage, ok := functions[known]; ok {
 			return usage
@@ -60,7 +61,7 @@ func near(name string) string {
 	}
 	best, least := "", 3
 	for _, known := range slices.Sorted(maps.Keys(functions)) {
-		if d := distance(name, strings.ToLower(known)); d < least {
+		if d := editDistance(name, strings.ToLower(known)); d < least {
 			best, least = functions[known], d
 		}
 	}
@@ -70,8 +71,8 @@ func near(name string) string {
 	return best
 }
 
-// distance returns how many letters to add, remove or replace to get from a to b.
-func distance(a, b string) int {
+// editDistance returns the Levenshtein distance between a and b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -90,11 +91,11 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// checkTypes refuses what CEL's types allow and no facts can make true.
+// checkTypes rejects rules that pass CEL's type check but can never work as intended.
 func checkTypes(tree *ast.AST) error {
-	n := names{info: tree.SourceInfo()}
+	n := resolver{info: tree.SourceInfo()}
 	if t := tree.GetType(tree.Expr().ID()); t.Kind() != types.BoolKind && t.Kind() != types.DynKind {
-		return n.fail(tree.Expr(), fmt.Sprintf("this is %s, never true or false", wordTypes(t.String())), `write a comparison, as in age >= 18`)
+		return n.fail(tree.Expr(), fmt.Sprintf("this is %s, never true or false", describeTypes(t.String())), `write a comparison, as in age >= 18`)
 	}
 	var first error
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
@@ -108,17 +109,17 @@ func checkTypes(tree *ast.AST) error {
 			fallthrough
 		case operators.Equals, operators.NotEquals:
 			if first == nil {
-				first = n.checkSides(e, tree.GetType(args[0].ID()), tree.GetType(args[1].ID()))
+				first = n.checkOperands(e, tree.GetType(args[0].ID()), tree.GetType(args[1].ID()))
 			}
 		}
 	}))
 	return first
 }
 
-// checkSides refuses to compare versions and times with attributes, which are neither.
-func (n *names) checkSides(e ast.Expr, left, right *types.Type) error {
+// checkOperands rejects a comparison of a version or a timestamp with an unconverted attribute.
+func (n *resolver) checkOperands(e ast.Expr, left, right *types.Type) error {
 	for i, pair := range [][2]*types.Type{{left, right}, {right, left}} {
-		name, ok := strings.CutPrefix(identifier(e.AsCall().Args()[i]), variable(attribute, ""))
+		name, ok := strings.CutPrefix(identifierName(e.AsCall().Args()[i]), variableName(varAttribute, ""))
 		if !ok {
 			continue
 		}
@@ -133,16 +134,16 @@ func (n *names) checkSides(e ast.Expr, left, right *types.Type) error {
 	return nil
 }
 
-// checkOrder refuses to put numbers and versions in the order of letters, where 10
-// comes before 9.
-func (n *names) checkOrder(e ast.Expr, symbol string) error {
+// checkOrder rejects an ordering comparison with a string literal that looks like a number or a version, because "10"
+// sorts before "9".
+func (n *resolver) checkOrder(e ast.Expr, symbol string) error {
 	for i, arg := range e.AsCall().Args() {
-		text, ok := constant(arg)
+		text, ok := stringLiteral(arg)
 		if !ok || strings.Trim(strings.TrimPrefix(text, "v"), "0123456789.") != "" || strings.Trim(text, "v.") == "" {
 			continue
 		}
 		other := "app"
-		if name, ok := strings.CutPrefix(identifier(e.AsCall().Args()[1-i]), variable(attribute, "")); ok {
+		if name, ok := strings.CutPrefix(identifierName(e.AsCall().Args()[1-i]), variableName(varAttribute, "")); ok {
 			other = name
 		}
 		hint := fmt.Sprintf("write version(%s) %s version(%q)", other, symbol, text)
@@ -154,7 +155,7 @@ func (n *names) checkOrder(e ast.Expr, symbol string) error {
 	return nil
 }
 
-func identifier(e ast.Expr) string {
+func identifierName(e ast.Expr) string {
 	if e.Kind() == ast.IdentKind {
 		return e.AsIdent()
 	}

@@ -8,8 +8,7 @@ import (
 	"cel.dev/cel-go/common/operators"
 )
 
-// Error says what is wrong with the text of a rule. Line and Column count from 1, in
-// characters.
+// Error is a compile error in a rule. Line and Column start at 1 and count characters.
 type Error struct {
 	Line, Column int
 	Problem      string
@@ -24,10 +23,10 @@ func (e *Error) Error() string {
 	return text
 }
 
-// syntaxError words the first of CEL's errors, unless text has something from another
-// language: CEL often finds that only after it stumbled.
+// syntaxError converts CEL's first parse error to a readable Error. If text contains syntax from another language, it
+// reports that instead, because CEL's error is often at a later position.
 func syntaxError(text string, found []*common.Error) *Error {
-	if foreign := findForeign(text); foreign != nil {
+	if foreign := findForeignSyntax(text); foreign != nil {
 		return foreign
 	}
 	first := found[0]
@@ -60,7 +59,7 @@ func syntaxError(text string, found []*common.Error) *Error {
 	return out
 }
 
-// typeError words an error of CEL's type checker.
+// typeError converts an error of CEL's type checker to a readable Error.
 func typeError(e *common.Error) *Error {
 	out := &Error{Line: e.Location.Line(), Column: e.Location.Column() + 1, Problem: e.Message}
 	rest, ok := strings.CutPrefix(e.Message, "found no matching overload for '")
@@ -83,12 +82,12 @@ func typeError(e *common.Error) *Error {
 	if _, ok := functions[operator]; !ok {
 		operator = strings.NewReplacer("_", "", "@", "").Replace(operator)
 	}
-	out.Problem = fmt.Sprintf("%s does not work with %s", operator, wordTypes(operands))
+	out.Problem = fmt.Sprintf("%s does not work with %s", operator, describeTypes(operands))
 	return out
 }
 
-// wordTypes says "(string, int)" in words.
-func wordTypes(operands string) string {
+// describeTypes converts a list of CEL types, such as "(string, int)", to plain words.
+func describeTypes(operands string) string {
 	operands = strings.NewReplacer("(", "", ")", "", ".", ", ").Replace(strings.ReplaceAll(operands, "google.protobuf.", ""))
 	words := strings.Split(operands, ", ")
 	for i, word := range words {

@@ -9,46 +9,46 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Everything that a rule asks of its facts is a variable whose name begins with one of
-// these. An attribute can thus have any name, also one that means something in CEL.
+// Every input of a rule is a CEL variable whose name has one of these prefixes. An attribute can therefore have any
+// name, even one that is reserved in CEL.
 const (
-	attribute = 'a' // its value
-	condition = 'c' // its value, which has to be true or false
-	presence  = 'p' // whether there is one
-	segment   = 's' // whether the unit is in it
-	unit      = 'u' // id or type
+	varAttribute = 'a' // the value of an attribute
+	varCondition = 'c' // the value of an attribute that must be a boolean
+	varPresence  = 'p' // whether an attribute is present
+	varSegment   = 's' // whether the unit is in a segment
+	varUnit      = 'u' // the unit's ID or type
 )
 
-func variable(what byte, name string) string { return string(what) + ":" + name }
+func variableName(prefix byte, name string) string { return string(prefix) + ":" + name }
 
-// facts answers what a rule asks.
-type facts struct{ experiment.Facts }
+// activation resolves the variables of a rule from experiment.Facts.
+type activation struct{ experiment.Facts }
 
-var _ interpreter.Activation = (*facts)(nil)
+var _ interpreter.Activation = (*activation)(nil)
 
-// Parent is there for CEL: nothing surrounds the facts.
-func (*facts) Parent() interpreter.Activation { return nil }
+// Parent implements interpreter.Activation. There is no enclosing scope.
+func (*activation) Parent() interpreter.Activation { return nil }
 
-// ResolveName returns the value of a variable, or the error that there is none.
-func (f *facts) ResolveName(variable string) (any, bool) {
+// ResolveName returns the value of a variable, or a CEL error value if the facts do not provide it.
+func (f *activation) ResolveName(variable string) (any, bool) {
 	if len(variable) < 2 || variable[1] != ':' {
 		return nil, false
 	}
 	name := variable[2:]
 	switch variable[0] {
-	case attribute:
+	case varAttribute:
 		if v, ok := f.Attribute(name); ok {
 			return v, true
 		}
-		return types.WrapErr(missing(name)), true
-	case condition:
-		return f.condition(name), true
-	case presence:
+		return types.WrapErr(missingAttribute(name)), true
+	case varCondition:
+		return f.resolveCondition(name), true
+	case varPresence:
 		_, ok := f.Attribute(name)
 		return ok, true
-	case segment:
-		return f.segment(name), true
-	case unit:
+	case varSegment:
+		return f.resolveSegment(name), true
+	case varUnit:
 		if name == "id" {
 			return f.Unit.ID, true
 		}
@@ -57,37 +57,37 @@ func (f *facts) ResolveName(variable string) (any, bool) {
 	return nil, false
 }
 
-func (f *facts) condition(name string) any {
+func (f *activation) resolveCondition(name string) any {
 	v, ok := f.Attribute(name)
 	if !ok {
-		return types.WrapErr(missing(name))
+		return types.WrapErr(missingAttribute(name))
 	}
 	if _, ok := v.(bool); !ok {
-		return types.WrapErr(unclear("needs true or false as the attribute %s, which is %s in this request", name, kind(types.DefaultTypeAdapter.NativeToValue(v))))
+		return types.WrapErr(evalErrorf("needs true or false as the attribute %s, which is %s in this request", name, kindName(types.DefaultTypeAdapter.NativeToValue(v))))
 	}
 	return v
 }
 
-func (f *facts) segment(name string) any {
+func (f *activation) resolveSegment(name string) any {
 	if f.InSegment == nil {
-		return types.WrapErr(unclear("needs the segment %s, and there are no segments here", name))
+		return types.WrapErr(evalErrorf("needs the segment %s, and there are no segments here", name))
 	}
 	in, err := f.InSegment(name)
 	if err != nil {
-		return types.WrapErr(unclear("needs the segment %s: %w", name, err))
+		return types.WrapErr(evalErrorf("needs the segment %s: %w", name, err))
 	}
 	return in
 }
 
-// factsError says why facts do not tell whether a rule holds.
-type factsError struct{ error }
+// evalError says why a rule cannot be evaluated for the given facts.
+type evalError struct{ error }
 
-func (e *factsError) Unwrap() error { return e.error }
+func (e *evalError) Unwrap() error { return e.error }
 
-func unclear(format string, args ...any) *factsError {
-	return &factsError{fmt.Errorf(format, args...)}
+func evalErrorf(format string, args ...any) *evalError {
+	return &evalError{fmt.Errorf(format, args...)}
 }
 
-func missing(name string) *factsError {
-	return unclear("needs the attribute %s, which the request does not have", name)
+func missingAttribute(name string) *evalError {
+	return evalErrorf("needs the attribute %s, which the request does not have", name)
 }

@@ -6,8 +6,8 @@ import (
 	"unicode"
 )
 
-// foreign is what people write who know another language, with what to write here.
-var foreign = map[string]string{ //nolint:gochecknoglobals // a constant table
+// foreignSyntax maps operators and keywords of other languages to their equivalents in rules.
+var foreignSyntax = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"=": "==", "===": "==", "!==": "!=", "<>": "!=", "=~": "email.matches(\"x\")", "~": "email.matches(\"x\")",
 	"=>": ">=", "=<": "<=", "≥": ">=", "≤": "<=", "≠": "!=",
 	"&": "&&", "|": "||", "–": "-", "—": "-", "$": "the name alone", "@": "the name alone",
@@ -20,9 +20,9 @@ const (
 	symbols    = "=!<>&|~≥≤≠–—$@"
 )
 
-// findForeign returns the first thing in text, outside of quotes, that no rule has. Some
-// are also names, so it is asked about texts only that are no rules.
-func findForeign(text string) *Error {
+// findForeignSyntax returns an error for the first foreign token outside string literals, or nil. Some of these tokens
+// are valid attribute names, so call it only for a text that has failed to parse.
+func findForeignSyntax(text string) *Error {
 	s := scanner{text: []rune(text), line: 1, column: 1}
 	for s.at < len(s.text) {
 		start := s
@@ -36,12 +36,12 @@ func findForeign(text string) *Error {
 			return start.fail(fmt.Sprintf("%c is a quotation mark of word processors", r), `write "`)
 		case unicode.IsLetter(r) || r == '_':
 			word := s.take(func(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) })
-			if err := start.word(word, s); err != nil {
+			if err := start.checkWord(word, s); err != nil {
 				return err
 			}
 		case strings.ContainsRune(symbols, r):
 			symbol := s.take(func(r rune) bool { return strings.ContainsRune(symbols, r) })
-			if instead := foreign[symbol]; instead != "" {
+			if instead := foreignSyntax[symbol]; instead != "" {
 				return start.fail(symbol+" has no meaning here", "write "+instead)
 			}
 		case r > unicode.MaxASCII && unicode.IsSpace(r):
@@ -53,7 +53,7 @@ func findForeign(text string) *Error {
 	return nil
 }
 
-// scanner is a place in a text.
+// scanner is a position in the text of a rule.
 type scanner struct {
 	text             []rune
 	at, line, column int
@@ -75,7 +75,7 @@ func (s *scanner) take(belongs func(rune) bool) string {
 	return string(s.text[start:s.at])
 }
 
-// skipQuoted reports whether the text that begins here ends.
+// skipQuoted skips the string literal at the current position, and reports whether the literal is terminated.
 func (s *scanner) skipQuoted(quote rune) bool {
 	for s.next(); s.at < len(s.text); s.next() {
 		switch s.text[s.at] {
@@ -91,10 +91,10 @@ func (s *scanner) skipQuoted(quote rune) bool {
 	return false
 }
 
-// word returns what is wrong with a word that begins at s, with the text that follows it.
-func (s *scanner) word(word string, after scanner) *Error {
+// checkWord returns an error if the word that starts at s is foreign syntax. after is the position behind the word.
+func (s *scanner) checkWord(word string, after scanner) *Error {
 	if s.at > 0 && s.text[s.at-1] == '.' {
-		return nil // email.contains
+		return nil // A method name, as in email.contains, is valid.
 	}
 	rest := strings.TrimSpace(string(after.text[after.at:]))
 	lower := strings.ToLower(word)
@@ -105,8 +105,8 @@ func (s *scanner) word(word string, after scanner) *Error {
 		return s.fail("there is no "+word+" in", `write !(plan in ["pro", "team"])`)
 	case word != "in" && lower == "in":
 		return s.fail(word+" has no meaning here", "write in")
-	case foreign[lower] != "" && !strings.HasPrefix(rest, "("):
-		return s.fail(word+" has no meaning here", "write "+foreign[lower])
+	case foreignSyntax[lower] != "" && !strings.HasPrefix(rest, "("):
+		return s.fail(word+" has no meaning here", "write "+foreignSyntax[lower])
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// functions are those that a rule may call, each with how it is written.
+// functions maps each function that a rule may call to an example of its usage.
 var functions = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"all":        `tags.all(tag, tag != "x")`,
 	"contains":   `email.contains("x")`,
@@ -32,11 +32,11 @@ var functions = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"version":    `version("2.10")`,
 }
 
-// language is CEL as rules have it, without the names of any one rule. To set it up
-// takes longer than to compile a rule.
-var language = sync.OnceValues(func() (*cel.Env, error) { //nolint:gochecknoglobals // set once, never changed
-	// CEL writes into an error the node where it came up, also into this one that all programs
-	// share, unless that is already done.
+// baseEnv returns the CEL environment of all rules, without the variables of any one rule. It is shared, because
+// creating it takes longer than compiling a rule.
+var baseEnv = sync.OnceValues(func() (*cel.Env, error) { //nolint:gochecknoglobals // set once, never changed
+	// CEL labels an unlabeled error with the node where it occurred, even this error, which all programs share.
+	// Labeling it in advance avoids a data race.
 	types.LabelErrNode(-1, types.NoSuchOverloadErr())
 
 	var standard []*env.Function
@@ -66,7 +66,7 @@ var language = sync.OnceValues(func() (*cel.Env, error) { //nolint:gochecknoglob
 func lowerASCII(v ref.Val) ref.Val {
 	text, ok := v.(types.String)
 	if !ok {
-		return types.WrapErr(unclear("needs text for lowerAscii, not %s", kind(v)))
+		return types.WrapErr(evalErrorf("needs text for lowerAscii, not %s", kindName(v)))
 	}
 	return types.String(strings.Map(func(r rune) rune {
 		if 'A' <= r && r <= 'Z' {
@@ -87,18 +87,18 @@ func toTimestamp(v ref.Val) ref.Val {
 		}
 		return types.Timestamp{Time: t}
 	default:
-		return types.WrapErr(unclear(`needs text such as "2026-01-31" for timestamp, not %s`, kind(v)))
+		return types.WrapErr(evalErrorf(`needs text such as "2026-01-31" for timestamp, not %s`, kindName(v)))
 	}
 }
 
-// parseTime also takes a day alone, which begins at midnight UTC.
+// parseTime parses an RFC 3339 time, or a date, which means midnight UTC.
 func parseTime(text string) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, time.DateOnly} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t.UTC(), nil
 		}
 	}
-	return time.Time{}, unclear(`needs a timestamp such as 2026-01-31 or 2026-01-31T08:00:00Z, not %q`, text)
+	return time.Time{}, evalErrorf(`needs a timestamp such as 2026-01-31 or 2026-01-31T08:00:00Z, not %q`, text)
 }
 
 func toVersion(v ref.Val) ref.Val {
@@ -111,7 +111,7 @@ func toVersion(v ref.Val) ref.Val {
 			return types.WrapErr(err)
 		}
 		return key
-	default: // also numbers: 2.10 and 2.1 are the same one
-		return types.WrapErr(unclear(`needs text such as "2.10" for version, not %s`, kind(v)))
+	default: // Numbers are rejected too, because 2.10 and 2.1 are the same number.
+		return types.WrapErr(evalErrorf(`needs text such as "2.10" for version, not %s`, kindName(v)))
 	}
 }

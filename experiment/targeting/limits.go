@@ -7,11 +7,11 @@ import (
 	"cel.dev/cel-go/common/ast"
 )
 
-// Bounds of what a rule may cost to compile, which every node pays before it enrols the next
-// unit. Within them the dearest known rule takes a tenth of a second, and usual ones a thousandth.
+// Limits on the cost of compiling a rule, which every node does before it enrolls the next unit. Within these limits,
+// the most expensive known rule takes 100 ms, and typical rules take 1 ms.
 const (
-	maxNesting    = 20 // checking types takes cubic time in it
-	maxWideRanges = 16 // to ignore case in one, every letter of it is looked at
+	maxNesting    = 20 // type checking takes cubic time in the depth
+	maxWideRanges = 16 // case folding visits every character of a range
 )
 
 var (
@@ -19,10 +19,10 @@ var (
 	wideRange   = regexp.MustCompile(`-(\\x\{|[^\x00-\xff])`)
 )
 
-// CheckLimits returns an *Error for a rule that would take too long to compile. It is for new
-// rules: Compile also takes what was stored before there were limits, and names other mistakes.
+// CheckLimits returns an *Error for a rule that would take too long to compile. Use it for new rules only. Compile also
+// accepts rules that were stored before these limits existed, and reports all other errors.
 func CheckLimits(text string) error {
-	env, err := language()
+	env, err := baseEnv()
 	if err != nil || len(text) > maxBytes {
 		return err
 	}
@@ -31,12 +31,12 @@ func CheckLimits(text string) error {
 		return nil
 	}
 	root := ast.NavigateAST(tree.NativeRep())
-	if n := nesting(root); n > maxNesting {
+	if n := nestingDepth(root); n > maxNesting {
 		return &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("lists and loops nest at most %d deep, a loop counted with its list, and here %d", maxNesting, n), Hint: "write one flat list"}
 	}
 	ranges := 0
 	for _, e := range ast.MatchDescendants(root, ast.KindMatcher(ast.LiteralKind)) {
-		if pattern, ok := constant(e); ok && ignoresCase.MatchString(pattern) {
+		if pattern, ok := stringLiteral(e); ok && ignoresCase.MatchString(pattern) {
 			ranges += len(wideRange.FindAllString(pattern, -1))
 		}
 	}
@@ -46,15 +46,15 @@ func CheckLimits(text string) error {
 	return nil
 }
 
-// nesting returns how deep lists may be within each other in e.
-func nesting(e ast.NavigableExpr) int {
+// nestingDepth returns the maximum depth to which lists can be nested in e.
+func nestingDepth(e ast.NavigableExpr) int {
 	deepest, all := 0, 0
 	for _, child := range e.Children() {
-		n := nesting(child)
+		n := nestingDepth(child)
 		deepest, all = max(deepest, n), all+n
 	}
 	if e.Kind() == ast.ComprehensionKind {
-		return 1 + all // its variable carries the depth of its list into its body
+		return 1 + all // The loop variable carries the depth of its list into the body.
 	}
 	if e.Kind() == ast.ListKind {
 		return 1 + deepest

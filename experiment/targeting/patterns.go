@@ -9,15 +9,16 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// maxInstructions bounds the patterns of a rule together: x{1000} is short and large.
+// maxInstructions limits the total compiled size of a rule's patterns. A short pattern such as x{1000} can compile to a
+// large program.
 const maxInstructions = 5000
 
-// patterns has the number of instructions of each pattern of a rule. CEL estimates
-// what a match costs by the length of the pattern.
-type patterns map[string]int
+// patternSizes maps each pattern of a rule to its number of instructions. It replaces CEL's cost estimate, which uses
+// the length of the pattern.
+type patternSizes map[string]int
 
-// CallCost is asked by CEL after each call of a function.
-func (p patterns) CallCost(function, _ string, args []ref.Val, _ ref.Val) *uint64 {
+// CallCost returns the cost of a call of matches. CEL calls it after each function call.
+func (p patternSizes) CallCost(function, _ string, args []ref.Val, _ ref.Val) *uint64 {
 	if function != "matches" || len(args) != 2 {
 		return nil
 	}
@@ -26,10 +27,10 @@ func (p patterns) CallCost(function, _ string, args []ref.Val, _ ref.Val) *uint6
 	return new(1 + uint64(len(text)*p[string(pattern)]/20)) //nolint:gosec // lengths are not negative
 }
 
-// checkPattern tells where a pattern is wrong.
-func (n *names) checkPattern(e ast.Expr) error {
+// checkPattern validates a regular expression and records its size.
+func (n *resolver) checkPattern(e ast.Expr) error {
 	n.costly = true
-	text, ok := constant(e)
+	text, ok := stringLiteral(e)
 	if !ok {
 		return n.fail(e, "the pattern is not in quotes", `write it as in email.matches("@shop[.]")`)
 	}

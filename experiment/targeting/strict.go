@@ -12,38 +12,38 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// strict replaces CEL's comparisons. CEL says that 18 is not "18", and so a rule with
-// quotes too many would exclude everybody without a word.
-func strict(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+// strictComparisons replaces CEL's comparisons with versions that fail on mismatched types. In CEL, 18 == "18" is
+// false, so a rule with superfluous quotes would silently exclude every unit.
+func strictComparisons(node interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 	call, ok := node.(interpreter.InterpretableCall)
 	if !ok || len(call.Args()) == 0 {
 		return node, nil
 	}
 	args := call.Args()
 	last, isConstant := args[len(args)-1].(interpreter.InterpretableConst)
-	b := binary{call: call, left: args[0], right: args[len(args)-1]}
+	b := comparison{call: call, left: args[0], right: args[len(args)-1]}
 	switch call.Function() {
 	case operators.Equals, operators.NotEquals:
-		b.decide = equal(call.Function() == operators.Equals)
+		b.compare = compareEqual(call.Function() == operators.Equals)
 	case operators.Less:
-		b.decide = ordered(func(sign types.Int) bool { return sign < 0 })
+		b.compare = compareOrdered(func(sign types.Int) bool { return sign < 0 })
 	case operators.LessEquals:
-		b.decide = ordered(func(sign types.Int) bool { return sign <= 0 })
+		b.compare = compareOrdered(func(sign types.Int) bool { return sign <= 0 })
 	case operators.Greater:
-		b.decide = ordered(func(sign types.Int) bool { return sign > 0 })
+		b.compare = compareOrdered(func(sign types.Int) bool { return sign > 0 })
 	case operators.GreaterEquals:
-		b.decide = ordered(func(sign types.Int) bool { return sign >= 0 })
+		b.compare = compareOrdered(func(sign types.Int) bool { return sign >= 0 })
 	case operators.In:
-		b.decide = among
+		b.compare = inList
 		if isConstant {
-			b.decide = amongTexts(last.Value())
+			b.compare = inConstantList(last.Value())
 		}
 	case "matches":
 		pattern, err := regexp.Compile(string(last.Value().(types.String)))
 		if err != nil {
 			return nil, err
 		}
-		b.decide = matching(pattern)
+		b.compare = matchPattern(pattern)
 	case "duration", "lowerAscii", "timestamp", "version":
 		if !isConstant {
 			return node, nil
@@ -59,21 +59,21 @@ func strict(node interpreter.InterpretableV2) (interpreter.InterpretableV2, erro
 	return &b, nil
 }
 
-// binary is a comparison of two values, neither of them an error. Its decide returns
-// nil for values that cannot be compared.
-type binary struct {
+// comparison compares two values, and propagates an error in either operand. Its compare function returns nil for
+// values that cannot be compared.
+type comparison struct {
 	call        interpreter.InterpretableCall
 	left, right interpreter.InterpretableV2
-	decide      func(l, r ref.Val) ref.Val
+	compare     func(l, r ref.Val) ref.Val
 }
 
-func (b *binary) ID() int64 { return b.call.ID() }
+func (b *comparison) ID() int64 { return b.call.ID() }
 
-func (b *binary) Eval(vars interpreter.Activation) ref.Val {
+func (b *comparison) Eval(vars interpreter.Activation) ref.Val {
 	return interpreter.EvalActivation(vars, b.Exec)
 }
 
-func (b *binary) Exec(frame *interpreter.ExecutionFrame) ref.Val {
+func (b *comparison) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	l := b.left.Exec(frame)
 	if types.IsError(l) {
 		return l
@@ -82,9 +82,9 @@ func (b *binary) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	if types.IsError(r) {
 		return r
 	}
-	out := b.decide(l, r)
+	out := b.compare(l, r)
 	if out == nil {
-		return types.WrapErr(unclear("cannot compare %s with %s", describe(b.left, l), describe(b.right, r)))
+		return types.WrapErr(evalErrorf("cannot compare %s with %s", describeOperand(b.left, l), describeOperand(b.right, r)))
 	}
 	if costs := frame.CostTracker(); costs != nil {
 		costs.EvalBinary(frame, b.ID(), b.call, l, r, out)
@@ -92,17 +92,17 @@ func (b *binary) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	return out
 }
 
-func equal(want bool) func(l, r ref.Val) ref.Val {
+func compareEqual(want bool) func(l, r ref.Val) ref.Val {
 	return func(l, r ref.Val) ref.Val {
 		same := types.Equal(l, r) == types.True
-		if !same && kind(l) != kind(r) {
+		if !same && kindName(l) != kindName(r) {
 			return nil
 		}
 		return types.Bool(same == want)
 	}
 }
 
-func ordered(holds func(sign types.Int) bool) func(l, r ref.Val) ref.Val {
+func compareOrdered(holds func(sign types.Int) bool) func(l, r ref.Val) ref.Val {
 	return func(l, r ref.Val) ref.Val {
 		comparer, ok := l.(traits.Comparer)
 		if !ok {
@@ -116,9 +116,9 @@ func ordered(holds func(sign types.Int) bool) func(l, r ref.Val) ref.Val {
 	}
 }
 
-// among reports whether l is an element of r. A list without any element of l's kind
-// was meant for something else.
-func among(l, r ref.Val) ref.Val {
+// inList reports whether l is an element of r. It returns nil for a non-empty list without any element of the kind of
+// l, which is probably a mistake.
+func inList(l, r ref.Val) ref.Val {
 	list, ok := r.(traits.Lister)
 	if !ok {
 		return nil
@@ -129,7 +129,7 @@ func among(l, r ref.Val) ref.Val {
 		if types.Equal(l, element) == types.True {
 			return types.True
 		}
-		alike = alike || kind(l) == kind(element)
+		alike = alike || kindName(l) == kindName(element)
 	}
 	if !alike {
 		return nil
@@ -137,17 +137,18 @@ func among(l, r ref.Val) ref.Val {
 	return types.False
 }
 
-// amongTexts is among for a list that is part of the rule, often a long one of texts.
-func amongTexts(list ref.Val) func(l, r ref.Val) ref.Val {
+// inConstantList is inList for a list literal. It uses a set if all elements are strings, because such lists are often
+// long.
+func inConstantList(list ref.Val) func(l, r ref.Val) ref.Val {
 	lister, ok := list.(traits.Lister)
 	if !ok {
-		return among
+		return inList
 	}
 	texts := map[types.String]bool{}
 	for it := lister.Iterator(); it.HasNext() == types.True; {
 		text, ok := it.Next().(types.String)
 		if !ok {
-			return among
+			return inList
 		}
 		texts[text] = true
 	}
@@ -155,11 +156,11 @@ func amongTexts(list ref.Val) func(l, r ref.Val) ref.Val {
 		if text, ok := l.(types.String); ok {
 			return types.Bool(texts[text])
 		}
-		return among(l, r)
+		return inList(l, r)
 	}
 }
 
-func matching(pattern *regexp.Regexp) func(l, r ref.Val) ref.Val {
+func matchPattern(pattern *regexp.Regexp) func(l, r ref.Val) ref.Val {
 	return func(l, _ ref.Val) ref.Val {
 		text, ok := l.(types.String)
 		if !ok {
@@ -169,20 +170,20 @@ func matching(pattern *regexp.Regexp) func(l, r ref.Val) ref.Val {
 	}
 }
 
-// describe says what v is, and which attribute it came from.
-func describe(node interpreter.InterpretableV2, v ref.Val) string {
+// describeOperand returns the kind of v and, if v came from an attribute, the attribute's name.
+func describeOperand(node interpreter.InterpretableV2, v ref.Val) string {
 	if source, ok := node.(interpreter.InterpretableAttribute); ok {
 		if named, ok := source.Attr().(interpreter.NamespacedAttribute); ok {
-			if name, ok := strings.CutPrefix(named.CandidateVariableNames()[0], variable(attribute, "")); ok {
-				return fmt.Sprintf("%s, which is %s in this request,", name, kind(v))
+			if name, ok := strings.CutPrefix(named.CandidateVariableNames()[0], variableName(varAttribute, "")); ok {
+				return fmt.Sprintf("%s, which is %s in this request,", name, kindName(v))
 			}
 		}
 	}
-	return kind(v)
+	return kindName(v)
 }
 
-// kind names the kind of a value. Numbers are of one kind, whatever their type.
-func kind(v ref.Val) string {
+// kindName returns the kind of a value in words. All numeric types are one kind.
+func kindName(v ref.Val) string {
 	switch v.(type) {
 	case types.String:
 		return "text"

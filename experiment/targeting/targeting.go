@@ -1,14 +1,12 @@
-// Package targeting compiles the rules that say who an experiment is for, such as
+// Package targeting compiles the targeting rules that define the audience of an experiment, such as
 //
 //	country == "DE" && version(app) >= version("2.10") && !segment("staff")
 //
-// The language is CEL without its maps, messages and null. Names are attributes of
-// the request; nobody declares them. It differs from CEL where CEL would quietly
-// exclude everybody: to compare an attribute with a value of another kind is an
-// error, not false.
+// The language is CEL without maps, messages and null. Identifiers are attributes of the request and need no
+// declaration. Unlike in CEL, comparing an attribute with a value of another kind is an error, because a result of
+// false would silently exclude every unit.
 //
-// A rule depends on its facts alone: there is no clock, no random number and no time
-// zone, so that every node gives the same answer.
+// A rule depends only on its facts. It has no clock, random numbers or time zone, so every node gets the same result.
 package targeting
 
 import (
@@ -27,23 +25,23 @@ import (
 const (
 	maxBytes = 4096
 
-	// maxCost bounds a rule that looks at every element of a list, or matches patterns. It is
-	// in units of CEL, each some nanoseconds. Other rules are bounded by the length of their text.
+	// maxCost limits the evaluation of a rule that iterates over lists or matches patterns. It is in CEL cost units,
+	// each a few nanoseconds. The cost of other rules is bounded by the length of their text.
 	maxCost = 100_000
 )
 
-// Rule is a compiled rule. It may be used by many goroutines at once.
+// Rule is a compiled rule. It is safe for concurrent use.
 type Rule struct {
 	program              cel.Program
 	attributes, segments []string
 }
 
-// Compile returns the rule that text stands for. Its error is an *Error.
+// Compile compiles a rule. It returns an *Error for an invalid rule.
 func Compile(text string) (*Rule, error) {
 	if len(text) > maxBytes {
 		return nil, &Error{Line: 1, Column: 1, Problem: fmt.Sprintf("a rule has at most %d bytes, and this one has %d", maxBytes, len(text)), Hint: `save a part of it as a segment and write segment("name")`}
 	}
-	env, err := language()
+	env, err := baseEnv()
 	if err != nil {
 		return nil, fmt.Errorf("set up the language of rules: %w", err)
 	}
@@ -51,7 +49,7 @@ func Compile(text string) (*Rule, error) {
 	if len(issues.Errors()) > 0 {
 		return nil, syntaxError(text, issues.Errors())
 	}
-	names, err := resolve(tree.NativeRep())
+	names, err := resolveNames(tree.NativeRep())
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +64,7 @@ func Compile(text string) (*Rule, error) {
 	if err := checkTypes(tree.NativeRep()); err != nil {
 		return nil, err
 	}
-	options := []cel.ProgramOption{cel.CustomDecoratorV2(strict), cel.EvalOptions(cel.OptOptimize)}
+	options := []cel.ProgramOption{cel.CustomDecoratorV2(strictComparisons), cel.EvalOptions(cel.OptOptimize)}
 	if names.costly {
 		options = append(options, cel.CostTracking(names.patterns), cel.CostLimit(maxCost))
 	}
@@ -81,38 +79,38 @@ func Compile(text string) (*Rule, error) {
 	}, nil
 }
 
-// Attributes returns the names of the attributes that the rule asks for, sorted.
+// Attributes returns the sorted names of the attributes that the rule uses.
 func (r *Rule) Attributes() []string { return slices.Clone(r.attributes) }
 
-// Segments returns the names of the segments that the rule asks for, sorted.
+// Segments returns the sorted names of the segments that the rule uses.
 func (r *Rule) Segments() []string { return slices.Clone(r.segments) }
 
-// Match reports whether the rule holds for f. Its error means that f does not tell,
-// mostly for want of an attribute, which it names.
+// Match reports whether f matches the rule. It returns an error if the rule cannot be evaluated, usually because an
+// attribute is missing, which the error names.
 func (r *Rule) Match(f experiment.Facts) (bool, error) {
-	out, _, err := r.program.Eval(&facts{f})
+	out, _, err := r.program.Eval(&activation{f})
 	if err != nil {
-		return false, explain(err)
+		return false, translateEvalError(err)
 	}
 	holds, ok := out.(types.Bool)
 	if !ok {
-		return false, unclear("comes to %s, not to true or false", kind(out))
+		return false, evalErrorf("comes to %s, not to true or false", kindName(out))
 	}
 	return bool(holds), nil
 }
 
-// explain takes CEL's wrapping off the errors of this package, and words CEL's own.
-func explain(err error) error {
-	if own, ok := errors.AsType[*factsError](err); ok {
+// translateEvalError unwraps this package's errors from CEL's wrapper, and rewords CEL's own errors.
+func translateEvalError(err error) error {
+	if own, ok := errors.AsType[*evalError](err); ok {
 		return own
 	}
 	if stopped, ok := errors.AsType[interpreter.EvalCancelledError](err); ok && stopped.Cause == interpreter.CostLimitExceeded {
-		return unclear("takes too long with the lists or texts of this request")
+		return evalErrorf("takes too long with the lists or texts of this request")
 	}
-	return unclear("cannot be worked out for this request: %w", err)
+	return evalErrorf("cannot be worked out for this request: %w", err)
 }
 
-// Rules returns Compile as stores ask for it.
+// Rules returns Compile with the signature that stores expect.
 func Rules() func(text string) (experiment.Rule, error) {
 	return func(text string) (experiment.Rule, error) {
 		r, err := Compile(text)

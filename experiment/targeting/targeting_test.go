@@ -110,7 +110,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-func TestMatch_unclear(t *testing.T) {
+func TestMatch_evaluationErrors(t *testing.T) {
 	t.Parallel()
 	tests := []struct{ rule, want string }{
 		{`height > 180`, "needs the attribute height, which the request does not have"},

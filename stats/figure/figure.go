@@ -1,5 +1,5 @@
-// Package figure holds what a statistic is told in: numbers, intervals and tests that the
-// data may leave undefined, with their JSON form. It computes none; package stats does.
+// Package figure defines the result types of package stats and their JSON forms: numbers, intervals and tests that the
+// data may leave undefined. It does no statistical computation.
 package figure
 
 import (
@@ -8,14 +8,17 @@ import (
 	"math"
 )
 
-// Number is a finite result, or none where the data do not determine one. The
-// zero value is undefined. In JSON it is a number or null.
+// Number is a finite result, or undefined if the data do not determine a result. The zero value is undefined. In JSON
+// it is a number or null.
+//
+//openapi:inline
+//openapi:schema {"type": ["number", "null"]}
 type Number struct {
 	Value   float64 // 0 if not Defined
 	Defined bool
 }
 
-// Of makes v a Number: undefined if it is not finite.
+// Of returns v as a Number, which is undefined if v is not finite.
 func Of(v float64) Number {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return Number{}
@@ -44,15 +47,17 @@ func (n *Number) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Interval is a confidence interval, both ends included, or none where the data
-// do not determine one. The zero value is undefined. In JSON it is
-// {"low": …, "high": …} or null.
+// Interval is a closed confidence interval, or undefined if the data do not determine an interval. The zero value is
+// undefined. In JSON it is {"low": …, "high": …} or null.
+//
+//openapi:name ReportInterval
+//openapi:schema {"type": ["object", "null"], "required": ["low", "high"], "additionalProperties": false, "properties": {"low": {"type": "number"}, "high": {"type": "number"}}}
 type Interval struct {
 	Low, High float64 // 0 if not Defined
 	Defined   bool
 }
 
-// Between returns an Interval, which is undefined if one of its ends is.
+// Between returns an Interval, which is undefined if either end is not finite.
 func Between(low, high float64) Interval {
 	if l, h := Of(low), Of(high); !l.Defined || !h.Defined {
 		return Interval{}
@@ -91,8 +96,9 @@ func (i *Interval) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Effect is an estimate with its confidence interval. The estimate can be defined
-// where the interval is not.
+// Effect is an estimate with its confidence interval. The estimate can be defined where the interval is not.
+//
+//openapi:name ReportEffect
 type Effect struct {
 	Estimate Number   `json:"estimate"`
 	Interval Interval `json:"interval"`
@@ -107,6 +113,8 @@ type Effect struct {
 const SRMThreshold = 0.001
 
 // ChiSquare is a chi-square test.
+//
+//openapi:inline
 type ChiSquare struct {
 	Statistic Number `json:"statistic"`
 	DF        int    `json:"df"`

@@ -1,5 +1,5 @@
-// Package bucketing draws treatments the way other systems do, so that an
-// experiment can move to xpd while it runs and every unit keeps its treatment.
+// Package bucketing reproduces the bucketing of other A/B testing systems, so that a running experiment can move to xpd
+// and every unit keeps its treatment.
 package bucketing
 
 import (
@@ -14,77 +14,84 @@ const (
 	maxRanges = 10_000
 )
 
-// Method names how a system draws.
+// Method identifies the bucketing algorithm of another system.
 type Method string
 
-// Methods of drawing.
+// Bucketing methods.
 const (
 	GrowthBookV1    Method = "growthbook_v1"    // hashVersion 1 or none
 	GrowthBookV2    Method = "growthbook_v2"    // hashVersion 2
 	Unleash         Method = "unleash"          // flexibleRollout and variants
-	Optimizely      Method = "optimizely"       // Feature Experimentation, once Full Stack
+	Optimizely      Method = "optimizely"       // Feature Experimentation, formerly Full Stack
 	Eppo            Method = "eppo"             // allocations with splits
 	FlagdV2         Method = "flagd_v2"         // fractional since core 0.15, where weights are whole numbers
 	PlanOutUniform  Method = "planout_uniform"  // UniformChoice, RandomInteger
 	PlanOutWeighted Method = "planout_weighted" // WeightedChoice; BernoulliTrial, with the treatment for 1 first
 )
 
-// Methods returns all of them.
+// Methods returns all supported methods.
 func Methods() []Method {
 	return []Method{
 		GrowthBookV1, GrowthBookV2, Unleash, Optimizely, Eppo, FlagdV2, PlanOutUniform, PlanOutWeighted,
 	}
 }
 
-// Scheme is how another system draws the treatments of one experiment. Treatments
-// must be in the order that they have there, and the id of a unit must be what that
-// system hashes: GrowthBook's hashAttribute, Unleash's stickiness, Optimizely's
-// bucketing id, Eppo's subject key, flagd's targeting key, PlanOut's unit, where
-// several are joined by dots.
+// Scheme reproduces the bucketing of another system. docs/sdks/migrating.md lists the settings for each system.
 //
-// Weights count by their proportion: 1 and 1 draw like 50 and 50 or 0.5 and 0.5.
-// Where the other system has rounded equal shares, copy its weights, such as 334, 333
-// and 333. Where GrowthBook's do not add up to 1, such as 0.33 three times, give
-// Ranges. Otherwise units at a bound move.
+// Treatments must be in the same order as in the other system. The unit's ID must be the value that the system hashes:
+// GrowthBook's hashAttribute, Unleash's stickiness, Optimizely's bucketing ID, Eppo's subject key, flagd's targeting
+// key, or PlanOut's unit (several units are joined by dots).
 //
-// Not covered are
-//   - ids and seeds beyond ASCII: SDKs of one system disagree about them, and here
-//     the bytes of their UTF-8 count;
-//   - whatever comes before the draw: targeting, forced variations, overrides,
-//     sticky buckets, GrowthBook's filters and holdouts;
-//   - Unleash's variants from before their weights came to 1,000, Eppo's flags with
-//     other than 10,000 shards, and flagd's older fractional.
+// Weights are proportions, so 1 and 1 equal 50 and 50, or 0.5 and 0.5. If the other system has rounded equal shares,
+// copy its weights, such as 334, 333 and 333. If GrowthBook's weights do not add up to 1, such as 0.33 three times, set
+// Ranges. Otherwise units near a boundary change treatment.
+//
+// The following are not supported:
+//   - non-ASCII IDs and seeds, on which the SDKs of one system disagree (xpd
+//     hashes their UTF-8 bytes);
+//   - everything that precedes bucketing: targeting, forced variations, overrides,
+//     sticky buckets, and GrowthBook's filters and holdouts;
+//   - Unleash variants from before their weights added up to 1,000, Eppo flags with
+//     other than 10,000 shards, and flagd's older fractional operator.
+//
+//openapi:name Bucketing
+//openapi:closed
 type Scheme struct {
 	Method Method `json:"method"`
 
-	// Seed is what the draw of a treatment is salted with.
+	// The salt of the hash that selects a treatment.
+	//
 	//   - GrowthBook: seed of the experiment or, if it has none, its key
 	//   - Unleash: groupId of the strategy that has the variants; for variants of the
 	//     flag itself, the name of the flag
 	//   - Optimizely: id of the experiment or rule, a number, not its key
 	//   - Eppo: salt of the shards that differ between splits, "split-…"
-	//   - flagd: key of the flag or, if fractional begins with a cat, the text in it
+	//   - flagd: key of the flag or, if fractional begins with a "cat" operator, its text
 	//   - PlanOut: salt of the experiment, a dot, name of the parameter; the salt is the
 	//     experiment's name unless set, and namespace.experiment within a namespace
 	Seed string `json:"seed"`
 
-	// Coverage is GrowthBook's: the share of units that take part. Nil: all.
-	Coverage *float64 `json:"coverage,omitempty"`
+	// GrowthBook's coverage: the fraction of units that take part. The default is 1.
+	Coverage *float64 `json:"coverage,omitempty" jsonschema:"minimum=0,maximum=1"`
 
-	// Ranges are the parts of the traffic that each treatment has, if they do not
-	// follow from weights and coverage.
+	// The traffic ranges of each treatment, if they do not follow from the weights and the coverage.
+	//
 	//   - GrowthBook: ranges, from 0 to 1
 	//   - Optimizely: trafficAllocation, each from the endOfRange before it to its own
 	//   - Eppo: ranges of the shards that Seed salts
 	Ranges [][]Range `json:"ranges,omitempty"`
 
-	// Traffic is who takes part at all, where that is a draw of its own.
+	// A separate hash that selects the units that take part.
 	Traffic *Traffic `json:"traffic,omitempty"`
 }
 
-// Traffic is a draw that decides which units take part.
+// Traffic is a separate hash that decides which units take part.
+//
+//openapi:inline
+//openapi:closed
 type Traffic struct {
-	// Seed is what this draw is salted with.
+	// The salt of this hash.
+	//
 	//   - GrowthBook: id of the namespace
 	//   - Unleash: groupId of the strategy
 	//   - Optimizely: id of the exclusion group
@@ -92,10 +99,11 @@ type Traffic struct {
 	//   - PlanOut: name of the namespace
 	Seed string `json:"seed"`
 
-	// Segments is PlanOut's num_segments.
+	// PlanOut's num_segments.
 	Segments int `json:"segments,omitempty"`
 
-	// Ranges are the parts of the traffic that take part.
+	// The traffic ranges that take part.
+	//
 	//   - GrowthBook: range of the namespace, from 0 to 1
 	//   - Unleash: from 0 to the rollout in percent
 	//   - Optimizely: the experiment's part of the group's trafficAllocation
@@ -105,19 +113,22 @@ type Traffic struct {
 }
 
 // Range is the half-open range [From, To), in the numbers of the other system.
+//
+//openapi:inline
+//openapi:closed
 type Range struct {
 	From float64 `json:"from"`
 	To   float64 `json:"to"`
 }
 
-// Validate returns which field can never be accepted for treatments of these
-// weights, as its JSON path, and why; two empty strings if there is none.
+// Validate checks the scheme for treatments with the given weights. It returns the JSON path of the first invalid field
+// and the reason, or two empty strings.
 func (s Scheme) Validate(weights []int) (field, reason string) {
-	split, traffic, ok := s.ends()
+	split, traffic, ok := s.rangeLimits()
 	switch {
 	case !ok:
 		return "method", fmt.Sprintf("unknown value %q", s.Method)
-	case s.Method == PlanOutUniform && !even(weights):
+	case s.Method == PlanOutUniform && !hasEqualWeights(weights):
 		return "method", "gives all treatments the same share, so their weights must be equal or 0"
 	case s.Seed == "" || len(s.Seed) > maxSeed:
 		return "seed", fmt.Sprintf("must be 1 to %d bytes long", maxSeed)
@@ -135,9 +146,9 @@ func (s Scheme) Validate(weights []int) (field, reason string) {
 	return s.Traffic.validate(s.Method, traffic)
 }
 
-// ends returns where the ranges of treatments end and where those of the traffic
-// do, 0 for what the system does not have. It is not ok for an unknown method.
-func (s Scheme) ends() (split, traffic float64, ok bool) {
+// rangeLimits returns the upper limits of the treatment ranges and of the traffic ranges. A limit is 0 if the system
+// has no such ranges. ok is false for an unknown method.
+func (s Scheme) rangeLimits() (split, traffic float64, ok bool) {
 	switch s.Method {
 	case GrowthBookV1, GrowthBookV2:
 		return 1, 1, true
@@ -190,8 +201,8 @@ func (t Traffic) validate(m Method, end float64) (field, reason string) {
 	return validateRanges("traffic.ranges", t.Ranges, end)
 }
 
-// validateRanges allows fractions only where the whole is 1. Elsewhere buckets are
-// numbered, and a bound between two of them is a mistake.
+// validateRanges allows fractional bounds only if end is 1. Other systems number their buckets, so a fractional bound
+// is a mistake.
 func validateRanges(path string, ranges []Range, end float64) (field, reason string) {
 	if len(ranges) > maxRanges {
 		return path, fmt.Sprintf("must be at most %d", maxRanges)
@@ -208,8 +219,8 @@ func validateRanges(path string, ranges []Range, end float64) (field, reason str
 	return "", ""
 }
 
-// even reports whether all weights but those of closed treatments are the same.
-func even(weights []int) bool {
+// hasEqualWeights reports whether all nonzero weights are equal.
+func hasEqualWeights(weights []int) bool {
 	open := 0
 	for _, w := range weights {
 		if w != 0 && open != 0 && w != open {

@@ -2,9 +2,8 @@ package bucketing
 
 import "slices"
 
-// Draw returns which of the treatments the other system gives a unit, as its index
-// in weights, or -1 for a unit that does not take part. A treatment of weight 0 gets
-// nobody. The scheme must be valid for weights, which must not be negative.
+// Draw returns the index in weights of the treatment that the other system gives a unit, or -1 if the unit does not
+// take part. A treatment of weight 0 gets no units. The scheme must be valid for weights, which must not be negative.
 func (s Scheme) Draw(unitID string, weights []int) int {
 	var total int64
 	for _, w := range weights {
@@ -13,60 +12,59 @@ func (s Scheme) Draw(unitID string, weights []int) int {
 	if total == 0 || s.Traffic != nil && !contains(s.Traffic.Ranges, s.Traffic.position(s.Method, unitID)) {
 		return -1
 	}
-	i := s.pick(unitID, weights, total)
+	i := s.pickTreatment(unitID, weights, total)
 	if i < 0 || weights[i] == 0 {
 		return -1
 	}
 	return i
 }
 
-// position returns where the draw for the traffic puts a unit, in the numbers that
-// t.Ranges has.
+// position returns the unit's traffic bucket, on the scale of t.Ranges.
 func (t Traffic) position(m Method, unitID string) float64 {
 	switch m {
-	case GrowthBookV1, GrowthBookV2: // namespaces have one hash for both
+	case GrowthBookV1, GrowthBookV2: // Both versions use the same hash for namespaces.
 		return float64(fnv1a(unitID, "__", t.Seed)%1000) / 1000
 	case Unleash:
 		return float64(murmur3(0, t.Seed, ":", unitID) % 100)
 	case Optimizely:
-		return float64(optimizely(t.Seed, unitID))
+		return float64(optimizelyBucket(t.Seed, unitID))
 	case Eppo:
-		return float64(eppo(t.Seed, unitID))
+		return float64(eppoShard(t.Seed, unitID))
 	case PlanOutUniform, PlanOutWeighted:
-		return float64(planOut(unitID, t.Seed, ".segment") % int64(t.Segments))
+		return float64(planOutHash(unitID, t.Seed, ".segment") % int64(t.Segments))
 	case FlagdV2:
 	}
 	return -1
 }
 
-// pick returns the treatment of a unit that takes part, -1 if it falls in a gap.
-func (s Scheme) pick(unitID string, weights []int, total int64) int {
+// pickTreatment returns the treatment index of a unit that takes part, or -1 if the unit falls between ranges.
+func (s Scheme) pickTreatment(unitID string, weights []int, total int64) int {
 	switch s.Method {
 	case GrowthBookV1:
-		return s.byFraction(float64(fnv1a(unitID, s.Seed)%1000)/1000, weights, total)
+		return s.pickByFraction(float64(fnv1a(unitID, s.Seed)%1000)/1000, weights, total)
 	case GrowthBookV2:
-		return s.byFraction(float64(fnv1aTwice(s.Seed, unitID)%10_000)/10_000, weights, total)
+		return s.pickByFraction(float64(fnv1aTwice(s.Seed, unitID)%10_000)/10_000, weights, total)
 	case Unleash:
-		return s.byBucket(int64(murmur3(unleashVariants, s.Seed, ":", unitID)%1000), 1000, weights, total)
+		return s.pickByBucket(int64(murmur3(unleashVariantSeed, s.Seed, ":", unitID)%1000), 1000, weights, total)
 	case Optimizely:
-		return s.byBucket(optimizely(s.Seed, unitID), 10_000, weights, total)
+		return s.pickByBucket(optimizelyBucket(s.Seed, unitID), 10_000, weights, total)
 	case Eppo:
-		return s.byBucket(eppo(s.Seed, unitID), 10_000, weights, total)
+		return s.pickByBucket(eppoShard(s.Seed, unitID), 10_000, weights, total)
 	case FlagdV2:
-		return s.byBucket(int64(murmur3(0, s.Seed, unitID)), 1<<32, weights, total)
+		return s.pickByBucket(int64(murmur3(0, s.Seed, unitID)), 1<<32, weights, total)
 	case PlanOutUniform:
-		return int(planOut(unitID, s.Seed) % int64(len(weights)))
+		return int(planOutHash(unitID, s.Seed) % int64(len(weights)))
 	case PlanOutWeighted:
-		return byStop(float64(planOut(unitID, s.Seed))/(1<<60), weights, total)
+		return pickByCumulativeWeight(float64(planOutHash(unitID, s.Seed))/(1<<60), weights, total)
 	}
 	return -1
 }
 
-// byBucket returns the treatment that has a bucket, one of size. Integers keep the
-// bounds exact.
-func (s Scheme) byBucket(bucket, size int64, weights []int, total int64) int {
+// pickByBucket returns the treatment that owns a bucket, out of size buckets. Integer arithmetic keeps the boundaries
+// exact.
+func (s Scheme) pickByBucket(bucket, size int64, weights []int, total int64) int {
 	if s.Ranges != nil {
-		return s.byRange(float64(bucket))
+		return s.pickByRange(float64(bucket))
 	}
 	var sum int64
 	for i, w := range weights {
@@ -78,12 +76,11 @@ func (s Scheme) byBucket(bucket, size int64, weights []int, total int64) int {
 	return -1
 }
 
-// byFraction returns the treatment at n, from 0 to below 1. GrowthBook adds up
-// floating-point fractions, and n often equals a bound, so that their rounding
-// decides: 0.1 + 0.2 is above 0.3. Hence the same steps in the same order here.
-func (s Scheme) byFraction(n float64, weights []int, total int64) int {
+// pickByFraction returns the treatment at position n in [0, 1). It repeats GrowthBook's floating-point operations in
+// the same order, because n often equals a boundary and rounding then decides: 0.1 + 0.2 is above 0.3.
+func (s Scheme) pickByFraction(n float64, weights []int, total int64) int {
 	if s.Ranges != nil {
-		return s.byRange(n)
+		return s.pickByRange(n)
 	}
 	coverage := 1.0
 	if s.Coverage != nil {
@@ -92,8 +89,7 @@ func (s Scheme) byFraction(n float64, weights []int, total int64) int {
 	start := 0.0
 	for i, w := range weights {
 		share := float64(w) / float64(total)
-		// The conversion keeps the compiler from fusing both steps into one, which
-		// rounds otherwise.
+		// The conversion prevents a fused multiply-add, which rounds differently.
 		if n >= start && n < start+float64(coverage*share) {
 			return i
 		}
@@ -102,8 +98,8 @@ func (s Scheme) byFraction(n float64, weights []int, total int64) int {
 	return -1
 }
 
-// byStop returns the first treatment that ends at or after n, from 0 to 1.
-func byStop(n float64, weights []int, total int64) int {
+// pickByCumulativeWeight returns the first treatment whose range ends at or after n, which is in [0, 1].
+func pickByCumulativeWeight(n float64, weights []int, total int64) int {
 	stop := n * float64(total)
 	var sum int64
 	for i, w := range weights {
@@ -115,7 +111,7 @@ func byStop(n float64, weights []int, total int64) int {
 	return -1
 }
 
-func (s Scheme) byRange(position float64) int {
+func (s Scheme) pickByRange(position float64) int {
 	return slices.IndexFunc(s.Ranges, func(ranges []Range) bool { return contains(ranges, position) })
 }
 

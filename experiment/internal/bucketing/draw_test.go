@@ -58,7 +58,7 @@ func TestDraw(t *testing.T) {
 }
 
 // Units often fall on a bound of GrowthBook's: it has 1,000 or 10,000 positions.
-func TestDraw_growthBookRoundsAsItAddsUp(t *testing.T) {
+func TestDraw_matchesGrowthBookRounding(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name     string
@@ -79,14 +79,14 @@ func TestDraw_growthBookRoundsAsItAddsUp(t *testing.T) {
 		for _, w := range tt.weights {
 			total += int64(w)
 		}
-		if got := (Scheme{Coverage: &tt.coverage}).byFraction(tt.position, tt.weights, total); got != tt.want {
+		if got := (Scheme{Coverage: &tt.coverage}).pickByFraction(tt.position, tt.weights, total); got != tt.want {
 			t.Errorf("%s: treatment %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }
 
 // Closing a treatment must work in every system, whatever its shares follow from.
-func TestDraw_givesNobodyAClosedTreatment(t *testing.T) {
+func TestDraw_skipsClosedTreatments(t *testing.T) {
 	t.Parallel()
 	schemes := []Scheme{{Method: Optimizely, Seed: "1", Ranges: [][]Range{{{0, 3000}}, {{3000, 6000}}, {{6000, 10_000}}}}}
 	for _, m := range Methods() {

@@ -8,41 +8,40 @@ import (
 	"strconv"
 )
 
-// unleashVariants seeds the draw of a variant, so that it does not depend on the
-// one for the rollout, which has the same salt.
-const unleashVariants = 86028157
+// unleashVariantSeed is Unleash's hash seed for variants. It makes the variant independent of the rollout, which uses
+// the same salt.
+const unleashVariantSeed = 86028157
 
-// inputSize is room for a seed and an id of common length, so that hashing them
-// allocates nothing.
+// inputSize is a buffer size that fits a typical seed and ID, so that hashing them does not allocate.
 const inputSize = 160
 
-func join(b []byte, parts ...string) []byte {
+func appendAll(b []byte, parts ...string) []byte {
 	for _, p := range parts {
 		b = append(b, p...)
 	}
 	return b
 }
 
-// optimizely returns a bucket below 10,000.
-func optimizely(seed, unitID string) int64 {
+// optimizelyBucket returns a bucket below 10,000.
+func optimizelyBucket(seed, unitID string) int64 {
 	return int64(murmur3(1, unitID, seed)) * 10_000 >> 32
 }
 
-// eppo returns a shard below 10,000.
-func eppo(seed, unitID string) int64 {
+// eppoShard returns a shard below 10,000.
+func eppoShard(seed, unitID string) int64 {
 	var buf [inputSize]byte
-	sum := md5.Sum(join(buf[:0], seed, "-", unitID)) //nolint:gosec // Eppo's choice; nothing is secret here
+	sum := md5.Sum(appendAll(buf[:0], seed, "-", unitID)) //nolint:gosec // Eppo's choice; nothing is secret here
 	return int64(binary.BigEndian.Uint32(sum[:4]) % 10_000)
 }
 
-// planOut returns a number below 2^60: the first 15 hexadecimal digits of SHA-1.
-func planOut(unitID string, salt ...string) int64 {
+// planOutHash returns a number below 2^60: the first 15 hexadecimal digits of SHA-1.
+func planOutHash(unitID string, salt ...string) int64 {
 	var buf [inputSize]byte
-	sum := sha1.Sum(join(join(buf[:0], salt...), ".", unitID)) //nolint:gosec // PlanOut's choice; nothing is secret here
+	sum := sha1.Sum(appendAll(appendAll(buf[:0], salt...), ".", unitID)) //nolint:gosec // PlanOut's choice; nothing is secret here
 	return int64(binary.BigEndian.Uint64(sum[:8]) >> 4)
 }
 
-// fnv1a is the 32-bit FNV-1a hash of parts, one after the other.
+// fnv1a returns the 32-bit FNV-1a hash of the concatenated parts.
 func fnv1a(parts ...string) uint32 {
 	h := uint32(2166136261)
 	for _, p := range parts {
@@ -53,17 +52,17 @@ func fnv1a(parts ...string) uint32 {
 	return h
 }
 
-// fnv1aTwice hashes the hash again, written as a decimal number.
+// fnv1aTwice returns the FNV-1a hash of the decimal form of the parts' FNV-1a hash.
 func fnv1aTwice(parts ...string) uint32 {
 	var digits [10]byte
 	return fnv1a(string(strconv.AppendUint(digits[:0], uint64(fnv1a(parts...)), 10)))
 }
 
-// murmur3 is the 32-bit MurmurHash3 (x86) of parts, one after the other.
+// murmur3 returns the 32-bit MurmurHash3 (x86) of the concatenated parts.
 func murmur3(seed uint32, parts ...string) uint32 {
 	const c1, c2 = 0xcc9e2d51, 0x1b873593
 	var buf [inputSize]byte
-	data := join(buf[:0], parts...)
+	data := appendAll(buf[:0], parts...)
 	h, length := seed, uint32(len(data)) //nolint:gosec // ids and seeds are bounded far below 4 GiB
 	for ; len(data) >= 4; data = data[4:] {
 		h ^= bits.RotateLeft32(binary.LittleEndian.Uint32(data)*c1, 15) * c2

@@ -9,22 +9,22 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// MaxAttributes bounds what a request may tell about a unit. Programs send what they know, not
-// only what rules ask for.
+// MaxAttributes limits the attributes of a request. It is high because applications send all their attributes, not only
+// those that rules use.
 const MaxAttributes = 1000
 
-// MaxAttributeBytes bounds a text, so that patterns of rules can still go through it in no time.
+// MaxAttributeBytes limits a string attribute, so that regular expressions in rules stay fast.
 const MaxAttributeBytes = 1024
 
 const maxList = 100
 
-// Attributes reads what rules can ask for: texts, numbers, truths, and lists of them. One that is
-// null is not there.
+// Attributes parses targeting attributes: strings, numbers, booleans and lists of these. A null attribute counts as
+// absent, and invalid attributes are dropped and reported.
 func Attributes(in map[string]json.RawMessage) (map[string]any, LeftOut) {
 	var left LeftOut
 	out := make(map[string]any, len(in))
-	for _, name := range slices.Sorted(maps.Keys(in)) { // sorted, so that answers are the same each time
-		switch value, err := attribute(in[name]); {
+	for _, name := range slices.Sorted(maps.Keys(in)) { // Sorting makes the warnings deterministic.
+		switch value, err := parseAttribute(in[name]); {
 		case err != nil:
 			left = append(left, &experiment.InvalidError{Field: "attributes." + name, Reason: err.Error()})
 		case value != nil:
@@ -34,14 +34,14 @@ func Attributes(in map[string]json.RawMessage) (map[string]any, LeftOut) {
 	return out, left
 }
 
-// attribute returns one as experiment.Facts has it, nil for null.
-func attribute(text json.RawMessage) (any, error) {
+// parseAttribute returns an attribute in the form that experiment.Facts uses, or nil for null.
+func parseAttribute(text json.RawMessage) (any, error) {
 	if string(text) == "null" {
-		return nil, nil //nolint:nilnil // it is not there
+		return nil, nil //nolint:nilnil // null means absent
 	}
 	var v experiment.Value
 	if v.UnmarshalJSON(text) == nil {
-		if long(v) {
+		if isTooLong(v) {
 			return nil, fmt.Errorf("must be at most %d bytes long", MaxAttributeBytes)
 		}
 		return v.Any(), nil
@@ -52,7 +52,7 @@ func attribute(text json.RawMessage) (any, error) {
 	}
 	list := make([]any, len(values))
 	for i, v := range values {
-		if long(v) {
+		if isTooLong(v) {
 			return nil, fmt.Errorf("must have no text of more than %d bytes", MaxAttributeBytes)
 		}
 		list[i] = v.Any()
@@ -60,7 +60,7 @@ func attribute(text json.RawMessage) (any, error) {
 	return list, nil
 }
 
-func long(v experiment.Value) bool {
+func isTooLong(v experiment.Value) bool {
 	text, ok := v.Any().(string)
 	return ok && len(text) > MaxAttributeBytes
 }

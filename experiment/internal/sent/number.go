@@ -8,12 +8,11 @@ import (
 	"strings"
 )
 
-// ID is the id of a unit. A whole number is taken as it is written: that is how many
-// databases number their users. Other numbers are not, since programs write one in
-// several ways.
+// ID is the ID of a unit. It also accepts a non-negative JSON integer, because many databases number their users. Other
+// numbers are rejected, because they have several textual forms.
 type ID string
 
-// UnmarshalJSON returns a *json.UnmarshalTypeError for what is no id.
+// UnmarshalJSON returns a *json.UnmarshalTypeError for a value that is not a valid ID.
 func (id *ID) UnmarshalJSON(data []byte) error {
 	text := string(data)
 	if text != "" && strings.Trim(text, "0123456789") == "" {
@@ -30,12 +29,13 @@ func (id *ID) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*string)(id))
 }
 
-// Amount is money in minor units. Python and PHP write one that was computed as 1999.0.
+// Amount is money in minor units. It accepts a whole float such as 1999.0, which is how Python and PHP encode a
+// computed amount.
 type Amount int64
 
-// UnmarshalJSON returns a *json.UnmarshalTypeError for what is no whole number.
+// UnmarshalJSON returns a *json.UnmarshalTypeError for a value that is not a whole number.
 func (a *Amount) UnmarshalJSON(data []byte) error {
-	const exact = 1 << 53 // up to here a float64 has every whole number
+	const exact = 1 << 53 // float64 represents every integer up to this value
 	if f, err := strconv.ParseFloat(string(data), 64); err == nil && f == math.Trunc(f) && math.Abs(f) < exact {
 		*a = Amount(f)
 		return nil

@@ -1,5 +1,5 @@
-// Package sent reads the JSON that shops send about a unit: its id, attributes and properties.
-// Routes, imports and OpenFeature share it, so that one of them never takes what another refuses.
+// Package sent parses the JSON that clients send about a unit: its ID, attributes and properties. The API routes,
+// imports and OpenFeature share this package, so that they all accept the same input.
 package sent
 
 import (
@@ -8,12 +8,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// LeftOut are the parts of a request that cannot be taken, and cost no more than themselves.
+// LeftOut lists the invalid parts of a request that were dropped without failing the request.
 type LeftOut []*experiment.InvalidError
 
-// Warnings tells of each part.
+// Warnings returns one warning for each dropped part.
 func (left LeftOut) Warnings() []string {
-	const longest = 100 // of a field, whose name the caller chose
+	const longest = 100 // limits the field name, which the client chooses
 	var out []string
 	for _, e := range left {
 		out = append(out, strings.ToValidUTF8(e.Field[:min(len(e.Field), longest)], "")+": is left out: "+e.Reason)

@@ -1,0 +1,87 @@
+package api_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/local"
+)
+
+// revocationTimeout is far longer than a revocation takes, and shorter than the 30 s for which a renewal is retried.
+const revocationTimeout = 20 * time.Second
+
+func TestRevocation_endsEventStreams(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	ctx, cancel := context.WithTimeout(t.Context(), revocationTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, o.URL+"/ofrep/v1/changes", nil)
+	check(t, err)
+	req.Header.Set("X-API-Key", "web")
+	resp, err := http.DefaultClient.Do(req)
+	check(t, err)
+	defer resp.Body.Close()
+	o.revoke("web")
+	if _, err := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK || err != nil {
+		t.Errorf("the stream has status %d and ended with %v, want that the server ends it", resp.StatusCode, err)
+	}
+}
+
+func TestRevocation_endsLeases(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	o.draft("ann", "button", "", "", "")
+	o.want(200, "ann", "PATCH /v1/experiments/button", `{"slots":[{"from":0,"to":10000}]}`)
+	o.want(200, "ann", "POST /v1/experiments/button/start", "")
+	c, err := client.NewWith([]string{o.URL}, client.Options{Token: "web"})
+	check(t, err)
+	logged := make(logLines, 100)
+	process, err := local.NewWith(t.Context(), c, local.Options{Name: "web-7", Lease: time.Hour, Logger: slog.New(slog.NewTextHandler(logged, nil))})
+	check(t, err)
+	t.Cleanup(func() { _ = process.Close(t.Context()) }) // the lease cannot be given back
+	await(t, "the process holds all layers", func() bool { return len(process.Status().Asking) == 0 })
+
+	o.revoke("web")
+	_, err = process.Treatment(t.Context(), client.Unit{Type: "user", ID: "unsent"}, "button") // renewals now wait for this decision
+	check(t, err)
+	await(t, "the process goes offline", func() bool { return process.Status().Alone })
+	if got, err := process.Treatment(t.Context(), client.Unit{Type: "user", ID: "new"}, "button"); err != nil || got.Reason != local.ReasonLeaseEnded {
+		t.Errorf("a new unit gets %+v, %v, want no treatment", got, err)
+	}
+	await(t, "the refusal is logged", func() bool { return len(logged) > 0 && strings.Contains(<-logged, "the token is refused") })
+	await(t, "the lease is no longer listed", func() bool { return !strings.Contains(o.want(200, "vic", "GET /v1/leases", ""), "web-7") })
+	o.want(200, "ann", "POST /v1/experiments/button/pause", "")
+
+	o.revoke() // the token is valid again
+	await(t, "the process has a new lease", func() bool { s := process.Status(); return !s.Alone && len(s.Asking) == 0 })
+}
+
+// logLines receives one log line per write, and drops lines when it is full.
+type logLines chan string
+
+func (l logLines) Write(p []byte) (int, error) {
+	select {
+	case l <- string(p):
+	default:
+	}
+	return len(p), nil
+}
+
+func await(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	for timeout := time.After(revocationTimeout); !done(); {
+		select {
+		case <-tick.C:
+		case <-timeout:
+			t.Fatal("timed out waiting until ", what)
+		}
+	}
+}

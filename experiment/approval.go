@@ -1,0 +1,150 @@
+package experiment
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ApprovalRule says why changes to an experiment need approval. The zero value means that none do.
+//
+// A domain with SecondPerson guards the experiments in it, and also the values that the domain and
+// those experiments set. Otherwise an experiment in any other layer could override such a value.
+type ApprovalRule struct {
+	Domain string // the domain that requires approval
+	Value  string // the guarded value, if the experiment is outside Domain
+
+	// ShippingOnly means that the experiment has other units than Domain has. The experiment can then
+	// override Value only by shipping to everyone, and nothing else needs approval.
+	ShippingOnly bool
+}
+
+// valueGuard is an experiment or a domain whose values are guarded.
+type valueGuard struct {
+	guardedBy string // the domain that requires approval
+	values    []string
+	draft     bool
+
+	domain   string // the domain whose units get the values
+	unitType string // empty: every type
+}
+
+// valueGuards returns all guards except the experiment with the given key.
+func (d Definitions) valueGuards(except string) []valueGuard {
+	var guards []valueGuard
+	for _, domain := range d.Domains {
+		if by := SecondPersonFor(domain.Key, d.Domains); by != "" {
+			g := valueGuard{guardedBy: by, domain: domain.Key}
+			for name := range domain.Values {
+				g.values = append(g.values, name)
+			}
+			guards = append(guards, g)
+		}
+	}
+	for _, e := range d.Experiments {
+		by := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains)
+		ended := e.State == StateArchived || e.State == StateStopped && e.Outcome == Outcome{}
+		if by != "" && e.Key != except && !ended {
+			guards = append(guards, valueGuard{by, e.valueNames(), e.State == StateDraft, d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType})
+		}
+	}
+	return guards
+}
+
+// servedDomain returns the key of the domain whose units can get a treatment of e.
+func (d Definitions) servedDomain(e Experiment) string {
+	if e.Outcome.ShipsToEveryone() {
+		return EveryoneDomain
+	}
+	return domainOf(e.Layer, d.Layers)
+}
+
+// ApprovalRule returns the rule for e, which replaces the experiment of the same key in d.
+func (d Definitions) ApprovalRule(e Experiment) ApprovalRule {
+	if by := SecondPersonFor(domainOf(e.Layer, d.Layers), d.Domains); by != "" {
+		return ApprovalRule{Domain: by}
+	}
+	var rule ApprovalRule
+	names, served, unitType := e.valueNames(), d.servedDomain(e), findLayer(e.Layer, d.Layers).UnitType
+	for _, g := range d.valueGuards(e.Key) {
+		i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(g.values, name) })
+		if i < 0 {
+			continue
+		}
+		// Domains divide each unit type separately, and one person is a unit of several types.
+		otherType := g.unitType != "" && g.unitType != unitType
+		if otherType || d.contains(served, g.domain) || d.contains(g.domain, served) {
+			return ApprovalRule{Domain: g.guardedBy, Value: names[i]}
+		}
+		rule = ApprovalRule{Domain: g.guardedBy, Value: names[i], ShippingOnly: true}
+	}
+	return rule
+}
+
+// contains reports whether the domain inner is the domain outer or a part of it.
+func (d Definitions) contains(outer, inner string) bool {
+	return outer == EveryoneDomain || slices.ContainsFunc(domainPath(inner, d.Domains), func(o Domain) bool { return o.Key == outer })
+}
+
+// CheckNewKey returns an *InvalidError if the key of a new experiment is the name of a guarded value
+// that units already get. A Flag of that name would refer to the new experiment at once, while it is
+// still a draft that nobody has approved.
+func (d Definitions) CheckNewKey(key string) error {
+	for _, g := range d.valueGuards(key) {
+		if !g.draft && slices.Contains(g.values, key) {
+			return invalid("key", "%s is a value that the domain %s guards, and an experiment with this key would replace it as an OpenFeature flag: choose another key", key, g.guardedBy)
+		}
+	}
+	return nil
+}
+
+// CheckApproved returns an *AgreementError if the change to next lacks an approval that the rule
+// requires. versions and others are as in CheckAgreed.
+func (d Definitions) CheckApproved(rule ApprovalRule, versions []Version, next Experiment, others []Agreement) error {
+	if rule.Domain == "" || rule.ShippingOnly {
+		return nil
+	}
+	err := CheckAgreed(rule.Domain, versions, next, others)
+	if err == nil {
+		err = checkWiderAudience(rule.Domain, versions, next, next.OutsideAudience(d.Layers, d.Domains), others)
+	}
+	if err == nil {
+		err = checkShipsWithdrawn(rule.Domain, versions[len(versions)-1].Experiment, next, others)
+	}
+	if err != nil && rule.Value != "" {
+		return &AgreementError{fmt.Sprintf("%s sets the value %s, which the domain %s guards: %s", next.Key, rule.Value, rule.Domain, err)}
+	}
+	return err
+}
+
+// checkShipsWithdrawn requires an approval of the current version before a withdrawn treatment is shipped.
+func checkShipsWithdrawn(domain string, was, next Experiment, others []Agreement) error {
+	if !next.ShipsWithdrawnTreatment() || next.Outcome.Ship == was.Outcome.Ship || isApproved(others, was.Version) {
+		return nil
+	}
+	return &AgreementError{fmt.Sprintf("the treatment %s was withdrawn, and shipping it needs approval in the domain %s: "+
+		"ask a colleague to run xpd experiment agree %s %d; "+ownApproval, next.Outcome.Ship, domain, was.Key, was.Version)}
+}
+
+// checkWiderAudience requires an approval of the current version before a treatment is shipped to units
+// outside the tested audience. An approval that was given for pending edits does not count, because the
+// approver was shown those edits. For the same reason, an approval covers only the treatment that the
+// approved version ships to the tested audience.
+func checkWiderAudience(domain string, versions []Version, next Experiment, outside []string, others []Agreement) error {
+	was := versions[len(versions)-1]
+	if !next.Outcome.ShipsToEveryone() || next.Outcome == was.Outcome || len(outside) == 0 {
+		return nil
+	}
+	earlier := slices.DeleteFunc(slices.Clone(others), func(a Agreement) bool { return a.Version == was.Version })
+	remedy := fmt.Sprintf("ship to the tested audience instead (tested_audience), or ask a colleague to agree to version %d on its page, or with xpd experiment agree %s %[1]d",
+		was.Version, was.Key)
+	if _, edited := unapprovedChanges(versions, earlier); edited {
+		remedy = "an approval of the current version only covers its edits, so ship to the tested audience first (tested_audience), and then ask a colleague to agree again"
+	} else if was.Outcome.TestedAudience && was.Outcome.Ship != next.Outcome.Ship {
+		remedy = fmt.Sprintf("an approval of the current version only covers %s, so ship %s to the tested audience first (tested_audience), and then ask a colleague to agree",
+			was.Outcome.Ship, next.Outcome.Ship)
+	} else if isApproved(others, was.Version) {
+		return nil
+	}
+	return &AgreementError{fmt.Sprintf("shipping to everyone newly includes %s, which needs approval in the domain %s: %s", strings.Join(outside, "; "), domain, remedy)}
+}

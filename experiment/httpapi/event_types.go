@@ -1,0 +1,13 @@
+package httpapi
+
+import (
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/route"
+)
+
+func (s *server) listEventTypes(r *route.Request) (experiment.EventTypes, error) {
+	if s.EventTypes == nil {
+		return experiment.EventTypes{}, kindNoRoute.problem("this service does not list event types")
+	}
+	return s.EventTypes(r.Context())
+}

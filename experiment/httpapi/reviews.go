@@ -1,0 +1,133 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/route"
+)
+
+// Reviews stores approvals. The caller is the principal of the context.
+type Reviews interface {
+	Review(ctx context.Context, key string) (experiment.Review, error)
+	Agree(ctx context.Context, key string, version int64) (experiment.Review, error)
+	Withdraw(ctx context.Context, key string) (experiment.Review, error)
+}
+
+// Links stores share links. Find also returns experiment.ErrNotFound for an expired or revoked link.
+type Links interface {
+	Share(ctx context.Context, l experiment.Link) (experiment.Link, error)
+	Links(ctx context.Context, key string) ([]experiment.Link, error)
+	Find(ctx context.Context, secret string) (experiment.Link, error)
+	End(ctx context.Context, key, id string) error
+}
+
+const (
+	sharedPath      = "/console/shared?link="
+	defaultLinkLife = 7 * 24 * time.Hour
+	maxLinkFor      = 200
+)
+
+type reviewServer struct {
+	reviews Reviews
+	links   Links
+	now     func() time.Time
+}
+
+func listReviewRoutes(reviews Reviews, links Links, now func() time.Time, logger *slog.Logger) []route.Route {
+	s := reviewServer{reviews, links, now}
+	rows := withNote(logger, []route.Route{{
+		Pattern: "GET /v1/experiments/{key}/agreement", ID: "getReview", Summary: "Get the approval status of an experiment",
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.getReview)),
+	}, {
+		Pattern: "PUT /v1/experiments/{key}/agreement", ID: "agree", Summary: "Approve the current version of an experiment",
+		Description: "The author of the version cannot approve it. Someone other than the approver then starts the experiment.",
+		Access:      route.Experiments(), Handler: route.NoBody(withKey(s.approve)), Params: []route.Param{requiredIfMatchParam(), reasonParam()},
+	}, {
+		Pattern: "DELETE /v1/experiments/{key}/agreement", ID: "withdrawAgreement", Summary: "Withdraw your approval of the current version",
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.withdrawApproval)),
+	}, {
+		Pattern: "GET /v1/experiments/{key}/links", ID: "listResultLinks", Summary: "List the active share links of an experiment",
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.listLinks)),
+	}, {
+		Pattern: "POST /v1/experiments/{key}/links", ID: "shareResult", Summary: "Create a share link, which shows the result of a run without a token",
+		Description: "Repeating the request creates another link.",
+		Access:      route.Experiments(), Handler: route.Decoding[wire.ResultLinkRequest](withKey(s.createLink)), OptionalBody: true, Status: http.StatusCreated,
+	}, {
+		Pattern: "DELETE /v1/experiments/{key}/links/{id}", ID: "endResultLink", Summary: "Revoke a share link",
+		Access: route.Experiments(), Handler: route.NoBody(withKey(s.revokeLink)), Params: []route.Param{route.Path("id", "The ID of the link.")},
+	}})
+	return withDeadline(defaultTimeout, append(rows, route.Route{
+		Pattern: "POST /v1/links/find", ID: "findResultLink", Summary: "Find a share link by its secret",
+		Access: route.Roles(access.RoleExperimenter, access.RoleViewer), Handler: route.JSON(s.findLink),
+	}))
+}
+
+func (s reviewServer) getReview(r *route.Request, key string) (experiment.Review, error) {
+	return s.reviews.Review(r.Context(), key)
+}
+
+func (s reviewServer) approve(r *route.Request, key string) (experiment.Review, error) {
+	version, err := parseIfMatch(r.Request)
+	if err != nil {
+		return experiment.Review{}, err
+	}
+	if version == 0 {
+		return experiment.Review{}, kindIfMatchMissing.problem("send the ETag of the version that you have read and agree to")
+	}
+	return s.reviews.Agree(r.Context(), key, version)
+}
+
+func (s reviewServer) withdrawApproval(r *route.Request, key string) (experiment.Review, error) {
+	return s.reviews.Withdraw(r.Context(), key)
+}
+
+func (s reviewServer) listLinks(r *route.Request, key string) (wire.ResultLinks, error) {
+	all, err := s.links.Links(r.Context(), key)
+	return wire.ResultLinks{Links: all}, err
+}
+
+func (s reviewServer) createLink(r *route.Request, key string) (experiment.Link, error) {
+	var in wire.ResultLinkRequest
+	if r.ContentLength != 0 {
+		if err := r.Decode(&in); err != nil {
+			return experiment.Link{}, err
+		}
+	}
+	now := s.now()
+	if in.ExpiresAt.IsZero() {
+		in.ExpiresAt = now.Add(defaultLinkLife)
+	}
+	switch {
+	case !in.ExpiresAt.After(now) || in.ExpiresAt.After(now.Add(experiment.MaxLinkLife+maxAhead)):
+		return experiment.Link{}, invalid("expires_at", "must be within the next %d days", experiment.MaxLinkLife/(24*time.Hour))
+	case len(in.For) > maxLinkFor || strings.ContainsFunc(in.For, unicode.IsControl):
+		return experiment.Link{}, invalid("for", "must be one line of at most %d bytes", maxLinkFor)
+	}
+	by, _ := access.PrincipalOf(r.Context())
+	l, err := s.links.Share(r.Context(), experiment.Link{
+		Experiment: key, Run: in.Run, For: strings.TrimSpace(in.For), By: by.Name, ExpiresAt: in.ExpiresAt.UTC().Truncate(time.Second),
+	})
+	l.Path = sharedPath + l.Secret
+	r.ResponseHeader.Set("Cache-Control", "no-store")
+	return l, err
+}
+
+func (s reviewServer) revokeLink(r *route.Request, key string) (route.None, error) {
+	id := r.Param("id")
+	if strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' }) { // PostgreSQL could reject such an ID.
+		return route.None{}, experiment.ErrNotFound
+	}
+	return route.None{}, s.links.End(r.Context(), key, id)
+}
+
+func (s reviewServer) findLink(r *route.Request, in wire.LinkSecret) (experiment.Link, error) {
+	return s.links.Find(r.Context(), in.Secret)
+}

@@ -1,0 +1,179 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
+	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
+)
+
+// Past provides the version history of experiments. Versions returns all versions, oldest first, or
+// experiment.ErrNotFound. Enrolled counts the units of the current run, and returns experiment.AnyUnits if that takes
+// too long.
+type Past interface {
+	Versions(ctx context.Context, key string) ([]experiment.Version, error)
+	Enrolled(ctx context.Context, e experiment.Experiment) (int64, error)
+}
+
+// readNote adds the experiment.Note of a request to its context.
+func readNote(logger *slog.Logger) func(http.Handler) http.Handler {
+	return func(next http.Handler) http.Handler {
+		return problem.Handle(logger, problem.Classify, func(w http.ResponseWriter, r *http.Request) error {
+			n := experiment.Note{Author: authorOf(r.Context()), Reason: strings.TrimSpace(r.URL.Query().Get("reason"))}
+			if len(n.Reason) > maxReason || !utf8.ValidString(n.Reason) || strings.ContainsFunc(n.Reason, unicode.IsControl) {
+				return invalid("reason", "must be one line of at most %d bytes", maxReason)
+			}
+			var err error
+			if n.DryRun, err = boolParam(r, "dry_run"); err != nil {
+				return err
+			}
+			if n.AcceptBias, err = boolParam(r, "accept_bias"); err != nil {
+				return err
+			}
+			next.ServeHTTP(w, r.WithContext(experiment.WithNote(r.Context(), n)))
+			return nil
+		})
+	}
+}
+
+// authorOf returns the name and roles of the request's token or, if tokens are not in use, the client's address.
+func authorOf(ctx context.Context) string {
+	p, _ := access.PrincipalOf(ctx)
+	switch {
+	case p.Name != "":
+		roles := make([]string, len(p.Roles))
+		for i, role := range p.Roles {
+			roles[i] = string(role)
+		}
+		return p.Name + " (" + strings.Join(roles, ", ") + ")"
+	case p.From.IsValid():
+		return p.From.String()
+	}
+	return ""
+}
+
+// describeChange returns the response to a change from was to e, with warnings, and sets its ETag.
+func (s *server) describeChange(r *route.Request, was, e experiment.Experiment, newlyIncluded ...string) wire.Experiment {
+	out := encodeExperiment(e)
+	out.Warnings = append(experimentWarnings(e, s.Now()), crossExperimentWarnings(r.Context(), s, e)...)
+	if out.NewlyIncluded = newlyIncluded; len(newlyIncluded) > 0 {
+		out.Warnings = append(out.Warnings, "ship: shipping to everyone newly includes "+strings.Join(newlyIncluded, "; ")+
+			": to leave them out, ship to the tested audience (tested_audience)")
+	}
+	dry := experiment.NoteOf(r.Context()).DryRun
+	changes, units := s.diffVersions(r.Request, was, e, dry)
+	for _, c := range changes {
+		if c.Effect == experiment.EffectBias || c.Why != "" && strings.HasSuffix(c.Field, ".weight") {
+			out.Warnings = append(out.Warnings, c.Field+": "+c.Why)
+		}
+	}
+	if !dry {
+		setETag(r, e.Version)
+		return out
+	}
+	if out.Changes = changes; units != experiment.AnyUnits {
+		out.Units = &units
+	}
+	setETag(r, was.Version) // The client needs this ETag for the real change.
+	return out
+}
+
+// diffVersions returns the changes from was to e, and the number of enrolled units. It counts the units only if a
+// change is biased or alwaysCount is set. It ignores a failure to count, because the change has already been made.
+func (s *server) diffVersions(r *http.Request, was, e experiment.Experiment, alwaysCount bool) ([]experiment.Change, int64) {
+	if was.Version != e.Version-1 {
+		return s.retriedChanges(r, e), experiment.AnyUnits
+	}
+	units := was.Enrolled(nil, e.Version)
+	changes := experiment.Changes(&was, &e, units)
+	if s.Past == nil || units == 0 || !alwaysCount && len(experiment.Biased(changes)) == 0 {
+		return changes, units
+	}
+	units, err := s.Past.Enrolled(r.Context(), was)
+	if err != nil {
+		return changes, experiment.AnyUnits
+	}
+	return experiment.Changes(&was, &e, units), units
+}
+
+// retriedChanges returns the changes that created e, if this request is a retry of the request that made them.
+func (s *server) retriedChanges(r *http.Request, e experiment.Experiment) []experiment.Change {
+	if version, err := parseIfMatch(r); err != nil || version != e.Version-1 || version == 0 || s.Past == nil {
+		return nil
+	}
+	all, err := s.Past.Versions(r.Context(), e.Key)
+	if err != nil || all[len(all)-1].Version != e.Version {
+		return nil
+	}
+	return all[len(all)-1].Changes
+}
+
+func encodeVersion(v experiment.Version) wire.Version {
+	out := wire.Version{
+		Version: v.Version, State: v.State, At: v.UpdatedAt, Author: v.Author, Reason: v.Reason,
+		AcceptedBias: v.AcceptedBias, Changes: v.Changes,
+	}
+	if v.Run != nil {
+		out.Run = v.Run.No
+	}
+	return out
+}
+
+func (s *server) listVersions(r *route.Request) (wire.Versions, error) {
+	all, err := s.loadVersions(r.Request)
+	if err != nil {
+		return wire.Versions{}, err
+	}
+	out := wire.Versions{Versions: make([]wire.Version, 0, len(all))}
+	for _, v := range slices.Backward(all) {
+		out.Versions = append(out.Versions, encodeVersion(v))
+	}
+	return out, nil
+}
+
+func (s *server) getVersion(r *route.Request) (wire.Version, error) {
+	all, err := s.loadVersions(r.Request)
+	if err != nil {
+		return wire.Version{}, err
+	}
+	text, err := pathParam(r.Request, "version")
+	if err != nil {
+		return wire.Version{}, err
+	}
+	i := slices.IndexFunc(all, func(v experiment.Version) bool { return strconv.FormatInt(v.Version, 10) == text })
+	if i < 0 {
+		return wire.Version{}, experiment.ErrNotFound
+	}
+	out := encodeVersion(all[i])
+	d := withNonNilSlots(all[i].Definition)
+	out.Definition = &d
+	return out, nil
+}
+
+func (s *server) loadVersions(r *http.Request) ([]experiment.Version, error) {
+	key, err := KeyParam(r)
+	if err != nil {
+		return nil, err
+	}
+	if s.Past == nil {
+		return nil, experiment.ErrNotFound
+	}
+	return s.Past.Versions(r.Context(), key)
+}
+
+// setStoredETag sets the ETag after a change. A dry run gets none, because it creates no version.
+func setStoredETag(r *route.Request, version int64) {
+	if !experiment.NoteOf(r.Context()).DryRun {
+		setETag(r, version)
+	}
+}

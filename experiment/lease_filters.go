@@ -1,0 +1,175 @@
+package experiment
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Redrawn returns the sorted keys of the layers in which next may enroll a new unit differently than s. The result
+// includes Catalogue if an experiment has started. The kill switch does not count as a difference.
+func (s *Snapshot) Redrawn(next *Snapshot) []string {
+	changed := map[string]bool{}
+	was, is := enrollmentSignatures(s), enrollmentSignatures(next)
+	for key, shape := range is {
+		if was[key] == "" {
+			changed[Catalogue] = true
+		}
+		if was[key] != shape {
+			changed[next.entries[key].Layer] = true
+		}
+	}
+	for key := range was {
+		if is[key] == "" {
+			changed[s.entries[key].Layer] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(changed))
+}
+
+// enrollmentSignatures returns, for each experiment that gives treatments, a serialization of everything that
+// determines enrollment. It removes the fields that are known to be irrelevant, so a new field counts by default.
+func enrollmentSignatures(s *Snapshot) map[string]string {
+	out := map[string]string{}
+	for _, entries := range s.byUnitType {
+		for _, e := range entries {
+			p := portableExperiment(e.Experiment)
+			p.Version, p.SwitchedOff = 0, false
+			for i := range p.Treatments {
+				p.Treatments[i].Values, p.Treatments[i].Emptied = nil, false
+			}
+			parts := []any{p}
+			for d := e.layer.domain; d != nil; d = d.parent {
+				around := portableDomain(d.Domain)
+				around.Values, around.Withhold = nil, false
+				parts = append(parts, around)
+			}
+			for _, key := range s.source.Asked(e.Experiment).Segments {
+				if g := s.segments[key]; g != nil {
+					parts = append(parts, portableSegment(g.Segment))
+				}
+			}
+			text, err := json.Marshal(parts)
+			if err != nil { // Only a time after the year 9999 fails, and such a time cannot be stored.
+				text = fmt.Append(nil, s.version)
+			}
+			out[e.Key] = string(text)
+		}
+	}
+	return out
+}
+
+// LayerRuns lists the runs whose assignments make up the LayerFilter of a layer.
+type LayerRuns struct {
+	Layer   string
+	All     []int32 // the runs whose units keep their treatments
+	Members []int32 // the subset of All that may now refuse units that they once enrolled
+}
+
+// LayerRuns returns the runs of every layer.
+func (s *Snapshot) LayerRuns() []LayerRuns {
+	return mapSlice(s.layers, func(l layerTable) LayerRuns {
+		out := LayerRuns{Layer: l.Key}
+		for _, e := range l.claiming {
+			out.All = append(out.All, e.Run.ID)
+			if e.State.Live() && (e.rule != nil || len(e.Requires) > 0 || e.State == StatePaused || e.End != nil) {
+				out.Members = append(out.Members, e.Run.ID)
+			}
+		}
+		return out
+	})
+}
+
+// LayerOf returns the key of an experiment's layer, "" if there is no such experiment.
+func (s *Snapshot) LayerOf(key string) string {
+	if e := s.entries[key]; e != nil {
+		return e.Layer
+	}
+	return ""
+}
+
+// Stray reports whether u has a sticky assignment that the current slots and weights would not give it. A schedule only
+// opens slots, so a unit becomes a stray only through an edit.
+func (s *Snapshot) Stray(u Unit, row Assignment, now time.Time) bool {
+	e := s.byRun[row.RunID]
+	if e == nil {
+		return false
+	}
+	domain := e.layer.domain
+	if e.Start != nil && now.Before(*e.Start) || !domain.contains(u) || domain.findHoldout(u) != nil {
+		return true
+	}
+	if owner, place := e.layer.owner(e.layer.slot(u)); owner != e || place >= e.openSlots(now) {
+		return true
+	}
+	drawn := e.pickTreatment(u)
+	return drawn == nil || drawn.No != row.Treatment
+}
+
+// RunOf identifies a run by its experiment's ID and its number.
+type RunOf struct {
+	Experiment int32
+	No         int
+}
+
+// Row converts the locally evaluated treatment g to an assignment, or returns an *InvalidError. If g belongs to an
+// earlier run, RunID is 0 and the result in identifies that run.
+func (s *Snapshot) Row(u Unit, g Given, at time.Time) (row Assignment, in RunOf, err error) {
+	e := s.entries[g.Experiment]
+	switch {
+	case e == nil:
+		return row, in, invalid("experiment", "there is none called %.70q", g.Experiment)
+	case e.layer.UnitType != u.Type:
+		return row, in, invalid("unit.type", "%s has units of type %s", e.Key, e.layer.UnitType)
+	case e.Run == nil || g.Run < 1 || g.Run > e.Run.No:
+		return row, in, invalid("run", "%s has had no run %d", e.Key, g.Run)
+	case g.Version < 1 || g.Version > e.Version:
+		return row, in, invalid("version", "%s has had no version %d", e.Key, g.Version)
+	case e.treatment(g.Treatment) == nil:
+		return row, in, invalid("treatment", "%s has none called %.70q", e.Key, g.Treatment)
+	}
+	row = Assignment{Treatment: e.treatment(g.Treatment).No, Version: g.Version, At: at}
+	if g.Run == e.Run.No {
+		row.RunID = e.Run.ID
+	}
+	return row, RunOf{e.ID, g.Run}, nil
+}
+
+// Fit describes how a locally evaluated assignment relates to the stored data.
+type Fit struct {
+	Present bool    // the assignment is already stored
+	Beaten  bool    // a conflicting assignment in the same run or layer was stored first, and stays
+	Spoils  []int32 // the runs whose reports must exclude the unit, because it saw two treatments
+
+	// Late means that a node would not make the assignment now, so storing it makes the nodes' cached data about the
+	// unit stale.
+	Late  bool
+	Stray bool
+}
+
+// Fit compares a locally evaluated assignment of u with the stored data.
+func (s *Snapshot) Fit(u Unit, experiment int32, row Assignment, known Known, now time.Time) Fit {
+	var f Fit
+	if slices.ContainsFunc(known.Forced, func(t Forced) bool { return t.Experiment == experiment }) {
+		f.Spoils = []int32{row.RunID}
+	}
+	a := evaluation{known: known}
+	if stored := a.findAssignment(row.RunID); stored != nil {
+		if f.Present = stored.Treatment == row.Treatment; !f.Present {
+			f.Beaten, f.Spoils = true, []int32{row.RunID}
+		}
+		return f
+	}
+	e := s.byRun[row.RunID]
+	if e == nil { // The run no longer gives treatments.
+		return f
+	}
+	if other := a.claimant(e); other != nil {
+		return Fit{Beaten: true, Spoils: []int32{other.Run.ID}}
+	}
+	f.Stray = s.Stray(u, row, now)
+	f.Late = f.Stray || e.State != StateRunning || e.End != nil && !now.Before(*e.End)
+	return f
+}

@@ -1,0 +1,99 @@
+package experiment
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Clashes returns a warning for each live experiment in others that may set the same parameter for the same units as e.
+// Only one of the two values is shown, and the overridden experiment does not count the unit. Experiments in one layer
+// are mutually exclusive, and layers in different domains are assumed to have different units.
+func (e *Experiment) Clashes(others []Experiment, layers []Layer) []string {
+	if !e.State.OwnsSlots() || len(e.Slots) == 0 {
+		return nil
+	}
+	domain := func(layer string) string {
+		if i := slices.IndexFunc(layers, func(l Layer) bool { return l.Key == layer }); i >= 0 && layers[i].Domain != EveryoneDomain {
+			return layers[i].Domain
+		}
+		return ""
+	}
+	var out []string
+	for _, o := range others {
+		mine, theirs := domain(e.Layer), domain(o.Layer)
+		if !o.State.Live() || o.Layer == e.Layer || mine != "" && theirs != "" && mine != theirs {
+			continue
+		}
+		names := slices.DeleteFunc(e.valueNames(), func(name string) bool { return !slices.Contains(o.valueNames(), name) })
+		slots := 0
+		for _, r := range o.Slots {
+			slots += r.To - r.From
+		}
+		if len(names) == 0 || slots == 0 {
+			continue
+		}
+		out = append(out, fmt.Sprintf("treatments: %s sets %s too, for up to %s %% of the units of %s; they are shown the value of %s, and %s does not count them: put the two in one layer",
+			o.Key, strings.Join(names, ", "), strconv.FormatFloat(100*float64(slots)/SlotCount, 'f', -1, 64), e.Key, max(e.Key, o.Key), min(e.Key, o.Key)))
+	}
+	slices.Sort(out)
+	return out
+}
+
+// valueNames returns the sorted names of the parameters that any treatment sets.
+func (d Definition) valueNames() []string {
+	var names []string
+	for _, t := range d.Treatments {
+		for name := range t.Values {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// indexOverrides records, for each experiment, the experiments whose values Overlay applies over its own. An experiment
+// that has it as a prerequisite refines its treatments and does not count as overriding it.
+func (s *Snapshot) indexOverrides() {
+	for _, entries := range s.byUnitType {
+		setters := map[string][]*entry{}
+		for _, later := range entries {
+			for _, name := range later.valueNames() {
+				for _, e := range setters[name] {
+					if e.layer != later.layer && !later.dependsOn(e) && !slices.Contains(e.overriders, later) {
+						e.overriders = append(e.overriders, later)
+					}
+				}
+				setters[name] = append(setters[name], later)
+			}
+		}
+	}
+}
+
+func (e *entry) dependsOn(other *entry) bool {
+	return slices.ContainsFunc(e.requires, func(r prerequisite) bool { return r.entry == other || r.entry.dependsOn(other) })
+}
+
+// HasRivals reports whether another experiment can override a parameter of the given experiment. See Overridden.
+func (s *Snapshot) HasRivals(key string) bool {
+	e := s.entries[key]
+	return e != nil && len(e.overriders) > 0
+}
+
+// Overridden reports whether another experiment overrides, for u, a parameter that any treatment of the given
+// experiment sets. The unit's own treatment is ignored, because otherwise one treatment would lose more units than
+// another.
+func (s *Snapshot) Overridden(key string, u Unit, known Known, now time.Time) bool {
+	if !s.HasRivals(key) {
+		return false
+	}
+	e := s.entries[key]
+	return slices.ContainsFunc(e.overriders, func(rival *entry) bool {
+		a := evaluation{question: Question{Unit: known.Speaker(u)}, known: known, now: now}
+		d := a.decide(rival)
+		return len(a.fresh) == 0 && d.Reason != ReasonShipped && // A fresh assignment was never requested, so it was never shown.
+			slices.ContainsFunc(e.valueNames(), func(name string) bool { _, sets := d.Values[name]; return sets })
+	})
+}

@@ -1,0 +1,125 @@
+package pgstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/leases"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+)
+
+// change applies fn as a change of the definitions.
+func (s *Store) change(ctx context.Context, fn tables.ChangeFunc) error {
+	return s.applyChange(ctx, tables.Change{Apply: fn})
+}
+
+// applyChange runs a change under the exclusive definitions lock and notifies all nodes. This node serves the
+// new definitions before applyChange returns. A dry run is rolled back. If the change affects a layer that
+// SDKs have leased, applyChange recalls the layer, and returns an *experiment.LeasedError if that times out.
+func (s *Store) applyChange(ctx context.Context, ch tables.Change) error {
+	return leases.RecallAndRetry(ctx, s.db, ch.WaitForLeases, func() error { return s.tryChange(ctx, ch) })
+}
+
+// errDryRun rolls back the transaction of a dry run.
+var errDryRun = errors.New("dry run")
+
+// tryChange commits the change unless an SDK lease blocks it.
+func (s *Store) tryChange(ctx context.Context, ch tables.Change) error {
+	if err := s.changing.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer s.changing.Release(1)
+	dry := experiment.NoteOf(ctx).DryRun
+	var version int64
+	err := s.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) (err error) {
+			version, err = s.writeChange(ctx, tx, ch, dry)
+			return err
+		})
+		if errors.Is(err, errDryRun) {
+			return nil
+		}
+		return err
+	})
+	if err != nil || dry {
+		return err
+	}
+	_, err = s.awaitVersion(ctx, version)
+	return err
+}
+
+// writeChange is the transaction of a change. It returns the resulting version of the definitions.
+func (s *Store) writeChange(ctx context.Context, tx pgx.Tx, ch tables.Change, dry bool) (int64, error) {
+	if err := lockExclusive(ctx, tx); err != nil {
+		return 0, err
+	}
+	before, err := s.readLeasedSnapshot(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	done, err := ch.Apply(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	if dry {
+		return 0, errDryRun
+	}
+	version, err := newVersion(ctx, tx, done)
+	if err != nil || before == nil {
+		return version, err
+	}
+	after, err := s.readSnapshot(ctx, tx, version)
+	if err != nil {
+		return 0, err
+	}
+	return version, leases.Fence(ctx, tx, before, after, ch.ImportInto)
+}
+
+// readLeasedSnapshot returns the current definitions, or nil if SDK leases are not in use.
+func (s *Store) readLeasedSnapshot(ctx context.Context, tx pgx.Tx) (*experiment.Snapshot, error) {
+	var version int64
+	var leased bool
+	if err := tx.QueryRow(ctx, `SELECT version, `+leases.InUseSQL+` FROM definitions`).Scan(&version, &leased); err != nil || !leased {
+		return nil, err
+	}
+	if snap := s.snapshot.Load(); snap != nil && snap.Version() == version {
+		return snap, nil
+	}
+	return s.readSnapshot(ctx, tx, version)
+}
+
+func (s *Store) readSnapshot(ctx context.Context, tx pgx.Tx, version int64) (*experiment.Snapshot, error) {
+	d, err := readDefinitions(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	d.Version = version
+	return s.compiler.snapshot(d)
+}
+
+// lockExclusive takes the exclusive definitions lock, after any running part of an import has ended.
+func lockExclusive(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, tables.LockChangesSQL); err != nil {
+		return fmt.Errorf("wait for an import: %w", err)
+	}
+	_, err := tx.Exec(ctx, "SELECT lock_definitions()")
+	return err
+}
+
+// newVersion increments the version of the definitions, unless the change is already done, and returns the
+// version.
+func newVersion(ctx context.Context, tx pgx.Tx, done bool) (version int64, err error) {
+	if !done {
+		err = tx.QueryRow(ctx, "SELECT bump_definitions()").Scan(&version)
+		return version, err
+	}
+	if _, err := tx.Exec(ctx, tables.AwaitStandbysSQL); err != nil {
+		return 0, err
+	}
+	err = tx.QueryRow(ctx, versionSQL).Scan(&version)
+	return version, err
+}

@@ -1,0 +1,98 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+)
+
+// The comment in listenSQL advertises this node's record format and features to other nodes, through pg_stat_activity.
+// A node without such a comment reads forms 1 and 2.
+const listenSQL = `LISTEN xpd_definitions /* form 9, leases, audiences */`
+
+const olderNodesSQL = `
+SELECT DISTINCT coalesce(host(client_addr), 'this host')
+FROM pg_stat_activity
+WHERE datname = current_database() AND query = ANY ($1)
+ORDER BY 1`
+
+// The LISTEN statements of older versions of xpd.
+const (
+	listenOfForm2 = `LISTEN xpd_definitions`
+	listenOfForm3 = `LISTEN xpd_definitions /* form 3 */` // up to form 7
+	listenOfForm8 = `LISTEN xpd_definitions /* form 8 */` // without leases
+
+	listenWithoutAudiences = `LISTEN xpd_definitions /* form 8, leases */`
+)
+
+// requireDomainSupport is requireTargetingSupport for a domain. It also rejects nodes that would start experiments
+// without the approval that d requires.
+func requireDomainSupport(ctx context.Context, tx pgx.Tx, d experiment.Domain) error {
+	if d.SecondPerson {
+		return rejectOlderNodes(ctx, tx, "second_person", "no second person", listenOfForm2, listenOfForm3)
+	}
+	return requireTargetingSupport(ctx, tx)
+}
+
+// requireTargetingSupport returns an *experiment.InvalidError while a node runs an xpd that would enroll units that a
+// definition excludes.
+func requireTargetingSupport(ctx context.Context, tx pgx.Tx) error {
+	return requireForm3(ctx, tx, "eligible", "no rules, ramps and switches")
+}
+
+// requireAudienceSupport returns an *experiment.InvalidError while a node runs an xpd that cannot ship to the tested
+// audience.
+func requireAudienceSupport(ctx context.Context, tx pgx.Tx) error {
+	return rejectOlderNodes(ctx, tx, "tested_audience", "only shipping to everyone", listenOfForm2, listenOfForm3, listenOfForm8, listenWithoutAudiences)
+}
+
+// requireLeaseSupport returns an *experiment.InvalidError while a node runs an xpd without SDK leases.
+func requireLeaseSupport(ctx context.Context, q tables.Querier) error {
+	return rejectOlderNodes(ctx, q, "leases", "no leases", listenOfForm2, listenOfForm3, listenOfForm8)
+}
+
+// requireForm3 returns an *experiment.InvalidError for field while a node reads only forms 1 and 2. known describes
+// that node's limitation in the error message.
+func requireForm3(ctx context.Context, tx pgx.Tx, field, known string) error {
+	return rejectOlderNodes(ctx, tx, field, known, listenOfForm2)
+}
+
+func rejectOlderNodes(ctx context.Context, tx tables.Querier, field, known string, listens ...string) error {
+	rows, err := tx.Query(ctx, olderNodesSQL, listens)
+	if err != nil {
+		return err
+	}
+	older, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil || len(older) == 0 {
+		return err
+	}
+	return &experiment.InvalidError{
+		Field:  field,
+		Reason: fmt.Sprintf("an older xpd runs at %s, which knows %s: upgrade every node first", strings.Join(older, ", "), known),
+	}
+}
+
+// checkEligible checks the targeting rule of d with compiler.check.
+func checkEligible(ctx context.Context, s *Store, d experiment.Definition) error {
+	return s.compiler.check("eligible", d.Eligible, func() (string, error) {
+		stored, err := s.Experiment(ctx, d.Key)
+		return stored.Eligible, err
+	})
+}
+
+// checkRequires returns an *experiment.InvalidError for requirements that no unit can meet.
+func checkRequires(ctx context.Context, tx pgx.Tx, e experiment.Experiment, others []experiment.Experiment) error {
+	if len(e.Requires) == 0 {
+		return nil
+	}
+	layers, err := readLayers(ctx, tx)
+	if err != nil {
+		return err
+	}
+	return e.CheckRequires(others, layers)
+}

@@ -1,0 +1,114 @@
+package pgstore
+
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// maxLabeled limits the experiments that have their own Prometheus series.
+const maxLabeled = 200
+
+// experimentCounters holds the per-experiment Prometheus counters. The counters are resolved when the definitions
+// change, so counting takes no lock, and a key that a client sends never creates a series.
+type experimentCounters struct {
+	units, exposures, ruleFailures *prometheus.CounterVec
+
+	others  *counterSet // with empty labels, for experiments without their own series
+	current atomic.Pointer[counterIndex]
+}
+
+type counterIndex struct {
+	byKey map[string]*counterSet
+	byRun map[int32]*counterSet
+}
+
+// counterSet holds the counters of one experiment.
+type counterSet struct {
+	units        map[int16]prometheus.Counter // by treatment number
+	treatments   map[string]bool              // the treatment keys
+	exposures    map[experiment.ExposureOutcome]prometheus.Counter
+	ruleFailures prometheus.Counter
+}
+
+func newExperimentCounters(f promauto.Factory) *experimentCounters {
+	t := &experimentCounters{
+		units: f.NewCounterVec(prometheus.CounterOpts{
+			Name: "xpd_experiment_units_total", Help: "Units that this node has newly assigned.",
+		}, []string{"experiment", "treatment"}),
+		exposures: f.NewCounterVec(prometheus.CounterOpts{
+			Name: "xpd_experiment_exposures_total", Help: "Exposures that this node was told of, by what it answered.",
+		}, []string{"experiment", "outcome"}),
+		ruleFailures: f.NewCounterVec(prometheus.CounterOpts{
+			Name: "xpd_rule_failures_total", Help: "Times that a rule could not tell whether a unit is eligible, so that it was left out.",
+		}, []string{"experiment"}),
+	}
+	t.others = t.newCounterSet("", []experiment.Treatment{{}})
+	t.others.exposures[experiment.ExposureUnknownExperiment] = t.exposures.WithLabelValues("", string(experiment.ExposureUnknownExperiment))
+	t.current.Store(&counterIndex{})
+	return t
+}
+
+// newCounterSet creates an experiment's series at 0, because Prometheus sees no increase in a series that starts
+// higher.
+func (t *experimentCounters) newCounterSet(key string, treatments []experiment.Treatment) *counterSet {
+	e := &counterSet{
+		units: map[int16]prometheus.Counter{}, treatments: map[string]bool{}, exposures: make(map[experiment.ExposureOutcome]prometheus.Counter),
+		ruleFailures: t.ruleFailures.WithLabelValues(key),
+	}
+	for _, tr := range treatments {
+		e.units[tr.No], e.treatments[tr.Key] = t.units.WithLabelValues(key, tr.Key), true
+	}
+	for _, o := range []experiment.ExposureOutcome{experiment.ExposureConfirmed, experiment.ExposureAlready, experiment.ExposureNotAssigned} {
+		e.exposures[o] = t.exposures.WithLabelValues(key, string(o))
+	}
+	return e
+}
+
+// syncSeries creates series for the first maxLabeled running experiments and deletes all other experiments' series. The
+// caller must hold Store.loading.
+func (t *experimentCounters) syncSeries(running []*experiment.Experiment) {
+	next := &counterIndex{byKey: map[string]*counterSet{}, byRun: map[int32]*counterSet{}}
+	for _, e := range running[:min(len(running), maxLabeled)] {
+		next.byKey[e.Key] = t.newCounterSet(e.Key, e.Treatments)
+		next.byRun[e.Run.ID] = next.byKey[e.Key]
+	}
+	for key, was := range t.current.Swap(next).byKey {
+		is := next.byKey[key]
+		for treatment := range was.treatments {
+			if is == nil || !is.treatments[treatment] {
+				t.units.DeleteLabelValues(key, treatment)
+			}
+		}
+		if is == nil {
+			t.exposures.DeletePartialMatch(prometheus.Labels{"experiment": key})
+			t.ruleFailures.DeleteLabelValues(key)
+		}
+	}
+}
+
+func (t *experimentCounters) forExperiment(key string) *counterSet {
+	if e := t.current.Load().byKey[key]; e != nil {
+		return e
+	}
+	return t.others
+}
+
+func (t *experimentCounters) countEnrollments(all ...experiment.Assignment) {
+	for _, a := range all {
+		if e := t.current.Load().byRun[a.RunID]; e != nil && e.units[a.Treatment] != nil {
+			e.units[a.Treatment].Inc()
+		} else {
+			t.others.units[0].Inc()
+		}
+	}
+}
+
+func (t *experimentCounters) countExposure(r experiment.ExposureResult) {
+	if c := t.forExperiment(r.Experiment).exposures[r.Outcome]; c != nil {
+		c.Inc()
+	}
+}

@@ -1,0 +1,83 @@
+package pgstore
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+)
+
+// ForgetUnit erases all IDs of the identity of u and anonymizes its assignments, exposures and events. Reports stay
+// unchanged, but the rows no longer identify anyone. ForgetUnit runs as a change of the definitions, so that no node
+// serves the identity from its cache or enrolls it concurrently.
+func (s *Store) ForgetUnit(ctx context.Context, u experiment.Unit) (experiment.Forgotten, error) {
+	secret := rand.Text()
+	var out experiment.Forgotten
+	err := s.change(ctx, func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
+			return false, err
+		}
+		rows, err := tx.Query(ctx, idsOfSQL, [16]byte(u.Key()))
+		if err != nil {
+			return false, err
+		}
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[[16]byte])
+		if err != nil {
+			return false, err
+		}
+		var found experiment.Forgotten
+		var b pgx.Batch
+		for _, id := range ids {
+			queueForget(&b, id, secret, &found)
+		}
+		err = tx.SendBatch(ctx, &b).Close()
+		// An earlier attempt with an unknown outcome may already have anonymized the rows.
+		out.Assignments = max(out.Assignments, found.Assignments)
+		out.Exposures = max(out.Exposures, found.Exposures)
+		out.Events = max(out.Events, found.Events)
+		return false, err
+	})
+	if err != nil {
+		return experiment.Forgotten{}, fmt.Errorf("delete a unit: %w", err)
+	}
+	return out, nil
+}
+
+// queueForget replaces the key of one ID with a random key. Rows of one identity or one order stay linked to each
+// other, because reports aggregate by identity and by order.
+func queueForget(b *pgx.Batch, old [16]byte, secret string, found *experiment.Forgotten) {
+	var anonymous [16]byte
+	_, _ = rand.Read(anonymous[:]) // documented never to fail
+	for _, part := range []struct {
+		sql   string
+		count *int64
+	}{
+		{`UPDATE assignment SET unit_key = $2 WHERE unit_key = $1`, &found.Assignments},
+		{`UPDATE exposure SET unit_key = $2 WHERE unit_key = $1`, &found.Exposures},
+	} {
+		b.Queue(part.sql, old, anonymous).Exec(func(tag pgconn.CommandTag) error {
+			*part.count += tag.RowsAffected()
+			return nil
+		})
+	}
+	// The order ID is hashed, because the application can trace it to a user.
+	b.Queue(`UPDATE event SET unit_key = $2, order_id = md5(order_id || $3) WHERE unit_key = $1`, old, anonymous, secret).
+		Exec(func(tag pgconn.CommandTag) error {
+			found.Events += tag.RowsAffected()
+			return nil
+		})
+	b.Queue(`UPDATE assignment_conflict SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)
+	b.Queue(`UPDATE exclusion SET unit_key = $2, reason = '' WHERE unit_key = $1`, old, anonymous)
+	b.Queue(`UPDATE alias SET unit_key = $2 WHERE unit_key = $1`, old, anonymous)
+	b.Queue(`UPDATE alias SET person = $2 WHERE person = $1`, old, anonymous)
+	b.Queue(`DELETE FROM unit_attribute WHERE unit_key = $1`, old)
+	b.Queue(`DELETE FROM forced WHERE unit_key = $1`, old)
+	b.Queue(`UPDATE segment SET listed = listed - 1 WHERE list IN (SELECT list FROM segment_unit WHERE unit_key = $1 AND list = segment.list)`, old)
+	b.Queue(`DELETE FROM segment_unit WHERE list IN (SELECT list FROM segment) AND unit_key = $1`, old)
+	b.Queue(`DELETE FROM unit WHERE key = $1`, old)
+}

@@ -1,0 +1,37 @@
+package pgstore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// No index covers the type, so the query reads a bounded number of events and adds the types that
+// PostgreSQL's statistics know to be frequent.
+const eventTypesSQL = `
+WITH sample AS (SELECT type, count(*) AS events FROM (SELECT type FROM event LIMIT $1) limited GROUP BY type)
+SELECT ARRAY(
+	SELECT type FROM (
+		SELECT type FROM sample
+		UNION
+		SELECT unnest(most_common_vals::text::text[]) FROM pg_stats WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type'
+	) known
+	WHERE type NOT LIKE '(%'
+	ORDER BY type
+), (SELECT coalesce(sum(events), 0) < $1 FROM sample)`
+
+const eventTypesSample = 500_000
+
+// EventTypes returns the types of the stored events.
+func (s *Store) EventTypes(ctx context.Context) (types experiment.EventTypes, err error) {
+	err = s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return c.QueryRow(ctx, eventTypesSQL, eventTypesSample).Scan(&types.Types, &types.Complete)
+	})
+	if err != nil {
+		return types, fmt.Errorf("list event types: %w", err)
+	}
+	return types, nil
+}

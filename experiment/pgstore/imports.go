@@ -1,0 +1,48 @@
+package pgstore
+
+import (
+	"context"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/imports"
+)
+
+type (
+	// Feeding stores the valid rows of feeds, in transactions that also record the feed's progress.
+	Feeding = imports.Feeds
+	// Around runs in the transaction of a feed's part, and calls store unless an earlier attempt has committed.
+	// It must write something, so that the commit waits for the standbys.
+	Around = imports.Around
+	// EventFile describes the file that a batch of events comes from.
+	EventFile = imports.EventFile
+)
+
+// Feeding returns the writer for the rows of feeds.
+func (s *Store) Feeding() Feeding { return s.imports.Feeds() }
+
+// ImportAssignments stores a batch of assignments that another system made. It rejects a unit that has another
+// treatment or is in another live experiment of the layer. This node serves the imported rows when
+// ImportAssignments returns, and the other nodes once they have reloaded the definitions.
+//
+// If a batch is sent again, its rows count as Present. ImportAssignments returns an *experiment.InvalidError if
+// the experiment has no run that can take the rows, and experiment.ErrOverloaded if too many batches are waiting.
+func (s *Store) ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
+	return s.imports.ImportAssignments(ctx, in)
+}
+
+// LoadAssignments stores one part of a large import, where possible without blocking enrollment. Nodes drop their
+// cached units every ten seconds and after the last part. Until then, they may report that a unit is not enrolled.
+func (s *Store) LoadAssignments(ctx context.Context, part experiment.ImportPart, in experiment.AssignmentImport) (experiment.ImportResult, error) {
+	return s.imports.LoadAssignments(ctx, part, in)
+}
+
+// ImportEvents stores a batch of valid events in one transaction. An event counts as Present if its ID is already
+// stored or occurs earlier in the batch.
+func (s *Store) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
+	return s.imports.ImportEvents(ctx, events)
+}
+
+// LoadEvents stores one part of a large import of valid events.
+func (s *Store) LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error) {
+	return s.imports.LoadEvents(ctx, part, events)
+}

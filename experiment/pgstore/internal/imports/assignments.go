@@ -1,0 +1,382 @@
+package imports
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+)
+
+// ImportAssignments stores the acceptable rows of a batch in one transaction.
+//
+// The transaction holds the exclusive definitions lock and increments the version. No node can therefore
+// enroll one of the units concurrently, and all nodes drop their cached units. Enrollment stops while the
+// batch is stored, so the next batch on this node first waits for the same length of time. Otherwise,
+// consecutive batches would block new units until the end of the file.
+func (imp *Importer) ImportAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
+	if !imp.batches.TryAcquire(1) {
+		return experiment.ImportResult{}, fmt.Errorf("import assignments: %w", experiment.ErrOverloaded)
+	}
+	defer imp.batches.Release(1)
+	if err := imp.assigning.Acquire(ctx, 1); err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("import assignments: %w", err)
+	}
+	defer imp.assigning.Release(1)
+	if err := imp.cooldown.wait(ctx); err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("import assignments: %w", err)
+	}
+	result, err := imp.importAssignments(ctx, in)
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("import assignments: %w", err)
+	}
+	return result, nil
+}
+
+// importAssignments stores one batch. The caller holds imp.assigning.
+func (imp *Importer) importAssignments(ctx context.Context, in experiment.AssignmentImport) (experiment.ImportResult, error) {
+	var (
+		result         experiment.ImportResult
+		affectsServing bool
+	)
+	rows := sortByUnit(in)
+	start := time.Now()
+	err := imp.change(ctx, tables.Change{ImportInto: in.Experiment, Apply: func(ctx context.Context, tx pgx.Tx) (done bool, err error) {
+		im := assignmentImport{AssignmentImport: in, rows: rows, now: imp.now()}
+		if err := im.run(ctx, tx); err != nil {
+			return false, err
+		}
+		result = im.result()
+		// Responses change only if rows were inserted into a live experiment.
+		affectsServing = im.inserted > 0 && im.target.State.Live()
+		return !affectsServing, nil
+	}})
+	if err != nil {
+		return experiment.ImportResult{}, err
+	}
+	if affectsServing {
+		imp.cooldown.begin(time.Since(start))
+	}
+	return result, nil
+}
+
+// assignmentImport is one attempt to store a batch or a part.
+type assignmentImport struct {
+	experiment.AssignmentImport
+
+	rows     []loadRow // still to be stored, sorted by unit
+	now      time.Time
+	target   importTarget
+	numbers  map[string]int16 // treatment numbers by key
+	inserted int64
+	rejected []experiment.Rejection
+}
+
+// importTarget is the experiment that a batch is for.
+type importTarget struct {
+	ID        int32
+	State     experiment.State
+	Version   int64
+	LayerID   int32
+	UnitType  string
+	RunID     *int32
+	StartedAt *time.Time
+}
+
+func (im *assignmentImport) result() experiment.ImportResult {
+	slices.SortFunc(im.rejected, func(a, b experiment.Rejection) int { return cmp.Compare(a.Row, b.Row) })
+	return experiment.ImportResult{
+		Inserted: int(im.inserted),
+		Present:  len(im.Rows) - len(im.rejected) - int(im.inserted),
+		Rejected: im.rejected,
+	}
+}
+
+// run stores the rows while the definitions are locked exclusively.
+func (im *assignmentImport) run(ctx context.Context, tx pgx.Tx) error {
+	// The rows are looked up by key, whatever the size of the tables.
+	if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
+		return fmt.Errorf("set up the planner: %w", err)
+	}
+	if err := im.readTarget(ctx, tx); err != nil {
+		return err
+	}
+	u := im.unitsOfRows()
+	if _, err := tx.Exec(ctx, tables.InsertUnitsSQL, u.Keys, u.Types, u.IDs); err != nil {
+		return fmt.Errorf("insert units: %w", err)
+	}
+	if err := im.stage(ctx, tx); err != nil {
+		return err
+	}
+	if err := im.rejectMerged(ctx, tx); err != nil {
+		return err
+	}
+	return im.insert(ctx, tx, im.target.State.Live())
+}
+
+const importTargetSQL = `
+SELECT e.id, e.state, e.version, e.layer_id, l.unit_type, e.run_id, r.started_at
+FROM experiment e
+JOIN layer l ON l.id = e.layer_id
+LEFT JOIN run r ON r.id = e.run_id
+WHERE e.key = $1`
+
+// readTarget reads the experiment, and rejects the rows with unknown treatments.
+func (im *assignmentImport) readTarget(ctx context.Context, q tables.Querier) error {
+	rows, err := q.Query(ctx, importTargetSQL, im.Experiment)
+	if err != nil {
+		return fmt.Errorf("read experiment: %w", err)
+	}
+	im.target, err = pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[importTarget])
+	if errors.Is(err, pgx.ErrNoRows) {
+		return &experiment.InvalidError{Field: "experiment", Reason: "does not exist"}
+	}
+	if err != nil {
+		return fmt.Errorf("read experiment: %w", err)
+	}
+	if err := im.target.check(im.UnitType); err != nil {
+		return err
+	}
+	if im.numbers, err = readTreatmentNumbers(ctx, q, im.target.ID); err != nil {
+		return err
+	}
+	im.rejectUnknown()
+	return nil
+}
+
+func (t importTarget) check(unitType string) error {
+	switch {
+	case t.RunID == nil:
+		return &experiment.InvalidError{
+			Field:  "experiment",
+			Reason: "has not run yet; start it, and pause it if it must not enrol units by itself, then import",
+		}
+	case t.State == experiment.StateArchived:
+		return &experiment.InvalidError{Field: "experiment", Reason: "is archived and stays as it is"}
+	case t.UnitType != unitType:
+		return &experiment.InvalidError{
+			Field: "unit_type", Reason: fmt.Sprintf("is %q, but the experiment assigns units of type %q", unitType, t.UnitType),
+		}
+	}
+	return nil
+}
+
+// rejectUnknown rejects the rows whose treatment the experiment does not have.
+func (im *assignmentImport) rejectUnknown() {
+	known := make([]loadRow, 0, len(im.rows))
+	for _, r := range im.rows {
+		treatment := im.Rows[r.row].Treatment
+		if _, ok := im.numbers[treatment]; !ok {
+			im.reject(int(r.row), "unknown treatment "+treatment)
+			continue
+		}
+		known = append(known, r)
+	}
+	im.rows = known
+}
+
+func (im *assignmentImport) assignedAt(a *experiment.ImportedAssignment) time.Time {
+	if a.At.IsZero() {
+		return *im.target.StartedAt
+	}
+	return a.At
+}
+
+const importAssignmentTableSQL = `
+CREATE TEMPORARY TABLE import_assignment (
+    row         integer     NOT NULL,
+    unit_key    uuid        NOT NULL,
+    treatment   smallint    NOT NULL,
+    assigned_at timestamptz NOT NULL
+) ON COMMIT DROP`
+
+// stage copies the rows, sorted by unit, into a temporary table.
+func (im *assignmentImport) stage(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, importAssignmentTableSQL); err != nil {
+		return fmt.Errorf("make a table for the rows: %w", err)
+	}
+	out := newCopyBuffer(len(im.rows) * 48)
+	for _, r := range im.rows {
+		a := &im.Rows[r.row]
+		out.beginRow(4)
+		out.int32(r.row)
+		out.bytes(r.key[:])
+		out.int16(im.numbers[a.Treatment])
+		out.time(im.assignedAt(a))
+	}
+	if err := out.copyTo(ctx, tx.Conn(), "import_assignment (row, unit_key, treatment, assigned_at)"); err != nil {
+		return err
+	}
+	return im.analyze(ctx, tx)
+}
+
+// The rows were staged in sorted order, so the first of two rows for one unit counts.
+const importAssignmentsSQL = `
+INSERT INTO assignment (unit_key, run_id, treatment, version, assigned_at, imported_at)
+SELECT unit_key, $1::integer, treatment, $2::bigint, assigned_at, $3::timestamptz
+FROM import_assignment
+ON CONFLICT DO NOTHING`
+
+// unitsOfRows returns the units of the remaining rows.
+func (im *assignmentImport) unitsOfRows() (u tables.Units) {
+	for _, r := range im.rows {
+		u.Append(r.key, im.UnitType, im.Rows[r.row].Unit.ID)
+	}
+	return u
+}
+
+// analyze gives the planner the real size of the batch.
+func (im *assignmentImport) analyze(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, "ANALYZE import_assignment"); err != nil {
+		return fmt.Errorf("analyse the batch: %w", err)
+	}
+	return nil
+}
+
+func readTreatmentNumbers(ctx context.Context, q tables.Querier, experimentID int32) (map[string]int16, error) {
+	rows, err := q.Query(ctx, `SELECT key, no FROM treatment WHERE experiment_id = $1`, experimentID)
+	if err != nil {
+		return nil, fmt.Errorf("read treatments: %w", err)
+	}
+	type treatment struct {
+		Key string
+		No  int16
+	}
+	treatments, err := pgx.CollectRows(rows, pgx.RowToStructByPos[treatment])
+	if err != nil {
+		return nil, fmt.Errorf("read treatments: %w", err)
+	}
+	numbers := make(map[string]int16, len(treatments))
+	for _, t := range treatments {
+		numbers[t.Key] = t.No
+	}
+	return numbers, nil
+}
+
+// In this and the following statements, OFFSET and LIMIT force one index lookup per unit. After a load, the
+// planner underestimates the table assignment and would otherwise scan the whole table for each unit.
+const rejectClaimedSQL = `
+DELETE FROM import_assignment i
+USING (
+    SELECT a.unit_key, min(o.key) AS experiment
+    FROM import_assignment u
+    CROSS JOIN LATERAL (SELECT unit_key, run_id FROM assignment WHERE unit_key = u.unit_key OFFSET 0) a
+    JOIN experiment o ON o.run_id = a.run_id
+    WHERE o.layer_id = $1 AND o.id <> $2 AND o.state IN ('running', 'paused')
+    GROUP BY a.unit_key
+) claim
+WHERE claim.unit_key = i.unit_key
+RETURNING i.row, claim.experiment`
+
+// rejectClaimed rejects the units that are in another live experiment of the layer.
+func (im *assignmentImport) rejectClaimed(ctx context.Context, tx pgx.Tx) error {
+	rows, err := tx.Query(ctx, rejectClaimedSQL, im.target.LayerID, im.target.ID)
+	if err != nil {
+		return fmt.Errorf("look for claims of the layer: %w", err)
+	}
+	if err := im.rejectAll(rows, "conflict: is in experiment "); err != nil {
+		return fmt.Errorf("look for claims of the layer: %w", err)
+	}
+	return nil
+}
+
+const (
+	importExposuresSQL = `
+INSERT INTO exposure (unit_key, run_id, exposed_at, imported_at)
+SELECT a.unit_key, a.run_id, a.assigned_at, $2::timestamptz
+FROM import_assignment i
+CROSS JOIN LATERAL (SELECT * FROM assignment WHERE unit_key = i.unit_key AND run_id = $1 LIMIT 1) a
+WHERE a.treatment = i.treatment
+ORDER BY a.unit_key
+ON CONFLICT DO NOTHING`
+
+	// This is a separate statement, so that it sees the rows that the insert left in place.
+	importConflictsSQL = `
+SELECT i.row, t.key
+FROM import_assignment i
+CROSS JOIN LATERAL (SELECT treatment FROM assignment WHERE unit_key = i.unit_key AND run_id = $1 LIMIT 1) a
+JOIN treatment t ON t.experiment_id = $2 AND t.no = a.treatment
+WHERE a.treatment <> i.treatment`
+)
+
+// insert stores the staged rows. If checkLayer is set, it first rejects units that are in other experiments of
+// the layer.
+func (im *assignmentImport) insert(ctx context.Context, tx pgx.Tx, checkLayer bool) error {
+	if checkLayer {
+		if err := im.rejectClaimed(ctx, tx); err != nil {
+			return err
+		}
+	}
+	tag, err := tx.Exec(ctx, importAssignmentsSQL, *im.target.RunID, im.target.Version, im.now)
+	if err != nil {
+		return fmt.Errorf("insert assignments: %w", err)
+	}
+	im.inserted += tag.RowsAffected()
+	return im.reconcileWithStored(ctx, tx)
+}
+
+const (
+	// An imported assignment without a time gets the start time of the run, and a later import can correct that
+	// time. Merged identities are not corrected, because their earliest assignment determines their treatment.
+	correctAssignedAtSQL = `
+UPDATE assignment a SET assigned_at = i.assigned_at
+FROM import_assignment i
+WHERE a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment AND a.assigned_at = $2 AND i.assigned_at <> $2
+    AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = a.unit_key)`
+
+	correctExposedAtSQL = `
+UPDATE exposure x SET exposed_at = a.assigned_at
+FROM import_assignment i JOIN assignment a ON a.unit_key = i.unit_key AND a.run_id = $1 AND a.treatment = i.treatment
+WHERE x.unit_key = i.unit_key AND x.run_id = $1 AND x.exposed_at = $2 AND a.assigned_at <> $2`
+)
+
+// reconcileWithStored corrects assignment times, inserts the exposures, and rejects the rows that conflict
+// with stored assignments.
+func (im *assignmentImport) reconcileWithStored(ctx context.Context, tx pgx.Tx) error {
+	runID := *im.target.RunID
+	for _, sql := range []string{correctAssignedAtSQL, correctExposedAtSQL} {
+		if int(im.inserted)+len(im.rejected) == len(im.Rows) {
+			break // no unit was already assigned
+		}
+		if _, err := tx.Exec(ctx, sql, runID, *im.target.StartedAt); err != nil {
+			return fmt.Errorf("correct times: %w", err)
+		}
+	}
+	if im.Exposed {
+		if _, err := tx.Exec(ctx, importExposuresSQL, runID, im.now); err != nil {
+			return fmt.Errorf("insert exposures: %w", err)
+		}
+	}
+	before := len(im.rejected)
+	rows, err := tx.Query(ctx, importConflictsSQL, runID, im.target.ID)
+	if err != nil {
+		return fmt.Errorf("look for conflicts: %w", err)
+	}
+	if err := im.rejectAll(rows, "conflict: has "); err != nil {
+		return fmt.Errorf("look for conflicts: %w", err)
+	}
+	return im.storeConflicts(ctx, tx, im.rejected[before:])
+}
+
+// rejectAll rejects the rows that a query returns as pairs of row number and cause.
+func (im *assignmentImport) rejectAll(rows pgx.Rows, reason string) error {
+	var (
+		row   int
+		cause string
+	)
+	_, err := pgx.ForEachRow(rows, []any{&row, &cause}, func() error {
+		im.reject(row, reason+cause)
+		return nil
+	})
+	return err
+}
+
+func (im *assignmentImport) reject(row int, reason string) {
+	im.rejected = append(im.rejected, experiment.Rejection{Row: row, Reason: reason})
+}

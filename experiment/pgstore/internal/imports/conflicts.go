@@ -1,0 +1,81 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+const insertConflictsSQL = `
+INSERT INTO assignment_conflict (run_id, unit_key, imported_at)
+SELECT DISTINCT $1::integer, unit_key, $3::timestamptz
+FROM unnest($2::uuid[]) AS c (unit_key)
+ORDER BY unit_key
+ON CONFLICT DO NOTHING`
+
+// storeConflicts records the units whose imported treatment differs from their stored treatment. Reports
+// exclude these units, because their behavior cannot be attributed to either treatment.
+func (im *assignmentImport) storeConflicts(ctx context.Context, tx pgx.Tx, conflicts []experiment.Rejection) error {
+	if len(conflicts) == 0 {
+		return nil
+	}
+	units := make([][16]byte, len(conflicts))
+	for i, c := range conflicts {
+		units[i] = im.Rows[c.Row].Unit.Key()
+	}
+	if _, err := tx.Exec(ctx, insertConflictsSQL, *im.target.RunID, units, im.now); err != nil {
+		return fmt.Errorf("keep conflicts: %w", err)
+	}
+	return nil
+}
+
+const (
+	// A merged identity keeps its treatment, even if the import has an earlier assignment for another of its IDs.
+	// The statement skips IDs that already have an assignment in the run.
+	rejectMergedSQL = `
+DELETE FROM import_assignment i
+USING (
+    SELECT m.unit_key, min(x.key || ', ' || t.key) AS had
+    FROM alias m
+    JOIN alias o ON o.person = m.person AND o.unit_key <> m.unit_key
+    CROSS JOIN LATERAL (SELECT run_id, treatment FROM assignment WHERE unit_key = o.unit_key OFFSET 0) a
+    JOIN run r ON r.id = a.run_id
+    JOIN experiment x ON x.id = r.experiment_id
+    JOIN treatment t ON t.experiment_id = x.id AND t.no = a.treatment
+    WHERE m.unit_key IN (SELECT unit_key FROM import_assignment)
+        AND (a.run_id = $1 OR x.run_id = a.run_id AND x.layer_id = $2 AND x.state IN ('running', 'paused'))
+        AND NOT EXISTS (SELECT FROM assignment own WHERE own.unit_key = m.unit_key AND own.run_id = $1)
+    GROUP BY m.unit_key
+) person
+WHERE person.unit_key = i.unit_key
+RETURNING i.row, person.had`
+
+	excludeMergedSQL = `
+INSERT INTO assignment_conflict (run_id, unit_key, imported_at)
+SELECT DISTINCT $1::integer, i.unit_key, $2::timestamptz
+FROM import_assignment i
+JOIN alias m ON m.unit_key = i.unit_key
+JOIN alias o ON o.person = m.person
+CROSS JOIN LATERAL (SELECT treatment FROM assignment WHERE unit_key = o.unit_key AND run_id = $1 LIMIT 1) a
+WHERE a.treatment <> i.treatment
+ORDER BY i.unit_key
+ON CONFLICT DO NOTHING`
+)
+
+// rejectMerged rejects the IDs whose merged identity has a treatment under another ID.
+func (im *assignmentImport) rejectMerged(ctx context.Context, tx pgx.Tx) error {
+	if _, err := tx.Exec(ctx, excludeMergedSQL, *im.target.RunID, im.now); err != nil {
+		return fmt.Errorf("keep conflicts of people: %w", err)
+	}
+	rows, err := tx.Query(ctx, rejectMergedSQL, *im.target.RunID, im.target.LayerID)
+	if err != nil {
+		return fmt.Errorf("look for other ids: %w", err)
+	}
+	if err := im.rejectAll(rows, "conflict: another id of the person has "); err != nil {
+		return fmt.Errorf("look for other ids: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,219 @@
+package imports
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+)
+
+// ImportEvents stores a batch of valid events in one transaction, with COPY.
+func (imp *Importer) ImportEvents(ctx context.Context, events []experiment.Event) (experiment.ImportResult, error) {
+	rows, units := sortEvents(events)
+	var inserted int64
+	err := pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) error {
+		var b pgx.Batch
+		b.Queue(tables.ByKeySQL)
+		b.Queue(tables.InsertUnitsSQL, units.Keys, units.Types, units.IDs)
+		b.Queue(tables.AwaitStandbysSQL) // all events may already be stored
+		err := tx.SendBatch(ctx, &b).Close()
+		if err == nil {
+			inserted, err = loadEvents(ctx, tx, new(allNewGuess), experiment.ImportPart{}, rows, imp.now())
+		}
+		return err
+	})
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("import events: %w", err)
+	}
+	return experiment.ImportResult{Inserted: int(inserted), Present: len(events) - int(inserted)}, nil
+}
+
+// LoadEvents stores one part of a large import of valid events.
+func (imp *Importer) LoadEvents(ctx context.Context, part experiment.ImportPart, events []experiment.Event) (experiment.ImportResult, error) {
+	if !imp.parts.TryAcquire(1) {
+		return experiment.ImportResult{}, fmt.Errorf("load events: %w", experiment.ErrOverloaded)
+	}
+	defer imp.parts.Release(1)
+	rows, columns := sortEvents(events)
+	units, err := imp.storeUnits(ctx, part, func(context.Context, *pgx.Conn) (tables.Units, error) { return columns, nil })
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
+	}
+	result, err := imp.storeOnce(ctx, part, units, func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error) {
+		return eventBatch{EventFile{IDs: part.IDs}, part, &imp.newEvents, events, rows}.store(ctx, tx, imp.now())
+	})
+	if err != nil {
+		return experiment.ImportResult{}, fmt.Errorf("load events: %w", err)
+	}
+	return result, nil
+}
+
+// sortEvents returns each event and each unit once, in the order in which every transaction
+// writes them.
+func sortEvents(events []experiment.Event) ([]eventRow, tables.Units) {
+	rows := make([]eventRow, len(events))
+	for i := range events {
+		rows[i] = eventRow{events[i].ID, events[i].Unit.Key(), &events[i], i, 0}
+	}
+	setArrivalDelays(rows)
+	slices.SortFunc(rows, func(a, b eventRow) int { return bytes.Compare(a.unit[:], b.unit[:]) })
+	columns := unitsOf(rows)
+	slices.SortFunc(rows, compareEventRows)
+	rows = slices.CompactFunc(rows, func(a, b eventRow) bool { return a.id == b.id }) // the first event with each ID counts
+	return rows, columns
+}
+
+func compareEventRows(a, b eventRow) int {
+	return cmp.Or(bytes.Compare(a.id[:], b.id[:]), cmp.Compare(a.row, b.row))
+}
+
+// eventRow is an event with its sort keys.
+type eventRow struct {
+	id    experiment.EventID
+	unit  experiment.UnitKey
+	event *experiment.Event
+	row   int
+	delay time.Duration // see tables.Arrivals
+}
+
+// unitsOf returns the distinct units of rows, which must be sorted by unit.
+func unitsOf(rows []eventRow) tables.Units {
+	var u tables.Units
+	for i, r := range rows {
+		if i == 0 || rows[i-1].unit != r.unit {
+			u.Append(r.unit, r.event.Unit.Type, r.event.Unit.ID)
+		}
+	}
+	return u
+}
+
+const (
+	loadEventTableSQL = `CREATE TEMPORARY TABLE import_event (LIKE event) ON COMMIT DROP`
+
+	loadEventsSQL = `
+INSERT INTO event (` + tables.EventColumnsSQL + `)
+SELECT ` + tables.EventColumnsSQL + `
+FROM import_event
+ON CONFLICT DO NOTHING`
+)
+
+// idsOfEvents returns the event IDs of rows.
+func idsOfEvents(rows []eventRow) [][16]byte {
+	ids := make([][16]byte, len(rows))
+	for i, r := range rows {
+		ids[i] = r.id
+	}
+	return ids
+}
+
+// loadEvents stores rows and returns how many it inserted or replaced. As in the events API, the rows replace
+// events from browsers that have the same IDs.
+func loadEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
+	inserted, err := insertNewEvents(ctx, tx, guess, part, rows, now)
+	if err != nil || int(inserted) == len(rows) {
+		return inserted, err
+	}
+	replaced, err := replaceImported(ctx, tx, rows, now)
+	return inserted + replaced, err
+}
+
+// insertNewEvents inserts the rows that are not stored yet and returns their number.
+func insertNewEvents(ctx context.Context, tx pgx.Tx, guess *allNewGuess, part experiment.ImportPart, rows []eventRow, now time.Time) (int64, error) {
+	fresh := rows
+	findStored := func() (map[[16]byte]bool, error) {
+		return findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, idsOfEvents(rows))
+	}
+	write := func(stored map[[16]byte]bool) func(conn *pgx.Conn) error {
+		if len(stored) > 0 {
+			fresh = slices.DeleteFunc(slices.Clone(rows), func(r eventRow) bool { return stored[r.id] })
+		}
+		return func(conn *pgx.Conn) error {
+			return encodeEvents(fresh, now).copyTo(ctx, conn, "event ("+tables.EventColumnsSQL+")")
+		}
+	}
+	done, err := guess.copyNew(ctx, tx, part, findStored, write)
+	if done || err != nil {
+		return int64(len(fresh)), err
+	}
+	if _, err := tx.Exec(ctx, loadEventTableSQL); err != nil {
+		return 0, fmt.Errorf("make a table for the part: %w", err)
+	}
+	if err := encodeEvents(fresh, now).copyTo(ctx, tx.Conn(), "import_event ("+tables.EventColumnsSQL+")"); err != nil {
+		return 0, err
+	}
+	tag, err := tx.Exec(ctx, loadEventsSQL)
+	if err != nil {
+		return 0, fmt.Errorf("insert events: %w", err)
+	}
+	return tag.RowsAffected(), nil
+}
+
+func encodeEvents(rows []eventRow, now time.Time) *copyBuffer {
+	out := newCopyBuffer(len(rows) * 128)
+	for _, r := range rows {
+		e := r.event
+		out.beginRow(12)
+		out.bytes(e.ID[:])
+		out.bytes(r.unit[:])
+		out.text(e.Type)
+		out.time(e.OccurredAt)
+		out.time(now.Add(r.delay))
+		out.optionalFloat(e.Value)
+		out.optionalInt(e.ItemsTotal)
+		out.optionalInt(e.Discounts)
+		out.optionalText(e.Currency)
+		out.optionalText(e.Order)
+		out.optionalJSON(tables.EncodeProperties(e.Properties))
+		out.int16(int16(tables.SenderOf(e)))
+	}
+	return out
+}
+
+// setArrivalDelays sets the delay of rows, which must be in file order. A file may list the newest row first, so the
+// file order only breaks ties between totals with the same timestamp.
+func setArrivalDelays(rows []eventRow) {
+	var totals []*eventRow
+	for i := range rows {
+		if tables.IsOrderTotal(rows[i].event) {
+			totals = append(totals, &rows[i])
+		}
+	}
+	slices.SortStableFunc(totals, func(a, b *eventRow) int { return a.event.OccurredAt.Compare(b.event.OccurredAt) })
+	arrived := tables.Arrivals{}
+	for _, r := range totals {
+		r.delay = arrived.NextDelay(r.event)
+	}
+}
+
+// An exported copy of a browser's event is no more trustworthy than the original, so an import replaces only
+// events that differ in type or time.
+const replaceImportedSQL = tables.ReplaceEventsSQL + ` AND (old.type <> e.type OR abs(extract(epoch FROM old.occurred_at - e.occurred_at)) >= 1)`
+
+// replaceImported replaces events from browsers with the imported events, and returns how many it replaced. It
+// first checks for such events, because a file that is imported again rarely has any.
+func replaceImported(ctx context.Context, tx pgx.Tx, rows []eventRow, now time.Time) (int64, error) {
+	fromBrowsers, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[]) AND sender > $2`, idsOfEvents(rows), int16(experiment.SenderServer))
+	if err != nil || len(fromBrowsers) == 0 {
+		return 0, err
+	}
+	r := tables.EventBatch{ReceivedAt: now}
+	for _, row := range rows {
+		if fromBrowsers[row.id] {
+			r.Events = append(r.Events, *row.event)
+		}
+	}
+	columns, _ := tables.NewEvents([]tables.EventBatch{r})
+	tag, err := tx.Exec(ctx, replaceImportedSQL, columns.Args()...)
+	if err != nil {
+		return 0, fmt.Errorf("replace events of pages: %w", err)
+	}
+	return tag.RowsAffected(), nil
+}

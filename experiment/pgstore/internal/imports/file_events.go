@@ -1,0 +1,81 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// EventFile describes the file that a batch of events comes from.
+type EventFile struct {
+	IDs experiment.IDOrigin
+	// Reload is set if an old file is loaded again on request. Rows that are already stored then
+	// correct no order, and archived events stay archived.
+	Reload bool
+}
+
+// eventBatch is a batch of an import or a feed. A transaction may be retried, so store changes no field.
+type eventBatch struct {
+	file   EventFile
+	part   experiment.ImportPart
+	guess  *allNewGuess
+	events []experiment.Event // in the order of the file
+	rows   []eventRow         // as sortEvents returns them
+}
+
+// store stores the new events and applies the file's corrections of orders. The caller holds the
+// lock on imports.
+func (b eventBatch) store(ctx context.Context, tx pgx.Tx, now time.Time) (result experiment.ImportResult, err error) {
+	total, now := len(b.events), now.Truncate(time.Microsecond)
+	var archiveWarning string
+	if b.file.IDs != experiment.IDsFromSender {
+		if b, archiveWarning, err = b.checkArchivedMonths(ctx, tx); err != nil {
+			return result, err
+		}
+		var copies []eventRow
+		if copies, result, err = correctOrders(ctx, tx, b.events, b.file, now); err != nil {
+			return result, fmt.Errorf("correct orders: %w", err)
+		}
+		if len(copies) > 0 {
+			b.rows = slices.SortedFunc(slices.Values(slices.Concat(b.rows, copies)), compareEventRows)
+		}
+	}
+	inserted, err := loadEvents(ctx, tx, b.guess, b.part, b.rows, now)
+	result.Inserted = min(int(inserted), total)
+	result.Present = total - result.Inserted
+	if archiveWarning != "" && (b.file.Reload || inserted > 0) {
+		result.Remarks = append(result.Remarks, archiveWarning)
+	}
+	return result, err
+}
+
+// checkArchivedMonths returns a warning if the batch has events of months that xpd archive has
+// removed. For a reload, the returned batch excludes those events. Any other load keeps them, because
+// an event that arrives late cannot be told from an archived one.
+func (b eventBatch) checkArchivedMonths(ctx context.Context, tx pgx.Tx) (eventBatch, string, error) {
+	var months []string
+	if err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0)`).Scan(&months); err != nil {
+		return b, "", fmt.Errorf("list the archived months: %w", err)
+	}
+	isArchived := func(e experiment.Event) bool {
+		return len(months) > 0 && slices.Contains(months, e.OccurredAt.UTC().Format("2006-01"))
+	}
+	if !slices.ContainsFunc(b.events, isArchived) {
+		return b, "", nil
+	}
+	if !b.file.Reload {
+		return b, "some events belong to months that xpd archive has removed, so archived events may be in the database again", nil
+	}
+	kept := slices.DeleteFunc(slices.Clone(b.events), isArchived)
+	warning := "the reload skipped " + words.Counted(len(b.events)-len(kept), "event") +
+		" in months that xpd archive has removed; use xpd import archived to restore those months"
+	b.events = kept
+	b.rows, _ = sortEvents(kept)
+	return b, warning, nil
+}

@@ -1,0 +1,258 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// Among files, the last load decides an order's total and buyer. Deduplication by event ID is not
+// enough for that, because the ID of a row is derived from the row's content and unit:
+//
+//   - A row that returns to an earlier total has the ID of a stored event. xpd stores a copy of the row
+//     under a new ID.
+//   - A row with a corrected buyer starts a second order, because order IDs are scoped by unit. xpd
+//     voids the totals of the earlier buyer.
+
+// orderTotal is a purchase that states the total of an order.
+type orderTotal struct {
+	experiment.OrderTotal
+
+	id        experiment.EventID
+	unit      experiment.UnitKey
+	eventType string // the event's type, which is in parentheses if the event is voided
+	currency  string
+}
+
+func newOrderTotal(e *experiment.Event, received time.Time) orderTotal {
+	t := orderTotal{id: e.ID, eventType: e.Type, currency: e.Currency}
+	t.ItemsTotal, t.OccurredAt, t.ReceivedAt = *e.ItemsTotal, e.OccurredAt.Truncate(time.Microsecond), received
+	if e.Discounts != nil {
+		t.Discounts = *e.Discounts
+	}
+	return t
+}
+
+func (t orderTotal) hasSameAmount(other orderTotal) bool {
+	return t.ItemsTotal == other.ItemsTotal && t.Discounts == other.Discounts && t.currency == other.currency
+}
+
+// isFromFile reports whether the ID is a version 5 UUID, as fromFileSQL does.
+func (t orderTotal) isFromFile() bool { return uuid.UUID(t.id).Version() == 5 }
+
+// findStandingTotal returns the total that reports count. totals must not be empty.
+func findStandingTotal(totals []orderTotal) orderTotal {
+	plain := make([]experiment.OrderTotal, len(totals))
+	for i, t := range totals {
+		plain[i] = t.OrderTotal
+	}
+	return totals[slices.Index(plain, experiment.Standing(plain))]
+}
+
+// fileOrder is one unit's order in a batch.
+type fileOrder struct {
+	tables.OrderKey
+
+	key           experiment.UnitKey
+	rows          []*experiment.Event // by time, and then in the order of the file
+	stored        []orderTotal        // this unit's stored totals; may omit a single row that is stored unchanged
+	others        []orderTotal        // the totals that files have loaded for other units under the same order ID
+	lastRowStored bool                // the last row's ID is stored; set only for a reload or if others is not empty
+	moves         bool                // the order moves to this unit from the unit in others
+}
+
+func (o *fileOrder) lastRow() *experiment.Event { return o.rows[len(o.rows)-1] }
+
+// findStoredType returns the type under which the last row is stored for this unit, or "".
+func (o *fileOrder) findStoredType() string {
+	if i := slices.IndexFunc(o.stored, func(t orderTotal) bool { return t.id == o.lastRow().ID }); i >= 0 {
+		return o.stored[i].eventType
+	}
+	return ""
+}
+
+// groupOrders returns the orders of a batch, and the order IDs that appear with several units.
+func groupOrders(events []experiment.Event) (orders []*fileOrder, shared []string) {
+	byKey, units := map[tables.OrderKey]*fileOrder{}, map[string]int{}
+	for i := range events {
+		e := &events[i]
+		if !tables.IsOrderTotal(e) {
+			continue
+		}
+		key := tables.OrderKey{Unit: e.Unit, Order: e.Order}
+		if byKey[key] == nil {
+			byKey[key] = &fileOrder{OrderKey: key, key: e.Unit.Key()}
+			orders = append(orders, byKey[key])
+			if units[e.Order]++; units[e.Order] == 2 {
+				shared = append(shared, e.Order)
+			}
+		}
+		byKey[key].rows = append(byKey[key].rows, e)
+	}
+	for _, o := range orders {
+		slices.SortStableFunc(o.rows, func(a, b *experiment.Event) int { return a.OccurredAt.Compare(b.OccurredAt) })
+	}
+	return orders, shared
+}
+
+// matchesOtherUnit reports whether exactly one other unit has the order, with the time and amount of a row, or with the
+// time of a total that an earlier load moved away from this unit. An equal order ID alone is no proof, because two
+// sources can use the same numbers.
+func (o *fileOrder) matchesOtherUnit() bool {
+	if slices.ContainsFunc(o.others, func(t orderTotal) bool { return t.unit != o.others[0].unit }) {
+		return false
+	}
+	movedThere := slices.ContainsFunc(o.stored, func(own orderTotal) bool {
+		return own.eventType == movedType && slices.ContainsFunc(o.others, func(t orderTotal) bool { return t.OccurredAt.Equal(own.OccurredAt) })
+	})
+	return movedThere || slices.ContainsFunc(o.rows, func(e *experiment.Event) bool {
+		row := newOrderTotal(e, time.Time{})
+		return slices.ContainsFunc(o.others, func(t orderTotal) bool { return t.OccurredAt.Equal(row.OccurredAt) && t.hasSameAmount(row) })
+	})
+}
+
+// canTakeOrder reports whether the last row will count for its unit. A row does not count if an
+// operator voided it or if its unit was erased, and the order must then stay with the other unit.
+func (o *fileOrder) canTakeOrder(file EventFile) bool {
+	kind := o.findStoredType()
+	return !o.lastRowStored || !file.Reload && (kind == experiment.EventPurchase || kind == movedType)
+}
+
+// listTotals returns the totals that count before and after the rows of the batch are stored.
+func (o *fileOrder) listTotals(now time.Time) (before, after []orderTotal) {
+	seen := map[experiment.EventID]bool{}
+	for _, t := range o.stored {
+		if seen[t.id] = true; t.eventType == experiment.EventPurchase || o.moves && t.eventType == movedType {
+			before = append(before, t)
+		}
+	}
+	after = slices.Clone(before)
+	for i, e := range o.rows {
+		if !seen[e.ID] {
+			seen[e.ID] = true
+			after = append(after, newOrderTotal(e, now.Add(time.Duration(i)*time.Microsecond)))
+		}
+	}
+	return before, after
+}
+
+// orderCorrection is the effect of a batch on the total of one order.
+type orderCorrection struct {
+	restated  *eventRow // a copy of the last row, if the row would not count without it
+	changed   bool      // the order had another total before the batch
+	cancelled bool      // a cancellation from a file overrules the last row
+}
+
+// correctTotal makes the last row the effective total if it loses only because it arrived earlier. It never overrules a
+// total with a later timestamp, or a total that was sent through the API.
+func (o *fileOrder) correctTotal(file EventFile, now time.Time) (c orderCorrection) {
+	before, after := o.listTotals(now)
+	if len(after) == 0 {
+		return c
+	}
+	standing, row := findStandingTotal(after), newOrderTotal(o.lastRow(), now)
+	counts := slices.ContainsFunc(after, func(t orderTotal) bool { return t.id == row.id })
+	isCurrent := file.IDs == experiment.IDsFromContent && (!file.Reload || !o.lastRowStored)
+	if counts && isCurrent && !standing.hasSameAmount(row) && standing.isFromFile() && !row.OccurredAt.Before(standing.OccurredAt) {
+		newest := slices.MaxFunc(after, func(a, b orderTotal) int { return a.ReceivedAt.Compare(b.ReceivedAt) })
+		if !row.ReceivedAt.After(newest.ReceivedAt) {
+			row.ReceivedAt = newest.ReceivedAt.Add(time.Microsecond)
+		}
+		if c.cancelled = !findStandingTotal(append(after, row)).hasSameAmount(row); !c.cancelled {
+			event := *o.lastRow()
+			event.ID = experiment.EventID(uuid.NewSHA1(uuid.UUID(standing.id), row.id[:]))
+			c.restated, standing = &eventRow{id: event.ID, unit: o.key, event: &event, delay: row.ReceivedAt.Sub(now)}, row
+		}
+	}
+	c.changed = len(before) > 0 && !findStandingTotal(before).hasSameAmount(standing)
+	return c
+}
+
+// correctOrders moves orders to their corrected buyers, and returns the copies to store with the batch.
+func correctOrders(
+	ctx context.Context, tx pgx.Tx, events []experiment.Event, file EventFile, now time.Time,
+) (copies []eventRow, result experiment.ImportResult, err error) {
+	orders, shared := groupOrders(events)
+	if len(orders) == 0 {
+		result.Remarks, err = describeRefunds(ctx, tx, events, nil)
+		return nil, result, err
+	}
+	// If the batch itself has an order ID under two units, the ID does not identify an order in this source.
+	if err := readStoredOrders(ctx, tx, orders, len(shared) == 0, file.Reload); err != nil {
+		return nil, result, err
+	}
+	var moved, changed []*fileOrder
+	var ambiguous, stranded, cancelled []string
+	for _, o := range orders {
+		switch {
+		case len(o.others) == 0, !o.canTakeOrder(file):
+		case o.matchesOtherUnit():
+			o.moves, moved = true, append(moved, o)
+		case o.findStoredType() == movedType:
+			stranded = append(stranded, o.Order)
+		default:
+			ambiguous = append(ambiguous, o.Order)
+		}
+		c := o.correctTotal(file, now)
+		if c.restated != nil {
+			copies = append(copies, *c.restated)
+		}
+		if c.changed {
+			changed = append(changed, o)
+		}
+		if c.cancelled {
+			cancelled = append(cancelled, o.Order)
+		}
+	}
+	refundWarnings, err := describeRefunds(ctx, tx, events, changed)
+	if err != nil {
+		return nil, result, err
+	}
+	leftBehind, err := moveOrders(ctx, tx, moved)
+	result.Corrected, result.Moved, result.Remarks = len(changed), len(moved), slices.Concat(
+		refundWarnings,
+		describeOrders(stranded, "the row does not count, because an earlier load moved the order to another buyer, and xpd cannot identify that buyer; "+
+			"to restore the order, void the other buyer's purchase and give the row a later timestamp"),
+		describeOrders(shared, "the file has the order ID under several units, so each unit has its own order, and xpd corrected no buyers in this batch"),
+		describeOrders(ambiguous, "another unit has the same order ID, and both orders count; if the buyer was corrected, void the earlier purchase"),
+		describeOrders(cancelled, "a cancellation with the same timestamp still applies; to undo the cancellation, give the row a later timestamp"),
+		describeOrders(leftBehind, "the earlier buyer keeps refunds or purchases that were sent through the API; send the refunds again with the new buyer"),
+	)
+	return copies, result, err
+}
+
+// describeRefunds returns warnings about refunds that may be subtracted twice. The amounts cannot show whether
+// a corrected total or a larger refund includes a stored refund, so the user must decide.
+func describeRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event, changed []*fileOrder) ([]string, error) {
+	refunded, err := findRefundedOrders(ctx, tx, changed)
+	if err != nil {
+		return nil, fmt.Errorf("read the refunds of corrected orders: %w", err)
+	}
+	repeated, err := findRepeatedRefunds(ctx, tx, events)
+	if err != nil {
+		return nil, fmt.Errorf("compare refunds with the stored refunds: %w", err)
+	}
+	return slices.Concat(
+		describeOrders(refunded, "the total changed, and the order's earlier refunds are still subtracted; if the new total already includes a refund, void that refund"),
+		describeOrders(repeated, "another refund with the same timestamp is stored, and both refunds are subtracted; if the new refund includes or corrects the earlier refund, void the earlier refund"),
+	), nil
+}
+
+// describeOrders returns one warning about some orders, or no warning if there are no orders.
+func describeOrders(orders []string, text string) []string {
+	switch len(orders) {
+	case 0:
+		return nil
+	case 1:
+		return []string{fmt.Sprintf("order %q: %s", orders[0], text)}
+	}
+	return []string{fmt.Sprintf("order %q and %s more: %s", orders[0], words.Count(len(orders)-1), text)}
+}

@@ -1,0 +1,198 @@
+package imports
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// movedType voids a purchase whose order went to another buyer. It differs from the type that VoidEvent
+// sets, because a later file can give the order back, but must not undo an operator's decision.
+const movedType = "(moved purchase)"
+
+const (
+	// fromFileSQL repeats the predicate of the index event_file_order.
+	fromFileSQL = `get_byte(uuid_send(e.id), 6) / 16 = 5`
+
+	// trustedTotalSQL excludes refunds, and the events of browsers, which any file overrules.
+	trustedTotalSQL = `e.items_total >= 0 AND coalesce(e.sender, 1) = 1`
+
+	totalColumnsSQL = `e.order_id, e.id, e.unit_key, e.type, coalesce(e.currency::text, ''), e.items_total, coalesce(e.discounts, 0), e.occurred_at, e.received_at`
+
+	// The limit bounds the work for a source that numbers the orders of each customer from 1.
+	otherUnitsTotalsSQL = `
+SELECT found.* FROM unnest($1::text[], $2::uuid[], $3::text[]) batch (order_id, unit_key, unit_type)
+CROSS JOIN LATERAL (
+	SELECT ` + totalColumnsSQL + ` FROM event e
+	WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key <> batch.unit_key AND e.type = 'purchase' AND ` + trustedTotalSQL + `
+		AND (SELECT type FROM unit WHERE key = e.unit_key) = batch.unit_type
+	LIMIT 50
+) found`
+
+	// New and unchanged orders need no scan of their unit's events, so the first step removes them. The
+	// second step reads each remaining unit once, even a guest account with thousands of orders. IS TRUE
+	// keeps the planner from turning that step into a scan for each order.
+	ownTotalsSQL = `
+WITH loaded AS MATERIALIZED (
+	SELECT batch.order_id, batch.unit_key FROM unnest($1::text[], $2::uuid[], $3::uuid[]) batch (order_id, unit_key, only_id)
+	CROSS JOIN LATERAL (
+		SELECT FROM event e
+		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND e.id IS DISTINCT FROM batch.only_id
+		LIMIT 1
+	) found
+)
+SELECT ` + totalColumnsSQL + ` FROM event e
+WHERE e.unit_key = ANY (ARRAY(SELECT unit_key FROM loaded)) AND ` + trustedTotalSQL + ` AND ((e.order_id, e.unit_key) IN (TABLE loaded)) IS TRUE`
+
+	retypeTotalsSQL = `
+UPDATE event SET type = $4
+WHERE id = ANY (ARRAY(
+	SELECT found.id FROM unnest($1::text[], $2::uuid[]) batch (order_id, unit_key)
+	CROSS JOIN LATERAL (
+		SELECT e.id FROM event e
+		WHERE e.order_id = batch.order_id AND ` + fromFileSQL + ` AND e.unit_key = batch.unit_key AND e.type = $3 AND ` + trustedTotalSQL + `
+		OFFSET 0
+	) found))`
+
+	remainingPurchasesSQL = `
+SELECT ARRAY(
+	SELECT DISTINCT e.order_id FROM event e
+	WHERE e.unit_key = ANY ($2::uuid[]) AND e.type = 'purchase' AND ((e.order_id, e.unit_key) IN (SELECT * FROM unnest($1::text[], $2))) IS TRUE
+	ORDER BY 1)`
+
+	refundedOrdersSQL = `
+SELECT ARRAY(
+	SELECT DISTINCT e.order_id FROM event e
+	WHERE e.unit_key = ANY ($2::uuid[]) AND e.type = 'purchase' AND e.items_total < 0
+		AND ((e.order_id, e.unit_key) IN (SELECT * FROM unnest($1::text[], $2))) IS TRUE
+	ORDER BY 1)`
+
+	// A stored refund that the batch lists too is a separate refund.
+	repeatedRefundsSQL = `
+SELECT ARRAY(
+	SELECT DISTINCT batch.order_id FROM unnest($1::text[], $2::uuid[], $3::timestamptz[], $4::uuid[]) batch (order_id, unit_key, occurred_at, id)
+	CROSS JOIN LATERAL (
+		SELECT e.id FROM event e
+		WHERE e.unit_key = batch.unit_key AND e.occurred_at = batch.occurred_at AND e.order_id = batch.order_id AND e.type = 'purchase' AND e.items_total < 0
+		OFFSET 0
+	) stored
+	WHERE stored.id NOT IN (SELECT unnest($4)) AND NOT EXISTS (SELECT FROM event WHERE id = batch.id)
+	ORDER BY 1)`
+)
+
+// findRefundedOrders returns the IDs of the orders that have a stored refund.
+func findRefundedOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (refunded []string, err error) {
+	if len(orders) == 0 {
+		return nil, nil
+	}
+	ids, units := make([]string, len(orders)), make([][16]byte, len(orders))
+	for i, o := range orders {
+		ids[i], units[i] = o.Order, o.key
+	}
+	err = tx.QueryRow(ctx, refundedOrdersSQL, ids, units).Scan(&refunded)
+	return refunded, err
+}
+
+// findRepeatedRefunds returns the orders for which a new refund has the timestamp of a stored refund.
+func findRepeatedRefunds(ctx context.Context, tx pgx.Tx, events []experiment.Event) (repeated []string, err error) {
+	var orders []string
+	var units, ids [][16]byte
+	var times []time.Time
+	for i := range events {
+		if e := &events[i]; e.Order != "" && e.ItemsTotal != nil && *e.ItemsTotal < 0 {
+			orders, units, times, ids = append(orders, e.Order), append(units, e.Unit.Key()), append(times, e.OccurredAt), append(ids, e.ID)
+		}
+	}
+	if len(orders) > 0 {
+		err = tx.QueryRow(ctx, repeatedRefundsSQL, orders, units, times, ids).Scan(&repeated)
+	}
+	return repeated, err
+}
+
+// readStoredOrders sets the fields stored and lastRowStored of each order. If withOthers is set, which requires unique
+// order IDs, it also sets the field others.
+func readStoredOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder, withOthers, reload bool) error {
+	ids, units, unitTypes := make([]string, len(orders)), make([][16]byte, len(orders)), make([]string, len(orders))
+	type unitOrder struct {
+		unit  experiment.UnitKey
+		order string
+	}
+	byID, byUnit := make(map[string]*fileOrder, len(orders)), make(map[unitOrder]*fileOrder, len(orders))
+	for i, o := range orders {
+		ids[i], units[i], unitTypes[i] = o.Order, o.key, o.Unit.Type
+		byID[o.Order], byUnit[unitOrder{o.key, o.Order}] = o, o
+	}
+	if withOthers {
+		addOther := func(order string, t orderTotal) { byID[order].others = append(byID[order].others, t) }
+		if err := queryTotals(ctx, tx, addOther, otherUnitsTotalsSQL, ids, units, unitTypes); err != nil {
+			return fmt.Errorf("read the orders of other units: %w", err)
+		}
+	}
+	onlyIDs := make([]pgtype.UUID, len(orders))
+	var lastIDs [][16]byte
+	for i, o := range orders {
+		onlyIDs[i] = pgtype.UUID{Bytes: o.lastRow().ID, Valid: len(o.rows) == 1 && len(o.others) == 0}
+		if reload || len(o.others) > 0 {
+			lastIDs = append(lastIDs, o.lastRow().ID)
+		}
+	}
+	addStored := func(order string, t orderTotal) {
+		o := byUnit[unitOrder{t.unit, order}]
+		o.stored = append(o.stored, t)
+	}
+	if err := queryTotals(ctx, tx, addStored, ownTotalsSQL, ids, units, onlyIDs); err != nil {
+		return fmt.Errorf("read the stored totals: %w", err)
+	}
+	if len(lastIDs) == 0 {
+		return nil
+	}
+	known, err := findStoredKeys(ctx, tx, `SELECT id FROM event WHERE id = ANY ($1::uuid[])`, lastIDs)
+	for _, o := range orders {
+		o.lastRowStored = known[o.lastRow().ID]
+	}
+	return err
+}
+
+// queryTotals calls add with each total that a query returns, and with the total's order ID.
+func queryTotals(ctx context.Context, tx pgx.Tx, add func(order string, t orderTotal), sql string, args ...any) error {
+	rows, err := tx.Query(ctx, sql, args...)
+	if err != nil {
+		return err
+	}
+	var order string
+	var t orderTotal
+	columns := []any{&order, (*[16]byte)(&t.id), (*[16]byte)(&t.unit), &t.eventType, &t.currency, &t.ItemsTotal, &t.Discounts, &t.OccurredAt, &t.ReceivedAt}
+	_, err = pgx.ForEachRow(rows, columns, func() error {
+		add(order, t)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return rows.Err()
+}
+
+// moveOrders voids the totals of each order's earlier buyer, and restores the totals that an earlier
+// move took from the new buyer. It returns the orders for which the earlier buyer keeps other purchases.
+func moveOrders(ctx context.Context, tx pgx.Tx, orders []*fileOrder) (leftBehind []string, err error) {
+	if len(orders) == 0 {
+		return nil, nil
+	}
+	ids, from, to := make([]string, len(orders)), make([][16]byte, len(orders)), make([][16]byte, len(orders))
+	for i, o := range orders {
+		ids[i], from[i], to[i] = o.Order, o.others[0].unit, o.key
+	}
+	var b pgx.Batch
+	b.Queue(retypeTotalsSQL, ids, from, experiment.EventPurchase, movedType)
+	b.Queue(retypeTotalsSQL, ids, to, movedType, experiment.EventPurchase)
+	b.Queue(remainingPurchasesSQL, ids, from).QueryRow(func(r pgx.Row) error { return r.Scan(&leftBehind) })
+	if err := tx.SendBatch(ctx, &b).Close(); err != nil {
+		return nil, fmt.Errorf("move orders to their corrected buyers: %w", err)
+	}
+	return leftBehind, nil
+}

@@ -1,0 +1,128 @@
+package imports
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+)
+
+const (
+	// lockImportsSQL lets only one part in the cluster be stored at a time, because two concurrent parts would
+	// not see each other's assignments. Take this lock before the definitions lock, never after it.
+	lockImportsSQL = `SELECT pg_advisory_xact_lock(` + dblock.Imports + `)`
+
+	readPartSQL = `
+SELECT (SELECT result FROM import_part WHERE import = $1 AND no = $2),
+	$2 = 1 OR EXISTS (SELECT FROM import_part WHERE import = $1 AND no = $2 - 1),
+	pg_postmaster_start_time()`
+	writePartSQL = `INSERT INTO import_part (import, no, at, result) VALUES ($1, $2, $3, $4)`
+	// The client may still retry the previous part, but no earlier part.
+	deleteOldPartsSQL = `DELETE FROM import_part WHERE import = $1 AND no < $2 - 1 OR at < $3`
+)
+
+// partRetention is how long the result of the last part of an import is kept.
+const partRetention = 24 * time.Hour
+
+// resultRecord is the stored form of the result of a part.
+type resultRecord struct {
+	Inserted int               `json:"inserted"`
+	Present  int               `json:"present"`
+	Rejected []rejectionRecord `json:"rejected,omitempty"`
+
+	Corrected int      `json:"corrected,omitempty"`
+	Moved     int      `json:"moved,omitempty"`
+	Remarks   []string `json:"remarks,omitempty"`
+}
+
+type rejectionRecord struct {
+	Row    int    `json:"row"`
+	Reason string `json:"reason"`
+}
+
+// storeOnce calls store, or returns the stored result if an earlier attempt has committed. It returns
+// experiment.ErrOverloaded if the previous part is not stored yet, so that the client retries.
+func (imp *Importer) storeOnce(
+	ctx context.Context, part experiment.ImportPart, units partUnits,
+	store func(ctx context.Context, tx pgx.Tx) (experiment.ImportResult, error),
+) (result experiment.ImportResult, err error) {
+	err = pgtx.Write(ctx, imp.db, func(ctx context.Context, tx pgx.Tx) (err error) {
+		ctx = withThrottle(ctx, imp.db)
+		found, err := readPart(ctx, tx, part)
+		switch {
+		case err != nil:
+			return err
+		case found.result != nil:
+			result = *found.result
+			_, err := tx.Exec(ctx, tables.AwaitStandbysSQL)
+			return err
+		case !found.previousStored:
+			return experiment.ErrOverloaded
+		}
+		if err := units.restoreIfLost(ctx, tx, found.started); err != nil {
+			return err
+		}
+		if result, err = store(ctx, tx); err != nil {
+			return err
+		}
+		return storeResult(ctx, tx, part, result, imp.now())
+	})
+	return result, err
+}
+
+// partStatus is what the database knows about a part.
+type partStatus struct {
+	result         *experiment.ImportResult // set if the part is already stored
+	previousStored bool                     // the previous part is stored
+	started        time.Time                // the start time of the server
+}
+
+// readPart waits until no other part is being stored, and returns the status of the part.
+func readPart(ctx context.Context, tx pgx.Tx, part experiment.ImportPart) (partStatus, error) {
+	var found partStatus
+	if _, err := tx.Exec(ctx, tables.ByKeySQL); err != nil {
+		return found, fmt.Errorf("set up the planner: %w", err)
+	}
+	if _, err := tx.Exec(ctx, lockImportsSQL); err != nil {
+		return found, fmt.Errorf("wait for other imports: %w", err)
+	}
+	var text []byte
+	if err := tx.QueryRow(ctx, readPartSQL, part.Import, part.No).Scan(&text, &found.previousStored, &found.started); err != nil {
+		return found, fmt.Errorf("look for an earlier answer: %w", err)
+	}
+	if text == nil {
+		return found, nil
+	}
+	var a resultRecord
+	if err := json.Unmarshal(text, &a); err != nil {
+		return found, fmt.Errorf("decode an earlier answer: %w", err)
+	}
+	found.result = &experiment.ImportResult{Inserted: a.Inserted, Present: a.Present, Corrected: a.Corrected, Moved: a.Moved, Remarks: a.Remarks}
+	for _, r := range a.Rejected {
+		found.result.Rejected = append(found.result.Rejected, experiment.Rejection(r))
+	}
+	return found, nil
+}
+
+func storeResult(ctx context.Context, tx pgx.Tx, part experiment.ImportPart, result experiment.ImportResult, now time.Time) error {
+	record := resultRecord{Inserted: result.Inserted, Present: result.Present, Corrected: result.Corrected, Moved: result.Moved, Remarks: result.Remarks}
+	for _, r := range result.Rejected {
+		record.Rejected = append(record.Rejected, rejectionRecord(r))
+	}
+	text, err := json.Marshal(record)
+	if err != nil {
+		return fmt.Errorf("encode the answer: %w", err)
+	}
+	if _, err := tx.Exec(ctx, writePartSQL, part.Import, part.No, now, text); err != nil {
+		return fmt.Errorf("keep the answer: %w", err)
+	}
+	_, err = tx.Exec(ctx, deleteOldPartsSQL, part.Import, part.No, now.Add(-partRetention))
+	return err
+}

@@ -1,0 +1,117 @@
+// Package leases manages SDK leases, which allow an SDK to evaluate the experiments of a layer locally.
+//
+// A renewal grants the layers that have a filter. The filter lists fingerprints ("prints") of the units that the SDK
+// cannot evaluate from the definitions alone. A change that affects a layer must recall the layer first.
+package leases
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+)
+
+// Store contains the functions of pgstore.Store that a Manager needs.
+type Store struct {
+	// Definitions returns the current snapshot.
+	Definitions func(ctx context.Context) (*experiment.Snapshot, error)
+	// Refresh reloads the snapshot if it still has the outdated version.
+	Refresh func(ctx context.Context, outdated int64) (*experiment.Snapshot, error)
+	// Reach returns a snapshot that includes the given version.
+	Reach func(ctx context.Context, version int64) (*experiment.Snapshot, error)
+	// CheckNodes returns an *experiment.InvalidError while any node runs a version without SDK leases.
+	CheckNodes func(ctx context.Context, q tables.Querier) error
+	// WriteDecisions stores the assignments that SDKs made locally.
+	WriteDecisions func(ctx context.Context, all []experiment.Decided) (experiment.Written, error)
+}
+
+// Manager grants, renews and ends SDK leases.
+type Manager struct {
+	db    pgtx.DB
+	store Store
+	now   func() time.Time
+	log   *slog.Logger
+
+	tokens        leaseTokens
+	filterMissing chan struct{} // wakes maintainFilters
+}
+
+// NewManager returns a Manager. Leases include layers only while [Run] runs.
+func NewManager(db pgtx.DB, store Store, now func() time.Time, log *slog.Logger) *Manager {
+	return &Manager{
+		db: db, store: store, now: now, log: log,
+		tokens: leaseTokens{renewals: map[[16]byte]*watchedRenewal{}}, filterMissing: make(chan struct{}, 1),
+	}
+}
+
+// Run maintains the filters and ends the leases of revoked tokens, until ctx ends.
+func Run(ctx context.Context, m *Manager) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return m.maintainFilters(ctx) })
+	g.Go(func() error { return m.watchTokens(ctx) })
+	return g.Wait()
+}
+
+// Write stores the assignments that SDKs made locally, even if their leases have ended.
+func (m *Manager) Write(ctx context.Context, all []experiment.Decided) (experiment.Written, error) {
+	return m.store.WriteDecisions(ctx, all)
+}
+
+const leasesSQL = `
+SELECT id::text, name, extract(epoch FROM length)::float8, renewed_at, ends_at, holds,
+	holds && ARRAY(SELECT layer FROM lease_recall r WHERE r.ends_at > clock_timestamp()), ends_at - clock_timestamp()
+FROM lease
+WHERE ends_at > clock_timestamp()`
+
+type leaseRow struct {
+	experiment.Lease
+
+	Left time.Duration
+}
+
+func leasesOfRows(rows []leaseRow) []experiment.Lease {
+	out := make([]experiment.Lease, len(rows))
+	for i, r := range rows {
+		out[i] = r.Lease
+		out[i].RenewedAt, out[i].EndsAt = r.RenewedAt.UTC(), r.EndsAt.UTC()
+	}
+	return out
+}
+
+// Leases returns the active leases, sorted by name.
+func (m *Manager) Leases(ctx context.Context) ([]experiment.Lease, error) {
+	var found []leaseRow
+	err := m.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		if _, err := c.Exec(ctx, adoptLeasesSQL); err != nil { // otherwise the list could omit a lease that blocks an edit
+			return err
+		}
+		rows, err := c.Query(ctx, leasesSQL+` ORDER BY name, id`)
+		if err == nil {
+			found, err = pgx.CollectRows(rows, pgx.RowToStructByPos[leaseRow])
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list leases: %w", err)
+	}
+	return leasesOfRows(found), nil
+}
+
+// End ends the lease of an SDK that an operator knows to be dead. It returns experiment.ErrNotFound for an
+// unknown ID.
+func (m *Manager) End(ctx context.Context, id [16]byte) error {
+	return m.db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		tag, err := c.Exec(ctx, `UPDATE lease SET holds = '{}', ends_at = least(ends_at, clock_timestamp()) WHERE id = $1`, id)
+		if err == nil && tag.RowsAffected() == 0 {
+			return experiment.ErrNotFound
+		}
+		return err
+	})
+}

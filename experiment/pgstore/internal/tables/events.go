@@ -1,0 +1,124 @@
+package tables
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// EventColumnsSQL lists the columns that writers of events set.
+const EventColumnsSQL = `id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender`
+
+const unnestEventsSQL = `unnest($1::uuid[], $2::uuid[], $3::text[], $4::timestamptz[], $5::timestamptz[],
+		$6::float8[], $7::int8[], $8::int8[], $9::text[], $10::text[], $11::text[], $12::int2[])
+	AS e (` + EventColumnsSQL + `)`
+
+// InsertEventsSQL takes Events.Args and returns the IDs of the inserted events.
+const InsertEventsSQL = `
+INSERT INTO event (` + EventColumnsSQL + `)
+SELECT id, unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties::jsonb, sender
+FROM ` + unnestEventsSQL + `
+ON CONFLICT DO NOTHING
+RETURNING id`
+
+// SenderOf returns the sender of e. An event without a sender counts as sent by a server.
+func SenderOf(e *experiment.Event) experiment.Sender {
+	return cmp.Or(e.Sender, experiment.SenderServer)
+}
+
+// ReplaceEventsSQL takes Events.Args and replaces the stored events that came from a less trusted sender. It
+// keeps voided events and events whose sender is unknown.
+const ReplaceEventsSQL = `
+UPDATE event old
+SET (unit_key, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender) =
+	(e.unit_key, e.type, e.occurred_at, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.properties::jsonb, e.sender)
+FROM ` + unnestEventsSQL + `
+WHERE old.id = e.id AND old.sender > e.sender AND old.type NOT LIKE '(%'`
+
+// EventBatch contains events that arrived together.
+type EventBatch struct {
+	Events     []experiment.Event
+	ReceivedAt time.Time
+}
+
+// Events has one array for each column of the table event, sorted by ID and without duplicate IDs.
+type Events struct {
+	IDs, units         [][16]byte
+	types              []string
+	occurred, Received []time.Time
+	values             []*float64
+	items, discounts   []*int64
+	currencies, orders []*string
+	properties         []*string
+	senders            []int16
+}
+
+// Args returns the arguments of InsertEventsSQL and ReplaceEventsSQL.
+func (c Events) Args() []any {
+	return []any{c.IDs, c.units, c.types, c.occurred, c.Received, c.values, c.items, c.discounts, c.currencies, c.orders, c.properties, c.senders}
+}
+
+// Sender returns the sender of the event with the given ID, which must be in c.
+func (c Events) Sender(id [16]byte) experiment.Sender {
+	i, _ := slices.BinarySearchFunc(c.IDs, id, func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	return experiment.Sender(c.senders[i])
+}
+
+// NewEvents returns the events of the batches and their units. If several events have the same ID, NewEvents
+// keeps the first event of the most trusted sender.
+func NewEvents(rs []EventBatch) (Events, Units) {
+	type received struct {
+		experiment.Event
+		at time.Time
+	}
+	var all []received
+	units := map[experiment.UnitKey]experiment.Unit{}
+	for _, r := range rs {
+		arrived := Arrivals{}
+		for _, e := range r.Events {
+			all = append(all, received{e, r.ReceivedAt.Add(arrived.NextDelay(&e))})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b received) int {
+		return cmp.Or(bytes.Compare(a.ID[:], b.ID[:]), cmp.Compare(SenderOf(&a.Event), SenderOf(&b.Event)))
+	})
+	all = slices.CompactFunc(all, func(a, b received) bool { return a.ID == b.ID })
+	var c Events
+	for _, e := range all {
+		key := e.Unit.Key()
+		units[key] = e.Unit
+		c.senders = append(c.senders, int16(SenderOf(&e.Event)))
+		c.IDs = append(c.IDs, e.ID)
+		c.units = append(c.units, key)
+		c.types = append(c.types, e.Type)
+		c.occurred = append(c.occurred, e.OccurredAt)
+		c.Received = append(c.Received, e.at)
+		c.values = append(c.values, e.Value)
+		c.items = append(c.items, e.ItemsTotal)
+		c.discounts = append(c.discounts, e.Discounts)
+		c.currencies = append(c.currencies, textOrNull(e.Currency))
+		c.orders = append(c.orders, textOrNull(e.Order))
+		c.properties = append(c.properties, textOrNull(EncodeProperties(e.Properties)))
+	}
+	return c, NewUnits(units)
+}
+
+// EncodeProperties returns the properties as JSON, or "" if there are none.
+func EncodeProperties(properties map[string]experiment.Value) string {
+	if len(properties) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(properties) // valid values can always be encoded
+	return string(text)
+}
+
+func textOrNull(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}

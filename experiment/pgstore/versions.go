@@ -1,0 +1,196 @@
+package pgstore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore/internal/tables"
+	"github.com/xpd-platform/xpd/internal/pgtx"
+)
+
+// versionRow mirrors versionsSQL.
+type versionRow struct {
+	experimentRow
+
+	Author       string `db:"author"`
+	Reason       string `db:"reason"`
+	AcceptedBias bool   `db:"accepted_bias"`
+}
+
+// The run of a version is the latest run that had started when the version was written.
+const versionsSQL = `
+SELECT e.id, e.key, l.key AS layer, v.state, v.version, v.definition, NULL::jsonb AS fuller, e.created_at, v.at AS updated_at,
+	r.id AS run_id, r.no AS run_no, r.salt AS run_salt, r.started_at AS run_started,
+	(
+		SELECT min(s.at)
+		FROM experiment_version s
+		WHERE s.experiment_id = e.id AND s.state = 'stopped' AND s.at >= r.started_at AND s.version <= v.version
+	) AS run_stopped,
+	coalesce(n.author, '') AS author, coalesce(n.reason, '') AS reason,
+	coalesce((v.definition ->> 'accepted_bias')::boolean, false) AS accepted_bias
+FROM experiment e
+JOIN layer l ON l.id = e.layer_id
+JOIN experiment_version v ON v.experiment_id = e.id
+LEFT JOIN change_note n ON n.change_id = v.change_id
+LEFT JOIN LATERAL (
+	SELECT id, no, salt, started_at
+	FROM run
+	WHERE experiment_id = e.id AND started_at <= v.at
+	ORDER BY no DESC
+	LIMIT 1
+) r ON true
+WHERE e.key = $1
+ORDER BY v.version`
+
+// Versions returns all versions of an experiment, oldest first, or experiment.ErrNotFound.
+func (s *Store) Versions(ctx context.Context, key string) ([]experiment.Version, error) {
+	var rows []versionRow
+	err := s.db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		found, err := c.Query(ctx, versionsSQL, key)
+		if err != nil {
+			return err
+		}
+		rows, err = pgx.CollectRows(found, pgx.RowToStructByName[versionRow])
+		return err
+	})
+	if err == nil && len(rows) == 0 {
+		err = experiment.ErrNotFound
+	}
+	var versions []experiment.Version
+	if err == nil {
+		versions, err = decodeVersions(rows)
+	}
+	if err == nil {
+		err = s.fillChanges(ctx, versions)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("versions of experiment %q: %w", key, err)
+	}
+	return versions, nil
+}
+
+// decodeVersions decodes rows. A version in an older record format than its predecessors was written by a node that did
+// not know all fields, and inherits the missing fields.
+func decodeVersions(rows []versionRow) ([]experiment.Version, error) {
+	var fuller []byte
+	newest := 0
+	versions := make([]experiment.Version, len(rows))
+	for i, r := range rows {
+		var record definitionRecord
+		if err := json.Unmarshal(r.Definition, &record); err != nil {
+			return nil, fmt.Errorf("decode version %d: %w", r.Version, err)
+		}
+		if record.Form >= newest {
+			fuller, newest = r.Definition, record.Form
+		} else {
+			r.Fuller = fuller
+		}
+		e, err := r.toExperiment()
+		if err != nil {
+			return nil, err
+		}
+		versions[i] = experiment.Version{Experiment: e, Author: r.Author, Reason: r.Reason, AcceptedBias: r.AcceptedBias}
+	}
+	return versions, nil
+}
+
+// fillChanges sets the Changes of each version. It counts units only if a change could be biased.
+func (s *Store) fillChanges(ctx context.Context, versions []experiment.Version) error {
+	biased := false
+	for i := 1; i < len(versions); i++ {
+		old, v := &versions[i-1].Experiment, &versions[i]
+		v.Changes = experiment.Changes(old, &v.Experiment, old.Enrolled(nil, v.Version))
+		biased = biased || len(experiment.Biased(v.Changes)) > 0
+	}
+	if !biased {
+		return nil
+	}
+	drawn, err := s.countAssignments(ctx, versions[0].ID)
+	if err != nil {
+		return err
+	}
+	for i := 1; i < len(versions); i++ {
+		old, v := &versions[i-1].Experiment, &versions[i]
+		v.Changes = experiment.Changes(old, &v.Experiment, old.Enrolled(drawn, v.Version))
+	}
+	return nil
+}
+
+// Enrolled returns the number of units in the current run of e, or experiment.AnyUnits if counting takes too long.
+func (s *Store) Enrolled(ctx context.Context, e experiment.Experiment) (int64, error) {
+	if e.Run == nil {
+		return 0, nil
+	}
+	drawn, err := s.countAssignments(ctx, e.ID)
+	if err != nil {
+		return 0, fmt.Errorf("units of experiment %q: %w", e.Key, err)
+	}
+	return e.Enrolled(drawn, e.Version+1), nil
+}
+
+// limitCountSQL limits how long a caller waits for a count of units.
+const limitCountSQL = `SET LOCAL statement_timeout = '5s'`
+
+const countAssignmentsSQL = `
+SELECT run_id AS run, version, count(*) AS units
+FROM assignment
+WHERE run_id = ANY (ARRAY(SELECT id FROM run WHERE experiment_id = $1))
+GROUP BY run_id, version`
+
+// countAssignments counts the units of an experiment. It returns nil if that takes too long.
+func (s *Store) countAssignments(ctx context.Context, experimentID int32) ([]experiment.Drawn, error) {
+	var drawn []experiment.Drawn
+	err := pgtx.Read(ctx, s.db, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, limitCountSQL); err != nil {
+			return err
+		}
+		rows, err := tx.Query(ctx, countAssignmentsSQL, experimentID)
+		if err != nil {
+			return err
+		}
+		drawn, err = pgx.AppendRows([]experiment.Drawn{}, rows, pgx.RowToStructByName[experiment.Drawn])
+		return err
+	})
+	if tables.HasCode(err, pgerrcode.QueryCanceled) {
+		return nil, nil
+	}
+	return drawn, err
+}
+
+// checkBias returns an *experiment.BiasError if d would bias the experiment's result and the caller has not accepted
+// that. It runs before the change, because counting units is too slow to do under the definitions lock. Use the
+// returned context for the change: its note has AcceptBias set only if there really is a bias.
+func checkBias(ctx context.Context, s *Store, d experiment.Definition, version int64) (context.Context, error) {
+	note := experiment.NoteOf(ctx)
+	accept := note.AcceptBias
+	note.AcceptBias = false
+	plain := experiment.WithNote(ctx, note)
+	e, err := s.Experiment(ctx, d.Key)
+	if err != nil {
+		return ctx, err
+	}
+	next, err := e.Revise(d, s.timestamp())
+	if err != nil || version != 0 && version != e.Version {
+		return plain, nil //nolint:nilerr // the change itself reports the error
+	}
+	if experiment.CheckBias(experiment.Changes(&e, &next, e.Enrolled(nil, next.Version)), 0) == nil {
+		return plain, nil
+	}
+	units, err := s.Enrolled(ctx, e)
+	if err != nil {
+		return ctx, err
+	}
+	err = experiment.CheckBias(experiment.Changes(&e, &next, units), units)
+	switch {
+	case err == nil:
+		return plain, nil
+	case accept:
+		return ctx, nil // The caller accepts the bias.
+	}
+	return ctx, err
+}
