@@ -8,34 +8,38 @@ import (
 	"time"
 )
 
-// Bounds of a ledger. They know no clock, so that all nodes forget the same.
+// The limits of a ledger. They count entries instead of time, so that all nodes prune the same entries.
 const (
-	maxWhole    = 100  // of the newest entries; what is older is not sent any more
-	maxSubjects = 1000 // of the older ones, only that they were told is kept
+	maxFullEntries = 100  // the newest entries, which are kept in full; older entries are no longer sent
+	maxSubjects    = 1000 // older entries, of which only enough is kept to prevent duplicates
 
-	// Stale is the age from which a message is not worth sending.
+	// Stale is the age at which an undelivered message is no longer sent.
 	Stale = 24 * time.Hour
 )
 
-// Entry is a message, and who is to get it.
+// Entry is a message, as a webhook receives it, with its delivery state.
+//
+//openapi:name NotifyEntry
 type Entry struct {
 	Message
 
-	No   int      `json:"no"`  // among those of its subject
-	Seq  uint64   `json:"seq"` // among all that the node knew which wrote it
+	No   int      `json:"no"`  // The number of the entry among those of its subject.
+	Seq  uint64   `json:"seq"` // The number of the entry among all entries known to the node that wrote it.
 	To   []string `json:"to,omitempty"`
-	Sent []string `json:"sent,omitempty"` // those of To that have it
+	Sent []string `json:"sent,omitempty"` // The receivers that have received the message.
 }
 
-// Waits reports whether a receiver has yet to get e.
+// Waits reports whether e is still pending for a receiver.
 func (e Entry) Waits(receiver string, now time.Time) bool {
 	return slices.Contains(e.To, receiver) && !slices.Contains(e.Sent, receiver) && now.Sub(e.At) < Stale
 }
 
-// Ledger is what was told and is to be told. Its methods change nothing that they are given.
+// Ledger records sent and pending messages. Its methods do not modify their arguments.
+//
+//openapi:inline
 type Ledger struct {
-	Since   time.Time `json:"since"`             // when there first were receivers: what happened before is no news
-	Entries []Entry   `json:"entries,omitempty"` // oldest first
+	Since   time.Time `json:"since"`             // When the first receiver was configured. Earlier events are not reported.
+	Entries []Entry   `json:"entries,omitempty"` // The entries, oldest first.
 }
 
 // Last returns the latest entry of a subject.
@@ -49,8 +53,8 @@ func (l Ledger) Last(subject string) (Entry, bool) {
 	return last, last.No > 0
 }
 
-// Add returns l with m for those receivers, unless that has been said: a subject begins
-// and is over in turns.
+// Add returns l with m queued for the receivers to. The messages of a subject alternate between firing and resolved
+// (Over), so Add ignores a message that does not change the subject's state.
 func (l Ledger) Add(m Message, to []string) Ledger {
 	last, known := l.Last(m.Subject)
 	if known && last.Over == m.Over || !known && m.Over {
@@ -60,13 +64,13 @@ func (l Ledger) Add(m Message, to []string) Ledger {
 	if n := len(l.Entries); n > 0 {
 		e.Seq = l.Entries[n-1].Seq + 1
 	}
-	// Two nodes that say the same give it the same id.
+	// The ID is deterministic, so two nodes that add the same message give it the same ID.
 	e.ID = fmt.Sprintf("msg_%.12x", sha256.Sum256(fmt.Appendf(nil, "%d %s %d", l.Since.UnixNano(), m.Subject, e.No)))
 	e.Summary, e.Do, e.At = oneLine(m.Summary), oneLine(m.Do), m.At.UTC().Truncate(time.Millisecond)
 	return l.Merge(Ledger{Entries: []Entry{e}})
 }
 
-// Next returns what a receiver is to get first.
+// Next returns the oldest entry that is pending for a receiver.
 func (l Ledger) Next(receiver string, now time.Time) (Entry, bool) {
 	i := slices.IndexFunc(l.Entries, func(e Entry) bool { return e.Waits(receiver, now) })
 	if i < 0 {
@@ -75,13 +79,13 @@ func (l Ledger) Next(receiver string, now time.Time) (Entry, bool) {
 	return l.Entries[i], true
 }
 
-// Delivered returns l in which a receiver has e.
+// Delivered returns l with e marked as delivered to a receiver.
 func (l Ledger) Delivered(e Entry, receiver string) Ledger {
 	e.Sent = []string{receiver}
 	return l.Merge(Ledger{Entries: []Entry{e}})
 }
 
-// Merge returns all that either knows.
+// Merge returns the union of both ledgers, pruned to the size limits.
 func (l Ledger) Merge(o Ledger) Ledger {
 	out := Ledger{Since: l.Since}
 	if l.Since.IsZero() || !o.Since.IsZero() && o.Since.Before(l.Since) {
@@ -103,13 +107,14 @@ func (l Ledger) Merge(o Ledger) Ledger {
 		at[identity{e.Subject, e.No}] = len(out.Entries)
 		out.Entries = append(out.Entries, e)
 	}
-	out.Entries = forget(out.Entries)
+	out.Entries = prune(out.Entries)
 	return out
 }
 
-// forget keeps of old entries only what keeps them from being told again.
-func forget(all []Entry) []Entry {
-	old := max(0, len(all)-maxWhole)
+// prune reduces old entries to the fields that prevent duplicate messages, and keeps only the latest old entry of each
+// subject.
+func prune(all []Entry) []Entry {
+	old := max(0, len(all)-maxFullEntries)
 	latest := map[string]int{}
 	for _, e := range all {
 		latest[e.Subject] = max(latest[e.Subject], e.No)

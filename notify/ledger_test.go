@@ -15,7 +15,7 @@ import (
 
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-func TestLedger_saysNothingTwice(t *testing.T) {
+func TestLedger_ignoresDuplicates(t *testing.T) {
 	t.Parallel()
 	var l notify.Ledger
 	for _, over := range []bool{true, false, false, true, true, false} {

@@ -1,11 +1,11 @@
-// Package notify decides what people are told, and keeps count of who has been told what. Package
-// courier beside it carries that out.
+// Package notify decides which notifications to send, and tracks their delivery to each receiver. Package
+// notify/courier sends them.
 //
-// Its ledger is in neither Raft nor PostgreSQL, since it is needed most when they are down. Each
-// node keeps a copy, and copies merge in any order to the same. Nodes that reach each other agree
-// on one that speaks; nodes that do not both speak, so a message may come twice, and is not lost.
+// The ledger of notifications is stored in neither Raft nor PostgreSQL, because it is needed most when those are down.
+// Each node keeps a copy, and merging copies gives the same result in any order. Nodes that can reach each other agree
+// on one node that sends. During a network partition both sides send, so delivery is at-least-once.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is for xpd's own use and may change: see docs/reference/compatibility.md.
 package notify
 
 import (
@@ -15,10 +15,11 @@ import (
 	"unicode"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Kind is what a message is about. Receivers' programs go by it, so values never change.
+// Kind is the type of a message. Receivers depend on the values, so they never change.
 type Kind string
 
 // Kinds of messages.
@@ -34,29 +35,29 @@ const (
 	KindHeartbeat     Kind = "heartbeat"
 )
 
-// Message is what a receiver gets.
+// Message is a notification, as delivered to a receiver.
 type Message struct {
-	ID       string           `json:"id"` // the same if it comes twice
+	ID       string           `json:"id"` // A message that is delivered twice has the same ID.
 	Kind     Kind             `json:"kind"`
-	Severity explain.Severity `json:"severity"`
-	Over     bool             `json:"over"`    // what an earlier message of the same subject said has ended
-	Subject  string           `json:"subject"` // for programs
+	Severity finding.Severity `json:"severity"`
+	Over     bool             `json:"over"`    // The condition in an earlier message with the same subject has ended.
+	Subject  string           `json:"subject"` // A machine-readable key for the condition.
 	At       time.Time        `json:"at"`
 
 	Cluster    string           `json:"cluster"`
 	SeenBy     pgcluster.NodeID `json:"seen_by"`
 	Node       pgcluster.NodeID `json:"node,omitempty"`
-	Code       explain.Code     `json:"code,omitempty"`
+	Code       finding.Code     `json:"code,omitempty"`
 	Experiment string           `json:"experiment,omitempty"`
 
-	Summary string `json:"summary"` // one line
+	Summary string `json:"summary"` // A one-line summary.
 	Do      string `json:"do,omitempty"`
 }
 
-// maxText bounds a summary and what to do, in characters.
+// maxText limits the length of Summary and Do, in characters.
 const maxText = 600
 
-// oneLine makes of what people and programs have written a text that fits any header or log.
+// oneLine turns arbitrary text into a single line of limited length, which is safe in a header or a log.
 func oneLine(text string) string {
 	runes := []rune(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }), " "))
 	if len(runes) > maxText {
@@ -65,18 +66,18 @@ func oneLine(text string) string {
 	return string(runes)
 }
 
-// Topic returns which receivers want m.
+// Topic returns the topic of m, which determines its receivers.
 func (m Message) Topic() Topic {
 	switch {
 	case m.Experiment != "":
 		return TopicExperiments
-	case m.Kind == KindFinding && m.Severity != explain.SeverityCritical:
+	case m.Kind == KindFinding && m.Severity != finding.SeverityCritical:
 		return TopicWarnings
 	}
 	return TopicCluster
 }
 
-// Title is the first line for people.
+// Title returns the first line of the human-readable message.
 func (m Message) Title() string {
 	state := string(m.Severity)
 	if m.Over {
@@ -85,7 +86,7 @@ func (m Message) Title() string {
 	return fmt.Sprintf("[%s] %s: %s", m.Cluster, state, m.Summary)
 }
 
-// Details are the lines after the title.
+// Details returns the lines that follow the title.
 func (m Message) Details() string {
 	text := fmt.Sprintf("seen by %s at %s", m.SeenBy, explain.Time(m.At))
 	if m.Do != "" {

@@ -11,48 +11,49 @@ import (
 	"strings"
 )
 
-// Topic is a group of messages that a receiver can choose.
+// Topic is a category of messages to which a receiver can subscribe.
 type Topic string
 
 // Topics.
 const (
-	TopicCluster     Topic = "cluster"  // failovers, and all that is critical
-	TopicWarnings    Topic = "warnings" // of doctor
+	TopicCluster     Topic = "cluster"  // failovers and critical findings
+	TopicWarnings    Topic = "warnings" // warnings of pgctl doctor
 	TopicExperiments Topic = "experiments"
 )
 
-// Way is how a receiver is reached.
+// Way is the transport by which messages reach a receiver.
 type Way string
 
-// Ways.
+// The supported transports.
 const (
 	WayWebhook   Way = "webhook"
 	WaySlack     Way = "slack"
 	WayMail      Way = "mail"
 	WayCommand   Way = "command"
-	WayHeartbeat Way = "heartbeat" // gets signs of life, and nothing else
+	WayHeartbeat Way = "heartbeat" // receives only heartbeats, for a dead man's switch
 )
 
-// Receiver is somebody to tell, as a host's configuration has it. It holds names of keys, and no key.
+// Receiver is a destination for notifications, as defined in a host's configuration. It holds the names of credentials,
+// never their values.
 type Receiver struct {
 	Name  string
 	Way   Way
 	About []Topic
 
-	Address               string // of a webhook or heartbeat; or else:
+	Address               string // the URL of a webhook or heartbeat, unless AddressKey names a credential that holds the URL
 	AddressKey            string
-	Secret, Authorization string // names of keys
+	Secret, Authorization string // names of credentials
 
 	To                 []string
 	From, Server, User string
-	Password           string // name of a key
+	Password           string // the name of a credential
 	TLS                string // starttls, implicit or off
-	CA                 string // file
+	CA                 string // the path of a CA certificate
 
 	Command []string
 }
 
-// Keys returns the names of those that r needs.
+// Keys returns the names of the credentials that r needs.
 func (r Receiver) Keys() []string {
 	return slices.DeleteFunc([]string{r.AddressKey, r.Secret, r.Authorization, r.Password}, func(name string) bool { return name == "" })
 }
@@ -61,16 +62,16 @@ const maxReceivers = 20
 
 var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// fieldsOf returns what may stand beside each way.
-func fieldsOf() map[Way][]string {
+// allowedFields returns the additional configuration fields that each transport accepts.
+func allowedFields() map[Way][]string {
 	return map[Way][]string{
 		WayWebhook: {"secret", "authorization", "about"}, WaySlack: {"about"}, WayCommand: {"about"}, WayHeartbeat: {"authorization"},
 		WayMail: {"from", "server", "user", "password", "tls", "ca", "about"},
 	}
 }
 
-// ParseReceivers reads them from YAML's or JSON's maps, lists and texts. No error repeats a value,
-// which may be a key in the wrong place.
+// ParseReceivers parses receivers from decoded YAML or JSON. Its errors never quote a value, because the value could be
+// a misplaced secret.
 func ParseReceivers(value any) ([]Receiver, error) {
 	byName, ok := value.(map[string]any)
 	if !ok || len(byName) > maxReceivers {
@@ -85,7 +86,7 @@ func ParseReceivers(value any) ([]Receiver, error) {
 		if !ok {
 			return nil, fmt.Errorf("%s: want a name for the receiver, and below it one of webhook, slack, mail, command and heartbeat", name)
 		}
-		r, err := (&form{fields: fields}).receiver(name)
+		r, err := (&receiverParser{fields: fields}).parseReceiver(name)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -94,63 +95,63 @@ func ParseReceivers(value any) ([]Receiver, error) {
 	return all, nil
 }
 
-// form is the fields of one receiver, and the first thing that is wrong with them.
-type form struct {
+// receiverParser parses the fields of one receiver, and remembers the first error.
+type receiverParser struct {
 	fields map[string]any
 	err    error
 }
 
-func (f *form) fail(field, why string) {
-	if f.err == nil {
-		f.err = fmt.Errorf("%s: %s", field, why)
+func (p *receiverParser) fail(field, why string) {
+	if p.err == nil {
+		p.err = fmt.Errorf("%s: %s", field, why)
 	}
 }
 
-func (f *form) text(field string) string {
-	text, ok := f.fields[field].(string)
-	if !ok && f.fields[field] != nil {
-		f.fail(field, "want one value")
+func (p *receiverParser) text(field string) string {
+	text, ok := p.fields[field].(string)
+	if !ok && p.fields[field] != nil {
+		p.fail(field, "want one value")
 	}
 	return strings.TrimSpace(text)
 }
 
-// list takes a single value too.
-func (f *form) list(field string) []string {
-	items, ok := f.fields[field].([]any)
+// list returns a field as a list of strings. It also accepts a single string.
+func (p *receiverParser) list(field string) []string {
+	items, ok := p.fields[field].([]any)
 	if !ok {
-		return slices.DeleteFunc([]string{f.text(field)}, func(s string) bool { return s == "" })
+		return slices.DeleteFunc([]string{p.text(field)}, func(s string) bool { return s == "" })
 	}
 	var out []string
 	for _, item := range items {
 		text, ok := item.(string)
 		if !ok {
-			f.fail(field, "want a list of texts")
+			p.fail(field, "want a list of texts")
 		}
 		out = append(out, text)
 	}
 	return out
 }
 
-func (f *form) key(field string) string {
-	name := f.text(field)
+func (p *receiverParser) credentialName(field string) string {
+	name := p.text(field)
 	if name != "" && (!plainName.MatchString(name) || strings.HasPrefix(name, "whsec_")) {
-		f.fail(field, "want the name of a key, not the key: it belongs in the file keys beside the cluster's secret, as NAME = KEY")
+		p.fail(field, "want the name of a key, not the key: it belongs in the file keys beside the cluster's secret, as NAME = KEY")
 	}
 	return name
 }
 
-func (f *form) way() (Way, error) {
+func (p *receiverParser) parseTransport() (Way, error) {
 	var ways []Way
-	for way := range fieldsOf() {
-		if _, ok := f.fields[string(way)]; ok {
+	for way := range allowedFields() {
+		if _, ok := p.fields[string(way)]; ok {
 			ways = append(ways, way)
 		}
 	}
 	if len(ways) != 1 {
 		return "", errors.New("want just one of webhook, slack, mail, command and heartbeat")
 	}
-	known := fieldsOf()[ways[0]]
-	for _, field := range slices.Sorted(maps.Keys(f.fields)) {
+	known := allowedFields()[ways[0]]
+	for _, field := range slices.Sorted(maps.Keys(p.fields)) {
 		if field != string(ways[0]) && !slices.Contains(known, field) {
 			return "", fmt.Errorf("%.40s: a %s has no such field, only %s", field, ways[0], strings.Join(known, ", "))
 		}
@@ -158,43 +159,43 @@ func (f *form) way() (Way, error) {
 	return ways[0], nil
 }
 
-func (f *form) receiver(name string) (Receiver, error) {
-	way, err := f.way()
+func (p *receiverParser) parseReceiver(name string) (Receiver, error) {
+	way, err := p.parseTransport()
 	if err != nil {
 		return Receiver{}, err
 	}
-	r := Receiver{Name: name, Way: way, About: f.topics(), Secret: f.key("secret"), Authorization: f.key("authorization")}
-	if len(f.list(string(way))) == 0 {
-		f.fail(string(way), "is empty")
+	r := Receiver{Name: name, Way: way, About: p.parseTopics(), Secret: p.credentialName("secret"), Authorization: p.credentialName("authorization")}
+	if len(p.list(string(way))) == 0 {
+		p.fail(string(way), "is empty")
 	}
 	switch way {
 	case WayWebhook:
-		if f.address(&r); r.Secret == "" {
-			f.fail("secret", "is missing: want the name of a key that signs the messages")
+		if p.parseAddress(&r); r.Secret == "" {
+			p.fail("secret", "is missing: want the name of a key that signs the messages")
 		}
 	case WayHeartbeat:
-		f.address(&r)
+		p.parseAddress(&r)
 		r.About = nil
 	case WaySlack:
-		r.AddressKey = f.key("slack")
+		r.AddressKey = p.credentialName("slack")
 	case WayMail:
-		f.mail(&r)
+		p.parseMail(&r)
 	case WayCommand:
-		if r.Command = f.list("command"); len(r.Command) == 1 {
-			if _, line := f.fields["command"].(string); line {
+		if r.Command = p.list("command"); len(r.Command) == 1 {
+			if _, line := p.fields["command"].(string); line {
 				r.Command = []string{"/bin/sh", "-c", r.Command[0]}
 			}
 		}
 	}
-	return r, f.err
+	return r, p.err
 }
 
-func (f *form) topics() []Topic {
+func (p *receiverParser) parseTopics() []Topic {
 	all := []Topic{TopicCluster, TopicWarnings, TopicExperiments}
 	var chosen []Topic
-	for _, name := range strings.FieldsFunc(strings.Join(f.list("about"), ","), func(r rune) bool { return r == ',' || r == ' ' }) {
+	for _, name := range strings.FieldsFunc(strings.Join(p.list("about"), ","), func(r rune) bool { return r == ',' || r == ' ' }) {
 		if chosen = append(chosen, Topic(name)); !slices.Contains(all, Topic(name)) {
-			f.fail("about", "want some of cluster, warnings and experiments")
+			p.fail("about", "want some of cluster, warnings and experiments")
 		}
 	}
 	if len(chosen) == 0 {
@@ -203,53 +204,53 @@ func (f *form) topics() []Topic {
 	return chosen
 }
 
-func (f *form) address(r *Receiver) {
+func (p *receiverParser) parseAddress(r *Receiver) {
 	field := string(r.Way)
-	scheme, rest, literal := strings.Cut(f.text(field), "://")
+	scheme, rest, literal := strings.Cut(p.text(field), "://")
 	host, _, _ := strings.Cut(rest, "/")
 	switch {
 	case !literal && plainName.MatchString(scheme):
 		r.AddressKey = scheme
 	case scheme != "http" && scheme != "https" || host == "":
-		f.fail(field, "want an address that begins with https:// or http://, or the name of a key that holds one")
+		p.fail(field, "want an address that begins with https:// or http://, or the name of a key that holds one")
 	case strings.Contains(host, "@"):
-		f.fail(field, "an address with a password belongs in the file keys beside the cluster's secret: name it here")
+		p.fail(field, "an address with a password belongs in the file keys beside the cluster's secret: name it here")
 	default:
-		r.Address = f.text(field)
+		r.Address = p.text(field)
 	}
 }
 
-func (f *form) mail(r *Receiver) {
-	to, err := mail.ParseAddressList(strings.Join(f.list("mail"), ", "))
+func (p *receiverParser) parseMail(r *Receiver) {
+	to, err := mail.ParseAddressList(strings.Join(p.list("mail"), ", "))
 	if err != nil {
-		f.fail("mail", "want addresses such as ops@example.com")
+		p.fail("mail", "want addresses such as ops@example.com")
 	}
 	for _, a := range to {
 		r.To = append(r.To, a.String())
 	}
-	r.From, r.Server, r.User, r.Password, r.TLS, r.CA = f.text("from"), f.text("server"), f.text("user"), f.key("password"), f.text("tls"), f.text("ca")
+	r.From, r.Server, r.User, r.Password, r.TLS, r.CA = p.text("from"), p.text("server"), p.text("user"), p.credentialName("password"), p.text("tls"), p.text("ca")
 	if _, err := mail.ParseAddress(r.From); err != nil {
-		f.fail("from", "want the address that mails come from, such as xpd@example.com")
+		p.fail("from", "want the address that mails come from, such as xpd@example.com")
 	}
 	host, port, err := net.SplitHostPort(r.Server)
 	if err != nil || host == "" || port == "" || strings.Trim(port, "0123456789") != "" {
-		f.fail("server", "want host and port, such as mail.example.com:587 or localhost:25")
+		p.fail("server", "want host and port, such as mail.example.com:587 or localhost:25")
 	}
 	if (r.User == "") != (r.Password == "") {
-		f.fail("user", "want both user and password, or neither")
+		p.fail("user", "want both user and password, or neither")
 	}
 	local := host == "localhost" || net.ParseIP(host).IsLoopback()
 	switch {
 	case r.TLS == "" && port == "465":
 		r.TLS = "implicit"
-	case r.TLS == "" && local && r.CA == "", r.TLS == "false": // what YAML 1.1, and so Ansible, makes of off
+	case r.TLS == "" && local && r.CA == "", r.TLS == "false": // YAML 1.1, which Ansible uses, reads off as false
 		r.TLS = "off"
 	case r.TLS == "":
 		r.TLS = "starttls"
 	case !slices.Contains([]string{"starttls", "implicit", "off"}, r.TLS):
-		f.fail("tls", "want starttls, implicit or off")
+		p.fail("tls", "want starttls, implicit or off")
 	}
 	if r.TLS == "off" && r.User != "" && !local {
-		f.fail("tls", "no password is sent to another host without it")
+		p.fail("tls", "no password is sent to another host without it")
 	}
 }

@@ -8,48 +8,70 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Status is what a node says of its part in telling people.
+// Status is the state of notifications on one node.
+//
+//openapi:name NotifyStatus
 type Status struct {
 	Node        pgcluster.NodeID `json:"node"`
 	Leads       bool             `json:"leads"`
-	Confirmed   bool             `json:"confirmed"`
+	Confirmed   bool             `json:"confirmed"` // The node is in contact with a Raft leader.
 	Maintenance bool             `json:"maintenance"`
 	Receivers   []Standing       `json:"receivers"`
 
-	Digest string  `json:"digest"`           // of the ledger
-	Ledger *Ledger `json:"ledger,omitempty"` // left out for a node that has the same
+	Digest string  `json:"digest"`           // The digest of the ledger.
+	Ledger *Ledger `json:"ledger,omitempty"` // Absent if the request named the same digest.
 }
 
-// Standing is how a node fares with a receiver.
+// Standing is the delivery status of one receiver on one node.
+//
+//openapi:name NotifyReceiver
 type Standing struct {
 	Name    string        `json:"name"`
-	Way     Way           `json:"way"`
+	Way     Way           `json:"way"` // One of webhook, slack, mail, command and heartbeat.
 	About   []Topic       `json:"about,omitempty"`
 	Waiting int           `json:"waiting"`
-	SentAgo time.Duration `json:"sent_ago_ns"`     // since this node last reached it; -1 never since its start
-	Error   string        `json:"error,omitempty"` // of this node's last try, or the keys that it lacks
+	SentAgo time.Duration `json:"sent_ago_ns"`       // The time since this node last reached the receiver, or -1 if it has not since it started.
+	Error   string        `json:"error,omitempty"`   // The error of this node's last attempt, or the credentials that are missing.
+	Warning string        `json:"warning,omitempty"` // A problem that does not prevent sending.
 }
 
-// Tried is what became of a test message.
+// TestRequest is a request to send a test message.
+//
+//openapi:inline
+type TestRequest struct {
+	Receiver string `json:"receiver,omitempty"` // The only receiver to test. The default is all receivers.
+}
+
+// TestResponse lists the outcome for each tested receiver.
+//
+//openapi:inline
+type TestResponse struct {
+	Tried []Tried `json:"tried"`
+}
+
+// Tried is the outcome of a test message.
+//
+//openapi:name NotifyTried
 type Tried struct {
 	Node     pgcluster.NodeID `json:"node"`
 	Receiver string           `json:"receiver"`
 	Way      Way              `json:"way"`
 	Error    string           `json:"error,omitempty"`
+	Warning  string           `json:"warning,omitempty"` // A problem that does not prevent sending.
 }
 
 const (
-	turnTime = 15 * time.Second // that a node has for a message, before the next one tries
+	turnTime = 15 * time.Second // how long a node may try to send a message before the next node takes over
 
-	// HeartbeatEvery is how often a sign of life is given.
+	// HeartbeatEvery is the interval between heartbeat messages.
 	HeartbeatEvery = time.Minute
 )
 
-// Round is the nodes that answer each other.
+// Round holds the statuses of the nodes that responded in one round of polling, including the local node.
 type Round []Status
 
-// ranked returns the nodes that have a receiver, or any if that is "". The one that knows best
-// is first.
+// ranked returns the nodes that have the named receiver, or any receiver if the name is "". The node with the most
+// reliable view of the cluster comes first.
 func (r Round) ranked(receiver string) []Status {
 	out := slices.DeleteFunc(slices.Clone(r), func(s Status) bool {
 		return !slices.ContainsFunc(s.Receivers, func(t Standing) bool { return receiver == "" || t.Name == receiver })
@@ -61,14 +83,14 @@ func (r Round) ranked(receiver string) []Status {
 	return out
 }
 
-// Speaks reports whether self is the node that writes down what is wrong with the cluster. One that
-// people work on, and that has lost the others over it, has nothing to say.
+// Speaks reports whether self is the node that adds the cluster's problems to the ledger. A node in maintenance that
+// has lost contact with the Raft leader never does.
 func (r Round) Speaks(self pgcluster.NodeID) bool {
 	all := r.ranked("")
 	return len(all) > 0 && all[0].Node == self && (all[0].Confirmed || !all[0].Maintenance)
 }
 
-// Wanting returns the receivers that any node has for a topic.
+// Wanting returns the names of the receivers that subscribe to a topic on any node.
 func (r Round) Wanting(t Topic) []string {
 	var names []string
 	for _, s := range r {
@@ -81,8 +103,9 @@ func (r Round) Wanting(t Topic) []string {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// Sends reports whether it is for self to send what has waited so long. If the first node does not
-// get it out, all take turns: it may be the only one without a way there.
+// Sends reports whether self should send a message that has been pending for the duration waited. If the first node
+// fails to deliver the message, all nodes take turns, because the first node may be the only one that cannot reach the
+// receiver.
 func (r Round) Sends(self pgcluster.NodeID, receiver string, waited time.Duration, now time.Time) bool {
 	all, turn := r.ranked(receiver), 0
 	if waited >= turnTime && len(all) > 0 {
@@ -91,9 +114,9 @@ func (r Round) Sends(self pgcluster.NodeID, receiver string, waited time.Duratio
 	return len(all) > 0 && all[turn].Node == self
 }
 
-// Beats reports whether it is for self, which has run so long, to give a sign of life.
+// Beats reports whether self should send a heartbeat now. The parameter running is how long self has been running.
 func (r Round) Beats(self pgcluster.NodeID, receiver string, running time.Duration) bool {
-	const step = 5 * time.Second // that each node leaves to the one before it
+	const step = 5 * time.Second // the head start of each node over the next node in the ranking
 	all := r.ranked(receiver)
 	overdue := running
 	for _, s := range all {
@@ -103,6 +126,6 @@ func (r Round) Beats(self pgcluster.NodeID, receiver string, running time.Durati
 			}
 		}
 	}
-	place := slices.IndexFunc(all, func(s Status) bool { return s.Node == self })
-	return place >= 0 && overdue >= time.Duration(place)*step
+	rank := slices.IndexFunc(all, func(s Status) bool { return s.Node == self })
+	return rank >= 0 && overdue >= time.Duration(rank)*step
 }

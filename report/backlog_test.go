@@ -27,7 +27,7 @@ func (a afterEach) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.C
 }
 
 // Sums that are asked for while the keeper works off a large import do not wait for its end.
-func TestKeeper_beginsSumsBetweenItsSteps(t *testing.T) {
+func TestKeeper_buildsNewAggregatesBetweenBatches(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
@@ -58,7 +58,7 @@ func TestKeeper_beginsSumsBetweenItsSteps(t *testing.T) {
 }
 
 // What was touched before a run's sums are worked out is not added up once more, unless it concerns another run.
-func TestKeeper_forgetsWhatNewSumsHave(t *testing.T) {
+func TestKeeper_dropsChangesCoveredByRebuild(t *testing.T) {
 	t.Parallel()
 	f, _ := newBesideBanner(t)
 	at := time.Now().Add(-time.Hour)
@@ -101,7 +101,7 @@ func (s stuck) ReadLong(ctx context.Context, _ string, fn func(ctx context.Conte
 }
 
 // A report that takes long asks for sums while it reads, and is made of them as soon as they are there.
-func TestReport_turnsToSums(t *testing.T) {
+func TestReport_switchesToAggregates(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")

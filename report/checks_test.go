@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -141,7 +140,7 @@ func TestReport_unitsShownAnotherValue(t *testing.T) {
 	}
 }
 
-func TestReport_asOfKnowsNoLaterImport(t *testing.T) {
+func TestReport_asOfIgnoresLaterImports(t *testing.T) {
 	t.Parallel()
 	f, at := newFixture(t), time.Now().Add(-time.Hour)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")
@@ -222,7 +221,7 @@ func newBesideBanner(t *testing.T) (fixture, experiment.Definition) {
 }
 
 // The effect fades while the other experiment gives one treatment more: that is none of its doing.
-func TestReport_checksBesideNewWeights(t *testing.T) {
+func TestReport_checksWithReweightedConcurrentRun(t *testing.T) {
 	t.Parallel()
 	f, banner := newBesideBanner(t)
 	at := time.Now().Add(-time.Hour)
@@ -244,14 +243,13 @@ func TestReport_checksBesideNewWeights(t *testing.T) {
 	}
 }
 
-func TestReport_checksKnowPeople(t *testing.T) {
+func TestReport_checksUseMergedIdentities(t *testing.T) {
 	t.Parallel()
 	f, _ := newBesideBanner(t)
 	f.follow(t)
 	f.assign(t, "blue", time.Now(), "ann", "bob")
 	f.bannerFor(t, "on", time.Now(), []string{"visitor", "guest"})
-	aliases := pgstore.AliasesOf(f.Store)
-	if err := errors.Join(aliases.Alias(t.Context(), unit("visitor"), unit("ann")), aliases.Alias(t.Context(), unit("bob"), unit("guest"))); err != nil {
+	if err := errors.Join(f.Alias(t.Context(), unit("visitor"), unit("ann")), f.Alias(t.Context(), unit("bob"), unit("guest"))); err != nil {
 		t.Fatal(err)
 	}
 	if got := f.report(t).Checks.Overlaps; len(got) != 1 || got[0].Units != 2 {

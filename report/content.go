@@ -5,50 +5,50 @@ import (
 )
 
 type (
-	// Report is what an experiment has shown. Clients take it and the types below from package
-	// content, which links no database.
+	// Report holds the results of one run of an experiment. Clients should import it and the types below from package
+	// content, which does not link a database driver.
 	Report = content.Report
-	// Settings is what a request chooses.
+	// Settings select the data that a report includes.
 	Settings = content.Settings
-	// Treatment is an arm with its units.
+	// Treatment counts the units of a treatment.
 	Treatment = content.Treatment
-	// LeftOutUnits is who is not counted.
+	// LeftOutUnits counts the excluded units, by reason.
 	LeftOutUnits = content.LeftOutUnits
 	// Edit is a change that biases the result.
 	Edit = content.Edit
-	// SRM is the check of the split.
+	// SRM is the sample ratio mismatch check.
 	SRM = content.SRM
-	// Metric is what the treatments are compared by.
+	// Metric compares the treatments on one metric.
 	Metric = content.Metric
-	// LeftOutEvents is what is not counted.
+	// LeftOutEvents counts the excluded events, by reason.
 	LeftOutEvents = content.LeftOutEvents
-	// InCurrency is a metric in one more currency.
+	// InCurrency holds a metric's results in an additional currency.
 	InCurrency = content.InCurrency
-	// Result is a metric of one treatment.
+	// Result is the value of a metric for one treatment.
 	Result = content.Result
-	// Comparison is the effect of a treatment.
+	// Comparison is the effect of a treatment relative to the control.
 	Comparison = content.Comparison
-	// Adjusted is an effect without what was known before.
+	// Adjusted is an effect after the CUPED adjustment.
 	Adjusted = content.Adjusted
-	// Watched is an effect that may be looked at any time.
+	// Watched holds the always-valid (sequential) intervals and p-value.
 	Watched = content.Watched
-	// Method is how the results were judged.
+	// Method describes how the results are tested.
 	Method = content.Method
-	// Segment is what some of the units did.
+	// Segment holds the results for the units that have one value of a property.
 	Segment = content.Segment
-	// Differing is whether segments differ.
+	// Differing tests whether an effect differs between segments.
 	Differing = content.Differing
-	// Day is a day after the exposure.
+	// Day holds the results for one day after exposure.
 	Day = content.Day
-	// FactorEffect is what factors do.
+	// FactorEffect is a main effect or an interaction in a factorial experiment.
 	FactorEffect = content.FactorEffect
-	// LevelContrast is what levels do.
+	// LevelContrast compares levels of factors with each factor's first level.
 	LevelContrast = content.LevelContrast
-	// Test is the name of a test.
+	// Test identifies a statistical test.
 	Test = content.Test
 )
 
-// Tests.
+// The statistical tests.
 const (
 	TestPooledZ = content.TestPooledZ
 	TestWelchT  = content.TestWelchT

@@ -72,9 +72,9 @@ SELECT unit_key, run_id, $1 FROM assignment ON CONFLICT DO NOTHING`, later); err
 	}
 }
 
-// TestReport_splitOfExposedUnits: all units are assigned as the weights say, but one
+// TestReport_srmOfExposedUnits: all units are assigned as the weights say, but one
 // treatment loses some before they see it.
-func TestReport_splitOfExposedUnits(t *testing.T) {
+func TestReport_srmOfExposedUnits(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")

@@ -1,20 +1,18 @@
-// Package report says what an experiment has shown so far: how many units each
-// treatment has, what they did, how the treatments differ from the control, and
-// whether the split of units can be trusted at all.
+// Package report computes the results of an experiment: the number of units in each treatment, their metrics, the
+// differences from the control, and the sample ratio mismatch check.
 //
-// The units of a report are those whose exposure in the current run was confirmed
-// before its stop; their events count from the exposure to the stop, with a tolerance
-// for clocks. A unit without an event counts as one that did nothing. What is left out is
-// counted, too. All figures of a report are of one moment.
+// A report covers the units that were exposed in the run before it stopped. Their events count from the exposure to the
+// stop, with a tolerance for clock skew. A unit without events counts with a value of zero. The report also counts the
+// units and events that it excludes. All results of a report come from one snapshot.
 //
-// This package takes the requests, a few at a time, and picks the source of their figures:
+// This package limits the number of concurrent reports and chooses their data source. It builds on these packages:
 //
-//	internal/eventsql   reduces events to counts and exact sums, in SQL
-//	internal/kept       has the same sums ready, for large runs
-//	internal/house      has a ClickHouse work them out, where a sink is set for that
-//	internal/analysis   compares the treatments by the sums of any, and judges; no SQL
-//	content             is the result and its words; no SQL, no statistics
+//	internal/eventsql   aggregates raw events into counts and exact sums, in PostgreSQL
+//	internal/kept       maintains the same sums incrementally, for large runs
+//	internal/house      computes the same sums in ClickHouse, if a sink is configured for reports
+//	internal/analysis   compares the treatments, given the sums from any source; no SQL
+//	content             defines the result types and their text; no SQL, no statistics
 //
-// Beside them, internal/power plans experiments and internal/archive moves old events out.
-// Every statement for PostgreSQL stands whole in testdata/sql.
+// In addition, internal/power does power analysis, and internal/archive archives old events. testdata/sql has the full
+// text of every PostgreSQL query.
 package report

@@ -8,20 +8,20 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// targetPast is a Past that also knows the versions of domains and segments that bias the current
-// run of an experiment, the first one first, each with those changes only.
-type targetPast interface {
-	Targets(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error)
+// targetHistory is an optional interface of Past. TargetEdits returns the versions of domains and audience segments
+// that bias the current run of an experiment, oldest first, each with only the biasing changes.
+type targetHistory interface {
+	TargetEdits(ctx context.Context, e experiment.Experiment) ([]experiment.TargetVersion, error)
 }
 
-// targetEdits returns what was changed in what e asks for. A list that is replaced every night is
-// one edit, not thirty.
+// targetEdits returns the biasing changes to the domains and audience segments that e uses. Repeated changes to one
+// field, such as a list that is replaced every night, are merged into one edit.
 func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edit, error) {
-	known, ok := past.(targetPast)
+	known, ok := past.(targetHistory)
 	if !ok {
 		return nil, nil
 	}
-	all, err := known.Targets(ctx, e)
+	all, err := known.TargetEdits(ctx, e)
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func targetEdits(ctx context.Context, past Past, e experiment.Experiment) ([]Edi
 	return out, nil
 }
 
-// edits returns what was changed in the run of e that biases its result.
-func (r *Reporter) edits(ctx context.Context, e experiment.Experiment) ([]Edit, error) {
+// biasingEdits returns the changes during e's run that bias its result.
+func (r *Reporter) biasingEdits(ctx context.Context, e experiment.Experiment) ([]Edit, error) {
 	if r.o.Past == nil {
 		return nil, nil
 	}
@@ -60,7 +60,7 @@ func (r *Reporter) edits(ctx context.Context, e experiment.Experiment) ([]Edit, 
 			continue
 		}
 		for _, c := range experiment.Biased(v.Changes) {
-			if !v.Run.StoppedAt.IsZero() && !c.IsOfMethod() { // nothing counts that came after it
+			if !v.Run.StoppedAt.IsZero() && !c.IsOfMethod() { // after the stop, only a change of the method affects the result
 				continue
 			}
 			out = append(out, Edit{
@@ -72,8 +72,9 @@ func (r *Reporter) edits(ctx context.Context, e experiment.Experiment) ([]Edit, 
 	return append(out, around...), err
 }
 
-// unstratified names the first edit of the weights, for sums that cannot allow for it.
-func unstratified(strata analysis.Strata, weights []analysis.Weight) []Edit {
+// unstratifiedEdits returns the first change of the weights as a biasing edit. It is used for aggregates that an
+// earlier release computed without strata.
+func unstratifiedEdits(strata analysis.Strata, weights []analysis.Weight) []Edit {
 	for _, w := range weights {
 		if len(strata) > 0 && w.Version == strata[0] {
 			return []Edit{{

@@ -48,10 +48,10 @@ func TestReport_edits(t *testing.T) {
 	}
 
 	// What the experiment asks for is edited, too: before the first unit, and then in earnest.
-	targets, bob := f.Targets(), experiment.WithNote(t.Context(), experiment.Note{Author: "bob"})
+	bob := experiment.WithNote(t.Context(), experiment.Note{Author: "bob"})
 	segment := func(rule string) {
 		t.Helper()
-		if _, err := targets.PutSegment(bob, experiment.Segment{Key: "staff", Rule: rule}, 0); err != nil {
+		if _, err := f.PutSegment(bob, experiment.Segment{Key: "staff", Rule: rule}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -62,12 +62,12 @@ func TestReport_edits(t *testing.T) {
 	f.assign(t, "blue", time.Now(), units("c", 2)...)
 	segment(`age > 3`)
 	for _, id := range []string{"x", "y", "z"} {
-		if _, err := targets.ListUnits(bob, "staff", []experiment.UnitKey{unit(id).Key()}); err != nil {
+		if _, err := f.ListUnits(bob, "staff", []experiment.UnitKey{unit(id).Key()}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, holdout := range []int{500, 0} { // to hold out fewer only adds units
-		if _, err := targets.PutDomain(bob, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: holdout}, 0); err != nil {
+		if _, err := f.PutDomain(bob, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: holdout}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}

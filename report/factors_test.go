@@ -85,8 +85,8 @@ func TestReport_days(t *testing.T) {
 	}
 }
 
-// TestReport_sameTreatments: a test of the service itself says what it found.
-func TestReport_sameTreatments(t *testing.T) {
+// TestReport_aaTest: a test of the service itself says what it found.
+func TestReport_aaTest(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	d := experiment.Definition{Key: "button", Layer: "shop", AA: true, Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}}}

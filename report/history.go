@@ -14,10 +14,10 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
-// History tells how the results of a run of an experiment came about, day by day. It
-// takes its turn among the reports, and returns their errors.
+// History returns the cumulative results of a run at the end of each day. It shares the concurrency limit and the
+// errors of ReportWith.
 func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQuery) (content.History, error) {
-	e, err := r.withRun(ctx, key, q.Settings.Run)
+	e, err := r.loadRun(ctx, key, q.Settings.Run)
 	if err != nil {
 		return content.History{}, err
 	}
@@ -41,12 +41,20 @@ func (r *Reporter) History(ctx context.Context, key string, q content.HistoryQue
 		if sums, err := kept.Read(ctx, v, e, nil, q.Settings); err != nil {
 			return err
 		} else if sums != nil && sums.Gone {
-			return analysis.Invalid("experiment", "has a report, but no history: the events of its run were moved out of the database")
+			return sums.RefuseWithoutEvents(ctx, e, "experiment", "has a report, but no history")
 		}
 		return fillHistory(ctx, eventsql.NewScope(v, *e.Run, q.Settings, now), e, metrics, c, &out)
 	})
 	if err != nil {
 		return content.History{}, fmt.Errorf("tell the history of experiment %q: %w", key, err)
+	}
+	if e.PlannedUnits > 0 {
+		q.Settings.By, q.Settings.Days = "", 0
+		whole, err := r.ReportWith(ctx, key, q.Settings)
+		if err != nil {
+			return content.History{}, err
+		}
+		out.Analyses = whole.AnalysisSummaries(q.Metrics...)
 	}
 	return out, nil
 }
@@ -60,7 +68,7 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	if err != nil {
 		return err
 	}
-	days = days[:len(days)-1] // the last one is that after the end
+	days = days[:len(days)-1] // drop the day after the end
 	weights, err := s.Weights(ctx, e.ID)
 	if err != nil {
 		return err
@@ -69,7 +77,8 @@ func fillHistory(ctx context.Context, s eventsql.Scope, e experiment.Experiment,
 	return past.Fill(ctx, days, c.midnights(days), out)
 }
 
-// chooseMetrics returns those with these keys, or all: goals first, then guardrails.
+// chooseMetrics returns the metrics with the given keys, or all metrics if keys is empty. Goals come first, then
+// guardrails.
 func chooseMetrics(e experiment.Experiment, keys []string) ([]experiment.Metric, error) {
 	all := slices.Clone(analysis.MetricsOf(e))
 	role := func(m experiment.Metric) int {

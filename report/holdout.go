@@ -9,19 +9,19 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// Domains knows the shares of the traffic. Domains returns all of them.
+// Domains lists all domains.
 type Domains interface {
 	Domains(ctx context.Context) ([]experiment.Domain, error)
 }
 
-// Holdout compares the units that a domain holds out with all others that are in it, whether or not
-// an experiment had them: who was seen in the time range counts from then on. It returns
-// the errors of ReportWith.
+// Holdout compares the units that a domain holds out with all other units of the domain, whether or not those were
+// enrolled in an experiment. A unit counts from its first event in the time range. Errors are as in ReportWith.
 func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report, error) {
 	if r.o.Domains == nil {
 		return Report{}, experiment.ErrNotFound
@@ -30,22 +30,22 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 	if err != nil {
 		return Report{}, err
 	}
-	way, err := wayTo(q.Domain, all)
+	path, err := domainPath(q.Domain, all)
 	if err != nil {
 		return Report{}, err
 	}
-	d, now := way[0], r.o.Now().UTC()
+	d, now := path[0], r.o.Now().UTC()
 	span, err := newSpan(q, d.UpdatedAt, now)
 	if err != nil {
 		return Report{}, err
 	}
-	// The two sides are as the treatments of an experiment that runs in that time.
+	// Model the two groups as the treatments of an experiment that runs during the time range.
 	e := experiment.Experiment{State: experiment.StateRunning, Run: &experiment.Run{StartedAt: span.From}}
 	e.Treatments = []experiment.Treatment{
 		{No: eventsql.HeldOut, Key: "holdout", Control: true, Weight: d.Holdout},
 		{No: eventsql.Treated, Key: "experiments", Weight: experiment.SlotCount - d.Holdout},
 	}
-	if e.Metrics, err = r.metricsFor(ctx, &q); err != nil {
+	if e.Metrics, err = r.holdoutMetrics(ctx, &q); err != nil {
 		return Report{}, err
 	}
 	out := Report{
@@ -55,61 +55,111 @@ func (r *Reporter) Holdout(ctx context.Context, q content.HoldoutQuery) (Report,
 		e.State, e.Run.StoppedAt, out.StoppedAt = experiment.StateStopped, span.To, &span.To
 	}
 	out.State = e.State
-	edit := Edit{Version: d.Version, At: d.UpdatedAt, Field: "the domain"}
-	if d.UpdatedAt.After(span.From) {
-		edit.Why = "other units may have been held out before: begin with the day after"
-		out.Edits = append(out.Edits, edit)
+	edits, err := r.holdoutEdits(ctx, d, span)
+	if err != nil {
+		return Report{}, err
 	}
-	var had int64
 	err = r.read(ctx, func(ctx context.Context, v eventsql.View) (err error) {
-		s := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(way, cmp.Or(q.UnitType, "user"), span)
-		if err := fillHoldout(ctx, e, s, &out); err != nil {
+		s := eventsql.NewScope(v, *e.Run, Settings{Tolerance: new(time.Duration(0))}, now).OfDomain(path, cmp.Or(q.UnitType, "user"), span)
+		enrolled, err := s.Enrolled(ctx, subtreeKeys(d.Key, all))
+		if err != nil {
 			return err
 		}
-		had, err = s.Enrolled(ctx, within(d.Key, all))
-		return err
+		if out.Edits = slices.Clone(edits); enrolled > 0 {
+			out.Edits = append(out.Edits, Edit{
+				Version: d.Version, At: d.UpdatedAt, Field: domainField, What: "the holdout includes " + words.Counted(enrolled, "unit") + " that had come into an experiment before",
+				Why: "that makes the difference look smaller",
+			})
+		}
+		return fillHoldout(ctx, e, s, &out)
 	})
 	if err != nil {
 		return Report{}, fmt.Errorf("report on the holdout of domain %q: %w", d.Key, err)
 	}
-	if had > 0 {
-		edit.Why = fmt.Sprintf("%d of the units held out had come into an experiment before, which makes the difference look smaller", had)
-		out.Edits = append(out.Edits, edit)
-	}
 	return out, nil
 }
 
-// within returns the keys of a domain and of those in it.
-func within(key string, all []experiment.Domain) []string {
+// domainField is the field of every edit in the report of a holdout.
+const domainField = "the domain"
+
+// domainHistory is an optional interface of Domains that returns the versions of a domain, oldest first.
+type domainHistory interface {
+	TargetVersions(ctx context.Context, kind experiment.TargetKind, key string) ([]experiment.TargetVersion, error)
+}
+
+// holdoutEdits returns the latest change of the holdout's membership, if it came after the start of span. A change
+// after the end of span also counts, because the report applies the current holdout to the whole span.
+func (r *Reporter) holdoutEdits(ctx context.Context, d experiment.Domain, span eventsql.Span) ([]Edit, error) {
+	if !d.UpdatedAt.After(span.From) {
+		return nil, nil
+	}
+	versions := []experiment.TargetVersion{{Version: d.Version, At: d.UpdatedAt, Definition: d}}
+	if past, ok := r.o.Domains.(domainHistory); ok {
+		var err error
+		if versions, err = past.TargetVersions(ctx, experiment.TargetDomain, d.Key); err != nil {
+			return nil, err
+		}
+	}
+	created := -1 // unknown, if the first versions were not stored
+	if versions[0].Version == 1 {
+		created = slices.IndexFunc(versions, func(v experiment.TargetVersion) bool {
+			was, _ := v.Definition.(experiment.Domain)
+			return was.Holdout > 0
+		})
+	}
+	for i, v := range slices.Backward(versions) {
+		edit := Edit{Version: v.Version, At: v.At, Author: v.Author, Field: domainField}
+		day := v.At.UTC().Format(time.DateOnly)
+		switch {
+		case !v.At.After(span.From):
+		case i == created:
+			edit.What, edit.Why = "the time range begins before the holdout was created on "+day, "nobody was held out before: begin with the day after"
+			return []Edit{edit}, nil
+		case i == 0 || slices.ContainsFunc(v.Changes, changesHoldout): // the changes of the first stored version are unknown
+			edit.What, edit.Why = "the holdout was changed on "+day, "other units may have been held out before: begin with the day after"
+			return []Edit{edit}, nil
+		}
+	}
+	return nil, nil
+}
+
+// changesHoldout reports whether a change of a domain affects who is held out, or from what.
+func changesHoldout(c experiment.Change) bool {
+	return slices.Contains([]string{"holdout", "slots", "parent", "withhold_shipped"}, c.Field)
+}
+
+// subtreeKeys returns the keys of a domain and of all its descendants.
+func subtreeKeys(key string, all []experiment.Domain) []string {
 	keys := []string{key}
 	for _, d := range all {
 		if d.Parent == key {
-			keys = append(keys, within(d.Key, all)...)
+			keys = append(keys, subtreeKeys(d.Key, all)...)
 		}
 	}
 	return keys
 }
 
-// wayTo returns a domain that holds somebody out, and those that it is part of.
-func wayTo(key string, all []experiment.Domain) ([]experiment.Domain, error) {
-	var way []experiment.Domain
+// domainPath returns a domain followed by its ancestors. It returns an error unless the domain holds out some, but not
+// all, of its units.
+func domainPath(key string, all []experiment.Domain) ([]experiment.Domain, error) {
+	var path []experiment.Domain
 	for at := key; at != ""; {
 		i := slices.IndexFunc(all, func(d experiment.Domain) bool { return d.Key == at })
 		if i < 0 {
 			break
 		}
-		way = append(way, all[i])
+		path = append(path, all[i])
 		at = all[i].Parent
 	}
 	switch {
-	case len(way) == 0 && key != experiment.EveryoneDomain:
+	case len(path) == 0 && key != experiment.EveryoneDomain:
 		return nil, experiment.ErrNotFound
-	case len(way) == 0 || way[0].Holdout == 0:
+	case len(path) == 0 || path[0].Holdout == 0:
 		return nil, analysis.Invalid("domain", "%s holds nobody out: set its holdout, and come back when people had time to differ", key)
-	case way[0].Holdout == experiment.SlotCount:
+	case path[0].Holdout == experiment.SlotCount:
 		return nil, analysis.Invalid("domain", "%s holds everybody out, which leaves nobody to compare with", key)
 	}
-	return way, nil
+	return path, nil
 }
 
 func newSpan(q content.HoldoutQuery, changed, now time.Time) (eventsql.Span, error) {
@@ -130,22 +180,22 @@ func newSpan(q content.HoldoutQuery, changed, now time.Time) (eventsql.Span, err
 	return out, nil
 }
 
-// layers is an Experiments that also knows which units they divide.
-type layers interface {
+// layerStore is an optional interface of Experiments that looks up layers.
+type layerStore interface {
 	Layer(ctx context.Context, key string) (experiment.Layer, error)
 }
 
-// metricsFor returns those of the experiment that q names, and has q ask for its type of unit unless
-// it names one. What units did before the time range is no baseline: they were held out, or not, then too.
-func (r *Reporter) metricsFor(ctx context.Context, q *content.HoldoutQuery) ([]experiment.Metric, error) {
+// holdoutMetrics returns the metrics of the experiment that q names, and defaults q.UnitType to that experiment's unit
+// type. It disables CUPED, because the holdout already affected the units before the time range.
+func (r *Reporter) holdoutMetrics(ctx context.Context, q *content.HoldoutQuery) ([]experiment.Metric, error) {
 	if q.Experiment == "" {
 		return analysis.MetricsOf(experiment.Experiment{}), nil
 	}
 	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return nil, noExperiment(q.Experiment)
+		return nil, unknownExperimentError(q.Experiment)
 	}
-	if known, ok := r.o.Experiments.(layers); ok && err == nil && q.UnitType == "" {
+	if known, ok := r.o.Experiments.(layerStore); ok && err == nil && q.UnitType == "" {
 		var layer experiment.Layer
 		layer, err = known.Layer(ctx, e.Layer)
 		q.UnitType = layer.UnitType
@@ -170,7 +220,7 @@ func fillHoldout(ctx context.Context, e experiment.Experiment, s eventsql.Scope,
 		weights = append(weights, analysis.Weight{Treatment: t.No, Weight: int64(t.Weight)})
 	}
 	design := analysis.NewDesign(e, weights)
-	if err := design.Fill(ctx, s, nil, Settings{}, out); err != nil {
+	if err := design.Fill(ctx, s, analysis.Interim{}, Settings{}, out); err != nil {
 		return err
 	}
 	return design.Judge(out, nil)

@@ -19,7 +19,7 @@ func TestHoldout(t *testing.T) {
 		{Key: experiment.EveryoneDomain, Holdout: 1000},
 		{Key: "redesign", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 500, To: 4000}, {From: 6000, To: 10_000}}, Holdout: 3000},
 	} {
-		if _, err := f.Targets().PutDomain(t.Context(), d, 0); err != nil {
+		if _, err := f.PutDomain(t.Context(), d, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -78,7 +78,7 @@ func TestHoldout(t *testing.T) {
 
 	// Some of those who are held out only now had been in an experiment.
 	f.assign(t, "green", at, units("ünit ", 100)...)
-	if _, err := f.Targets().PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0); err != nil {
+	if _, err := f.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0); err != nil {
 		t.Fatal(err)
 	}
 	day := at.UTC().Format(time.DateOnly)
@@ -93,7 +93,7 @@ func TestHoldout(t *testing.T) {
 // snapshot decides as the service does, and stores nothing.
 func (f fixture) snapshot(t *testing.T) *experiment.Snapshot {
 	t.Helper()
-	domains, err := f.Targets().Domains(t.Context())
+	domains, err := f.Domains(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func TestHoldout_refused(t *testing.T) {
 func TestHoldout_takesTheTypeOfUnitOfItsExperiment(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	_, held := f.Targets().PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0)
+	_, held := f.PutDomain(t.Context(), experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 5000}, 0)
 	_, layer := f.CreateLayer(t.Context(), experiment.Layer{Key: "till", UnitType: "cust"})
 	_, made := f.CreateExperiment(t.Context(), experiment.Definition{Key: "queue", Layer: "till", Treatments: []experiment.Treatment{{Key: "one", Control: true, Weight: 1}}})
 	if err := errors.Join(held, layer, made); err != nil {

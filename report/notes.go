@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// maxNotes bounds those of one experiment.
+// maxNotes is the maximum number of notes per experiment.
 const maxNotes = 200
 
 const (
@@ -28,7 +28,7 @@ RETURNING ` + noteColumns
 
 var errNoWriter = errors.New("report: nothing can be written without a Writer")
 
-// Notes returns what people have written about an experiment, or experiment.ErrNotFound.
+// Notes returns the notes of an experiment, newest first, or experiment.ErrNotFound.
 func (r *Reporter) Notes(ctx context.Context, key string) (out content.Notes, err error) {
 	e, err := r.o.Experiments.Experiment(ctx, key)
 	if err != nil {
@@ -47,8 +47,8 @@ func (r *Reporter) Notes(ctx context.Context, key string) (out content.Notes, er
 	return out, nil
 }
 
-// PutNote keeps a note, in the place of one with its id. It returns experiment.ErrNotFound or an
-// *experiment.InvalidError.
+// PutNote stores a note, replacing any note with the same ID. It returns experiment.ErrNotFound for an unknown
+// experiment, and an *experiment.InvalidError for an invalid note.
 func (r *Reporter) PutNote(ctx context.Context, key string, n content.Note) (out content.Note, err error) {
 	if err := n.Validate(); err != nil {
 		return out, err
@@ -66,7 +66,7 @@ func (r *Reporter) PutNote(ctx context.Context, key string, n content.Note) (out
 	return out, err
 }
 
-// DeleteNote removes one, if it is there. It returns the errors of PutNote.
+// DeleteNote deletes a note if it exists. Errors are as in PutNote.
 func (r *Reporter) DeleteNote(ctx context.Context, key, note string) error {
 	if err := (content.Note{ID: note, Text: "any"}).Validate(); err != nil {
 		return err

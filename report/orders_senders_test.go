@@ -10,7 +10,7 @@ import (
 )
 
 // An order belongs to the most trusted sender that gave it a total.
-func TestReport_pagesCannotChangeOrdersOfOthers(t *testing.T) {
+func TestReport_browsersCannotChangeOrdersOfOthers(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")

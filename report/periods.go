@@ -9,18 +9,18 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// maxPeriods bounds a series: three years of days.
+// maxPeriods is the maximum number of periods in a series: about three years of days.
 const maxPeriods = 1100
 
-// calendar is which periods a series has. Its days are times at midnight in UTC, wherever
-// they begin.
+// calendar defines the periods of a series. It represents dates as midnight UTC, regardless of its time zone.
 type calendar struct {
 	by       content.Period
 	zone     *time.Location
-	from, to time.Time // zero: not given
+	from, to time.Time // zero if not requested
 }
 
-// newCalendar returns an *experiment.InvalidError for what it cannot read.
+// newCalendar returns the calendar of q, or an *experiment.InvalidError if the period, the time zone or a date is
+// invalid.
 func newCalendar(q content.SeriesQuery) (calendar, error) {
 	c := calendar{by: cmp.Or(q.By, content.ByDay)}
 	switch c.by {
@@ -46,9 +46,9 @@ func newCalendar(q content.SeriesQuery) (calendar, error) {
 	return c, nil
 }
 
-// days returns the first day of each period and, after them, that of the one which follows.
-// Periods are whole: the first and the last may reach beyond the days that were asked for. What
-// was not asked for goes from first, if that is not zero, to the day of last.
+// days returns the first day of each period, followed by the first day after the last period. Periods are whole, so the
+// first and the last may extend beyond the requested dates. The start defaults to the day of first, or to defaultStart
+// if first is zero. The last day defaults to the day of last.
 func (c calendar) days(first, last time.Time) ([]time.Time, error) {
 	from, to := c.from, c.to
 	if to.IsZero() {
@@ -57,10 +57,10 @@ func (c calendar) days(first, last time.Time) ([]time.Time, error) {
 	switch {
 	case !from.IsZero():
 	case first.IsZero():
-		from = c.usual(to)
+		from = c.defaultStart(to)
 	default:
 		from = dayOf(first, c.zone)
-		if earliest := c.add(c.begin(to), -maxPeriods+1); from.Before(earliest) {
+		if earliest := c.addPeriods(c.periodStart(to), -maxPeriods+1); from.Before(earliest) {
 			from = earliest
 		}
 	}
@@ -69,19 +69,19 @@ func (c calendar) days(first, last time.Time) ([]time.Time, error) {
 			"%s must be before the day at which the series ends, %s: say to=, the first day that is not wanted any more",
 			from.Format(time.DateOnly), to.Format(time.DateOnly))}
 	}
-	days := []time.Time{c.begin(from)}
+	days := []time.Time{c.periodStart(from)}
 	for day := days[0]; day.Before(to); days = append(days, day) {
 		if len(days) > maxPeriods {
 			return nil, &experiment.InvalidError{Field: "from", Reason: fmt.Sprintf(
 				"there are more than %d periods until %s: ask for fewer, or for longer ones with by=month", maxPeriods, to.Format(time.DateOnly))}
 		}
-		day = c.add(day, 1)
+		day = c.addPeriods(day, 1)
 	}
 	return days, nil
 }
 
-// usual is where a series begins of which nobody said it.
-func (c calendar) usual(to time.Time) time.Time {
+// defaultStart returns the start of a series that ends at to and has no requested start.
+func (c calendar) defaultStart(to time.Time) time.Time {
 	switch c.by {
 	case content.ByWeek:
 		return to.AddDate(0, 0, -12*7)
@@ -92,8 +92,8 @@ func (c calendar) usual(to time.Time) time.Time {
 	return to.AddDate(0, 0, -30)
 }
 
-// begin returns the first day of the period that has day.
-func (c calendar) begin(day time.Time) time.Time {
+// periodStart returns the first day of the period that contains day.
+func (c calendar) periodStart(day time.Time) time.Time {
 	switch c.by {
 	case content.ByWeek:
 		return day.AddDate(0, 0, -(int(day.Weekday())+6)%7)
@@ -104,8 +104,8 @@ func (c calendar) begin(day time.Time) time.Time {
 	return day
 }
 
-// add goes from the beginning of a period to that of the one n later.
-func (c calendar) add(day time.Time, n int) time.Time {
+// addPeriods returns the start of the period that is n periods after the period starting on day.
+func (c calendar) addPeriods(day time.Time, n int) time.Time {
 	switch c.by {
 	case content.ByWeek:
 		return day.AddDate(0, 0, 7*n)
@@ -121,7 +121,7 @@ func dayOf(at time.Time, zone *time.Location) time.Time {
 	return time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 }
 
-// midnights returns when days begin.
+// midnights returns the time at which each day begins in the calendar's time zone.
 func (c calendar) midnights(days []time.Time) []time.Time {
 	begins := make([]time.Time, len(days))
 	for i, day := range days {
@@ -138,7 +138,7 @@ func midnight(day time.Time, zone *time.Location) time.Time {
 	if dayOf(at, zone).Before(day) { // the clocks go forward at midnight, and the day begins later
 		return changes
 	}
-	if before := changed.Add(-time.Nanosecond); !changed.IsZero() && dayOf(before, zone).Equal(day) { // it strikes twice
+	if before := changed.Add(-time.Nanosecond); !changed.IsZero() && dayOf(before, zone).Equal(day) { // the clocks go back, and midnight occurs twice
 		_, now := at.Zone()
 		_, then := before.Zone()
 		return at.Add(time.Duration(now-then) * time.Second)

@@ -24,7 +24,7 @@ func TestReport_planned(t *testing.T) {
 		{Key: "bought", Kind: experiment.MetricConversion, Event: "purchase"},
 		{Key: "orders", Kind: experiment.MetricCount, Event: "purchase", Guardrail: true},
 	}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
-	d.PlannedUnits = 1600
+	d.PlannedUnits, d.FollowUpHours = 1600, new(0.0) // units buy at their exposure
 	if _, err := f.ReviseExperiment(t.Context(), d, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestReport_planned(t *testing.T) {
 	if _, err := f.MoveExperiment(t.Context(), "button", experiment.StateStopped, 0); err != nil {
 		t.Fatal(err)
 	}
-	look("green won", 800, 1000)
+	look("green won", 1000, 1000) // the analysis at the stop has all units
 	d.PlannedUnits = 1000
 	if _, err := f.ReviseExperiment(t.Context(), d, 0); !errors.As(err, new(*experiment.BiasError)) {
 		t.Errorf("another plan for the same run: %v", err)

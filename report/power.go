@@ -13,9 +13,9 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/power"
 )
 
-// Power returns how long an experiment must run to show a lift, or which one it can show. What it
-// takes from an experiment that has run is read in its turn among the reports, with their errors;
-// an *experiment.InvalidError says what is missing or makes an answer impossible.
+// Power runs a power analysis: it returns the duration needed to detect a lift, or the minimum detectable lift. Reading
+// the data of a past experiment shares the concurrency limit and the errors of ReportWith. An *experiment.InvalidError
+// explains missing or impossible input.
 func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Power, error) {
 	if err := power.Check(q); err != nil {
 		return content.Power{}, err
@@ -23,17 +23,17 @@ func (r *Reporter) Power(ctx context.Context, q content.PowerQuery) (content.Pow
 	var known power.Precedent
 	if q.Experiment != "" {
 		var err error
-		if known, err = r.precedent(ctx, q); err != nil {
+		if known, err = r.loadPrecedent(ctx, q); err != nil {
 			return content.Power{}, err
 		}
 	}
 	return known.Answer(q)
 }
 
-func (r *Reporter) precedent(ctx context.Context, q content.PowerQuery) (power.Precedent, error) {
+func (r *Reporter) loadPrecedent(ctx context.Context, q content.PowerQuery) (power.Precedent, error) {
 	e, err := r.o.Experiments.Experiment(ctx, q.Experiment)
 	if errors.Is(err, experiment.ErrNotFound) {
-		return power.Precedent{}, noExperiment(q.Experiment)
+		return power.Precedent{}, unknownExperimentError(q.Experiment)
 	}
 	if err != nil {
 		return power.Precedent{}, err
@@ -52,7 +52,7 @@ func (r *Reporter) precedent(ctx context.Context, q content.PowerQuery) (power.P
 	}
 	if err == nil {
 		out.Enrolled(versions, r.o.Now())
-		err = r.read(ctx, func(ctx context.Context, v eventsql.View) error { return r.learn(ctx, v, q, m, &out) })
+		err = r.read(ctx, func(ctx context.Context, v eventsql.View) error { return r.measurePrecedent(ctx, v, q, m, &out) })
 	}
 	if err != nil {
 		return out, fmt.Errorf("plan after experiment %q: %w", q.Experiment, err)
@@ -60,8 +60,8 @@ func (r *Reporter) precedent(ctx context.Context, q content.PowerQuery) (power.P
 	return out, nil
 }
 
-// learn reads what q does not say. It may run again.
-func (r *Reporter) learn(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.Precedent) (err error) {
+// measurePrecedent reads from the past experiment the traffic and the baseline that q omits. It is safe to retry.
+func (r *Reporter) measurePrecedent(ctx context.Context, v eventsql.View, q content.PowerQuery, m *experiment.Metric, out *power.Precedent) (err error) {
 	s := eventsql.NewScope(v, *out.Run, Settings{}, r.o.Now())
 	if q.UnitsPerDay == 0 {
 		out.Came, err = s.Newcomers(ctx)
@@ -73,7 +73,8 @@ func (r *Reporter) learn(ctx context.Context, v eventsql.View, q content.PowerQu
 	if err != nil {
 		return err
 	}
-	sums, err := kept.Read(ctx, v, out.Experiment, analysis.StrataOf(out.Experiment, weights), Settings{})
+	s = s.Stratified(analysis.StrataOf(out.Experiment, weights))
+	sums, err := kept.Read(ctx, v, out.Experiment, s.Strata(), Settings{})
 	if err != nil {
 		return err
 	}

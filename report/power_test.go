@@ -14,7 +14,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"gonum.org/v1/gonum/stat/distuv"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
@@ -187,8 +186,8 @@ func TestPower_refuses(t *testing.T) {
 	}
 }
 
-// TestPower_words: each kind of answer says what to do.
-func TestPower_words(t *testing.T) {
+// TestPower_text: each kind of answer says what to do.
+func TestPower_text(t *testing.T) {
 	t.Parallel()
 	slow := content.PowerQuery{UnitsPerDay: 100, Rate: new(0.04)}
 	with := func(lift float64, days int) content.PowerQuery {
@@ -232,7 +231,7 @@ func TestPower_experiment(t *testing.T) {
 	c := f.serve(t)
 	refused := func(q content.PowerQuery, reason string) {
 		t.Helper()
-		if _, err := client.Power(t.Context(), c, q); err == nil || !strings.Contains(err.Error(), reason) {
+		if _, err := c.Reports().Power(t.Context(), q); err == nil || !strings.Contains(err.Error(), reason) {
 			t.Errorf("%+v = %v, want %s", q, err, reason)
 		}
 	}
@@ -262,7 +261,7 @@ func TestPower_experiment(t *testing.T) {
 	}
 	plan := func(q content.PowerQuery) content.Power {
 		t.Helper()
-		p, err := client.Power(t.Context(), c, q)
+		p, err := c.Reports().Power(t.Context(), q)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,18 +14,18 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/kept"
 )
 
-// eachRow is what it takes to read one for one metric, as make bench-console measures it.
-const eachRow = 3 * time.Microsecond
+// timePerRow is the time needed to read one row for one metric, as measured by make bench-console.
+const timePerRow = 3 * time.Microsecond
 
-// Preview says at once how long a report would take, and what it can be broken down by. It waits
-// for no other report, and returns the errors of ReportWith.
+// Preview estimates how long a report would take, and lists the properties available for a breakdown. It does not wait
+// for other reports. Errors are as in ReportWith.
 func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out content.Preview, err error) {
-	e, err := r.withRun(ctx, key, s.Run)
+	e, err := r.loadRun(ctx, key, s.Run)
 	if err != nil {
 		return out, err
 	}
 	var rows int64
-	var fed []string
+	var attributes []string
 	err = r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		if out, err = kept.Preview(ctx, c, e.Run.ID, s); err != nil {
 			return err
@@ -33,12 +33,12 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 		if err := c.QueryRow(ctx, eventsql.RowsSQL).Scan(&rows); err != nil {
 			return err
 		}
-		return c.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &fed)
+		return c.QueryRow(ctx, eventsql.PropertiesSQL).Scan(&out.Properties, &attributes)
 	})
 	if err != nil {
 		return out, fmt.Errorf("preview the report on experiment %q: %w", key, err)
 	}
-	for _, name := range fed {
+	for _, name := range attributes {
 		if !slices.Contains(out.Properties, name) {
 			out.Properties = append(out.Properties, name)
 		}
@@ -47,6 +47,6 @@ func (r *Reporter) Preview(ctx context.Context, key string, s Settings) (out con
 	if s.By != "" {
 		passes *= 3
 	}
-	out.Seconds = float64(rows) * float64(passes) * eachRow.Seconds()
+	out.Seconds = float64(rows) * float64(passes) * timePerRow.Seconds()
 	return out, nil
 }

@@ -15,28 +15,29 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// standbyDB is a DB that need not keep the primary busy with what takes long. It may run fn on a standby
-// that has all that was committed before, where fn cannot write.
+// standbyDB is an optional interface of DB that moves long queries off the primary. ReadLong may run fn on a standby
+// that has all earlier commits, so fn must not write.
 type standbyDB interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
-// tables is what reports read.
-const tables = `alias, assignment, assignment_conflict, domain, event, exclusion, experiment, experiment_version, exposure,
-	kept_check, kept_count, kept_place, kept_run, kept_sum, kept_total, kept_unit, moved_month, run, unit, unlike_run, ` + outbox.Tables
+// reportTables lists the tables that reports read.
+const reportTables = `alias, assignment, assignment_conflict, domain, event, exclusion, experiment, experiment_version, exposure,
+	interim_analysis, legacy_plan, kept_check, kept_count, kept_place, kept_run, kept_sum, kept_total, kept_unit, moved_month, run, unit, unlike_run, ` + outbox.Tables
 
-// readLong runs fn where it harms nobody.
+// readLong refreshes outdated planner statistics and then runs fn, on a standby if the DB supports that.
 func (r *Reporter) readLong(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
 	if err := r.o.DB.Read(ctx, eventsql.Analyze); err != nil {
 		return err
 	}
 	if db, ok := r.o.DB.(standbyDB); ok {
-		return db.ReadLong(ctx, tables, fn)
+		return db.ReadLong(ctx, reportTables, fn)
 	}
 	return r.o.DB.Read(ctx, fn)
 }
 
-// read runs fill when its turn has come.
+// read waits for a free report slot and runs fill in a read-only transaction, within the report timeout. It returns
+// experiment.ErrOverloaded if too many reports are waiting.
 func (r *Reporter) read(ctx context.Context, fill func(context.Context, eventsql.View) error) error {
 	select {
 	case r.admitted <- struct{}{}:
@@ -65,7 +66,7 @@ func (r *Reporter) read(ctx context.Context, fill func(context.Context, eventsql
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == pgerrcode.QueryCanceled {
 		err = fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
 	}
-	if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) { // between two statements pgx only says that the connection is closed
+	if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) { // between two statements, pgx reports only a closed connection
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
 	return err

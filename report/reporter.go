@@ -18,26 +18,25 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// DB runs work that only reads. It may run fn again if the first try was cut off.
+// DB runs read-only work. It may run fn again if the first attempt was interrupted.
 type DB interface {
 	Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
-// Experiments knows definitions. Experiment returns experiment.ErrNotFound.
+// Experiments looks up experiment definitions. Experiment returns experiment.ErrNotFound for an unknown key.
 type Experiments interface {
 	Experiment(ctx context.Context, key string) (experiment.Experiment, error)
 }
 
-// Past knows what was changed. Versions returns all of an experiment, the first one first.
+// Past provides the version history. Versions returns all versions of an experiment, oldest first.
 type Past interface {
 	Versions(ctx context.Context, key string) ([]experiment.Version, error)
 }
 
-// DefaultTimeout bounds a report.
+// DefaultTimeout is the default time limit of a report.
 const DefaultTimeout = 30 * time.Second
 
-// Bounds of the reports of one Reporter. Each keeps a connection, and a processor
-// of the primary, busy for as long as it takes.
+// Concurrency limits of one Reporter. Each running report occupies a connection and a CPU of the database server.
 const (
 	maxRunning = 2
 	maxWaiting = 8
@@ -47,20 +46,20 @@ const (
 type Options struct {
 	DB          DB
 	Experiments Experiments
-	Past        Past        // nil: no report tells of edits, and there is none of earlier runs
-	Domains     Domains     // nil: there are no reports on holdouts
-	Writer      kept.Writer // nil: all reports are made from the events themselves
+	Past        Past        // if nil, reports list no edits, and earlier runs have no reports
+	Domains     Domains     // if nil, there are no holdout reports
+	Writer      kept.Writer // if nil, no incremental aggregates are requested and nothing is stored
 	Now         func() time.Time
-	Timeout     time.Duration // of one report, its wait for others included; 0: DefaultTimeout
+	Timeout     time.Duration // per report, including the wait for a slot; 0 means DefaultTimeout
 
-	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // of this host; nil: no report is read from a sink
+	SinkKeys func(pipeline.Sink) (pipeline.Keys, error) // returns this host's credentials for a sink; if nil, no report is read from a sink
 }
 
-// Reporter makes reports, few at a time. It is safe for concurrent use.
+// Reporter computes reports, with limited concurrency. It is safe for concurrent use.
 type Reporter struct {
 	o        Options
-	admitted chan struct{} // taken by each report that runs or waits
-	running  chan struct{} // taken by each that runs
+	admitted chan struct{} // semaphore for the reports that are running or waiting
+	running  chan struct{} // semaphore for the running reports
 	slow     *slowRuns
 }
 
@@ -75,17 +74,16 @@ func New(o Options) (*Reporter, error) {
 	return &Reporter{o, make(chan struct{}, maxRunning+maxWaiting), make(chan struct{}, maxRunning), &slowRuns{at: map[int32]time.Time{}}}, nil
 }
 
-// Report is ReportWith the settings that most people want.
+// Report calls ReportWith with the default settings.
 func (r *Reporter) Report(ctx context.Context, key string) (Report, error) {
 	return r.ReportWith(ctx, key, Settings{})
 }
 
-// ReportWith returns what a run of an experiment has shown. It returns
-// experiment.ErrNotFound, an *experiment.InvalidError if the experiment has not
-// run yet, experiment.ErrOverloaded at once if too many wait, or an error that
-// wraps context.DeadlineExceeded if it takes too long.
+// ReportWith computes the report of a run of an experiment. It returns experiment.ErrNotFound for an unknown key, and
+// an *experiment.InvalidError if the experiment has not run yet. If too many reports are waiting, it returns
+// experiment.ErrOverloaded immediately. After a timeout, the error wraps context.DeadlineExceeded.
 func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Report, error) {
-	e, err := r.withRun(ctx, key, s.Run)
+	e, err := r.loadRun(ctx, key, s.Run)
 	if err != nil {
 		return Report{}, err
 	}
@@ -97,14 +95,14 @@ func (r *Reporter) ReportWith(ctx context.Context, key string, s Settings) (Repo
 	if !e.Run.StoppedAt.IsZero() {
 		out.StoppedAt = &e.Run.StoppedAt
 	}
-	if err := r.fill(ctx, e, s, &out); err != nil {
+	if err := r.buildReport(ctx, e, s, &out); err != nil {
 		return Report{}, fmt.Errorf("report on experiment %q: %w", key, err)
 	}
 	return out, nil
 }
 
-// withRun returns an experiment as it was in the run with that number; 0 is the latest.
-func (r *Reporter) withRun(ctx context.Context, key string, no int) (experiment.Experiment, error) {
+// loadRun returns an experiment as it was in the run with the given number. 0 means the latest run.
+func (r *Reporter) loadRun(ctx context.Context, key string, no int) (experiment.Experiment, error) {
 	e, err := r.o.Experiments.Experiment(ctx, key)
 	switch {
 	case err != nil:
@@ -126,19 +124,17 @@ func (r *Reporter) withRun(ctx context.Context, key string, no int) (experiment.
 	return e, analysis.Invalid("run", "there is no run %d: the latest is %d", no, e.Run.No)
 }
 
-// fill reads the figures, from kept sums or from the events, and judges them.
-func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Settings, out *Report) error {
-	var design *analysis.Design
-	var lost []stats.Number
-	var mixed []Edit
+// buildReport reads the results, from incremental aggregates or from raw events, and evaluates them.
+func (r *Reporter) buildReport(ctx context.Context, e experiment.Experiment, by Settings, out *Report) error {
+	var found readResult
 	var pace power.Pace
-	sink, err := r.warehouse(ctx)
+	sink, err := r.findWarehouse(ctx)
 	if err != nil {
 		return err
 	}
 	blank := *out
-	figures := func(ctx context.Context, v eventsql.View) error {
-		*out, lost, mixed = blank, nil, nil // of a try that was given up
+	attempt := func(ctx context.Context, v eventsql.View) error {
+		*out = blank // discard the results of an abandoned attempt
 		weights, err := v.Weights(ctx, e.ID)
 		if err == nil && by.Outlook {
 			pace, err = eventsql.Pace(ctx, v, e.Run.ID, out.GeneratedAt)
@@ -146,89 +142,114 @@ func (r *Reporter) fill(ctx context.Context, e experiment.Experiment, by Setting
 		if err != nil {
 			return err
 		}
-		strata := analysis.StrataOf(e, weights)
-		sums, err := kept.Read(ctx, v, e, strata, by)
-		if err != nil {
-			return err
-		}
-		events := eventsql.NewScope(v, *e.Run, by, out.GeneratedAt).Stratified(strata)
-		if sums == nil {
-			out.Watermark, out.Place = out.GeneratedAt, v.Place
-			design, err = r.fromEvents(ctx, afresh{e, weights, by, events, sink}, out)
-			return err
-		}
-		if sums.Unstratified() {
-			mixed = unstratified(strata, weights)
-		}
-		out.Watermark, out.MovedOut, e.Metrics, lost = sums.Through.UTC(), sums.Gone, sums.Metrics(), sums.Lost()
-		out.Place, design = sums.Place, analysis.NewDesign(e, weights)
-		if err := design.Fill(ctx, sums, sums.Look(), by, out); err != nil {
-			return err
-		}
-		if out.Checks, err = sums.Checks(ctx); err != nil {
-			return err
-		}
-		return tellOverridden(ctx, events, &out.LeftOut)
-	}
-	if err := r.orFromSums(ctx, e.Run.ID, by, func(ctx context.Context) error { return r.read(ctx, figures) }); err != nil {
+		events := eventsql.NewScope(v, *e.Run, by, out.GeneratedAt).Stratified(analysis.StrataOf(e, weights))
+		found, err = r.readResults(ctx, reportRequest{e, weights, by, events, sink}, out)
 		return err
 	}
-	edits, err := r.edits(ctx, e)
+	if err := r.runWithAggregateFallback(ctx, e.Run.ID, by, func(ctx context.Context) error { return r.read(ctx, attempt) }); err != nil {
+		return err
+	}
+	// A report needs no working primary. If this write fails, the next report evaluates the same data.
+	_ = kept.StoreLooks(ctx, r.o.Writer, e, found.newLooks)
+	edits, err := r.biasingEdits(ctx, e)
 	if err != nil {
 		return err
 	}
-	out.Edits = append(edits, mixed...)
-	if err = design.Judge(out, lost); err == nil && by.Outlook {
+	out.Edits = append(edits, found.weightEdits...)
+	if err = found.design.Judge(out, found.lost); err == nil && by.Outlook {
 		out.Outlook = power.Outlook(e, *out, pace)
 	}
 	return err
 }
 
-// afresh is a report that no sums are kept for.
-type afresh struct {
-	e       experiment.Experiment
-	weights []analysis.Weight
-	by      Settings
-	events  eventsql.Scope
-	sink    *pipeline.Status // that may answer; nil: none
+// readResult holds the state that is needed to finish a report after its data have been read.
+type readResult struct {
+	design      *analysis.Design
+	lost        []stats.Number  // p-values of goals whose events were archived
+	weightEdits []Edit          // changes of the weights that the aggregates do not account for
+	newLooks    []analysis.Look // interim analyses to be stored
 }
 
-func (r *Reporter) fromEvents(ctx context.Context, a afresh, out *Report) (d *analysis.Design, err error) {
+// reportRequest holds the inputs of one attempt to read a report.
+type reportRequest struct {
+	e        experiment.Experiment
+	weights  []analysis.Weight
+	settings Settings
+	events   eventsql.Scope
+	sink     *pipeline.Status // the ClickHouse sink that may compute the report, or nil
+}
+
+// readResults fills a report from the incremental aggregates if they can serve it, and otherwise from raw events.
+func (r *Reporter) readResults(ctx context.Context, a reportRequest, out *Report) (found readResult, err error) {
+	sums, err := kept.Read(ctx, a.events.View, a.e, a.events.Strata(), a.settings)
+	switch {
+	case err != nil:
+	case sums == nil:
+		found, err = r.fromEvents(ctx, a, out)
+	default:
+		found, err = fromAggregates(ctx, a, sums, out)
+	}
+	if err == nil && a.settings.By != "" {
+		out.Breakdown, err = a.events.CheckBreakdown(ctx, a.e, a.settings.By, out.Exposed())
+	}
+	if err != nil {
+		return found, err
+	}
+	return found, splitOverridden(ctx, a.events, &out.LeftOut)
+}
+
+func fromAggregates(ctx context.Context, a reportRequest, sums *kept.Sums, out *Report) (found readResult, err error) {
+	if sums.Unstratified() {
+		found.weightEdits = unstratifiedEdits(a.events.Strata(), a.weights)
+	}
+	out.Watermark, out.MovedOut, out.Place, a.e.Metrics = sums.Through.UTC(), sums.Gone, sums.Place, sums.Metrics()
+	found.design, found.lost = analysis.NewDesign(a.e, a.weights), sums.Lost()
+	interim, err := sums.Interim(ctx, a.e)
+	if err != nil {
+		return found, err
+	}
+	if err := found.design.Fill(ctx, sums, interim, a.settings, out); err != nil {
+		return found, err
+	}
+	out.Checks, err = sums.Checks(ctx)
+	return found, err
+}
+
+func (r *Reporter) fromEvents(ctx context.Context, a reportRequest, out *Report) (found readResult, err error) {
+	out.Watermark, out.Place = out.GeneratedAt, a.events.Place
+	interim, fresh, err := kept.TakeLooks(ctx, a.events, a.e, a.settings, out.GeneratedAt)
+	if err != nil {
+		return found, err
+	}
 	blank := *out
 	fill := func(s analysis.Source) error {
-		*out, d = blank, analysis.NewDesign(a.e, a.weights)
-		look, err := a.events.Look(ctx, a.e)
-		if err != nil {
-			return err
-		}
-		return d.Fill(ctx, s, look, a.by, out)
+		*out, found.design = blank, analysis.NewDesign(a.e, a.weights)
+		return found.design.Fill(ctx, s, interim, a.settings, out)
 	}
-	source, err := r.fromHouse(ctx, a, fill)
+	source, err := r.fromWarehouse(ctx, a, fill)
 	if err == nil && (source == nil || source.From == content.FromPostgreSQL) {
 		err = fill(a.events)
 	}
 	if err != nil {
-		return nil, err
+		return found, err
 	}
-	out.Source = source
-	if out.Checks, err = a.events.Check(ctx, a.e, out.Exposed()); err != nil {
-		return nil, err
-	}
-	return d, tellOverridden(ctx, a.events, &out.LeftOut)
+	out.Source, found.newLooks = source, fresh
+	out.Checks, err = a.events.Check(ctx, a.e, out.Exposed())
+	return found, err
 }
 
-// tellOverridden names apart those of the conflicting units that another experiment has taken.
-func tellOverridden(ctx context.Context, events eventsql.Scope, out *content.LeftOutUnits) error {
+// splitOverridden moves the units that were shown another experiment's value from out.Conflicting to out.Overridden.
+func splitOverridden(ctx context.Context, events eventsql.Scope, out *content.LeftOutUnits) error {
 	if out.Conflicting == 0 {
 		return nil
 	}
 	n, err := events.Overridden(ctx)
-	out.Overridden = min(n, out.Conflicting) // kept sums are a moment behind
+	out.Overridden = min(n, out.Conflicting) // the aggregates may lag slightly
 	out.Conflicting -= out.Overridden
 	return err
 }
 
-// noExperiment refuses a parameter that names none.
-func noExperiment(key string) error {
+// unknownExperimentError returns the error for a parameter that names an unknown experiment.
+func unknownExperimentError(key string) error {
 	return analysis.Invalid("experiment", "there is no %q: GET /v1/experiments lists all", key)
 }

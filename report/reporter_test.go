@@ -19,6 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/report"
 )
 
@@ -57,10 +58,7 @@ func (f fixture) follow(t *testing.T) {
 
 func newFixtureWith(t *testing.T, timeout time.Duration) fixture {
 	t.Helper()
-	pool := pgtest.New(t)
-	if err := pgstore.Migrate(t.Context(), pool.Config().ConnConfig); err != nil {
-		t.Fatal(err)
-	}
+	pool := pgtest.NewMigrated(t, migrations.Apply)
 	store, err := pgstore.New(pgstore.Options{
 		DB: pgtest.DB{Pool: pool}, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		Compile: targeting.Rules(),
@@ -71,7 +69,7 @@ func newFixtureWith(t *testing.T, timeout time.Duration) fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reporter, err := report.New(report.Options{DB: pgtest.DB{Pool: pool}, Experiments: store, Past: pgstore.NewPast(store), Domains: store.Targets(), Now: time.Now, Timeout: timeout})
+	reporter, err := report.New(report.Options{DB: pgtest.DB{Pool: pool}, Experiments: store, Past: store, Domains: store, Now: time.Now, Timeout: timeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -265,8 +263,8 @@ func TestReport_problems(t *testing.T) {
 	}
 }
 
-// TestReport_splitAfterReweighting would be a mismatch by today's weights.
-func TestReport_splitAfterReweighting(t *testing.T) {
+// TestReport_srmAfterReweighting would be a mismatch by today's weights.
+func TestReport_srmAfterReweighting(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	d := f.define(t, nil, map[string]int{"blue": 3, "green": 1}, "blue", "green")
@@ -341,7 +339,7 @@ func (d gated) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Con
 
 // However many reports are asked for, few run at a time, a few more wait, and the
 // rest is refused at once: connections are left to what must be quick.
-func TestReport_fewAtATime(t *testing.T) {
+func TestReport_limitsConcurrency(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.define(t, nil, map[string]int{"blue": 1, "green": 1}, "blue", "green")

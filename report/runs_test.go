@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 )
@@ -61,7 +60,7 @@ func TestReport_everyRunKeepsItsResult(t *testing.T) {
 	}
 	same("after new runs", report.Settings{}, false)
 
-	db, past := pgtest.DB{Pool: f.pool}, pgstore.NewPast(f.Store)
+	db, past := pgtest.DB{Pool: f.pool}, f.Store
 	must(f.MoveExperiment(ctx, "button", experiment.StateArchived, 0))
 	must(f.pool.Exec(ctx, `INSERT INTO kept_run SELECT id, '', now() FROM run WHERE no = 1`)) // as if it were large
 	must(nil, report.Keeper{DB: db, Experiments: f.Store, Past: past, Logger: slog.New(slog.DiscardHandler)}.Step(ctx))

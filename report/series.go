@@ -15,9 +15,9 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// Series returns figures over time, of all units or of those of an experiment, which count by
-// the rules of its report. It takes its turn among the reports, and returns their errors;
-// an *experiment.InvalidError also for an experiment that does not exist.
+// Series returns a time series for all units or for the units of an experiment. An experiment's units count by the same
+// rules as in its report. Series shares the concurrency limit and the errors of ReportWith, but returns an
+// *experiment.InvalidError for an unknown experiment.
 func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.Series, error) {
 	periods, err := newCalendar(q)
 	if err != nil {
@@ -27,12 +27,12 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 	out := content.Series{
 		By: periods.by, TimeZone: periods.zone.String(), Experiment: q.Experiment, Event: q.Event, GeneratedAt: now.UTC(), AsOf: q.Settings.AsOf,
 	}
-	var run experiment.Run // without an id: all units
+	var run experiment.Run // the zero run selects all units
 	treatments := []experiment.Treatment{{}}
 	if q.Experiment != "" {
-		e, err := r.withRun(ctx, q.Experiment, q.Settings.Run)
+		e, err := r.loadRun(ctx, q.Experiment, q.Settings.Run)
 		if errors.Is(err, experiment.ErrNotFound) {
-			err = noExperiment(q.Experiment)
+			err = unknownExperimentError(q.Experiment)
 		}
 		if err != nil {
 			return content.Series{}, err
@@ -44,7 +44,7 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 		if now.Before(s.Horizon) {
 			s.Horizon = now
 		}
-		return account{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
+		return seriesBuilder{scope: s, periods: periods, event: q.Event, treatments: treatments}.fill(ctx, &out)
 	})
 	if err != nil {
 		return content.Series{}, fmt.Errorf("make a series: %w", err)
@@ -52,56 +52,56 @@ func (r *Reporter) Series(ctx context.Context, q content.SeriesQuery) (content.S
 	return out, nil
 }
 
-// account is how a series is added up.
-type account struct {
-	scope      eventsql.Scope // its run is 0 for all units
+// seriesBuilder computes a series.
+type seriesBuilder struct {
+	scope      eventsql.Scope // scope.Run is 0 for a series of all units
 	periods    calendar
 	event      string
-	treatments []experiment.Treatment // a single one without a name stands for all units
+	treatments []experiment.Treatment // a single unnamed treatment stands for all units
 }
 
-// fill reads everything that out says. It may run again.
-func (a account) fill(ctx context.Context, out *content.Series) (err error) {
+// fill reads the series into out. It is safe to retry.
+func (b seriesBuilder) fill(ctx context.Context, out *content.Series) (err error) {
 	var first time.Time
-	if a.scope.Run != 0 && a.periods.from.IsZero() {
-		if first, err = a.scope.FirstExposure(ctx); err != nil {
+	if b.scope.Run != 0 && b.periods.from.IsZero() {
+		if first, err = b.scope.FirstExposure(ctx); err != nil {
 			return err
 		}
 	}
-	days, err := a.periods.days(first, a.scope.Horizon)
+	days, err := b.periods.days(first, b.scope.Horizon)
 	if err != nil {
 		return err
 	}
-	begins := a.periods.midnights(days)
-	visits, err := a.scope.Visits(ctx, begins, a.event)
+	begins := b.periods.midnights(days)
+	visits, err := b.scope.Visits(ctx, begins, b.event)
 	if err != nil {
 		return err
 	}
-	orders, err := a.scope.Orders(ctx, begins)
+	orders, err := b.scope.Orders(ctx, begins)
 	if err != nil {
 		return err
 	}
 	out.From, out.To = days[0].Format(time.DateOnly), days[len(days)-1].Format(time.DateOnly)
-	out.Points = a.points(days[:len(days)-1], visits, orders)
-	if out.Problems, err = a.missing(ctx, visits); err != nil {
+	out.Points = b.points(days[:len(days)-1], visits, orders)
+	if out.Problems, err = b.missingTypeProblems(ctx, visits); err != nil {
 		return err
 	}
-	out.Problems = append(out.Problems, tooLarge(orders)...)
-	gone, err := a.scope.MovedMonths(ctx, begins[0], begins[len(begins)-1])
+	out.Problems = append(out.Problems, outOfRangeProblems(orders)...)
+	gone, err := b.scope.MovedMonths(ctx, begins[0], begins[len(begins)-1])
 	if gone != "" {
 		out.Problems = append(out.Problems, "events of "+gone+" were moved out of the database, and count nowhere")
 	}
 	return err
 }
 
-// points puts the rows into their places among periods in which nothing happened.
-func (a account) points(days []time.Time, visits []eventsql.VisitsRow, orders []eventsql.OrdersRow) []content.SeriesPoint {
+// points returns a point for every period and treatment, filled from the rows. Periods without rows have zeros.
+func (b seriesBuilder) points(days []time.Time, visits []eventsql.VisitsRow, orders []eventsql.OrdersRow) []content.SeriesPoint {
 	names := currenciesOf(orders)
-	points := make([]content.SeriesPoint, 0, len(days)*len(a.treatments))
+	points := make([]content.SeriesPoint, 0, len(days)*len(b.treatments))
 	for _, day := range days {
-		for _, t := range a.treatments {
+		for _, t := range b.treatments {
 			p := content.SeriesPoint{Date: day.Format(time.DateOnly), Treatment: t.Key, Money: make([]content.SeriesMoney, len(names))}
-			if a.event != "" {
+			if b.event != "" {
 				p.Events = new(int64)
 			}
 			for i, name := range names {
@@ -111,11 +111,11 @@ func (a account) points(days []time.Time, visits []eventsql.VisitsRow, orders []
 		}
 	}
 	at := func(treatment, period int32) *content.SeriesPoint {
-		i := slices.IndexFunc(a.treatments, func(t experiment.Treatment) bool { return int32(t.No) == treatment })
-		if i < 0 { // added a moment ago
+		i := slices.IndexFunc(b.treatments, func(t experiment.Treatment) bool { return int32(t.No) == treatment })
+		if i < 0 { // the treatment was added after the experiment was loaded
 			return new(content.SeriesPoint{Money: make([]content.SeriesMoney, len(names))})
 		}
-		return &points[int(period-1)*len(a.treatments)+i]
+		return &points[int(period-1)*len(b.treatments)+i]
 	}
 	for _, v := range visits {
 		p := at(v.Treatment, v.Period)
@@ -139,7 +139,7 @@ func (a account) points(days []time.Time, visits []eventsql.VisitsRow, orders []
 
 func currencyOf(r eventsql.OrdersRow) string { return *cmp.Or(r.Currency, new(string)) }
 
-// currenciesOf lists the currencies, that of most orders first. There is always one.
+// currenciesOf lists the currencies by descending number of orders. If there are none, the result is one empty string.
 func currenciesOf(rows []eventsql.OrdersRow) []string {
 	orders := map[string]int64{}
 	for _, r := range rows {
@@ -158,9 +158,9 @@ func currenciesOf(rows []eventsql.OrdersRow) []string {
 	return names
 }
 
-// missing names types of events that were asked for and never received, which looks as if
-// nobody did such a thing.
-func (a account) missing(ctx context.Context, rows []eventsql.VisitsRow) ([]string, error) {
+// missingTypeProblems returns a problem for each requested event type that was never received. Without it, the zeros
+// would look like real inactivity.
+func (b seriesBuilder) missingTypeProblems(ctx context.Context, rows []eventsql.VisitsRow) ([]string, error) {
 	var sessions, events int64
 	for _, r := range rows {
 		sessions += r.Sessions
@@ -170,11 +170,11 @@ func (a account) missing(ctx context.Context, rows []eventsql.VisitsRow) ([]stri
 	for _, asked := range []struct {
 		event string
 		found int64
-	}{{experiment.EventSession, sessions}, {a.event, events}} {
+	}{{experiment.EventSession, sessions}, {b.event, events}} {
 		if asked.event == "" || asked.found > 0 {
 			continue
 		}
-		problem, err := a.scope.MissingType(ctx, asked.event)
+		problem, err := b.scope.MissingType(ctx, asked.event)
 		if err != nil {
 			return nil, err
 		}
@@ -185,8 +185,8 @@ func (a account) missing(ctx context.Context, rows []eventsql.VisitsRow) ([]stri
 	return slices.Compact(out), nil
 }
 
-// tooLarge names purchases that are left out, and sums that are cut off.
-func tooLarge(rows []eventsql.OrdersRow) (problems []string) {
+// outOfRangeProblems returns problems for purchases that were excluded as out of range, and for sums that were clamped.
+func outOfRangeProblems(rows []eventsql.OrdersRow) (problems []string) {
 	var purchases int64
 	cut := false
 	for _, r := range rows {

@@ -30,7 +30,8 @@ func (f fixture) serve(t *testing.T) *client.Client {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	r := chi.NewRouter()
-	r.Group(httpapi.Routes(f.Reporter, access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}), logger))
+	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()})
+	r.Group(httpapi.Table(httpapi.Options{Reports: f.Reporter, Guard: guard, Logger: logger}).Mount)
 	server := httptest.NewServer(r)
 	t.Cleanup(server.Close)
 	c, err := client.New([]string{server.URL}, server.Client())
@@ -42,7 +43,7 @@ func (f fixture) serve(t *testing.T) *client.Client {
 
 func series(t *testing.T, c *client.Client, q content.SeriesQuery) content.Series {
 	t.Helper()
-	s, err := client.Series(t.Context(), c, q)
+	s, err := c.Reports().Series(t.Context(), q)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,8 +128,8 @@ date,sessions,units,buyers,currency,orders,items_total,discounts,sales
 	}
 }
 
-// TestSeries_people: what all ids of a person did is what one unit did.
-func TestSeries_people(t *testing.T) {
+// TestSeries_mergedIdentities: what all ids of a person did is what one unit did.
+func TestSeries_mergedIdentities(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	f.follow(t)

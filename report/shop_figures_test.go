@@ -165,7 +165,8 @@ func (f fixture) ask(t *testing.T, q url.Values) content.Report {
 	t.Helper()
 	router := chi.NewRouter()
 	logger := slog.New(slog.DiscardHandler)
-	httpapi.Routes(f.Reporter, access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}), logger)(router)
+	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()})
+	httpapi.Table(httpapi.Options{Reports: f.Reporter, Guard: guard, Logger: logger}).Mount(router)
 	w := httptest.NewRecorder()
 	router.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/experiments/button/report?"+q.Encode(), nil))
 	var r content.Report

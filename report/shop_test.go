@@ -2,7 +2,6 @@ package report_test
 
 import (
 	"encoding/csv"
-	"errors"
 	"math"
 	"os"
 	"path/filepath"
@@ -17,14 +16,12 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-const shop = "../../shared/stats/logs/shop"
+// shop is a synthetic event log with reference results. Its README describes the counting rules.
+const shop = "testdata/shop"
 
 func readCSV(t *testing.T, name string) []map[string]string {
 	t.Helper()
 	f, err := os.Open(filepath.Join(shop, name))
-	if errors.Is(err, os.ErrNotExist) {
-		t.Skip(err)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,86 +13,87 @@ import (
 )
 
 const (
-	// tooLong is what nobody should have to wait for again: from then on the sums of a run are kept.
-	tooLong = 2 * time.Second
-	// hopeless is for how long after a report that ran out of time others of its run wait for the
-	// sums. To read the events again would only take processors from who works these out.
-	hopeless = 5 * time.Minute
+	// slowThreshold is the report duration above which a run gets incremental aggregates.
+	slowThreshold = 2 * time.Second
+	// timeoutCooldown is how long after a report's timeout other reports of the run wait for the aggregates. Reading
+	// the raw events again would only take CPU time from building the aggregates.
+	timeoutCooldown = 5 * time.Minute
 )
 
-// slowRuns is when a report of each last ran out of time.
+// slowRuns records when a report of each run last timed out.
 type slowRuns struct {
 	mu sync.Mutex
 	at map[int32]time.Time
 }
 
-func (s *slowRuns) note(run int32, now time.Time) {
+func (s *slowRuns) recordTimeout(run int32, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.at[run] = now
 }
 
-func (s *slowRuns) hopeless(run int32, now time.Time) bool {
+func (s *slowRuns) timedOutRecently(run int32, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return now.Sub(s.at[run]) < hopeless
+	return now.Sub(s.at[run]) < timeoutCooldown
 }
 
-var errSumsCame = errors.New("the sums are there now")
+var errAggregatesReady = errors.New("the sums are there now")
 
-// orFromSums runs fill, which may have to read all events. If that takes long, it has the sums
-// kept, and runs fill again as soon as they are there.
-func (r *Reporter) orFromSums(ctx context.Context, run int32, by Settings, fill func(context.Context) error) error {
+// runWithAggregateFallback runs fill, which may have to read all raw events. If fill is slow, it requests incremental
+// aggregates. If they are ready before fill finishes, it cancels fill and runs it again.
+func (r *Reporter) runWithAggregateFallback(ctx context.Context, run int32, by Settings, fill func(context.Context) error) error {
 	if r.o.Writer == nil {
 		return fill(ctx)
 	}
 	began := r.o.Now()
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout)
 	defer cancel()
-	if r.slow.hopeless(run, began) && kept.Serves(by) {
-		if err := r.awaitSums(ctx, run); err != nil {
+	if r.slow.timedOutRecently(run, began) && kept.Serves(by) {
+		if err := r.awaitAggregates(ctx, run); err != nil {
 			return err
 		}
 	}
 	reading, stop := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		if r.sumsCome(reading, run, by) {
-			stop(errSumsCame)
+		if r.requestAggregatesIfSlow(reading, run, by) {
+			stop(errAggregatesReady)
 		}
 	})
 	err := fill(reading)
 	stop(nil)
 	watching.Wait()
-	if err != nil && errors.Is(context.Cause(reading), errSumsCame) {
+	if err != nil && errors.Is(context.Cause(reading), errAggregatesReady) {
 		err = fill(ctx)
 	}
-	late := errors.Is(err, context.DeadlineExceeded)
-	if r.o.Now().Sub(began) <= tooLong || (err != nil && !late) {
+	timedOut := errors.Is(err, context.DeadlineExceeded)
+	if r.o.Now().Sub(began) <= slowThreshold || (err != nil && !timedOut) {
 		return err
 	}
-	unasked := kept.Request(ctx, r.o.Writer, run, by)
-	if late && unasked == nil && kept.Serves(by) {
-		r.slow.note(run, r.o.Now())
+	requestErr := kept.Request(ctx, r.o.Writer, run, by)
+	if timedOut && requestErr == nil && kept.Serves(by) {
+		r.slow.recordTimeout(run, r.o.Now())
 	}
-	return errors.Join(err, unasked)
+	return errors.Join(err, requestErr)
 }
 
-// sumsCome asks for them once a report has taken too long, and reports whether they came before ctx ended.
-func (r *Reporter) sumsCome(ctx context.Context, run int32, by Settings) bool {
+// requestAggregatesIfSlow requests aggregates once a report has become slow. It reports whether new aggregates that can
+// serve the report became ready before ctx ended.
+func (r *Reporter) requestAggregatesIfSlow(ctx context.Context, run int32, by Settings) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-time.After(r.o.Timeout / (DefaultTimeout / tooLong)):
+	case <-time.After(r.o.Timeout / (DefaultTimeout / slowThreshold)):
 	}
-	had, err := r.hasSums(ctx, run)
-	if kept.Request(ctx, r.o.Writer, run, by) != nil { // the report's end asks again
+	had, err := r.hasAggregates(ctx, run)
+	if kept.Request(ctx, r.o.Writer, run, by) != nil { // the request is repeated when the report ends
 		return false
 	}
-	return err == nil && !had && kept.Serves(by) && r.awaitSums(ctx, run) == nil
+	return err == nil && !had && kept.Serves(by) && r.awaitAggregates(ctx, run) == nil
 }
 
-func (r *Reporter) hasSums(ctx context.Context, run int32) (has bool, err error) {
+func (r *Reporter) hasAggregates(ctx context.Context, run int32) (has bool, err error) {
 	err = r.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		has, err = kept.Has(ctx, c, run)
 		return err
@@ -100,6 +101,6 @@ func (r *Reporter) hasSums(ctx context.Context, run int32) (has bool, err error)
 	return has, err
 }
 
-func (r *Reporter) awaitSums(ctx context.Context, run int32) error {
-	return poll.Until(ctx, 250*time.Millisecond, func(ctx context.Context) (bool, error) { return r.hasSums(ctx, run) })
+func (r *Reporter) awaitAggregates(ctx context.Context, run int32) error {
+	return poll.Until(ctx, 250*time.Millisecond, func(ctx context.Context) (bool, error) { return r.hasAggregates(ctx, run) })
 }

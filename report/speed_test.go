@@ -92,7 +92,7 @@ func (c crowd) fill(t *testing.T, f fixture) {
 // run. make bench-report runs it.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "report" {
-		t.Skip("make bench-report runs it")
+		t.Skip("make bench-report runs this test")
 	}
 	number := func(name string, otherwise int) int {
 		if n, err := strconv.Atoi(os.Getenv(name)); err == nil && n > 0 {

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
@@ -29,6 +28,7 @@ func TestSQL(t *testing.T) {
 	s.aroundReports()
 	s.archive()
 	s.besideAnother()
+	s.freezePlanned()
 	s.log.checkComplete(t)
 }
 
@@ -64,7 +64,7 @@ func newSQLStory(t *testing.T) sqlStory {
 	s.must(nil, err)
 	s.oneExperiment = &oneExperiment{e}
 	s.log, s.db = newSQLLog(t, s.f.pool)
-	s.reporter, err = report.New(report.Options{DB: s.db, Experiments: s, Domains: s.f.Targets(), Now: time.Now})
+	s.reporter, err = report.New(report.Options{DB: s.db, Experiments: s, Domains: s.f.Store, Now: time.Now})
 	s.must(nil, err)
 	s.keeper = report.Keeper{DB: s.db, Experiments: s, Logger: slog.New(slog.DiscardHandler)}
 	return s
@@ -132,6 +132,15 @@ func (s sqlStory) fromEvents() {
 	s.log.golden(s.t, "outliers")
 }
 
+// freezePlanned evaluates and stores the analyses of a planned run that is over.
+func (s sqlStory) freezePlanned() {
+	s.e.PlannedUnits, s.e.Metrics = 100, []experiment.Metric{{Key: "conversion", Kind: experiment.MetricConversion, Event: "rounds"}}
+	s.e.Run.StoppedAt = time.Now()
+	s.must(s.f.pool.Exec(s.t.Context(), `DELETE FROM kept_run; UPDATE assignment SET assigned_at = '2026-01-10T00:00:00Z'`))
+	s.must(nil, kept.Freeze(s.t.Context(), s.db, s.e, s.e.Run.StartedAt))
+	s.log.golden(s.t, "freeze_planned")
+}
+
 // stratified reports on a version with other weights, which the rest of the story does not know.
 func (s sqlStory) stratified() {
 	d := s.e.Definition
@@ -191,11 +200,11 @@ func (s sqlStory) fromKeptSums() {
 
 func (s sqlStory) ofPeople() {
 	ctx := s.t.Context()
-	s.must(nil, pgstore.AliasesOf(s.f.Store).Alias(ctx, unit("late"), unit("blue0")))
+	s.must(nil, s.f.Alias(ctx, unit("late"), unit("blue0")))
 	s.must(s.reporter.Series(ctx, content.SeriesQuery{}))
 	s.report("with_aliases", report.Settings{})
-	s.must(s.f.Targets().PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
-	s.must(s.f.Targets().PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
+	s.must(s.f.PutDomain(ctx, experiment.Domain{Key: "outer", Parent: experiment.EveryoneDomain, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
+	s.must(s.f.PutDomain(ctx, experiment.Domain{Key: "inner", Parent: "outer", Holdout: 1000, Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0))
 	s.must(s.reporter.Holdout(ctx, content.HoldoutQuery{Domain: "inner", Experiment: "button", From: "2026-01-01", To: "2026-02-01"}))
 	s.log.golden(s.t, "holdout")
 }

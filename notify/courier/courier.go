@@ -1,7 +1,7 @@
-// Package courier tells people what package notify says that they should know. One runs on every
-// node, and needs neither a Raft leader nor PostgreSQL.
+// Package courier delivers the notifications that package notify produces. A Courier runs on every node, and needs
+// neither a Raft leader nor PostgreSQL.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is for xpd's own use and may change: see docs/reference/compatibility.md.
 package courier
 
 import (
@@ -23,46 +23,49 @@ import (
 )
 
 const (
-	roundEvery = time.Second
-	askTimeout = 2 * time.Second // a node that takes longer is done without
+	roundInterval = time.Second
+	peerTimeout   = 2 * time.Second // a slower node is left out of the round
 )
 
-// Options is what a Courier is made of. All are required but Receivers.
+// Options configures a Courier. All fields are required except Receivers and Warn.
 type Options struct {
 	Self      pgcluster.NodeID
-	Cluster   string // its name for people
+	Cluster   string // the cluster's display name
 	Receivers []notify.Receiver
-	File      string // keeps the ledger over a restart
+	File      string // the file that persists the ledger across restarts
 
-	// Sight returns the cluster as it is now, and the other nodes. It is not ok while this node is no member.
+	// Sight returns a snapshot of the cluster and the IDs of the other nodes. The result ok is false while this node is
+	// not a member.
 	Sight func() (s notify.Sight, others []pgcluster.NodeID, ok bool)
-	// Ask returns the status of another node, without the ledger if it has that digest.
+	// Ask fetches the status of another node. The status omits the ledger if the ledger has the given digest.
 	Ask func(ctx context.Context, node pgcluster.NodeID, digest string) (notify.Status, error)
-	// Send tries once. Check says why that cannot succeed, without trying.
+	// Send makes one delivery attempt. Check returns an error if an attempt cannot succeed, without sending anything.
 	Send  func(ctx context.Context, r notify.Receiver, m notify.Message) error
 	Check func(r notify.Receiver) error
+	// Warn returns a problem with a receiver that does not prevent sending, or "".
+	Warn func(r notify.Receiver) string
 
 	Logger *slog.Logger
 }
 
-// Courier is one node's part in telling people.
+// Courier dispatches notifications on one node, in coordination with the other nodes.
 type Courier struct {
-	o     Options
-	lines []*line
-	dirty chan struct{} // the file is behind
+	o       Options
+	senders []*sender
+	dirty   chan struct{} // signals that the ledger must be saved
 
 	mu     sync.Mutex
 	ledger notify.Ledger
 	digest string
 	sight  notify.Sight
-	round  notify.Round // the last; empty before the first
+	round  notify.Round // the latest round; empty before the first
 }
 
-// New returns a Courier with the ledger that it had.
+// New returns a Courier, and loads its ledger from Options.File.
 func New(o Options) *Courier {
 	c := &Courier{o: o, dirty: make(chan struct{}, 1)}
 	for _, r := range o.Receivers {
-		c.lines = append(c.lines, &line{c: c, Receiver: r})
+		c.senders = append(c.senders, &sender{c: c, Receiver: r})
 	}
 	if len(o.Receivers) == 0 {
 		return c
@@ -76,30 +79,30 @@ func New(o Options) *Courier {
 		o.Logger.Warn("what people were told is not known here, and is taken from the other nodes", "file", o.File, "error", err)
 		kept = notify.Ledger{}
 	}
-	c.change(func(notify.Ledger) notify.Ledger { return kept.Merge(notify.Ledger{Since: time.Now().UTC()}) })
+	c.updateLedger(func(notify.Ledger) notify.Ledger { return kept.Merge(notify.Ledger{Since: time.Now().UTC()}) })
 	return c
 }
 
-// Run works until ctx ends.
+// Run watches the cluster and delivers notifications until ctx ends.
 func (c *Courier) Run(ctx context.Context) error {
-	if len(c.lines) == 0 {
-		_ = os.Remove(c.o.File) // or what happens until there are receivers again would be news then
+	if len(c.senders) == 0 {
+		_ = os.Remove(c.o.File) // otherwise, receivers that are added later would get events from the meantime
 		<-ctx.Done()
 		return nil
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { c.keep(ctx) })
-	for _, l := range c.lines {
+	wg.Go(func() { c.persistLedger(ctx) })
+	for _, l := range c.senders {
 		wg.Go(func() { l.run(ctx) })
 	}
 	var watch notify.Watch
-	poll.Every(ctx, roundEvery, 0, func(ctx context.Context) {
-		round, sight := c.meet(ctx)
+	poll.Every(ctx, roundInterval, 0, func(ctx context.Context) {
+		round, sight := c.syncWithPeers(ctx)
 		if len(round) == 0 {
 			watch = notify.Watch{}
 			return
 		}
-		if due := watch.See(sight, c.current(), time.Now()); round.Speaks(c.o.Self) {
+		if due := watch.See(sight, c.currentLedger(), time.Now()); round.Speaks(c.o.Self) {
 			for _, m := range due {
 				c.Tell(m)
 			}
@@ -109,21 +112,23 @@ func (c *Courier) Run(ctx context.Context) error {
 	return nil
 }
 
-// Tell has m sent, unless it was, and reports whether the ledger has it. It does not wait.
+// Tell queues m for delivery, unless it is a duplicate, and returns without waiting. It returns false if m could not be
+// recorded because this node has not synchronized with the cluster yet.
 func (c *Courier) Tell(m notify.Message) bool {
 	c.mu.Lock()
 	round := c.round
 	c.mu.Unlock()
-	if len(round) == 0 { // it is not known yet what the others have told
-		return len(c.lines) == 0
+	if len(round) == 0 { // the messages that other nodes have sent are not known yet
+		return len(c.senders) == 0
 	}
 	m.Cluster, m.SeenBy = c.o.Cluster, c.o.Self
-	c.change(func(l notify.Ledger) notify.Ledger { return l.Add(m, round.Wanting(m.Topic())) })
+	c.updateLedger(func(l notify.Ledger) notify.Ledger { return l.Add(m, round.Wanting(m.Topic())) })
 	return true
 }
 
-// meet takes over what the other nodes know, and returns those that answer: none if this one is no member.
-func (c *Courier) meet(ctx context.Context) (notify.Round, notify.Sight) {
+// syncWithPeers polls the other nodes and merges their ledgers. It returns the statuses of the nodes that responded,
+// and the current snapshot. The round is empty if this node is not a member.
+func (c *Courier) syncWithPeers(ctx context.Context) (notify.Round, notify.Sight) {
 	sight, others, member := c.o.Sight()
 	c.mu.Lock()
 	c.sight = sight
@@ -131,10 +136,10 @@ func (c *Courier) meet(ctx context.Context) (notify.Round, notify.Sight) {
 	c.mu.Unlock()
 	var round notify.Round
 	if member {
-		round = append(c.askAll(ctx, others, digest), c.Status(""))
+		round = append(c.pollPeers(ctx, others, digest), c.Status(""))
 	}
 	if ctx.Err() != nil {
-		round = nil // or a node that is being stopped would believe that it is alone
+		round = nil // otherwise a node that is shutting down would conclude that it is alone
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,8 +147,8 @@ func (c *Courier) meet(ctx context.Context) (notify.Round, notify.Sight) {
 	return round, sight
 }
 
-func (c *Courier) askAll(ctx context.Context, others []pgcluster.NodeID, digest string) notify.Round {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (c *Courier) pollPeers(ctx context.Context, others []pgcluster.NodeID, digest string) notify.Round {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	answers := make(chan notify.Status, len(others))
 	var wg sync.WaitGroup
@@ -159,23 +164,23 @@ func (c *Courier) askAll(ctx context.Context, others []pgcluster.NodeID, digest 
 	var round notify.Round
 	for s := range answers {
 		if round = append(round, s); s.Ledger != nil {
-			c.change(func(l notify.Ledger) notify.Ledger { return l.Merge(*s.Ledger) })
+			c.updateLedger(func(l notify.Ledger) notify.Ledger { return l.Merge(*s.Ledger) })
 		}
 	}
 	return round
 }
 
-func (c *Courier) current() notify.Ledger {
+func (c *Courier) currentLedger() notify.Ledger {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ledger
 }
 
-func (c *Courier) change(f func(notify.Ledger) notify.Ledger) {
+func (c *Courier) updateLedger(f func(notify.Ledger) notify.Ledger) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ledger = f(c.ledger)
-	text, _ := json.Marshal(c.ledger) //nolint:errchkjson,nolintlint // texts, numbers and times that were read or made here
+	text, _ := json.Marshal(c.ledger) //nolint:errchkjson,nolintlint // the ledger has only strings, numbers and valid times
 	if digest := fmt.Sprintf("%.12x", sha256.Sum256(text)); digest != c.digest {
 		c.digest = digest
 		select {
@@ -185,14 +190,15 @@ func (c *Courier) change(f func(notify.Ledger) notify.Ledger) {
 	}
 }
 
-// keep writes the file apart from all else: a disk that is full or hangs is something to tell of.
-func (c *Courier) keep(ctx context.Context) {
+// persistLedger saves the ledger after each change. It runs in its own goroutine, so that a full or hanging disk does
+// not block the notification about that disk.
+func (c *Courier) persistLedger(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-c.dirty:
 		}
-		text, err := json.Marshal(c.current())
+		text, err := json.Marshal(c.currentLedger())
 		if err == nil {
 			err = atomicfile.Replace(c.o.File, text, 0o600)
 		}
@@ -202,7 +208,7 @@ func (c *Courier) keep(ctx context.Context) {
 	}
 }
 
-// Status returns this node's, with the ledger unless the caller has one with that digest.
+// Status returns this node's status. The status includes the ledger unless digest matches the ledger's digest.
 func (c *Courier) Status(digest string) notify.Status {
 	c.mu.Lock()
 	ledger, sight := c.ledger, c.sight
@@ -214,27 +220,17 @@ func (c *Courier) Status(digest string) notify.Status {
 	if digest != s.Digest {
 		s.Ledger = &ledger
 	}
-	for _, l := range c.lines {
-		s.Receivers = append(s.Receivers, l.standing(ledger))
+	for _, l := range c.senders {
+		s.Receivers = append(s.Receivers, l.status(ledger))
 	}
 	return s
 }
 
-// Failing names the receivers that this node does not reach, and why.
-func (c *Courier) Failing() []string {
-	var all []string
-	for _, l := range c.lines {
-		if why := l.failing(); why != "" {
-			all = append(all, fmt.Sprintf("%s (%s)", l.Name, why))
-		}
-	}
-	return all
-}
-
-// Test sends a message from this node to a receiver, or to all if that is "", and waits for what becomes of it.
+// Test sends a test message from this node to the named receiver, or to all receivers if the name is "", and waits for
+// the results.
 func (c *Courier) Test(ctx context.Context, receiver string) []notify.Tried {
-	var chosen []*line
-	for _, l := range c.lines {
+	var chosen []*sender
+	for _, l := range c.senders {
 		if receiver == "" || l.Name == receiver {
 			chosen = append(chosen, l)
 		}
@@ -243,8 +239,8 @@ func (c *Courier) Test(ctx context.Context, receiver string) []notify.Tried {
 	var wg sync.WaitGroup
 	for i, l := range chosen {
 		wg.Go(func() {
-			tried[i] = notify.Tried{Node: c.o.Self, Receiver: l.Name, Way: l.Way}
-			if err := l.send(ctx, l.passing(notify.KindTest, "this is a test: messages from "+string(c.o.Self)+" reach "+l.Name)); err != nil {
+			tried[i] = notify.Tried{Node: c.o.Self, Receiver: l.Name, Way: l.Way, Warning: l.findWarning()}
+			if err := l.send(ctx, l.transientMessage(notify.KindTest, "this is a test: messages from "+string(c.o.Self)+" reach "+l.Name)); err != nil {
 				tried[i].Error = err.Error()
 			}
 		})

@@ -17,6 +17,7 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/notify/courier"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -112,7 +113,7 @@ func (w *world) kill(ids ...pgcluster.NodeID) {
 }
 
 // lasts has these findings be there for so long.
-func (w *world) lasts(d time.Duration, findings ...failover.Finding) {
+func (w *world) lasts(d time.Duration, findings ...finding.Finding) {
 	w.do(func() { w.sight.Findings = findings })
 	time.Sleep(d)
 }
@@ -144,12 +145,12 @@ func (w *world) expect(receiver string, want ...string) {
 }
 
 var (
-	blocked = failover.Finding{Code: explain.CodeNoWrites, Severity: explain.SeverityCritical, Problem: "no writes"}
-	scarce  = failover.Finding{Code: explain.CodeDisk, Severity: explain.SeverityWarning, Node: "n3", Problem: "9 % is free"}
-	full    = failover.Finding{Code: explain.CodeDisk, Severity: explain.SeverityCritical, Node: "n3", Problem: "4 % is free"}
+	blocked = finding.Finding{Code: explain.CodeNoWrites, Severity: finding.SeverityCritical, Problem: "no writes"}
+	scarce  = finding.Finding{Code: explain.CodeDisk, Severity: finding.SeverityWarning, Node: "n3", Problem: "9 % is free"}
+	full    = finding.Finding{Code: explain.CodeDisk, Severity: finding.SeverityCritical, Node: "n3", Problem: "4 % is free"}
 )
 
-func TestCourier_tellsOnceForTheCluster(t *testing.T) {
+func TestCourier_notifiesOncePerCluster(t *testing.T) {
 	t.Parallel()
 	play(t, func(w *world) {
 		w.lasts(25*time.Second, blocked)
@@ -177,7 +178,7 @@ func TestCourier_tellsOnceForTheCluster(t *testing.T) {
 	})
 }
 
-func TestCourier_outlivesNodes(t *testing.T) {
+func TestCourier_survivesNodeFailures(t *testing.T) {
 	t.Parallel()
 	play(t, func(w *world) {
 		w.lasts(time.Minute, full)
@@ -220,12 +221,12 @@ func TestCourier_keepsOrderForAReceiverThatIsDown(t *testing.T) {
 	})
 }
 
-func TestCourier_takesAnotherNodesWayOut(t *testing.T) {
+func TestCourier_deliversThroughAnotherNode(t *testing.T) {
 	t.Parallel()
 	play(t, func(w *world) {
 		w.do(func() { w.broken["n1"] = true })
 		for range 2 {
-			w.running["n3"].Tell(notify.Message{Subject: "a", Experiment: "a", Severity: explain.SeverityNotice, Summary: "won", At: time.Now()})
+			w.running["n3"].Tell(notify.Message{Subject: "a", Experiment: "a", Severity: finding.SeverityNotice, Summary: "won", At: time.Now()})
 			w.lasts(time.Minute)
 		}
 		w.expect("product", "notice: won")
@@ -233,11 +234,11 @@ func TestCourier_takesAnotherNodesWayOut(t *testing.T) {
 	})
 }
 
-func TestCourier_isSilentOfMaintenance(t *testing.T) {
+func TestCourier_ignoresNodesInMaintenance(t *testing.T) {
 	t.Parallel()
 	play(t, func(w *world) {
 		w.do(func() { w.sight.Maintenance = []pgcluster.NodeID{"n3"} })
-		w.lasts(time.Hour, full, failover.Finding{Code: explain.CodeNotSpare, Severity: explain.SeverityWarning, Node: "n1"})
+		w.lasts(time.Hour, full, finding.Finding{Code: explain.CodeNotSpare, Severity: finding.SeverityWarning, Node: "n1"})
 		w.kill("n1", "n2") // as it looks to a host whose network is worked on
 		w.lasts(time.Hour, blocked)
 		w.expect("ops")
@@ -265,5 +266,19 @@ func TestCourier_heartbeat(t *testing.T) {
 		if len(beats) > 36 {
 			t.Errorf("%d signs of life in 31 minutes", len(beats))
 		}
+	})
+}
+
+func TestCourier_reportsAPlannedPauseAsANotice(t *testing.T) {
+	t.Parallel()
+	planned := finding.Finding{Code: explain.CodePlannedPause, Severity: finding.SeverityNotice, Problem: "planned pause"}
+	play(t, func(w *world) {
+		w.lasts(time.Minute, planned)
+		w.expect("ops", "notice: planned pause")
+		w.expect("pager")
+		w.lasts(time.Minute, blocked)
+		w.expect("ops", "critical: no writes")
+		w.lasts(time.Minute)
+		w.expect("ops", "over: the planned pause has ended", "over: writes are open again")
 	})
 }

@@ -3,20 +3,28 @@ package courier
 import (
 	"context"
 
+	"github.com/xpd-platform/xpd/internal/webhook"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/notify/internal/channel"
 )
 
-// Keys is the file of other systems' keys. It is read for every message, so that a changed one counts at once.
+// Keys is the path of the credentials file. The file is read for every message, so that changes take effect
+// immediately.
 type Keys string
 
-// Send is for Options.
+// Send implements Options.Send.
 func (k Keys) Send(ctx context.Context, r notify.Receiver, m notify.Message) error {
 	return channel.Send(ctx, r, string(k), m)
 }
 
-// Check is for Options.
+// Check implements Options.Check.
 func (k Keys) Check(r notify.Receiver) error {
 	_, err := channel.Keys(r, string(k))
 	return err
+}
+
+// Warn implements Options.Warn.
+func (k Keys) Warn(r notify.Receiver) string {
+	found, _ := channel.Keys(r, string(k)) // Check reports missing credentials.
+	return webhook.WarnAboutSecret(r.Secret, found[r.Secret])
 }

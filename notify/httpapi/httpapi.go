@@ -1,56 +1,48 @@
-// Package httpapi serves how a node fares in telling people. No route says whom to tell: that
-// stands in each host's own configuration.
+// Package httpapi serves the status of a node's notifications, and sends test messages. No route changes
+// the receivers, which each host's configuration defines.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package httpapi
 
 import (
 	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
+	_ "embed" // for the OpenAPI document
 	"log/slog"
-	"net/http"
-
-	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/notify"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// OpenAPI describes the routes.
-func OpenAPI() json.RawMessage { return openAPI }
-
-// Courier is that of this node.
+// Courier delivers this node's notifications.
 type Courier interface {
+	// Status omits the ledger of sent notifications if digest shows that the caller has the same ledger.
 	Status(digest string) notify.Status
 	Test(ctx context.Context, receiver string) []notify.Tried
 }
 
 const maxBody = 4 << 10
 
-// Routes returns a function that adds them to a router.
-func Routes(c Courier, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
-	handle := func(h func(http.ResponseWriter, *http.Request) error) http.HandlerFunc {
-		return problem.Handle(logger, func(error) *problem.Problem { return nil }, h)
-	}
-	return func(r chi.Router) {
-		r.With(guard.Require(access.RoleDBA, access.RoleNode)).Get("/v1/notify", handle(func(w http.ResponseWriter, r *http.Request) error {
-			return problem.WriteJSON(w, http.StatusOK, c.Status(r.URL.Query().Get("digest")))
-		}))
-		r.With(guard.Require(access.RoleDBA)).Post("/v1/notify/test", handle(func(w http.ResponseWriter, r *http.Request) error {
-			var in struct {
-				Receiver string `json:"receiver"`
-			}
-			if r.ContentLength != 0 {
-				if err := problem.Decode(w, r, maxBody, &in); err != nil {
-					return err
-				}
-			}
-			return problem.WriteJSON(w, http.StatusOK, map[string][]notify.Tried{"tried": c.Test(r.Context(), in.Receiver)})
-		}))
+// Table returns the routes of notifications.
+func Table(c Courier, guard *access.Guard, logger *slog.Logger) route.Table {
+	return route.Table{
+		OpenAPI: openAPI, Guard: guard, Logger: logger, MaxBody: maxBody,
+		Routes: []route.Route{{
+			Pattern: "GET /v1/notify", ID: "getNotify", Summary: "Show this node's receivers and the notifications that the cluster has sent",
+			Access: route.Roles(access.RoleDBA, access.RoleNode),
+			Params: []route.Param{route.Query[string]("digest", "The digest of the caller's ledger. An identical ledger is omitted.")},
+			Handler: route.NoBody(func(r *route.Request) (notify.Status, error) {
+				return c.Status(r.URL.Query().Get("digest")), nil
+			}),
+		}, {
+			Pattern: "POST /v1/notify/test", ID: "testNotify", Summary: "Send a test message from this node to its receivers",
+			Access: route.Roles(access.RoleDBA), OptionalBody: true, Returns: "Every receiver was tried, for up to 10 seconds.",
+			Handler: route.JSON(func(r *route.Request, in notify.TestRequest) (notify.TestResponse, error) {
+				return notify.TestResponse{Tried: c.Test(r.Context(), in.Receiver)}, nil
+			}),
+		}},
 	}
 }

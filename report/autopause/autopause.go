@@ -1,12 +1,12 @@
-// Package autopause pauses experiments that should not take more units by themselves: while
-// traffic grows by a ramp, if the split does not match the weights or if a
-// guardrail is hurt, and in any case once an experiment has all the units that it wants. A guardrail
-// that says so pauses its experiment, or switches it off, at any time.
+// Package autopause automatically pauses experiments that should not enroll more units. During a ramp, it pauses an
+// experiment after a sample ratio mismatch or a guardrail violation. It also pauses any experiment that reaches its
+// enrollment limit. A guardrail with an on_harm action pauses or switches off its experiment at any time, with or
+// without a ramp.
 //
-// Paused, an experiment takes nobody new and units keep their treatments, so that a false
-// alarm costs time only. Whoever lets it go on has the last word on that harm, for that run.
+// A paused experiment enrolls no new units and enrolled units keep their treatments, so a false alarm costs only time.
+// If a user resumes the experiment, the same violation does not pause that run again.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package autopause
 
 import (
@@ -19,70 +19,64 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Author is who the history says has paused an experiment.
+// Author is the author that the version history records for automatic changes.
 const Author = "xpd"
 
-// Bounds of the chance that an experiment which is well is ever paused.
+// Upper bounds on the probability that a healthy experiment is ever paused by each check.
 const (
-	splitAlpha     = 0.001
+	srmAlpha       = 0.001
 	guardrailAlpha = 0.01
 )
 
-// Experiments finds and pauses them.
+// Experiments lists experiments and changes their state.
 type Experiments interface {
 	Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	StepExperiment(ctx context.Context, key string, s experiment.Step, version int64) (experiment.Experiment, error)
 }
 
-// Options is what a watch is made of. All are required.
+// Options configures the task. Only [Run] needs Here, and all other fields are required.
 type Options struct {
 	Experiments Experiments
 	Versions    func(ctx context.Context, key string) ([]experiment.Version, error)
 	Report      func(ctx context.Context, key string) (content.Report, error)
-	Here        func() bool // whether this node is the one that watches
+	Here        func() bool // Here reports whether this node has the primary.
 	Every       time.Duration
 	Logger      *slog.Logger
 }
 
-// Run watches until ctx ends. Reports of large experiments take long: it rests twenty times as
-// long as it worked.
-func Run(ctx context.Context, o Options) error {
-	const rest = 20
-	poll.Every(ctx, o.Every, rest, func(ctx context.Context) {
-		if !o.Here() {
-			return
-		}
-		if err := o.look(ctx); err != nil && ctx.Err() == nil {
-			o.Logger.WarnContext(ctx, "experiments are not watched now", "error", err)
-		}
-	})
-	return nil
+// NewTask returns the background task that checks the guardrails and limits of experiments.
+func NewTask(o Options) task.Task {
+	const restFactor = 20 // The reports of large experiments are expensive.
+	return task.Task{Name: "guardrails", Interval: o.Every, RestFactor: restFactor, Step: o.checkExperiments}
 }
 
-func (o Options) look(ctx context.Context) error {
+// Run runs the task by itself until ctx ends.
+func Run(ctx context.Context, o Options) error { return task.Run(ctx, NewTask(o), o.Here, o.Logger) }
+
+func (o Options) checkExperiments(ctx context.Context) error {
 	all, err := o.Experiments.Experiments(ctx)
 	if err != nil {
 		return err
 	}
-	var errs []error // one that cannot be looked at must not leave the others unwatched
+	var errs []error // a failed check must not prevent the checks of other experiments
 	for _, e := range all {
 		bounded := e.State == experiment.StateRunning && (len(e.Ramp) > 0 || e.MaxUnits > 0)
 		if ctx.Err() != nil || !bounded && !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return onHarm(e, m) != "" }) {
 			continue
 		}
-		if err := o.lookAt(ctx, e); err != nil && !errors.Is(err, experiment.ErrConflict) { // else somebody was faster
+		if err := o.checkExperiment(ctx, e); err != nil && !errors.Is(err, experiment.ErrConflict) { // a conflict means that someone else changed the experiment first
 			errs = append(errs, fmt.Errorf("%s: %w", e.Key, err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (o Options) lookAt(ctx context.Context, e experiment.Experiment) error {
+func (o Options) checkExperiment(ctx context.Context, e experiment.Experiment) error {
 	r, err := o.Report(ctx, e.Key)
 	if err != nil {
 		return err
@@ -93,7 +87,7 @@ func (o Options) lookAt(ctx context.Context, e experiment.Experiment) error {
 		if err != nil {
 			return err
 		}
-		harms = slices.DeleteFunc(harms, func(h Harm) bool { return overruled(h, e.Run, versions) })
+		harms = slices.DeleteFunc(harms, func(h Harm) bool { return isOverruled(h, e.Run, versions) })
 	}
 	step, why := experiment.Step{To: experiment.StatePaused}, cmp.Or(reasonOf(harms), Why(e, r))
 	if slices.ContainsFunc(harms, func(h Harm) bool { return h.Then == experiment.OnHarmSwitchOff }) {
@@ -114,7 +108,8 @@ func (o Options) lookAt(ctx context.Context, e experiment.Experiment) error {
 	return nil
 }
 
-// Why returns what speaks against enrolling more units, apart from Harms, or "".
+// Why returns the reason to pause an experiment other than Harms: the enrollment limit or a sample ratio mismatch. It
+// returns "" if there is no such reason.
 func Why(e experiment.Experiment, r content.Report) string {
 	var assigned int64
 	for _, t := range r.Treatments {
@@ -124,7 +119,7 @@ func Why(e experiment.Experiment, r content.Report) string {
 	case e.State != experiment.StateRunning:
 	case e.MaxUnits > 0 && assigned >= e.MaxUnits:
 		return fmt.Sprintf("it has %d units, and was to have %d", assigned, e.MaxUnits)
-	case len(e.Ramp) > 0 && s.Statistic.Defined && stats.Watched(s.Statistic.Value, s.DF, assigned) < splitAlpha:
+	case len(e.Ramp) > 0 && s.Statistic.Defined && stats.Watched(s.Statistic.Value, s.DF, assigned) < srmAlpha:
 		return "its split does not match the weights (sample ratio mismatch)"
 	}
 	return ""

@@ -13,14 +13,15 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// fewestActs is how many units with the metric's event the smaller of two treatments must have, or would
-// have if they were alike. Means of fewer are far from normal.
-const fewestActs = 20
+// minConverted is the number of units with the metric's event that the smaller arm must have, observed or expected
+// under the null hypothesis. With fewer units, the means are far from normally distributed.
+const minConverted = 20
 
-// between parts the harms in the reason of a version, from which they are read again.
-const between = "; "
+// harmSeparator separates the harms in a version's reason. isOverruled parses the reason again.
+const harmSeparator = "; "
 
-// Harm is a treatment that is worse than the control by a guardrail.
+// Harm is a guardrail violation: a treatment that is worse than the control on a guardrail metric. Then is the action
+// to take.
 type Harm struct {
 	Metric, Treatment string
 	Then              experiment.OnHarm
@@ -30,11 +31,11 @@ func (h Harm) String() string {
 	return fmt.Sprintf("%s is worse in %s than in the control", h.Metric, h.Treatment)
 }
 
-// onHarm returns what a metric has xpd do now, "" if it is not watched.
+// onHarm returns the action that a violation of m would trigger in e's current state, or "" if m is not monitored.
 func onHarm(e experiment.Experiment, m experiment.Metric) experiment.OnHarm {
 	switch {
 	case !m.Guardrail || e.SwitchedOff:
-	case m.OnHarm == experiment.OnHarmSwitchOff && e.State.Live(): // units of a paused one still get it
+	case m.OnHarm == experiment.OnHarmSwitchOff && e.State.Live(): // a paused experiment still serves its treatments
 		return m.OnHarm
 	case e.State == experiment.StateRunning && (m.OnHarm == experiment.OnHarmPause || len(e.Ramp) > 0):
 		return experiment.OnHarmPause
@@ -42,8 +43,8 @@ func onHarm(e experiment.Experiment, m experiment.Metric) experiment.OnHarm {
 	return ""
 }
 
-// Harms returns those that a report shows, by a test that holds however often it is made. All
-// guardrails and treatments share one bound.
+// Harms returns the guardrail violations in a report, using an always-valid test. The significance level is divided
+// among all guardrails and treatments (Bonferroni).
 func Harms(e experiment.Experiment, r content.Report) []Harm {
 	guardrails := slices.DeleteFunc(slices.Clone(e.Metrics), func(m experiment.Metric) bool { return onHarm(e, m) == "" })
 	var harms []Harm
@@ -57,7 +58,7 @@ func Harms(e experiment.Experiment, r content.Report) []Harm {
 		bound := guardrailAlpha / float64(len(guardrails)*max(1, len(results)-1))
 		for _, result := range results {
 			h := Harm{g.Key, result.Treatment, onHarm(e, g)}
-			if control >= 0 && !dealtWith(e, h) && chance(g, results[control], result) < bound {
+			if control >= 0 && !isMitigated(e, h) && harmPValue(g, results[control], result) < bound {
 				harms = append(harms, h)
 			}
 		}
@@ -74,15 +75,17 @@ func controlOf(e experiment.Experiment) string {
 	return ""
 }
 
-// dealtWith reports whether somebody has done to the treatment alone what xpd would do to all.
-func dealtWith(e experiment.Experiment, h Harm) bool {
+// isMitigated reports whether a user has already applied the equivalent of the action to the harmful treatment:
+// withdrawn it or, for a pause, set its weight to 0.
+func isMitigated(e experiment.Experiment, h Harm) bool {
 	return slices.ContainsFunc(e.Treatments, func(t experiment.Treatment) bool {
 		return t.Key == h.Treatment && (t.Emptied || t.Weight == 0 && h.Then == experiment.OnHarmPause)
 	})
 }
 
-// chance returns the p-value, at any time, of a treatment being no worse than the guardrail allows.
-func chance(g experiment.Metric, control, treated content.Result) float64 {
+// harmPValue returns the always-valid p-value for the null hypothesis that a treatment is no worse than the guardrail
+// allows.
+func harmPValue(g experiment.Metric, control, treated content.Result) float64 {
 	c := treated.Comparison
 	if c == nil || control.Units == 0 || treated.Units == 0 {
 		return 1
@@ -96,28 +99,28 @@ func chance(g experiment.Metric, control, treated content.Result) float64 {
 	if a < b {
 		smaller = control
 	}
-	acts := max(float64(smaller.Converted), min(a, b)*float64(control.Converted+treated.Converted)/(a+b))
-	if !p.Defined || (difference.Value > 0) != g.LowerIsBetter || acts < fewestActs {
+	converted := max(float64(smaller.Converted), min(a, b)*float64(control.Converted+treated.Converted)/(a+b))
+	if !p.Defined || (difference.Value > 0) != g.LowerIsBetter || converted < minConverted {
 		return 1
 	}
 	z := -mathext.NormalQuantile(max(p.Value, 1e-300) / 2)
 	if c.Test == content.TestWelchT && c.Adjusted == nil {
-		// A small treatment that has had no large order yet seems to vary little, too: judge it
-		// also by how much all units vary.
+		// A small arm that has had no large order yet underestimates its variance, so also test with the pooled
+		// variance and take the smaller z.
 		z = min(z, math.Abs(difference.Value)/math.Sqrt((a*control.Variance.Value+b*treated.Variance.Value)/(a*b)))
 	}
 	if g.OnHarm != "" && lift.Defined && g.Margin > 0 {
-		z *= max(0, 1-g.Margin/math.Abs(lift.Value)) / (1 + g.Margin) // the margin is a share of a value that varies as well
+		z *= max(0, 1-g.Margin/math.Abs(lift.Value)) / (1 + g.Margin) // the margin is relative to the control's value, which has its own error
 	}
-	return stats.Watched(z*z, 1, int64(4*a*b/(a+b))) // as many units, split evenly, would tell as much
+	return stats.Watched(z*z, 1, int64(4*a*b/(a+b))) // the equivalent sample size for an even split
 }
 
-// overruled reports whether xpd has acted on a harm in this run before. As the experiment goes on,
-// somebody has seen that, and decided otherwise.
-func overruled(h Harm, run *experiment.Run, versions []experiment.Version) bool {
+// isOverruled reports whether xpd has already acted on this harm in this run. If so, a user has since resumed the
+// experiment deliberately.
+func isOverruled(h Harm, run *experiment.Run, versions []experiment.Version) bool {
 	return slices.ContainsFunc(versions, func(v experiment.Version) bool {
 		return v.Author == Author && v.Run != nil && run != nil && v.Run.No == run.No &&
-			(v.SwitchedOff || h.Then == experiment.OnHarmPause) && slices.Contains(strings.Split(v.Reason, between), h.String())
+			(v.SwitchedOff || h.Then == experiment.OnHarmPause) && slices.Contains(strings.Split(v.Reason, harmSeparator), h.String())
 	})
 }
 
@@ -126,5 +129,5 @@ func reasonOf(harms []Harm) string {
 	for i, h := range harms {
 		texts[i] = h.String()
 	}
-	return strings.Join(texts, between)
+	return strings.Join(texts, harmSeparator)
 }

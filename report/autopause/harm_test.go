@@ -34,7 +34,7 @@ func reportOn(control, treated sales) content.Report {
 }
 
 // Sales are skewed: 5 % buy, for amounts that are log-normal. Each run is looked at 200 times.
-func TestHarms_holdHoweverOftenTheyAreLookedFor(t *testing.T) {
+func TestHarms_areAlwaysValid(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		share, factor, margin float64 // of the units that get green; of its buyers
@@ -76,7 +76,7 @@ func TestHarms_holdHoweverOftenTheyAreLookedFor(t *testing.T) {
 	}
 }
 
-func TestHarms_leaveOutWhatSomebodyHasDealtWith(t *testing.T) {
+func TestHarms_excludeMitigatedTreatments(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		change func(*experiment.Experiment)

@@ -1,73 +1,89 @@
 package content
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
-	"strings"
-
-	"github.com/xpd-platform/xpd/internal/words"
-	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Standing is how far the answer of a report can be acted on.
+// Standing is the status of a report's answer (its overall conclusion): whether there is a verdict, and how reliable
+// the verdict is.
 type Standing int
 
-// Standings.
+// The statuses of an answer.
 const (
-	Open     Standing = iota // there is no answer
-	Sure                     // there is one, and nothing speaks against it
-	Doubtful                 // something that the report says may take it back
-	Invalid                  // no figure can be trusted
+	Open     Standing = iota // no verdict
+	Sure                     // a verdict without caveats
+	Doubtful                 // a caveat or warning in the report may overturn the verdict
+	Invalid                  // sample ratio mismatch: no result can be trusted
 )
 
-// Standing returns that of the answer.
+// Standing returns the status of the report's answer.
 func (r Report) Standing() Standing {
 	_, _, standing := decide(r)
 	return standing
 }
 
-// Answered reports whether there is something to act on: a treatment is ahead by a test that holds,
-// or nothing that is yet to come can change the verdict.
+// Answered reports whether the report has an actionable result: either a treatment is ahead by a valid test, or no
+// future data can change the verdict.
 func (r Report) Answered() bool {
-	if r.SRM.Mismatch || r.Checks.unlike() || len(r.Edits) > 0 {
+	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 {
 		return false
 	}
-	c, why := r.contest()
+	c, why := r.rankByFirstGoal()
 	return why == "" && (c.final || r.Standing() != Open)
 }
 
-// Decide returns which treatment won, in plain words, and its key if one did and the run is
-// over. The first goal decides.
+// Decide returns a plain-language conclusion, and the winner's key if there is a winner and the run has stopped. The
+// first goal decides. A winner must beat the control and every other treatment.
 func Decide(r Report) (answer, winner string) {
 	answer, winner, _ = decide(r)
 	return answer, winner
+}
+
+// BeatControl returns the keys of the treatments that beat the control on the first goal. It returns nil while the run
+// continues, or if the result cannot be trusted.
+func BeatControl(r Report) (keys []string) {
+	c, why := r.rankByFirstGoal()
+	if why != "" || !c.canHaveWinner || r.SRM.Mismatch {
+		return nil
+	}
+	for _, better := range c.better {
+		keys = append(keys, better.Treatment)
+	}
+	return keys
 }
 
 func decide(r Report) (answer, winner string, standing Standing) {
 	if r.SRM.Mismatch {
 		return "No answer: the units are not split as the weights say, so that no figure can be trusted.", "", Invalid
 	}
-	c, why := r.contest()
+	c, why := r.rankByFirstGoal()
+	var named []Result
 	switch {
 	case why != "":
 		return why, "", Open
-	case c.best != nil:
-		answer, winner = c.wins(c.best.Treatment, *c.best, false)+c.alsoBetter(), c.best.Treatment
+	case c.leader != nil && len(c.rivals) == 0:
+		answer, winner, named = c.winnerText(c.leader.Treatment, *c.leader, false), c.leader.Treatment, []Result{*c.leader}
+	case c.leader != nil:
+		answer, named = c.noSingleWinnerText(), c.better
 	case c.worse == len(c.others):
-		answer, winner = c.wins(c.control.Treatment+", the control,", *c.closest, true), c.control.Treatment
+		answer, winner, named = c.winnerText(c.control.Treatment+", the control,", *c.mostSignificant, true), c.control.Treatment, c.others
+	case r.bias() != "":
+		return "No sure answer: " + r.bias() + ". As it stands: " + c.noWinnerText(), "", Doubtful
 	default:
-		return c.undecided(), "", Open
+		return c.noWinnerText(), "", Open
 	}
-	drawbacks := c.drawbacks(r) + r.Checks.drawback()
+	drawbacks := c.caveatsText(r, named) + r.Checks.interactionCaveat()
 	if answer, standing = answer+drawbacks, Sure; drawbacks != "" || len(r.Warnings) > 0 {
 		standing = Doubtful
 	}
+	if c.leader != nil && len(c.rivals) == 0 {
+		answer += c.alsoBeatsText()
+	}
 	switch {
-	case r.Checks.unlike():
-		return "No sure answer: the groups differed before they saw their treatments. As it stands, " + answer, "", Doubtful
-	case len(r.Edits) > 0:
-		return "No sure answer: the experiment was edited on the way, which may have made the difference. As it stands, " + answer, "", Doubtful
-	case r.StoppedAt == nil && r.Checks.drawback() != "":
+	case r.bias() != "":
+		return "No sure answer: " + r.bias() + ". As it stands, " + answer, "", Doubtful
+	case r.StoppedAt == nil && drawbacks != "" && (r.Checks.interactionCaveat() != "" || c.looks > 0):
 		return answer, "", standing
 	case r.StoppedAt == nil:
 		return answer + " It holds although the run goes on.", "", standing
@@ -75,8 +91,22 @@ func decide(r Report) (answer, winner string, standing Standing) {
 	return answer, winner, standing
 }
 
-// contest returns the one by the first goal, or why there is none.
-func (r Report) contest() (c contest, why string) {
+// bias returns the reason why the report's groups are not comparable, or "" if they are.
+func (r Report) bias() string {
+	switch {
+	case r.Checks.hasPreExposureBias():
+		return "the groups differed before they saw their treatments"
+	case len(r.Edits) == 0:
+		return ""
+	case r.Edits[0].What != "":
+		return r.Edits[0].What + ", which may bias the result"
+	}
+	return "the experiment was edited on the way, which may have made the difference"
+}
+
+// rankByFirstGoal ranks the treatments on the first goal. If no ranking is possible, why is the answer text that
+// explains the reason.
+func (r Report) rankByFirstGoal() (c ranking, why string) {
 	none := "No answer yet: "
 	if r.StoppedAt != nil {
 		none = "No answer: "
@@ -92,12 +122,12 @@ func (r Report) contest() (c contest, why string) {
 	case r.Method.FixedHorizon && r.StoppedAt == nil:
 		return c, "No answer yet: the result is judged once, when the run is over."
 	case r.Method.Plan != nil && r.Method.Plan.Look == 0:
-		return c, "No answer yet: the first verdict comes at " + words.Count(r.Method.Plan.Next) + " units."
+		return c, "No answer yet: the first verdict comes " + cmp.Or(r.Method.Plan.nextText("units"), "when the units have been counted") + "."
 	}
-	switch c = newContest(r, *first); {
+	switch c = newRanking(r, *first); {
 	case len(c.others) == 0:
 		return c, "No answer: there is only one treatment."
-	case c.closest != nil:
+	case c.mostSignificant != nil:
 		return c, ""
 	case c.others[0].Comparison.Withheld == TooFew:
 		return c, none + "too few units to compare the treatments by " + c.metric.Metric + "."
@@ -105,7 +135,7 @@ func (r Report) contest() (c contest, why string) {
 	return c, none + "too little has happened to compare the treatments by " + c.metric.Metric + "."
 }
 
-// firstGoal returns nil if there is none.
+// firstGoal returns the report's first goal metric, or nil if there is no goal.
 func (r Report) firstGoal() *Metric {
 	for i, m := range r.Metrics {
 		if m.DefinedAs == nil || m.DefinedAs.IsGoal() {
@@ -113,152 +143,4 @@ func (r Report) firstGoal() *Metric {
 		}
 	}
 	return nil
-}
-
-// contest is what the treatments come to by the metric that decides.
-type contest struct {
-	metric  Metric
-	over    bool // somebody can have won
-	final   bool
-	control Result
-	others  []Result
-	best    *Result // of those that beat the control
-	closest *Result // whose difference is the clearest; nil if none can be tested
-	better  []string
-	worse   int // than the control
-}
-
-func newContest(r Report, m Metric) contest {
-	c := contest{metric: m, over: r.StoppedAt != nil && len(r.Edits) == 0 && !r.Checks.unlike(), final: r.final(m)}
-	for _, result := range c.metric.Results {
-		if result.Comparison == nil {
-			c.control = result
-		} else {
-			c.others = append(c.others, result)
-		}
-	}
-	for i := range c.others {
-		o := &c.others[i]
-		p := o.Comparison.Decisive
-		if !o.Comparison.Decided() {
-			continue
-		}
-		if c.closest == nil || p.Value < c.closest.Comparison.Decisive.Value {
-			c.closest = o
-		}
-		switch {
-		case p.Value >= r.Alpha:
-		case c.metric.gainOf(*o) < 0:
-			c.worse++
-		default:
-			c.better = append(c.better, o.Treatment)
-			if c.best == nil || c.metric.gainOf(*o) > c.metric.gainOf(*c.best) {
-				c.best = o
-			}
-		}
-	}
-	return c
-}
-
-// gain is greater where a metric is better.
-func (m Metric) gain(n figure.Number) float64 {
-	if m.LowerIsBetter {
-		return -n.Value
-	}
-	return n.Value
-}
-
-// gainOf returns by how much a treatment is better than the control.
-func (m Metric) gainOf(r Result) float64 {
-	difference, _, _ := r.Comparison.Shown(Method{})
-	return m.gain(difference.Estimate)
-}
-
-// by names the metric that decides.
-func (c contest) by() string {
-	if c.metric.LowerIsBetter {
-		return c.metric.Metric + " (lower is better)"
-	}
-	return c.metric.Metric
-}
-
-// wins says that a treatment is ahead of the control, or behind it.
-func (c contest) wins(name string, of Result, behind bool) string {
-	verb := "is ahead"
-	if c.over {
-		verb = "won"
-	}
-	first, second := c.values(of)
-	other := c.control.Treatment
-	if behind {
-		first, second, other = second, first, of.Treatment
-	}
-	return fmt.Sprintf("%s %s by %s: %s against %s in %s%s (p %s).", name, verb, c.by(), first, second, other, c.adjusted(of), pValue(of.Comparison.Decisive))
-}
-
-// values returns that of a treatment, and that of the control which it is compared with.
-func (c contest) values(of Result) (own, control string) {
-	scale, base := c.metric.Scale(Method{}), c.control.Shown()
-	if s := of.Comparison.Stratified; s != nil {
-		base = s.Control
-	}
-	return scale.Value(of.Shown()), scale.Value(base)
-}
-
-// adjusted says what was tested, where that is not the difference of the values.
-func (c contest) adjusted(of Result) string {
-	a := of.Comparison.Adjusted
-	if a == nil {
-		return ""
-	}
-	scale := c.metric.Scale(Method{})
-	return fmt.Sprintf(", which is %s for %s once what units did before is taken out", scale.Change(scale.Effect(a.Difference, a.Lift).Estimate.Value), of.Treatment)
-}
-
-// alsoBetter names the others that beat the control.
-func (c contest) alsoBetter() string {
-	var names []string
-	for _, name := range c.better {
-		if name != c.best.Treatment {
-			names = append(names, name)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return " Also better than the control: " + strings.Join(names, ", ") + "; nothing tests these against each other."
-}
-
-// drawbacks names the other metrics by which the best treatment is worse than the control.
-func (c contest) drawbacks(r Report) string {
-	if c.best == nil {
-		return ""
-	}
-	var names []string
-	for _, m := range r.Metrics {
-		for _, result := range m.Results {
-			t := result.Comparison
-			if result.Treatment == c.best.Treatment && t != nil && t.Decisive.Defined && t.Decisive.Value < r.Alpha && m.gainOf(result) < 0 {
-				names = append(names, m.Metric)
-			}
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return " But it is worse by " + strings.Join(names, ", ") + "."
-}
-
-func (c contest) undecided() string {
-	begin := "No winner yet"
-	if c.final {
-		begin = "No winner"
-	}
-	if c.worse > 0 {
-		return fmt.Sprintf("%s by %s: nothing beats %s, the control, and %s is worse (p %s).", begin, c.by(),
-			c.control.Treatment, c.closest.Treatment, pValue(c.closest.Comparison.Decisive))
-	}
-	own, control := c.values(*c.closest)
-	return fmt.Sprintf("%s by %s: %s in %s against %s in %s, the control%s, may well be chance (p %s).", begin, c.by(),
-		own, c.closest.Treatment, control, c.control.Treatment, c.adjusted(*c.closest), pValue(c.closest.Comparison.Decisive))
 }

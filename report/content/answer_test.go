@@ -41,6 +41,10 @@ func TestDecide(t *testing.T) {
 	sold.Metrics[0].Metric, sold.Metrics[0].Kind, sold.Metrics[0].Currency = "sold", experiment.MetricSales, "EUR"
 	edited := with(stopped, blue, result("green", 0.2, 0.1, 0.001))
 	edited.Edits = []content.Edit{{Field: "eligible"}}
+	beating := func(r content.Report, winner, loser string) content.Report {
+		r.Metrics[0].HeadToHead = []content.HeadToHead{{Treatment: winner, Against: loser, Better: true}}
+		return r
+	}
 	tests := []struct {
 		name           string
 		report         content.Report
@@ -55,8 +59,13 @@ func TestDecide(t *testing.T) {
 			"No winner by bought: 11 % in green against 10 % in blue, the control, may well be chance (p 0.0600).", "",
 		},
 		{
-			"two", with(stopped, blue, result("green", 0.2, 0.1, 0.001), result("red", 0.3, 0.2, 0.001)),
-			"red won by bought: 30 % against 10 % in blue (p 0.0010). Also better than the control: green; nothing tests these against each other.", "red",
+			"two", beating(with(stopped, blue, result("green", 0.2, 0.1, 0.001), result("red", 0.3, 0.2, 0.001)), "red", "green"),
+			"red won by bought: 30 % against 10 % in blue (p 0.0010). red also beats green.", "red",
+		},
+		{
+			"two alike", with(stopped, blue, result("green", 0.21, 0.11, 0.001), result("red", 0.2, 0.1, 0.001)),
+			"green and red beat the control by bought: green has 21 % against 10 % in blue (p 0.0010); red has 20 % against 10 % in blue (p 0.0010). " +
+				"There is no single winner: the data do not show that green is better than red.", "",
 		},
 		{
 			"none, and one is worse", with(stopped, blue, result("green", 0.05, -0.05, 0.001), result("red", 0.1, 0, 0.9)),
@@ -66,8 +75,8 @@ func TestDecide(t *testing.T) {
 		{"a treatment with less", returns(stopped, blue, result("green", 0.05, -0.05, 0.001)), "green won by returned (lower is better): 5 % against 10 % in blue (p 0.0010).", "green"},
 		{"the control with less", returns(stopped, blue, result("green", 0.2, 0.1, 0.001)), "blue, the control, won by returned (lower is better): 10 % against 20 % in green (p 0.0010).", "blue"},
 		{
-			"the least of two", returns(stopped, blue, result("green", 0.05, -0.05, 0.001), result("red", 0.02, -0.08, 0.001)),
-			"red won by returned (lower is better): 2 % against 10 % in blue (p 0.0010). Also better than the control: green; nothing tests these against each other.", "red",
+			"the least of two", beating(returns(stopped, blue, result("green", 0.05, -0.05, 0.001), result("red", 0.02, -0.08, 0.001)), "red", "green"),
+			"red won by returned (lower is better): 2 % against 10 % in blue (p 0.0010). red also beats green.", "red",
 		},
 		{"money", sold, "green won by sold: 12.35 EUR against 9.00 EUR in blue (p 0.0010).", "green"},
 		{"an edit", edited, "No sure answer: the experiment was edited on the way, which may have made the difference. As it stands, green is ahead by bought: 20 % against 10 % in blue (p 0.0010).", ""},
@@ -79,9 +88,20 @@ func TestDecide(t *testing.T) {
 		if answer, winner := content.Decide(tt.report); answer != tt.answer || winner != tt.winner {
 			t.Errorf("%s: %q, %q, want %q, %q", tt.name, answer, winner, tt.answer, tt.winner)
 		}
-		sure := (tt.winner != "" || tt.name == "on the way") && tt.name != "a drawback"
+		sure := (tt.winner != "" || tt.name == "on the way" || tt.name == "two alike") && tt.name != "a drawback"
 		if got := tt.report.Standing(); (got == content.Sure) != sure {
 			t.Errorf("%s: standing %v", tt.name, got)
 		}
+	}
+}
+
+func TestNames_reason(t *testing.T) {
+	t.Parallel()
+	names := content.NamesOf(experiment.Definition{
+		Treatments: []experiment.Treatment{{Key: "b", Name: "Green"}}, Metrics: []experiment.Metric{{Key: "err", Name: "Errors"}},
+	})
+	got := names.Reason("err is worse in b than in the control; slow is worse in c than in the control")
+	if want := "Errors is worse in Green than in the control; slow is worse in c than in the control"; got != want {
+		t.Errorf("Reason() = %q, want %q", got, want)
 	}
 }

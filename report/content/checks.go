@@ -8,35 +8,42 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// BeforeDays is how far Checks look back from each exposure.
+// BeforeDays is the number of days before each unit's exposure that the pre-exposure check covers.
 const BeforeDays = 14
 
-// Checks look for what would make the first goal mislead.
+// Checks holds always-valid tests for problems that would make the first goal misleading. An alarm also appears among
+// the warnings.
+//
+//openapi:name ReportChecks
 type Checks struct {
 	Metric   string    `json:"metric"`
-	Units    int64     `json:"units"`  // that were looked at: of a large run a sample
-	Before   Check     `json:"before"` // that the treatments had the same units before these were exposed
+	Units    int64     `json:"units"`  // The number of units that were checked. A large run is sampled.
+	Before   Check     `json:"before"` // Tests that the groups were alike in the 14 days before exposure.
 	Overlaps []Overlap `json:"overlaps,omitempty"`
 }
 
-// Check is a test that holds however often somebody looks.
+// Check is the result of an always-valid test.
+//
+//openapi:inline
 type Check struct {
-	P     figure.Number `json:"p"` // undefined: too little is known
+	P     figure.Number `json:"p"` // Null if there is too little data.
 	Alarm bool          `json:"alarm"`
 }
 
 // Overlap tests that the effects are the same in all treatments of another experiment.
+//
+//openapi:name ReportOverlap
 type Overlap struct {
 	Check
 
 	Experiment string `json:"experiment"`
-	Units      int64  `json:"units"` // that are in both
+	Units      int64  `json:"units"` // The number of units in both experiments.
 }
 
-// unlike reports whether the treatments differed before they could.
-func (c *Checks) unlike() bool { return c != nil && c.Before.Alarm }
+// hasPreExposureBias reports whether the groups already differed before exposure.
+func (c *Checks) hasPreExposureBias() bool { return c != nil && c.Before.Alarm }
 
-// Quiet says what is in order, a line each.
+// Quiet returns a line of text for each check that raised no alarm.
 func (c *Checks) Quiet() (lines []string) {
 	if c == nil {
 		return nil
@@ -76,8 +83,9 @@ func (c *Checks) warnings() (out []string) {
 	return out
 }
 
-// drawback is what an answer adds where other experiments disturb it.
-func (c *Checks) drawback() string {
+// interactionCaveat returns the sentence to append to the answer if other experiments interact with this experiment, or
+// "".
+func (c *Checks) interactionCaveat() string {
 	if c == nil {
 		return ""
 	}

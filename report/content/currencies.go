@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// shownCurrencies bounds texts and pages: one visitor can buy in every currency that there is.
-// JSON and CSV have all.
+// shownCurrencies limits the number of currencies in text reports and in the console, because a single visitor can buy
+// in every existing currency. JSON and CSV have all currencies.
 const shownCurrencies = 10
 
 func moreCurrencies(n int) string {
@@ -18,7 +18,7 @@ func moreCurrencies(n int) string {
 	return fmt.Sprintf("%d more currencies", n)
 }
 
-// ShownCurrencies returns those of Others that people are shown, and what they are told of the rest.
+// ShownCurrencies returns the entries of Others to display, and a note about the omitted currencies.
 func (m Metric) ShownCurrencies() (shown []InCurrency, rest string) {
 	if len(m.Others) < shownCurrencies {
 		return m.Others, ""
@@ -32,7 +32,8 @@ func (m Metric) ShownCurrencies() (shown []InCurrency, rest string) {
 	return m.Others[:shownCurrencies-1], fmt.Sprintf("%s has %s in %s, which only JSON shows.", m.Metric, words.Counted(buyers, "buyer"), moreCurrencies(len(hidden)))
 }
 
-// ShownMetrics returns Metrics in the currencies that people are shown, and what they are told of the rest.
+// ShownMetrics returns the entries of Metrics to display, limited in the number of currencies, and a note about the
+// omitted currencies.
 func (h History) ShownMetrics() (shown []MetricHistory, rest string) {
 	seen, hidden := map[string]int{}, map[string]bool{}
 	for _, m := range h.Metrics {
@@ -48,7 +49,7 @@ func (h History) ShownMetrics() (shown []MetricHistory, rest string) {
 	return shown, rest
 }
 
-// Shown returns s in the currencies that people are shown, with the rest among its Problems.
+// Shown returns s limited to the currencies to display, with a note about the omitted currencies in Problems.
 func (s Series) Shown() Series {
 	if len(s.Points) == 0 || len(s.Points[0].Money) <= shownCurrencies {
 		return s

@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// describe says what the values of a metric are.
+// describe returns a description of what the metric measures, for the text report.
 func (m Metric) describe() string {
 	kind := m.Kind.Traits()
 	text := kind.What
@@ -22,7 +22,7 @@ func (m Metric) describe() string {
 		text = strings.Replace(text, "per unit", "per "+d.Per, 1)
 	}
 	if d != nil && d.Quantile != 0 {
-		text = exact(d.Quantile) + " " + text
+		text = formatExact(d.Quantile) + " " + text
 	}
 	if m.Currency != "" {
 		text += " in " + m.Currency
@@ -51,9 +51,9 @@ func conditionsText(where *experiment.Conditions) string {
 func windowText(d experiment.Metric) string {
 	text := ""
 	if w := d.Window; w != nil {
-		text = fmt.Sprintf(", within %s h", exact(w.ToHours))
+		text = fmt.Sprintf(", within %s h", formatExact(w.ToHours))
 		if w.FromHours > 0 {
-			text = fmt.Sprintf(", from %s to %s h", exact(w.FromHours), exact(w.ToHours))
+			text = fmt.Sprintf(", from %s to %s h", formatExact(w.FromHours), formatExact(w.ToHours))
 		}
 		if d.Kind.Traits().Steps {
 			text += " of the first step"
@@ -67,7 +67,7 @@ func windowText(d experiment.Metric) string {
 	return text
 }
 
-// writeSteps says how many units of each treatment took the steps of a funnel.
+// writeSteps writes how many units of each treatment reached each step of a funnel.
 func (m Metric) writeSteps(b *strings.Builder) {
 	if m.DefinedAs == nil || m.DefinedAs.Steps == nil {
 		return
@@ -83,7 +83,7 @@ func (m Metric) writeSteps(b *strings.Builder) {
 	}
 }
 
-// Caption says on a page what m measures, of units that are called so.
+// Caption returns a description of what m measures, for the console. unit is the noun for a unit, such as "user".
 func (m Metric) Caption(unit string) string {
 	text, per, where := m.Kind.Traits().Caption, unit, ""
 	if d := m.DefinedAs; d != nil {
@@ -92,7 +92,7 @@ func (m Metric) Caption(unit string) string {
 			where += " (without unsigned pages)"
 		}
 		if d.Quantile != 0 {
-			text = exact(d.Quantile) + " " + strings.ToLower(text[:1]) + text[1:]
+			text = formatExact(d.Quantile) + " " + strings.ToLower(text[:1]) + text[1:]
 		}
 		text += windowText(*d)
 	}
@@ -100,25 +100,29 @@ func (m Metric) Caption(unit string) string {
 		text += ", in " + m.Currency
 	}
 	return strings.NewReplacer(
-		"{units}", words.Plural(unit), "{event}", m.Event, "{events}", words.Plural(m.Event), "{per}", per, "{where}", where,
+		"a {event}", withArticle(m.Event), "{units}", words.Plural(unit), "{event}", m.Event, "{events}", words.Plural(m.Event), "{per}", per, "{where}", where,
 	).Replace(text)
 }
 
-// Notes returns what a reader must know to make sense of the figures of m, a line each.
+// Notes returns the notes that a reader needs to interpret the results of m, one line each.
 func (r Report) Notes(m Metric) []string {
-	return slices.Concat(m.comparedNotes(), m.cappedNotes(), m.factorNotes(), r.eventsLeftOut(m.LeftOut))
+	return slices.Concat(m.comparisonNotes(), m.headToHeadNotes(), r.earlierNotes(m), m.cappedNotes(), m.factorNotes(), r.excludedEventLines(m.LeftOut))
 }
 
-// comparedNotes says where an effect is not simply one value less the other.
-func (m Metric) comparedNotes() (notes []string) {
+// comparisonNotes returns notes for effects that are not the plain difference of the displayed values, because of
+// changed weights or CUPED.
+func (m Metric) comparisonNotes() (notes []string) {
 	if slices.ContainsFunc(m.Results, func(r Result) bool { return r.Weighted != nil }) {
 		notes = append(notes, "the weights have changed: units are compared within periods of equal weights, and values are weighted by these")
 	}
-	control := slices.IndexFunc(m.Results, func(r Result) bool { return r.Comparison == nil })
+	control, general := slices.IndexFunc(m.Results, func(r Result) bool { return r.Comparison == nil }), len(notes)
 	for _, r := range m.Results {
 		if c := r.Comparison; c != nil && c.Stratified != nil && c.Stratified.Periods > 0 && control >= 0 && c.Stratified.Control != m.Results[control].Shown() {
 			notes = append(notes, fmt.Sprintf("while %s got units, the control came to %s", r.Treatment, m.Scale(Method{}).Value(c.Stratified.Control)))
 		}
+	}
+	if len(notes) > general {
+		notes = append(notes, "the values cover different periods: do not compare them across rows")
 	}
 	if slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return c.Adjusted != nil }) {
 		notes = append(notes, "values are as measured; what units did before their exposure is taken out of the differences")
@@ -126,7 +130,45 @@ func (m Metric) comparedNotes() (notes []string) {
 	return notes
 }
 
-// cappedNotes says how many units of each treatment the cap has cut.
+// headToHeadNotes returns a note for each comparison of the leading treatment with another treatment.
+func (m Metric) headToHeadNotes() (notes []string) {
+	scale := m.Scale(Method{})
+	for _, h := range m.HeadToHead {
+		if !h.Value.Defined || !h.Other.Defined {
+			notes = append(notes, fmt.Sprintf("%s and %s never enrolled units at the same time, so no test compares them", h.Treatment, h.Against))
+			continue
+		}
+		notes = append(notes, fmt.Sprintf("%s against %s, while both enrolled units: %s against %s (p %s)",
+			h.Treatment, h.Against, scale.Value(h.Value), scale.Value(h.Other), pValue(h.P)))
+	}
+	return notes
+}
+
+// earlierNotes returns a note for each verdict that comes from an earlier interim analysis than the displayed results.
+func (r Report) earlierNotes(m Metric) (notes []string) {
+	for _, result := range m.Results {
+		if result.Comparison == nil {
+			continue
+		}
+		if earlier := result.Comparison.earlierVerdictInForce(r.Alpha); earlier != nil {
+			notes = append(notes, fmt.Sprintf("the verdict on %s is from interim analysis %d (%s); the figures in the table are later",
+				result.Treatment, earlier.Look, m.Scale(r.Method).formatEffect(earlier.Difference, earlier.Lift)))
+		}
+	}
+	return notes
+}
+
+// withArticle puts "a" or "an" before the name of an event.
+func withArticle(name string) string {
+	lower := strings.ToLower(name)
+	soundsLikeYou := strings.HasPrefix(lower, "us") || strings.HasPrefix(lower, "uni") || strings.HasPrefix(lower, "ur")
+	if strings.IndexAny(lower, "aeiou") == 0 && !soundsLikeYou {
+		return "an " + name
+	}
+	return "a " + name
+}
+
+// cappedNotes returns a note on how many units of each treatment were capped (winsorized).
 func (m Metric) cappedNotes() []string {
 	if m.Cap == nil {
 		return nil
@@ -140,7 +182,7 @@ func (m Metric) cappedNotes() []string {
 	if len(of) == 0 {
 		of = []string{"none"}
 	}
-	at := exact(*m.Cap)
+	at := formatExact(*m.Cap)
 	if m.DefinedAs != nil && m.DefinedAs.CapQuantile != 0 {
 		at = words.Compact(*m.Cap, 6)
 	}
@@ -153,8 +195,8 @@ func (m Metric) cappedNotes() []string {
 	return []string{"units capped at " + at + ": " + strings.Join(of, ", ")}
 }
 
-// exact prints what people wrote as they did, but for the groups of digits.
-func exact(v float64) string {
+// formatExact formats a configured number without rounding. Whole numbers get thousands separators.
+func formatExact(v float64) string {
 	if v == math.Trunc(v) && math.Abs(v) < 1e15 {
 		return words.Count(int64(v))
 	}

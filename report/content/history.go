@@ -12,17 +12,17 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// HistoryQuery chooses what a History tells. The zero value asks for all metrics by days in UTC.
+// HistoryQuery selects the content of a History. The zero value requests all metrics, by days in UTC.
 type HistoryQuery struct {
-	TimeZone string   // whose days these are: a name such as Europe/Berlin; "": UTC
-	Metrics  []string // keys; nil: all
-	Settings Settings // Run, Tolerance, AfterStop, Conflicting and AsOf: the others are for reports alone
+	TimeZone string   // time zone of the days, such as Europe/Berlin; "" means UTC
+	Metrics  []string // metric keys; nil means all
+	Settings Settings // only Run, Tolerance, AfterStop, Conflicting and AsOf apply
 }
 
 const metricParam = "metric"
 
-// ParseHistoryQuery reads the query of a request for a History. It returns an
-// *experiment.InvalidError. Whether there are such metrics, who makes a History judges.
+// ParseHistoryQuery parses the URL query of a History request. Errors are of type *experiment.InvalidError. It does not
+// check that the metrics exist.
 func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
 	for _, name := range []string{propertyParam, daysParam, afreshParam} {
 		if q.Get(name) != "" {
@@ -33,7 +33,7 @@ func ParseHistoryQuery(q url.Values) (HistoryQuery, error) {
 	return HistoryQuery{TimeZone: q.Get(timeZoneParam), Metrics: q[metricParam], Settings: settings}, err
 }
 
-// Query is what ParseHistoryQuery reads as h.
+// Query encodes h as a URL query. It is the inverse of ParseHistoryQuery.
 func (h HistoryQuery) Query() url.Values {
 	h.Settings.By, h.Settings.Days, h.Settings.Afresh = "", 0, false
 	q := h.Settings.Query()
@@ -46,75 +46,87 @@ func (h HistoryQuery) Query() url.Values {
 	return q
 }
 
-// History is how the results of a run came about: what its report would have said at the end of
-// each day, of which the last one is today or that of the stop. An order counts from the day on
-// which it was placed, with what it comes to in the end.
+// History holds the cumulative results of a run at the end of each day, up to today or the stop. An order counts from
+// the day on which it was placed, with its final amount.
+//
+//openapi:name ReportHistory
 type History struct {
 	Experiment   string     `json:"experiment"`
 	Run          int        `json:"run"`
-	StartedAt    time.Time  `json:"started_at"`           // the run
-	StoppedAt    *time.Time `json:"stopped_at,omitempty"` // the run; nil while it goes on
+	StartedAt    time.Time  `json:"started_at"`           // When the run started.
+	StoppedAt    *time.Time `json:"stopped_at,omitempty"` // When the run stopped. Absent while it is running.
 	GeneratedAt  time.Time  `json:"generated_at"`
-	AsOf         *time.Time `json:"as_of,omitempty"` // only what had been received by then counts
+	AsOf         *time.Time `json:"as_of,omitempty"` // Only data that was received by this time is included.
 	TimeZone     string     `json:"tz"`
-	EveryDays    int        `json:"every_days"`               // of a long run only each 7th or 28th day is told
-	Alpha        float64    `json:"alpha"`                    // error probability of the intervals
-	FixedHorizon bool       `json:"fixed_horizon"`            // the intervals hold once, when the run is over
-	PlannedUnits int64      `json:"planned_units,omitempty"`  // goals are compared at the planned looks only, in the report
-	SplitBroke   string     `json:"split_broke_on,omitempty"` // the first day at whose end the split was none that the weights allow
+	EveryDays    int        `json:"every_days"`                                        // A long run lists only every 7th or 28th day.
+	Alpha        float64    `json:"alpha"`                                             // The significance level of the confidence intervals.
+	FixedHorizon bool       `json:"fixed_horizon"`                                     // The intervals are valid only once, at the end of the run.
+	PlannedUnits int64      `json:"planned_units,omitempty"`                           // If set, goals are compared only at the planned analyses.
+	SplitBroke   string     `json:"split_broke_on,omitempty" jsonschema:"format=date"` // The first day that ended with a sample ratio mismatch.
 
 	Days    []HistoryDay    `json:"days"`
-	Metrics []MetricHistory `json:"metrics"` // goals first, then guardrails; one for each currency
+	Metrics []MetricHistory `json:"metrics"` // Goals first, then guardrails, with one entry for each currency.
+
+	Analyses []AnalysisSummary `json:"analyses,omitempty"` // The analyses of a planned run, for the requested goals or else the first goal.
 }
 
-// HistoryDay is who had come by the end of a day.
+// HistoryDay counts the units that were exposed by the end of a day.
+//
+//openapi:name ReportHistoryDay
 type HistoryDay struct {
-	Date       string         `json:"date"`
+	Date       string         `json:"date" jsonschema:"format=date"`
 	Treatments []HistoryUnits `json:"treatments"`
-	Split      figure.Number  `json:"p_split"` // as p_watched of a report
+	Split      figure.Number  `json:"p_split"` // The always-valid p-value of the sample ratio mismatch check.
 	Mismatch   bool           `json:"mismatch"`
 }
 
 // HistoryUnits counts the exposed units of a treatment.
+//
+//openapi:name ReportHistoryUnits
 type HistoryUnits struct {
 	Treatment string `json:"treatment"`
-	New       int64  `json:"new"` // since the day before that is told
+	New       int64  `json:"new"` // Units exposed since the previous listed day.
 	Exposed   int64  `json:"exposed"`
 }
 
-// MetricHistory is a metric in one currency.
+// MetricHistory is the history of a metric in one currency.
+//
+//openapi:name ReportHistoryMetric
 type MetricHistory struct {
 	Metric        string                `json:"metric"`
 	Kind          experiment.MetricKind `json:"kind"`
 	LowerIsBetter bool                  `json:"lower_is_better"`
-	Currency      string                `json:"currency,omitempty"` // values are in its minor units
-	Problem       string                `json:"problem,omitempty"`  // why there are no days, or why they say nothing
+	Currency      string                `json:"currency,omitempty"` // Values are in the minor units of this currency.
+	Problem       string                `json:"problem,omitempty"`  // Why the days are missing or meaningless.
 	Days          []MetricDay           `json:"days"`
 }
 
-// MetricDay is what a metric had come to by the end of a day.
+// MetricDay holds the cumulative results of a metric at the end of a day.
+//
+//openapi:name ReportHistoryMetricDay
 type MetricDay struct {
-	Date    string          `json:"date"`
+	Date    string          `json:"date" jsonschema:"format=date"`
 	Results []HistoryResult `json:"results"`
 }
 
-// HistoryResult is a metric of one treatment. What compares it with the control is what counts by
-// the method of the experiment.
+// HistoryResult is the value of a metric for one treatment, compared with the control by the experiment's method.
+//
+//openapi:name ReportHistoryResult
 type HistoryResult struct {
 	Treatment  string         `json:"treatment"`
 	Units      int64          `json:"units"`
 	Value      figure.Number  `json:"value"`
-	Difference *figure.Effect `json:"difference,omitempty"` // absent for the control
+	Difference *figure.Effect `json:"difference,omitempty"` // Absent for the control.
 	Lift       *figure.Effect `json:"lift,omitempty"`
 	P          figure.Number  `json:"p"`
 }
 
-// WriteCSV prints the table of h, with amounts in minor units.
+// WriteCSV writes h as CSV, with amounts in minor units.
 func (h History) WriteCSV(w io.Writer) error {
 	return writeCSV(w, h.table(func(string) int { return 0 }))
 }
 
-// WriteSheet is WriteCSV with amounts as people write them, such as 19.99.
+// WriteSheet is like WriteCSV, but writes amounts in major units, such as 19.99.
 func (h History) WriteSheet(w io.Writer) error {
 	return writeCSV(w, h.table(func(currency string) int {
 		if currency == "" {
@@ -124,8 +136,9 @@ func (h History) WriteSheet(w io.Writer) error {
 	}))
 }
 
-// table has a line for each day, treatment and metric. The first metric's also has the units, so
-// that the sum of a column counts nobody twice. Amounts get so many decimal places.
+// table returns a row for each day, treatment and metric. Only the first metric's row has the counts of new and exposed
+// units, so that summing a column counts no unit twice. places returns the number of decimal places for amounts in a
+// currency.
 func (h History) table(places func(currency string) int) [][]string {
 	rows := [][]string{{
 		"date", "treatment", "new", "exposed", "split_broken", "metric", "currency", "units", "value",
@@ -140,9 +153,9 @@ func (h History) table(places func(currency string) int) [][]string {
 				}
 				r, per := m.Days[i].Results[j], math.Pow10(places(m.Currency))
 				row := append([]string{day.Date, t.Treatment}, units...)
-				row = append(row, m.Metric, m.Currency, strconv.FormatInt(r.Units, 10), cell(r.Value, per))
+				row = append(row, m.Metric, m.Currency, strconv.FormatInt(r.Units, 10), csvCell(r.Value, per))
 				if r.Difference != nil {
-					row = append(append(append(row, effectCells(*r.Difference, per)...), effectCells(*r.Lift, 1)...), cell(r.P, 1))
+					row = append(append(append(row, csvEffectCells(*r.Difference, per)...), csvEffectCells(*r.Lift, 1)...), csvCell(r.P, 1))
 				} else {
 					row = append(row, make([]string, 7)...)
 				}
@@ -156,14 +169,14 @@ func (h History) table(places func(currency string) int) [][]string {
 	return rows
 }
 
-func cell(n figure.Number, per float64) string {
+func csvCell(n figure.Number, per float64) string {
 	if !n.Defined {
 		return ""
 	}
 	return strconv.FormatFloat(n.Value/per, 'g', -1, 64)
 }
 
-func effectCells(e figure.Effect, per float64) []string {
+func csvEffectCells(e figure.Effect, per float64) []string {
 	i := e.Interval
-	return []string{cell(e.Estimate, per), cell(figure.Number{Value: i.Low, Defined: i.Defined}, per), cell(figure.Number{Value: i.High, Defined: i.Defined}, per)}
+	return []string{csvCell(e.Estimate, per), csvCell(figure.Number{Value: i.Low, Defined: i.Defined}, per), csvCell(figure.Number{Value: i.High, Defined: i.Defined}, per)}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// SplitText says when the split broke, or returns "".
+// SplitText returns a description of when the sample ratio mismatch began, or "" if there was none.
 func (h History) SplitText() string {
 	at, err := time.Parse(time.DateOnly, h.SplitBroke)
 	if err != nil || len(h.Days) == 0 {
@@ -23,11 +23,11 @@ func (h History) SplitText() string {
 	return text + " It looks right again now, but who came then still counts."
 }
 
-// MethodText says why intervals are missing or decide nothing, or returns "".
+// MethodText returns an explanation of why the test method omits the daily intervals or makes them non-decisive, or "".
 func (h History) MethodText() string {
 	switch {
 	case h.PlannedUnits != 0:
-		return "Goals are compared at the planned looks only: the report has the last."
+		return "Goals are compared only at the analyses of the plan, not at the end of each day."
 	case !h.FixedHorizon:
 		return ""
 	case h.StoppedAt == nil:
@@ -36,7 +36,7 @@ func (h History) MethodText() string {
 	return "The result counts once, on the last day: what intervals said on the way decides nothing."
 }
 
-// WriteText prints the units, and the effects by each metric, with a line for each day.
+// WriteText writes tables of the new units and of the effects on each metric, with a line for each day.
 func (h History) WriteText(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s, run %d, at the end of each day in %s\n", h.Experiment, h.Run, h.TimeZone)
@@ -45,6 +45,7 @@ func (h History) WriteText(w io.Writer) error {
 	}
 	writeParagraph(&b, "", h.SplitText())
 	writeParagraph(&b, "", h.MethodText())
+	writeAnalyses(&b, h.Analyses)
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for i, day := range h.Days {
 		if i == 0 {
@@ -60,7 +61,7 @@ func (h History) WriteText(w io.Writer) error {
 		}
 		fmt.Fprintln(table)
 	}
-	_ = table.Flush() // a Builder takes all
+	_ = table.Flush() // writing to a strings.Builder cannot fail
 	shown, rest := h.ShownMetrics()
 	for _, m := range shown {
 		m.write(&b)
@@ -97,10 +98,10 @@ func (m MetricHistory) write(b *strings.Builder) {
 		fmt.Fprint(table, day.Date)
 		for _, r := range day.Results {
 			if r.Difference != nil {
-				fmt.Fprintf(table, "\t%s", m.Scale().size(*r.Difference, *r.Lift))
+				fmt.Fprintf(table, "\t%s", m.Scale().formatEffect(*r.Difference, *r.Lift))
 			}
 		}
 		fmt.Fprintln(table)
 	}
-	_ = table.Flush() // a Builder takes all
+	_ = table.Flush() // writing to a strings.Builder cannot fail
 }

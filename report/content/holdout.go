@@ -2,18 +2,18 @@ package content
 
 import "net/url"
 
-// HoldoutQuery asks what all experiments in a domain have brought together.
+// HoldoutQuery requests a holdout report, which measures the combined effect of all experiments in a domain.
 type HoldoutQuery struct {
-	Domain     string // whose holdout is the control
-	From, To   string // dates such as 2026-01-31, To exclusive; "": since the domain was last changed, until now
-	TimeZone   string // whose days these are: a name such as Europe/Berlin; "": UTC
-	UnitType   string // "": that of Experiment, or else user
-	Experiment string // whose metrics to compare by, a draft's too; "": conversion and sales
+	Domain     string // the domain whose holdout is the control
+	From, To   string // dates such as 2026-01-31, To exclusive; the defaults are the domain's last change and now
+	TimeZone   string // time zone of the dates, such as Europe/Berlin; "" means UTC
+	UnitType   string // "" means the unit type of Experiment, or else user
+	Experiment string // the experiment (or draft) whose metrics are used; "" means conversion and sales
 }
 
 const unitTypeParam = "unit_type"
 
-// ParseHoldoutQuery reads the query of a request for the report of a domain.
+// ParseHoldoutQuery parses the URL query of a request for a domain's holdout report.
 func ParseHoldoutQuery(domain string, q url.Values) HoldoutQuery {
 	return HoldoutQuery{
 		Domain: domain, From: q.Get(fromParam), To: q.Get(toParam), TimeZone: q.Get(timeZoneParam),
@@ -21,7 +21,7 @@ func ParseHoldoutQuery(domain string, q url.Values) HoldoutQuery {
 	}
 }
 
-// Query is what ParseHoldoutQuery reads as s, but for the domain.
+// Query encodes s, except for the domain, as a URL query. It is the inverse of ParseHoldoutQuery.
 func (s HoldoutQuery) Query() url.Values {
 	q := url.Values{}
 	for name, value := range map[string]string{

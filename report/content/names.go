@@ -1,15 +1,16 @@
 package content
 
 import (
+	"regexp"
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Names are what people call the treatments and metrics of an experiment.
+// Names maps the keys of an experiment's treatments and metrics to their display names.
 type Names struct{ treatments, metrics map[string]string }
 
-// NamesOf returns those of a definition. Where two are the same, their keys tell them apart.
+// NamesOf returns the display names of a definition. Duplicate names are disambiguated by appending the key.
 func NamesOf(d experiment.Definition) Names {
 	var treatments, metrics [][2]string
 	for _, t := range d.Treatments {
@@ -18,10 +19,10 @@ func NamesOf(d experiment.Definition) Names {
 	for _, m := range d.Metrics {
 		metrics = append(metrics, [2]string{m.Key, m.Title()})
 	}
-	return Names{distinct(treatments), distinct(metrics)}
+	return Names{uniqueNames(treatments), uniqueNames(metrics)}
 }
 
-func distinct(all [][2]string) map[string]string {
+func uniqueNames(all [][2]string) map[string]string {
 	out := map[string]string{}
 	for _, one := range all {
 		key, name := one[0], one[1]
@@ -35,11 +36,23 @@ func distinct(all [][2]string) map[string]string {
 	return out
 }
 
-// Treatment returns the name of the one with a key, or else the key.
+// Treatment returns a treatment's display name, or the key if the treatment has no name.
 func (n Names) Treatment(key string) string { return nameOf(n.treatments, key) }
 
-// Metric returns the name of the one with a key, or else the key.
+// Metric returns a metric's display name, or the key if the metric has no name.
 func (n Names) Metric(key string) string { return nameOf(n.metrics, key) }
+
+// harmInReason matches a guardrail violation in the reason that xpd stores when it pauses an experiment.
+var harmInReason = regexp.MustCompile(`(\S+) is worse in (\S+) than in the control`)
+
+// Reason replaces the keys with display names in the reason that xpd stored when it paused an experiment. The stored
+// reason must keep its keys, because xpd parses the guardrail violations from it.
+func (n Names) Reason(stored string) string {
+	return harmInReason.ReplaceAllStringFunc(stored, func(harm string) string {
+		keys := harmInReason.FindStringSubmatch(harm)
+		return n.Metric(keys[1]) + " is worse in " + n.Treatment(keys[2]) + " than in the control"
+	})
+}
 
 func nameOf(names map[string]string, key string) string {
 	if name, ok := names[key]; ok {
@@ -48,18 +61,18 @@ func nameOf(names map[string]string, key string) string {
 	return key
 }
 
-// Put writes the names into r in the place of keys, also in its answer, unless that is of an A/A
-// test. Its winner and each DefinedAs keep their keys.
+// Put replaces the keys in r with display names. It also regenerates the answer, unless r is the report of an A/A test.
+// Winner and each DefinedAs keep their keys.
 func (n Names) Put(r *Report) {
 	if len(n.treatments)+len(n.metrics) == 0 {
 		return
 	}
 	answer, _ := Decide(*r)
 	quoted, unquoted := Names{map[string]string{}, n.metrics}, Names{treatments: map[string]string{}}
-	for key, name := range n.treatments { // a sentence has to show where such a name ends
+	for key, name := range n.treatments { // quote the names, so that their ends are clear inside a sentence
 		quoted.treatments[key], unquoted.treatments["“"+name+"”"] = "“"+name+"”", name
 	}
-	quoted.putInto(r.Treatments, r.Metrics)
+	quoted.replaceKeys(r.Treatments, r.Metrics)
 	if r.Checks != nil {
 		r.Checks.Metric = n.Metric(r.Checks.Metric)
 	}
@@ -67,24 +80,30 @@ func (n Names) Put(r *Report) {
 		r.Answer, _ = Decide(*r)
 		r.Warnings = Warn(*r)
 	}
-	unquoted.putInto(r.Treatments, r.Metrics)
+	unquoted.replaceKeys(r.Treatments, r.Metrics)
 	for _, s := range r.Segments {
-		n.putInto(s.Treatments, s.Metrics)
+		n.replaceKeys(s.Treatments, s.Metrics)
+	}
+	for _, a := range r.Analyses {
+		n.replaceKeys(nil, a.Metrics)
 	}
 	for _, d := range r.Days {
-		n.putInto(nil, d.Metrics)
+		n.replaceKeys(nil, d.Metrics)
 	}
 	for i, d := range r.Differing {
 		r.Differing[i].Metric, r.Differing[i].Treatment = n.Metric(d.Metric), n.Treatment(d.Treatment)
 	}
 }
 
-func (n Names) putInto(treatments []Treatment, metrics []Metric) {
+func (n Names) replaceKeys(treatments []Treatment, metrics []Metric) {
 	for i, t := range treatments {
 		treatments[i].Treatment = n.Treatment(t.Treatment)
 	}
 	for i, m := range metrics {
 		metrics[i].Metric = n.Metric(m.Metric)
+		for j, h := range m.HeadToHead {
+			m.HeadToHead[j].Treatment, m.HeadToHead[j].Against = n.Treatment(h.Treatment), n.Treatment(h.Against)
+		}
 		for _, in := range m.Currencies() {
 			for j, r := range in.Results {
 				in.Results[j].Treatment = n.Treatment(r.Treatment)

@@ -8,22 +8,22 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Note is what somebody has written about an experiment, such as that the shop was down.
+// Note is a comment on an experiment, for example about an outage.
 type Note struct {
-	ID       string    `json:"id,omitempty"` // chosen by who writes it, so that it may be sent twice
-	Text     string    `json:"text"`
-	FirstDay string    `json:"first_day,omitempty"` // that it speaks of, such as 2026-01-31
-	LastDay  string    `json:"last_day,omitempty"`  // "": the first one only
-	Author   string    `json:"author,omitempty"`
-	At       time.Time `json:"at,omitzero"`
+	ID       string    `json:"id,omitempty" jsonschema:"readOnly=true"` // The author chooses the ID in the path, which makes retries safe.
+	Text     string    `json:"text" jsonschema:"maxLength=2000"`
+	FirstDay string    `json:"first_day,omitempty" jsonschema:"format=date"` // The first day that the note refers to.
+	LastDay  string    `json:"last_day,omitempty" jsonschema:"format=date"`  // Absent if the note refers to one day.
+	Author   string    `json:"author,omitempty" jsonschema:"readOnly=true"`
+	At       time.Time `json:"at,omitzero" jsonschema:"readOnly=true"`
 }
 
-// Notes are those of an experiment, the latest first.
+// Notes lists the notes of an experiment.
 type Notes struct {
-	Notes []Note `json:"notes"`
+	Notes []Note `json:"notes"` // The newest note comes first.
 }
 
-// Validate returns an *experiment.InvalidError for what cannot be kept.
+// Validate returns an *experiment.InvalidError if the note is invalid.
 func (n Note) Validate() error {
 	const longest, idLength = 2000, 64
 	invalid := func(field, reason string) error { return &experiment.InvalidError{Field: field, Reason: reason} }

@@ -8,16 +8,16 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// OutlierQuery asks for events with too large a number, of either sign. Its zero value finds
-// those that reports leave out.
+// OutlierQuery selects events whose amount or value exceeds a limit in magnitude. The zero value selects the events
+// that reports exclude as out of range.
 type OutlierQuery struct {
-	Amount   int64   // in minor units of Currency; 0: experiment.MaxAmount
-	Currency string  // "": any
-	Value    float64 // of events of the type Event; 0: experiment.MaxValue
-	Event    string  // "": any
+	Amount   int64   // limit in minor units of Currency; 0 means experiment.MaxAmount
+	Currency string  // "" means any currency
+	Value    float64 // limit for values of events of type Event; 0 means experiment.MaxValue
+	Event    string  // "" means any event type
 }
 
-// ParseOutlierQuery reads the query of a request. It returns an *experiment.InvalidError.
+// ParseOutlierQuery parses the URL query of an outlier request. Errors are of type *experiment.InvalidError.
 func ParseOutlierQuery(q url.Values) (out OutlierQuery, err error) {
 	out.Currency, out.Event = q.Get("currency"), q.Get(eventParam)
 	if out.Currency != "" && !experiment.IsCurrency(out.Currency) {
@@ -36,7 +36,7 @@ func ParseOutlierQuery(q url.Values) (out OutlierQuery, err error) {
 	return out, nil
 }
 
-// Query is what ParseOutlierQuery reads as o.
+// Query encodes o as a URL query. It is the inverse of ParseOutlierQuery.
 func (o OutlierQuery) Query() url.Values {
 	q := url.Values{"currency": {o.Currency}, eventParam: {o.Event}}
 	if o.Amount != 0 {
@@ -48,13 +48,13 @@ func (o OutlierQuery) Query() url.Values {
 	return q
 }
 
-// Outliers answer an OutlierQuery, the earliest first.
+// Outliers lists the events that exceed a limit, earliest first.
 type Outliers struct {
 	Events []Outlier `json:"events"`
-	More   bool      `json:"more"` // than one answer has
+	More   bool      `json:"more"` // More events match than one response holds.
 }
 
-// Outlier is an event with too large a number.
+// Outlier is an event whose amount or value exceeds a limit.
 type Outlier struct {
 	ID         string    `json:"id"`
 	Type       string    `json:"type"`
@@ -63,6 +63,6 @@ type Outlier struct {
 	ItemsTotal *int64    `json:"items_total,omitempty"`
 	Discounts  *int64    `json:"discounts,omitempty"`
 	Currency   string    `json:"currency,omitempty"`
-	OrderID    string    `json:"order_id"`
-	Sender     string    `json:"sender"` // an experiment.Sender
+	OrderID    string    `json:"order_id" jsonschema:"optional"`
+	Sender     string    `json:"sender" jsonschema:"optional"` // The kind of client that sent the event.
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Advise answers the question of p in plain words.
+// Advise returns a plain-language summary of the power analysis p.
 func Advise(p Power) string {
 	if p.Question.Lift == 0 {
 		return p.adviseLift()
@@ -19,7 +19,7 @@ func Advise(p Power) string {
 	switch {
 	case once.Days == nil:
 		return fmt.Sprintf("Not within a year: %s asks for %s units, and %s come in %s. %s", lift, unitsText(once),
-			words.Count(p.last().Units), weeksText(p.last().Days), p.remedy())
+			words.Count(p.longestHorizon().Units), weeksText(p.longestHorizon().Days), p.remedy())
 	case watched.Days == nil:
 		return fmt.Sprintf("To see %s, let it run for %s and judge it once, when the run is over (fixed_horizon). To look at any time would take more than a year.",
 			lift, daysText(*once.Days))
@@ -44,17 +44,17 @@ func (p Power) adviseLift() string {
 		begin, percent(watched.Lift), percent(once.Lift))
 }
 
-// remedy says what to do where the units are too few.
+// remedy returns advice for the case that there are too few units.
 func (p Power) remedy() string {
 	text := "Give it more of the traffic, or fewer treatments and goals."
-	if last := p.last(); last.FixedHorizon.Defined && p.Question.Lift != 0 {
+	if last := p.longestHorizon(); last.FixedHorizon.Defined && p.Question.Lift != 0 {
 		text = fmt.Sprintf("Look for a larger one: %s can be seen after %s. Or give it more of the traffic, or fewer treatments and goals.",
 			percent(last.FixedHorizon), weeksText(last.Days))
 	}
 	return text
 }
 
-func (p Power) last() PowerAfter {
+func (p Power) longestHorizon() PowerAfter {
 	if len(p.After) == 0 {
 		return PowerAfter{}
 	}
@@ -97,7 +97,8 @@ func (p Power) WriteText(w io.Writer) error {
 	return err
 }
 
-// writePlans prints what was asked for: days or a lift.
+// writePlans writes a table row with the quantity that the query solves for, a duration or a lift, for both test
+// methods.
 func (p Power) writePlans(b *strings.Builder, name string, of PowerPlans) {
 	cell := func(plan PowerPlan) string {
 		switch {
@@ -111,10 +112,10 @@ func (p Power) writePlans(b *strings.Builder, name string, of PowerPlans) {
 	fmt.Fprintf(b, "%-39s %14s %14s\n", name, cell(of.Watched), cell(of.FixedHorizon))
 }
 
-// Assumed says for what the figures are.
-func (p Power) Assumed() string { return p.Question.assumed(Scale{Currency: p.Currency}) }
+// Assumed describes the assumptions of the power analysis.
+func (p Power) Assumed() string { return p.Question.assumptionsText(Scale{Currency: p.Currency}) }
 
-func (q PowerQuery) assumed(scale Scale) string {
+func (q PowerQuery) assumptionsText(scale Scale) string {
 	var of []string
 	switch {
 	case q.UnitsPerDay != 0 && q.Experiment == "":

@@ -1,6 +1,5 @@
-// Package content is what a report says, in Go, JSON and text. It is apart from package
-// report, which makes reports, so that those who read one need neither a database nor
-// statistics.
+// Package content defines the types of reports and their JSON, CSV and text forms. It is separate from package report,
+// which computes reports, so that clients need neither a database driver nor the statistics code.
 package content
 
 import (
@@ -11,41 +10,45 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Report is what a run of an experiment has shown at one moment.
+// Report holds the results of one run of an experiment at one point in time.
 type Report struct {
-	Answer      string           `json:"answer"`             // which treatment won, in plain words
-	Winner      string           `json:"winner,omitempty"`   // its key, once the run is over and if one did
-	Warnings    []string         `json:"warnings,omitempty"` // about the events that the answer rests on
-	Experiment  string           `json:"experiment"`
-	Domain      string           `json:"domain,omitempty"` // whose holdout is compared, in the place of an experiment
+	Answer      string   `json:"answer"`                 // A plain-language summary of the result for the first goal.
+	Winner      string   `json:"winner,omitempty"`       // The treatment, possibly the control, that beats all others. Set after the run has stopped.
+	BeatControl []string `json:"beat_control,omitempty"` // The treatments that beat the control on the first goal. Set after the run has stopped.
+	Warnings    []string `json:"warnings,omitempty"`     // Warnings about the data behind the result.
+	Experiment  string   `json:"experiment"`
+	// Set in a holdout report, whose two groups appear as treatments and whose time range appears as the run.
+	Domain      string           `json:"domain,omitempty"`
 	State       experiment.State `json:"state"`
 	Version     int64            `json:"version"`
 	Run         int              `json:"run"`
-	StartedAt   time.Time        `json:"started_at"`           // the run
-	StoppedAt   *time.Time       `json:"stopped_at,omitempty"` // the run; nil while it goes on
+	StartedAt   time.Time        `json:"started_at"`           // When the run started.
+	StoppedAt   *time.Time       `json:"stopped_at,omitempty"` // When the run stopped. Absent while it is running.
 	GeneratedAt time.Time        `json:"generated_at"`
-	Watermark   time.Time        `json:"watermark"`           // what was acknowledged before it counts
-	Place       *pipeline.Place  `json:"place,omitempty"`     // in what sinks get: just the changes up to it count
-	Source      *Source          `json:"source,omitempty"`    // nil: no sink was to answer
-	Tolerance   float64          `json:"tolerance_seconds"`   // by how much an event may be earlier than the exposure
-	AfterStop   float64          `json:"after_stop_seconds"`  // for how long events count after the stop
-	AsOf        *time.Time       `json:"as_of,omitempty"`     // only what had been received by then counts
-	MovedOut    bool             `json:"moved_out,omitempty"` // its events have left the database: it is as it was then
-	Alpha       float64          `json:"alpha"`               // error probability of the intervals
+	Watermark   time.Time        `json:"watermark"`           // All data that was acknowledged before this time is included.
+	Place       *pipeline.Place  `json:"place,omitempty"`     // If there are sinks, the report includes exactly the changes up to this offset.
+	Source      *Source          `json:"source,omitempty"`    // Which database computed the results. Absent unless a sink is configured for reports.
+	Tolerance   float64          `json:"tolerance_seconds"`   // How long before its unit's exposure an event may occur and still count.
+	AfterStop   float64          `json:"after_stop_seconds"`  // How long after the stop events still count.
+	AsOf        *time.Time       `json:"as_of,omitempty"`     // Only data that was received by this time is included.
+	MovedOut    bool             `json:"moved_out,omitempty"` // The run's events were archived, and the report shows the results at that time.
+	Alpha       float64          `json:"alpha"`               // The significance level of the tests and confidence intervals.
 	Method      Method           `json:"method"`
 	Treatments  []Treatment      `json:"treatments"`
 	LeftOut     LeftOutUnits     `json:"left_out"`
-	Edits       []Edit           `json:"edits,omitempty"` // of the run that bias its result
+	Edits       []Edit           `json:"edits,omitempty"` // Changes during the run that bias its result.
 	SRM         SRM              `json:"srm"`
 	Checks      *Checks          `json:"checks,omitempty"`
 	Metrics     []Metric         `json:"metrics"`
+	Analyses    []Analysis       `json:"analyses,omitempty"` // All analyses of a planned run.
 	Segments    []Segment        `json:"segments,omitempty"`
-	Differing   []Differing      `json:"differing,omitempty"` // whether effects differ between the segments
-	Days        []Day            `json:"days,omitempty"`      // since the exposure: does the effect last?
-	Outlook     *Outlook         `json:"outlook,omitempty"`   // if it was asked for
+	Breakdown   *Breakdown       `json:"breakdown,omitempty"` // When the property that defines the segments became known.
+	Differing   []Differing      `json:"differing,omitempty"` // Tests of whether the effects differ between segments.
+	Days        []Day            `json:"days,omitempty"`      // The results for each day after exposure.
+	Outlook     *Outlook         `json:"outlook,omitempty"`   // Present only on request.
 }
 
-// Exposed counts the units of all treatments that the metrics are of.
+// Exposed returns the number of exposed units in all treatments. The metrics are based on these units.
 func (r Report) Exposed() (units int64) {
 	for _, t := range r.Treatments {
 		units += t.Exposed
@@ -53,128 +56,152 @@ func (r Report) Exposed() (units int64) {
 	return units
 }
 
-// Differing tests whether a treatment has the same effect in all segments. Without it, an effect
-// in one of them says nothing about the others.
+// Differing tests whether a treatment has the same effect in all segments. An effect in one segment alone says nothing
+// about the others.
+//
+//openapi:name ReportDiffering
 type Differing struct {
 	Metric    string        `json:"metric"`
 	Treatment string        `json:"treatment"`
 	P         figure.Number `json:"p"`
-	Share     figure.Number `json:"share"` // of the variation between segments that chance does not explain
+	Share     figure.Number `json:"share"` // The share of the variation between segments that chance does not explain.
 }
 
-// Day is what units did on one day after their exposure.
+// Day holds the results for one day after each unit's exposure.
+//
+//openapi:name ReportDay
 type Day struct {
-	Day     int      `json:"day"` // 0 for the first 24 hours
+	Day     int      `json:"day"` // Day 0 is the first 24 hours.
 	Metrics []Metric `json:"metrics"`
 }
 
-// Segment is what a report says of the units with one value of a property.
+// Segment holds the results for the units that have one value of the requested property.
+//
+//openapi:name ReportSegment
 type Segment struct {
-	Segment    string      `json:"segment"`          // the value; empty for units without one
-	Others     int         `json:"others,omitempty"` // instead of one, so many that fewer units have
+	Segment    string      `json:"segment"`          // The value of the property. Empty for units without a value.
+	Others     int         `json:"others,omitempty"` // If set, the segment combines this many rare values.
 	Treatments []Treatment `json:"treatments"`
 	Metrics    []Metric    `json:"metrics"`
 }
 
-// Method is how the results are judged.
+// Method describes how the results are tested.
+//
+//openapi:name ReportMethod
 type Method struct {
-	// FixedHorizon has them judged once, when the run is over. Otherwise they hold whenever
-	// somebody looks.
-	FixedHorizon bool   `json:"fixed_horizon"`
-	Correction   string `json:"correction"`  // for several comparisons
-	Comparisons  int    `json:"comparisons"` // of treatments with the control, by all goals
+	FixedHorizon bool   `json:"fixed_horizon"`                     // The results are tested once, at the end of the run. Otherwise the tests are always valid.
+	Correction   string `json:"correction" jsonschema:"enum=holm"` // The correction for multiple comparisons.
+	Comparisons  int    `json:"comparisons"`                       // The number of comparisons with the control, over all goals.
 
 	Plan *Plan `json:"plan,omitempty"`
 }
 
-// Plan says how far a run is whose goals are judged at some shares of its planned units. Their
-// results are those of the last look; all else in the report is of now, and holds at any time.
-type Plan struct {
-	Units   int64      `json:"units"`
-	Exposed int64      `json:"exposed"` // by now
-	Looks   int        `json:"looks"`
-	Look    int        `json:"look"`           // the last one; 0: none yet
-	At      *time.Time `json:"at,omitempty"`   // of that
-	Next    int64      `json:"next,omitempty"` // units at the next one, if there is one
-}
-
-// Edit is a change of an experiment after which its units cannot be compared with those before.
+// Edit is a change to an experiment after which new units cannot be compared with earlier ones.
+//
+//openapi:name ReportEdit
 type Edit struct {
-	Version  int64     `json:"version"` // that it made
+	Version  int64     `json:"version"` // The version that the change created.
 	At       time.Time `json:"at"`
 	Author   string    `json:"author,omitempty"`
 	Field    string    `json:"field"`
-	Why      string    `json:"why"`                // it biases the result
-	Accepted bool      `json:"accepted,omitempty"` // somebody insisted on it
+	What     string    `json:"what,omitempty"`     // A clause that describes the change, unless the field was simply edited.
+	Why      string    `json:"why"`                // Why the change biases the result.
+	Accepted bool      `json:"accepted,omitempty"` // The author forced the change with accept_bias.
 }
 
 // Treatment counts the units of a treatment.
+//
+//openapi:name ReportTreatment
 type Treatment struct {
 	Treatment string        `json:"treatment"`
 	Control   bool          `json:"control"`
 	Weight    int           `json:"weight"`
-	Meant     figure.Number `json:"meant"` // share of the assigned units, by the weights that each came under
+	Meant     figure.Number `json:"meant" jsonschema:"optional"` // The expected share of the assigned units, given the weights at each assignment.
 	Assigned  int64         `json:"assigned"`
-	Exposed   int64         `json:"exposed"` // the units of all metrics
+	Exposed   int64         `json:"exposed"` // The exposed units, on which all metrics are based.
 }
 
-// LeftOutUnits counts the units that would be in the report but for a reason.
+// LeftOutUnits counts the units that a report excludes, by reason.
+//
+//openapi:name ReportUnitsLeftOut
 type LeftOutUnits struct {
-	Conflicting      int64 `json:"conflicting"`        // seen in two treatments
-	Overridden       int64 `json:"overridden"`         // shown the value of another experiment
-	ExposedAfterStop int64 `json:"exposed_after_stop"` // they count as assigned only
-	Excluded         int64 `json:"excluded"`           // taken out by hand, such as staff
+	Conflicting      int64 `json:"conflicting"`                      // Units that were seen in two treatments.
+	Overridden       int64 `json:"overridden" jsonschema:"optional"` // Units that were shown the value of another experiment.
+	ExposedAfterStop int64 `json:"exposed_after_stop"`               // These units count only as assigned.
+	Excluded         int64 `json:"excluded"`                         // Units that were excluded manually, such as staff.
 }
 
-// SRM tests the numbers of assigned units, and of those that were exposed, against the
-// weights that were in force when each was assigned. On a mismatch of either nothing
-// else in the report can be trusted.
+// SRM is the sample ratio mismatch check. It tests the numbers of assigned and exposed units against the weights that
+// were in force at each assignment. After a mismatch, no other result in the report can be trusted.
+//
+//openapi:name ReportSRM
 type SRM struct {
-	figure.ChiSquare // of the assigned units
+	figure.ChiSquare // The test of the assigned units.
 
-	Exposed  figure.ChiSquare `json:"exposed"`
-	Watched  figure.Number    `json:"p_watched"` // the smaller p-value of both that holds however often somebody looks
-	Mismatch bool             `json:"mismatch"`
+	Exposed  figure.ChiSquare `json:"exposed"`   // The same test for the exposed units.
+	Watched  figure.Number    `json:"p_watched"` // The smaller of the two always-valid p-values.
+	Mismatch bool             `json:"mismatch"`  // The assigned or the exposed units do not match the weights.
 }
 
-// Metric compares the treatments by what their units did.
+// Metric compares the treatments on one metric.
+//
+//openapi:name ReportMetric
 type Metric struct {
 	Metric string                `json:"metric"`
 	Kind   experiment.MetricKind `json:"kind"`
 	Event  string                `json:"event"`
 
 	LowerIsBetter bool     `json:"lower_is_better"`
-	Cap           *float64 `json:"cap,omitempty"` // what a unit counts as if it comes to more
+	Cap           *float64 `json:"cap,omitempty"` // A unit with a higher value counts as this value.
 
 	DefinedAs *experiment.Metric `json:"defined_as,omitempty"`
-	Answer    string             `json:"answer,omitempty"` // which treatments are better or worse by it
+	Answer    string             `json:"answer,omitempty"` // A plain-language summary of which treatments are better or worse.
 
-	Currency string        `json:"currency,omitempty"` // of most sales; values are in its minor units
-	Problem  string        `json:"problem,omitempty"`  // why the results say nothing, or why there are none
+	Currency string        `json:"currency,omitempty"` // The currency of most sales. Values are in its minor units.
+	Problem  string        `json:"problem,omitempty"`  // Why the results are missing or meaningless.
 	Results  []Result      `json:"results"`
-	Others   []InCurrency  `json:"other_currencies,omitempty"`
+	Others   []InCurrency  `json:"other_currencies,omitempty"` // The results for sales in each other currency.
 	LeftOut  LeftOutEvents `json:"left_out"`
 	Unsigned *Unsigned     `json:"unsigned,omitempty"`
 
-	Factors []FactorEffect `json:"factors,omitempty"` // of a factorial experiment
+	Factors []FactorEffect `json:"factors,omitempty"` // The effects of the factors of a factorial experiment.
+
+	HeadToHead []HeadToHead `json:"head_to_head,omitempty"` // For the first goal, if a treatment beats the control: the leader against each other treatment.
 }
 
-// FactorEffect is what a factor does on average over the others, or what several do together
-// beyond that.
+// HeadToHead compares two treatments over the periods in which both were enrolling units.
+//
+//openapi:name ReportHeadToHead
+type HeadToHead struct {
+	Treatment string        `json:"treatment"`
+	Against   string        `json:"against"`
+	Value     figure.Number `json:"value"`  // The value of the treatment. Null if the two share no period.
+	Other     figure.Number `json:"other"`  // The value of the treatment that it is compared against.
+	P         figure.Number `json:"p"`      // The p-value by the report's method.
+	Better    bool          `json:"better"` // The test shows that the treatment is better, or the other treatment is worse than the control.
+}
+
+// FactorEffect is the main effect of one factor, or the interaction of several.
+//
+//openapi:name ReportFactorEffect
 type FactorEffect struct {
 	Factors   []string        `json:"factors"`
-	P         figure.Number   `json:"p"` // that they do nothing
+	P         figure.Number   `json:"p"` // The p-value for the hypothesis of no effect.
 	Contrasts []LevelContrast `json:"contrasts"`
 }
 
-// LevelContrast compares levels of factors with the first of each.
+// LevelContrast compares levels of factors with the first level of each factor.
+//
+//openapi:name ReportContrast
 type LevelContrast struct {
 	Levels     []experiment.Value `json:"levels"`
 	Difference figure.Effect      `json:"difference"`
 	P          figure.Number      `json:"p"`
 }
 
-// InCurrency are the results of sales in one more currency. Currencies are never added up.
+// InCurrency holds the results for sales in one additional currency. Currencies are never added up.
+//
+//openapi:name ReportInCurrency
 type InCurrency struct {
 	Currency string    `json:"currency"`
 	Cap      *float64  `json:"cap,omitempty"`
@@ -182,108 +209,124 @@ type InCurrency struct {
 	Unsigned *Unsigned `json:"unsigned,omitempty"`
 }
 
-// Unsigned is how much of a metric comes from pages without a signed unit, which anybody can speak for.
+// Unsigned measures how much of a metric comes from browsers without a signed user token. Anyone can send such events.
+//
+//openapi:name ReportUnsigned
 type Unsigned struct {
-	Share  float64 `json:"share"`            // of what it adds up, regardless of sign; else of its events, or of a funnel's units
-	Amount int64   `json:"amount,omitempty"` // of money, in minor units: purchases plus refunds
+	Share  float64 `json:"share"`            // The share of the metric's absolute sum, or else of its events, or of a funnel's units.
+	Amount int64   `json:"amount,omitempty"` // Purchases plus refunds, in minor units.
 }
 
-// LeftOutEvents counts the events of exposed units that a metric does not use.
+// LeftOutEvents counts the events of exposed units that a metric excludes, by reason.
+//
+//openapi:name ReportEventsLeftOut
 type LeftOutEvents struct {
 	BeforeExposure int64 `json:"before_exposure"`
 	AfterStop      int64 `json:"after_stop"`
-	WithoutValue   int64 `json:"without_value"` // where the metric is a mean of values
-	Corrected      int64 `json:"corrected"`     // totals of orders that have a later one
-	Cancelled      int64 `json:"cancelled"`     // orders that came to nothing
-	WithoutOrder   int64 `json:"without_order"` // refunds of orders that nobody reported
-	OutOfRange     int64 `json:"out_of_range"`  // with a number above experiment.MaxAmount or MaxValue
-	OpenWindow     int64 `json:"open_window"`   // units, not events: they may yet act within the metric's window
+	WithoutValue   int64 `json:"without_value"` // Events without a value, if the metric is a mean.
+	Corrected      int64 `json:"corrected"`     // Order totals that a later total replaced.
+	Cancelled      int64 `json:"cancelled"`     // Orders that were cancelled or refunded in full.
+	WithoutOrder   int64 `json:"without_order"` // Refunds of unknown orders.
+	OutOfRange     int64 `json:"out_of_range"`  // Events with an amount or a value beyond the limits.
+	OpenWindow     int64 `json:"open_window"`   // The number of units, not events, whose metric window is still open.
 }
 
-// Result is a metric of one treatment.
+// Result is the value of a metric for one treatment.
+//
+//openapi:name ReportResult
 type Result struct {
 	Treatment string `json:"treatment"`
 	Units     int64  `json:"units"`
-	Converted int64  `json:"converted"` // units with at least one such event
-	Capped    int64  `json:"capped"`    // units that came to more than the cap
+	Converted int64  `json:"converted"` // Units with at least one matching event.
+	Capped    int64  `json:"capped"`    // Units whose value exceeded the cap.
 
-	Steps []int64 `json:"steps,omitempty"` // units that took each step of a funnel
-	// Value is the share of units that converted, or else the mean per unit.
-	Value      figure.Number `json:"value"`
+	Steps      []int64       `json:"steps,omitempty"` // The number of units that reached each step of a funnel.
+	Value      figure.Number `json:"value"`           // The conversion rate, or else the mean per unit.
 	Variance   figure.Number `json:"variance"`
-	Comparison *Comparison   `json:"comparison,omitempty"` // with the control; absent for itself
+	Comparison *Comparison   `json:"comparison,omitempty"` // The comparison with the control. Absent for the control.
 
-	// Weighted is Value where the weights have changed: each period of equal weights counts the
-	// same in all treatments. It is what they are compared by, and what people are shown.
+	// If the weights have changed, the value that is compared and displayed. Each period of constant weights counts the same in all
+	// treatments.
 	Weighted *figure.Number `json:"weighted,omitempty"`
 }
 
-// Test names how a comparison was made.
+// Test identifies the statistical test of a comparison.
 type Test string
 
-// Tests.
+// The statistical tests.
 const (
-	TestPooledZ Test = "pooled_z" // of two proportions
-	TestWelchT  Test = "welch_t"  // of two means
-	TestDelta   Test = "delta"    // of two ratios
-	TestRanks   Test = "ranks"    // of two quantiles
+	TestPooledZ Test = "pooled_z" // compares two proportions
+	TestWelchT  Test = "welch_t"  // compares two means
+	TestDelta   Test = "delta"    // compares two ratios
+	TestRanks   Test = "ranks"    // compares two quantiles
 
-	TestStratifiedZ Test = "stratified_z" // of any of these, within periods of equal weights
+	TestStratifiedZ Test = "stratified_z" // compares any of these within periods of constant weights
 )
 
-// Comparison is the effect of a treatment: its value minus that of the control,
-// and relative to it.
+// Comparison is the effect of a treatment: the absolute and the relative difference from the control.
+//
+//openapi:name ReportComparison
 type Comparison struct {
-	Test       Test          `json:"test"`
+	Test       Test          `json:"test" jsonschema:"enum=pooled_z,enum=welch_t,enum=delta,enum=ranks,enum=stratified_z"`
 	Difference figure.Effect `json:"difference"`
 	Lift       figure.Effect `json:"lift"`
 	Statistic  figure.Number `json:"statistic"`
-	DF         figure.Number `json:"df"` // of a t test
+	DF         figure.Number `json:"df"` // The degrees of freedom of a t-test.
 	P          figure.Number `json:"p"`
 
-	Adjusted   *Adjusted   `json:"adjusted,omitempty"` // for what units did before their exposure
+	Adjusted   *Adjusted   `json:"adjusted,omitempty"`
 	Watched    *Watched    `json:"watched,omitempty"`
 	Stratified *Stratified `json:"stratified,omitempty"`
 
-	// Decisive is the p-value that decides: by the report's method, and for a goal corrected for
-	// all comparisons.
+	// The p-value that decides, by the report's method. For a goal, it is corrected for multiple comparisons.
 	Decisive  figure.Number `json:"p_decisive"`
-	Intervals *Intervals    `json:"intervals_decisive,omitempty"` // that go with it
-	Likely    figure.Number `json:"likely_better"`                // the chance of it in Bayes' sense, corrected for nothing
-	Withheld  Withheld      `json:"withheld,omitempty"`
+	Intervals *Intervals    `json:"intervals_decisive,omitempty"`
+	Likely    figure.Number `json:"likely_better" jsonschema:"optional"`                       // The Bayesian chance to beat the control, without any correction.
+	Withheld  Withheld      `json:"withheld,omitempty" jsonschema:"enum=too_few,enum=not_yet"` // Why there is no verdict: there is too little data, or the method tests later.
+
+	Earlier *EarlierVerdict `json:"earlier_verdict,omitempty"` // Only for a goal of a planned run.
 }
 
-// Withheld is why a comparison has no interval and no p-value that tell something.
+// Withheld is the reason why a comparison has no meaningful interval and p-value.
 type Withheld string
 
-// Reasons to say nothing.
+// The reasons to withhold a result.
 const (
-	TooFew Withheld = "too_few" // an interval would tell nothing
-	NotYet Withheld = "not_yet" // the method judges later; not even the effect is shown
+	TooFew Withheld = "too_few" // too little data for a meaningful interval
+	NotYet Withheld = "not_yet" // the test is evaluated later, and even the estimate is hidden until then
 )
 
-// Intervals leave out no effect just where the p-value that decides is below the report's alpha.
+// Intervals holds the confidence intervals of the deciding p-value. They exclude zero exactly when that p-value is
+// below alpha.
+//
+//openapi:name ReportIntervals
 type Intervals struct {
 	Difference figure.Interval `json:"difference"`
 	Lift       figure.Interval `json:"lift"`
 }
 
-// Stratified is a comparison within the periods of equal weights in which both treatments got units.
+// Stratified is a comparison within the periods of constant weights in which both treatments received units.
+//
+//openapi:name ReportStratified
 type Stratified struct {
 	Periods int           `json:"periods"`
-	Control figure.Number `json:"control"` // its weighted value in these
+	Control figure.Number `json:"control"` // The weighted value of the control in these periods.
 }
 
-// Adjusted is an effect after what units did before their exposure has been taken out of it.
+// Adjusted is the effect after adjusting for the units' behavior before exposure (CUPED).
+//
+//openapi:name ReportAdjusted
 type Adjusted struct {
 	Difference figure.Effect `json:"difference"`
 	Lift       figure.Effect `json:"lift"`
 	P          figure.Number `json:"p"`
-	Reduction  figure.Number `json:"variance_reduction"` // of the difference, as a share
+	Reduction  figure.Number `json:"variance_reduction"` // The share by which the variance of the difference was reduced.
 }
 
-// Watched is what an effect can be said to be at any time, however often somebody looks. It is
-// that of Adjusted, if there is one.
+// Watched holds the always-valid (sequential) intervals and p-value. They refer to the adjusted effect, if there is
+// one.
+//
+//openapi:name ReportWatched
 type Watched struct {
 	Difference figure.Interval `json:"difference"`
 	Lift       figure.Interval `json:"lift"`

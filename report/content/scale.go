@@ -9,15 +9,16 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Scale words the figures of a metric, with their unit and precision. Every text, page and chart
-// takes them from here.
+// Scale formats the values of a metric with their unit and precision, for all texts, pages and charts.
+//
+//openapi:inline
 type Scale struct {
-	Kind     experiment.MetricKind
-	Currency string
-	Relative bool // changes are told as lifts, not as differences
+	Kind     experiment.MetricKind `json:"kind"`               // The kind of the metric.
+	Currency string                `json:"currency,omitempty"` // Values are in the minor units of this currency.
+	Relative bool                  `json:"relative"`           // Changes are shown as lifts, not as differences.
 }
 
-// Value is such as 16.9 %, 12.35 EUR or 52.46.
+// Value formats a metric's value, such as 16.9 %, 12.35 EUR or 52.46.
 func (s Scale) Value(n figure.Number) string {
 	switch {
 	case !n.Defined:
@@ -25,49 +26,54 @@ func (s Scale) Value(n figure.Number) string {
 	case s.Kind.Traits().Share:
 		return words.Percent(n.Value)
 	}
-	return strings.TrimSpace(s.bare(n.Value) + " " + s.Currency)
+	return strings.TrimSpace(s.formatNumber(n.Value) + " " + s.Currency)
 }
 
-// Change is a lift or a difference with its sign, such as +28.8 %, -20 points or -6.62 EUR.
+// Change formats a lift or a difference with its sign, such as +28.8 %, -20 points or -6.62 EUR.
 func (s Scale) Change(v float64) string {
-	if s.Relative {
-		return signed(words.Percent(v))
+	const roundingError = 1e-13 // weighting equal rates leaves a difference of about 1e-16
+	if math.Abs(v) < roundingError {
+		v = 0
 	}
-	return strings.TrimSpace(signed(s.bare(v)) + " " + s.unit())
+	if s.Relative {
+		return withSign(words.Percent(v))
+	}
+	return strings.TrimSpace(withSign(s.formatNumber(v)) + " " + s.differenceUnit())
 }
 
-// Effect returns the one that changes are told by.
+// Effect returns the effect to display: the lift if s is relative, and otherwise the difference. An unreadably wide
+// interval of the lift is dropped.
 func (s Scale) Effect(difference, lift figure.Effect) figure.Effect {
 	if !s.Relative {
 		return difference
 	}
-	if !readable(lift) {
+	if !isReadableLift(lift) {
 		lift.Interval = figure.Interval{}
 	}
 	return lift
 }
 
-// unit is that of a difference.
-func (s Scale) unit() string {
+// differenceUnit returns the unit of measurement of a difference.
+func (s Scale) differenceUnit() string {
 	if s.Kind.Traits().Share {
 		return "points"
 	}
 	return s.Currency
 }
 
-// bare is a value or a difference without its unit.
-func (s Scale) bare(v float64) string {
+// formatNumber formats a value or a difference without its unit of measurement.
+func (s Scale) formatNumber(v float64) string {
 	switch {
 	case s.Currency != "":
-		return amount(v, s.Currency)
+		return formatAmount(v, s.Currency)
 	case s.Kind.Traits().Share:
 		return words.Compact(100*v, 3)
 	}
 	return words.Compact(v, 4)
 }
 
-// size is an effect with its interval, if it has one.
-func (s Scale) size(difference, lift figure.Effect) string {
+// formatEffect formats an effect, with its interval if the interval is defined.
+func (s Scale) formatEffect(difference, lift figure.Effect) string {
 	e := s.Effect(difference, lift)
 	switch {
 	case !e.Estimate.Defined:
@@ -78,19 +84,20 @@ func (s Scale) size(difference, lift figure.Effect) string {
 	return s.Change(e.Estimate.Value) + " [" + s.Change(e.Interval.Low) + ", " + s.Change(e.Interval.High) + "]"
 }
 
-// readable reports whether a lift has an interval that people can take in. Against a control of
-// next to nothing it has thousands of percent.
-func readable(lift figure.Effect) bool {
+// isReadableLift reports whether a lift has an interval within ±1,000 %. A control value near zero produces intervals
+// of thousands of percent, which are useless to readers.
+func isReadableLift(lift figure.Effect) bool {
 	const most = 10
 	return lift.Estimate.Defined && lift.Interval.Defined && max(lift.Interval.High, -lift.Interval.Low) <= most
 }
 
-// relative reports whether results are told by their lifts: if each with an interval has one.
-func relative(results []HistoryResult) bool {
+// shouldShowLifts reports whether results should be displayed as lifts rather than differences. That requires at least
+// one result with an interval, and a readable lift for every such result.
+func shouldShowLifts(results []HistoryResult) bool {
 	some := false
 	for _, r := range results {
 		if r.Difference != nil && r.Difference.Interval.Defined {
-			if some = readable(*r.Lift); !some {
+			if some = isReadableLift(*r.Lift); !some {
 				return false
 			}
 		}
@@ -98,23 +105,23 @@ func relative(results []HistoryResult) bool {
 	return some
 }
 
-// Scale returns that of the results of m, which were judged by a method.
+// Scale returns the scale for the results of m, which were tested with the given method.
 func (m Metric) Scale(by Method) Scale {
 	results := make([]HistoryResult, len(m.Results))
 	for i, r := range m.Results {
-		results[i] = r.told(by)
+		results[i] = r.displayResult(by)
 	}
-	return Scale{Kind: m.Kind, Currency: m.Currency, Relative: relative(results)}
+	return Scale{Kind: m.Kind, Currency: m.Currency, Relative: shouldShowLifts(results)}
 }
 
-// Scale returns that of all days: the one of the last.
+// Scale returns the scale for all days, which the last day's results determine.
 func (m MetricHistory) Scale() Scale {
-	return Scale{Kind: m.Kind, Currency: m.Currency, Relative: len(m.Days) > 0 && relative(m.Days[len(m.Days)-1].Results)}
+	return Scale{Kind: m.Kind, Currency: m.Currency, Relative: len(m.Days) > 0 && shouldShowLifts(m.Days[len(m.Days)-1].Results)}
 }
 
-// amount prints one in minor units in those of its currency, such as 19.99, in at most nine
-// columns. Of a few cents it keeps the digits that matter, as means differ by less than one.
-func amount(minor float64, currency string) string {
+// formatAmount formats an amount, given in minor units, in major units (such as 19.99) and in at most nine columns.
+// Amounts of a few cents keep three significant digits, because such means differ by less than a cent.
+func formatAmount(minor float64, currency string) string {
 	const width = 9
 	v := minor / math.Pow10(words.CurrencyDigits(currency))
 	if a := math.Abs(minor); a < 10 && a > 0 && a != math.Trunc(a) {
@@ -132,14 +139,14 @@ func amount(minor float64, currency string) string {
 	return words.Compact(v, 3)
 }
 
-func signed(text string) string {
+func withSign(text string) string {
 	if number, _, _ := strings.Cut(text, " "); strings.HasPrefix(text, "-") || strings.Trim(number, "0.") == "" {
 		return text
 	}
 	return "+" + text
 }
 
-// Likelihood is how likely something is, in whole percent and never certain.
+// Likelihood formats a probability in whole percent. It never returns 0 % or 100 %.
 func Likelihood(n figure.Number) string {
 	switch {
 	case !n.Defined:

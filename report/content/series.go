@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Period is what a Series has figures of.
+// Period is the granularity of a Series.
 type Period string
 
 // Periods. Weeks begin on Monday.
@@ -22,14 +22,14 @@ const (
 	ByMonth Period = "month"
 )
 
-// SeriesQuery chooses what a Series tells. The zero value asks for the last 30 days.
+// SeriesQuery selects the content of a Series. The zero value requests the last 30 days.
 type SeriesQuery struct {
-	By         Period   // "": ByDay
-	TimeZone   string   // whose days these are: a name such as Europe/Berlin; "": UTC
-	From, To   string   // dates such as 2026-01-31, To exclusive; "": the service chooses
-	Experiment string   // figures of its units, by treatment; "": of all units
-	Event      string   // a type of event to count besides
-	Settings   Settings // AsOf and, of Experiment, Run, Tolerance, AfterStop and Conflicting: the others are for reports alone
+	By         Period   // "" means ByDay
+	TimeZone   string   // time zone of the days, such as Europe/Berlin; "" means UTC
+	From, To   string   // dates such as 2026-01-31, To exclusive; "" means the service's default
+	Experiment string   // restricts the series to this experiment's units, by treatment; "" means all units
+	Event      string   // an additional event type to count
+	Settings   Settings // only AsOf applies and, with Experiment, also Run, Tolerance, AfterStop and Conflicting
 }
 
 // Names of the query parameters.
@@ -42,8 +42,8 @@ const (
 	eventParam      = "event"
 )
 
-// ParseSeriesQuery reads the query of a request for a Series. It returns an
-// *experiment.InvalidError. Whether there are such periods and days, who makes a Series judges.
+// ParseSeriesQuery parses the URL query of a Series request. Errors are of type *experiment.InvalidError. It does not
+// validate the period or the dates.
 func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 	out := SeriesQuery{
 		By: Period(q.Get(byParam)), TimeZone: q.Get(timeZoneParam), From: q.Get(fromParam), To: q.Get(toParam),
@@ -61,7 +61,7 @@ func ParseSeriesQuery(q url.Values) (SeriesQuery, error) {
 	return out, err
 }
 
-// Query is what ParseSeriesQuery reads as s.
+// Query encodes s as a URL query. It is the inverse of ParseSeriesQuery.
 func (s SeriesQuery) Query() url.Values {
 	s.Settings.By, s.Settings.Days, s.Settings.Afresh = "", 0, false
 	q := s.Settings.Query()
@@ -75,68 +75,66 @@ func (s SeriesQuery) Query() url.Values {
 	return q
 }
 
-// Series are the figures of one period after the other.
+// Series is a time series of sessions, units, orders and sales.
 type Series struct {
-	By          Period     `json:"by"`
+	By          Period     `json:"by" jsonschema:"enum=day,enum=week,enum=month"`
 	TimeZone    string     `json:"tz"`
-	From        string     `json:"from"` // the first day of the first period
-	To          string     `json:"to"`   // the day after the last one
+	From        string     `json:"from" jsonschema:"format=date"` // The first day of the first period.
+	To          string     `json:"to" jsonschema:"format=date"`   // The day after the last period.
 	Experiment  string     `json:"experiment,omitempty"`
-	Run         int        `json:"run,omitempty"` // of the experiment
+	Run         int        `json:"run,omitempty"` // The run of the experiment.
 	Event       string     `json:"event,omitempty"`
 	GeneratedAt time.Time  `json:"generated_at"`
-	AsOf        *time.Time `json:"as_of,omitempty"`    // only what had been received by then counts
-	Problems    []string   `json:"problems,omitempty"` // why figures are 0 that may not be meant to be
+	AsOf        *time.Time `json:"as_of,omitempty"`    // Only data that was received by this time is included.
+	Problems    []string   `json:"problems,omitempty"` // Explanations of values that may be unexpectedly 0.
 
-	// Points has every period, also those in which nothing happened. Of an experiment each has
-	// a point for every treatment.
+	// Every period in order, including empty ones. For an experiment, each period has a point per treatment.
 	Points []SeriesPoint `json:"points"`
 }
 
-// SeriesPoint is what happened in one period.
+// SeriesPoint holds the totals of one period.
 type SeriesPoint struct {
-	Date      string `json:"date"`                // its first day
-	Treatment string `json:"treatment,omitempty"` // of an experiment
-	Sessions  int64  `json:"sessions"`
-	Units     int64  `json:"units"`            // that had any event
-	Events    *int64 `json:"events,omitempty"` // of the type that was asked for
-	Orders    int64  `json:"orders"`           // that were placed then, and not cancelled later
-	Buyers    int64  `json:"buyers"`           // units that placed them
+	Date      string `json:"date" jsonschema:"format=date"` // The first day of the period.
+	Treatment string `json:"treatment,omitempty"`           // Set only in the series of an experiment.
+	Sessions  int64  `json:"sessions"`                      // The number of events of the type session.
+	Units     int64  `json:"units"`                         // The number of units with any event.
+	Events    *int64 `json:"events,omitempty"`              // The number of events of the requested type.
+	Orders    int64  `json:"orders"`                        // Orders placed in the period, except those later cancelled or refunded in full.
+	Buyers    int64  `json:"buyers"`                        // The number of units that placed those orders.
 
-	// Money has all currencies of the Series in the same order, that of most orders first. There
-	// is always one; its name is empty if nothing was sold.
+	// At least one entry. Every point lists all currencies of the series, starting with the one with most orders.
 	Money []SeriesMoney `json:"money"`
 }
 
-// SeriesMoney is what the orders of a period have come to in one currency, in its minor units.
+// SeriesMoney holds the current totals of a period's orders in one currency, in minor units.
 type SeriesMoney struct {
-	Currency   string `json:"currency"`
+	Currency   string `json:"currency"` // Empty if the series has no sales.
 	Orders     int64  `json:"orders"`
 	ItemsTotal int64  `json:"items_total"`
 	Discounts  int64  `json:"discounts"`
-	Sales      int64  `json:"sales"` // items total - discounts
+	Sales      int64  `json:"sales"` // The items total minus the discounts.
 }
 
-// WriteCSV prints the table of s, with amounts in minor units.
+// WriteCSV writes s as CSV, with amounts in minor units.
 func (s Series) WriteCSV(w io.Writer) error {
 	return writeCSV(w, s.Table(func(minor int64, _ string) string { return strconv.FormatInt(minor, 10) }))
 }
 
-// WriteSheet is WriteCSV with amounts as people write them, such as 19.99.
+// WriteSheet is like WriteCSV, but writes amounts in major units, such as 19.99.
 func (s Series) WriteSheet(w io.Writer) error { return writeCSV(w, s.Table(words.PlainAmount)) }
 
 func writeCSV(w io.Writer, table [][]string) error {
 	out := csv.NewWriter(w)
 	for _, line := range table {
-		_ = out.Write(sheet.EscapeFormulas(line)) // Error tells
+		_ = out.Write(sheet.EscapeFormulas(line)) // out.Error reports any failure below
 	}
 	out.Flush()
 	return out.Error()
 }
 
-// Table returns the names of columns, and below them a line for each point. Every further
-// currency has a line of its own, in which is empty what is not about money: so the sum of a
-// column counts nothing twice. What was not asked for has no column.
+// Table returns a header row and a row for each point. Each additional currency gets its own row, in which the
+// non-monetary counts are empty, so that summing a column counts nothing twice. The treatment and events columns are
+// present only if they were requested.
 func (s Series) Table(amount func(minor int64, currency string) string) [][]string {
 	row := func(date, treatment string, sessions, units, events, buyers string, money ...string) []string {
 		cells := []string{date}

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// DefaultTolerance is by how much an event may be earlier than the exposure of its unit
-// and still count: clocks differ, and many programs send whole seconds.
+// DefaultTolerance is how long before its unit's exposure an event may occur and still count. It allows for clock skew
+// and for clients that send timestamps in whole seconds.
 const DefaultTolerance = time.Minute
 
 // Bounds of Settings.
@@ -21,17 +21,17 @@ const (
 	maxDays      = 28
 )
 
-// Settings choose what a report counts. The zero value is what most people want.
+// Settings select the data that a report includes. The zero value gives the standard report.
 type Settings struct {
-	Run         int            // its number; 0: the latest
-	Tolerance   *time.Duration // nil: DefaultTolerance
-	AfterStop   time.Duration  // for how long events count after the run was stopped
-	Conflicting bool           // count units seen in two treatments, in the one they have
-	AsOf        *time.Time     // only what had been received by then; nil: all
-	By          string         // a property of events, by whose values units are told apart too
-	Days        int            // tell apart so many days after the exposure
-	Afresh      bool           // from the events themselves, where sums of them are kept
-	Outlook     bool           // say also when there will be an answer, and with what power
+	Run         int            // run number; 0 means the latest run
+	Tolerance   *time.Duration // nil means DefaultTolerance
+	AfterStop   time.Duration  // how long after the stop events still count
+	Conflicting bool           // include units seen in two treatments, under their assigned treatment
+	AsOf        *time.Time     // include only data received by this time; nil means all data
+	By          string         // an event property by which to break down the results
+	Days        int            // number of days after exposure for which to report daily results
+	Afresh      bool           // recompute from raw events, even if incremental aggregates exist
+	Outlook     bool           // also estimate the time to a verdict and the power
 }
 
 // Names of the query parameters.
@@ -47,21 +47,20 @@ const (
 	runParam         = "run"
 )
 
-// ParseSettings reads the query of a request for a report. It returns an
-// *experiment.InvalidError.
+// ParseSettings parses the URL query of a report request. Errors are of type *experiment.InvalidError.
 func ParseSettings(q url.Values) (Settings, error) {
 	var s Settings
-	tolerance, given, err := seconds(q, toleranceParam, maxTolerance)
+	tolerance, given, err := parseSeconds(q, toleranceParam, maxTolerance)
 	if err != nil {
 		return s, err
 	}
 	if given {
 		s.Tolerance = &tolerance
 	}
-	if s.AfterStop, _, err = seconds(q, afterStopParam, maxAfterStop); err != nil {
+	if s.AfterStop, _, err = parseSeconds(q, afterStopParam, maxAfterStop); err != nil {
 		return s, err
 	}
-	if err := parseSwitches(q, &s); err != nil {
+	if err := parseBoolParams(q, &s); err != nil {
 		return s, err
 	}
 	if text := q.Get(runParam); text != "" {
@@ -87,7 +86,7 @@ func ParseSettings(q url.Values) (Settings, error) {
 	return s, nil
 }
 
-func seconds(q url.Values, name string, most time.Duration) (d time.Duration, given bool, err error) {
+func parseSeconds(q url.Values, name string, most time.Duration) (d time.Duration, given bool, err error) {
 	text := q.Get(name)
 	if text == "" {
 		return 0, false, nil
@@ -99,7 +98,7 @@ func seconds(q url.Values, name string, most time.Duration) (d time.Duration, gi
 	return time.Duration(n * float64(time.Second)), true, nil
 }
 
-// Query is what ParseSettings reads as s.
+// Query encodes s as a URL query. It is the inverse of ParseSettings.
 func (s Settings) Query() url.Values {
 	q := url.Values{}
 	if s.Run != 0 {
@@ -134,7 +133,7 @@ func (s Settings) Query() url.Values {
 
 func secondsText(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 
-func parseSwitches(q url.Values, s *Settings) (err error) {
+func parseBoolParams(q url.Values, s *Settings) (err error) {
 	for name, into := range map[string]*bool{conflictingParam: &s.Conflicting, afreshParam: &s.Afresh, outlookParam: &s.Outlook} {
 		if text := q.Get(name); text != "" {
 			if *into, err = strconv.ParseBool(text); err != nil {

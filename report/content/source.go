@@ -5,21 +5,24 @@ import (
 	"strings"
 )
 
-// Where figures can be from.
+// The databases that can compute a report.
 const (
 	FromClickHouse = "clickhouse"
 	FromPostgreSQL = "postgresql"
 )
 
-// Source says where the figures of a report are from that a sink was to answer.
+// Source says which database computed a report that was meant to be read from a sink.
+//
+//openapi:inline
 type Source struct {
-	From   string   `json:"from"`
+	From   string   `json:"from"` // Either clickhouse or postgresql.
 	Sink   string   `json:"sink"`
-	Except []string `json:"except,omitempty"` // metrics that are from PostgreSQL all the same, at the same place
-	Why    string   `json:"why,omitempty"`    // none is from the sink
+	Except []string `json:"except,omitempty"` // Metrics that PostgreSQL computed instead of the sink, at the same offset.
+	Why    string   `json:"why,omitempty"`    // Why no result comes from the sink.
 }
 
-// Origin says up to which place the report counts and where its figures are from, or is "" without sinks.
+// Origin describes the export offset that the report covers and the database that computed the results. It returns ""
+// if there are no sinks.
 func (r Report) Origin() string {
 	var parts []string
 	if r.Place != nil {

@@ -11,10 +11,13 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// nameWidth is the room for the name of a treatment in 80 columns.
+// nameWidth is the width of the treatment column in the 80-column text report.
 const nameWidth = 17
 
-const minute = "2006-01-02 15:04 UTC"
+const (
+	minuteLayout = "2006-01-02 15:04 UTC"
+	secondLayout = "2006-01-02 15:04:05 UTC"
+)
 
 // WriteText prints the report in lines of at most 80 columns.
 func (r Report) WriteText(w io.Writer) error {
@@ -23,6 +26,9 @@ func (r Report) WriteText(w io.Writer) error {
 	writeParagraph(&b, "", r.Answer)
 	if p := r.Method.Plan; p != nil {
 		writeParagraph(&b, "", p.Text())
+	}
+	if r.Watermark.Before(r.GeneratedAt) && !r.Watermark.IsZero() && !r.MovedOut {
+		writeParagraph(&b, "", "Counted up to "+r.Watermark.UTC().Format(secondLayout)+". Data that arrived later are not in these figures.")
 	}
 	for _, warning := range r.Warnings {
 		writeParagraph(&b, "", warning)
@@ -59,7 +65,8 @@ func (r Report) WriteText(w io.Writer) error {
 	for _, m := range r.Metrics {
 		r.writeMetric(&b, m)
 	}
-	r.writeDiffering(&b)
+	writeAnalyses(&b, r.AnalysisSummaries())
+	r.writeHeterogeneity(&b)
 	r.writeDays(&b)
 	for _, s := range r.Segments {
 		r.writeSegment(&b, s)
@@ -73,9 +80,9 @@ func (r Report) writeTimes(b *strings.Builder) {
 	if r.Domain != "" {
 		begin, end = "units seen from ", " to "
 	}
-	b.WriteString(begin + r.StartedAt.UTC().Format(minute))
+	b.WriteString(begin + r.StartedAt.UTC().Format(minuteLayout))
 	if r.StoppedAt != nil {
-		b.WriteString(end + r.StoppedAt.UTC().Format(minute))
+		b.WriteString(end + r.StoppedAt.UTC().Format(minuteLayout))
 	}
 }
 
@@ -90,15 +97,15 @@ func (r Report) writeSegment(b *strings.Builder, s Segment) {
 	fmt.Fprintf(b, "\n== %s ==\n", shorten(name, 60))
 	for _, m := range s.Metrics {
 		fmt.Fprintf(b, "\n%s\n", m.Metric)
-		m.LeftOut = LeftOutEvents{} // the whole tells of them
+		m.LeftOut = LeftOutEvents{} // exclusions are listed once, for the whole report
 		r.writeResults(b, m)
 	}
 }
 
 func (s SRM) text() string {
-	text := "split: " + splitText(s.ChiSquare, s.Mismatch) + "\n"
+	text := "split: " + srmText(s.ChiSquare, s.Mismatch) + "\n"
 	if s.Exposed.P.Defined {
-		text += "split of exposed units: " + splitText(s.Exposed, s.Mismatch) + "\n"
+		text += "split of exposed units: " + srmText(s.Exposed, s.Mismatch) + "\n"
 	}
 	if s.Mismatch {
 		text += "The units are not split as the weights say: do not trust what follows.\n"
@@ -106,8 +113,8 @@ func (s SRM) text() string {
 	return text
 }
 
-func splitText(c figure.ChiSquare, mismatch bool) string {
-	test := fmt.Sprintf("(chi-square %s, df %d, p %s)", number(c.Statistic, 4), c.DF, pValue(c.P))
+func srmText(c figure.ChiSquare, mismatch bool) string {
+	test := fmt.Sprintf("(chi-square %s, df %d, p %s)", formatNumber(c.Statistic, 4), c.DF, pValue(c.P))
 	switch {
 	case c.Mismatch() && mismatch:
 		return "MISMATCH " + test + "."
@@ -119,9 +126,9 @@ func splitText(c figure.ChiSquare, mismatch bool) string {
 	return "as the weights say " + test
 }
 
-// Text says for which looks intervals and p-values hold.
+// Text explains when the method's intervals and p-values are valid.
 func (m Method) Text() string {
-	if m.Correction == "" { // of a server that did not tell
+	if m.Correction == "" { // the server did not report its method
 		return ""
 	}
 	text := "Intervals and p-values hold whenever you look."
@@ -129,7 +136,7 @@ func (m Method) Text() string {
 		text = "Intervals and p-values hold once, when the run is over."
 	}
 	if m.Plan != nil {
-		text = "Intervals and p-values hold for the planned looks where they are of goals, and else whenever you look."
+		text = "Intervals and p-values of goals allow for the planned analyses; all others hold whenever you look."
 	}
 	if m.Comparisons > 1 {
 		text += fmt.Sprintf(" Those of goals are corrected for %d comparisons.", m.Comparisons)
@@ -145,7 +152,7 @@ func (r Report) writeMetric(b *strings.Builder, m Metric) {
 	}
 	if m.Problem != "" {
 		writeParagraph(b, "  ", "no result: "+m.Problem)
-		for _, line := range r.eventsLeftOut(m.LeftOut) {
+		for _, line := range r.excludedEventLines(m.LeftOut) {
 			writeParagraph(b, "  ", line)
 		}
 		return
@@ -154,27 +161,28 @@ func (r Report) writeMetric(b *strings.Builder, m Metric) {
 	shown, rest := m.ShownCurrencies()
 	for _, other := range shown {
 		fmt.Fprintf(b, "  the same in %s\n", other.Currency)
-		r.writeResults(b, m.with(other))
+		r.writeResults(b, m.withCurrency(other))
 	}
 	writeParagraph(b, "  ", rest)
 }
 
-// writeResults prints a table, whose heading has the units for which its cells have no room.
+// writeResults writes the results table of a metric. Units of measurement are in the heading, because the cells are too
+// narrow for them.
 func (r Report) writeResults(b *strings.Builder, m Metric) {
 	scale, difference := m.Scale(r.Method), "difference"
 	if m.Kind.Traits().Share {
-		difference = scale.unit()
+		difference = scale.differenceUnit()
 	}
 	fmt.Fprintf(b, "%-*s %9s %9s %10s %-23s %7s\n", nameWidth, "treatment", "units", strings.TrimSpace(m.Kind.Traits().Heading+" "+m.Currency),
 		difference, fmt.Sprintf("%g %% interval", 100*(1-r.Alpha)), "p")
 	for _, result := range m.Results {
-		told := result.told(r.Method)
-		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(told.Treatment, nameWidth), words.Count(told.Units), strings.TrimSuffix(scale.Value(told.Value), " "+m.Currency))
+		shown := result.displayResult(r.Method)
+		fmt.Fprintf(b, "%-*s %9s %9s", nameWidth, shorten(shown.Treatment, nameWidth), words.Count(shown.Units), strings.TrimSuffix(scale.Value(shown.Value), " "+m.Currency))
 		if c := result.Comparison; c != nil {
-			estimate, within := cells(*told.Difference, scale.bare)
-			fmt.Fprintf(b, " %10s %-23s %7s", estimate, within, pValue(told.P))
+			estimate, within := formatEffectCells(*shown.Difference, scale.formatNumber)
+			fmt.Fprintf(b, " %10s %-23s %7s", estimate, within, pValue(shown.P))
 			if lifts := (Scale{Relative: true}); c.Withheld == "" {
-				estimate, within = cells(lifts.Effect(*told.Difference, *told.Lift), lifts.Change)
+				estimate, within = formatEffectCells(lifts.Effect(*shown.Difference, *shown.Lift), lifts.Change)
 				fmt.Fprintf(b, "\n%*s %10s %s", nameWidth+20, "lift", estimate, within)
 			}
 			if c.Likely.Defined {
@@ -189,8 +197,8 @@ func (r Report) writeResults(b *strings.Builder, m Metric) {
 	}
 }
 
-// cells returns the estimate of an effect, and its interval.
-func cells(e figure.Effect, show func(float64) string) (estimate, within string) {
+// formatEffectCells formats the estimate and the interval of an effect as two table cells.
+func formatEffectCells(e figure.Effect, show func(float64) string) (estimate, within string) {
 	estimate, within = undefined, undefined
 	if e.Estimate.Defined {
 		estimate = show(e.Estimate.Value)
@@ -227,7 +235,7 @@ func shorten(s string, width int) string {
 
 const undefined = "-"
 
-func number(n figure.Number, digits int) string {
+func formatNumber(n figure.Number, digits int) string {
 	if !n.Defined {
 		return undefined
 	}

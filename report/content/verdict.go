@@ -9,29 +9,30 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Finding is what a metric says about a treatment.
+// Finding is the verdict on one treatment for one metric.
 type Finding string
 
-// Findings, in the words that people read.
+// The findings. Their values are display text.
 const (
 	Better    Finding = "better"
 	Worse     Finding = "worse"
-	Holds     Finding = "holds" // of a guardrail
+	Holds     Finding = "holds" // a guardrail is within its margin
 	Unclear   Finding = "no difference yet"
-	Unlikely  Finding = "no difference" // and none will be found
+	Unlikely  Finding = "no difference" // the analysis is final and found no difference
+	NoVerdict Finding = "no verdict"    // used only in the list of a planned run's analyses
 	Untested  Finding = "too little to compare"
 	Young     Finding = "too few yet"
 	Waiting   Finding = "is judged later"
 	Untrusted Finding = "cannot be trusted"
 )
 
-// Verdict says in a line for which treatments a metric is better or worse than for the control.
+// Verdict returns a one-line summary of which treatments are better or worse than the control on a metric.
 func (r Report) Verdict(m Metric) string {
 	if m.Problem != "" {
 		return "no result: " + m.Problem
 	}
 	found, scale := make(map[Finding][]string), m.Scale(r.Method)
-	clearest := math.Inf(1) // how many times as many units the clearest difference takes
+	clearest := math.Inf(1) // factor by which the sample must grow for the clearest difference to become significant
 	for _, result := range m.Results {
 		c := result.Comparison
 		if c == nil {
@@ -40,8 +41,14 @@ func (r Report) Verdict(m Metric) string {
 		v := r.Find(m, *c)
 		effect, lift, _ := c.Shown(r.Method)
 		text := result.Treatment
-		if size := scale.size(effect, lift); size != undefined && v != Waiting {
+		if size := scale.formatEffect(effect, lift); size != undefined && v != Waiting {
 			text += " " + size
+		}
+		if earlier := c.earlierVerdictInForce(r.Alpha); earlier != nil {
+			text = fmt.Sprintf("%s %s at interim analysis %d", result.Treatment, scale.formatEffect(earlier.Difference, earlier.Lift), earlier.Look)
+		}
+		if r.Caveat(m, *c) != "" {
+			text += " (not confirmed by later data)"
 		}
 		found[v] = append(found[v], text)
 		if v == Unclear && effect.Interval.Defined && effect.Estimate.Value != 0 {
@@ -55,35 +62,57 @@ func (r Report) Verdict(m Metric) string {
 			parts = append(parts, string(v)+": "+strings.Join(found[v], ", "))
 		}
 	}
-	return strings.Join(parts, "; ") + r.patience(m, clearest)
+	return strings.Join(parts, "; ") + r.sampleSizeHint(m, clearest)
 }
 
-// Find says what a comparison by m shows.
+// Find returns the verdict for a comparison on metric m.
 func (r Report) Find(m Metric, c Comparison) Finding {
 	effect, _, _ := c.Shown(r.Method)
 	switch {
-	case r.SRM.Mismatch || r.Checks.unlike():
+	case r.SRM.Mismatch || r.Checks.hasPreExposureBias():
 		return Untrusted
 	case c.Withheld == NotYet || r.Method.FixedHorizon && r.StoppedAt == nil:
 		return Waiting
+	case m.Direction(c, r.Alpha) > 0:
+		return Better
+	case m.Direction(c, r.Alpha) < 0 && (effect.Estimate.Defined || c.Earlier != nil):
+		return Worse
 	case c.Withheld == TooFew && r.StoppedAt == nil:
 		return Young
 	case !c.Decided() || !effect.Estimate.Defined:
 		return Untested
-	case c.Decisive.Value < r.Alpha && m.gain(effect.Estimate) > 0:
-		return Better
-	case c.Decisive.Value < r.Alpha:
-		return Worse
-	case m.DefinedAs != nil && m.DefinedAs.Guardrail && m.holds(c, r.Method):
+	case m.DefinedAs != nil && m.DefinedAs.Guardrail && m.isWithinMargin(c, r.Method):
 		return Holds
-	case r.final(m):
+	case r.isFinal(m):
 		return Unlikely
 	}
 	return Unclear
 }
 
-// holds reports whether a guardrail cannot be worse by more than its margin.
-func (m Metric) holds(c Comparison, by Method) bool {
+// Caveat returns a short phrase if later data do not confirm the verdict of an earlier interim
+// analysis, and otherwise "". Tables print the phrase beside the Finding.
+func (r Report) Caveat(m Metric, c Comparison) string {
+	if m.confirmsEarlier(c, r.Alpha) || c.isSignificant(r.Alpha) {
+		return ""
+	}
+	return fmt.Sprintf("interim analysis %d; not confirmed by later data", c.Earlier.Look)
+}
+
+// confirmsEarlier reports whether the latest data support the comparison's earlier verdict, if it has one.
+func (m Metric) confirmsEarlier(c Comparison, alpha float64) bool {
+	if c.Earlier == nil {
+		return true
+	}
+	difference, p := c.Difference.Estimate, c.P
+	if a := c.Adjusted; a != nil {
+		difference, p = a.Difference.Estimate, a.P
+	}
+	sameDirection := (m.gain(difference) > 0) == c.Earlier.Better
+	return sameDirection && p.Defined && p.Value < alpha
+}
+
+// isWithinMargin reports whether the confidence interval rules out that a guardrail is worse by its margin or more.
+func (m Metric) isWithinMargin(c Comparison, by Method) bool {
 	_, effect, _ := c.Shown(by)
 	lift := effect.Interval
 	if !lift.Defined {
@@ -96,21 +125,22 @@ func (m Metric) holds(c Comparison, by Method) bool {
 	return worst > -m.DefinedAs.Margin
 }
 
-// roughly keeps two digits of a number that is no more certain.
-func roughly(v float64) string {
+// formatRough rounds an uncertain number up to two significant digits and formats it.
+func formatRough(v float64) string {
 	unit := math.Pow10(max(0, int(math.Log10(v))-1))
 	return words.Count(int64(math.Ceil(v/unit) * unit))
 }
 
-// patience says with how many units the clearest difference would show, and when: intervals
-// shrink with the root of their number.
-func (r Report) patience(m Metric, times float64) string {
+// sampleSizeHint returns a clause that estimates how many units and days the clearest difference needs to become
+// significant, or "". times is the factor by which the sample must grow, given that intervals shrink with the square
+// root of the sample size.
+func (r Report) sampleSizeHint(m Metric, times float64) string {
 	const (
 		hopeless = 100
 		week     = 7 * 24 * time.Hour
 		farOff   = 90 * 24 * time.Hour
 	)
-	if !(times > 1) || math.IsInf(times, 1) || r.planned(m) {
+	if !(times > 1) || math.IsInf(times, 1) || r.isPlanned(m) {
 		return ""
 	}
 	if times > hopeless {
@@ -120,8 +150,8 @@ func (r Report) patience(m Metric, times float64) string {
 	for _, result := range m.Results {
 		units += result.Units
 	}
-	text := fmt.Sprintf("; the clearest takes about %s units", roughly(times*float64(units)))
-	// A run that has just begun, or whose units were imported, does not tell how many come.
+	text := fmt.Sprintf("; the clearest takes about %s units", formatRough(times*float64(units)))
+	// The arrival rate is unknown for a run that has just started or whose units were imported.
 	if age := r.GeneratedAt.Sub(r.StartedAt); age >= week {
 		if more := time.Duration(float64(age) * (times - 1)); more < farOff {
 			text += fmt.Sprintf(", in %d days", int(more.Hours()/24)+1)

@@ -10,7 +10,7 @@ import (
 // OutlierAdvice says what to do about events whose numbers are out of range.
 const OutlierAdvice = "xpd outliers lists them, and takes them back with --void"
 
-// Warn says what a reader must know of the events before believing the answer.
+// Warn returns the data quality warnings that a reader should know before trusting the answer.
 func Warn(r Report) []string {
 	var unsigned, outOfRange, out []string
 	for _, m := range r.Metrics {
@@ -30,11 +30,18 @@ func Warn(r Report) []string {
 		out = append(out, fmt.Sprintf("Most units (%s) were shown the value of another experiment, and do not count. Put the two in one layer; "+
 			"if the shop keeps their values apart, name these differently, and count the units by --conflicting.", words.Count(n)))
 	}
+	if m := r.firstGoal(); m != nil && r.StoppedAt != nil && 2*m.LeftOut.OpenWindow > r.Exposed() {
+		out = append(out, fmt.Sprintf("The run stopped before the window of %s had closed for most units (%s), so those units do not count. "+
+			"To count their outcomes after the stop, use xpd report --after-stop with the length of the window.", m.Metric, words.Count(m.LeftOut.OpenWindow)))
+	}
+	if warning := r.Breakdown.Warning(); warning != "" {
+		out = append(out, warning)
+	}
 	return append(out, r.Checks.warnings()...)
 }
 
-// unsignedParts words how much of m unsigned pages sent: exactly for the currency that the answer
-// rests on, and in one phrase for all others.
+// unsignedParts returns phrases for how much of m came from browser clients without a signed user token: an exact share
+// for the main currency, and one phrase for all other currencies.
 func (m Metric) unsignedParts() (parts []string) {
 	if u := m.Unsigned; u != nil {
 		text := words.Percent(u.Share) + " of " + m.Metric

@@ -1,115 +1,98 @@
 package httpapi
 
 import (
-	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
-	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-//go:embed archive_openapi.json
-var archiveOpenAPI []byte
-
 const maxArchiveBody = 1 << 20
 
-// ArchiveRoutes returns the routes by which old events leave the database and come back.
-func ArchiveRoutes(a report.Archive, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
-	s := archiveServer{a}
-	return func(r chi.Router) {
-		r = r.With(guard.Require(access.RoleDBA))
-		for _, route := range []struct {
-			method, path string
-			do           func(ctx context.Context, w http.ResponseWriter, r *http.Request) (any, error)
-		}{
-			{http.MethodGet, "/v1/archive", s.plan},
-			{http.MethodGet, "/v1/archive/sums", s.sums},
-			{http.MethodGet, "/v1/archive/events", s.events},
-			{http.MethodPost, "/v1/archive/events", s.restore},
-			{http.MethodPost, "/v1/archive/prepare", s.prepare},
-			{http.MethodPost, "/v1/archive/remove", s.remove},
-		} {
-			r.Method(route.method, route.path, problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, r *http.Request) error {
-				ctx, cancel := context.WithTimeout(r.Context(), timeout)
-				defer cancel()
-				out, err := route.do(ctx, w, r)
-				if err != nil {
-					return err
-				}
-				return problem.WriteJSON(w, http.StatusOK, out)
-			}))
-		}
-	}
+func archiveRoutes(a report.Archive) []route.Route {
+	s, dba := archiveServer{a}, route.Roles(access.RoleDBA)
+	before := route.Query[string]("before", "Select the events before this month in UTC, such as 2026-06.").Require()
+	part := route.Query[int]("part", "The part of the event table, counted from 0.").Require().Constrain("minimum=0")
+	return []route.Route{{
+		Pattern: "GET /v1/archive", ID: "planArchive", Summary: "List the work that is needed before old events can be archived",
+		Access: dba, Handler: route.NoBody(s.plan), Params: []route.Param{before},
+	}, {
+		Pattern: "GET /v1/archive/sums", ID: "getArchiveSums", Summary: "Get the counts and checksums of the old events in a part of the table",
+		Access: dba, Handler: route.NoBody(s.sumEvents), Params: []route.Param{before, part},
+	}, {
+		Pattern: "GET /v1/archive/events", ID: "getArchiveEvents", Summary: "Get the events of the given months in a part of the table",
+		Access: dba, Handler: route.NoBody(s.listEvents),
+		Params: []route.Param{route.Query[string]("months", "A comma-separated list, such as 2026-04,2026-05.").Require(), part},
+	}, {
+		Pattern: "POST /v1/archive/events", ID: "restoreEvents", Summary: "Restore archived events unchanged",
+		Access: dba, Handler: route.JSON(s.restore), MaxBody: maxArchiveBody,
+	}, {
+		Pattern: "POST /v1/archive/prepare", ID: "prepareArchive", Summary: "Save the aggregates of stopped experiments that need the events of the given months",
+		Description: "Repeat the request until no experiment is left.",
+		Access:      dba, Handler: route.JSON(s.prepare), MaxBody: maxArchiveBody,
+	}, {
+		Pattern: "POST /v1/archive/remove", ID: "removeEvents", Summary: "Remove events from a part of the table if they match the caller's checksums",
+		Access: dba, Handler: route.Raw[months.Found, months.Removed](s.remove), Params: []route.Param{part},
+	}}
 }
 
 type archiveServer struct{ report.Archive }
 
-func (s archiveServer) plan(ctx context.Context, _ http.ResponseWriter, r *http.Request) (any, error) {
-	return s.Plan(ctx, r.URL.Query().Get("before"))
+func (s archiveServer) plan(r *route.Request) (months.Plan, error) {
+	return s.Plan(r.Context(), r.URL.Query().Get("before"))
 }
 
-func (s archiveServer) sums(ctx context.Context, _ http.ResponseWriter, r *http.Request) (any, error) {
-	part, err := partOf(r)
+func (s archiveServer) sumEvents(r *route.Request) (months.Found, error) {
+	part, err := parsePart(r.Request)
 	if err != nil {
-		return nil, err
+		return months.Found{}, err
 	}
-	return s.Sums(ctx, r.URL.Query().Get("before"), part)
+	return s.Sums(r.Context(), r.URL.Query().Get("before"), part)
 }
 
-func (s archiveServer) events(ctx context.Context, _ http.ResponseWriter, r *http.Request) (any, error) {
-	part, err := partOf(r)
+func (s archiveServer) listEvents(r *route.Request) (months.Rows, error) {
+	part, err := parsePart(r.Request)
 	if err != nil {
-		return nil, err
+		return months.Rows{}, err
 	}
-	return s.Events(ctx, strings.Split(r.URL.Query().Get("months"), ","), part)
+	return s.Events(r.Context(), strings.Split(r.URL.Query().Get("months"), ","), part)
 }
 
-func (s archiveServer) restore(ctx context.Context, w http.ResponseWriter, r *http.Request) (any, error) {
-	var in months.Rows
-	if err := problem.Decode(w, r, maxArchiveBody, &in); err != nil {
-		return nil, err
-	}
-	return s.Restore(ctx, in.Rows)
+func (s archiveServer) restore(r *route.Request, in months.Rows) (months.Restored, error) {
+	return s.Restore(r.Context(), in.Rows)
 }
 
-func (s archiveServer) prepare(ctx context.Context, w http.ResponseWriter, r *http.Request) (any, error) {
-	var in months.Names
-	if err := problem.Decode(w, r, maxArchiveBody, &in); err != nil {
-		return nil, err
-	}
-	return s.Prepare(ctx, in.Months)
+func (s archiveServer) prepare(r *route.Request, in months.Names) (months.Prepared, error) {
+	return s.Prepare(r.Context(), in.Months)
 }
 
-func (s archiveServer) remove(ctx context.Context, w http.ResponseWriter, r *http.Request) (any, error) {
-	part, err := partOf(r)
+// remove decodes the body itself, because an invalid part is reported before an invalid body.
+func (s archiveServer) remove(w http.ResponseWriter, r *http.Request) error {
+	part, err := parsePart(r)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var in months.Found
 	if err := problem.Decode(w, r, maxArchiveBody, &in); err != nil {
-		return nil, err
+		return err
 	}
-	return s.Remove(ctx, part, in.Months)
+	removed, err := s.Remove(r.Context(), part, in.Months)
+	if err != nil {
+		return err
+	}
+	return problem.WriteJSON(w, http.StatusOK, removed)
 }
 
-func partOf(r *http.Request) (int, error) {
-	no, err := strconv.Atoi(r.URL.Query().Get("part"))
+func parsePart(r *http.Request) (int, error) {
+	part, err := strconv.Atoi(r.URL.Query().Get("part"))
 	if err != nil {
 		return 0, &experiment.InvalidError{Field: "part", Reason: "must be a whole number"}
 	}
-	return no, nil
+	return part, nil
 }
-
-// ArchiveOpenAPI describes the routes, for the OpenAPI of experiment/httpapi.Options.
-func ArchiveOpenAPI() json.RawMessage { return archiveOpenAPI }

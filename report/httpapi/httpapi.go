@@ -1,86 +1,60 @@
-// Package httpapi serves reports over HTTP. It makes none itself.
+// Package httpapi serves the routes of reports, notes and the event archive. Package report computes the results.
 package httpapi
 
 import (
-	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
+	_ "embed" // for the OpenAPI document
 	"log/slog"
-	"net/http"
+	"slices"
 	"time"
-
-	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/report"
-	"github.com/xpd-platform/xpd/report/content"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// Reporter makes a report, within a time of its own. It returns
-// experiment.ErrNotFound, or an *experiment.InvalidError for an experiment that
-// has not run yet.
-type Reporter interface {
-	Report(ctx context.Context, experimentKey string) (report.Report, error)
+// Service computes reports and stores notes. *report.Reporter implements it.
+type Service interface {
+	reportBuilder
+	analyzer
+	summarizer
+	annotator
+	maintainer
 }
 
-// chooser is a Reporter that lets the request choose what counts.
-type chooser interface {
-	ReportWith(ctx context.Context, experimentKey string, s report.Settings) (report.Report, error)
+// Options holds the dependencies of the routes. All fields are required.
+type Options struct {
+	Reports Service
+	Archive report.Archive
+	Guard   *access.Guard
+	Logger  *slog.Logger
 }
 
-// timeout bounds a report with its wait for a primary.
-const timeout = report.DefaultTimeout + 10*time.Second
+const (
+	timeout = report.DefaultTimeout + 10*time.Second // The margin covers the wait for a primary.
+	maxBody = 64 << 10
+)
 
-// Routes returns the routes of reports and, if reporter has them, of histories, series, holdouts and plans, for the Extra of experiment/httpapi.Options.
-func Routes(reporter Reporter, guard *access.Guard, logger *slog.Logger) func(chi.Router) {
-	return func(r chi.Router) {
-		if h, ok := reporter.(seriesReporter); ok {
-			seriesRoute(r, h, guard, logger)
-		}
-		if c, ok := reporter.(historyReporter); ok {
-			historyRoute(r, c, guard, logger)
-		}
-		if s, ok := reporter.(holdoutReporter); ok {
-			holdoutRoute(r, s, guard, logger)
-		}
-		if m, ok := reporter.(maintainer); ok {
-			upkeepRoutes(r, m, guard, logger)
-		}
-		routesAround(r, reporter, guard, logger)
-		if p, ok := reporter.(planner); ok {
-			powerRoute(r, p, guard, logger)
-		}
-		r.With(guard.Experiments).Get("/v1/experiments/{key}/report", problem.Handle(logger, httpapi.Classify, func(w http.ResponseWriter, req *http.Request) error {
-			key, err := httpapi.KeyParam(req)
-			if err != nil {
-				return err
-			}
-			settings, err := content.ParseSettings(req.URL.Query())
-			if err != nil {
-				return err
-			}
-			ctx, cancel := context.WithTimeout(req.Context(), timeout)
-			defer cancel()
-			found, err := ask(ctx, reporter, key, settings)
-			if err != nil {
-				return err
-			}
-			return problem.WriteJSON(w, http.StatusOK, found)
-		}))
-	}
+// Table returns the routes of reports, notes and the event archive.
+func Table(o Options) route.Table {
+	s := o.Reports
+	return newTable(o.Guard, o.Logger, reportRoutes(s), analysisRoutes(s), summaryRoutes(s), noteRoutes(s), maintenanceRoutes(s), archiveRoutes(o.Archive))
 }
 
-func ask(ctx context.Context, r Reporter, key string, s report.Settings) (report.Report, error) {
-	if c, ok := r.(chooser); ok {
-		return c.ReportWith(ctx, key, s)
-	}
-	return r.Report(ctx, key)
+func newTable(guard *access.Guard, logger *slog.Logger, groups ...[]route.Route) route.Table {
+	return route.Table{OpenAPI: openAPI, Guard: guard, Logger: logger, Timeout: timeout, MaxBody: maxBody, Routes: slices.Concat(groups...)}
 }
 
-// OpenAPI describes the routes, for the OpenAPI of experiment/httpapi.Options.
-func OpenAPI() json.RawMessage { return openAPI }
+// handleKey returns a handler that passes the unescaped path parameter key to serve.
+func handleKey[Out any](serve func(r *route.Request, key string) (Out, error)) route.Handler {
+	return route.NoBody(func(r *route.Request) (out Out, err error) {
+		key, err := httpapi.KeyParam(r.Request)
+		if err != nil {
+			return out, err
+		}
+		return serve(r, key)
+	})
+}

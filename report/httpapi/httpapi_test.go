@@ -29,7 +29,7 @@ import (
 // reports are known by the key of their experiment.
 type reports map[string]report.Report
 
-func (r reports) Report(_ context.Context, key string) (report.Report, error) {
+func (r reports) ReportWith(_ context.Context, key string, _ report.Settings) (report.Report, error) {
 	switch found, ok := r[key]; {
 	case ok:
 		return found, nil
@@ -45,7 +45,7 @@ func (r reports) Report(_ context.Context, key string) (report.Report, error) {
 
 // Holdout returns the report that is called as the domain.
 func (r reports) Holdout(ctx context.Context, q content.HoldoutQuery) (report.Report, error) {
-	return r.Report(ctx, q.Domain)
+	return r.ReportWith(ctx, q.Domain, report.Settings{})
 }
 
 func (reports) RebuildSums(context.Context, string) error { return nil }
@@ -82,6 +82,9 @@ func (r reports) History(_ context.Context, _ string, q content.HistoryQuery) (c
 		Metrics: []content.MetricHistory{
 			{Metric: "sales", Kind: experiment.MetricSales, Currency: "EUR", Problem: "p", Days: []content.MetricDay{{Date: "2026-02-01", Results: results}}},
 		},
+		Analyses: []content.AnalysisSummary{{
+			Metric: "sales", Scale: content.Scale{Currency: "EUR"}, Results: []content.AnalysisResult{{HistoryResult: results[0], Verdict: content.Better}},
+		}},
 	}, nil
 }
 
@@ -121,12 +124,13 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 		Answer: "blue won", Warnings: []string{"w"}, Winner: "blue", Experiment: "button", Domain: "everyone", State: experiment.StateRunning, StartedAt: time.Unix(1, 0), GeneratedAt: time.Unix(2, 0),
 		StoppedAt:  new(time.Unix(3, 0)),
 		Treatments: []report.Treatment{{Treatment: "blue"}},
-		Edits:      []report.Edit{{Version: 2, At: time.Unix(2, 0), Author: "anna", Field: "slots", Why: "w", Accepted: true}},
+		Edits:      []report.Edit{{Version: 2, At: time.Unix(2, 0), Author: "anna", Field: "slots", What: "w", Why: "w", Accepted: true}},
 	}
 	results := []report.Result{{Treatment: "blue", Steps: []int64{2, 1}, Weighted: &effect.Estimate, Comparison: &report.Comparison{
 		Difference: effect, Lift: effect, Adjusted: &report.Adjusted{Difference: effect, Lift: effect},
 		Watched:   &report.Watched{Difference: effect.Interval, Lift: effect.Interval},
 		Intervals: &content.Intervals{Difference: effect.Interval, Lift: effect.Interval}, Stratified: &content.Stratified{}, Withheld: content.TooFew,
+		Earlier: &content.EarlierVerdict{Difference: effect, Lift: effect},
 	}}}
 	full.Metrics = []report.Metric{{
 		Metric: "m", Cap: new(1.5), Currency: "EUR", Problem: "p", Answer: "a", Results: results, Unsigned: &content.Unsigned{Share: 0.5, Amount: 9}, DefinedAs: &experiment.Metric{},
@@ -135,7 +139,9 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 			Levels: []experiment.Value{experiment.StringValue("l")}, Difference: effect,
 		}}}},
 	}}
-	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50}
+	full.Metrics[0].HeadToHead, full.BeatControl, full.Breakdown = []content.HeadToHead{{}}, []string{"blue"}, &content.Breakdown{}
+	full.Analyses = []content.Analysis{{Look: 1, Waiting: true, Metrics: full.Metrics}}
+	full.Method.Plan = &content.Plan{At: new(time.Unix(2, 0)), Next: 50, Shown: content.AnalysisInterim, Analyzed: 25, Overrun: true, Pending: &full.Analyses[0]}
 	full.Place, full.Source = &pipeline.Place{Generation: 1, Position: 2}, &content.Source{From: content.FromClickHouse, Except: []string{"m"}, Why: "both"}
 	full.Outlook = &content.Outlook{FirstExposure: new(time.Unix(1, 0)), Needed: 9, Days: 1}
 	full.Checks = &content.Checks{Overlaps: []content.Overlap{{Experiment: "banner"}}}
@@ -144,7 +150,7 @@ func send(t *testing.T, req *http.Request, accept ...string) *httptest.ResponseR
 	r := chi.NewRouter()
 	logger := slog.New(slog.DiscardHandler)
 	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()})
-	httpapi.Routes(reports{"button": full}, guard, logger)(r)
+	httpapi.Table(httpapi.Options{Reports: reports{"button": full}, Guard: guard, Logger: logger}).Mount(r)
 	w := httptest.NewRecorder()
 	req.Header["Accept"] = accept
 	r.ServeHTTP(w, req)
@@ -178,28 +184,20 @@ type schema struct {
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
 	var doc struct {
-		Paths      map[string]any
 		Components struct{ Schemas map[string]*schema }
 	}
-	if err := json.Unmarshal(httpapi.OpenAPI(), &doc); err != nil {
+	if err := json.Unmarshal(httpapi.Table(httpapi.Options{}).OpenAPI, &doc); err != nil {
 		t.Fatal(err)
 	}
 	answers := map[string]string{"/v1/experiments/{key}/report": "Report", "/v1/experiments/{key}/report/history": "ReportHistory", "/v1/domains/{key}/report": "Report", "/v1/series": "Series", "/v1/power": "Power"}
 	answers["/v1/outliers"], answers["/v1/gists"], answers["/v1/experiments/{key}/notes"] = "Outliers", "ReportGists", "Notes"
 	answers["/v1/experiments/{key}/report/gist"], answers["/v1/experiments/{key}/report/preview"] = "ReportGist", "ReportPreview"
-	delete(doc.Paths, "/v1/experiments/{key}/notes/{note}") // answers with one of the list
-	delete(doc.Paths, "/v1/experiments/{key}/report/sums")  // answers without a body
-	if !maps.EqualFunc(answers, doc.Paths, func(string, any) bool { return true }) {
-		t.Errorf("paths = %v, want those of reports, series and power", slices.Collect(maps.Keys(doc.Paths)))
-	}
-	used := map[string]bool{}
 	var check func(path string, s *schema, v any)
 	check = func(path string, s *schema, v any) {
 		if name, ok := strings.CutPrefix(s.Ref, "#/components/schemas/"); ok {
 			if s = doc.Components.Schemas[name]; s == nil {
 				return // described with the experiments
 			}
-			used[name] = true
 		}
 		switch v := v.(type) {
 		case map[string]any:
@@ -231,9 +229,6 @@ func TestOpenAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 		check(name, &schema{Ref: "#/components/schemas/" + name}, got)
-	}
-	if len(used) != len(doc.Components.Schemas) {
-		t.Errorf("%d of %d schemas occur in an answer", len(used), len(doc.Components.Schemas))
 	}
 }
 

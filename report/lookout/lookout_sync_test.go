@@ -61,8 +61,14 @@ func TestRun(t *testing.T) {
 			all[key] = e
 		}
 		told, reports, registry := map[string]bool{}, map[string]int{}, prometheus.NewRegistry()
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
+		time.AfterFunc(10*time.Minute, func() {
+			defer cancel() // The task clears its metric when it stops.
+			if families, err := registry.Gather(); err != nil || len(families) != 1 || len(families[0].GetMetric()) != 5 {
+				t.Errorf("want a p-value for each running experiment that has a report: %v, %v", families, err)
+			}
+		})
 		began := time.Now()
 		_ = lookout.Run(ctx, lookout.Options{
 			Experiments: func(context.Context) ([]experiment.Experiment, error) { return slices.Collect(maps.Values(all)), nil },
@@ -94,9 +100,6 @@ func TestRun(t *testing.T) {
 		}
 		if reports["open"] != 10 || reports["ended"] != 2 || reports["ended-long-ago"] != 0 {
 			t.Errorf("reports in ten minutes: %v", reports)
-		}
-		if families, err := registry.Gather(); err != nil || len(families) != 1 || len(families[0].GetMetric()) != 5 {
-			t.Errorf("want a p-value for each running experiment that has a report: %v, %v", families, err)
 		}
 	})
 }

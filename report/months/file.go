@@ -13,24 +13,24 @@ import (
 	"strings"
 )
 
-// Writer writes events into a file of CSV, packed with gzip. A cell that a spreadsheet would take
-// for a formula begins with an apostrophe, and so does one that has one.
+// Writer writes events to a gzip-compressed CSV file. It prefixes a cell with an apostrophe if a spreadsheet would
+// evaluate the cell as a formula, or if the cell already starts with an apostrophe.
 type Writer struct {
-	file   *os.File
-	buffer *bufio.Writer
-	packed *gzip.Writer
-	csv    *csv.Writer
+	file       *os.File
+	buffer     *bufio.Writer
+	compressed *gzip.Writer
+	csv        *csv.Writer
 }
 
-// Create makes a file that only its owner may read, in the place of what is there.
+// Create creates or truncates a file and writes the header row. Only the owner can read a new file.
 func Create(path string) (*Writer, error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	w := &Writer{file: file, buffer: bufio.NewWriterSize(file, 1<<16)}
-	w.packed = gzip.NewWriter(w.buffer)
-	w.csv = csv.NewWriter(w.packed)
+	w.compressed = gzip.NewWriter(w.buffer)
+	w.csv = csv.NewWriter(w.compressed)
 	return w, w.csv.Write(Columns())
 }
 
@@ -38,18 +38,18 @@ func Create(path string) (*Writer, error) {
 func (w *Writer) Write(r Row) error {
 	cells := make([]string, len(r))
 	for i, c := range r {
-		cells[i] = marked(c)
+		cells[i] = escapeFormula(c)
 	}
 	return w.csv.Write(cells)
 }
 
-// Close ends the file. Once it has returned nil, the file survives a power cut.
+// Close flushes, syncs and closes the file. Once Close has returned nil, the file survives a power failure.
 func (w *Writer) Close() error {
 	w.csv.Flush()
-	return errors.Join(w.csv.Error(), w.packed.Close(), w.buffer.Flush(), w.file.Sync(), w.file.Close())
+	return errors.Join(w.csv.Error(), w.compressed.Close(), w.buffer.Flush(), w.file.Sync(), w.file.Close())
 }
 
-// Read calls each with every event of a file, in their order. The row is only for that call.
+// Read calls each for every event in a file, in order. The row is valid only during the call.
 func Read(path string, each func(Row) error) (err error) {
 	defer func() {
 		if err != nil {
@@ -95,7 +95,7 @@ func Read(path string, each func(Row) error) (err error) {
 	}
 }
 
-func marked(cell string) string {
+func escapeFormula(cell string) string {
 	if cell == "" || !strings.ContainsRune("'=+-@\t\r", rune(cell[0])) {
 		return cell
 	}

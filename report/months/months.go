@@ -1,8 +1,8 @@
-// Package months is how events leave the database, by the month in which they occurred, and come
-// back: as rows of text, which the service, its client and the files have in common, and as
-// tallies, by which each can tell whether it has the same events as another.
+// Package months defines the format of the event archive, in which events are grouped by the month in which they
+// occurred. The service, the client and the archive files share the same text rows. Tallies (counts and checksums) let
+// each side verify that it has the same events as another.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package months
 
 import (
@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// layout of the name of a month, such as 2026-05.
+// layout is the time layout of a month's name, such as 2026-05.
 const layout = "2006-01"
 
 // Parse returns when a month begins, in UTC.
@@ -28,24 +28,26 @@ func Parse(name string) (time.Time, error) {
 	return at, nil
 }
 
-// Name returns that of the month of at.
+// Name returns the name of the UTC month that contains at.
 func Name(at time.Time) string { return at.UTC().Format(layout) }
 
-// Row is an event as PostgreSQL writes it, with a value for each of Columns.
+// Row is an event in PostgreSQL's text format, with one value for each of Columns.
+//
+//openapi:schema {"minItems": 13, "maxItems": 13}
 type Row []string
 
-// Places of what is read from a Row.
+// Column indexes in a Row, and the number of columns.
 const (
-	idPlace       = 0
-	unitTypePlace = 1
-	unitPlace     = 2
-	occurredPlace = 4
-	keyPlace      = 12
-	width         = 13
+	idColumn       = 0
+	unitTypeColumn = 1
+	unitColumn     = 2
+	occurredColumn = 4
+	keyColumn      = 12
+	numColumns     = 13
 )
 
-// Columns names the values of a Row. All but the last are those of GET /v1/export/events. Nobody's
-// events have no unit, but the key that keeps together what one person did.
+// Columns returns the column names of a Row. All but the last match GET /v1/export/events. Anonymized events have no
+// unit, but still have a unit key, which groups the events of one user.
 func Columns() []string {
 	return []string{
 		"id", "unit_type", "unit", "type", "occurred_at", "received_at",
@@ -53,42 +55,42 @@ func Columns() []string {
 	}
 }
 
-// Check returns an error if r cannot be an event.
+// Check returns an error if r has the wrong number of values or an invalid occurred_at.
 func (r Row) Check() error {
-	if len(r) != width {
-		return fmt.Errorf("has %d values, not %d", len(r), width)
+	if len(r) != numColumns {
+		return fmt.Errorf("has %d values, not %d", len(r), numColumns)
 	}
-	if _, err := time.Parse(time.RFC3339Nano, r[occurredPlace]); err != nil {
+	if _, err := time.Parse(time.RFC3339Nano, r[occurredColumn]); err != nil {
 		return errors.New("occurred_at must be a time such as 2026-05-31T23:59:59.000000Z")
 	}
 	return nil
 }
 
-// ID returns that of the event.
-func (r Row) ID() string { return r[idPlace] }
+// ID returns the event's ID.
+func (r Row) ID() string { return r[idColumn] }
 
-// Unit returns the type and the id of who did it, which are empty once that was deleted.
-func (r Row) Unit() (unitType, id string) { return r[unitTypePlace], r[unitPlace] }
+// Unit returns the type and the ID of the event's unit. Both are empty if the unit was erased.
+func (r Row) Unit() (unitType, id string) { return r[unitTypeColumn], r[unitColumn] }
 
-// Key returns what stands for the unit.
-func (r Row) Key() string { return r[keyPlace] }
+// Key returns the unit key, the hash under which the unit's data are stored.
+func (r Row) Key() string { return r[keyColumn] }
 
-// Month returns the name of the one in which the event occurred.
-func (r Row) Month() string { return r[occurredPlace][:len(layout)] }
+// Month returns the name of the month in which the event occurred.
+func (r Row) Month() string { return r[occurredColumn][:len(layout)] }
 
-// Checksum is the sum of what remains of events when each is hashed. So their order does not
-// matter, and it can be added up in parts. It has Bits bits.
+// Checksum is the sum of the hashes of a set of events, modulo 2^Bits. It does not depend on the order of the events,
+// and partial checksums can be added.
 type Checksum uint64
 
-// Bits is what fits into a bigint of PostgreSQL with room to add.
+// Bits is the width of a Checksum. It leaves room to add checksums in a PostgreSQL bigint.
 const Bits = 60
 
 const mask = 1<<Bits - 1
 
-// MarshalText writes it in hexadecimal digits, since JSON has no numbers of this size.
+// MarshalText encodes the checksum in hexadecimal, because JSON numbers of this size lose precision.
 func (c Checksum) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%015x", uint64(c)), nil }
 
-// UnmarshalText is the other way round.
+// UnmarshalText is the inverse of MarshalText.
 func (c *Checksum) UnmarshalText(text []byte) error {
 	n, err := strconv.ParseUint(string(text), 16, Bits)
 	if err != nil {
@@ -98,24 +100,30 @@ func (c *Checksum) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Tally tells events from others by their number and their checksum.
+// Tally identifies a set of events by their number and their checksum.
 type Tally struct {
-	Events   int64    `json:"events"`
+	Events int64 `json:"events"`
+	// 15 hexadecimal digits: the sum, modulo 2^60, of the first 60 bits of each event's SHA-256 hash. The hash covers the tab-
+	// separated values except unit_type and unit.
 	Checksum Checksum `json:"checksum"`
 }
 
-// Plus returns the tally of both.
+// Plus returns the combined tally of t and o.
 func (t Tally) Plus(o Tally) Tally {
 	return Tally{t.Events + o.Events, (t.Checksum + o.Checksum) & mask}
 }
 
-// Of returns the tally of one event. The name of the unit is left out: its key says the same.
+// Of returns the tally of one event. The hash omits the unit's type and ID, because the unit key already identifies the
+// unit.
 func Of(r Row) Tally {
-	sum := sha256.Sum256([]byte(strings.Join(slices.Concat(r[:unitTypePlace], r[unitPlace+1:]), "\t")))
+	sum := sha256.Sum256([]byte(strings.Join(slices.Concat(r[:unitTypeColumn], r[unitColumn+1:]), "\t")))
 	return Tally{1, Checksum(binary.BigEndian.Uint64(sum[:]) >> (64 - Bits))}
 }
 
-// Month is the tally of events of one month.
+// Month holds the number and the checksum of one month's events.
+//
+//openapi:name ArchiveMonth
+//openapi:open
 type Month struct {
 	Month string `json:"month"`
 	Tally

@@ -2,52 +2,76 @@ package months
 
 import "time"
 
-// Plan is what stands between the events before a month and their removal.
+// Plan describes the work that is needed before old events can be removed.
+//
+//openapi:name ArchivePlan
+//openapi:open
 type Plan struct {
-	Parts int     `json:"parts"` // of the table of events: each is read, and emptied, by itself
-	Moved []Month `json:"moved"` // what has left the database, and not come back
+	Parts int     `json:"parts"` // The number of parts of the event table. Each part is read and emptied separately.
+	Moved []Month `json:"moved"` // The months that were archived and have not been restored.
 
-	// Experiments are those whose reports need some of the events.
-	Experiments []Need `json:"experiments"`
+	Experiments []Need `json:"experiments"` // The experiments whose reports need some of the events.
 }
 
-// Need is an experiment that needs events.
+// Need names an experiment that needs some of the events to be archived.
+//
+//openapi:name ArchiveNeed
+//openapi:open
 type Need struct {
 	Experiment string    `json:"experiment"`
-	Since      time.Time `json:"since"` // the earliest events that it needs
-	// Do is what has to be done first. It is empty if the service keeps the sums by itself.
-	Do string `json:"do,omitempty"`
+	Since      time.Time `json:"since"`        // The time of the earliest events that the experiment needs.
+	Do         string    `json:"do,omitempty"` // What a user must do first. Absent if xpd saves the aggregates automatically.
 }
 
-// Found is what a part of the table has.
+// Found holds the monthly counts and checksums of one part of the event table.
+//
+//openapi:name ArchiveSums
+//openapi:open
 type Found struct {
 	Months []Month `json:"months"`
 }
 
-// Rows are events.
+// Rows holds events in the format of the archive.
+//
+//openapi:name ArchiveRows
+//openapi:open
 type Rows struct {
+	// Each row has id, unit_type, unit, type, occurred_at, received_at, value, items_total, discounts, currency, order_id,
+	// properties and unit_key.
 	Rows []Row `json:"rows"`
 }
 
-// Names are months that shall leave the database.
+// Names lists the months to archive.
+//
+//openapi:name ArchiveMonths
+//openapi:open
 type Names struct {
 	Months []string `json:"months"`
 }
 
-// Prepared says how far the service is with what has to be done before events are removed.
+// Prepared is the progress of saving aggregates before events are removed.
+//
+//openapi:name ArchivePrepared
+//openapi:open
 type Prepared struct {
-	Kept []string `json:"kept"` // experiments whose sums were kept now
-	Left int      `json:"left"` // experiments that are still to come; 0: events may be removed
+	Kept []string `json:"kept"` // The experiments whose aggregates this request saved.
+	Left int      `json:"left"` // The number of experiments that remain. At 0, the events can be removed.
 }
 
-// Removed is what became of the events of a part.
+// Removed is the result of removing events from one part of the event table.
+//
+//openapi:name RemovedEvents
+//openapi:open
 type Removed struct {
 	Events  int64 `json:"events"`
-	Changed bool  `json:"changed"` // they are others than the caller has, and all are still there
+	Changed bool  `json:"changed"` // The stored events differ from the caller's copy, so none were removed.
 }
 
-// Restored is what became of events that came back.
+// Restored is the result of restoring archived events.
+//
+//openapi:name RestoredEvents
+//openapi:open
 type Restored struct {
 	Inserted int `json:"inserted"`
-	Present  int `json:"present"` // were there
+	Present  int `json:"present"` // The number of events that were already stored.
 }

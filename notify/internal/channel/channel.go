@@ -1,4 +1,4 @@
-// Package channel sends one message to one receiver, in the form that it takes.
+// Package channel sends one message to one receiver, in the format of the receiver's transport.
 package channel
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/xpd-platform/xpd/notify"
 )
 
-// Timeout bounds a try.
+// Timeout limits one delivery attempt.
 const Timeout = 10 * time.Second
 
-// Keys returns those that r needs from a file, as it is now.
+// Keys reads the credentials that r needs from the credentials file.
 func Keys(r notify.Receiver, file string) (map[string]string, error) {
 	if len(r.Keys()) == 0 {
 		return map[string]string{}, nil
@@ -39,7 +39,7 @@ func Keys(r notify.Receiver, file string) (map[string]string, error) {
 	return found, err
 }
 
-// Send tries once.
+// Send makes one attempt to deliver m to r.
 func Send(ctx context.Context, r notify.Receiver, keyFile string, m notify.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -49,7 +49,7 @@ func Send(ctx context.Context, r notify.Receiver, keyFile string, m notify.Messa
 	}
 	body, err := json.Marshal(m)
 	if r.Way == notify.WaySlack {
-		body, err = forSlack(m)
+		body, err = slackBody(m)
 	}
 	switch {
 	case err != nil:
@@ -57,43 +57,45 @@ func Send(ctx context.Context, r notify.Receiver, keyFile string, m notify.Messa
 	case r.Way == notify.WayMail:
 		return sendMail(ctx, r, key[r.Password], m)
 	case r.Way == notify.WayCommand:
-		return run(ctx, r.Command, m, body)
+		return runCommand(ctx, r.Command, m, body)
 	}
 	return webhook.Hook{URL: r.Address + key[r.AddressKey], Secret: key[r.Secret], Authorization: key[r.Authorization]}.Post(ctx, m.ID, body)
 }
 
-// forSlack leaves no way for a text to call a channel, or to pose as a link.
-func forSlack(m notify.Message) ([]byte, error) {
+// slackBody returns the JSON body for Slack. It escapes the text, so that the text can neither mention a channel nor
+// pose as a link.
+func slackBody(m notify.Message) ([]byte, error) {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 	return json.Marshal(map[string]any{"text": escape.Replace(m.Title() + "\n" + m.Details()), "mrkdwn": false})
 }
 
-// run hands the message to a program, and never puts it into the command.
-func run(ctx context.Context, command []string, m notify.Message, body []byte) error {
+// runCommand passes the message to a program through stdin and the environment. The message never becomes part of the
+// command line.
+func runCommand(ctx context.Context, command []string, m notify.Message, body []byte) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	for _, variable := range os.Environ() {
-		if !strings.HasPrefix(variable, "XPD_") { // the daemon's own settings would confuse an xpd that it calls
+		if !strings.HasPrefix(variable, "XPD_") { // the daemon's own settings would affect an xpd that the command runs
 			cmd.Env = append(cmd.Env, variable)
 		}
 	}
 	cmd.Env = append(cmd.Env, "XPD_MESSAGE_ID="+m.ID, "XPD_MESSAGE_KIND="+string(m.Kind), "XPD_MESSAGE_SEVERITY="+string(m.Severity),
 		"XPD_MESSAGE_OVER="+strconv.FormatBool(m.Over), "XPD_MESSAGE_TITLE="+m.Title(), "XPD_MESSAGE_DETAILS="+m.Details())
-	var said tail
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(append(body, '\n')), &said
+	var stderr tail
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(append(body, '\n')), &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
 	err := cmd.Run()
 	switch {
-	case err == nil, cmd.ProcessState != nil && cmd.ProcessState.Success(): // though it has left something running
+	case err == nil, cmd.ProcessState != nil && cmd.ProcessState.Success(): // a success, even if the command left a background process running
 		return nil
 	case ctx.Err() != nil:
 		return fmt.Errorf("the command was ended after %s", Timeout)
 	}
-	return fmt.Errorf("%w %s", err, strings.Join(strings.Fields(strings.ToValidUTF8(string(said.last), "")), " "))
+	return fmt.Errorf("%w %s", err, strings.Join(strings.Fields(strings.ToValidUTF8(string(stderr.last), "")), " "))
 }
 
-// tail keeps the end of what is written to it.
+// tail is a writer that keeps only the last 200 bytes.
 type tail struct{ last []byte }
 
 func (t *tail) Write(p []byte) (int, error) {

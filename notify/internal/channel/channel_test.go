@@ -92,17 +92,37 @@ func TestSend_command(t *testing.T) {
 // postbox takes mails, from whoever knows the password if it has one.
 type postbox struct {
 	password string
+	offers   []string // The authentication mechanisms. Only PLAIN and LOGIN work.
 	in       bool
 	letters  chan *mail.Message
 }
 
-func (p *postbox) AuthMechanisms() []string { return []string{sasl.Plain} }
+func (p *postbox) AuthMechanisms() []string { return p.offers }
 func (p *postbox) Reset()                   {}
 func (p *postbox) Logout() error            { return nil }
 
 func (p *postbox) Rcpt(string, *smtp.RcptOptions) error { return nil }
 
-func (p *postbox) Auth(string) (sasl.Server, error) {
+// loginServer implements the LOGIN mechanism, in which the client sends the user and then the password.
+type loginServer struct {
+	box  *postbox
+	step int
+}
+
+func (s *loginServer) Next(response []byte) (challenge []byte, done bool, err error) {
+	if s.step++; s.step < 3 {
+		return []byte("Next:"), false, nil
+	}
+	s.box.in = string(response) == s.box.password
+	return nil, true, nil
+}
+
+func (p *postbox) Auth(mechanism string) (sasl.Server, error) {
+	if mechanism == sasl.Login {
+		return &loginServer{box: p}, nil
+	} else if mechanism != sasl.Plain {
+		return nil, smtp.ErrAuthFailed
+	}
 	return sasl.NewPlainServer(func(_, _, password string) error {
 		if p.in = password == p.password; !p.in {
 			return smtp.ErrAuthFailed
@@ -131,23 +151,29 @@ func TestSend_mail(t *testing.T) {
 	secure := &tls.Config{Certificates: web.TLS.Certificates}
 	ca := write(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
 	keys := write(t, "right = p#ss wörd\nwrong = SECRET\n")
-	for name, tt := range map[string]struct{ offers, tls, ca, password, want string }{
-		"a relay on the host":    {"off", "off", "", "", ""},
-		"STARTTLS":               {"starttls", "starttls", ca, "right", ""},
-		"port 465":               {"implicit", "implicit", ca, "right", ""},
-		"a wrong password":       {"starttls", "starttls", ca, "wrong", "Authentication failed"},
-		"an authority of theirs": {"starttls", "starttls", "", "right", "ca: FILE"},
-		"no STARTTLS":            {"off", "starttls", "", "right", "STARTTLS"},
+	for name, tt := range map[string]struct{ offers, tls, ca, password, want, mechanisms string }{
+		"a relay on the host":    {"off", "off", "", "", "", "PLAIN"},
+		"STARTTLS":               {"starttls", "starttls", ca, "right", "", "PLAIN"},
+		"port 465":               {"implicit", "implicit", ca, "right", "", "PLAIN"},
+		"a wrong password":       {"starttls", "starttls", ca, "wrong", "Authentication failed", "PLAIN"},
+		"an authority of theirs": {"starttls", "starttls", "", "right", "ca: FILE", "PLAIN"},
+		"no STARTTLS":            {"off", "starttls", "", "right", "STARTTLS", "PLAIN"},
+
+		"CRAM-MD5 that does not work": {"starttls", "starttls", ca, "right", "", "CRAM-MD5 PLAIN"},
+		"SCRAM that does not work":    {"implicit", "implicit", ca, "right", "", "SCRAM-SHA-256 NTLM LOGIN"},
+		"only LOGIN on the same host": {"off", "off", "", "right", "", "LOGIN"},
+		"neither PLAIN nor LOGIN":     {"starttls", "starttls", ca, "right", "Authentication failed", "CRAM-MD5"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			letters := make(chan *mail.Message, 1)
 			r := notify.Receiver{Way: notify.WayMail, To: []string{"<a@x.example>"}, From: "xpd <xpd@x.example>", TLS: tt.tls, CA: tt.ca, Password: tt.password}
-			box := postbox{letters: letters}
+			box := postbox{letters: letters, offers: strings.Fields(tt.mechanisms)}
 			if tt.password != "" {
 				r.User, box.password = "xpd", "p#ss wörd"
 			}
 			srv := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return new(box), nil }))
+			srv.AllowInsecureAuth = tt.tls == "off"
 			ln, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)

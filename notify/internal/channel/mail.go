@@ -45,7 +45,7 @@ func sendMail(ctx context.Context, r notify.Receiver, password string, m notify.
 }
 
 func mailClient(ctx context.Context, r notify.Receiver, password string) (*mail.Client, error) {
-	host, port, _ := net.SplitHostPort(r.Server) // it was parsed
+	host, port, _ := net.SplitHostPort(r.Server) // ParseReceivers has validated the address
 	number, _ := strconv.Atoi(port)
 	trust := &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12}
 	if r.CA != "" {
@@ -58,24 +58,26 @@ func mailClient(ctx context.Context, r notify.Receiver, password string) (*mail.
 		}
 	}
 	options := []mail.Option{mail.WithPort(number), mail.WithTimeout(Timeout), mail.WithTLSConfig(trust), mail.WithoutNoop(), mail.WithoutRset()}
-	auth := mail.SMTPAuthAutoDiscover
+	// Many servers offer CRAM-MD5 or SCRAM but cannot verify them, and the library tries only one mechanism. It chooses
+	// among the others only if the server offers none of these.
+	auth := mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlain, mail.SMTPAuthLogin)
 	switch r.TLS {
 	case "implicit":
 		options = append(options, mail.WithSSL())
-	case "off": // with a password only on this host
-		options, auth = append(options, mail.WithTLSPolicy(mail.NoTLS)), mail.SMTPAuthPlainNoEnc
+	case "off": // ParseReceivers allows a password without TLS only for a local server
+		options, auth = append(options, mail.WithTLSPolicy(mail.NoTLS)), mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlainNoEnc, mail.SMTPAuthLoginNoEnc)
 	}
-	if r.TLS != "implicit" { // there the library must dial itself, to know that a password is safe
+	if r.TLS != "implicit" { // with implicit TLS, the library must dial itself to know that the connection is encrypted
 		options = append(options, mail.WithDialContextFunc(func(dialling context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(dialling, network, address)
 			if err == nil {
-				context.AfterFunc(ctx, func() { _ = c.Close() }) // the library leaves it open after a refusal
+				context.AfterFunc(ctx, func() { _ = c.Close() }) // the library leaves the connection open after a rejection
 			}
 			return c, err
 		}))
 	}
 	if r.User != "" {
-		options = append(options, mail.WithSMTPAuth(auth), mail.WithUsername(r.User), mail.WithPassword(password))
+		options = append(options, auth, mail.WithUsername(r.User), mail.WithPassword(password))
 	}
 	return mail.NewClient(host, options...)
 }

@@ -12,30 +12,32 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// CheckSource is a Source that also knows what lies around a run.
+// CheckSource is a Source that also has pre-exposure data and data on concurrent experiments.
 type CheckSource interface {
 	Source
 
-	// Before returns one whose metrics count the content.BeforeDays before each exposure.
+	// Before returns a Source whose metrics cover the content.BeforeDays days before each unit's exposure.
 	Before() Source
-	// Shares returns what the units come to that have a treatment in other runs of the same time.
+	// Shares returns the aggregates of m for the units that are also enrolled in concurrent runs, grouped by their
+	// treatment in each of those runs.
 	Shares(ctx context.Context, m experiment.Metric) ([]Share, error)
 }
 
-// Share is the units that have one treatment in a run of another experiment.
+// Share holds the aggregates of the units that have a particular treatment in a run of another experiment.
 type Share struct {
 	Experiment string
 	Run        int32
-	Stratum    int // of that run: its treatments are only alike within one
+	Stratum    int // stratum of the other run; its treatments are comparable only within a stratum
 	Counts     []Count
 	Rows       []SumsRow
 }
 
-// fewestActed is how many units of both treatments must have done anything for a check to compare them.
-const fewestActed = 20
+// minConvertedUnits is the number of converted units that a treatment and the control need together before a check
+// compares them.
+const minConvertedUnits = 20
 
-// Check looks whether the groups were alike before, and whether other experiments change the effects,
-// by the first goal that has sums. It returns nil without one, or without units.
+// Check tests for pre-exposure bias and for interactions with other experiments. It uses the first goal that is a rate
+// or an additive metric. It returns nil if there is no such goal or no exposed unit.
 func Check(ctx context.Context, s CheckSource, e experiment.Experiment) (*content.Checks, error) {
 	metrics := MetricsOf(e)
 	first := slices.IndexFunc(metrics, func(m experiment.Metric) bool {
@@ -48,21 +50,22 @@ func Check(ctx context.Context, s CheckSource, e experiment.Experiment) (*conten
 	}
 	m := metrics[first]
 	m.CapQuantile, m.BaselineDays = 0, 0
-	before, err := d.Measure(ctx, partial{s.Before()}, timeless(m), arms)
+	before, err := d.Measure(ctx, subsetSource{s.Before()}, withoutTimeWindow(m), arms)
 	if err != nil {
 		return nil, err
 	}
-	out := &content.Checks{Metric: m.Key, Units: ExposedOf(arms), Before: alike(d, before)}
+	out := &content.Checks{Metric: m.Key, Units: ExposedOf(arms), Before: checkPreExposure(d, before)}
 	shares, err := s.Shares(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	out.Overlaps, err = overlaps(ctx, d, s, m, shares)
+	out.Overlaps, err = checkInteractions(ctx, d, s, m, shares)
 	return out, err
 }
 
-// timeless is the nearest to m that can be measured without an exposure to count from.
-func timeless(m experiment.Metric) experiment.Metric {
+// withoutTimeWindow returns the closest equivalent of m that has no window or funnel steps, and that can therefore be
+// measured before exposure.
+func withoutTimeWindow(m experiment.Metric) experiment.Metric {
 	if m.Kind.Traits().Share {
 		m.Kind = experiment.MetricConversion
 	}
@@ -70,38 +73,39 @@ func timeless(m experiment.Metric) experiment.Metric {
 	return m
 }
 
-func alike(d *Design, m content.Metric) content.Check {
+func checkPreExposure(d *Design, m content.Metric) content.Check {
 	var ps []float64
 	for _, r := range m.Results {
-		if e, units := checkable(d, m, r); units > 0 {
+		if e, units := checkableEffect(d, m, r); units > 0 {
 			z := e.Value.Value / e.SE.Value
 			ps = append(ps, stats.Watched(z*z, 1, units))
 		}
 	}
-	return checkOf(ps, 1)
+	return bonferroniCheck(ps, 1)
 }
 
-// checkable returns the effect of a treatment and on how many units it rests, 0 if that is too little.
-func checkable(d *Design, m content.Metric, r content.Result) (stats.Estimate, int64) {
+// checkableEffect returns the effect of a treatment and the number of units behind it. The number is 0 if there is too
+// little data for a check.
+func checkableEffect(d *Design, m content.Metric, r content.Result) (stats.Estimate, int64) {
 	c := r.Comparison
-	if c == nil || !c.Statistic.Defined || d.tests[c].fewest < fewestUnits {
+	if c == nil || !c.Statistic.Defined || d.tests[c].minArmUnits < minUnitsPerArm {
 		return stats.Estimate{}, 0
 	}
 	control := m.Results[slices.IndexFunc(m.Results, func(r content.Result) bool { return r.Comparison == nil })]
-	if r.Converted+control.Converted < fewestActed {
+	if r.Converted+control.Converted < minConvertedUnits {
 		return stats.Estimate{}, 0
 	}
 	e := estimateOf(*c)
-	if !e.SE.Defined { // of no difference at all
+	if !e.SE.Defined { // a difference of zero does not determine the standard error
 		i := c.Difference.Interval
-		e.SE = figure.Of((i.High - i.Low) / 2 / deviate(Alpha))
+		e.SE = figure.Of((i.High - i.Low) / 2 / zFromP(Alpha))
 	}
 	return e, d.tests[c].units
 }
 
-// checkOf takes the smallest of some p-values, in one of so many checks (Bonferroni). An alarm is as
-// rare as one of the split.
-func checkOf(ps []float64, checks int) content.Check {
+// bonferroniCheck returns the result of one of several checks: the smallest p-value, corrected for the number of
+// p-values and of checks. The alarm threshold is that of the SRM check.
+func bonferroniCheck(ps []float64, checks int) content.Check {
 	if len(ps) == 0 {
 		return content.Check{}
 	}
@@ -109,8 +113,9 @@ func checkOf(ps []float64, checks int) content.Check {
 	return content.Check{P: figure.Of(p), Alarm: p < stats.SRMThreshold}
 }
 
-// overlaps tests for each other run whether a treatment has the same effect in all of its treatments.
-func overlaps(ctx context.Context, d *Design, s Source, m experiment.Metric, shares []Share) ([]content.Overlap, error) {
+// checkInteractions tests, for each concurrent run, whether each treatment has the same effect in all treatments of
+// that run.
+func checkInteractions(ctx context.Context, d *Design, s Source, m experiment.Metric, shares []Share) ([]content.Overlap, error) {
 	var all []SumsRow
 	runs := map[int32][]Share{}
 	for _, share := range shares {
@@ -120,39 +125,40 @@ func overlaps(ctx context.Context, d *Design, s Source, m experiment.Metric, sha
 	var out []content.Overlap
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		o := content.Overlap{Experiment: runs[run][0].Experiment}
-		effects := map[string]*spread{}
+		effects := map[string]*overlapEffects{}
 		for _, share := range runs[run] {
 			arms := d.arms(s.Strata(), share.Counts)
-			found, err := d.Measure(ctx, replaying{s, Goal{Mature: share.Counts, Rows: share.Rows}}, m, arms)
+			found, err := d.Measure(ctx, replaySource{s, Goal{Mature: share.Counts, Rows: share.Rows}}, m, arms)
 			if err != nil {
 				return nil, err
 			}
 			o.Units, found = o.Units+ExposedOf(arms), found.In(currency)
 			for _, r := range found.Results {
-				if e, n := checkable(d, found, r); n > 0 {
-					effects[r.Treatment] = effects[r.Treatment].with(share.Stratum, e, n)
+				if e, n := checkableEffect(d, found, r); n > 0 {
+					effects[r.Treatment] = effects[r.Treatment].add(share.Stratum, e, n)
 				}
 			}
 		}
 		var ps []float64
 		for _, of := range effects {
-			ps = append(ps, of.p()...)
+			ps = append(ps, of.pValues()...)
 		}
-		o.Check = checkOf(ps, len(runs))
+		o.Check = bonferroniCheck(ps, len(runs))
 		out = append(out, o)
 	}
 	slices.SortStableFunc(out, func(a, b content.Overlap) int { return cmp.Compare(a.Experiment, b.Experiment) })
 	return out, nil
 }
 
-// spread is the effect of a treatment in each treatment of another run, by the strata of that.
-type spread struct {
+// overlapEffects collects the effect of one treatment within each treatment of another run, grouped by the strata of
+// that run.
+type overlapEffects struct {
 	effects [][]stats.Estimate
 	units   int64
 }
 
-func (s *spread) with(stratum int, e stats.Estimate, units int64) *spread {
-	s = cmp.Or(s, &spread{})
+func (s *overlapEffects) add(stratum int, e stats.Estimate, units int64) *overlapEffects {
+	s = cmp.Or(s, &overlapEffects{})
 	for len(s.effects) <= stratum {
 		s.effects = append(s.effects, nil)
 	}
@@ -160,8 +166,9 @@ func (s *spread) with(stratum int, e stats.Estimate, units int64) *spread {
 	return s
 }
 
-// p returns the p-value that the effects are the same within each stratum, if there is one.
-func (s *spread) p() []float64 {
+// pValues returns a slice with the always-valid p-value for the hypothesis that the effects are equal within each
+// stratum, or nil if no test is possible.
+func (s *overlapEffects) pValues() []float64 {
 	statistic, df := 0.0, 0
 	for _, of := range s.effects {
 		if q := stats.Heterogeneous(of).Test; q.Statistic.Defined {

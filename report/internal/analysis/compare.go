@@ -15,9 +15,9 @@ type sums struct {
 	converted int64
 	capped    int64
 	summary   stats.Summary
-	joint     stats.Joint // with the second amount of each unit, if the metric has one
-	known     stats.Known // those of them whose second amount is not 0
-	steps     []int64     // units that took each, of a funnel
+	joint     stats.Joint // joint sums with the secondary amount (see HasSecondAmount), if the metric has one
+	known     stats.Known // the units whose secondary amount is not 0
+	steps     []int64     // for a funnel, the number of units that reached each step
 	points    stats.QuantilePoints
 }
 
@@ -25,7 +25,7 @@ func (s sums) proportion() stats.Proportion {
 	return stats.Proportion{Successes: s.converted, N: s.summary.N}
 }
 
-// merge returns the sums of the units of both. Quantiles have none.
+// merge returns the combined sums of s and o. Quantile points cannot be merged and are dropped.
 func (s sums) merge(o sums) sums {
 	switch {
 	case s.summary.N == 0:
@@ -43,8 +43,8 @@ func (s sums) merge(o sums) sums {
 	return out
 }
 
-// compare returns the results of all treatments, each but the control compared with it. Found has
-// the sums of each stratum.
+// compare returns the results of all treatments, including each treatment's comparison with the control. found has the
+// sums by stratum and treatment number.
 func (d *Design) compare(by method, m experiment.Metric, arms []Arm, found []map[int16]sums) ([]content.Result, error) {
 	all, control := map[int16]sums{}, 0
 	results := make([]content.Result, len(arms))
@@ -59,42 +59,67 @@ func (d *Design) compare(by method, m experiment.Metric, arms []Arm, found []map
 			control = i
 		}
 	}
-	strata := weighStrata(by, m, arms, control, found)
+	strata := stratify(by, m, arms, control, found)
 	for i, t := range arms {
 		if strata != nil {
 			weighted := strata.estimate(i)
-			results[i].Weighted, d.errors[&weighted.Value] = &weighted.Value, weighted.SE
+			results[i].Weighted, d.weightedSE[&weighted.Value] = &weighted.Value, weighted.SE
 		}
 		if t.Control {
 			continue
 		}
-		var how tested
+		var spec testSpec
 		if strata != nil {
-			how = strata.against(i)
+			spec = strata.compareWithControl(i)
 		} else {
-			how = pooled(by, m, arms, all, arms[control], t)
+			spec = comparePooled(by, m, arms, all, arms[control], t)
 		}
+		spec.versus = func(other int) testSpec { return comparePair(by, m, arms[other], t, all, found) }
 		var err error
-		if results[i].Comparison, err = d.watched(how); err != nil {
+		if results[i].Comparison, err = d.runComparison(spec); err != nil {
 			return nil, fmt.Errorf("compare treatment %q: %w", t.Key, err)
 		}
 	}
 	return results, nil
 }
 
-// pooled compares all units of a treatment with all of the control.
-func pooled(by method, m experiment.Metric, arms []Arm, all map[int16]sums, control, of Arm) tested {
+// comparePair compares a treatment with another one, over the strata in which both have units.
+func comparePair(by method, m experiment.Metric, baseline, of Arm, all map[int16]sums, found []map[int16]sums) testSpec {
+	baseline.Control = true
+	pair := []Arm{baseline, of}
+	if strata := stratify(by, m, pair, 0, found); strata != nil {
+		return strata.compareWithControl(1)
+	}
+	return comparePooled(by, m, pair, all, baseline, of)
+}
+
+// sumVariance returns the variance of the sum over the units of two treatments. A quantile has no variance per unit, so
+// each of its units counts as 1.
+func sumVariance(by method, m experiment.Metric, a, b sums) float64 {
+	if m.Kind.Traits().Quantile {
+		return float64(by.units(a) + by.units(b))
+	}
+	_, first := by.value(a)
+	_, second := by.value(b)
+	return float64(by.units(a))*first.Value + float64(by.units(b))*second.Value
+}
+
+// comparePooled compares a treatment with the control over all of their units, without stratification.
+func comparePooled(by method, m experiment.Metric, arms []Arm, all map[int16]sums, control, of Arm) testSpec {
 	c, t := all[control.No], all[of.No]
-	how := tested{units: by.units(c) + by.units(t), fewest: min(by.units(c), by.units(t)), throughout: true}
-	how.test = func(alpha float64) (*content.Comparison, error) { return by.compare(c, t, alpha) }
+	spec := testSpec{units: by.units(c) + by.units(t), minArmUnits: min(by.units(c), by.units(t)), inAllStrata: true}
+	spec.test = func(alpha float64) (*content.Comparison, error) { return by.compare(c, t, alpha) }
+	spec.values[0], _ = by.value(c)
+	spec.values[1], _ = by.value(t)
+	spec.information = sumVariance(by, m, c, t)
 	if m.BaselineDays != 0 {
-		how.test = adjusted(how.test, arms, all, of)
+		spec.test = withCUPED(spec.test, arms, all, of)
 	}
 	if m.Per != "" {
-		how.sounder = func(alpha float64) (*content.Comparison, error) { return fiellerRatios(c, t, alpha) }
+		spec.intervalTest = func(alpha float64) (*content.Comparison, error) { return fiellerRatios(c, t, alpha) }
 	}
 	if m.Kind.Traits().Share {
-		how.higher = func() (float64, error) {
+		spec.probHigher = func() (float64, error) {
 			beliefs, err := stats.BelieveRates([]stats.Proportion{c.proportion(), t.proportion()}, 1, 1, Alpha)
 			if err != nil {
 				return 0, err
@@ -102,49 +127,49 @@ func pooled(by method, m experiment.Metric, arms []Arm, all map[int16]sums, cont
 			return beliefs[1].Best.Value, nil
 		}
 	}
-	return how
+	return spec
 }
 
-// test compares a treatment with the control, with intervals of that error probability.
-type test func(alpha float64) (*content.Comparison, error)
+// testFunc compares a treatment with the control, and computes intervals at significance level alpha.
+type testFunc func(alpha float64) (*content.Comparison, error)
 
-// watched makes a comparison, and adds what holds at any time: the intervals of a smaller error
-// probability, so that they agree with their p-value as the others do.
-func (d *Design) watched(how tested) (*content.Comparison, error) {
-	c, err := how.test(Alpha)
+// runComparison runs a test, records its spec in d.tests, and adds the always-valid p-value and intervals. Those
+// intervals are the test's own intervals at a smaller alpha, so they stay consistent with the p-value.
+func (d *Design) runComparison(spec testSpec) (*content.Comparison, error) {
+	c, err := spec.test(Alpha)
 	if err != nil {
 		return nil, err
 	}
-	if !d.e.FixedHorizon || d.over() {
-		how.by = d.rule()
+	if !d.e.FixedHorizon || d.isStopped() {
+		spec.rule = d.defaultRule()
 	}
-	d.tests[c] = how
-	p := single(*c)
-	if !p.Defined || how.units == 0 {
+	d.tests[c] = spec
+	p := nominalP(*c)
+	if !p.Defined || spec.units == 0 {
 		return c, nil
 	}
-	by := d.watching()
-	wide, err := how.intervals(by.alpha(Alpha, how.units))
+	by := d.alwaysValidRule()
+	wide, err := spec.intervals(by.alpha(Alpha, spec.units))
 	if err != nil {
 		return nil, err
 	}
-	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(by.p(p.Value, how.units))}
+	c.Watched = &content.Watched{Difference: wide.Difference, Lift: wide.Lift, P: figure.Of(by.p(p.Value, spec.units))}
 	return c, nil
 }
 
-// single returns the p-value of a comparison that holds for a single look.
-func single(c content.Comparison) stats.Number {
+// nominalP returns the fixed-horizon p-value of a comparison, before any correction for repeated or multiple tests.
+func nominalP(c content.Comparison) stats.Number {
 	if c.Adjusted != nil {
 		return c.Adjusted.P
 	}
 	return c.P
 }
 
-// intervals returns those of an error probability.
-func (t tested) intervals(alpha float64) (content.Intervals, error) {
+// intervals returns the confidence intervals at significance level alpha.
+func (t testSpec) intervals(alpha float64) (content.Intervals, error) {
 	test := t.test
-	if t.sounder != nil {
-		test = t.sounder
+	if t.intervalTest != nil {
+		test = t.intervalTest
 	}
 	c, err := test(alpha)
 	if err != nil {
@@ -156,22 +181,21 @@ func (t tested) intervals(alpha float64) (content.Intervals, error) {
 	return content.Intervals{Difference: c.Difference.Interval, Lift: c.Lift.Interval}, nil
 }
 
-// adjusted adds to what compare finds of a treatment what it comes to without what units did
-// before their exposure.
-func adjusted(compare test, arms []Arm, found map[int16]sums, of Arm) test {
-	all, place := make([]sums, 1, len(arms)), 0
+// withCUPED wraps the test of a treatment so that the result also has the CUPED-adjusted effect.
+func withCUPED(compare testFunc, arms []Arm, found map[int16]sums, of Arm) testFunc {
+	all, index := make([]sums, 1, len(arms)), 0
 	for _, t := range arms {
 		switch {
 		case t.Control:
 			all[0] = found[t.No]
 		default:
 			if t.No == of.No {
-				place = len(all) - 1
+				index = len(all) - 1
 			}
 			all = append(all, found[t.No])
 		}
 	}
-	joints := pasts(all...)
+	joints := cupedInputs(all...)
 	return func(alpha float64) (*content.Comparison, error) {
 		c, err := compare(alpha)
 		if err != nil {
@@ -181,14 +205,14 @@ func adjusted(compare test, arms []Arm, found map[int16]sums, of Arm) test {
 		if err != nil {
 			return nil, err
 		}
-		t := tests[place]
+		t := tests[index]
 		c.Adjusted = &content.Adjusted{Difference: t.Difference, Lift: t.Lift, P: t.P, Reduction: t.Reduction}
 		return c, nil
 	}
 }
 
-// pasts returns what stats.Adjusted takes of some treatments.
-func pasts(of ...sums) []stats.Joint {
+// cupedInputs converts the sums of treatments to the input of stats.Adjusted.
+func cupedInputs(of ...sums) []stats.Joint {
 	joints, known := make([]stats.Joint, len(of)), make([]stats.Known, len(of))
 	for i, s := range of {
 		joints[i], known[i] = s.joint, s.known
@@ -196,18 +220,18 @@ func pasts(of ...sums) []stats.Joint {
 	return stats.WithNewcomers(joints, known)
 }
 
-// method is how statistics compare treatments by a kind of metric.
+// method holds the functions that estimate and compare one kind of metric.
 type method struct {
 	units   func(sums) int64
 	value   func(sums) (value, variance stats.Number)
 	compare func(control, treatment sums, alpha float64) (*content.Comparison, error)
 }
 
-// methodOf returns false for a kind of which nothing is known.
+// methodOf returns the method for m, or false if m's kind is unknown.
 func methodOf(m experiment.Metric) (method, bool) {
 	switch kind := m.Kind.Traits(); {
 	case kind.Share:
-		return method{allUnits, shareOf, compareShares}, true
+		return method{allUnits, rateOf, compareRates}, true
 	case kind.Additive:
 		if m.Per != "" {
 			return method{func(s sums) int64 { return s.joint.N }, ratioOf, compareRatios}, true
@@ -221,7 +245,7 @@ func methodOf(m experiment.Metric) (method, bool) {
 
 func allUnits(s sums) int64 { return s.summary.N }
 
-func shareOf(s sums) (value, variance stats.Number) {
+func rateOf(s sums) (value, variance stats.Number) {
 	return s.proportion().Rate(), s.proportion().Summary().Variance()
 }
 
@@ -229,7 +253,7 @@ func meanOf(s sums) (value, variance stats.Number) { return s.summary.Mean(), s.
 
 func ratioOf(s sums) (value, variance stats.Number) { return s.joint.Ratio() }
 
-func compareShares(control, treatment sums, alpha float64) (*content.Comparison, error) {
+func compareRates(control, treatment sums, alpha float64) (*content.Comparison, error) {
 	z, err := stats.TwoProportions(control.proportion(), treatment.proportion(), alpha)
 	if err != nil {
 		return nil, err
@@ -253,7 +277,8 @@ func compareRatios(control, treatment sums, alpha float64) (*content.Comparison,
 	return &content.Comparison{Test: content.TestDelta, Difference: r.Difference, Lift: r.Lift, Statistic: r.Z, P: r.P}, nil
 }
 
-// fiellerRatios has the intervals that people are shown: those of the delta method are too narrow.
+// fiellerRatios compares ratios with Fieller's interval. Reports display this interval because the delta-method
+// interval is too narrow.
 func fiellerRatios(control, treatment sums, alpha float64) (*content.Comparison, error) {
 	r, err := stats.RatiosFieller(control.joint, treatment.joint, alpha)
 	return &content.Comparison{Difference: r.Difference, Lift: r.Lift}, err

@@ -8,54 +8,64 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Design is how the treatments of a run are compared. It remembers what it has measured until it
-// has judged that, so each report needs one of its own.
+// Design holds the statistical design of a run and compares its treatments. It keeps state between Measure and Judge,
+// so each report needs its own Design.
 type Design struct {
-	e       experiment.Experiment
-	weights []Weight
-	plan    *content.Plan // how far a planned run is, once that is known
-	tests   map[*content.Comparison]tested
-	errors  map[*stats.Number]stats.Number // of the weighted values of results
+	e          experiment.Experiment
+	weights    []Weight
+	plan       *content.Plan      // progress of a planned run; nil until applyPlan has run
+	analyses   []content.Analysis // analyses of a planned run
+	tests      map[*content.Comparison]testSpec
+	weightedSE map[*stats.Number]stats.Number // standard errors of the results' weighted values
 }
 
-// NewDesign takes an experiment as one of its runs had it, and the weights of its versions.
+// NewDesign returns the design of a run, given the experiment as of that run and the treatment weights of all its
+// versions.
 func NewDesign(e experiment.Experiment, weights []Weight) *Design {
-	return &Design{e: e, weights: weights, tests: map[*content.Comparison]tested{}, errors: map[*stats.Number]stats.Number{}}
+	return &Design{e: e, weights: weights, tests: map[*content.Comparison]testSpec{}, weightedSE: map[*stats.Number]stats.Number{}}
 }
 
-// tested is how a comparison was made, so that it can be made again with other intervals.
-type tested struct {
-	test       test
-	by         rule                    // that it is judged by; nil: not yet
-	sounder    test                    // for the intervals that are shown; nil: test
-	units      int64                   // of both treatments
-	fewest     int64                   // of one of them
-	throughout bool                    // the treatment ran in all strata that count
-	higher     func() (float64, error) // the chance that the treatment has the higher value; nil: by the test
+// testSpec records how a comparison was computed, so that the test can be repeated at another significance level.
+type testSpec struct {
+	test         testFunc
+	rule         rule                    // nil if the comparison is not to be evaluated yet
+	intervalTest testFunc                // computes the displayed intervals; nil means test
+	units        int64                   // units in both arms
+	minArmUnits  int64                   // units in the smaller arm
+	inAllStrata  bool                    // the treatment ran in all strata that have a weight
+	probHigher   func() (float64, error) // probability that the treatment has the higher value; nil means derive it from the test
+
+	values      [2]stats.Number        // values of the baseline and the treatment, over the periods that they share
+	information float64                // the variance of the sum over the units, which measures the information
+	versus      func(arm int) testSpec // compares the same treatment with another treatment
+
+	// The following fields are set only for a goal of a planned run.
+	stage    stage
+	previous *content.Comparison // the same comparison at the previous analysis, or nil
 }
 
-func (d *Design) over() bool { return !d.e.Run.StoppedAt.IsZero() }
+func (d *Design) isStopped() bool { return !d.e.Run.StoppedAt.IsZero() }
 
-// watching returns the rule by which results hold at any time.
-func (d *Design) watching() rule {
-	return anyTime{cmp.Or(d.e.ExpectedUnits, d.e.PlannedUnits, TunedUnits)}
+// alwaysValidRule returns the run's always-valid (sequential) decision rule.
+func (d *Design) alwaysValidRule() rule {
+	return sequentialRule{cmp.Or(d.e.ExpectedUnits, d.e.PlannedUnits, TunedUnits)}
 }
 
-// rule returns the one by which results are judged.
-func (d *Design) rule() rule {
+// defaultRule returns the decision rule for results that are not evaluated at planned interim analyses.
+func (d *Design) defaultRule() rule {
 	if d.e.FixedHorizon {
-		return once{}
+		return fixedHorizonRule{}
 	}
-	return d.watching()
+	return d.alwaysValidRule()
 }
 
-// judgeBy changes the rule by which a metric that d has measured is judged.
-func (d *Design) judgeBy(m content.Metric, by rule) {
+// setRule replaces the decision rule of all comparisons of a metric that d has measured.
+func (d *Design) setRule(m content.Metric, by rule) {
 	for _, in := range m.Currencies() {
 		for _, c := range in.Comparisons() {
-			how := d.tests[c]
-			how.by = by
-			d.tests[c] = how
+			spec := d.tests[c]
+			spec.rule = by
+			d.tests[c] = spec
 		}
 	}
 }

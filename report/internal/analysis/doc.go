@@ -1,3 +1,4 @@
-// Package analysis turns counts and sums into results: it compares the treatments, checks the
-// split and decides what is better. It begins at Fill, and knows no SQL: a Source has the figures.
+// Package analysis turns counts and sums into results: it compares the treatments, checks for sample ratio mismatch,
+// and determines the verdicts. The entry point is Design.Fill. The package contains no SQL, and gets its aggregates
+// from a Source.
 package analysis

@@ -9,24 +9,24 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// factorEffects returns what the factors do to a metric, and nothing if a combination of levels was
-// left out or did not run beside the others throughout: they do not tell what it would have been.
+// factorEffects returns the main effects and interactions of a factorial experiment on one metric. It returns nil if a
+// combination of levels is missing or did not run in all strata, because the other combinations cannot stand in for it.
 func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect, error) {
 	e := d.e
-	cells, levels, units := d.cellsOf(results)
+	cells, levels, units := d.factorialCells(results)
 	if len(cells) < 2 {
 		return nil, nil
 	}
-	by := d.tests[content.Metric{Results: results}.Comparisons()[0]].by
+	by := d.tests[content.Metric{Results: results}.Comparisons()[0]].rule
 	found, err := stats.Factorial(levels, cells, by.alpha(Alpha, units))
 	if err != nil {
 		return nil, fmt.Errorf("tell the factors apart: %w", err)
 	}
-	p := func(single stats.Number) stats.Number {
-		if single.Defined {
-			single.Value = by.p(single.Value, units)
+	p := func(nominal stats.Number) stats.Number {
+		if nominal.Defined {
+			nominal.Value = by.p(nominal.Value, units)
 		}
-		return single
+		return nominal
 	}
 	out := make([]content.FactorEffect, 0, len(found))
 	for _, f := range found {
@@ -46,8 +46,9 @@ func (d *Design) factorEffects(results []content.Result) ([]content.FactorEffect
 	return out, nil
 }
 
-// cellsOf returns the estimate of each combination of levels, the last factor changing first.
-func (d *Design) cellsOf(results []content.Result) (cells []stats.Estimate, levels []int, units int64) {
+// factorialCells returns the estimate of each combination of levels, with the last factor varying fastest. It returns
+// nil if the design is incomplete.
+func (d *Design) factorialCells(results []content.Result) (cells []stats.Estimate, levels []int, units int64) {
 	e := d.e
 	if len(e.Factors) == 0 {
 		return nil, nil, 0
@@ -67,7 +68,7 @@ func (d *Design) cellsOf(results []content.Result) (cells []stats.Estimate, leve
 			place = place*len(f.Levels) + slices.Index(f.Levels, t.Values[f.Name])
 		}
 		r := results[i]
-		if c := r.Comparison; c != nil && (c.Withheld != "" || !d.tests[c].throughout) {
+		if c := r.Comparison; c != nil && (c.Withheld != "" || !d.tests[c].inAllStrata) {
 			return nil, nil, 0
 		}
 		cells[place].Value = r.Shown()
@@ -75,7 +76,7 @@ func (d *Design) cellsOf(results []content.Result) (cells []stats.Estimate, leve
 			cells[place].SE = stats.Number{Value: math.Sqrt(r.Variance.Value / float64(r.Units)), Defined: true}
 		}
 		if r.Weighted != nil {
-			cells[place].SE = d.errors[r.Weighted]
+			cells[place].SE = d.weightedSE[r.Weighted]
 		}
 		units += r.Units
 	}

@@ -12,89 +12,89 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// pastSource is a Source that also knows its figures at the ends of past periods, of which the
-// second and all later ones begin at the given times.
-type pastSource interface {
+// historySource is a Source that also returns cumulative aggregates at the end of each past period. begins has the
+// start times of all periods except the first.
+type historySource interface {
 	Source
 	CountsSoFar(ctx context.Context, begins []time.Time) ([][]Count, error)
 	MatureSoFar(ctx context.Context, window time.Duration, begins []time.Time) ([][]Count, error)
 	SumsSoFar(ctx context.Context, m experiment.Metric, caps Caps, begins []time.Time) ([][]SumsRow, error)
 }
 
-// History works out how the results of a run came about.
+// History computes the cumulative daily results of a run.
 type History struct {
 	*Design
 
-	Source  pastSource
-	Metrics []experiment.Metric // that are told
+	Source  historySource
+	Metrics []experiment.Metric // the metrics to report
 }
 
-// maxPoints bounds how many days of a run a history tells.
+// maxPoints is the number of reported days above which a history switches to a longer interval.
 const maxPoints = 100
 
-// point is a day that is told.
+// point is a day that the history reports.
 type point struct {
 	date string
-	arms []Arm // with the units that were exposed by its end
+	arms []Arm // with the units that were exposed by the end of the day
 }
 
-// Fill works out what out says of some days, which begin at these times.
+// Fill computes the history into out. days has the dates, and begins has the time at which each of those days starts.
 func (p History) Fill(ctx context.Context, days, begins []time.Time, out *content.History) error {
-	points, told, err := p.count(ctx, days, begins, out)
+	points, periodStarts, err := p.countUnits(ctx, days, begins, out)
 	if err != nil {
 		return err
 	}
-	// A goal is corrected for all others, also for those that nobody asks for.
-	past, untold := map[string]pastMetric{}, []stats.Number(nil)
+	// The multiple comparison correction covers all goals, including goals that were not requested.
+	past, quantilePs := map[string]dailyMetric{}, []stats.Number(nil)
 	for _, m := range MetricsOf(p.e) {
 		if !m.IsGoal() && !slices.ContainsFunc(p.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key }) {
 			continue
 		}
-		if past[m.Key], err = p.measure(ctx, m, points, told); err != nil {
+		if past[m.Key], err = p.measure(ctx, m, points, periodStarts); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
 		if m.IsGoal() && m.Kind.Traits().Quantile {
-			untold = append(untold, slices.Repeat([]stats.Number{figure.Of(1)}, len(p.e.Treatments)-1)...)
+			quantilePs = append(quantilePs, slices.Repeat([]stats.Number{figure.Of(1)}, len(p.e.Treatments)-1)...)
 		}
 	}
 	for i := range points {
-		if _, err := p.judgeGoals(p.onDay(past, i), untold); err != nil {
+		if _, err := p.evaluateGoals(p.metricsOnDay(past, i), quantilePs); err != nil {
 			return err
 		}
 	}
 	out.Metrics = make([]content.MetricHistory, 0, len(p.Metrics))
 	for _, m := range p.Metrics {
-		out.Metrics = append(out.Metrics, past[m.Key].tell(m, points)...)
+		out.Metrics = append(out.Metrics, past[m.Key].histories(m, points)...)
 	}
 	return nil
 }
 
-// onDay returns all metrics as they stood at the end of the ith day that is told.
-func (p History) onDay(past map[string]pastMetric, i int) []content.Metric {
+// metricsOnDay returns all metrics as of the end of the ith reported day.
+func (p History) metricsOnDay(past map[string]dailyMetric, i int) []content.Metric {
 	var day []content.Metric
 	for _, m := range MetricsOf(p.e) {
 		if days := past[m.Key].days; days != nil {
 			day = append(day, days[i])
-			if p.e.PlannedUnits != 0 && m.IsGoal() { // a day's end is none of their looks
-				p.judgeBy(days[i], nil)
+			if p.e.PlannedUnits != 0 && m.IsGoal() { // the end of a day is not a planned analysis
+				p.setRule(days[i], nil)
 			}
 		}
 	}
 	return day
 }
 
-// count checks the split at the end of every day, and returns those that are told, with the times
-// at which all but the first of these periods begin.
-func (p History) count(ctx context.Context, days, begins []time.Time, out *content.History) (points []point, told []time.Time, err error) {
+// countUnits runs the SRM check for the end of every day and fills out.Days. It returns the reported days, and the
+// start times of all reported periods except the first.
+func (p History) countUnits(ctx context.Context, days, begins []time.Time, out *content.History) (points []point, periodStarts []time.Time, err error) {
 	counts, err := p.Source.CountsSoFar(ctx, begins[1:])
 	if err != nil {
 		return nil, nil, err
 	}
-	out.EveryDays, out.SplitBroke, out.Days = every(len(days)), "", nil
-	told = []time.Time{} // nil would be NULL to PostgreSQL, and a single day no period at all
+	out.EveryDays, out.SplitBroke, out.Days = reportingInterval(len(days)), "", nil
+	periodStarts = []time.Time{} // nil would be NULL in PostgreSQL, and a single day would then have no period
 	before := make([]int64, len(p.e.Treatments))
 	for i, day := range days {
-		split, err := checkSplits(p.e.Treatments, counts[i], p.weights)
+		split, err := checkSRM(p.e.Treatments, counts[i], p.weights)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -113,15 +113,15 @@ func (p History) count(ctx context.Context, days, begins []time.Time, out *conte
 		out.Days = append(out.Days, now)
 		points = append(points, point{date, p.arms(p.Source.Strata(), counts[i])})
 		if i+1 < len(days) {
-			told = append(told, begins[i+1])
+			periodStarts = append(periodStarts, begins[i+1])
 		}
 	}
-	return points, told, nil
+	return points, periodStarts, nil
 }
 
-// every returns how many days are between those that are told: whole weeks, which all have the
-// same weekdays.
-func every(days int) int {
+// reportingInterval returns the number of days between two reported days. Longer intervals are whole weeks, so that all
+// periods contain the same weekdays.
+func reportingInterval(days int) int {
 	switch {
 	case days <= maxPoints:
 		return 1
@@ -131,27 +131,27 @@ func every(days int) int {
 	return 28
 }
 
-// pastMetric is a metric as the report of each day would have had it.
-type pastMetric struct {
+// dailyMetric holds a metric as the report would have shown it at the end of each reported day.
+type dailyMetric struct {
 	problem    string
-	currencies []string // that it has in the end
+	currencies []string // the currencies on the last day
 	days       []content.Metric
 }
 
-// measure works out a metric at the end of each period as a report does, in every currency.
-func (p History) measure(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) (pastMetric, error) {
-	out := pastMetric{currencies: []string{""}}
+// measure computes a metric at the end of each period, in every currency, in the same way as a report.
+func (p History) measure(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) (dailyMetric, error) {
+	out := dailyMetric{currencies: []string{""}}
 	by, known := methodOf(m)
 	switch {
 	case !known:
-		out.problem = unknownKind(m)
+		out.problem = unknownKindProblem(m)
 	case m.Kind.Traits().Quantile:
 		out.problem = "a quantile is told as it is now, in the report, and not for past days"
 	}
 	if out.problem != "" {
 		return out, nil
 	}
-	points, err := p.mature(ctx, m, points, begins)
+	points, err := p.maturePoints(ctx, m, points, begins)
 	if err != nil {
 		return out, err
 	}
@@ -169,7 +169,7 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 			return out, err
 		}
 	} else if m.CapQuantile != 0 && len(caps) == 0 {
-		out.problem = cutsAll(m)
+		out.problem = zeroCapProblem(m)
 	}
 	out.currencies = currencies(m, rows[last])
 	for i, point := range points {
@@ -179,35 +179,35 @@ func (p History) measure(ctx context.Context, m experiment.Metric, points []poin
 				in = append(in, later)
 			}
 		}
-		if err := p.fill(&day, by, in, rows[i], caps, point.arms); err != nil || day.Problem != "" {
-			return pastMetric{problem: day.Problem, currencies: out.currencies}, err
+		if err := p.addResults(&day, by, in, rows[i], caps, point.arms); err != nil || day.Problem != "" {
+			return dailyMetric{problem: day.Problem, currencies: out.currencies}, err
 		}
 		out.days = append(out.days, day)
 	}
 	return out, nil
 }
 
-// tell returns a history for each currency, of days that were judged.
-func (p pastMetric) tell(m experiment.Metric, points []point) []content.MetricHistory {
+// histories returns one history per currency. The days must already have been evaluated.
+func (p dailyMetric) histories(m experiment.Metric, points []point) []content.MetricHistory {
 	var all []content.MetricHistory
 	for _, currency := range p.currencies {
 		out := content.MetricHistory{
 			Metric: m.Key, Kind: m.Kind, LowerIsBetter: m.LowerIsBetter, Currency: currency, Problem: p.problem, Days: []content.MetricDay{},
 		}
 		for i, day := range p.days {
-			told := content.MetricDay{Date: points[i].date}
+			entry := content.MetricDay{Date: points[i].date}
 			for _, r := range day.In(currency).Results {
-				told.Results = append(told.Results, r.InHistory())
+				entry.Results = append(entry.Results, r.InHistory())
 			}
-			out.Days = append(out.Days, told)
+			out.Days = append(out.Days, entry)
 		}
 		all = append(all, out)
 	}
 	return all
 }
 
-// mature leaves out the units whose window was still open then.
-func (p History) mature(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) ([]point, error) {
+// maturePoints returns the points without the units whose metric window was still open on that day.
+func (p History) maturePoints(ctx context.Context, m experiment.Metric, points []point, begins []time.Time) ([]point, error) {
 	if !WaitsForWindow(m) {
 		return points, nil
 	}

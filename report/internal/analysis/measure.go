@@ -12,21 +12,21 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Fill works out all figures of a report. Look is the last of a planned run, if it has reached one.
-func (d *Design) Fill(ctx context.Context, s Source, look *Look, by content.Settings, out *content.Report) error {
+// Fill computes all results of a report into out. interim is empty unless the run is planned.
+func (d *Design) Fill(ctx context.Context, s Source, interim Interim, by content.Settings, out *content.Report) error {
 	counts, err := s.Counts(ctx)
 	if err != nil {
 		return err
 	}
-	out.Treatments, out.LeftOut = d.countTreatments(counts), leftOut(counts)
-	if out.SRM, err = checkSplits(d.e.Treatments, counts, d.weights); err != nil {
+	out.Treatments, out.LeftOut = d.countTreatments(counts), excludedUnits(counts)
+	if out.SRM, err = checkSRM(d.e.Treatments, counts, d.weights); err != nil {
 		return err
 	}
 	arms := d.arms(s.Strata(), counts)
 	if out.Metrics, err = d.measureAll(ctx, s, arms); err != nil {
 		return err
 	}
-	if err := d.atLook(ctx, s, look, out); err != nil {
+	if err := d.applyPlan(ctx, s, interim, out); err != nil {
 		return err
 	}
 	if by.By != "" {
@@ -55,13 +55,13 @@ func newMetric(m experiment.Metric) content.Metric {
 	}
 }
 
-// Measure reads a metric and compares the treatments by it. What the events
-// themselves make impossible is a Problem of the metric, not an error.
+// Measure reads a metric's aggregates and compares the treatments. If the data make a result impossible, Measure sets
+// the metric's Problem and returns no error.
 func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (content.Metric, error) {
 	out := newMetric(m)
 	by, ok := methodOf(m)
-	if !ok { // a later version of xpd defined it
-		out.Problem = unknownKind(m)
+	if !ok { // the metric was defined by a later version of xpd
+		out.Problem = unknownKindProblem(m)
 		return out, nil
 	}
 	if s.Lacks(m) {
@@ -88,27 +88,27 @@ func (d *Design) Measure(ctx context.Context, s Source, m experiment.Metric, arm
 			return out, err
 		}
 	} else if m.CapQuantile != 0 && len(caps) == 0 && slices.ContainsFunc(rows, func(r SumsRow) bool { return r.Counted > 0 }) {
-		out.Problem = cutsAll(m)
+		out.Problem = zeroCapProblem(m)
 	}
-	out.LeftOut = eventsLeftOut(m.Kind.Traits(), rows)
+	out.LeftOut = excludedEvents(m.Kind.Traits(), rows)
 	out.LeftOut.OpenWindow = open
-	err = d.fill(&out, by, currencies(m, rows), rows, caps, arms)
+	err = d.addResults(&out, by, currencies(m, rows), rows, caps, arms)
 	return out, err
 }
 
-func unknownKind(m experiment.Metric) string {
+func unknownKindProblem(m experiment.Metric) string {
 	return fmt.Sprintf("this version of xpd does not know metrics of kind %q", m.Kind)
 }
 
-func cutsAll(m experiment.Metric) string {
+func zeroCapProblem(m experiment.Metric) string {
 	return fmt.Sprintf("less than %g %% of the units come to anything, so that cap_quantile would cut it all: choose a higher one", 100*(1-m.CapQuantile))
 }
 
-// fill adds the results in each currency.
-func (d *Design) fill(out *content.Metric, by method, currencies []string, rows []SumsRow, caps Caps, arms []Arm) error {
+// addResults adds the results for each currency to out.
+func (d *Design) addResults(out *content.Metric, by method, currencies []string, rows []SumsRow, caps Caps, arms []Arm) error {
 	m := *out.DefinedAs
 	for i, currency := range currencies {
-		found, ok := sumsIn(currency, m, rows, arms)
+		found, ok := sumsByStratum(currency, m, rows, arms)
 		if !ok {
 			out.Problem = "the values are too large to be added up"
 			return nil
@@ -117,20 +117,21 @@ func (d *Design) fill(out *content.Metric, by method, currencies []string, rows 
 		if err != nil {
 			return err
 		}
-		unsigned := unsignedIn(currency, rows)
+		unsigned := unsignedShare(currency, rows)
 		if i == 0 {
-			out.Currency, out.Results, out.Cap, out.Unsigned = currency, results, caps.of(currency), unsigned
+			out.Currency, out.Results, out.Cap, out.Unsigned = currency, results, caps.forCurrency(currency), unsigned
 		} else {
-			out.Others = append(out.Others, content.InCurrency{Currency: currency, Cap: caps.of(currency), Results: results, Unsigned: unsigned})
+			out.Others = append(out.Others, content.InCurrency{Currency: currency, Cap: caps.forCurrency(currency), Results: results, Unsigned: unsigned})
 		}
 	}
 	return nil
 }
 
-// unsignedIn returns nil if nothing came from unsigned pages. Without a currency all rows count.
-func unsignedIn(currency string, rows []SumsRow) *content.Unsigned {
+// unsignedShare returns how much of a metric came from browser clients without a signed user token, or nil if nothing
+// did. If currency is empty, all rows count.
+func unsignedShare(currency string, rows []SumsRow) *content.Unsigned {
 	var unsigned, all float64
-	// Sources have them in any order, on which a sum of floats depends.
+	// Sort the rows, because sources return them in any order and a floating-point sum depends on the order.
 	for _, r := range slices.SortedFunc(slices.Values(rows), func(a, b SumsRow) int {
 		return cmp.Or(cmp.Compare(a.Treatment, b.Treatment), cmp.Compare(a.CurrencyCode(), b.CurrencyCode()))
 	}) {
@@ -148,7 +149,7 @@ func unsignedIn(currency string, rows []SumsRow) *content.Unsigned {
 	return out
 }
 
-// matureArms leaves out units whose window is still open, and returns how many those are.
+// matureArms excludes the units whose metric window is still open, and returns their number.
 func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, arms []Arm) (mature []Arm, open int64, err error) {
 	if !WaitsForWindow(m) {
 		return arms, 0, nil
@@ -161,7 +162,7 @@ func (d *Design) matureArms(ctx context.Context, s Source, m experiment.Metric, 
 	return mature, ExposedOf(arms) - ExposedOf(mature), nil
 }
 
-func eventsLeftOut(kind experiment.MetricTraits, rows []SumsRow) (out content.LeftOutEvents) {
+func excludedEvents(kind experiment.MetricTraits, rows []SumsRow) (out content.LeftOutEvents) {
 	for _, r := range rows {
 		out.BeforeExposure += r.BeforeExposure
 		out.AfterStop += r.AfterStop
@@ -176,10 +177,10 @@ func eventsLeftOut(kind experiment.MetricTraits, rows []SumsRow) (out content.Le
 	return out
 }
 
-// sumsIn returns the sums of each stratum and treatment, with the units that did nothing. It returns
-// false if one is too large for float64.
-func sumsIn(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) ([]map[int16]sums, bool) {
-	out := make([]map[int16]sums, len(arms[0].strata))
+// sumsByStratum returns the sums in one currency by stratum and treatment number, including the units without events.
+// It returns false if a sum overflows float64.
+func sumsByStratum(currency string, m experiment.Metric, rows []SumsRow, arms []Arm) ([]map[int16]sums, bool) {
+	out := make([]map[int16]sums, len(arms[0].unitsByStratum))
 	for stratum := range out {
 		var ok bool
 		if out[stratum], ok = sumsOfStratum(stratum, currency, m, rows, arms); !ok {
@@ -204,7 +205,7 @@ func sumsOfStratum(stratum int, currency string, m experiment.Metric, rows []Sum
 				other = r
 			}
 		}
-		sum, ok := own.sums(a.strata[stratum], other, m.Per != "")
+		sum, ok := own.parseSums(a.unitsByStratum[stratum], other, m.Per != "")
 		if !ok {
 			return nil, false
 		}
@@ -235,9 +236,8 @@ func addSteps(found map[int16]sums, stratum int, m experiment.Metric, rows []Sum
 	}
 }
 
-// currencies lists those in which something counts, that of most units first: a few
-// purchases in another one do not decide what a metric is about. There is always one,
-// which is empty if nothing has any.
+// currencies lists the currencies of the counted events, ordered by descending number of units, so that a few foreign
+// purchases do not determine the main currency. If no event has a currency, the result is one empty string.
 func currencies(m experiment.Metric, rows []SumsRow) []string {
 	units := map[string]int64{}
 	for _, r := range rows {

@@ -29,14 +29,14 @@ func measured(tb testing.TB, d *Design, units int64, sum, squares [2]float64) co
 		rows[i] = SumsRow{Treatment: int16(i), Sum: strconv.FormatFloat(sum[i], 'f', 3, 64), Squares: strconv.FormatFloat(squares[i], 'f', 3, 64)}
 	}
 	by, _ := methodOf(m)
-	if err := d.fill(&out, by, []string{""}, rows, nil, d.arms(nil, []Count{{Exposed: units}, {Treatment: 1, Exposed: units}})); err != nil {
+	if err := d.addResults(&out, by, []string{""}, rows, nil, d.arms(nil, []Count{{Exposed: units}, {Treatment: 1, Exposed: units}})); err != nil {
 		tb.Fatal(err)
 	}
 	return out
 }
 
 // Without an effect, at most 5 % of experiments are ever said to differ between segments.
-func TestDiffering_holdsWheneverSomebodyLooks(t *testing.T) {
+func TestHeterogeneity_isAlwaysValid(t *testing.T) {
 	t.Parallel()
 	const experiments, looks, step = 100, 20, 200
 	random, e := rand.New(rand.NewPCG(1, 2)), twoArms(experiment.Metric{Key: "m", Kind: experiment.MetricMean})
@@ -51,7 +51,7 @@ func TestDiffering_holdsWheneverSomebodyLooks(t *testing.T) {
 				s[0], s[1] = s[0]+random.NormFloat64()*math.Sqrt(step), s[1]+random.NormFloat64()*math.Sqrt(step)
 				r.Segments = append(r.Segments, content.Segment{Metrics: []content.Metric{measured(t, d, look*step, *s, [2]float64{n, n})}})
 			}
-			p := d.differing(r)[0].P
+			p := d.checkHeterogeneity(r)[0].P
 			if !p.Defined {
 				t.Fatal("nothing was tested")
 			}
@@ -67,7 +67,7 @@ func TestDiffering_holdsWheneverSomebodyLooks(t *testing.T) {
 }
 
 // The interval of the lift of an order value holds the truth as often as it says, with 30 buyers each.
-func TestCompareRatios_covers(t *testing.T) {
+func TestCompareRatios_coverage(t *testing.T) {
 	t.Parallel()
 	const experiments, buyers = 3000, 30
 	random := rand.New(rand.NewPCG(3, 4))
@@ -86,7 +86,7 @@ func TestCompareRatios_covers(t *testing.T) {
 	by, _ := methodOf(m)
 	arms, covered := NewDesign(twoArms(m), nil).arms(nil, nil), 0
 	for range experiments {
-		c, err := pooled(by, m, arms, map[int16]sums{0: draw(), 1: draw()}, arms[0], arms[1]).intervals(Alpha)
+		c, err := comparePooled(by, m, arms, map[int16]sums{0: draw(), 1: draw()}, arms[0], arms[1]).intervals(Alpha)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +101,7 @@ func TestCompareRatios_covers(t *testing.T) {
 
 // With 1.02 times the units of one look, a plan finds an effect as often, and one that is not there
 // in at most 5 %. XPD_BENCH=stats takes more experiments, and says what each method needs.
-func TestRules_keepTheirPromises(t *testing.T) {
+func TestRules_controlErrorRate(t *testing.T) {
 	t.Parallel()
 	const one, drift = 80_000, 2.8016 // the units of one look, and the z that it expects for a power of 80 %
 	experiments := 20_000
@@ -112,7 +112,7 @@ func TestRules_keepTheirPromises(t *testing.T) {
 	found := func(by func(look int) rule, looks int, times, effect float64) float64 {
 		random, bounds, answers := rand.New(rand.NewPCG(5, 6)), make([]float64, looks), 0
 		for i := range bounds {
-			bounds[i] = deviate(by(i+1).alpha(Alpha, int64(times*one)*int64(i+1)/int64(looks))) * math.Sqrt(float64(i+1))
+			bounds[i] = zFromP(by(i+1).alpha(Alpha, int64(times*one)*int64(i+1)/int64(looks))) * math.Sqrt(float64(i+1))
 		}
 		for range experiments {
 			sum := 0.0
@@ -132,9 +132,9 @@ func TestRules_keepTheirPromises(t *testing.T) {
 		looks int
 		times float64
 	}{
-		{"planned_units", func(look int) rule { return planned{look} }, Looks, 1.02},
-		{"expected_units", func(int) rule { return anyTime{one * 3 / 2} }, 28, 1.85},
-		{"any time", func(int) rule { return anyTime{TunedUnits} }, 28, 2.25},
+		{"planned_units", func(look int) rule { return equalLooksRule{look} }, Looks, 1.02},
+		{"expected_units", func(int) rule { return sequentialRule{one * 3 / 2} }, 28, 1.85},
+		{"any time", func(int) rule { return sequentialRule{TunedUnits} }, 28, 2.25},
 	} {
 		power, wrong := found(c.by, c.looks, c.times, drift), found(c.by, c.looks, c.times, 0)
 		t.Logf("%-14s %2d looks, %.2f times the units of one: finds %.1f %%, false answers %.2f %%", c.name, c.looks, c.times, 100*power, 100*wrong)
@@ -142,18 +142,18 @@ func TestRules_keepTheirPromises(t *testing.T) {
 			t.Errorf("%s breaks its promise", c.name)
 		}
 	}
-	if p := (planned{Looks}).p(twoSided(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // the published bound
+	if p := (equalLooksRule{Looks}).p(pFromZ(2.0141), 0); math.Abs(p-Alpha) > 1e-4 { // the published bound
 		t.Errorf("p at the last bound = %v", p)
 	}
 }
 
 // The published 90,189 players with a p of 0.0016 are chance by default, and not where so many are expected.
-func TestAnyTime_isTunedToWhatIsExpected(t *testing.T) {
+func TestSequentialRule_isTunedToExpectedUnits(t *testing.T) {
 	t.Parallel()
 	for expected, want := range map[int64]float64{0: 0.083, 90_000: 0.035} {
 		e := twoArms(experiment.Metric{})
 		e.ExpectedUnits, e.MaxUnits = expected, 90_000
-		if got := NewDesign(e, nil).rule().p(0.001554, 90_189); math.Abs(got-want) > 0.001 {
+		if got := NewDesign(e, nil).defaultRule().p(0.001554, 90_189); math.Abs(got-want) > 0.001 {
 			t.Errorf("%d expected: p = %v, want %v", expected, got, want)
 		}
 	}

@@ -10,30 +10,29 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// measureQuantile compares the treatments by a quantile of the values of events, of which a unit
-// may have many. They are alike, and so worth fewer than they are: the ranks that bound the
-// quantile are those of as many events as would have the same error if each had its own unit
-// (Deng, Knoblich and Lu 2018, KDD, section 4).
+// measureQuantile compares the treatments on a quantile of event values. A unit may have many events, and their values
+// are correlated. The ranks that bound the quantile therefore use the effective sample size: the number of independent
+// events that would give the same error (Deng, Knoblich and Lu 2018, KDD, section 4).
 func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Metric, arms []Arm, out content.Metric) (content.Metric, error) {
 	rows, err := s.Sums(ctx, m, nil)
 	if err != nil {
 		return out, err
 	}
-	out.LeftOut.OutOfRange, out.Unsigned = eventsLeftOut(m.Kind.Traits(), rows).OutOfRange, unsignedIn("", rows)
-	found := make([]map[int16]sums, len(arms[0].strata))
+	out.LeftOut.OutOfRange, out.Unsigned = excludedEvents(m.Kind.Traits(), rows).OutOfRange, unsignedShare("", rows)
+	found := make([]map[int16]sums, len(arms[0].unitsByStratum))
 	values := int64(0)
 	for stratum := range found {
 		found[stratum] = map[int16]sums{}
 		for _, a := range arms {
-			if a.strata[stratum] == 0 {
+			if a.unitsByStratum[stratum] == 0 {
 				continue
 			}
-			points, capable, err := s.Quantile(ctx, m, cell(stratum, a.No))
+			points, unitsWithValue, err := s.Quantile(ctx, m, cell(stratum, a.No))
 			if err != nil {
 				return out, err
 			}
 			values += points.N
-			found[stratum][a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: capable}
+			found[stratum][a.No] = sums{summary: stats.Summary{N: points.N}, points: points, converted: unitsWithValue}
 		}
 	}
 	if values == 0 {
@@ -44,7 +43,7 @@ func (d *Design) measureQuantile(ctx context.Context, s Source, m experiment.Met
 	by, _ := methodOf(m)
 	out.Results, err = d.compare(by, m, arms, found)
 	for i, r := range out.Results {
-		if r.Weighted != nil { // the quantiles of strata make none of all
+		if r.Weighted != nil { // the quantiles of strata cannot be merged into an overall quantile
 			out.Results[i].Value = *r.Weighted
 		}
 	}
@@ -62,16 +61,15 @@ func compareQuantiles(control, treatment sums, alpha float64) (*content.Comparis
 	if control.points.N == 0 || treatment.points.N == 0 {
 		return &content.Comparison{Test: content.TestRanks}, nil
 	}
-	t, err := stats.Quantiles(widen(control.points, alpha), widen(treatment.points, alpha), alpha)
+	t, err := stats.Quantiles(rescaleInterval(control.points, alpha), rescaleInterval(treatment.points, alpha), alpha)
 	if err != nil {
 		return nil, err
 	}
 	return &content.Comparison{Test: content.TestRanks, Difference: t.Difference, Lift: t.Lift, Statistic: t.T, P: t.P}, nil
 }
 
-// widen moves the points, which were read for intervals of the usual error probability, to where
-// those of another one would be.
-func widen(p stats.QuantilePoints, to float64) stats.QuantilePoints {
+// rescaleInterval rescales the interval of p, which was read at significance level Alpha, to the level to.
+func rescaleInterval(p stats.QuantilePoints, to float64) stats.QuantilePoints {
 	factor := mathext.NormalQuantile(to/2) / mathext.NormalQuantile(Alpha/2)
 	p.Low, p.High = p.At-factor*(p.At-p.Low), p.At+factor*(p.High-p.At)
 	return p

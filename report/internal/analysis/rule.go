@@ -8,82 +8,117 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Alpha is the error probability of every interval: they are 95 % intervals.
+// Alpha is the significance level of all tests, which gives 95 % confidence intervals.
 const Alpha = 0.05
 
-// TunedUnits is the number of units where an interval that may be looked at any time is narrowest,
-// unless the experiment expects another.
+// TunedUnits is the sample size for which always-valid intervals are optimized, unless the experiment specifies its
+// expected size.
 const TunedUnits = 5000
 
-// rule is what a way of looking at results makes of a test that holds for a single look.
+// rule is a decision rule. It converts a nominal (fixed-horizon) test into a test that is valid for a particular way of
+// monitoring the results.
 type rule interface {
-	// p returns what the p-value of such a test of so many units comes to.
-	p(single float64, units int64) float64
-	// alpha undoes p: intervals of that error probability hold at the level.
+	// p converts the nominal p-value of a test over the given number of units.
+	p(nominal float64, units int64) float64
+	// alpha is the inverse of p. It returns the nominal significance level whose intervals are valid at the given
+	// level.
 	alpha(level float64, units int64) float64
 }
 
-// once is a single look.
-type once struct{}
+// fixedHorizonRule is the rule for a single analysis.
+type fixedHorizonRule struct{}
 
-func (once) p(single float64, _ int64) float64 { return single }
+func (fixedHorizonRule) p(nominal float64, _ int64) float64 { return nominal }
 
-func (once) alpha(level float64, _ int64) float64 { return level }
+func (fixedHorizonRule) alpha(level float64, _ int64) float64 { return level }
 
-// anyTime is any number of looks, by a confidence sequence that is narrowest at tuned units.
-type anyTime struct{ tuned int64 }
+// sequentialRule is the always-valid rule, for any number of analyses. It uses a confidence sequence that is optimized
+// for tuned units.
+type sequentialRule struct{ tuned int64 }
 
-func (a anyTime) p(single float64, units int64) float64 {
-	_, p, err := stats.Sequence(deviate(single), 1, max(units, 1), a.tuned, Alpha)
+func (a sequentialRule) p(nominal float64, units int64) float64 {
+	_, p, err := stats.Sequence(zFromP(nominal), 1, max(units, 1), a.tuned, Alpha)
 	if err != nil {
-		return 1 // no argument can be wrong
+		return 1 // unreachable: all arguments are valid
 	}
 	return p.Value
 }
 
-func (a anyTime) alpha(level float64, units int64) float64 {
-	return twoSided(stats.SequenceBound(units, a.tuned, Alpha, level))
+func (a sequentialRule) alpha(level float64, units int64) float64 {
+	return pFromZ(stats.SequenceBound(units, a.tuned, Alpha, level))
 }
 
-// Looks is how many a planned run has, each after the same number of units.
+// Looks is the number of equally spaced analyses in a planned run (a group sequential test).
 const Looks = 4
 
-// planned is the look with that number, from 1 on, by group sequential bounds.
-type planned struct{ look int }
+// equalLooksRule is the rule for the given analysis, counted from 1, of a group sequential test with four equally
+// informative analyses. Releases without a follow-up period used this rule for their verdicts.
+type equalLooksRule struct{ look int }
 
-// p is the least level whose bound is crossed, to a thousandth of it.
-func (l planned) p(single float64, units int64) float64 {
+func (l equalLooksRule) p(nominal float64, units int64) float64 {
+	return smallestLevel(l, nominal, units)
+}
+
+func (l equalLooksRule) alpha(level float64, units int64) float64 {
+	shares := make([]float64, l.look)
+	for i := range shares {
+		shares[i] = float64(i+1) / Looks
+	}
+	return spendingRule{shares, shares}.alpha(level, units)
+}
+
+// spendingRule is the rule for the last of the given analyses of a group sequential test. See stats.SpendingBounds.
+type spendingRule struct{ schedule, information []float64 }
+
+func (s spendingRule) p(nominal float64, units int64) float64 {
+	return smallestLevel(s, nominal, units)
+}
+
+func (s spendingRule) alpha(level float64, _ int64) float64 {
+	bounds, err := stats.SpendingBounds(s.schedule, s.information, level)
+	if err != nil || !bounds[len(bounds)-1].Defined {
+		return minP // no result can cross the boundary
+	}
+	return pFromZ(bounds[len(bounds)-1].Value)
+}
+
+// smallestLevel returns the smallest significance level at which a nominal p-value crosses the boundary of a rule, with
+// a relative precision of 0.001.
+func smallestLevel(by rule, nominal float64, units int64) float64 {
 	low, high := math.Log(1e-12), 0.0
 	for range 15 {
-		if middle := (low + high) / 2; single < l.alpha(math.Exp(middle), units) {
+		if middle := (low + high) / 2; nominal < by.alpha(math.Exp(middle), units) {
 			high = middle
 		} else {
 			low = middle
 		}
 	}
-	if single < l.alpha(Alpha, units) { // to the last digit, as the intervals are
+	if nominal < by.alpha(Alpha, units) { // agree exactly with the intervals about significance at Alpha
 		return min(math.Exp(high), math.Nextafter(Alpha, 0))
 	}
 	return max(math.Exp(high), Alpha)
 }
 
-func (l planned) alpha(level float64, _ int64) float64 {
-	information := make([]float64, l.look)
-	for i := range information {
-		information[i] = float64(i+1) / Looks
-	}
-	bounds, err := stats.Bounds(information, level)
-	if err != nil || !bounds[l.look-1].Defined {
-		return least // nothing is enough
-	}
-	return twoSided(bounds[l.look-1].Value)
+// overrunShare is the share of Alpha that a run may add to its error rate after its last look.
+const overrunShare = 0.02
+
+// overrunRule evaluates the data that arrive after the last planned analysis, which has spent all of Alpha. It is an
+// always-valid test at a much smaller level, so users may monitor it and stop at any time.
+type overrunRule struct{ alwaysValid rule }
+
+func (o overrunRule) p(nominal float64, units int64) float64 {
+	return min(1, o.alwaysValid.p(nominal, units)/overrunShare)
 }
 
-// least is a p-value beyond which z does not change what anybody sees.
-const least = 1e-300
+func (o overrunRule) alpha(level float64, units int64) float64 {
+	return o.alwaysValid.alpha(level*overrunShare, units)
+}
 
-// deviate is the z that has the two-sided p-value p.
-func deviate(p float64) float64 { return -mathext.NormalQuantile(max(p, least) / 2) }
+// minP is the lower limit for p-values. It keeps z finite, and is far too small to affect a displayed result.
+const minP = 1e-300
 
-// twoSided undoes deviate.
-func twoSided(z float64) float64 { return max(math.Erfc(z/math.Sqrt2), least) }
+// zFromP returns the |z| that has the two-sided p-value p.
+func zFromP(p float64) float64 { return -mathext.NormalQuantile(max(p, minP) / 2) }
+
+// pFromZ is the inverse of zFromP.
+func pFromZ(z float64) float64 { return max(math.Erfc(z/math.Sqrt2), minP) }

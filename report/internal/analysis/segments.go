@@ -12,25 +12,26 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// MaxSegments bounds what a report tells apart.
+// MaxSegments is the maximum number of segments in a breakdown.
 const MaxSegments = 20
 
-// Segment is the units with some values of a property, which is one value but for the last segment.
+// Segment is the set of units that have one value of a property. The last segment of a breakdown may combine several
+// values.
 type Segment struct {
 	Values []string
 	Count  int
-	Units  [][16]byte // nil: those that are kept
+	Units  [][16]byte // unit keys; nil if the source has the units in its incremental aggregates
 }
 
-// SortSegments puts that of most units first.
+// SortSegments sorts segments by descending number of units.
 func SortSegments(all []Segment) {
 	slices.SortFunc(all, func(a, b Segment) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Values[0], b.Values[0]))
 	})
 }
 
-// readSegments returns the segments by a property, that of most units first. What is too many to be
-// told apart comes last, together.
+// readSegments returns the segments of a property, largest first. If there are more than MaxSegments, the last segment
+// combines the remaining ones.
 func readSegments(ctx context.Context, s Source, property string) ([]Segment, error) {
 	out, err := s.Segments(ctx, property)
 	if err != nil {
@@ -50,12 +51,13 @@ func readSegments(ctx context.Context, s Source, property string) ([]Segment, er
 	return out, nil
 }
 
-// partial is a segment or a day. It may well lack a type of event: the whole says so if all do.
-type partial struct{ Source }
+// subsetSource is a Source for one segment or one day. It never reports an event type as missing, because a subset may
+// well lack the type. The overall metric reports a type that is missing everywhere.
+type subsetSource struct{ Source }
 
-func (partial) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
+func (subsetSource) NeverReceived(context.Context, experiment.Metric) (string, error) { return "", nil }
 
-// measureSegments measures each segment as the whole.
+// measureSegments measures all metrics in each segment of a property.
 func (d *Design) measureSegments(ctx context.Context, s Source, by string) ([]content.Segment, error) {
 	found, err := readSegments(ctx, s, by)
 	if err != nil {
@@ -63,7 +65,7 @@ func (d *Design) measureSegments(ctx context.Context, s Source, by string) ([]co
 	}
 	out := make([]content.Segment, 0, len(found))
 	for _, f := range found {
-		s := partial{s.OfSegment(by, f)}
+		s := subsetSource{s.OfSegment(by, f)}
 		counts, err := s.Counts(ctx)
 		if err != nil {
 			return nil, err
@@ -80,9 +82,9 @@ func (d *Design) measureSegments(ctx context.Context, s Source, by string) ([]co
 	return out, nil
 }
 
-// differing tests for each metric and treatment whether its effect differs between segments. Like
-// all else it holds for the looks that are taken, and for the number of such tests.
-func (d *Design) differing(r content.Report) []content.Differing {
+// checkHeterogeneity tests, for each metric and treatment, whether the effect differs between segments. The p-values
+// are always valid unless the run has a fixed horizon, and are corrected for the number of tests.
+func (d *Design) checkHeterogeneity(r content.Report) []content.Differing {
 	var out []content.Differing
 	var family []stats.Number
 	for i, m := range r.Metrics {
@@ -90,7 +92,7 @@ func (d *Design) differing(r content.Report) []content.Differing {
 			if result.Comparison == nil {
 				continue
 			}
-			effects, units := effectsIn(d, r, i, j)
+			effects, units := segmentEffects(d, r, i, j)
 			found := stats.Heterogeneous(effects)
 			p := found.Test.P
 			if p.Defined && !d.e.FixedHorizon {
@@ -105,15 +107,15 @@ func (d *Design) differing(r content.Report) []content.Differing {
 	return out
 }
 
-// effectsIn returns the effect of treatment j on metric i in each segment that has enough units,
-// and how many those have.
-func effectsIn(d *Design, r content.Report, i, j int) (effects []stats.Estimate, units int64) {
+// segmentEffects returns the effect of treatment j on metric i in each segment that has enough units, and the total
+// number of units in those segments.
+func segmentEffects(d *Design, r content.Report, i, j int) (effects []stats.Estimate, units int64) {
 	for _, s := range r.Segments {
 		results := s.Metrics[i].In(r.Metrics[i].Currency).Results
 		if j >= len(results) {
 			continue
 		}
-		if c := results[j].Comparison; c.Withheld != content.NotYet && d.tests[c].fewest >= fewestUnits {
+		if c := results[j].Comparison; c.Withheld != content.NotYet && d.tests[c].minArmUnits >= minUnitsPerArm {
 			effects, units = append(effects, estimateOf(*c)), units+d.tests[c].units
 		}
 	}
@@ -128,13 +130,13 @@ func estimateOf(c content.Comparison) stats.Estimate {
 	return e
 }
 
-// measureDays measures what units did on each of the first days after their exposure, each time
-// of those units that have come so far.
+// measureDays measures the metrics on each of the first days after exposure. Each day includes only the units that have
+// completed that day.
 func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm) ([]content.Day, error) {
 	var out []content.Day
 	for day := range days {
 		next := content.Day{Day: day}
-		s := partial{s.OnDay(day)}
+		s := subsetSource{s.OnDay(day)}
 		for _, m := range MetricsOf(d.e) {
 			if !HasDailySums(m) {
 				continue
@@ -143,7 +145,7 @@ func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm
 			if err != nil {
 				return nil, fmt.Errorf("metric %q: %w", m.Key, err)
 			}
-			result.LeftOut = content.LeftOutEvents{OpenWindow: result.LeftOut.OpenWindow} // the metric itself tells of the others
+			result.LeftOut = content.LeftOutEvents{OpenWindow: result.LeftOut.OpenWindow} // the overall metric reports the other exclusions
 			next.Metrics = append(next.Metrics, result)
 		}
 		out = append(out, next)
@@ -151,26 +153,26 @@ func (d *Design) measureDays(ctx context.Context, s Source, days int, arms []Arm
 	return out, nil
 }
 
-// judgeSegments corrects for how many there are to find something in: a result in one of them
-// is a hint, and the share of false ones among these hints is bounded.
-func (d *Design) judgeSegments(r *content.Report) error {
+// evaluateSegments evaluates the comparisons in all segments as one family. Segment results are exploratory, so the
+// correction controls the false discovery rate.
+func (d *Design) evaluateSegments(r *content.Report) error {
 	var all []content.Metric
 	for _, s := range r.Segments {
 		all = append(all, s.Metrics...)
 	}
-	if _, err := d.judgeFamily(all, func(content.Metric) bool { return true }, nil, hints); err != nil {
+	if _, err := d.evaluateFamily(all, func(content.Metric) bool { return true }, nil, fdrCorrection); err != nil {
 		return err
 	}
 	for _, s := range r.Segments {
 		for i, m := range s.Metrics {
-			if err := d.believe(m); err != nil {
+			if err := d.addChanceToBeat(m); err != nil {
 				return err
 			}
 			s.Metrics[i].Answer = r.Verdict(m)
 		}
 	}
 	if len(r.Segments) > 0 {
-		r.Differing = d.differing(*r)
+		r.Differing = d.checkHeterogeneity(*r)
 	}
 	return nil
 }

@@ -12,16 +12,18 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Source has the figures of some units: of a run, a segment or a day of it, or a holdout. They
-// come from the events (eventsql.Scope, or package house) or from kept sums (kept.Sums), and are the same either way.
+// Source provides the aggregates of a set of units: a run, one of its segments or days, or a holdout. The aggregates
+// come from raw events (eventsql.Scope, or ClickHouse in package house) or from incremental aggregates (kept.Sums). All
+// implementations return the same values.
 type Source interface {
 	unitSource
-	partSource
+	breakdownSource
 	metricSource
 }
 
 type unitSource interface {
-	// Strata returns those by which sums are told apart: their Treatment is a cell.
+	// Strata returns the strata by which the sums are grouped. The Treatment of a SumsRow is a cell number (see
+	// CellsPerStratum).
 	Strata() Strata
 	// Counts counts the units by treatment and version.
 	Counts(ctx context.Context) ([]Count, error)
@@ -29,49 +31,51 @@ type unitSource interface {
 	Mature(ctx context.Context, window time.Duration) ([]Count, error)
 }
 
-type partSource interface {
-	// Segments returns one for each value of a property.
+type breakdownSource interface {
+	// Segments returns a segment for each value of a property.
 	Segments(ctx context.Context, property string) ([]Segment, error)
-	// OfSegment narrows the source to some of these.
+	// OfSegment returns a Source restricted to one segment.
 	OfSegment(property string, s Segment) Source
-	// OnDay returns the source for metrics that OnDays has narrowed to that day.
+	// OnDay returns the Source for metrics that OnDays has restricted to the given day.
 	OnDay(day int) Source
 }
 
 type metricSource interface {
-	// Lacks reports whether nothing is left of a metric.
+	// Lacks reports whether the source has no data for m, because the events were archived and m has no incremental
+	// aggregates.
 	Lacks(m experiment.Metric) bool
-	// Caps returns those of a metric, of which so many units were exposed.
+	// Caps returns the winsorization caps of m, given the number of exposed units.
 	Caps(ctx context.Context, m experiment.Metric, exposed int64) (Caps, error)
 	// Sums adds up a metric by treatment and currency.
 	Sums(ctx context.Context, m experiment.Metric, caps Caps) ([]SumsRow, error)
-	// Quantile returns that of a cell, and how many of its units have a value.
+	// Quantile returns m's quantile in a cell, and the number of the cell's units that have a value.
 	Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error)
-	// NeverReceived says that there is no event of the metric's type at all, or returns "".
+	// NeverReceived returns an explanation if no event of m's type was ever received, and otherwise "".
 	NeverReceived(ctx context.Context, m experiment.Metric) (string, error)
 }
 
-// MaxSum is where sums of money that are told as int64 end.
+// MaxSum is the limit at which sums of money are clamped so that they fit an int64.
 const MaxSum = 9_000_000_000_000_000_000
 
-// SumsRow is what the units of one treatment did, by one metric and in one currency, or up to
-// one step of a funnel. The sums are exact, and may be larger than any float64. An empty one is 0.
+// SumsRow holds the aggregates of one metric for one treatment and currency. For a funnel, Currency is the number of
+// the last step that the units reached. The sums are exact decimal strings and may exceed the range of float64. An
+// empty string means 0.
 type SumsRow struct {
 	Treatment int16
 	Currency  *string
-	Counted   int64 // events
-	Converted int64 // units
-	Capped    int64 // units
+	Counted   int64 // number of counted events
+	Converted int64 // number of units with a matching event
+	Capped    int64 // number of units whose value was capped
 	Sum       string
 	Squares   string
 
-	// Of the second amount that some metrics have for each unit.
-	Others       int64 // units that have any
-	Alone        int64 // units that have only the first one
+	// The following fields aggregate the secondary amount (see HasSecondAmount).
+	Others       int64 // number of units with a secondary amount
+	Alone        int64 // number of units with only a primary amount
 	Other        string
 	OtherSquares string
-	Products     string // of both amounts
-	Paired       string // the first amount of the units that have a second one; empty also where that was not kept
+	Products     string // sum of the products of both amounts
+	Paired       string // sum of the primary amounts of units with a secondary amount; empty if an earlier release did not store it
 
 	BeforeExposure int64
 	AfterStop      int64
@@ -81,11 +85,12 @@ type SumsRow struct {
 	WithoutOrder   int64
 	OutOfRange     int64
 
-	// How much counts, regardless of sign, and how much of that came from unsigned pages.
+	// Volume is the sum of the absolute counted amounts. Unsigned is the part of Volume that came from browser clients
+	// without a signed user token.
 	Volume, Unsigned float64
 }
 
-// CurrencyCode is empty for what is no money.
+// CurrencyCode returns the row's currency, or "" if the row is not monetary.
 func (r SumsRow) CurrencyCode() string {
 	if r.Currency == nil {
 		return ""
@@ -93,23 +98,25 @@ func (r SumsRow) CurrencyCode() string {
 	return *r.Currency
 }
 
-// Found reports whether there was any event that the metric asks for.
+// Found reports whether any event matched the metric, whether or not it was counted.
 func (r SumsRow) Found() bool {
 	return r.Counted+r.BeforeExposure+r.AfterStop+r.Corrected+r.WithoutOrder+r.OutOfRange > 0
 }
 
-// sums returns false if they are too large for float64. The second amounts come from other.
-func (r SumsRow) sums(units int64, other SumsRow, only bool) (sums, bool) {
+// parseSums converts the row to the sufficient statistics of the given number of units. The secondary amounts come from
+// the row other. For a ratio, the joint statistics include only the units with a nonzero amount. It returns false if a
+// sum overflows float64.
+func (r SumsRow) parseSums(units int64, other SumsRow, isRatio bool) (sums, bool) {
 	var exact [6]*big.Rat
 	for i, text := range []string{r.Sum, r.Squares, other.Other, other.OtherSquares, r.Products, r.Paired} {
 		var ok bool
 		if exact[i], ok = new(big.Rat).SetString(cmp.Or(text, "0")); !ok {
-			return sums{}, false // NaN, which no event can hold
+			return sums{}, false // NaN, which no event can contain
 		}
 	}
 	s := stats.Exactly(units, exact[0], exact[1])
 	pairs := units
-	if only {
+	if isRatio {
 		pairs = other.Others + r.Alone
 	}
 	joint := stats.ExactJoint(pairs, exact[0], exact[2], exact[1], exact[4], exact[3])
@@ -120,12 +127,12 @@ func (r SumsRow) sums(units int64, other SumsRow, only bool) (sums, bool) {
 	return out, !math.IsInf(s.Sum, 0) && !math.IsInf(s.SumSquares, 0)
 }
 
-// Caps are what a unit counts as if it comes to more, by currency; that of "" is for all
-// others. Their values are exact decimals.
+// Caps maps currencies to winsorization caps, as exact decimal strings. A unit with a higher value counts as the cap.
+// The key "" applies to all currencies without their own entry.
 type Caps map[string]string
 
-// of returns the ceiling in a currency.
-func (c Caps) of(currency string) *float64 {
+// forCurrency returns the cap for a currency, or nil if there is no cap.
+func (c Caps) forCurrency(currency string) *float64 {
 	text, ok := c[currency]
 	if !ok {
 		text, ok = c[""]
@@ -138,7 +145,7 @@ func (c Caps) of(currency string) *float64 {
 	return &value
 }
 
-// FixedCaps returns the cap that m names as a number, if any.
+// FixedCaps returns the cap that m specifies as a fixed number, or nil.
 func FixedCaps(m experiment.Metric) Caps {
 	if m.Cap == nil {
 		return nil

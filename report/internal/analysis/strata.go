@@ -12,24 +12,23 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// Strata are the versions of a run from which on its units were split otherwise than before. Only
-// units of one stratum can be compared: a treatment that has more of its units from a good week
-// would look good.
+// Strata lists the experiment versions at which a run's treatment weights changed. Each of these versions starts a new
+// stratum. Units are comparable only within a stratum: otherwise, a treatment that got more of its units in a good week
+// would look better.
 type Strata []int64
 
-// CellsPerStratum is above the number of every treatment. Sums are told apart by cell, which is
-// that number, plus this for every stratum before that of the unit. So all that adds up by
-// treatment, and keeps such sums, does so by stratum too.
+// CellsPerStratum is greater than every treatment number. Sums are grouped by cell, which is stratum·CellsPerStratum +
+// treatment number. Code that aggregates or stores sums by treatment therefore also separates the strata.
 const CellsPerStratum = 32
 
-// maxStrata is what a smallint has room for. Later ones are taken together.
+// maxStrata keeps cell numbers within a smallint. Any further strata are merged into the last stratum.
 const maxStrata = math.MaxInt16 / CellsPerStratum
 
 func cell(stratum int, treatment int16) int16 {
-	return int16(stratum*CellsPerStratum) + treatment //nolint:gosec // at most maxStrata
+	return int16(stratum*CellsPerStratum) + treatment //nolint:gosec // stratum is at most maxStrata
 }
 
-// StrataOf returns those of the run of e, up to its version.
+// StrataOf returns the strata of e's run, up to e's version.
 func StrataOf(e experiment.Experiment, weights []Weight) Strata {
 	versions := map[int64]map[int16]int64{}
 	for _, w := range weights {
@@ -59,129 +58,140 @@ func sameShares(a, b map[int16]int64) bool {
 	return maps.EqualFunc(a, b, func(x, y int64) bool { return x*sumB == y*sumA })
 }
 
-// of returns the stratum of the units that a version assigned.
-func (s Strata) of(version int64) int {
+// indexOf returns the stratum of the units that were assigned under a version.
+func (s Strata) indexOf(version int64) int {
 	i, _ := slices.BinarySearch(s, version+1)
 	return i
 }
 
-// weighed are the sums of a metric in the strata, with how much each counts.
-type weighed struct {
-	by      method
-	metric  experiment.Metric
-	arms    []Arm
-	control int // among arms
-	found   []map[int16]sums
-	weights []float64
+// stratifiedSums holds the sums of a metric in each stratum, and the weight of each stratum.
+type stratifiedSums struct {
+	method    method
+	metric    experiment.Metric
+	arms      []Arm
+	control   int // index into arms
+	byStratum []map[int16]sums
+	weights   []float64
 }
 
-// weighStrata returns nil if all units are in one. The weights are the same for all treatments, so
-// that the control has one value wherever they ran side by side; for two they are Cochran's.
-func weighStrata(by method, m experiment.Metric, arms []Arm, control int, found []map[int16]sums) *weighed {
-	w := &weighed{by: by, metric: m, arms: arms, control: control, found: found, weights: make([]float64, len(found))}
-	peopled := 0
+// stratify computes the weights of the strata, or returns nil if fewer than two strata have units. All treatments use
+// the same weights, so the control has the same value in all comparisons that cover the same strata. With two arms,
+// these are Cochran's weights.
+func stratify(by method, m experiment.Metric, arms []Arm, control int, found []map[int16]sums) *stratifiedSums {
+	w := &stratifiedSums{method: by, metric: m, arms: arms, control: control, byStratum: found, weights: make([]float64, len(found))}
+	populated := 0
 	for s := range found {
-		if slices.ContainsFunc(arms, func(a Arm) bool { return a.strata[s] > 0 }) {
-			peopled++
+		if slices.ContainsFunc(arms, func(a Arm) bool { return a.unitsByStratum[s] > 0 }) {
+			populated++
 		}
 		var inverse, others float64
 		for i, a := range arms {
-			if i != control && w.tells(s, i) {
-				inverse, others = inverse+1/float64(a.strata[s]), others+1
+			if i != control && w.hasEstimate(s, i) {
+				inverse, others = inverse+1/float64(a.unitsByStratum[s]), others+1
 			}
 		}
-		if others > 0 && w.tells(s, control) {
-			w.weights[s] = 1 / (1/float64(arms[control].strata[s]) + inverse/others)
+		if others > 0 && w.hasEstimate(s, control) {
+			w.weights[s] = 1 / (1/float64(arms[control].unitsByStratum[s]) + inverse/others)
 		}
 	}
-	if peopled < 2 {
+	if populated < 2 {
 		return nil
 	}
 	return w
 }
 
-func (w *weighed) sums(stratum, arm int) sums { return w.found[stratum][w.arms[arm].No] }
+func (w *stratifiedSums) sums(stratum, arm int) sums { return w.byStratum[stratum][w.arms[arm].No] }
 
-// tells reports whether a treatment has a value in a stratum, of which the error can be known.
-func (w *weighed) tells(stratum, arm int) bool {
+// hasEstimate reports whether an arm has a value in a stratum, and enough units for a standard error.
+func (w *stratifiedSums) hasEstimate(stratum, arm int) bool {
 	s := w.sums(stratum, arm)
-	value, _ := w.by.value(s)
-	return w.by.units(s) > 1 && value.Defined
+	value, _ := w.method.value(s)
+	return w.method.units(s) > 1 && value.Defined
 }
 
-// shared returns the strata in which a treatment is compared with the control.
-func (w *weighed) shared(arm int) []int {
+// sharedStrata returns the strata in which a treatment can be compared with the control.
+func (w *stratifiedSums) sharedStrata(arm int) []int {
 	var out []int
 	for s, weight := range w.weights {
-		if weight > 0 && w.tells(s, arm) {
+		if weight > 0 && w.hasEstimate(s, arm) {
 			out = append(out, s)
 		}
 	}
 	return out
 }
 
-// stratum has the estimates of the control and a treatment in one. Of shares the errors are those
-// of the rate that both have together, as in the pooled test: a small group may have no conversion.
-func (w *weighed) stratum(s, arm int) stats.Stratum {
+// stratum returns the estimates of the control and a treatment in stratum s. For rates, the standard errors use the
+// pooled rate, as the pooled z test does, because a small group may have no conversions.
+func (w *stratifiedSums) stratum(s, arm int) stats.Stratum {
 	c, t := w.sums(s, w.control), w.sums(s, arm)
 	estimate := func(of sums) stats.Estimate {
-		value, variance := w.by.value(of)
+		value, variance := w.method.value(of)
 		switch kind := w.metric.Kind.Traits(); {
 		case kind.Quantile:
-			return stats.Estimate{Value: value, SE: figure.Of((of.points.High - of.points.Low) / 2 / deviate(Alpha))}
+			return stats.Estimate{Value: value, SE: figure.Of((of.points.High - of.points.Low) / 2 / zFromP(Alpha))}
 		case kind.Share:
 			rate := float64(c.converted+t.converted) / float64(c.summary.N+t.summary.N)
 			variance = figure.Of(rate * (1 - rate))
 		}
-		return stats.Estimate{Value: value, SE: figure.Of(math.Sqrt(variance.Value / float64(w.by.units(of))))}
+		return stats.Estimate{Value: value, SE: figure.Of(math.Sqrt(variance.Value / float64(w.method.units(of))))}
 	}
 	return stats.Stratum{Weight: w.weights[s], Control: estimate(c), Treatment: estimate(t)}
 }
 
-func (w *weighed) strata(arm int) []stats.Stratum {
+func (w *stratifiedSums) strata(arm int) []stats.Stratum {
 	var out []stats.Stratum
-	for _, s := range w.shared(arm) {
+	for _, s := range w.sharedStrata(arm) {
 		out = append(out, w.stratum(s, arm))
 	}
 	return out
 }
 
 // estimate returns the weighted value of a treatment, or of the control.
-func (w *weighed) estimate(arm int) stats.Estimate {
-	t, _ := stats.Stratified(w.strata(arm), Alpha) // shared leaves out what it would refuse
+func (w *stratifiedSums) estimate(arm int) stats.Estimate {
+	t, _ := stats.Stratified(w.strata(arm), Alpha) // sharedStrata excludes the strata that would cause an error
 	return t.Treatment
 }
 
-// against compares a treatment with the control.
-func (w *weighed) against(arm int) tested {
+// compareWithControl returns the stratified test of a treatment against the control.
+func (w *stratifiedSums) compareWithControl(arm int) testSpec {
 	var own, control int64
-	for _, s := range w.shared(arm) {
-		own, control = own+w.by.units(w.sums(s, arm)), control+w.by.units(w.sums(s, w.control))
+	var spread float64
+	for _, s := range w.sharedStrata(arm) {
+		spread += sumVariance(w.method, w.metric, w.sums(s, w.control), w.sums(s, arm))
+		own, control = own+w.method.units(w.sums(s, arm)), control+w.method.units(w.sums(s, w.control))
 	}
 	strata := w.strata(arm)
-	throughout := len(strata) == len(w.shared(w.control))
-	return tested{units: own + control, fewest: min(own, control), throughout: throughout, test: func(alpha float64) (*content.Comparison, error) {
+	both, _ := stats.Stratified(strata, Alpha) // sharedStrata excludes the strata that would cause an error
+	spec := testSpec{
+		units: own + control, minArmUnits: min(own, control), inAllStrata: len(strata) == len(w.sharedStrata(w.control)),
+		values: [2]stats.Number{both.Control.Value, both.Treatment.Value}, information: spread,
+	}
+	spec.test = func(alpha float64) (*content.Comparison, error) {
 		t, err := stats.Stratified(strata, alpha)
 		if err != nil {
 			return nil, err
+		}
+		if lift := &t.Lift.Interval; w.metric.Kind.Traits().Share && lift.Defined {
+			lift.Low = max(lift.Low, -1) // a rate cannot fall below 0, but Fieller's interval can
 		}
 		c := &content.Comparison{
 			Test: content.TestStratifiedZ, Difference: t.Difference, Lift: t.Lift, Statistic: t.T, P: t.P,
 			Stratified: &content.Stratified{Periods: len(strata), Control: t.Control.Value},
 		}
 		if w.metric.BaselineDays != 0 {
-			c.Adjusted, err = w.adjusted(arm, t.SE, alpha)
+			c.Adjusted, err = w.adjustWithCUPED(arm, t.SE, alpha)
 		}
 		return c, err
-	}}
+	}
+	return spec
 }
 
-// adjusted takes what units did before out of the difference in each stratum. Plain is the standard
-// error without that.
-func (w *weighed) adjusted(arm int, plain stats.Number, alpha float64) (*content.Adjusted, error) {
+// adjustWithCUPED returns the stratified effect of a treatment, with CUPED applied within each stratum. plain is the
+// standard error without CUPED.
+func (w *stratifiedSums) adjustWithCUPED(arm int, plain stats.Number, alpha float64) (*content.Adjusted, error) {
 	var strata []stats.Stratum
-	for _, s := range w.shared(arm) {
-		tests, err := stats.Adjusted(pasts(w.sums(s, w.control), w.sums(s, arm)), alpha)
+	for _, s := range w.sharedStrata(arm) {
+		tests, err := stats.Adjusted(cupedInputs(w.sums(s, w.control), w.sums(s, arm)), alpha)
 		if err != nil {
 			return nil, err
 		}

@@ -19,25 +19,25 @@ type Count struct {
 	Assigned  int64
 	Exposed   int64
 
-	// Left out: those exposed after the stop, all that were seen in two treatments, and
-	// those that people took out.
+	// Units that the report excludes: units exposed after the stop (Late), units seen in two treatments (Conflicting),
+	// and units that were excluded manually (Excluded).
 	Late        int64
 	Conflicting int64
 	Excluded    int64
 }
 
-// Weight is that of a treatment in one version of the definition.
+// Weight is the weight of a treatment in one version of the experiment.
 type Weight struct {
 	Version   int64
 	Treatment int16
 	Weight    int64
-	At        time.Time // when the version was made
+	At        time.Time // when the version was created
 }
 
-// countTreatments lists the treatments as they are defined.
+// countTreatments returns the unit counts of each treatment, in the order of the definition.
 func (d *Design) countTreatments(counts []Count) []content.Treatment {
 	out := make([]content.Treatment, len(d.e.Treatments))
-	expected, all := expect(d.e.Treatments, counts, d.weights, func(c Count) int64 { return c.Assigned }), 0.0
+	expected, all := expectedCounts(d.e.Treatments, counts, d.weights, func(c Count) int64 { return c.Assigned }), 0.0
 	for _, units := range expected {
 		all += units
 	}
@@ -53,8 +53,8 @@ func (d *Design) countTreatments(counts []Count) []content.Treatment {
 	return out
 }
 
-// leftOut adds up who is not counted.
-func leftOut(counts []Count) (out content.LeftOutUnits) {
+// excludedUnits sums the excluded units by reason.
+func excludedUnits(counts []Count) (out content.LeftOutUnits) {
 	for _, c := range counts {
 		out.Conflicting += c.Conflicting
 		out.Excluded += c.Excluded
@@ -63,28 +63,28 @@ func leftOut(counts []Count) (out content.LeftOutUnits) {
 	return out
 }
 
-// checkSplits tests the units that were assigned, and those of them that were exposed:
-// these are what the metrics use, and one treatment may lose more of them than another. A
-// mismatch is told by what holds however often somebody looks.
-func checkSplits(defined []experiment.Treatment, counts []Count, weights []Weight) (content.SRM, error) {
-	assigned, always, err := checkSplit(defined, counts, weights, func(c Count) int64 { return c.Assigned })
+// checkSRM runs the sample ratio mismatch check on the assigned units and on the exposed units. The metrics use the
+// exposed units, and one treatment may lose more units before exposure than another. The always-valid p-value decides
+// whether there is a mismatch.
+func checkSRM(defined []experiment.Treatment, counts []Count, weights []Weight) (content.SRM, error) {
+	assigned, always, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Assigned })
 	if err != nil {
 		return content.SRM{}, fmt.Errorf("check the split of assigned units: %w", err)
 	}
-	exposed, later, err := checkSplit(defined, counts, weights, func(c Count) int64 { return c.Exposed })
+	exposed, alwaysExposed, err := srmTest(defined, counts, weights, func(c Count) int64 { return c.Exposed })
 	if err != nil {
 		return content.SRM{}, fmt.Errorf("check the split of exposed units: %w", err)
 	}
-	if !always.Defined || later.Defined && later.Value < always.Value {
-		always = later
+	if !always.Defined || alwaysExposed.Defined && alwaysExposed.Value < always.Value {
+		always = alwaysExposed
 	}
 	return content.SRM{ChiSquare: assigned, Exposed: exposed, Watched: always, Mismatch: always.Defined && always.Value < stats.SRMThreshold}, nil
 }
 
-// expect returns how many of the units each treatment should have. Weights may have changed on the
-// way: each version adds the shares it had of the units that it assigned. Without units it returns
-// today's weights.
-func expect(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) []float64 {
+// expectedCounts returns the expected number of units in each treatment. The weights may have changed during the run,
+// so each version's weights apply to the units that the version assigned. If there are no units, it returns the current
+// weights.
+func expectedCounts(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) []float64 {
 	totals := map[int64]int64{} // by version
 	for _, w := range weights {
 		totals[w.Version] += w.Weight
@@ -109,9 +109,9 @@ func expect(defined []experiment.Treatment, counts []Count, weights []Weight, co
 	return out
 }
 
-// checkSplit tests counts against what their weights let expect. Where those have changed, the sum
-// varies less than the test takes for granted, so that it errs on the side of no mismatch.
-func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (once stats.ChiSquare, always stats.Number, err error) {
+// srmTest tests counts against the expected counts, and returns the fixed-horizon test and the always-valid p-value. If
+// the weights have changed, the counts vary less than the test assumes, which makes the test conservative.
+func srmTest(defined []experiment.Treatment, counts []Count, weights []Weight, count func(Count) int64) (fixed stats.ChiSquare, always stats.Number, err error) {
 	observed, units := make([]int64, len(defined)), int64(0)
 	for i, t := range defined {
 		for _, c := range counts {
@@ -121,30 +121,30 @@ func checkSplit(defined []experiment.Treatment, counts []Count, weights []Weight
 		}
 		units += observed[i]
 	}
-	if once, err = stats.ChiSquareGOF(observed, expect(defined, counts, weights, count)); err != nil {
-		return once, always, err
+	if fixed, err = stats.ChiSquareGOF(observed, expectedCounts(defined, counts, weights, count)); err != nil {
+		return fixed, always, err
 	}
-	if once.Statistic.Defined {
-		return once, figure.Of(stats.Watched(once.Statistic.Value, once.DF, units)), nil
+	if fixed.Statistic.Defined {
+		return fixed, figure.Of(stats.Watched(fixed.Statistic.Value, fixed.DF, units)), nil
 	}
-	return once, once.P, nil // units where there should be none, or nothing to check
+	return fixed, fixed.P, nil // a treatment of weight zero has units, or there is nothing to test
 }
 
 // Arm is a treatment with the number of its exposed units.
 type Arm struct {
 	experiment.Treatment
 
-	strata []int64
+	unitsByStratum []int64
 }
 
-// arms returns the treatments with the exposed units that counts have in each stratum.
+// arms returns the treatments with their numbers of exposed units in each stratum.
 func (d *Design) arms(strata Strata, counts []Count) []Arm {
 	out := make([]Arm, len(d.e.Treatments))
 	for i, t := range d.e.Treatments {
 		out[i] = Arm{t, make([]int64, len(strata)+1)}
 		for _, c := range counts {
 			if c.Treatment == t.No {
-				out[i].strata[strata.of(c.Version)] += c.Exposed
+				out[i].unitsByStratum[strata.indexOf(c.Version)] += c.Exposed
 			}
 		}
 	}
@@ -154,7 +154,7 @@ func (d *Design) arms(strata Strata, counts []Count) []Arm {
 // ExposedOf counts the units of all arms.
 func ExposedOf(arms []Arm) (units int64) {
 	for _, a := range arms {
-		for _, n := range a.strata {
+		for _, n := range a.unitsByStratum {
 			units += n
 		}
 	}

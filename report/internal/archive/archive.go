@@ -1,4 +1,4 @@
-// Package archive moves old events out of the database, and back.
+// Package archive moves old events out of the database, and restores them.
 package archive
 
 import (
@@ -10,17 +10,18 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 	"github.com/xpd-platform/xpd/report/internal/kept"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// Archive moves events out of the database by month, and back. All fields but Past are required.
+// Archive moves events out of the database by month, and restores them. All fields except Past are required.
 //
-// It works on one part of the table at a time, and remembers nothing of its callers: each step may
-// be repeated, at any node. Events are removed only from a part in which the caller knows all of
-// them, so that none is lost that came in meanwhile.
+// Archive works on one part (a range of blocks) of the event table at a time, and keeps no state about its callers, so
+// each step can be repeated on any node. Events are removed from a part only if the caller's checksums match all of
+// them, so an event that arrived in the meantime is never lost.
 type Archive struct {
 	DB interface {
 		Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
@@ -29,30 +30,30 @@ type Archive struct {
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past kept.Past // nil: only the latest run of each experiment keeps its result
+	Past kept.Past // if nil, only the latest run of each experiment keeps its results
 	Now  func() time.Time
 }
 
 const (
-	keepFor    = 10 * time.Second // after which no more sums are kept in one step
-	openFor    = "1 day"          // after which somebody has to make sure again that no report needs the events
-	partBlocks = 256              // 2 MB
-	maxPart    = 1<<32/partBlocks - 2
+	prepareBudget   = 10 * time.Second // after this time, a call of Prepare freezes no further runs
+	prepareValidity = "1 day"          // after this interval, Prepare must verify again that no report needs the events
+	partBlocks      = 256              // 2 MB
+	maxPart         = 1<<32/partBlocks - 2
 )
 
-// Plan says what there is to do before events from before a month can leave.
+// Plan returns the work that is needed before the events that precede the given month can be archived.
 func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
-	cut, err := a.cut("before", before)
+	cut, err := a.parseCutoff("before", before)
 	if err != nil {
 		return months.Plan{}, err
 	}
-	needs, _, err := a.needs(ctx, cut)
+	needs, _, err := a.findDependentRuns(ctx, cut)
 	if err != nil {
 		return months.Plan{}, err
 	}
 	out := months.Plan{Experiments: []months.Need{}}
 	for _, n := range needs {
-		out.Experiments = append(out.Experiments, months.Need{Experiment: n.name(), Since: n.since.UTC(), Do: n.do()})
+		out.Experiments = append(out.Experiments, months.Need{Experiment: n.name(), Since: n.since.UTC(), Do: n.requiredAction()})
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		size := `SELECT ceil(pg_relation_size('event') / current_setting('block_size')::float8 / $1)::bigint`
@@ -68,8 +69,8 @@ func (a Archive) Plan(ctx context.Context, before string) (months.Plan, error) {
 	return out, nil
 }
 
-// cut returns when a month begins. All before it must be over.
-func (a Archive) cut(field, month string) (time.Time, error) {
+// parseCutoff returns the start of a month. All earlier months must be over, so the month must not be in the future.
+func (a Archive) parseCutoff(field, month string) (time.Time, error) {
 	cut, err := months.Parse(month)
 	if err != nil {
 		return cut, &experiment.InvalidError{Field: field, Reason: err.Error()}
@@ -80,30 +81,30 @@ func (a Archive) cut(field, month string) (time.Time, error) {
 	return cut, nil
 }
 
-// need is a run whose report needs events.
-type need struct {
-	of           experiment.Experiment
+// dependentRun is a run whose report needs raw events from the time since on.
+type dependentRun struct {
+	exp          experiment.Experiment
 	began, since time.Time
 }
 
-func (n need) name() string {
-	if n.of.Run.Superseded {
-		return fmt.Sprintf("%s (run %d)", n.of.Key, n.of.Run.No)
+func (n dependentRun) name() string {
+	if n.exp.Run.Superseded {
+		return fmt.Sprintf("%s (run %d)", n.exp.Key, n.exp.Run.No)
 	}
-	return n.of.Key
+	return n.exp.Key
 }
 
-// do says what people have to do about it.
-func (n need) do() string {
-	if !n.of.Run.StoppedAt.IsZero() {
+// requiredAction returns what a user must do before the run's events can be archived, or "" if the run has stopped.
+func (n dependentRun) requiredAction() string {
+	if !n.exp.Run.StoppedAt.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("is %s: stop it, or move out only what was before %s", n.of.State, months.Name(n.since))
+	return fmt.Sprintf("is %s: stop it, or move out only what was before %s", n.exp.State, months.Name(n.since))
 }
 
-// needs returns the runs that still need events from before cut, by the keys of their experiments,
-// and those of which only the checks look so far back.
-func (a Archive) needs(ctx context.Context, cut time.Time) (out, checked []need, err error) {
+// findDependentRuns returns the runs that still need events from before cut, ordered by experiment key. checked has the
+// runs for which only the pre-exposure check needs such events.
+func (a Archive) findDependentRuns(ctx context.Context, cut time.Time) (out, checked []dependentRun, err error) {
 	all, err := a.Experiments.Experiments(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -113,12 +114,12 @@ func (a Archive) needs(ctx context.Context, cut time.Time) (out, checked []need,
 	}
 	err = a.read(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		out, checked = nil, nil
-		first, err := timesOfRuns(tx.Query(ctx, `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`)) // imported ones may be earlier than the run
+		first, err := collectRunTimes(tx.Query(ctx, `SELECT run_id, min(assigned_at) FROM assignment GROUP BY run_id`)) // imported assignments may precede the run's start
 		if err != nil {
 			return err
 		}
 		for _, e := range all {
-			n := need{of: e, began: e.Run.StartedAt}
+			n := dependentRun{exp: e, began: e.Run.StartedAt}
 			if at, ok := first[e.Run.ID]; ok && at.Before(n.began) {
 				n.began = at
 			}
@@ -126,7 +127,7 @@ func (a Archive) needs(ctx context.Context, cut time.Time) (out, checked []need,
 			if !n.since.Before(cut) && n.began.AddDate(0, 0, -content.BeforeDays).Before(cut) {
 				checked = append(checked, n)
 			}
-			if met, err := n.met(ctx, tx, cut); err != nil {
+			if met, err := n.allowsArchiving(ctx, tx, cut); err != nil {
 				return err
 			} else if !met {
 				out = append(out, n)
@@ -140,34 +141,35 @@ func (a Archive) needs(ctx context.Context, cut time.Time) (out, checked []need,
 	return out, checked, nil
 }
 
-// met reports whether events from before cut may go as far as n is concerned.
-func (n need) met(ctx context.Context, tx pgx.Tx, cut time.Time) (bool, error) {
+// allowsArchiving reports whether the run no longer needs the events from before cut.
+func (n dependentRun) allowsArchiving(ctx context.Context, tx pgx.Tx, cut time.Time) (bool, error) {
 	if !n.since.Before(cut) {
 		return true, nil
 	}
-	if n.of.Run.StoppedAt.IsZero() {
+	if n.exp.Run.StoppedAt.IsZero() {
 		return false, nil
 	}
-	if kept.IsClosed(n.of) { // an earlier release may have let its events go: what is left makes no result
-		if lost, err := kept.LacksEvents(ctx, tx, n.of, n.began); lost || err != nil {
+	if kept.IsClosed(n.exp) { // an earlier release may have archived some of the run's events, and the rest cannot give a valid result
+		if lost, err := kept.LacksEvents(ctx, tx, n.exp, n.began); lost || err != nil {
 			return lost, err
 		}
 	}
-	return kept.IsFrozen(ctx, tx, n.of, n.began)
+	return kept.IsFrozen(ctx, tx, n.exp, n.began)
 }
 
-// keepAlarm sees to it that groups which differed before do not pass for alike without their events.
-func (n need) keepAlarm(ctx context.Context, c *pgx.Conn, now time.Time) error {
+// storeAlarm stores the run's pre-exposure bias alarm, if there is one, so that the alarm survives the archiving of the
+// events that caused it.
+func (n dependentRun) storeAlarm(ctx context.Context, c *pgx.Conn, now time.Time) error {
 	return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
 		v, err := eventsql.Limit(ctx, tx, time.Minute)
 		if err != nil {
 			return err
 		}
-		return eventsql.NewScope(v, *n.of.Run, content.Settings{}, now).KeepAlarm(ctx, n.of)
+		return eventsql.NewScope(v, *n.exp.Run, content.Settings{}, now).KeepAlarm(ctx, n.exp)
 	})
 }
 
-func timesOfRuns(rows pgx.Rows, err error) (map[int32]time.Time, error) {
+func collectRunTimes(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -181,37 +183,38 @@ func timesOfRuns(rows pgx.Rows, err error) (map[int32]time.Time, error) {
 	return out, err
 }
 
-// Prepare keeps the sums of some of the stopped experiments that need the events of months. Once
-// none is left, it lets Remove have them. Experiments that go on are an *experiment.InvalidError.
+// Prepare freezes the aggregates of stopped runs that need the events of the named months, as many as fit into its time
+// budget. Once no run is left, it allows Remove for those months. If a run that has not stopped needs the events,
+// Prepare returns an *experiment.InvalidError.
 func (a Archive) Prepare(ctx context.Context, names []string) (months.Prepared, error) {
 	begun := a.Now()
-	cut, err := a.after(names)
+	cut, err := a.endOfMonths(names)
 	if err != nil {
 		return months.Prepared{}, err
 	}
-	needs, checked, err := a.needs(ctx, cut)
+	needs, checked, err := a.findDependentRuns(ctx, cut)
 	if err != nil {
 		return months.Prepared{}, err
 	}
 	for _, n := range needs {
-		if do := n.do(); do != "" {
-			return months.Prepared{}, &experiment.InvalidError{Field: "months", Reason: fmt.Sprintf("experiment %q needs the events, and %s", n.of.Key, do)}
+		if action := n.requiredAction(); action != "" {
+			return months.Prepared{}, &experiment.InvalidError{Field: "months", Reason: fmt.Sprintf("experiment %q needs the events, and %s", n.exp.Key, action)}
 		}
 	}
 	out := months.Prepared{Kept: []string{}, Left: len(needs)}
 	for _, n := range needs {
-		if err := kept.Freeze(ctx, a.DB, n.of, n.began); err != nil {
-			return months.Prepared{}, fmt.Errorf("keep the sums of experiment %q: %w", n.of.Key, err)
+		if err := kept.Freeze(ctx, a.DB, n.exp, n.began); err != nil {
+			return months.Prepared{}, fmt.Errorf("keep the sums of experiment %q: %w", n.exp.Key, err)
 		}
 		out.Kept = append(out.Kept, n.name())
-		if out.Left--; out.Left > 0 && a.Now().Sub(begun) > keepFor {
+		if out.Left--; out.Left > 0 && a.Now().Sub(begun) > prepareBudget {
 			return out, nil
 		}
 	}
 	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		for _, n := range checked {
-			if err := n.keepAlarm(ctx, c, a.Now()); err != nil {
-				return fmt.Errorf("experiment %q: %w", n.of.Key, err)
+			if err := n.storeAlarm(ctx, c, a.Now()); err != nil {
+				return fmt.Errorf("experiment %q: %w", n.exp.Key, err)
 			}
 		}
 		_, err := c.Exec(ctx, `
@@ -225,8 +228,8 @@ ON CONFLICT (month) DO UPDATE SET opened = excluded.opened`, names)
 	return out, nil
 }
 
-// after returns when the last of some months ends.
-func (a Archive) after(names []string) (end time.Time, err error) {
+// endOfMonths validates the month names and returns the end of the latest month, which must be over.
+func (a Archive) endOfMonths(names []string) (end time.Time, err error) {
 	if len(names) == 0 {
 		return end, &experiment.InvalidError{Field: "months", Reason: "must name one at least"}
 	}
@@ -235,22 +238,20 @@ func (a Archive) after(names []string) (end time.Time, err error) {
 		return end, &experiment.InvalidError{Field: "months", Reason: err.Error()}
 	}
 	for _, name := range names {
-		if _, err := a.cut("months", name); err != nil {
+		if _, err := a.parseCutoff("months", name); err != nil {
 			return end, err
 		}
 	}
-	return a.cut("months", months.Name(begin.AddDate(0, 1, 0)))
+	return a.parseCutoff("months", months.Name(begin.AddDate(0, 1, 0)))
 }
 
-// read runs fn in a transaction that only reads.
+// read runs fn in a read-only transaction.
 func (a Archive) read(ctx context.Context, fn func(context.Context, pgx.Tx) error) error {
-	return a.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginTxFunc(ctx, c, pgx.TxOptions{AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, plannedSQL); err != nil {
-				return err
-			}
-			return fn(ctx, tx)
-		})
+	return pgtx.Read(ctx, a.DB, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
+			return err
+		}
+		return fn(ctx, tx)
 	})
 }
 
@@ -263,7 +264,7 @@ func collectMonths(rows pgx.Rows, err error) ([]months.Month, error) {
 	var m months.Month
 	var checksum int64
 	_, err = pgx.ForEachRow(rows, []any{&m.Month, &m.Events, &checksum}, func() error {
-		m.Checksum = months.Checksum(checksum) //nolint:gosec // it has 60 bits
+		m.Checksum = months.Checksum(checksum) //nolint:gosec // a checksum has 60 bits
 		out = append(out, m)
 		return nil
 	})

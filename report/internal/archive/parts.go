@@ -14,32 +14,35 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// plannedSQL has statements planned for the part that they are about, and other tables read by key.
-const plannedSQL = `
+// plannerSettingsSQL makes PostgreSQL plan each statement for its specific block range, and join other tables by key
+// lookups.
+const plannerSettingsSQL = `
 SELECT set_config('plan_cache_mode', 'force_custom_plan', true), set_config('jit', 'off', true),
 	set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true)`
 
 const (
 	monthSQL = `to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM')`
 
-	// inPartSQL keeps to a part, whose first block is $1, and the one of the next $2.
+	// inPartSQL restricts a query to one part. $1 is the part's first block, and $2 is the first block of the next
+	// part.
 	inPartSQL = `e.ctid >= $1::text::tid AND e.ctid < $2::text::tid`
 
-	// propertiesSQL adds what kind of token sent an event (experiment.Sender), under a name that no
-	// property can have: so files, checksums and the programs of earlier releases keep their form.
+	// propertiesSQL adds the event's sender (experiment.Sender) to its properties, under a name that no real property
+	// can have. This keeps files and checksums compatible with earlier releases.
 	propertiesSQL = `CASE WHEN e.sender IS NOT NULL THEN coalesce(e.properties, '{}') || jsonb_build_object('(sender)', e.sender) ELSE e.properties END`
 
-	// factsSQL are the columns of months.Row but for the id and the unit, which come first.
-	factsSQL = `e.type,
+	// eventColumnsSQL selects the columns of months.Row that follow the event ID and the unit.
+	eventColumnsSQL = `e.type,
 		to_char(e.occurred_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'), to_char(e.received_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'),
 		coalesce(e.value::text, ''), coalesce(e.items_total::text, ''), coalesce(e.discounts::text, ''), coalesce(e.currency::text, ''),
 		coalesce(e.order_id, ''), coalesce(` + propertiesSQL + `::text, ''), e.unit_key::text`
 
-	// hashSQL is the checksum that months.Of has.
-	hashSQL = `('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, ` + factsSQL + `], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint`
+	// hashSQL computes the same checksum as months.Of.
+	hashSQL = `('x' || left(encode(sha256(convert_to(array_to_string(ARRAY[e.id::text, ` + eventColumnsSQL + `], E'\t'), 'UTF8')), 'hex'), 15))::bit(60)::bigint`
 
 	tallySQL = `count(*), mod(sum(hash), 1152921504606846976)::bigint`
 
@@ -50,7 +53,7 @@ GROUP BY month
 ORDER BY month`
 
 	eventsOfPartSQL = `
-SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), ` + factsSQL + `]
+SELECT ARRAY[e.id::text, coalesce(u.type, ''), coalesce(u.id, ''), ` + eventColumnsSQL + `]
 FROM event e
 LEFT JOIN unit u ON u.key = e.unit_key
 WHERE ` + inPartSQL + ` AND ` + monthSQL + ` = ANY ($3::text[])`
@@ -67,22 +70,22 @@ FROM unnest($1::text[], $2::bigint[], $3::bigint[]) moved (month, events, checks
 WHERE m.month = moved.month AND m.opened > now() - $4::text::interval`
 )
 
-// part returns the bounds of a part of the table, as inPartSQL wants them.
-func part(no int) (from, to string, err error) {
+// partBounds returns the arguments of inPartSQL for a part of the event table.
+func partBounds(no int) (from, to string, err error) {
 	if no < 0 || no > maxPart {
 		return "", "", &experiment.InvalidError{Field: "part", Reason: fmt.Sprintf("must be a number from 0 to %d", maxPart)}
 	}
-	place := func(block int) string { return "(" + strconv.Itoa(block) + ",0)" }
-	return place(no * partBlocks), place((no + 1) * partBlocks), nil
+	tid := func(block int) string { return "(" + strconv.Itoa(block) + ",0)" }
+	return tid(no * partBlocks), tid((no + 1) * partBlocks), nil
 }
 
-// Sums tells what a part of the table has from before a month.
+// Sums returns the monthly counts and checksums of the events in part no that precede the given month.
 func (a Archive) Sums(ctx context.Context, before string, no int) (months.Found, error) {
-	cut, err := a.cut("before", before)
+	cut, err := a.parseCutoff("before", before)
 	if err != nil {
 		return months.Found{}, err
 	}
-	from, to, err := part(no)
+	from, to, err := partBounds(no)
 	if err != nil {
 		return months.Found{}, err
 	}
@@ -97,12 +100,12 @@ func (a Archive) Sums(ctx context.Context, before string, no int) (months.Found,
 	return out, nil
 }
 
-// Events returns the events of some months that a part of the table has.
+// Events returns the events of the named months in part no of the event table.
 func (a Archive) Events(ctx context.Context, names []string, no int) (months.Rows, error) {
-	if _, err := a.after(names); err != nil {
+	if _, err := a.endOfMonths(names); err != nil {
 		return months.Rows{}, err
 	}
-	from, to, err := part(no)
+	from, to, err := partBounds(no)
 	if err != nil {
 		return months.Rows{}, err
 	}
@@ -121,20 +124,21 @@ func (a Archive) Events(ctx context.Context, names []string, no int) (months.Row
 	return out, nil
 }
 
-// errOthers takes a removal back.
-var errOthers = errors.New("the events are others")
+// errChecksumMismatch rolls back a removal.
+var errChecksumMismatch = errors.New("the events are others")
 
-// Remove deletes the events of some months from a part of the table, if they are the ones that the
-// caller has: these, and no more. That there are none any more is fine, as after an earlier try.
+// Remove deletes the events of some months from part no of the event table, if they match the caller's counts and
+// checksums in has exactly. Otherwise it deletes nothing and sets Changed. It succeeds if the events are already gone,
+// so a retry is safe.
 func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months.Removed, error) {
 	names := make([]string, len(has))
 	for i, m := range has {
 		names[i] = m.Month
 	}
-	if _, err := a.after(names); err != nil {
+	if _, err := a.endOfMonths(names); err != nil {
 		return months.Removed{}, err
 	}
-	from, to, err := part(no)
+	from, to, err := partBounds(no)
 	if err != nil {
 		return months.Removed{}, err
 	}
@@ -143,7 +147,7 @@ func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months
 	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		out = months.Removed{}
 		err := pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, plannedSQL+`, set_config('xpd.moves_out', 'on', true)`); err != nil {
+			if _, err := tx.Exec(ctx, plannerSettingsSQL+`, set_config('xpd.moves_out', 'on', true)`); err != nil {
 				return err
 			}
 			found, err := collectMonths(tx.Query(ctx, removePartSQL, from, to, names))
@@ -151,14 +155,14 @@ func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months
 				return err
 			}
 			if !slices.Equal(found, has) {
-				return errOthers
+				return errChecksumMismatch
 			}
 			for _, m := range found {
 				out.Events += m.Events
 			}
 			return addMoved(ctx, tx, found)
 		})
-		if errors.Is(err, errOthers) {
+		if errors.Is(err, errChecksumMismatch) {
 			out.Changed = true
 			return nil
 		}
@@ -170,18 +174,18 @@ func (a Archive) Remove(ctx context.Context, no int, has []months.Month) (months
 	return out, nil
 }
 
-// columnsOf returns months as arrays.
+// columnsOf converts months to parallel slices, for use as SQL array arguments.
 func columnsOf(all []months.Month) (names []string, events, checksums []int64) {
 	for _, m := range all {
 		names, events = append(names, m.Month), append(events, m.Events)
-		checksums = append(checksums, int64(m.Checksum)) //nolint:gosec // it has 60 bits
+		checksums = append(checksums, int64(m.Checksum)) //nolint:gosec // a checksum has 60 bits
 	}
 	return names, events, checksums
 }
 
 func addMoved(ctx context.Context, tx pgx.Tx, moved []months.Month) error {
 	names, events, checksums := columnsOf(moved)
-	tag, err := tx.Exec(ctx, addMovedSQL, names, events, checksums, openFor)
+	tag, err := tx.Exec(ctx, addMovedSQL, names, events, checksums, prepareValidity)
 	if err != nil {
 		return err
 	}
@@ -192,12 +196,12 @@ func addMoved(ctx context.Context, tx pgx.Tx, moved []months.Month) error {
 }
 
 const (
-	// cameSQL are rows as JSON.
-	cameSQL = `FROM jsonb_array_elements($1::jsonb) r`
+	// fromRowsSQL is a FROM clause for the rows in the JSON array $1.
+	fromRowsSQL = `FROM jsonb_array_elements($1::jsonb) r`
 
 	restoreUnitsSQL = `
 INSERT INTO unit (key, type, id)
-SELECT DISTINCT (r ->> 12)::uuid, r ->> 1, r ->> 2 ` + cameSQL + `
+SELECT DISTINCT (r ->> 12)::uuid, r ->> 1, r ->> 2 ` + fromRowsSQL + `
 WHERE r ->> 1 <> ''
 ORDER BY 1
 ON CONFLICT DO NOTHING`
@@ -207,21 +211,21 @@ WITH back AS (
 	INSERT INTO event AS e (id, type, occurred_at, received_at, value, items_total, discounts, currency, order_id, properties, sender, unit_key)
 	SELECT (r ->> 0)::uuid, r ->> 3, (r ->> 4)::timestamptz, (r ->> 5)::timestamptz, nullif(r ->> 6, '')::float8, nullif(r ->> 7, '')::bigint,
 		nullif(r ->> 8, '')::bigint, nullif(r ->> 9, ''), nullif(r ->> 10, ''),
-		nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid ` + cameSQL + `
+		nullif(nullif(r ->> 11, '')::jsonb - '(sender)', '{}'), (nullif(r ->> 11, '')::jsonb ->> '(sender)')::smallint, (r ->> 12)::uuid ` + fromRowsSQL + `
 	ORDER BY 1
 	ON CONFLICT DO NOTHING
 	RETURNING ` + monthSQL + ` AS month, ` + hashSQL + ` AS hash
 )
 SELECT month, ` + tallySQL + ` FROM back GROUP BY month ORDER BY month`
 
-	takeMovedSQL = `
+	subtractMovedSQL = `
 UPDATE moved_month m SET events = greatest(m.events - back.events, 0),
 	checksum = CASE WHEN m.events > back.events THEN (m.checksum - back.checksum) & (1::bigint << 60) - 1 ELSE 0 END
 FROM unnest($1::text[], $2::bigint[], $3::bigint[]) back (month, events, checksum)
 WHERE m.month = back.month`
 )
 
-// Restore stores events that were moved out, as they were. Those that are there stay as they are.
+// Restore inserts archived events unchanged. It skips events that are already stored.
 func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restored, error) {
 	for i, r := range rows {
 		if err := checkRow(r); err != nil {
@@ -233,26 +237,24 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restore
 		return months.Restored{}, err
 	}
 	inserted := 0
-	err = a.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	err = pgtx.Write(ctx, a.DB, func(ctx context.Context, tx pgx.Tx) error {
 		inserted = 0
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, plannedSQL); err != nil {
-				return err
-			}
-			if _, err := tx.Exec(ctx, restoreUnitsSQL, string(text)); err != nil {
-				return err
-			}
-			back, err := collectMonths(tx.Query(ctx, restoreEventsSQL, string(text)))
-			if err != nil {
-				return err
-			}
-			for _, m := range back {
-				inserted += int(m.Events)
-			}
-			names, events, checksums := columnsOf(back)
-			_, err = tx.Exec(ctx, takeMovedSQL, names, events, checksums)
+		if _, err := tx.Exec(ctx, plannerSettingsSQL); err != nil {
 			return err
-		})
+		}
+		if _, err := tx.Exec(ctx, restoreUnitsSQL, string(text)); err != nil {
+			return err
+		}
+		back, err := collectMonths(tx.Query(ctx, restoreEventsSQL, string(text)))
+		if err != nil {
+			return err
+		}
+		for _, m := range back {
+			inserted += int(m.Events)
+		}
+		names, events, checksums := columnsOf(back)
+		_, err = tx.Exec(ctx, subtractMovedSQL, names, events, checksums)
+		return err
 	})
 	if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgerrcode.IsDataException(pgErr.Code) {
 		return months.Restored{}, &experiment.InvalidError{Field: "rows", Reason: pgErr.Message}
@@ -263,14 +265,14 @@ func (a Archive) Restore(ctx context.Context, rows []months.Row) (months.Restore
 	return months.Restored{Inserted: inserted, Present: len(rows) - inserted}, nil
 }
 
-// checkRow returns an error if r is no event that was moved out.
+// checkRow returns an error if r is not a valid archived event.
 func checkRow(r months.Row) error {
 	if err := r.Check(); err != nil {
 		return err
 	}
 	unitType, id := r.Unit()
 	if unitType == "" && id == "" {
-		return nil // nobody
+		return nil // the unit was erased
 	}
 	unit, err := experiment.ParseUnit(unitType, id)
 	if err != nil {

@@ -8,17 +8,16 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// outdatedSQL lists the tables that have changed so much since they were last analysed
-// that PostgreSQL would plan a report for other tables than these. It analyses by itself, but
-// up to a minute later.
+// outdatedSQL lists the tables whose planner statistics are so outdated that report queries would get bad plans.
+// Autovacuum also analyzes these tables, but up to a minute later.
 const outdatedSQL = `
 SELECT quote_ident(relname)
 FROM pg_stat_user_tables
 WHERE schemaname = current_schema() AND relname IN ('alias', 'assignment', 'assignment_conflict', 'event', 'exposure')
 	AND n_mod_since_analyze > 1000 + n_live_tup / 10`
 
-// Analyze has PostgreSQL learn what was loaded, unless it is at it already. Statistics are
-// worth no wait for a standby.
+// Analyze runs ANALYZE on the tables with outdated statistics, skipping tables that are already being analyzed. The
+// commit does not wait for a standby, because statistics can be recomputed.
 func Analyze(ctx context.Context, c *pgx.Conn) error {
 	rows, err := c.Query(ctx, outdatedSQL)
 	if err != nil {

@@ -6,24 +6,27 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Bounds are those of a Scope, for who says the same in another dialect. A time that is nil bounds nothing.
+// Bounds exposes the limits of a Scope to code that generates the equivalent queries in another SQL dialect. A nil time
+// means no limit.
 type Bounds struct {
-	Conflicting  bool // also units seen in two treatments
+	Conflicting  bool // include units seen in two treatments
 	ExposedUntil *time.Time
-	TellsLate    bool       // of the units that were exposed later
-	Until        *time.Time // of events
+	TellsLate    bool       // count the units that were exposed after ExposedUntil as late
+	Until        *time.Time // the latest event time that counts
 	AsOf         *time.Time
 }
 
-// BoundsOf returns those of s.
+// BoundsOf returns the bounds of s.
 func BoundsOf(s Scope) Bounds {
-	return Bounds{Conflicting: s.conflicting, ExposedUntil: s.exposedUntil, TellsLate: tellsLate(s), Until: s.until, AsOf: s.asOf}
+	return Bounds{Conflicting: s.conflicting, ExposedUntil: s.exposedUntil, TellsLate: countsLateUnits(s), Until: s.until, AsOf: s.asOf}
 }
 
-// tellsLate is false where the units were not exposed yet.
-func tellsLate(s Scope) bool { return s.asOf == nil || s.exposedUntil != s.asOf }
+// countsLateUnits reports whether units exposed after the cutoff are reported as late. It is false if the cutoff is the
+// as-of time, because those units had not been exposed yet at that time.
+func countsLateUnits(s Scope) bool { return s.asOf == nil || s.exposedUntil != s.asOf }
 
-// Choice is the events of an amount, for the same reader. Spans are after the exposure.
+// Choice exposes an eventFilter to code that generates the equivalent queries in another SQL dialect. Its durations are
+// relative to the unit's exposure.
 type Choice struct {
 	Kind         experiment.MetricTraits
 	Event        string
@@ -31,18 +34,18 @@ type Choice struct {
 	SkipUnsigned bool
 
 	From, To   time.Duration
-	Ends       bool          // at To
-	TellsEarly bool          // what comes before From is named as left out
-	Settled    time.Duration // until then a unit is left out
+	Ends       bool          // the window ends at To
+	TellsEarly bool          // events before From are reported as excluded
+	Settled    time.Duration // a unit counts only this long after its exposure
 }
 
-// Choices returns those of a metric's own amount, and of its second one if it has any.
+// Choices returns the event filters for a metric's primary amount and for its secondary amount, if it has one.
 func Choices(s Scope, m experiment.Metric) (own, other Choice) {
-	export := func(c choice, kind experiment.MetricTraits) Choice {
+	export := func(c eventFilter, kind experiment.MetricTraits) Choice {
 		return Choice{
 			Kind: kind, Event: c.event, Where: c.where, SkipUnsigned: c.skipUnsigned,
-			From: c.from, To: c.to, Ends: c.ends, TellsEarly: c.early == "before", Settled: c.settled,
+			From: c.from, To: c.to, Ends: c.hasEnd, TellsEarly: c.earlyFate == "before", Settled: c.maturesAfter,
 		}
 	}
-	return export(s.chosen(m), m.Kind.Traits()), export(chosenOther(s, m))
+	return export(s.filterFor(m), m.Kind.Traits()), export(secondaryFilter(s, m))
 }

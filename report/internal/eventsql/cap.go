@@ -8,27 +8,27 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// CapSQL returns the ceiling of a row, or "" if there is none.
+// CapSQL returns an SQL expression for the cap in a row's currency, or "" if there are no caps.
 func CapSQL(q *Query, c analysis.Caps) string {
 	if len(c) == 0 {
 		return ""
 	}
-	place := q.Arg(map[string]string(c), "jsonb")
-	return "coalesce(" + place + " ->> currency, " + place + " ->> '')::numeric"
+	param := q.Arg(map[string]string(c), "jsonb")
+	return "coalesce(" + param + " ->> currency, " + param + " ->> '')::numeric"
 }
 
-// CutSQL returns what a row of UnitsSQL counts as under a ceiling, and whether that is less than its
-// value. The ceiling of a ratio is for each of what it divides by.
+// CutSQL returns SQL expressions for the capped value of a UnitsSQL row, and for whether the cap applied. For a ratio
+// metric, the cap applies per item of the denominator.
 func CutSQL(m experiment.Metric, ceiling string) (value, capped string) {
 	if m.Per == "" {
 		return "least(value, " + ceiling + ")", "value > " + ceiling
 	}
-	capped = "value / " + timesSQL(m) + " > " + ceiling
-	return "CASE WHEN " + capped + " THEN " + ceiling + " * " + timesSQL(m) + " ELSE value END", capped
+	capped = "value / " + denominatorSQL(m) + " > " + ceiling
+	return "CASE WHEN " + capped + " THEN " + ceiling + " * " + denominatorSQL(m) + " ELSE value END", capped
 }
 
-// timesSQL is what a ratio divides the value of a unit by. What it did without any counts as one.
-func timesSQL(m experiment.Metric) string { return "greatest(" + PairSQL(m) + ", 1)" }
+// denominatorSQL returns the denominator of a unit's ratio. A denominator of zero counts as one.
+func denominatorSQL(m experiment.Metric) string { return "greatest(" + PairSQL(m) + ", 1)" }
 
 // Caps implements analysis.Source.
 func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
@@ -36,24 +36,24 @@ func (s Scope) Caps(ctx context.Context, m experiment.Metric, exposed int64) (an
 	return ReadCaps(ctx, q, UnitsSQL(q, s, m), m, exposed)
 }
 
-// ReadCaps returns the caps of m among so many exposed units, given the SQL of what each came to.
+// ReadCaps returns the caps of m, given the number of exposed units and the SQL that selects the per-unit totals.
 func ReadCaps(ctx context.Context, q *Query, units string, m experiment.Metric, exposed int64) (analysis.Caps, error) {
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
 	}
-	if m.Per != "" { // units that did nothing have no ratio
+	if m.Per != "" { // units without events have no ratio
 		return collectCaps(ctx, q, `
 SELECT coalesce(currency, '') AS currency,
-	(percentile_disc(`+q.Arg(m.CapQuantile, "float8")+`) WITHIN GROUP (ORDER BY value / `+timesSQL(m)+`))::text AS value
+	(percentile_disc(`+q.Arg(m.CapQuantile, "float8")+`) WITHIN GROUP (ORDER BY value / `+denominatorSQL(m)+`))::text AS value
 FROM (`+units+`) unit
 WHERE value > 0
 GROUP BY currency`)
 	}
-	// Units that did nothing have no row, so that the places are counted from the greatest value on:
-	// the one of last, and the one before it. Many units come to the same.
-	place := float64(exposed-1) * m.CapQuantile
-	below := math.Floor(place)
-	last, share := q.Arg(exposed-int64(below), "bigint"), q.Arg(place-below, "numeric")
+	// Units without events have no row, so ranks are counted from the largest value. The quantile is interpolated
+	// between the ranks last and last-1. Values are grouped first, because many units have the same value.
+	rank := float64(exposed-1) * m.CapQuantile
+	below := math.Floor(rank)
+	last, share := q.Arg(exposed-int64(below), "bigint"), q.Arg(rank-below, "numeric")
 	sql := `
 SELECT coalesce(currency, '') AS currency, sum(part)::text AS value
 FROM (

@@ -14,16 +14,23 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// checkedUnits bounds what the checks read.
+// checkedUnits is the sample size of the checks.
 const checkedUnits = 100_000
 
-// Check is analysis.Check of a run that has so many exposed units. Keys are hashes, so that the
-// lowest ones are a fair sample.
-func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64) (*content.Checks, error) {
-	if exposed > checkedUnits {
-		s.below = new([16]byte)
-		binary.BigEndian.PutUint64(s.below[:], math.MaxUint64/uint64(exposed)*checkedUnits)
+// sample restricts s to about size of the run's exposed units. Unit keys are hashes, so the lowest keys are a random
+// sample.
+func (s Scope) sample(exposed int64, size uint64) Scope {
+	if exposed > 0 && uint64(exposed) > size {
+		s.maxKey = new([16]byte)
+		binary.BigEndian.PutUint64(s.maxKey[:], math.MaxUint64/uint64(exposed)*size)
 	}
+	return s
+}
+
+// Check runs analysis.Check on a sample of the run's exposed units. If events have been archived, a pre-exposure alarm
+// that KeepAlarm stored still applies.
+func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64) (*content.Checks, error) {
+	s = s.sample(exposed, checkedUnits)
 	found, err := analysis.Check(ctx, s, e)
 	if err != nil {
 		return nil, fmt.Errorf("check the groups: %w", err)
@@ -32,7 +39,7 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 		return found, nil
 	}
 	var p *float64
-	if err := s.Tx.QueryRow(ctx, unlikeSQL, s.Run).Scan(&p); err != nil {
+	if err := s.Tx.QueryRow(ctx, storedAlarmSQL, s.Run).Scan(&p); err != nil {
 		return nil, fmt.Errorf("look for an earlier alarm: %w", err)
 	}
 	if p != nil {
@@ -41,9 +48,10 @@ func (s Scope) Check(ctx context.Context, e experiment.Experiment, exposed int64
 	return found, nil
 }
 
-const unlikeSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
+const storedAlarmSQL = `SELECT min(p) FROM unlike_run WHERE run_id = $1 AND EXISTS (SELECT FROM moved_month WHERE events > 0)`
 
-// KeepAlarm notes that the groups differed before, if they did: the events that show it are about to leave.
+// KeepAlarm stores the pre-exposure bias alarm of a run, if there is one. It is called before the events that show the
+// bias are archived.
 func (s Scope) KeepAlarm(ctx context.Context, e experiment.Experiment) error {
 	var exposed int64
 	if err := s.Tx.QueryRow(ctx, `SELECT count(*) FROM exposure WHERE run_id = $1`, s.Run).Scan(&exposed); err != nil {
@@ -63,12 +71,12 @@ func (s Scope) KeepAlarm(ctx context.Context, e experiment.Experiment) error {
 
 // Before implements analysis.CheckSource.
 func (s Scope) Before() analysis.Source {
-	s.before = true
+	s.preExposure = true
 	return s
 }
 
-// besideSQL lists the runs of other layers that were live while this one was.
-const besideSQL = `
+// concurrentRunsSQL lists the runs of other layers that were live at the same time as the given run.
+const concurrentRunsSQL = `
 SELECT DISTINCT r.id, e.key, e.id AS experiment, r.started_at
 FROM run own
 JOIN experiment mine ON mine.id = own.experiment_id
@@ -77,24 +85,25 @@ CROSS JOIN LATERAL (SELECT state, at, lead(at) OVER (ORDER BY version) AS until 
 CROSS JOIN LATERAL (SELECT id, started_at FROM run WHERE experiment_id = e.id AND started_at <= v.at ORDER BY no DESC LIMIT 1) r
 WHERE own.id = $1 AND v.state IN ('running', 'paused') AND v.at <= $2 AND coalesce(v.until, 'infinity') > own.started_at`
 
-// beside are the runs of the same time.
-type beside struct {
+// concurrentRuns describes the runs that overlap with a run in time.
+type concurrentRuns struct {
 	ids  []int32
 	keys map[int32]string
 
-	// Each stratum but the first of a run: its run, and the version with which it begins.
-	strataOf []int32
-	begins   []int64
+	// These parallel slices have an entry for each stratum except a run's first: the run's ID, and the version with
+	// which the stratum begins.
+	stratumRuns     []int32
+	stratumVersions []int64
 }
 
-func runsBeside(ctx context.Context, s Scope) (beside, error) {
+func listConcurrentRuns(ctx context.Context, s Scope) (concurrentRuns, error) {
 	type run struct {
 		ID, Experiment int32
 		Key            string
 		StartedAt      time.Time
 	}
-	out := beside{keys: map[int32]string{}}
-	runs, err := Collect[run](ctx, &Query{s.Tx, []any{s.Run, s.Horizon}}, "list the runs of the same time", besideSQL)
+	out := concurrentRuns{keys: map[int32]string{}}
+	runs, err := Collect[run](ctx, &Query{s.Tx, []any{s.Run, s.Horizon}}, "list the runs of the same time", concurrentRunsSQL)
 	for _, r := range runs {
 		weights, err := s.Weights(ctx, r.Experiment)
 		if err != nil {
@@ -102,7 +111,7 @@ func runsBeside(ctx context.Context, s Scope) (beside, error) {
 		}
 		out.ids, out.keys[r.ID] = append(out.ids, r.ID), r.Key
 		for _, version := range analysis.StrataOf(experiment.Experiment{Version: math.MaxInt64, Run: &experiment.Run{StartedAt: r.StartedAt}}, weights) {
-			out.strataOf, out.begins = append(out.strataOf, r.ID), append(out.begins, version)
+			out.stratumRuns, out.stratumVersions = append(out.stratumRuns, r.ID), append(out.stratumVersions, version)
 		}
 	}
 	return out, err
@@ -110,7 +119,7 @@ func runsBeside(ctx context.Context, s Scope) (beside, error) {
 
 // Shares implements analysis.CheckSource.
 func (s Scope) Shares(ctx context.Context, m experiment.Metric) ([]analysis.Share, error) {
-	runs, err := runsBeside(ctx, s)
+	runs, err := listConcurrentRuns(ctx, s)
 	if err != nil || len(runs.ids) == 0 {
 		return nil, err
 	}
@@ -123,7 +132,7 @@ func (s Scope) Shares(ctx context.Context, m experiment.Metric) ([]analysis.Shar
 		analysis.SumsRow
 		Other
 	}
-	sql := SumsSQL(besidesSQL(q, s, UnitsSQL(q, s, m), runs), CapSQL(q, analysis.FixedCaps(m)), m, otherColumns)
+	sql := SumsSQL(joinConcurrentRunsSQL(q, s, UnitsSQL(q, s, m), runs), CapSQL(q, analysis.FixedCaps(m)), m, otherColumns)
 	rows, err := Collect[sumsOf](ctx, q, "sum up by the treatments of other runs", sql)
 	var out []analysis.Share
 	places := map[Other]int{}
@@ -141,7 +150,7 @@ func (s Scope) Shares(ctx context.Context, m experiment.Metric) ([]analysis.Shar
 	return out, err
 }
 
-// Other is a treatment in a stratum of another run.
+// Other identifies a cell (a treatment in a stratum) of another run.
 type Other struct {
 	OtherRun  int32
 	OtherCell int16
@@ -149,13 +158,13 @@ type Other struct {
 
 const otherColumns = "other_run, other_cell, "
 
-// besidesSQL repeats each of some units for its treatment in each of some runs. That of a person is
-// the earliest that any of the ids has.
-func besidesSQL(q *Query, s Scope, units string, runs beside) string {
+// joinConcurrentRunsSQL repeats each row of units once for each concurrent run in which the unit is enrolled, and adds
+// that run and the unit's cell in it. A merged identity has the earliest treatment of any of its IDs.
+func joinConcurrentRunsSQL(q *Query, s Scope, units string, runs concurrentRuns) string {
 	cell, assignment, among := `o.treatment`, tablesAsOf(s.asOf).assignment, q.Arg(runs.ids, "integer[]")
-	if runs.begins != nil {
+	if runs.stratumVersions != nil {
 		cell = `(o.treatment + ` + strconv.Itoa(analysis.CellsPerStratum) + ` * (
-		SELECT count(*) FROM unnest(` + q.Arg(runs.strataOf, "integer[]") + `, ` + q.Arg(runs.begins, "bigint[]") + `) stratum (run_id, begins)
+		SELECT count(*) FROM unnest(` + q.Arg(runs.stratumRuns, "integer[]") + `, ` + q.Arg(runs.stratumVersions, "bigint[]") + `) stratum (run_id, begins)
 		WHERE stratum.run_id = o.run_id AND begins <= o.version))::smallint`
 	}
 	join := `JOIN ` + assignment + ` o ON o.unit_key = unit.unit_key AND o.run_id = ANY (` + among + `)`
@@ -172,28 +181,28 @@ func besidesSQL(q *Query, s Scope, units string, runs beside) string {
 	` + join
 }
 
-type countOf struct {
+type overlapCount struct {
 	analysis.Count
 	Other
 }
 
-// countShares counts the units that m has, by their treatments in some runs.
-func countShares(ctx context.Context, s Scope, m experiment.Metric, runs beside) ([]countOf, error) {
+// countShares counts the units that m includes, grouped by their cells in the concurrent runs.
+func countShares(ctx context.Context, s Scope, m experiment.Metric, runs concurrentRuns) ([]overlapCount, error) {
 	q, of := s.Query(), s.population()
 	var from string
 	if analysis.WaitsForWindow(m) {
 		_, from = matureSQL(q, s, analysis.Hours(m.Window.ToHours))
 	} else {
-		from = `FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + counted(q, s, of)
+		from = `FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of)
 	}
-	return Collect[countOf](ctx, q, "count units by the treatments of other runs", `
+	return Collect[overlapCount](ctx, q, "count units by the treatments of other runs", `
 SELECT `+otherColumns+`treatment, version, count(*) AS exposed
-FROM (`+besidesSQL(q, s, `SELECT a.unit_key, a.treatment, a.version `+from, runs)+`) shared
+FROM (`+joinConcurrentRunsSQL(q, s, `SELECT a.unit_key, a.treatment, a.version `+from, runs)+`) shared
 GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2`)
 }
 
-// Overridden counts the units that are left out as they were shown the value of another experiment.
+// Overridden counts the units that are excluded because they were shown the value of another experiment.
 func (s Scope) Overridden(ctx context.Context) (n int64, err error) {
 	q := s.Query()
 	sql := `

@@ -1,11 +1,11 @@
-// Package eventsql has PostgreSQL reduce events to the counts and exact sums of a report.
+// Package eventsql builds the PostgreSQL queries that aggregate raw events into the counts and exact sums of a report.
 //
-// The statement of a metric has four layers, each of which selects from the one before:
+// The query for a metric has four layers, each of which selects from the previous layer:
 //
-//	exposedEventsSQL   the events of exposed units, and from when to when they count
-//	judgedEventsSQL    each with its fate (it counts, came too early, was corrected) and what it adds
-//	UnitsSQL           one row for each unit and currency
-//	SumsSQL            one row for each treatment and currency
+//	exposedEventsSQL      the events of exposed units, with the time window in which they count
+//	classifiedEventsSQL   each event with its "fate" (counted, too early, corrected, …) and its value
+//	UnitsSQL              one row for each unit and currency
+//	SumsSQL               one row for each treatment and currency
 //
-// Read it whole first: report/testdata/sql/metric_sales.sql.
+// For a complete example, read report/testdata/sql/metric_sales.sql first.
 package eventsql

@@ -8,66 +8,67 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// choice is the events that something is computed from.
-type choice struct {
-	event   string // empty: any
-	where   *experiment.Conditions
-	from    time.Duration // after the exposure; below 0 before it
-	to      time.Duration // if it ends
-	ends    bool
-	early   string        // fate of what comes before from
-	settled time.Duration // after the exposure: until then a unit is left out
+// eventFilter selects the events from which an amount is computed.
+type eventFilter struct {
+	event        string // event type; empty means any
+	where        *experiment.Conditions
+	from         time.Duration // start of the window, relative to the exposure; may be negative
+	to           time.Duration // end of the window, if hasEnd is set
+	hasEnd       bool
+	earlyFate    string        // the fate of events before from
+	maturesAfter time.Duration // a unit counts only this long after its exposure
 
 	skipUnsigned bool
 }
 
-// enters is when something that happened at a time became a part of the result.
-func (c choice) enters(q *Query, at string) string {
-	if c.settled > 0 {
-		return `exposed + ` + q.Arg(c.settled, "interval")
+// countsFromSQL returns an SQL expression for the time from which an event that occurred at the given time is part of
+// the result.
+func (c eventFilter) countsFromSQL(q *Query, at string) string {
+	if c.maturesAfter > 0 {
+		return `exposed + ` + q.Arg(c.maturesAfter, "interval")
 	}
 	return `greatest(exposed, ` + at + `)`
 }
 
-// chosen returns what m counts.
-func (s Scope) chosen(m experiment.Metric) choice {
-	c := choice{event: m.Event, where: m.Where, from: -s.tolerance, early: "before", skipUnsigned: m.SkipUnsigned}
+// filterFor returns the filter for the events that m counts.
+func (s Scope) filterFor(m experiment.Metric) eventFilter {
+	c := eventFilter{event: m.Event, where: m.Where, from: -s.tolerance, earlyFate: "before", skipUnsigned: m.SkipUnsigned}
 	if w := m.Window; analysis.WaitsForWindow(m) {
-		c.to, c.ends = analysis.Hours(w.ToHours), true
+		c.to, c.hasEnd = analysis.Hours(w.ToHours), true
 		if !s.Open {
-			c.settled = c.to
+			c.maturesAfter = c.to
 		}
 		if w.FromHours > 0 {
-			c.from, c.early = analysis.Hours(w.FromHours), "outside"
+			c.from, c.earlyFate = analysis.Hours(w.FromHours), "outside"
 		}
 	}
-	if s.before {
-		c.from, c.to, c.ends = -content.BeforeDays*24*time.Hour, -s.tolerance, true
+	if s.preExposure {
+		c.from, c.to, c.hasEnd = -content.BeforeDays*24*time.Hour, -s.tolerance, true
 	}
 	return c
 }
 
-// exposedSQL is when a unit saw its treatment, which is never before it had one.
+// exposedSQL is the time of a unit's exposure, clamped so that it is never before the assignment.
 const exposedSQL = `greatest(x.exposed_at, a.assigned_at)`
 
-// exposedEventsSQL returns the events of exposed units, with columns of e, the exposure, and from when to
-// when they count.
-func exposedEventsSQL(q *Query, s Scope, c choice, columns string) string {
+// exposedEventsSQL selects the events of exposed units, with the exposure time and the window (since, till) in which
+// the events count. columns lists additional columns of the event e, with a leading comma.
+func exposedEventsSQL(q *Query, s Scope, c eventFilter, columns string) string {
 	of := s.population()
 	till := `'infinity'::timestamptz`
-	if c.ends {
+	if c.hasEnd {
 		till = exposedSQL + ` + ` + q.Arg(c.to, "interval")
 	}
 	sql := `
 		SELECT a.unit_key, ` + cellSQL(q, s) + `, ` + exposedSQL + ` AS exposed, ` + exposedSQL + ` + ` + q.Arg(c.from, "interval") + ` AS since,
 			` + till + ` AS till, e.occurred_at, e.occurred_at > coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity') AS late,
 			` + unsignedSQL() + ` AS unsigned` + columns + `
-		FROM ` + of.exposed + counted(q, s, of)
+		FROM ` + of.exposed + countedUnitsSQL(q, s, of)
 	if c.event != "" {
 		sql += ` AND e.type = ` + q.Arg(c.event, "text")
 	}
-	if c.settled > 0 {
-		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(s.Closed(c.settled), "timestamptz")
+	if c.maturesAfter > 0 {
+		sql += ` AND ` + exposedSQL + ` < ` + q.Arg(s.Closed(c.maturesAfter), "timestamptz")
 	}
 	if c.skipUnsigned {
 		sql += ` AND NOT ` + unsignedSQL()
@@ -81,11 +82,11 @@ func exposedEventsSQL(q *Query, s Scope, c choice, columns string) string {
 	return sql
 }
 
-// counted leaves out the units that no report counts, or not this one.
-func counted(q *Query, s Scope, of population) string {
-	sql := only(q, s) + ` AND a.unit_key NOT IN (` + of.excluded + `)`
+// countedUnitsSQL returns AND conditions that drop manually excluded units and the units that are outside the scope.
+func countedUnitsSQL(q *Query, s Scope, of population) string {
+	sql := unitSubsetSQL(q, s) + ` AND a.unit_key NOT IN (` + of.excluded + `)`
 	if !s.conflicting {
-		sql += ` AND a.unit_key NOT IN (` + of.mixed + `)`
+		sql += ` AND a.unit_key NOT IN (` + of.conflicting + `)`
 	}
 	if s.exposedUntil != nil {
 		sql += ` AND ` + exposedSQL + ` <= ` + q.Arg(*s.exposedUntil, "timestamptz")
@@ -93,31 +94,32 @@ func counted(q *Query, s Scope, of population) string {
 	return sql
 }
 
-// judgedEventsSQL returns each event of exposed units with its fate, what it adds, and since when.
-func judgedEventsSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) string {
+// classifiedEventsSQL selects each event of the exposed units with its fate (whether it counts, or why not), the value
+// that it adds, and the time from which it counts.
+func classifiedEventsSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	if c.event == experiment.EventPurchase {
 		return purchasesSQL(q, s, c, kind)
 	}
 	return `
 	SELECT unit_key, treatment, NULL::text AS currency, fate, fate = 'counts' AS acted, false AS cancelled, ` + kind.Adds + ` AS value,
-		exposed, ` + c.enters(q, "occurred_at") + ` AS entered, unsigned
+		exposed, ` + c.countsFromSQL(q, "occurred_at") + ` AS entered, unsigned
 	FROM (
 		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN occurred_at < since THEN '` + c.early + `'
+			WHEN occurred_at < since THEN '` + c.earlyFate + `'
 			WHEN occurred_at >= till THEN 'outside' ELSE 'counts' END AS fate
 		FROM (` + exposedEventsSQL(q, s, c, `, e.value, `+outOfRangeSQL(kind)+` AS out_of_range`) + `) seen
 	) judged`
 }
 
-// only keeps to the units that are asked for.
-func only(q *Query, s Scope) string {
+// unitSubsetSQL returns an AND condition that restricts a query to the scope's subset of units, or "".
+func unitSubsetSQL(q *Query, s Scope) string {
 	switch {
 	case s.Only != nil:
 		return ` AND a.unit_key = ANY (` + q.Arg(s.Only, "uuid[]") + `)`
 	case s.Among != nil:
 		return ` AND a.unit_key IN (` + s.Among(q) + `)`
-	case s.below != nil:
-		return ` AND a.unit_key < ` + q.Arg(*s.below, "uuid")
+	case s.maxKey != nil:
+		return ` AND a.unit_key < ` + q.Arg(*s.maxKey, "uuid")
 	}
 	return ""
 }

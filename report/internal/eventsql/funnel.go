@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// funnelSQL is UnitsSQL of a funnel: a unit has the number of its last step in the place of a
-// currency.
+// funnelSQL is the equivalent of UnitsSQL for a funnel. The currency column holds the number of the last step that the
+// unit reached.
 func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 	return `
 	SELECT unit_key, treatment, max(step)::text AS currency, true AS acted, 1::bigint AS counted, 0::numeric AS value,
@@ -20,9 +20,8 @@ func funnelSQL(q *Query, s Scope, m experiment.Metric) string {
 	GROUP BY unit_key, treatment`
 }
 
-// stepsSQL returns each step that a unit took, and since when. Of each type the first event counts
-// that is not earlier than the step before it, and has not served for another step. The last of the
-// steps has the filter of the metric.
+// stepsSQL selects each step that a unit reached, and when. A step uses the first event of its type that is not earlier
+// than the previous step and was not used for another step. The metric's filter applies to the last step only.
 func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	window := ""
 	if m.Window != nil {
@@ -31,7 +30,7 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 	var with, taken []string
 	steps := analysis.StepsOf(m)
 	for i, event := range steps {
-		c := choice{event: event, from: -s.tolerance, early: "before", skipUnsigned: m.SkipUnsigned}
+		c := eventFilter{event: event, from: -s.tolerance, earlyFate: "before", skipUnsigned: m.SkipUnsigned}
 		if i == len(steps)-1 {
 			c.where = m.Where
 		}
@@ -46,7 +45,7 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 			with = append(with, `step1 AS (
 		SELECT unit_key, treatment, min(exposed) AS exposed, min(occurred_at) AS at, min(occurred_at) AS began, bool_and(unsigned) AS unsigned,
 			`+used+` AS used
-		FROM (`+happenedSQL(q, s, c)+`) e
+		FROM (`+stepEventsSQL(q, s, c)+`) e
 		GROUP BY unit_key, treatment)`)
 		} else {
 			with = append(with, fmt.Sprintf(`step%d AS (
@@ -54,19 +53,20 @@ func stepsSQL(q *Query, s Scope, m experiment.Metric) string {
 			s.used || %s AS used
 		FROM step%d s JOIN (%s) e ON e.unit_key = s.unit_key AND e.treatment = s.treatment
 		WHERE e.occurred_at >= s.at%s
-		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, happenedSQL(q, s, c), window+unused))
+		GROUP BY s.unit_key, s.treatment, s.exposed, s.began, s.used)`, i+1, used, i, stepEventsSQL(q, s, c), window+unused))
 		}
 		taken = append(taken, fmt.Sprintf(`SELECT unit_key, treatment, %d AS step, greatest(exposed, at) AS entered, unsigned FROM step%d`, i+1, i+1))
 	}
 	return `WITH ` + strings.Join(with, ", ") + " " + strings.Join(taken, " UNION ALL ")
 }
 
-// happenedSQL returns the events that can take a step: of purchases, the orders that stand.
-func happenedSQL(q *Query, s Scope, c choice) string {
+// stepEventsSQL selects the events that can complete a step. For purchases, these are the orders that were not
+// cancelled.
+func stepEventsSQL(q *Query, s Scope, c eventFilter) string {
 	if c.event == experiment.EventPurchase {
 		return `
 		SELECT unit_key, treatment, exposed, placed_at AS occurred_at, id, unsigned
-		FROM (` + judgedPurchasesSQL(q, s, c, experiment.MetricFunnel.Traits()) + `) judged
+		FROM (` + classifiedPurchasesSQL(q, s, c, experiment.MetricFunnel.Traits()) + `) judged
 		WHERE fate = 'counts' AND stands AND NOT cancelled`
 	}
 	return `SELECT * FROM (` + exposedEventsSQL(q, s, c, `, e.id`) + `) seen WHERE NOT late AND occurred_at >= since`

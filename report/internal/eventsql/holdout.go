@@ -12,36 +12,37 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Sides of a holdout, in the place of treatments.
+// The two groups of a holdout report, which are used as treatment numbers.
 const (
 	HeldOut int16 = iota
 	Treated
 )
 
-// Span is from when to when units are looked at.
+// Span is the time range of a holdout report. To is exclusive.
 type Span struct{ From, To time.Time }
 
-// OfDomain returns the scope of the units of a domain, the first of way, instead of those of a run.
-func (s Scope) OfDomain(way []experiment.Domain, unitType string, in Span) Scope {
-	s.domain = seenSince(way, unitType, in)
+// OfDomain returns a scope with the units of a domain instead of the units of a run. path has the domain, followed by
+// its ancestors.
+func (s Scope) OfDomain(path []experiment.Domain, unitType string, in Span) Scope {
+	s.domain = domainUnitsSQL(path, unitType, in)
 	return s
 }
 
-// seenSince returns the SQL of the units of a domain that had an event in a span, with their side as
-// the treatment and the first such event as the exposure. Those whom a domain around it holds out are in
-// neither side. Of a person the id decides that speaks for all; whose id was deleted
-// cannot be told any more.
-func seenSince(way []experiment.Domain, unitType string, in Span) string {
+// domainUnitsSQL selects the units of a domain that had an event in the given span. The treatment column is the unit's
+// holdout group, and the exposure is its first event in the span. Units that an ancestor domain holds out are in
+// neither group. A merged identity is bucketed by its canonical ID. Units whose ID was deleted cannot be bucketed and
+// are omitted.
+func domainUnitsSQL(path []experiment.Domain, unitType string, in Span) string {
 	conditions := []string{`u.type = ` + quote(unitType)}
-	for i, d := range way[1:] {
-		draw := drawSQL(d.Salt, unitType)
+	for i, d := range path[1:] {
+		hash := bucketHashSQL(d.Salt, unitType)
 		var slots []string
-		for _, r := range way[i].Slots {
-			slots = append(slots, draw+` >= `+placeSQL(r.From)+` AND `+draw+` < `+placeSQL(r.To))
+		for _, r := range path[i].Slots {
+			slots = append(slots, hash+` >= `+slotStartSQL(r.From)+` AND `+hash+` < `+slotStartSQL(r.To))
 		}
-		conditions = append(conditions, `(`+strings.Join(slots, ` OR `)+`)`, drawSQL(d.HoldoutSalt, unitType)+` >= `+placeSQL(d.Holdout))
+		conditions = append(conditions, `(`+strings.Join(slots, ` OR `)+`)`, bucketHashSQL(d.HoldoutSalt, unitType)+` >= `+slotStartSQL(d.Holdout))
 	}
-	side := fmt.Sprintf(`CASE WHEN %s < %s THEN %d ELSE %d END::smallint`, drawSQL(way[0].HoldoutSalt, unitType), placeSQL(way[0].Holdout), HeldOut, Treated)
+	side := fmt.Sprintf(`CASE WHEN %s < %s THEN %d ELSE %d END::smallint`, bucketHashSQL(path[0].HoldoutSalt, unitType), slotStartSQL(path[0].Holdout), HeldOut, Treated)
 	return `
 		SELECT seen.unit_key, ` + side + ` AS treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
 		FROM (
@@ -55,7 +56,7 @@ func seenSince(way []experiment.Domain, unitType string, in Span) string {
 		WHERE ` + strings.Join(conditions, ` AND `)
 }
 
-// populationOfDomain has those of seenSince in the place of who was assigned.
+// populationOfDomain returns a population whose assigned units are the result of the domainUnitsSQL query seen.
 func populationOfDomain(seen string) population {
 	of := populationOf(true, tablesAsOf(nil))
 	const run = ` WHERE $1::integer IS NOT NULL`
@@ -64,11 +65,11 @@ func populationOfDomain(seen string) population {
 		CROSS JOIN LATERAL (SELECT a.exposed_at) x
 		LEFT JOIN alias m ON m.person = a.unit_key
 		JOIN event e ON e.unit_key = coalesce(m.unit_key, a.unit_key)` + run
-	of.mixed = `SELECT NULL::uuid WHERE false`
+	of.conflicting = `SELECT NULL::uuid WHERE false`
 	return of
 }
 
-// Enrolled counts the units held out that have a treatment in one of some domains all the same.
+// Enrolled counts the held-out units that nevertheless have a treatment in one of the given domains.
 func (s Scope) Enrolled(ctx context.Context, domains []string) (units int64, err error) {
 	sql := `
 SELECT count(DISTINCT a.unit_key)
@@ -84,9 +85,9 @@ WHERE a.treatment = ` + strconv.Itoa(int(HeldOut)) + ` AND $1::integer IS NOT NU
 	return units, err
 }
 
-// drawSQL is where a salt puts the unit u: what package experiment draws by, before it is
-// scaled to places.
-func drawSQL(salt []byte, unitType string) string {
+// bucketHashSQL returns an SQL expression for the hash of the unit u under a salt. It is the hash that package
+// experiment uses for bucketing, before scaling to slots.
+func bucketHashSQL(salt []byte, unitType string) string {
 	var prefix []byte
 	for _, part := range []string{string(salt), unitType} {
 		prefix = binary.BigEndian.AppendUint32(prefix, uint32(len(part))) //nolint:gosec // both are short
@@ -95,12 +96,12 @@ func drawSQL(salt []byte, unitType string) string {
 	return fmt.Sprintf(`sha256('\x%x'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8'))`, prefix)
 }
 
-// placeSQL returns the least draw that comes to a place, of which there are SlotCount.
-func placeSQL(place int) string {
-	if place == experiment.SlotCount {
-		return `'\x` + strings.Repeat("ff", 33) + `'::bytea` // longer, and so greater, than any
+// slotStartSQL returns an SQL literal for the lowest hash that maps to a slot. slot ranges from 0 to SlotCount.
+func slotStartSQL(slot int) string {
+	if slot == experiment.SlotCount {
+		return `'\x` + strings.Repeat("ff", 33) + `'::bytea` // longer, and therefore greater, than any hash
 	}
-	least := new(big.Int).Lsh(big.NewInt(int64(place)), 64)
+	least := new(big.Int).Lsh(big.NewInt(int64(slot)), 64)
 	least.Add(least, big.NewInt(experiment.SlotCount-1)).Div(least, big.NewInt(experiment.SlotCount))
 	return fmt.Sprintf(`'\x%016x'::bytea`, least)
 }

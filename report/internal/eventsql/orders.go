@@ -9,10 +9,10 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// overruledSQL marks the purchases whose order, which is told by the columns of order, has a total
-// from a more trusted sender. So a page cannot correct, cancel, refund or backdate what the shop's
-// server reported. Unknown senders count as servers. The total that came first still places the
-// order: pages report many that the server only corrects or cancels.
+// overruledSQL marks the purchase events whose order has a total from a more trusted sender. order lists the columns
+// that identify an order. As a result, a browser client cannot correct, cancel, refund or backdate an order that the
+// application's server reported. Unknown senders count as servers. The first total received still determines when the
+// order was placed, because browsers report many orders that the server only corrects or cancels.
 func overruledSQL(purchases, order string) string {
 	sender := fmt.Sprintf(`coalesce(sender, %d)`, experiment.SenderServer)
 	return `
@@ -22,9 +22,10 @@ func overruledSQL(purchases, order string) string {
 		WINDOW whole AS (PARTITION BY ` + order + `)`
 }
 
-// orderedSQL tells of each purchase what its order is: when it was placed, what was refunded, and
-// whether this is the total that stands or a refund that comes off it. It is experiment.Standing and experiment.Placed in SQL.
-func orderedSQL(purchases, order string) string {
+// resolveOrdersSQL adds the state of its order to each purchase event: when the order was placed, the sum of its
+// refunds, and whether the event is the effective total (stands) or a refund to subtract (comes_off). It is the SQL
+// equivalent of experiment.Standing and experiment.Placed.
+func resolveOrdersSQL(purchases, order string) string {
 	skew := fmt.Sprintf(`interval '%g seconds'`, experiment.ClockSkew.Seconds())
 	judged := `
 		SELECT *, CASE WHEN first_at <= earliest + ` + skew + ` THEN first_at
@@ -43,26 +44,27 @@ func orderedSQL(purchases, order string) string {
 			FROM (` + overruledSQL(purchases, order) + `) seen
 			WINDOW whole AS (PARTITION BY ` + order + `)
 		) timed`
-	// What was refunded of a cancelled order has nothing to come off.
+	// Refunds of a cancelled order are not subtracted, because its total is already zero.
 	return `
 		SELECT *, items_total < 0 AND NOT overruled AND bool_or(stands AND items_total = 0) OVER (PARTITION BY ` + order + `) IS NOT TRUE AS comes_off
 		FROM (` + judged + `) ranked`
 }
 
-// purchasesSQL is judgedEventsSQL of purchases, which count by their orders: one total stands, with
-// the refunds, if the order was placed in time. One that comes to nothing in the end was none.
-func purchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) string {
+// purchasesSQL is the equivalent of classifiedEventsSQL for purchases, which count per order. If an order was placed
+// within the window, its effective total and its refunds count. An order that was cancelled or refunded in full does
+// not count as a purchase.
+func purchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	currency := "NULL::text"
 	if kind.Money {
 		currency = "currency::text"
 	}
 	return `
 	SELECT unit_key, treatment, ` + currency + ` AS currency, fate, fate = 'counts' AND stands AND NOT cancelled AS acted, cancelled, ` + cmp.Or(kind.AddsOrder, kind.Adds) + ` AS value,
-		exposed, ` + c.enters(q, "placed_at") + ` AS entered, unsigned
-	FROM (` + judgedPurchasesSQL(q, s, c, kind) + `) judged`
+		exposed, ` + c.countsFromSQL(q, "placed_at") + ` AS entered, unsigned
+	FROM (` + classifiedPurchasesSQL(q, s, c, kind) + `) judged`
 }
 
-func judgedPurchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTraits) string {
+func classifiedPurchasesSQL(q *Query, s Scope, c eventFilter, kind experiment.MetricTraits) string {
 	const order = `unit_key, late, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	columns := `, e.id, e.received_at, e.value, e.items_total, e.discounts, e.currency, e.order_id, e.sender,
 				` + outOfRangeSQL(kind) + ` AS out_of_range`
@@ -70,22 +72,22 @@ func judgedPurchasesSQL(q *Query, s Scope, c choice, kind experiment.MetricTrait
 	if c.where = nil; where != nil && len(*where) > 0 {
 		columns += `, e.properties ?| ` + q.Arg(slices.Sorted(maps.Keys(*where)), "text[]") + ` AS tells, e.properties @> ` + q.Arg(*where, "jsonb") + ` AS matches`
 	}
-	purchases := orderedSQL(exposedEventsSQL(q, s, c, columns), order)
+	purchases := resolveOrdersSQL(exposedEventsSQL(q, s, c, columns), order)
 	if where != nil && len(*where) > 0 {
-		purchases = matchingSQL(purchases, order)
+		purchases = filterOrdersSQL(purchases, order)
 	}
 	return `
 		SELECT *, CASE WHEN late THEN 'after' WHEN out_of_range THEN 'out of range'
-			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.early + `'
+			WHEN placed_at IS NULL THEN 'stray' WHEN placed_at < since THEN '` + c.earlyFate + `'
 			WHEN placed_at >= till THEN 'outside' WHEN overruled OR NOT (stands OR comes_off) THEN 'corrected' ELSE 'counts' END AS fate,
 			stands AND purchases > 1 AND items_total + refunds <= 0 AS cancelled
 		FROM (` + purchases + `) purchase`
 }
 
-// matchingSQL keeps the orders that match a filter, with all their purchases: a cancellation or a
-// refund seldom says on which device the order was placed. Of the purchases that tell, the one
-// nearest to the placing decides, so that no order is on two devices.
-func matchingSQL(purchases, order string) string {
+// filterOrdersSQL keeps the orders that match a filter, with all of their purchase events, because a cancellation or
+// refund rarely repeats properties such as the device. Among the events that have a filtered property, the event
+// closest to the order's placement decides, so an order never matches two different values.
+func filterOrdersSQL(purchases, order string) string {
 	return `
 		SELECT * FROM (
 			SELECT *, first_value(matches AND (came_first OR NOT overruled)) OVER (

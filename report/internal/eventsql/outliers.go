@@ -9,16 +9,16 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// amountAboveSQL is whether a purchase has an amount beyond a bound, with either sign. The least
-// bigint has no abs.
+// amountAboveSQL returns a condition that is true if an amount of a purchase exceeds bound in magnitude. It avoids abs,
+// which overflows for the smallest bigint.
 func amountAboveSQL(bound int64) string {
 	return fmt.Sprintf(`(greatest(items_total, discounts, 0) > %d OR least(items_total, discounts, 0) < -%[1]d)`, bound)
 }
 
 func valueAboveSQL(bound float64) string { return fmt.Sprintf(`(abs(coalesce(value, 0)) > %g)`, bound) }
 
-// outOfRangeSQL is whether an event has a number that a kind of metric uses, and that only an
-// older xpd accepted.
+// outOfRangeSQL returns a condition that is true if the number that this kind of metric uses is out of range. Only
+// older versions of xpd accepted such events.
 func outOfRangeSQL(kind experiment.MetricTraits) string {
 	switch {
 	case kind.Money:
@@ -29,7 +29,7 @@ func outOfRangeSQL(kind experiment.MetricTraits) string {
 	return `false`
 }
 
-// Outliers returns some of the events that have too large a number and were not taken back.
+// Outliers returns up to limit events whose amount or value is too large, excluding voided events.
 func (v View) Outliers(ctx context.Context, of content.OutlierQuery, limit int) ([]content.Outlier, error) {
 	q := &Query{tx: v.Tx}
 	event, currency := q.Arg(of.Event, "text"), q.Arg(of.Currency, "text")

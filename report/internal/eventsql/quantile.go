@@ -10,9 +10,9 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// valuesSQL returns the values that count of one treatment.
+// valuesSQL selects the counted event values of one treatment.
 func valuesSQL(q *Query, s Scope, m experiment.Metric, treatment int16) string {
-	return `SELECT unit_key, value FROM (` + judgedEventsSQL(q, s, s.chosen(m), m.Kind.Traits()) + `) act
+	return `SELECT unit_key, value FROM (` + classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits()) + `) act
 	WHERE fate = 'counts' AND value IS NOT NULL AND treatment = ` + q.Arg(treatment, "smallint")
 }
 
@@ -29,12 +29,12 @@ func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int1
 		return points, 0, nil
 	}
 	points.At = *at
-	units, alike, err := s.readAlike(ctx, m, treatment, points)
+	units, effective, err := s.readEffectiveSize(ctx, m, treatment, points)
 	if err != nil {
 		return points, 0, err
 	}
-	points.N = alike
-	low, high, ok := stats.QuantileRanks(alike, m.Quantile, analysis.Alpha)
+	points.N = effective
+	low, high, ok := stats.QuantileRanks(effective, m.Quantile, analysis.Alpha)
 	if !ok {
 		points.Low, points.High = points.At, points.At
 		return points, units, nil
@@ -49,9 +49,9 @@ func (s Scope) Quantile(ctx context.Context, m experiment.Metric, treatment int1
 	return points, units, nil
 }
 
-// readAlike returns how many units have a value, and how many values of units of their own would
-// tell as much as those that there are.
-func (s Scope) readAlike(ctx context.Context, m experiment.Metric, treatment int16, points stats.QuantilePoints) (units, alike int64, err error) {
+// readEffectiveSize returns the number of units that have a value, and the effective sample size: the number of
+// independent values that would be as informative as the actual values, which are correlated within units.
+func (s Scope) readEffectiveSize(ctx context.Context, m experiment.Metric, treatment int16, points stats.QuantilePoints) (units, effective int64, err error) {
 	q := s.Query()
 	sql := `SELECT count(*), sum(below), sum(below * below), sum(below * of), sum(of), sum(of * of) FROM (
 		SELECT count(*) AS of, count(*) FILTER (WHERE value::float8 <= ` + q.Arg(points.At, "float8") + `) AS below

@@ -8,30 +8,30 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Query is SQL that is put together from parts, with its arguments. The first of them is the
-// run, which the SQL of every population asks for.
+// Query collects the arguments of an SQL statement that is assembled from fragments. Argument $1 is the run ID, which
+// the SQL of every population refers to.
 type Query struct {
 	tx   pgx.Tx
 	Args []any
 }
 
-// Query begins a statement.
+// Query starts a new statement for the scope's run.
 func (s Scope) Query() *Query { return &Query{s.Tx, []any{s.Run}} }
 
-// Arg returns the place of v in the SQL.
+// Arg adds v as an argument and returns its placeholder, with a cast to typ.
 func (q *Query) Arg(v any, typ string) string {
 	q.Args = append(q.Args, v)
 	return "$" + strconv.Itoa(len(q.Args)) + "::" + typ
 }
 
-// Exec runs a statement that was put together with q.
+// Exec runs sql with the arguments of q.
 func (q *Query) Exec(ctx context.Context, sql string) error {
 	_, err := q.tx.Exec(ctx, sql, q.Args...)
 	return err
 }
 
-// Collect returns the rows of a statement that was put together with q, by the names of their
-// columns. Its error says what the statement was to do.
+// Collect runs sql with the arguments of q, and scans the rows into structs by column name. what describes the
+// operation in errors.
 func Collect[Row any](ctx context.Context, q *Query, what, sql string) ([]Row, error) {
 	rows, err := q.tx.Query(ctx, sql, q.Args...)
 	if err != nil {

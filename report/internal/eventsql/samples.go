@@ -8,9 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/power"
 )
 
-// These take the same short time however much is stored.
+// The queries in this file read samples, so they are fast regardless of the amount of data.
 
-// Keys are hashes, so that the lowest ones are a fair sample.
+// paceSQL samples the exposure times of a run. Unit keys are hashes, so the lowest keys are a random sample.
 const paceSQL = `
 SELECT min(at), count(*), count(*) FILTER (WHERE at > $2)
 FROM (
@@ -20,7 +20,7 @@ FROM (
 	LIMIT 2000
 ) sample`
 
-// Pace says when the units of a run came.
+// Pace estimates from a sample when the units of a run were exposed.
 func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, err error) {
 	if err := v.Tx.QueryRow(ctx, paceSQL, run, now.Add(-power.PaceSpan)).Scan(&p.First, &p.Units, &p.Recent); err != nil {
 		return p, fmt.Errorf("see how fast units come: %w", err)
@@ -28,8 +28,8 @@ func Pace(ctx context.Context, v View, run int32, now time.Time) (p power.Pace, 
 	return p, nil
 }
 
-// PropertiesSQL lists those of some hundred pages of events that are good for a breakdown, the most common first,
-// and attributes that feeds have brought.
+// PropertiesSQL selects the event properties that are suitable for a breakdown, most common first, from a sample of
+// table pages. It also selects the attributes that feeds have imported.
 const PropertiesSQL = `
 SELECT ARRAY(
 	SELECT p.key
@@ -39,5 +39,5 @@ SELECT ARRAY(
 	ORDER BY count(*) DESC, p.key
 	LIMIT 12), ARRAY(SELECT name FROM attribute_name ORDER BY name LIMIT 8)`
 
-// RowsSQL guesses how many rows a report has to read for each metric.
+// RowsSQL estimates how many rows a report has to read for each metric.
 const RowsSQL = `SELECT pg_relation_size('event') / 110 + pg_relation_size('exposure') / 30`

@@ -14,17 +14,17 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// View is a transaction, and what statements have to know of the tables as it sees them.
+// View is a transaction, together with the facts about its snapshot that report queries depend on.
 type View struct {
 	Tx      pgx.Tx
-	Aliased bool // somebody has several ids
+	Aliased bool // at least one merged identity exists
 
-	Place *pipeline.Place // of just what it sees; nil if it has none
+	Place *pipeline.Place // the export offset that matches the snapshot exactly; nil if there is none
 }
 
-// limitsSQL lets the server end a query that the client no longer waits for, and
-// gives its hash tables room: a report aggregates by unit. Each report is planned anew,
-// for the tables as they are now. It tells whether anybody has several ids.
+// limitsSQL makes the server cancel a query that the client no longer waits for, and raises work_mem because reports
+// aggregate by unit. It forces custom plans, so that each report is planned for the current table sizes. It also
+// returns whether any alias exists.
 const limitsSQL = `
 SELECT set_config('statement_timeout', $1, true) || set_config('client_connection_check_interval', '1s', true), set_config('work_mem', '64MB', true),
 	set_config('plan_cache_mode', 'force_custom_plan', true), EXISTS (SELECT FROM alias)`
@@ -38,31 +38,31 @@ func Limit(ctx context.Context, tx pgx.Tx, timeout time.Duration) (View, error) 
 	return v, nil
 }
 
-// Scope is the units and events that a report counts. It is an analysis.Source.
+// Scope selects the units and events that a report counts. It implements analysis.Source on raw events.
 type Scope struct {
 	View
 
 	Run          int32
-	conflicting  bool       // also units seen in two treatments
-	exposedUntil *time.Time // nil: no end
-	until        *time.Time // the same of events
-	asOf         *time.Time // only what was received by then; nil: all
-	Horizon      time.Time  // until when everything that counts is known
+	conflicting  bool       // include units seen in two treatments
+	exposedUntil *time.Time // the latest exposure time that counts; nil means no limit
+	until        *time.Time // the latest event time that counts; nil means no limit
+	asOf         *time.Time // include only data received by this time; nil means all data
+	Horizon      time.Time  // the time up to which the data are complete
 	tolerance    time.Duration
-	Only         [][16]byte // these units; nil: all
-	domain       string     // SQL of the units of a domain, in the place of those of the run; may be empty
-	events       string     // SQL that stands in for the table of events; may be empty
-	Open         bool       // also units whose window is still open
-	Daily        bool       // what units did is told apart by days since their exposure
+	Only         [][16]byte // restricts the scope to these unit keys; nil means all units
+	domain       string     // if set, a query for a domain's units, which replace the run's units
+	events       string     // if set, an SQL expression that replaces the event table
+	Open         bool       // include units whose metric window is still open
+	Daily        bool       // group each unit's totals by days since exposure
 
-	strata analysis.Strata
-	below  *[16]byte // only units with lower keys; nil: all
-	before bool      // metrics count what units did before their exposure
+	strata      analysis.Strata
+	maxKey      *[16]byte // restricts the scope to lower unit keys, for sampling; nil means all units
+	preExposure bool      // metrics count the events before exposure instead of after it
 
-	Among func(*Query) string // SQL that selects the units, in the place of a list; may be nil
+	Among func(*Query) string // if set, returns a subquery that selects the units, as an alternative to Only
 }
 
-// NewScope returns what counts of a run by now.
+// NewScope returns the scope of a run's report with the given settings, as of now.
 func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Scope {
 	out := Scope{View: v, Run: run.ID, conflicting: s.Conflicting, tolerance: analysis.Tolerance(s), asOf: s.AsOf, Horizon: now}
 	if s.AsOf != nil {
@@ -81,7 +81,7 @@ func NewScope(v View, run experiment.Run, s content.Settings, now time.Time) Sco
 	return out
 }
 
-// Stratified returns s with its sums told apart by strata.
+// Stratified returns a copy of s whose sums are also grouped by strata.
 func (s Scope) Stratified(by analysis.Strata) Scope {
 	s.strata = by
 	return s
@@ -90,7 +90,8 @@ func (s Scope) Stratified(by analysis.Strata) Scope {
 // Strata implements analysis.Source.
 func (s Scope) Strata() analysis.Strata { return s.strata }
 
-// cellSQL is what the sums of the unit a are added up by, in the place of its treatment.
+// cellSQL returns the treatment column for the assignment a. With strata, the column holds the cell number (see
+// analysis.CellsPerStratum).
 func cellSQL(q *Query, s Scope) string {
 	if len(s.strata) == 0 {
 		return `a.treatment`
@@ -98,8 +99,9 @@ func cellSQL(q *Query, s Scope) string {
 	return fmt.Sprintf(`(a.treatment + %d * width_bucket(a.version, %s))::smallint AS treatment`, analysis.CellsPerStratum, q.Arg([]int64(s.strata), "bigint[]"))
 }
 
-// Closed returns before when units were exposed whose window of this length is over. While a run
-// goes on, one of whole hours is over from the next full hour on: so sums can be kept by the hour.
+// Closed returns the cutoff for a window of the given length: the window has closed for the units that were exposed
+// before the cutoff. While a run continues, a window of whole hours closes only at the next full hour, so that
+// incremental aggregates can be stored by hour.
 func (s Scope) Closed(window time.Duration) time.Time {
 	over := s.Horizon
 	if s.until == nil && s.asOf == nil && window%time.Hour == 0 {
@@ -108,7 +110,8 @@ func (s Scope) Closed(window time.Duration) time.Time {
 	return over.Add(-window)
 }
 
-// HourSQL returns the hour of a time, such that closed is never within one.
+// HourSQL returns an SQL expression for the hourly bucket of a time. The buckets are aligned so that the cutoff from
+// Closed falls on a bucket boundary.
 func (s Scope) HourSQL(q *Query, at string) string {
 	begin := time.Unix(0, 0)
 	if s.until != nil {

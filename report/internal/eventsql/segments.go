@@ -6,27 +6,29 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// Bounds of what a report tells apart.
+// Limits of a breakdown.
 const (
-	MaxSegmentUnits = 2_000_000 // without kept sums
-	maxValues       = 1000      // of a property, among so many units
+	MaxSegmentUnits = 2_000_000 // maximum number of units without incremental aggregates
+	maxValues       = 1000      // maximum number of values of a property among sampledUnits units
 	sampledUnits    = 10_000
+	timingUnits     = 2000 // sample size of CheckBreakdown, which also runs for reports from incremental aggregates
 )
 
-// SegmentsSQL tells the exposed units apart by properties of their events: by the last value
-// before the exposure, which no treatment can have changed, or else by the first one after it.
-// Where events do not tell, attributes from feeds do in the same way, also those that came after
-// the run. That of units without one is empty.
+// SegmentsSQL selects each exposed unit's value of each property. It uses the last value before the exposure, which no
+// treatment can have changed, or else the first value after the exposure. If no event has the property, attributes from
+// feeds are used in the same way, including attributes that arrived after the run. The value is empty for a unit that
+// has neither.
 func SegmentsSQL(q *Query, s Scope, properties []string) string {
 	of, names := s.population(), q.Arg(properties, "text[]")
 	fed := s
 	fed.events, fed.until = attributesAsEventsSQL, nil
 	return `
 	SELECT unit_key, property, coalesce(found.value, fed.value, '') AS value
-	FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + counted(q, s, of) + `) unit
+	FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of) + `) unit
 	CROSS JOIN unnest(` + names + `) property
 	LEFT JOIN (` + nearestValuesSQL(q, s, names) + `
 	) found USING (unit_key, property)
@@ -41,14 +43,46 @@ const attributesAsEventsSQL = `(SELECT unit_key, since AS occurred_at, since AS 
 func nearestValuesSQL(q *Query, s Scope, names string) string {
 	return `
 		SELECT DISTINCT ON (unit_key, property) unit_key, property, properties ->> property AS value
-		FROM (` + exposedEventsSQL(q, s, choice{}, `, e.properties`) + ` AND e.properties ?| ` + names + `) seen
+		FROM (` + exposedEventsSQL(q, s, eventFilter{}, `, e.properties`) + ` AND e.properties ?| ` + names + `) seen
 		CROSS JOIN unnest(` + names + `) property
 		WHERE properties ->> property IS NOT NULL AND NOT late
 		ORDER BY unit_key, property, occurred_at > exposed,
 			CASE WHEN occurred_at > exposed THEN occurred_at - exposed ELSE exposed - occurred_at END, value`
 }
 
-// IsAttribute reports whether a feed has brought one of that name.
+// CheckBreakdown counts how many units had a value of a property before their treatment could act. An
+// event that a metric counts is an outcome, even if its clock puts it shortly before the exposure.
+func (s Scope) CheckBreakdown(ctx context.Context, e experiment.Experiment, property string, exposed int64) (*content.Breakdown, error) {
+	s = s.sample(exposed, timingUnits)
+	var outcomes []string
+	for _, m := range analysis.MetricsOf(e) {
+		outcomes = append(outcomes, m.Event)
+	}
+	q, of, fed := s.Query(), s.population(), s
+	fed.events, fed.until = attributesAsEventsSQL, nil
+	name := q.Arg(property, "text")
+	firstKnown := func(s Scope, isOutcome string) string {
+		return `
+		SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= since) AS afterwards
+		FROM (` + exposedEventsSQL(q, s, eventFilter{from: -s.tolerance}, `, `+isOutcome+` AS outcome`) + ` AND e.properties ->> ` + name + ` IS NOT NULL) seen
+		WHERE NOT late
+		GROUP BY unit_key`
+	}
+	sql := `
+SELECT count(*), count(coalesce(found.afterwards, fed.afterwards)), count(*) FILTER (WHERE coalesce(found.afterwards, fed.afterwards))
+FROM (SELECT a.unit_key FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of) + `) unit
+LEFT JOIN (` + firstKnown(s, `e.type = ANY (`+q.Arg(outcomes, "text[]")+`)`) + `) found USING (unit_key)
+LEFT JOIN (
+	SELECT * FROM (` + firstKnown(fed, `false`) + `) known WHERE EXISTS (SELECT FROM attribute_name WHERE name = ` + name + `)
+) fed USING (unit_key)`
+	out := content.Breakdown{Property: property}
+	if err := s.Tx.QueryRow(ctx, sql, q.Args...).Scan(&out.Units, &out.Known, &out.AfterExposure); err != nil {
+		return nil, fmt.Errorf("check when the property %q became known: %w", property, err)
+	}
+	return &out, nil
+}
+
+// IsAttribute reports whether a feed has imported an attribute with the given name.
 func IsAttribute(ctx context.Context, v View, name string) (is bool, err error) {
 	err = v.Tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM attribute_name WHERE name = $1)`, name).Scan(&is)
 	return is, err
@@ -59,7 +93,7 @@ func (s Scope) Segments(ctx context.Context, property string) ([]analysis.Segmen
 	if err := s.CheckValues(ctx, property); err != nil {
 		return nil, err
 	}
-	return readUnits(ctx, s, property)
+	return readSegments(ctx, s, property)
 }
 
 // OfSegment implements analysis.Source.
@@ -71,14 +105,14 @@ func (s Scope) OfSegment(_ string, of analysis.Segment) analysis.Source {
 // OnDay implements analysis.Source. The window of the metric picks the day's events.
 func (s Scope) OnDay(int) analysis.Source { return s }
 
-// CheckValues refuses a property that is another one for nearly every unit, such as a session:
-// nobody could read the report, and its sums would be as many as the events. One value that a
-// hundredth of the units share is enough, so that made-up values of some visitors refuse nobody.
+// CheckValues rejects a property that has a different value for nearly every unit, such as a session ID. Such a
+// breakdown would be unreadable, and would need as many aggregates as there are events. A property is accepted if 1 %
+// of the units share one value, so that a few visitors cannot block a breakdown by sending made-up values.
 func (s Scope) CheckValues(ctx context.Context, property string) error {
 	if err := s.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM exposure WHERE run_id = $1 LIMIT $2)`, s.Run, sampledUnits).Scan(&s.Only); err != nil {
 		return err
 	}
-	found, err := readUnits(ctx, s, property)
+	found, err := readSegments(ctx, s, property)
 	common := func(of analysis.Segment) bool { return of.Values[0] != "" && 100*of.Count >= len(s.Only) }
 	if err == nil && len(found) > maxValues && !slices.ContainsFunc(found, common) {
 		err = &experiment.InvalidError{Field: "by", Reason: fmt.Sprintf("the property %q has more than %d values, and none that 1 %% of the units share", property, maxValues)}
@@ -86,7 +120,7 @@ func (s Scope) CheckValues(ctx context.Context, property string) error {
 	return err
 }
 
-func readUnits(ctx context.Context, s Scope, property string) ([]analysis.Segment, error) {
+func readSegments(ctx context.Context, s Scope, property string) ([]analysis.Segment, error) {
 	q := s.Query()
 	sql := `SELECT unit_key, value FROM (` + SegmentsSQL(q, s, []string{property}) + `) found LIMIT ` + q.Arg(MaxSegmentUnits+1, "bigint")
 	type found struct {
@@ -102,7 +136,7 @@ func readUnits(ctx context.Context, s Scope, property string) ([]analysis.Segmen
 		units[f.Value] = append(units[f.Value], f.UnitKey)
 	}
 	if len(all) > MaxSegmentUnits {
-		return nil, fmt.Errorf("more than %d units: %w", MaxSegmentUnits, context.DeadlineExceeded) // from now on they are kept
+		return nil, fmt.Errorf("more than %d units: %w", MaxSegmentUnits, context.DeadlineExceeded) // a timeout makes the caller request incremental aggregates
 	}
 	out := make([]analysis.Segment, 0, len(units))
 	for value, of := range units {

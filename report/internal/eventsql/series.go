@@ -9,8 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// seriesEventsSQL has what the units of a run did, or all units where it is 0, and since when it counts. It
-// ends with a condition, to which others can be added.
+// seriesEventsSQL selects the events of a run's units, or of all units if the run is 0, with the time from which each
+// unit's events count. The query ends with a WHERE condition, so callers can append further conditions.
 func seriesEventsSQL(q *Query, s Scope) string {
 	columns := amountAboveSQL(experiment.MaxAmount) + ` AS out_of_range,
 			e.id, e.type, e.occurred_at, e.received_at, e.items_total, e.discounts, e.currency, e.order_id, e.sender`
@@ -19,7 +19,7 @@ func seriesEventsSQL(q *Query, s Scope) string {
 	if s.Run != 0 {
 		sql = `
 		SELECT a.treatment::integer AS treatment, a.unit_key, ` + exposedSQL + ` - ` + q.Arg(s.tolerance, "interval") + ` AS since, ` + columns + `
-		FROM ` + of.exposed + counted(q, s, of) + ` AND e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
+		FROM ` + of.exposed + countedUnitsSQL(q, s, of) + ` AND e.occurred_at <= coalesce(` + q.Arg(s.until, "timestamptz") + `, 'infinity')`
 	} else {
 		unit, from := `e.unit_key`, `event e`
 		if s.Aliased {
@@ -36,48 +36,51 @@ func seriesEventsSQL(q *Query, s Scope) string {
 	return sql
 }
 
-// borders is the place of the times at which periods begin and, at last, the last one ends.
-type borders string
+// periodBounds is the SQL placeholder of an array with the start time of each period, followed by the end of the last
+// period.
+type periodBounds string
 
-// period returns the number of that which has a time, from 1.
-func (b borders) period(at string) string { return `width_bucket(` + at + `, ` + string(b) + `)` }
+// periodSQL returns an SQL expression for the number, from 1, of the period that contains a time.
+func (b periodBounds) periodSQL(at string) string {
+	return `width_bucket(` + at + `, ` + string(b) + `)`
+}
 
-// within is the condition that a time lies in one of them.
-func (b borders) within(at string) string {
+// containsSQL returns a condition that is true if a time lies in any of the periods.
+func (b periodBounds) containsSQL(at string) string {
 	all := `(` + string(b) + `)`
 	return at + ` >= ` + all + `[1] AND ` + at + ` < ` + all + `[cardinality(` + all + `)]`
 }
 
-// visitsSQL counts units and events. Those that were taken back have a type in parentheses.
+// visitsSQL counts units and events per period. It skips voided events, whose type is in parentheses.
 func visitsSQL(q *Query, s Scope, begins []time.Time, event string) string {
-	b := borders(q.Arg(begins, "timestamptz[]"))
+	b := periodBounds(q.Arg(begins, "timestamptz[]"))
 	return `
 SELECT treatment, period, count(*) AS units, sum(sessions)::bigint AS sessions, sum(events)::bigint AS events
 FROM (
-	SELECT treatment, unit_key, ` + b.period(`occurred_at`) + ` AS period,
+	SELECT treatment, unit_key, ` + b.periodSQL(`occurred_at`) + ` AS period,
 		count(*) FILTER (WHERE type = '` + experiment.EventSession + `') AS sessions,
 		count(*) FILTER (WHERE type = ` + q.Arg(event, "text") + `) AS events
-	FROM (` + seriesEventsSQL(q, s) + ` AND e.type NOT LIKE '(%' AND ` + b.within(`e.occurred_at`) + `) did
+	FROM (` + seriesEventsSQL(q, s) + ` AND e.type NOT LIKE '(%' AND ` + b.containsSQL(`e.occurred_at`) + `) did
 	WHERE occurred_at >= since
 	GROUP BY treatment, unit_key, period
 ) unit
 GROUP BY treatment, period`
 }
 
-// moneySQL adds up amounts as far as a bigint goes.
+// moneySQL sums amounts, and clamps the sum to the range of a bigint.
 func moneySQL(amount string) string {
 	return fmt.Sprintf(`greatest(-%d, least(%[1]d, coalesce(sum(%s) FILTER (WHERE NOT out_of_range), 0)))::bigint`, int64(analysis.MaxSum), amount)
 }
 
-// ordersSQL sums up orders by when they were placed, as reports do: one total stands,
-// with the refunds, and one that comes to nothing in the end was none. Of each period there is
-// a row for every currency, and one for all of them, whose amounts mean nothing. A purchase that
-// names no order needs no other, and can be left out early.
+// ordersSQL sums orders by the period in which they were placed. As in reports, an order counts with its effective
+// total minus its refunds, and an order that was cancelled or refunded in full is not counted. Each period has a row
+// per currency, and a row for all currencies whose amounts are meaningless. A purchase without an order ID does not
+// depend on other events, so it can be filtered by time early.
 func ordersSQL(q *Query, s Scope, begins []time.Time) string {
-	b := borders(q.Arg(begins, "timestamptz[]"))
+	b := periodBounds(q.Arg(begins, "timestamptz[]"))
 	const order = `unit_key, out_of_range, order_id, CASE WHEN order_id IS NULL THEN id END`
 	purchases := seriesEventsSQL(q, s) + `
-			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.within(`e.occurred_at`) + `)`
+			AND e.type = '` + experiment.EventPurchase + `' AND (e.order_id IS NOT NULL OR ` + b.containsSQL(`e.occurred_at`) + `)`
 	return `
 SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS every,
 	count(*) FILTER (WHERE bought) AS orders, count(DISTINCT unit_key) FILTER (WHERE bought) AS buyers,
@@ -86,16 +89,16 @@ SELECT treatment, period, currency::text AS currency, grouping(currency) = 1 AS 
 	` + moneySQL(`discounts`) + ` AS discounts,
 	` + moneySQL(`items_total::numeric - discounts`) + ` AS sales
 FROM (
-	SELECT treatment, unit_key, ` + b.period(`placed_at`) + ` AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
+	SELECT treatment, unit_key, ` + b.periodSQL(`placed_at`) + ` AS period, currency, items_total, coalesce(discounts, 0) AS discounts,
 		out_of_range, NOT out_of_range AND stands AND (purchases = 1 OR items_total + refunds > 0) AS bought
-	FROM (` + orderedSQL(purchases, order) + `
+	FROM (` + resolveOrdersSQL(purchases, order) + `
 	) purchase
-	WHERE placed_at >= since AND ` + b.within(`placed_at`) + ` AND (stands OR comes_off)
+	WHERE placed_at >= since AND ` + b.containsSQL(`placed_at`) + ` AND (stands OR comes_off)
 ) counted
 GROUP BY GROUPING SETS ((treatment, period, currency), (treatment, period))`
 }
 
-// VisitsRow is what the units of a treatment did in a period, which counts from 1.
+// VisitsRow holds the activity of a treatment's units in one period. Periods are numbered from 1.
 type VisitsRow struct {
 	Treatment int32
 	Period    int32
@@ -104,8 +107,8 @@ type VisitsRow struct {
 	Events    int64
 }
 
-// OrdersRow is what the orders of a period came to in one currency, or how many there were in
-// every one.
+// OrdersRow holds the totals of a period's orders in one currency. If Every is set, the row covers all currencies and
+// only its counts are meaningful.
 type OrdersRow struct {
 	Treatment  int32
 	Period     int32
@@ -116,16 +119,16 @@ type OrdersRow struct {
 	ItemsTotal int64
 	Discounts  int64
 	Sales      int64
-	OutOfRange int64 // purchases, which are in no other figure
+	OutOfRange int64 // purchases with out-of-range amounts, which the other fields exclude
 }
 
-// Visits counts units and events in the periods between some times.
+// Visits counts units and events per period. begins has the period boundaries.
 func (s Scope) Visits(ctx context.Context, begins []time.Time, event string) ([]VisitsRow, error) {
 	q := s.Query()
 	return Collect[VisitsRow](ctx, q, "count units and events", visitsSQL(q, s, begins, event))
 }
 
-// Orders adds up those of the periods between some times.
+// Orders sums the orders per period. begins has the period boundaries.
 func (s Scope) Orders(ctx context.Context, begins []time.Time) ([]OrdersRow, error) {
 	q := s.Query()
 	return Collect[OrdersRow](ctx, q, "add up orders", ordersSQL(q, s, begins))

@@ -8,38 +8,37 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// Sums implements analysis.Source: events become units, and units become sums.
+// Sums implements analysis.Source. It aggregates events by unit, and then units by treatment.
 func (s Scope) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
 	q := s.Query()
 	return Collect[analysis.SumsRow](ctx, q, "sum up", SumsSQL(UnitsSQL(q, s, m), CapSQL(q, caps), m, ""))
 }
 
-// Lacks implements analysis.Source: every metric can be worked out from events.
+// Lacks implements analysis.Source. Every metric can be computed from raw events.
 func (Scope) Lacks(experiment.Metric) bool { return false }
 
-// UnitsSQL reduces what exposed units did to one row for each unit and currency, and for each day
-// since the exposure if s is daily. Every join is by a key that its tables have an index on, so that
-// no plan can be quadratic, whatever the planner believes about the tables. Numeric keeps the sums
-// exact; it takes a float8 by its text, as the direct way drops digits.
+// UnitsSQL aggregates the events of exposed units into one row per unit and currency, and per day since exposure if
+// s.Daily is set. Every join uses an indexed key, so no plan can be quadratic, even with wrong planner statistics. Sums
+// use numeric to stay exact. A float8 is converted through its text form, because a direct cast drops digits.
 func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	if m.Kind.Traits().Steps {
 		return funnelSQL(q, s, m)
 	}
-	acts, other := amountsSQL(q, s, m)
+	events, other := amountsSQL(q, s, m)
 	if other != "" {
 		other += ` AS other,`
 	}
 	unit := "unit_key, treatment"
 	if s.Daily {
 		unit += ", day"
-		acts = `SELECT *, floor(extract(epoch FROM entered - exposed) / 86400)::integer AS day FROM (` + acts + `) act WHERE fate IN ('counts', 'other')`
+		events = `SELECT *, floor(extract(epoch FROM entered - exposed) / 86400)::integer AS day FROM (` + events + `) act WHERE fate IN ('counts', 'other')`
 	}
 	sql := `
 	SELECT ` + unit + `, currency, bool_or(acted) AS acted,
 		count(*) FILTER (WHERE fate = 'counts') AS counted,
 		coalesce(sum(value) FILTER (WHERE fate = 'counts'), 0) AS value,
 		` + other + talliesSQL(m.Kind.Traits()) + `
-	FROM (` + acts + `) act
+	FROM (` + events + `) act
 	GROUP BY ` + unit + `, currency`
 	if analysis.IsMoneyPerCount(m) {
 		// What has no currency belongs to the amounts in each.
@@ -48,43 +47,44 @@ func UnitsSQL(q *Query, s Scope, m experiment.Metric) string {
 	return sql
 }
 
-// amountsSQL returns what m counts and, if it has one, the second amount of a unit.
-func amountsSQL(q *Query, s Scope, m experiment.Metric) (acts, other string) {
-	acts = judgedEventsSQL(q, s, s.chosen(m), m.Kind.Traits())
+// amountsSQL returns the query for the classified events of m, and an aggregate expression for a unit's secondary
+// amount, or "" if m has none.
+func amountsSQL(q *Query, s Scope, m experiment.Metric) (events, other string) {
+	events = classifiedEventsSQL(q, s, s.filterFor(m), m.Kind.Traits())
 	switch {
-	case m.Per == m.Event: // the same events
+	case m.Per == m.Event: // the numerator and the denominator use the same events
 		other = `count(*) FILTER (WHERE acted)::numeric`
 	case analysis.HasSecondAmount(m):
-		acts += otherSQL(q, s, m)
+		events += secondaryEventsSQL(q, s, m)
 		other = `coalesce(sum(value) FILTER (WHERE fate = 'other'), 0)`
 	}
-	return acts, other
+	return events, other
 }
 
-// chosenOther returns what the second amount counts. Of a ratio it is the number of orders, or of
-// events of any other type.
-func chosenOther(s Scope, m experiment.Metric) (choice, experiment.MetricTraits) {
-	c, kind := s.chosen(m), m.Kind.Traits()
+// secondaryFilter returns the event filter and the traits of m's secondary amount. For a ratio, that amount is the
+// number of orders or of events of another type. For CUPED, it is the metric's value before exposure.
+func secondaryFilter(s Scope, m experiment.Metric) (eventFilter, experiment.MetricTraits) {
+	c, kind := s.filterFor(m), m.Kind.Traits()
 	if m.Per != "" {
 		money := kind.Money
 		kind = experiment.MetricCount.Traits()
 		kind.Money = money
 		c.event, c.where = m.Per, nil
 	} else {
-		c.from, c.to, c.ends = -time.Duration(m.BaselineDays)*24*time.Hour, -s.tolerance, true
+		c.from, c.to, c.hasEnd = -time.Duration(m.BaselineDays)*24*time.Hour, -s.tolerance, true
 	}
 	return c, kind
 }
 
-// otherSQL adds the second amount.
-func otherSQL(q *Query, s Scope, m experiment.Metric) string {
-	c, kind := chosenOther(s, m)
+// secondaryEventsSQL returns a UNION ALL branch that selects the events of the secondary amount, with the fate 'other'.
+func secondaryEventsSQL(q *Query, s Scope, m experiment.Metric) string {
+	c, kind := secondaryFilter(s, m)
 	return `
 	UNION ALL
-	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + judgedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
+	SELECT unit_key, treatment, currency, 'other', false, false, value, exposed, entered, unsigned FROM (` + classifiedEventsSQL(q, s, c, kind) + `) other WHERE fate = 'counts'`
 }
 
-// PairSQL names the column of UnitsSQL with the second amount that belongs to value.
+// PairSQL returns the name of the UnitsSQL column that has the secondary amount for the row's value.
 func PairSQL(m experiment.Metric) string {
 	if analysis.IsMoneyPerCount(m) {
 		return "pair"
@@ -92,8 +92,8 @@ func PairSQL(m experiment.Metric) string {
 	return "other"
 }
 
-// SumsSQL reduces units to one row for each treatment and currency, and for the further columns
-// by, which end with a comma. What a unit comes to is cut at ceiling, if there is one.
+// SumsSQL aggregates per-unit rows into one row per treatment and currency. by lists additional grouping columns, each
+// followed by a comma. Each unit's value is capped at ceiling, unless ceiling is empty.
 func SumsSQL(units, ceiling string, m experiment.Metric, by string) string {
 	value, capped := "value", "false"
 	if ceiling != "" {

@@ -7,13 +7,14 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Tallies are the columns of UnitsSQL that tell about a metric's events without being its value.
-// Every later layer adds them up as they are, into the fields of analysis.SumsRow.
+// Tallies returns the names of the diagnostic columns of UnitsSQL, such as the counts of excluded events. Later layers
+// sum these columns unchanged into the fields of analysis.SumsRow.
 func Tallies() []string {
 	return []string{"before_exposure", "after_stop", "without_value", "corrected", "cancelled", "without_order", "out_of_range", "volume", "unsigned"}
 }
 
-// EachTally lists an expression for each, with its name in the place of @.
+// EachTally returns a comma-separated list that repeats expression for each tally column, with @ replaced by the
+// column's name.
 func EachTally(expression string) string {
 	var list strings.Builder
 	for i, name := range Tallies() {
@@ -27,8 +28,8 @@ func EachTally(expression string) string {
 	return list.String()
 }
 
-// talliesSQL works them out from the judged events of a unit. Volume has no sign, so that
-// purchases and refunds from unsigned pages cannot hide each other.
+// talliesSQL computes the tally columns from a unit's classified events. Volume uses absolute values, so that unsigned
+// purchases and refunds cannot cancel each other out.
 func talliesSQL(kind experiment.MetricTraits) string {
 	weight := `1`
 	if kind.Additive {
@@ -46,7 +47,7 @@ func talliesSQL(kind experiment.MetricTraits) string {
 		coalesce(sum(` + weight + `) FILTER (WHERE fate = 'counts' AND unsigned), 0) AS unsigned`
 }
 
-// unsignedSQL is whether the event e came from a page that anybody can speak for.
+// unsignedSQL returns a condition that is true if the event e came from a browser client without a signed user token.
 func unsignedSQL() string {
 	return fmt.Sprintf(`(e.sender IS NOT DISTINCT FROM %d)`, experiment.SenderUnsignedPage)
 }

@@ -9,28 +9,28 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/power"
 )
 
-// MembersSQL returns the units of a run. An exposure is never taken to be earlier than its
-// assignment, whatever was stored.
+// MembersSQL selects the units of a run. An exposure time that is stored as earlier than the assignment is clamped to
+// the assignment time.
 func MembersSQL(q *Query, s Scope) string {
 	of := s.population()
 	sql := `
 		SELECT a.unit_key, a.treatment, a.version, a.assigned_at,
 			CASE WHEN x.exposed_at IS NOT NULL THEN greatest(x.exposed_at, a.assigned_at) END AS exposed_at,
 			a.unit_key IN (` + of.excluded + `) AS excluded,
-			a.unit_key IN (` + of.mixed + `) AS conflicting
-		FROM ` + of.assigned + only(q, s)
+			a.unit_key IN (` + of.conflicting + `) AS conflicting
+		FROM ` + of.assigned + unitSubsetSQL(q, s)
 	if s.asOf != nil {
 		sql += ` AND a.assigned_at <= ` + q.Arg(*s.asOf, "timestamptz")
 	}
 	return sql
 }
 
-// CountsSQL reduces members to one row for each treatment and version, and for whatever else they
-// are told apart by: columns, each with a comma behind it.
+// CountsSQL aggregates the rows of members into one row per treatment and version. by lists additional grouping
+// columns, each followed by a comma.
 func CountsSQL(q *Query, s Scope, members, by string) string {
 	until := q.Arg(s.exposedUntil, "timestamptz")
 	late := "exposed_at > " + until
-	if !tellsLate(s) {
+	if !countsLateUnits(s) {
 		late = "false"
 	}
 	return `
@@ -53,11 +53,12 @@ func (s Scope) Counts(ctx context.Context) ([]analysis.Count, error) {
 	return Collect[analysis.Count](ctx, q, "count units", CountsSQL(q, s, MembersSQL(q, s), ""))
 }
 
-// matureSQL selects the exposed units whose window has ended, and says when it did.
+// matureSQL returns an expression for the end of a unit's window, and a FROM clause for the exposed units whose window
+// has ended.
 func matureSQL(q *Query, s Scope, window time.Duration) (ended, from string) {
 	of := s.population()
 	ended = exposedSQL + ` + ` + q.Arg(window, "interval")
-	return ended, `FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + counted(q, s, of) + ` AND ` + ended + ` < ` + q.Arg(s.Closed(window).Add(window), "timestamptz")
+	return ended, `FROM ` + of.assigned + ` AND x.exposed_at IS NOT NULL` + countedUnitsSQL(q, s, of) + ` AND ` + ended + ` < ` + q.Arg(s.Closed(window).Add(window), "timestamptz")
 }
 
 // Mature implements analysis.Source.
@@ -73,12 +74,12 @@ FROM experiment_version v
 CROSS JOIN jsonb_array_elements(v.definition -> 'treatments') t
 WHERE v.experiment_id = $1`
 
-// Weights returns those of all versions of an experiment.
+// Weights returns the treatment weights of all versions of an experiment.
 func (v View) Weights(ctx context.Context, experimentID int32) ([]analysis.Weight, error) {
 	return Collect[analysis.Weight](ctx, &Query{v.Tx, []any{experimentID}}, "read weights", weightsSQL)
 }
 
-// FirstExposure returns when the first unit saw its treatment, or the horizon if none had by then.
+// FirstExposure returns the time of the run's first exposure, or s.Horizon if no unit was exposed by then.
 func (s Scope) FirstExposure(ctx context.Context) (time.Time, error) {
 	var first *time.Time
 	sql := `SELECT min(` + exposedSQL + `) FROM ` + s.population().assigned + ` AND x.exposed_at IS NOT NULL`
@@ -96,7 +97,7 @@ func (s Scope) Newcomers(ctx context.Context) ([]power.Newcomers, error) {
 	q, of := s.Query(), s.population()
 	return Collect[power.Newcomers](ctx, q, "count new units", `
 SELECT date_bin('1 hour', `+exposedSQL+`, 'epoch') AS hour, count(*) AS units
-FROM `+of.assigned+` AND x.exposed_at IS NOT NULL`+counted(q, s, of)+`
+FROM `+of.assigned+` AND x.exposed_at IS NOT NULL`+countedUnitsSQL(q, s, of)+`
 GROUP BY 1
 ORDER BY 1`)
 }

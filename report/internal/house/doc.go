@@ -1,17 +1,17 @@
-// Package house has a ClickHouse reduce events to the counts and exact sums of a report, at the place
-// of the transaction in which PostgreSQL answers all else. It says in another dialect what package
-// eventsql does, and simulation/warehouse holds the two to the same figures.
+// Package house computes the counts and exact sums of a report in ClickHouse. It reads the sink at the export offset of
+// the PostgreSQL transaction that serves the rest of the report. The queries are the ClickHouse equivalents of those in
+// package eventsql, and simulation/warehouse verifies that both give the same results.
 //
 //	assignments, exposures, conflicts, sign_ins, exclusions      events
 //	  ▼ members.go                                                 ▼ events.go
-//	xpd_members, xpd_exposed: a row for each id ──────────────► those of exposed people, each once
-//	                                                               ▼ orders.go, of purchases
+//	xpd_members, xpd_exposed: a row for each ID ──────────────► deduplicated events of exposed units
+//	                                                               ▼ orders.go, for purchases
 //	                                                             xpd_orders
 //	                                                               ▼ sums.go
-//	                                      how many units come to each amount
-//	                                                               ▼ amounts.go, in Go
-//	                                      caps, sums and squares, which no integer of 18.16 holds
+//	                                      a histogram of the per-unit totals
+//	                                                               ▼ histogram.go, in Go
+//	                                      caps, sums and squares, which overflow ClickHouse 18.16's integers
 //
-// The tables between are temporary ones. An alias stands for its expression in all of its SELECT,
-// so none has the name of a column that is read there. Times are microseconds.
+// The intermediate tables are temporary. In ClickHouse, an alias replaces its name throughout its SELECT, so no alias
+// may have the name of a column that the SELECT reads. Times are in microseconds.
 package house

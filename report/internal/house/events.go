@@ -14,12 +14,12 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
 )
 
-// sliceRows is among how many rows one statement looks for those of the same key.
+// sliceRows is the number of rows that one statement searches for duplicate keys.
 const sliceRows = 8_000_000
 
-// findTwice lists the last version of the events that have several rows. They are few, unless the
-// sink was given all again, so that all others can be read without being held in memory.
-func (r *reading) findTwice(ctx context.Context) error {
+// findDuplicates stores the latest version of each event that has several rows in xpd_twice. Such events are rare
+// unless the sink was replayed. All other events can then be read without deduplicating them in memory.
+func (r *session) findDuplicates(ctx context.Context) error {
 	var types []string
 	for _, m := range r.Metrics {
 		types = append(types, m.Event, m.Per)
@@ -28,14 +28,14 @@ func (r *reading) findTwice(ctx context.Context) error {
 	if r.By != "" {
 		matters = ``
 	}
-	rows, err := r.number(ctx, `SELECT count() `+r.upToPlace("events"))
+	rows, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events"))
 	if err != nil {
 		return err
 	}
 	statements := []string{`CREATE TEMPORARY TABLE xpd_twice (hash UInt64, name FixedString(16), last Int64) ENGINE = Memory`}
-	n := uint64(max(0, rows)/sliceRows) + 2 // two at least, so that small tables take the way of large ones
+	n := uint64(max(0, rows)/sliceRows) + 2 // at least two slices, so that small tables use the same code path as large tables
 	for i, width := uint64(0), math.MaxUint64/n; i < n; i++ {
-		slice := fmt.Sprintf(`%s AND key_hash >= %d`, r.upToPlace("events"), i*width)
+		slice := fmt.Sprintf(`%s AND key_hash >= %d`, r.fromVersionsSQL("events"), i*width)
 		if i < n-1 {
 			slice += fmt.Sprintf(` AND key_hash < %d`, (i+1)*width)
 		}
@@ -48,22 +48,22 @@ GROUP BY key_hash, name`)
 	if err := r.exec(ctx, statements...); err != nil {
 		return err
 	}
-	found, err := r.number(ctx, `SELECT count() FROM xpd_twice`)
-	r.twice = found > 0
+	found, err := r.queryInt(ctx, `SELECT count() FROM xpd_twice`)
+	r.hasDuplicates = found > 0
 	return err
 }
 
-// exposedEventsSQL returns the events that meet a condition, of the people who count: with person, cell,
-// part, exposed, t, late, unsigned, and further columns, each of which has an alias.
-func (r *reading) exposedEventsSQL(condition, columns string) string {
+// exposedEventsSQL selects the events of the counted units that meet a condition. It has the columns person, cell,
+// part, exposed, t, late and unsigned, plus the given columns, each of which needs an alias.
+func (r *session) exposedEventsSQL(condition, columns string) string {
 	columns = fmt.Sprintf(`%s AS id, assumeNotNull(occurred_at_us) AS t, t > %s AS late, ifNull(sender, 0) = %d AS unsigned, %s`,
-		idSQL, micros(r.bounds.Until), experiment.SenderUnsignedPage, columns)
-	from := r.upToPlace("events") + ` AND deleted = 0 AND ` + condition
+		idSQL, microsSQL(r.bounds.Until), experiment.SenderUnsignedPage, columns)
+	from := r.fromVersionsSQL("events") + ` AND deleted = 0 AND ` + condition
 	if r.bounds.AsOf != nil {
-		from += ` AND received_at_us <= ` + micros(r.bounds.AsOf)
+		from += ` AND received_at_us <= ` + microsSQL(r.bounds.AsOf)
 	}
 	events := `SELECT ` + columns + ` ` + from
-	if r.twice {
+	if r.hasDuplicates {
 		events += ` AND key_hash NOT IN (SELECT hash FROM xpd_twice)
 	UNION ALL
 	` + events + ` AND key_hash IN (SELECT hash FROM xpd_twice) AND (sipHash128(key), position) IN (SELECT name, last FROM xpd_twice) LIMIT 1 BY key`
@@ -73,7 +73,7 @@ func (r *reading) exposedEventsSQL(condition, columns string) string {
 ) AS e ALL INNER JOIN (SELECT id, person, cell, part, exposed FROM ` + r.exposed + `) AS x USING (id)`
 }
 
-func ofType(event string, skipUnsigned bool) string {
+func eventTypeSQL(event string, skipUnsigned bool) string {
 	sql := `type = ` + clickhouse.Quote(event)
 	if skipUnsigned {
 		sql += fmt.Sprintf(` AND ifNull(sender, 0) != %d`, experiment.SenderUnsignedPage)
@@ -85,7 +85,7 @@ func propertySQL(array, name string) string {
 	return array + `[indexOf(property_names, ` + clickhouse.Quote(name) + `)]`
 }
 
-// matchesSQL is jsonb's @>, for which 1.0 is 1 and "1" is not.
+// matchesSQL emulates jsonb's @> operator, for which 1.0 equals 1 but "1" does not.
 func matchesSQL(where experiment.Conditions) string {
 	all := []string{`isNotNull(properties)`}
 	if len(where) > 0 {

@@ -11,30 +11,32 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-func hugeSQL() string {
+func outOfRangeSQL() string {
 	const amounts = `ifNull(items_total, 0), ifNull(discounts, 0)`
 	return fmt.Sprintf(`(greatest(%s) > %d OR least(%[1]s) < -%[2]d)`, amounts, int64(experiment.MaxAmount))
 }
 
-// findHuge looks for amounts that are out of range. Without any, money and counts are of the same orders.
-func (r *reading) findHuge(ctx context.Context) error {
-	n, err := r.number(ctx, `SELECT count() `+r.upToPlace("events")+` AND `+ofType(experiment.EventPurchase, false)+` AND `+hugeSQL())
-	r.huge = n > 0
+// findOutOfRange checks whether any purchase has an out-of-range amount. If none has, monetary metrics and counting
+// metrics can share one table of orders.
+func (r *session) findOutOfRange(ctx context.Context) error {
+	n, err := r.queryInt(ctx, `SELECT count() `+r.fromVersionsSQL("events")+` AND `+eventTypeSQL(experiment.EventPurchase, false)+` AND `+outOfRangeSQL())
+	r.hasOutOfRange = n > 0
 	return err
 }
 
-// actsSQL returns what c chooses, whenever it was: each with person, cell, part, exposed, late, unsigned, beyond,
-// val, placed, stray, corrected, stands, cancelled, total, discount and cur.
-func (r *reading) actsSQL(ctx context.Context, c eventsql.Choice) (string, error) {
+// eventsSQL returns a subquery or a table with the events that c selects, regardless of their time. The columns are
+// person, cell, part, exposed, late, unsigned, beyond (out of range), val, placed, stray (refund without an order),
+// corrected, stands (the order's effective total), cancelled and cur. Purchases also have total and discount.
+func (r *session) eventsSQL(ctx context.Context, c eventsql.Choice) (string, error) {
 	beyond := `0`
 	switch {
-	case c.Kind.Money && r.huge:
-		beyond = hugeSQL()
+	case c.Kind.Money && r.hasOutOfRange:
+		beyond = outOfRangeSQL()
 	case c.Kind.NeedsValue:
 		beyond = fmt.Sprintf(`abs(ifNull(value, 0)) > %g`, experiment.MaxValue)
 	}
-	condition, columns := ofType(c.Event, c.SkipUnsigned), `toUInt8(`+beyond+`) AS beyond, `
-	if c.Kind.NeedsValue { // NaN stands for none: arrays of groups leave NULL out
+	condition, columns := eventTypeSQL(c.Event, c.SkipUnsigned), `toUInt8(`+beyond+`) AS beyond, `
+	if c.Kind.NeedsValue { // NaN represents a missing value, because groupArray skips NULL
 		columns += `ifNull(value, nan) AS val`
 	} else {
 		columns += `toFloat64(0) AS val`
@@ -56,18 +58,19 @@ FROM ` + r.exposedEventsSQL(condition, columns) + `)`, nil
 		ifNull(sender, %d) AS trust, materialize(%s) AS tells, materialize(%s) AS matches`, columns, experiment.SenderServer, tells, matches)), tells != `0`)
 	if r.orders[sql] == "" {
 		r.orders[sql] = fmt.Sprint("xpd_orders", len(r.orders))
-		if err := r.exec(ctx, temporary(r.orders[sql], sql)); err != nil {
+		if err := r.exec(ctx, createTempTableSQL(r.orders[sql], sql)); err != nil {
 			return "", err
 		}
 	}
 	return r.orders[sql], nil
 }
 
-// captured is true. 18.16 does not read a column that only lambdas name.
-func captured(columns string) string { return `NOT ignore(` + columns + `)` }
+// forceReadSQL returns an always-true condition that mentions columns. ClickHouse 18.16 does not read a column that
+// only lambdas refer to.
+func forceReadSQL(columns string) string { return `NOT ignore(` + columns + `)` }
 
-// ordersSQL is orderedSQL and matchingSQL of package eventsql, with arrays in the place of windows. No
-// lambda reaches for an array that it was not given: each of its elements would get a copy.
+// ordersSQL is the equivalent of resolveOrdersSQL and filterOrdersSQL in package eventsql, with arrays instead of
+// window functions. Lambdas must not capture arrays, because ClickHouse would copy the captured array for each element.
 func ordersSQL(purchases string, filtered bool) string {
 	const kept = `person, cell, part, exposed, late, beyond, named, totals, ts, rs, names, amounts, offs, codes, vals, unsigneds, tellings, matchings`
 	skew := itoa(experiment.ClockSkew.Microseconds())
@@ -82,7 +85,7 @@ func ordersSQL(purchases string, filtered bool) string {
 	SELECT ` + kept + `, arrayMap(s -> totals > 0 AND s > best, trusts) AS overs,
 		arrayMap((s, r) -> totals = 0 OR s <= best OR r = first_received, trusts, rs) AS heards,
 		arrayReduce('min', arrayFilter((x, a, r) -> a >= 0 AND r = first_received, ts, amounts, rs)) AS first_at
-	FROM (` + grouped + `) WHERE ` + captured(`totals, best, first_received`)
+	FROM (` + grouped + `) WHERE ` + forceReadSQL(`totals, best, first_received`)
 	timed := `
 	SELECT ` + kept + `, overs, heards, first_at, arrayCount(h -> h, heards) AS purchases,
 		arraySum(arrayFilter((a, o) -> a < 0 AND NOT o, amounts, overs)) AS refunds,
@@ -95,11 +98,11 @@ func ordersSQL(purchases string, filtered bool) string {
 		multiIf(totals = 0, ts[1], first_at <= earliest + ` + skew + `, first_at, earliest) AS placed,
 		arraySort((i, o, a, x, r, n) -> (o, a < 0, NOT (a = 0 AND (x = latest OR r = last_received)), x < latest - ` + skew + `, -r, -x, n),
 			arrayEnumerate(ts), overs, amounts, ts, rs, names)[1] AS standing
-	FROM (` + timed + `) WHERE ` + captured(`latest, last_received`)
+	FROM (` + timed + `) WHERE ` + forceReadSQL(`latest, last_received`)
 	chosen := `1`
 	if filtered {
 		chosen = `arraySort((m, tl, h, x, r, n) -> (NOT (tl AND h), if(stray, 0, greatest(x - placed, placed - x)), r, n),
-			arrayMap((m1, h1) -> m1 AND h1, matchings, heards), tellings, heards, ts, rs, names)[1] AND ` + captured(`stray, placed`)
+			arrayMap((m1, h1) -> m1 AND h1, matchings, heards), tellings, heards, ts, rs, names)[1] AND ` + forceReadSQL(`stray, placed`)
 	}
 	return `
 SELECT person, cell, part, exposed, late, beyond, unsigned, val, placed, stray, total, discount, cur, total >= 0 AND no = standing AS stands,

@@ -13,16 +13,18 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// findSegments gives each person the number of a part: from 1 on those that a report tells apart, and 0 the rest.
-func (r *reading) findSegments(ctx context.Context) error {
+// findSegments assigns each unit a part, which is its segment number. The largest segments are numbered from 1, and all
+// remaining segments share part 0.
+func (r *session) findSegments(ctx context.Context) error {
 	if r.By == "" {
 		return nil
 	}
 	if err := r.Events.CheckValues(ctx, r.By); err != nil {
 		return fmt.Errorf("tell units apart by %q: %w", r.By, err)
 	}
-	// The least of these texts has the last value before the exposure, or else the first one after. Each number has 19 digits.
-	err := r.exec(ctx, temporary("xpd_segments", `
+	// The query prefixes each value with a 19-digit sort key. The minimum is then the last value before the exposure,
+	// or else the first value after it.
+	err := r.exec(ctx, createTempTableSQL("xpd_segments", `
 SELECT id, person, own, treatment, version, exposed, cell, segment
 FROM (SELECT id, person, own, treatment, version, exposed, cell FROM xpd_exposed) AS x
 ALL LEFT JOIN (
@@ -46,23 +48,23 @@ ALL LEFT JOIN (
 	}
 	analysis.SortSegments(r.segments)
 	part := `0`
-	if named := r.named(); named != nil {
+	if named := r.numberedValues(); named != nil {
 		part = `indexOf([` + clickhouse.Quote(named...) + `], segment)`
 	}
 	r.exposed = "xpd_parts"
-	return r.exec(ctx, temporary(r.exposed, `SELECT id, person, own, treatment, version, exposed, cell, toUInt8(`+part+`) AS part FROM xpd_segments`),
+	return r.exec(ctx, createTempTableSQL(r.exposed, `SELECT id, person, own, treatment, version, exposed, cell, toUInt8(`+part+`) AS part FROM xpd_segments`),
 		`DROP TEMPORARY TABLE xpd_segments`)
 }
 
-// named returns the values that have a part of their own.
-func (r *reading) named() (values []string) {
+// numberedValues returns the property values that have their own part number.
+func (r *session) numberedValues() (values []string) {
 	for _, s := range r.segments[:min(len(r.segments), analysis.MaxSegments)] {
 		values = append(values, s.Values[0])
 	}
 	return values
 }
 
-// Segments implements analysis.Source, for the property of the Question.
+// Segments implements analysis.Source. It always returns the segments of Question.By.
 func (s source) Segments(context.Context, string) ([]analysis.Segment, error) {
 	out := slices.Clone(s.r.segments)
 	for i := range out {
@@ -73,7 +75,7 @@ func (s source) Segments(context.Context, string) ([]analysis.Segment, error) {
 
 // OfSegment implements analysis.Source.
 func (s source) OfSegment(_ string, of analysis.Segment) analysis.Source {
-	named := s.r.named()
+	named := s.r.numberedValues()
 	for _, value := range of.Values {
 		if part := int64(slices.Index(named, value) + 1); !slices.Contains(s.parts, part) {
 			s.parts = append(s.parts, part)
@@ -82,16 +84,16 @@ func (s source) OfSegment(_ string, of analysis.Segment) analysis.Source {
 	return s
 }
 
-// postgres returns the same units there, for a metric that it has to answer.
-func (s source) postgres(ctx context.Context, metric string) (eventsql.Scope, error) {
-	if !slices.Contains(s.r.except, metric) {
-		s.r.except = append(s.r.except, metric)
+// postgresScope returns a PostgreSQL scope with the same units, and records that PostgreSQL computes the metric.
+func (s source) postgresScope(ctx context.Context, metric string) (eventsql.Scope, error) {
+	if !slices.Contains(s.r.fallbackMetrics, metric) {
+		s.r.fallbackMetrics = append(s.r.fallbackMetrics, metric)
 	}
 	pg := s.r.Events
 	if s.parts == nil {
 		return pg, nil
 	}
-	err := s.r.query(ctx, `SELECT UUIDNumToString(person) `+s.peopleSQL(), func(fields []string) error {
+	err := s.r.query(ctx, `SELECT UUIDNumToString(person) `+s.fromUnitsSQL(), func(fields []string) error {
 		id, err := uuid.Parse(fields[0])
 		if pg.Only = append(pg.Only, id); len(pg.Only) > eventsql.MaxSegmentUnits {
 			return fmt.Errorf("a segment has too many units for the metric %s", metric)

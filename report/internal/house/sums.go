@@ -14,20 +14,21 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// errInexact: PostgreSQL has to answer for this metric.
+// errInexact means that ClickHouse cannot compute a metric exactly, so PostgreSQL must compute it.
 var errInexact = errors.New("the sums would not be exact")
 
 const (
-	// valueScale makes integers of values. One below maxValue that loses nothing by it has at most 15
-	// digits, so that these are the shortest text of its float, which PostgreSQL adds up.
+	// valueScale converts event values to integers. A value below maxValue that converts without loss has at most 15
+	// digits. Those digits are then the shortest text form of the float, which is what PostgreSQL sums.
 	valueScale = 1_000_000
 	maxValue   = 1_000_000_000
 
-	maxAmounts = 1_000_000 // rows of one metric
+	maxHistogramRows = 1_000_000 // per metric
 )
 
-// addsSQL translates what an event adds, so that a kind which is new or has changed stays with PostgreSQL.
-func addsSQL(c eventsql.Choice) (string, bool) {
+// valueSQL translates the PostgreSQL expression for an event's value to ClickHouse. It returns false for an unknown
+// expression, so that a new or changed kind of metric falls back to PostgreSQL, and for funnels and quantiles.
+func valueSQL(c eventsql.Choice) (string, bool) {
 	adds := c.Kind.Adds
 	if c.Event == experiment.EventPurchase {
 		adds = cmp.Or(c.Kind.AddsOrder, adds)
@@ -43,29 +44,30 @@ func addsSQL(c eventsql.Choice) (string, bool) {
 	return sql, ok && !c.Kind.Steps && !c.Kind.Quantile
 }
 
-// Fates of an event.
+// The fates of an event: whether it counts, or why it does not.
 const (
-	counts = iota + 1
-	second // it counts for the second amount
-	before
-	after
-	outside
-	beyond
-	stray
-	corrected
+	fateCounted   = iota + 1
+	fateSecondary // counts for the secondary amount
+	fateBeforeExposure
+	fateAfterStop
+	fateOutsideWindow
+	fateOutOfRange
+	fateWithoutOrder
+	fateCorrected
 )
 
-// judgedSQL is judgedEventsSQL of package eventsql. What counts has the fate good. 18.16 refuses
-// a union in which a column is constant on one side only.
-func (r *reading) judgedSQL(ctx context.Context, c eventsql.Choice, good int) (string, error) {
-	adds, ok := addsSQL(c)
+// classifiedEventsSQL is the equivalent of the function of the same name in package eventsql. Events that count get the
+// fate countedFate. Columns are materialized because ClickHouse 18.16 rejects a union in which a column is constant on
+// only one side.
+func (r *session) classifiedEventsSQL(ctx context.Context, c eventsql.Choice, countedFate int) (string, error) {
+	adds, ok := valueSQL(c)
 	if !ok {
 		return "", errInexact
 	}
-	acts, err := r.actsSQL(ctx, c)
-	early, till, currency, exact, rest := outside, itoa(never), `''`, `1`, `1`
+	acts, err := r.eventsSQL(ctx, c)
+	early, till, currency, exact, rest := fateOutsideWindow, itoa(farFuture), `''`, `1`, `1`
 	if c.TellsEarly {
-		early = before
+		early = fateBeforeExposure
 	}
 	if c.Ends {
 		till = `exposed + ` + itoa(c.To.Microseconds())
@@ -79,17 +81,17 @@ func (r *reading) judgedSQL(ctx context.Context, c eventsql.Choice, good int) (s
 	if c.Settled > 0 {
 		rest = `exposed < ` + itoa(r.Events.Closed(c.Settled).UnixMicro())
 	}
-	if good == second {
-		rest += fmt.Sprint(` AND fate = `, second)
+	if countedFate == fateSecondary {
+		rest += fmt.Sprint(` AND fate = `, fateSecondary)
 	}
 	return fmt.Sprintf(`
 	SELECT person, cell, part, materialize(%s) AS money, unsigned, materialize(stands AND NOT cancelled) AS acts, materialize(cancelled) AS undone,
 		materialize(isNaN(val)) AS lacks, materialize(toInt64(%s)) AS adds, materialize(%s) AS exact,
 		multiIf(late, %d, beyond, %d, stray, %d, placed < exposed + (%d), %d, placed >= %s, %d, corrected, %d, %d) AS fate
-	FROM %s WHERE %s`, currency, adds, exact, after, beyond, stray, c.From.Microseconds(), early, till, outside, corrected, good, acts, rest), err
+	FROM %s WHERE %s`, currency, adds, exact, fateAfterStop, fateOutOfRange, fateWithoutOrder, c.From.Microseconds(), early, till, fateOutsideWindow, fateCorrected, countedFate, acts, rest), err
 }
 
-// Columns of amountsSQL: those that units are told apart by, and then what is added up.
+// The columns of histogramSQL: first the grouping columns, then the sums.
 const (
 	colCurrency = iota
 	colPart
@@ -105,27 +107,27 @@ const (
 	colWithoutValue
 	colCorrected
 	colCancelled
-	colStray
-	colBeyond
+	colWithoutOrder
+	colOutOfRange
 	colVolume
 	colUnsigned
 	colInexact
-	columns
+	numColumns
 )
 
-// amountsSQL returns how many units come to each amount.
-func (r *reading) amountsSQL(ctx context.Context, m experiment.Metric) (string, error) {
+// histogramSQL selects the number of units for each distinct per-unit total.
+func (r *session) histogramSQL(ctx context.Context, m experiment.Metric) (string, error) {
 	own, other := eventsql.Choices(r.Events, m)
-	acts, err := r.judgedSQL(ctx, own, counts)
+	acts, err := r.classifiedEventsSQL(ctx, own, fateCounted)
 	if err != nil {
 		return "", err
 	}
 	is := func(fate int) string { return fmt.Sprint(`fate = `, fate) }
-	acted, otherSQL, weight := is(counts)+` AND acts`, `sumIf(adds, `+is(second)+`)`, `1`
+	acted, otherSQL, weight := is(fateCounted)+` AND acts`, `sumIf(adds, `+is(fateSecondary)+`)`, `1`
 	if m.Per == m.Event {
 		otherSQL = `countIf(` + acted + `)`
 	} else if analysis.HasSecondAmount(m) {
-		more, err := r.judgedSQL(ctx, other, second)
+		more, err := r.classifiedEventsSQL(ctx, other, fateSecondary)
 		if err != nil {
 			return "", err
 		}
@@ -136,22 +138,23 @@ func (r *reading) amountsSQL(ctx context.Context, m experiment.Metric) (string, 
 	}
 	var each, sums, arrays, joins []string
 	for i, sql := range []string{
-		`max(` + acted + `)`, `countIf(` + is(counts) + `)`, `countIf(` + is(before) + `)`, `countIf(` + is(after) + `)`, `countIf(` + is(counts) + ` AND lacks)`,
-		`countIf(` + is(corrected) + `)`, `countIf(` + is(counts) + ` AND undone)`, `countIf(` + is(stray) + `)`, `countIf(` + is(beyond) + `)`,
-		`sumIf(` + weight + `, ` + is(counts) + `)`, `sumIf(` + weight + `, ` + is(counts) + ` AND unsigned)`,
+		`max(` + acted + `)`, `countIf(` + is(fateCounted) + `)`, `countIf(` + is(fateBeforeExposure) + `)`, `countIf(` + is(fateAfterStop) + `)`, `countIf(` + is(fateCounted) + ` AND lacks)`,
+		`countIf(` + is(fateCorrected) + `)`, `countIf(` + is(fateCounted) + ` AND undone)`, `countIf(` + is(fateWithoutOrder) + `)`, `countIf(` + is(fateOutOfRange) + `)`,
+		`sumIf(` + weight + `, ` + is(fateCounted) + `)`, `sumIf(` + weight + `, ` + is(fateCounted) + ` AND unsigned)`,
 	} {
 		each, sums = append(each, fmt.Sprintf(`%s AS n%d`, sql, i)), append(sums, fmt.Sprintf(`sum(n%d)`, i))
 		arrays, joins = append(arrays, fmt.Sprintf(`groupArray(n%d) AS a%[1]d`, i)), append(joins, fmt.Sprintf(`a%d AS n%[1]d`, i))
 	}
-	// Sums of Int64 wrap around, so those of floats tell whether they have. What is not exact is too large as well.
+	// Int64 sums wrap around, so a parallel float sum (size) detects overflow. An inexact value adds 1e19, so that it
+	// is detected in the same way.
 	units := fmt.Sprintf(`(
 	SELECT money, part, cell, person, sumIf(adds, %s) AS amount, toInt64(%s) AS other,
 		sumIf(if(exact, abs(toFloat64(adds)), 1e19), fate <= %d) AS size, %s
 	FROM (%s)
 	GROUP BY money, part, cell, person
-)`, is(counts), otherSQL, second, strings.Join(each, ", "), acts)
+)`, is(fateCounted), otherSQL, fateSecondary, strings.Join(each, ", "), acts)
 	pair := `other`
-	if analysis.IsMoneyPerCount(m) { // what has no currency belongs to the amounts in each
+	if analysis.IsMoneyPerCount(m) { // a denominator without a currency applies to the amounts in every currency
 		pair = `most`
 		units = `(
 	SELECT part, cell, groupArray(money) AS moneys, groupArray(amount) AS amounts, groupArray(other) AS others, groupArray(size) AS sizes,
@@ -163,38 +166,39 @@ func (r *reading) amountsSQL(ctx context.Context, m experiment.Metric) (string, 
 SELECT money, part, cell, amount, other, toInt64(` + pair + `) AS pair, count(), ` + strings.Join(sums, ", ") + `, sum(size) > 9e18
 FROM ` + units + `
 GROUP BY money, part, cell, amount, other, pair
-LIMIT ` + itoa(maxAmounts+1), nil
+LIMIT ` + itoa(maxHistogramRows+1), nil
 }
 
-// amountsOf returns errInexact for a metric that PostgreSQL has to answer.
-func (r *reading) amountsOf(ctx context.Context, m experiment.Metric) (*amounts, error) {
-	if m.Per != "" && m.CapQuantile != 0 { // its cap is a quotient, as PostgreSQL rounds it
+// loadHistogram returns the histogram of m, from the cache if possible. It returns errInexact for a metric that
+// PostgreSQL must compute.
+func (r *session) loadHistogram(ctx context.Context, m experiment.Metric) (*histogram, error) {
+	if m.Per != "" && m.CapQuantile != 0 { // the cap is a quotient, and must be rounded as in PostgreSQL
 		return nil, errInexact
 	}
-	sql, err := r.amountsSQL(ctx, m)
+	sql, err := r.histogramSQL(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	a := r.amounts[sql]
+	a := r.histograms[sql]
 	if a == nil {
-		a = &amounts{scale: 1}
+		a = &histogram{scale: 1}
 		if m.Kind.Traits().NeedsValue {
 			a.scale = valueScale
 		}
 		if a.err = r.query(ctx, sql, func(fields []string) error {
 			n := clickhouse.Numbers(fields)
-			if len(n) != columns || n[colInexact] != 0 || len(a.rows) == maxAmounts {
+			if len(n) != numColumns || n[colInexact] != 0 || len(a.rows) == maxHistogramRows {
 				return errInexact
 			}
-			a.rows = append(a.rows, amount{strings.Clone(fields[colCurrency]), [columns]int64(n)})
+			a.rows = append(a.rows, histogramRow{strings.Clone(fields[colCurrency]), [numColumns]int64(n)})
 			return nil
 		}); a.err != nil {
 			a.rows = nil
 		}
-		if r.By == "" { // no segment will ask for earlier ones
-			clear(r.amounts)
+		if r.By == "" { // without segments, earlier histograms are not needed again
+			clear(r.histograms)
 		}
-		r.amounts[sql] = a
+		r.histograms[sql] = a
 	}
 	return a, a.err
 }
@@ -204,11 +208,11 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 	if m.CapQuantile == 0 || exposed == 0 {
 		return analysis.FixedCaps(m), nil
 	}
-	a, err := s.r.amountsOf(ctx, m)
+	a, err := s.r.loadHistogram(ctx, m)
 	if err == nil {
-		return a.caps(s.has, m.CapQuantile, exposed), nil
+		return a.caps(s.includesPart, m.CapQuantile, exposed), nil
 	}
-	pg, err := s.instead(ctx, m, err)
+	pg, err := s.fallback(ctx, m, err)
 	if err != nil {
 		return nil, err
 	}
@@ -217,11 +221,11 @@ func (s source) Caps(ctx context.Context, m experiment.Metric, exposed int64) (a
 
 // Sums implements analysis.Source.
 func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
-	a, err := s.r.amountsOf(ctx, m)
+	a, err := s.r.loadHistogram(ctx, m)
 	if err == nil {
-		return a.sums(s.has, m, caps), nil
+		return a.sums(s.includesPart, m, caps), nil
 	}
-	pg, err := s.instead(ctx, m, err)
+	pg, err := s.fallback(ctx, m, err)
 	if err != nil {
 		return nil, err
 	}
@@ -230,17 +234,17 @@ func (s source) Sums(ctx context.Context, m experiment.Metric, caps analysis.Cap
 
 // Quantile implements analysis.Source.
 func (s source) Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
-	pg, err := s.postgres(ctx, m.Key)
+	pg, err := s.postgresScope(ctx, m.Key)
 	if err != nil {
 		return stats.QuantilePoints{}, 0, err
 	}
 	return pg.Quantile(ctx, m, cell)
 }
 
-// instead returns PostgreSQL's source if err calls for it.
-func (s source) instead(ctx context.Context, m experiment.Metric, err error) (eventsql.Scope, error) {
+// fallback returns the PostgreSQL scope if err is errInexact, and otherwise returns err.
+func (s source) fallback(ctx context.Context, m experiment.Metric, err error) (eventsql.Scope, error) {
 	if !errors.Is(err, errInexact) {
 		return eventsql.Scope{}, err
 	}
-	return s.postgres(ctx, m.Key)
+	return s.postgresScope(ctx, m.Key)
 }

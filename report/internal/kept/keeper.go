@@ -13,51 +13,48 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/dblock"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 	"github.com/xpd-platform/xpd/report/internal/eventsql"
 )
 
-// Writer runs work that writes, again if its answer was lost.
+// Writer runs a function on a read-write connection. It may run the function again if the outcome was lost.
 type Writer interface {
 	Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
-// Keeper keeps up the sums of runs whose reports would take too long. Whatever changed about a
-// unit, it works out anew what the unit comes to, and changes the sums by the difference: so it
-// matters neither in which order things arrive, nor how often, nor where it was interrupted.
+// Keeper maintains the incremental aggregates of runs whose reports would otherwise be too slow. After any change to a
+// unit, it recomputes the unit's totals and applies the difference to the aggregates. The result therefore does not
+// depend on the order of changes, on duplicates, or on interruptions.
 type Keeper struct {
 	DB          Writer
 	Experiments interface {
 		Experiments(ctx context.Context) ([]experiment.Experiment, error)
 	}
-	Past   Past        // nil: the sums of a run are dropped when the next one begins
-	Here   func() bool // whether this node is the one that does it
+	Past   Past        // if nil, a run's aggregates are dropped when the next run starts
+	Here   func() bool // reports whether this node is the primary; only Run needs it
 	Every  time.Duration
 	Logger *slog.Logger
+	Now    func() time.Time // decides when interim analyses are due; nil means time.Now
 }
 
-// Run works until ctx ends.
-func (k Keeper) Run(ctx context.Context) error {
-	// Half a processor at most. With less it would never catch up with what came while it worked out
-	// the sums of a large run for the first time, which takes minutes.
-	const rest = 1
-	poll.Every(ctx, k.Every, rest, func(ctx context.Context) {
-		if !k.Here() {
-			return
-		}
-		if err := k.Step(ctx); err != nil && ctx.Err() == nil {
-			k.Logger.WarnContext(ctx, "sums of reports are not kept up now", "error", err)
-		}
-	})
-	return nil
+// Task returns the background task that maintains the incremental aggregates.
+func (k Keeper) Task() task.Task {
+	// The task uses at most half a CPU. With less, it would never catch up with the changes that
+	// arrive during the first aggregation of a large run, which takes minutes.
+	return task.Task{Name: "aggregates", Interval: k.Every, RestFactor: 1, Step: k.Step}
 }
 
-// Step brings all sums that are kept up to now. After a large import that takes many transactions,
-// between which it looks again which runs are asked for: their sums are begun at once.
+// Run runs the task by itself until ctx ends.
+func (k Keeper) Run(ctx context.Context) error { return task.Run(ctx, k.Task(), k.Here, k.Logger) }
+
+// Step brings all aggregates up to date. After a large import this takes many transactions. Between them, Step reloads
+// the list of requested runs, so that a newly requested run does not have to wait.
 func (k Keeper) Step(ctx context.Context) error {
 	for {
-		runs, current, err := k.prepare(ctx)
+		runs, current, err := k.prepareRuns(ctx)
 		if err != nil || runs == nil {
 			return err
 		}
@@ -71,9 +68,10 @@ func (k Keeper) Step(ctx context.Context) error {
 	}
 }
 
-// prepare returns the runs that are to be kept up, each with sums of what is asked for now.
-func (k Keeper) prepare(ctx context.Context) (runs map[int32]listed, current map[int32]experiment.Experiment, err error) {
-	if runs, err = k.runs(ctx); err != nil || len(runs) == 0 {
+// prepareRuns returns the runs to maintain, and the current experiments by run ID. It first freezes the runs that are
+// closed and rebuilds outdated aggregates.
+func (k Keeper) prepareRuns(ctx context.Context) (runs map[int32]trackedRun, current map[int32]experiment.Experiment, err error) {
+	if runs, err = k.listRuns(ctx); err != nil || len(runs) == 0 {
 		return nil, nil, err
 	}
 	all, err := k.Experiments.Experiments(ctx)
@@ -89,65 +87,71 @@ func (k Keeper) prepare(ctx context.Context) (runs map[int32]listed, current map
 	for _, run := range slices.Sorted(maps.Keys(runs)) {
 		e, ok := current[run]
 		if !ok {
-			if err := k.close(ctx, run, all); err != nil {
+			if err := k.retireRun(ctx, run, all); err != nil {
 				return nil, nil, fmt.Errorf("freeze the sums of a run that is over: %w", err)
 			}
 			delete(runs, run)
-		} else if runs[run], err = k.renew(ctx, e, runs[run]); err != nil {
+		} else if runs[run], err = k.rebuildIfOutdated(ctx, e, runs[run]); err != nil {
 			return nil, nil, fmt.Errorf("add up what the units of experiment %q did: %w", e.Key, err)
 		}
 	}
 	return runs, current, nil
 }
 
-// renew works out all sums of a run that are for something else than is asked for now.
-func (k Keeper) renew(ctx context.Context, e experiment.Experiment, has listed) (listed, error) {
-	err := k.do(ctx, func(ctx context.Context, _ pgx.Tx, now moment) error {
-		weights, err := now.Weights(ctx, e.ID)
+// rebuildIfOutdated stores a run's due interim analyses, and rebuilds its aggregates if their stored spec differs from
+// the spec that is needed now.
+func (k Keeper) rebuildIfOutdated(ctx context.Context, e experiment.Experiment, run trackedRun) (trackedRun, error) {
+	stored, err := parseSpec(run.spec)
+	if err != nil {
+		return run, err
+	}
+	run.Look = stored.legacyLook(e)
+	var want string
+	err = k.inLockedTx(ctx, func(ctx context.Context, _ pgx.Tx, state txState) error {
+		weights, err := state.Weights(ctx, e.ID)
 		if err != nil {
 			return err
 		}
-		has.Strata = analysis.StrataOf(e, weights)
-		has.Look, err = lookOf(ctx, now.View, e, has)
-		return err
+		run.Strata = analysis.StrataOf(e, weights)
+		if want, err = newSpec(e, run.breakdown).encode(); err != nil {
+			return err
+		}
+		return k.storeDueLooks(ctx, newAggregator(e, run.breakdown, state.View).events, e, run.spec == want)
 	})
-	if err != nil {
-		return has, err
+	if err != nil || run.spec == want {
+		return run, err
 	}
-	want, err := newScope(e, has.breakdown).text()
-	if err != nil || has.scope == want {
-		return has, err
-	}
-	if err := k.build(ctx, e, has.breakdown, want); err != nil {
-		return has, err
+	if err := k.build(ctx, e, run.breakdown, want); err != nil {
+		return run, err
 	}
 	k.Logger.InfoContext(ctx, "reports of an experiment are kept up from now on", "experiment", e.Key)
-	has.scope = want
-	return has, nil
+	run.spec = want
+	return run, nil
 }
 
-// lookOf returns the last look of a planned run: the one that is kept, until the next is due or the
-// sums are worked out anew.
-func lookOf(ctx context.Context, v eventsql.View, e experiment.Experiment, has listed) (*analysis.Look, error) {
-	stored, err := parseScope(has.scope)
+// storeDueLooks stores the interim analyses of a planned run that are due. counted is true if the aggregates already
+// have the run's unit counts.
+func (k Keeper) storeDueLooks(ctx context.Context, events eventsql.Scope, e experiment.Experiment, counted bool) error {
+	known, err := readLooks(ctx, events.Tx, e)
 	if err != nil || e.PlannedUnits == 0 {
-		return nil, err
+		return err
 	}
-	events := keeping(e, has.breakdown, v).events
-	has.Look = stored.Look
-	if same, err := newScope(e, has.breakdown).text(); err != nil || same != has.scope {
-		return events.Look(ctx, e)
+	now := time.Now()
+	if k.Now != nil {
+		now = k.Now()
 	}
-	counts, err := (&Sums{events: events}).Counts(ctx)
-	if due := analysis.LookDue(e, counts); err != nil || due == 0 || stored.Look != nil && due <= stored.Look.No {
-		return stored.Look, err
+	if counted {
+		counts, err := (&Sums{events: events}).Counts(ctx)
+		if err != nil || !looksAreDue(e, known, counts, now) {
+			return err
+		}
 	}
-	return events.Look(ctx, e)
+	return refreshLooks(ctx, events, e, known, now)
 }
 
-// listed is a run whose sums are kept: what they are for, and what is asked for.
-type listed struct {
-	scope string
+// trackedRun is a run with incremental aggregates: their stored spec, and the breakdown that is requested.
+type trackedRun struct {
+	spec string
 	breakdown
 }
 
@@ -158,10 +162,10 @@ LEFT JOIN kept_breakdown USING (run_id)
 WHERE NOT frozen
 GROUP BY run_id`
 
-func (k Keeper) runs(ctx context.Context) (map[int32]listed, error) {
-	var runs map[int32]listed
+func (k Keeper) listRuns(ctx context.Context) (map[int32]trackedRun, error) {
+	var runs map[int32]trackedRun
 	err := k.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		runs = map[int32]listed{}
+		runs = map[int32]trackedRun{}
 		rows, err := c.Query(ctx, runsSQL)
 		if err != nil {
 			return err
@@ -174,7 +178,7 @@ func (k Keeper) runs(ctx context.Context) (map[int32]listed, error) {
 		}
 		all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[found])
 		for _, f := range all {
-			runs[f.Run] = listed{f.Scope, breakdown{By: f.By, Days: f.Days}}
+			runs[f.Run] = trackedRun{f.Scope, breakdown{By: f.By, Days: f.Days}}
 		}
 		return err
 	})
@@ -184,43 +188,42 @@ func (k Keeper) runs(ctx context.Context) (map[int32]listed, error) {
 	return runs, nil
 }
 
-// beginSQL lets one work at a time. What is worked out can be so again, and is worth no wait for
-// a standby.
+// beginSQL takes the lock that serializes all changes to the aggregates. Commits do not wait for a standby, because
+// aggregates can be recomputed.
 const beginSQL = `
 SELECT pg_advisory_xact_lock(` + dblock.Sums + `), set_config('synchronous_commit', 'local', true), set_config('work_mem', '64MB', true),
 	set_config('plan_cache_mode', 'force_custom_plan', true)`
 
-// moment is what a transaction has to know first.
-type moment struct {
+// txState is the state that a transaction reads after it has taken the lock.
+type txState struct {
 	eventsql.View
 
-	frozen []int32 // runs of which nothing is worked out any more, perhaps since they were listed
+	frozen []int32 // IDs of the frozen runs, which may have been frozen since the runs were listed
 }
 
-func begin(ctx context.Context, tx pgx.Tx) (now moment, err error) {
-	now.Tx = tx
+func lockAndReadState(ctx context.Context, tx pgx.Tx) (state txState, err error) {
+	state.Tx = tx
 	if _, err := tx.Exec(ctx, beginSQL); err != nil {
-		return now, err
+		return state, err
 	}
-	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM alias), ARRAY(SELECT run_id FROM kept_run WHERE frozen)`).Scan(&now.Aliased, &now.frozen)
-	return now, err
+	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM alias), ARRAY(SELECT run_id FROM kept_run WHERE frozen)`).Scan(&state.Aliased, &state.frozen)
+	return state, err
 }
 
-// do runs fn in a transaction of its own.
-func (k Keeper) do(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx, now moment) error) error {
-	return k.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error {
-			now, err := begin(ctx, tx)
-			if err != nil {
-				return err
-			}
-			return fn(ctx, tx, now)
-		})
+// inLockedTx runs fn in a new transaction that holds the aggregates lock.
+func (k Keeper) inLockedTx(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx, state txState) error) error {
+	return pgtx.Write(ctx, k.DB, func(ctx context.Context, tx pgx.Tx) error {
+		state, err := lockAndReadState(ctx, tx)
+		if err != nil {
+			return err
+		}
+		return fn(ctx, tx, state)
 	})
 }
 
-// close freezes the sums of a run that is archived or has a successor: they need no upkeep then.
-func (k Keeper) close(ctx context.Context, run int32, all []experiment.Experiment) error {
+// retireRun freezes the aggregates of a run that is archived or superseded, so that they need no more maintenance. It
+// drops the aggregates of a run that it cannot find.
+func (k Keeper) retireRun(ctx context.Context, run int32, all []experiment.Experiment) error {
 	runs, err := AllRuns(ctx, k.Past, all)
 	if err != nil {
 		return err
@@ -228,20 +231,20 @@ func (k Keeper) close(ctx context.Context, run int32, all []experiment.Experimen
 	if i := slices.IndexFunc(runs, func(e experiment.Experiment) bool { return e.Run.ID == run }); i >= 0 {
 		return Freeze(ctx, k.DB, runs[i], runs[i].Run.StartedAt)
 	}
-	return k.drop(ctx, run)
+	return k.dropRun(ctx, run)
 }
 
-func (k Keeper) drop(ctx context.Context, run int32) error {
-	return k.do(ctx, func(ctx context.Context, tx pgx.Tx, now moment) error {
-		if slices.Contains(now.frozen, run) {
+func (k Keeper) dropRun(ctx context.Context, run int32) error {
+	return k.inLockedTx(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
+		if slices.Contains(state.frozen, run) {
 			return nil
 		}
-		return empty(ctx, tx, run, "kept_run", "kept_breakdown")
+		return deleteAggregates(ctx, tx, run, "kept_run", "kept_breakdown")
 	})
 }
 
-// empty removes the sums of a run, and what else there is of it.
-func empty(ctx context.Context, tx pgx.Tx, run int32, also ...string) error {
+// deleteAggregates deletes the aggregates of a run, and the run's rows in the additional tables.
+func deleteAggregates(ctx context.Context, tx pgx.Tx, run int32, also ...string) error {
 	for _, table := range append(also, "kept_unit", "kept_total", "kept_count", "kept_sum", "kept_check") {
 		if _, err := tx.Exec(ctx, `DELETE FROM `+table+` WHERE run_id = $1`, run); err != nil {
 			return err
@@ -250,13 +253,13 @@ func empty(ctx context.Context, tx pgx.Tx, run int32, also ...string) error {
 	return nil
 }
 
-// build works out all sums of a run.
+// build computes all aggregates of a run from raw events.
 func (k Keeper) build(ctx context.Context, e experiment.Experiment, by breakdown, wanted string) error {
-	if err := k.settle(ctx); err != nil {
+	if err := k.waitForOpenTransactions(ctx); err != nil {
 		return err
 	}
-	return k.do(ctx, func(ctx context.Context, tx pgx.Tx, now moment) error {
-		if slices.Contains(now.frozen, e.Run.ID) {
+	return k.inLockedTx(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
+		if slices.Contains(state.frozen, e.Run.ID) {
 			return nil
 		}
 		var through time.Time
@@ -266,13 +269,13 @@ func (k Keeper) build(ctx context.Context, e experiment.Experiment, by breakdown
 		if _, err := tx.Exec(ctx, forgetTouchedSQL, e.Run.ID); err != nil {
 			return err
 		}
-		if err := keeping(e, by, now.View).addAll(ctx); err != nil {
+		if err := newAggregator(e, by, state.View).rebuildAll(ctx); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, `ANALYZE kept_unit, kept_total`); err != nil { // by itself PostgreSQL does so up to a minute later
+		if _, err := tx.Exec(ctx, `ANALYZE kept_unit, kept_total`); err != nil { // autovacuum would do this only up to a minute later
 			return err
 		}
-		if err := recheck(ctx, now.View, e, by.Strata); err != nil {
+		if err := refreshChecks(ctx, state.View, e, by.Strata); err != nil {
 			return err
 		}
 		_, err := tx.Exec(ctx, `UPDATE kept_run SET scope = $2, through = $3 WHERE run_id = $1`, e.Run.ID, wanted, through)
@@ -280,9 +283,9 @@ func (k Keeper) build(ctx context.Context, e experiment.Experiment, by breakdown
 	})
 }
 
-// settle waits for all that may have been written by somebody who did not know yet that a run is
-// kept, and so told nobody.
-func (k Keeper) settle(ctx context.Context) error {
+// waitForOpenTransactions waits for the transactions that are in progress to end. They may have started before the run
+// was registered, in which case their writes are not recorded in the touched table.
+func (k Keeper) waitForOpenTransactions(ctx context.Context) error {
 	var next string
 	return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (over bool, err error) {
 		err = k.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
@@ -295,28 +298,28 @@ func (k Keeper) settle(ctx context.Context) error {
 	})
 }
 
-// catchUp works out anew what changed since. It reports whether there is more.
-func (k Keeper) catchUp(ctx context.Context, runs map[int32]listed, current map[int32]experiment.Experiment) (more bool, err error) {
-	err = k.doAtPlace(ctx, func(ctx context.Context, tx pgx.Tx, now moment) error {
+// catchUp updates the aggregates for one batch of touched units. It reports whether more changes are waiting.
+func (k Keeper) catchUp(ctx context.Context, runs map[int32]trackedRun, current map[int32]experiment.Experiment) (more bool, err error) {
+	err = k.inLockedTxAtOffset(ctx, func(ctx context.Context, tx pgx.Tx, state txState) error {
 		var through time.Time
 		if err := tx.QueryRow(ctx, `SELECT now()`).Scan(&through); err != nil {
 			return err
 		}
-		if err := checkListed(ctx, tx, runs); err != nil {
+		if err := checkRunsUnchanged(ctx, tx, runs); err != nil {
 			return err
 		}
 		touched, n, err := takeTouched(ctx, tx)
 		if err != nil {
 			return err
 		}
-		more = n == touches
+		more = n == touchedBatchSize
 		for _, run := range slices.Sorted(maps.Keys(runs)) {
-			if slices.Contains(now.frozen, run) {
+			if slices.Contains(state.frozen, run) {
 				continue
 			}
-			err := keeping(current[run], runs[run].breakdown, now.View).update(ctx, touched)
+			err := newAggregator(current[run], runs[run].breakdown, state.View).update(ctx, touched)
 			if err == nil && n > 0 && !more {
-				err = recheck(ctx, now.View, current[run], runs[run].Strata)
+				err = refreshChecks(ctx, state.View, current[run], runs[run].Strata)
 			}
 			if err != nil {
 				return fmt.Errorf("experiment %q: %w", current[run].Key, err)
@@ -325,25 +328,25 @@ func (k Keeper) catchUp(ctx context.Context, runs map[int32]listed, current map[
 		if more {
 			return nil
 		}
-		return caughtUp(ctx, tx, through, now)
+		return markCaughtUp(ctx, tx, through, state)
 	})
 	return more, err
 }
 
-// caughtUp notes that the sums have all that was there at a moment.
-func caughtUp(ctx context.Context, tx pgx.Tx, through time.Time, now moment) error {
+// markCaughtUp records that the aggregates include everything that was committed before through.
+func markCaughtUp(ctx context.Context, tx pgx.Tx, through time.Time, state txState) error {
 	if _, err := tx.Exec(ctx, `UPDATE kept_run SET through = $1 WHERE scope <> '' AND NOT frozen`, through); err != nil {
 		return err
 	}
-	return keepPlace(ctx, tx, through, now.Place)
+	return storeOffset(ctx, tx, through, state.Place)
 }
 
-// checkListed fails if another node has worked out sums that are not listed so: they would miss what
-// is taken from touched.
-func checkListed(ctx context.Context, tx pgx.Tx, runs map[int32]listed) error {
+// checkRunsUnchanged fails if another node has built aggregates that are not in runs. Those aggregates would miss the
+// changes that this transaction removes from the touched table.
+func checkRunsUnchanged(ctx context.Context, tx pgx.Tx, runs map[int32]trackedRun) error {
 	ids, scopes := make([]int32, 0, len(runs)), make([]string, 0, len(runs))
 	for id, l := range runs {
-		ids, scopes = append(ids, id), append(scopes, l.scope)
+		ids, scopes = append(ids, id), append(scopes, l.spec)
 	}
 	var other bool
 	err := tx.QueryRow(ctx, `

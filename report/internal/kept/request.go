@@ -12,46 +12,51 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// maxBreakdowns bounds those that are kept of one run.
+// maxBreakdowns is the maximum number of breakdowns that are aggregated for one run.
 const maxBreakdowns = 10
 
 const (
-	keepSQL = `
+	registerRunSQL = `
 WITH run AS (INSERT INTO kept_run (run_id, scope, through) VALUES ($1, '', now()) ON CONFLICT DO NOTHING)
 INSERT INTO kept_breakdown (run_id, property, days)
 SELECT $1, $2, $3 WHERE ($2 <> '' OR $3 > 0) AND $4 > (SELECT count(*) FROM kept_breakdown WHERE run_id = $1)
 ON CONFLICT DO NOTHING`
 
-	afreshSQL = `
-WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1)
+	rebuildSQL = `
+WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1),
+	reopened AS (DELETE FROM interim_analysis WHERE run_id = $1 AND NOT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen))
 UPDATE kept_run SET scope = '' WHERE run_id = $1 AND NOT frozen`
 )
 
-// Request has the sums of a run kept from now on, with the breakdown that by asks for.
+// Request registers a run for incremental aggregation, with the breakdown that by specifies.
 func Request(ctx context.Context, db Writer, run int32, by content.Settings) error {
-	return write(ctx, db, keepSQL, run, by.By, by.Days, maxBreakdowns)
+	return execDetached(ctx, db, registerRunSQL, run, by.By, by.Days, maxBreakdowns)
 }
 
-// Serves reports whether kept sums can be what a report with these settings is made of.
-func Serves(by content.Settings) bool { return readsEvents(by) == "" }
+// Serves reports whether aggregates can serve a report with these settings.
+func Serves(by content.Settings) bool { return unsupportedSetting(by) == "" }
 
-// Has reports whether any sums of a run were worked out.
+// Has reports whether a run's aggregates have been built.
 func Has(ctx context.Context, c *pgx.Conn, run int32) (has bool, err error) {
 	err = c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND scope <> '')`, run).Scan(&has)
 	return has, err
 }
 
-// IsAskedFor reports whether the sums of a run are to be kept, as they are once it is large.
+// IsAskedFor reports whether a run is registered for incremental aggregation, which happens once the run is large.
 func IsAskedFor(ctx context.Context, c *pgx.Conn, run int32) (asked bool, err error) {
 	err = c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM kept_run WHERE run_id = $1)`, run).Scan(&asked)
 	return asked, err
 }
 
-// Rebuild has the sums of a run worked out anew, without breakdowns.
-func Rebuild(ctx context.Context, db Writer, run int32) error { return write(ctx, db, afreshSQL, run) }
+// Rebuild requests that a run's aggregates be recomputed, without breakdowns, and that its interim analyses be
+// evaluated again.
+func Rebuild(ctx context.Context, db Writer, run int32) error {
+	return execDetached(ctx, db, rebuildSQL, run)
+}
 
-// write changes which sums are kept, also for somebody who has given up. Without db none are.
-func write(ctx context.Context, db Writer, sql string, args ...any) error {
+// execDetached runs a statement with a short timeout of its own, even if ctx is already canceled. It does nothing if db
+// is nil.
+func execDetached(ctx context.Context, db Writer, sql string, args ...any) error {
 	if db == nil {
 		return nil
 	}
@@ -67,7 +72,7 @@ func write(ctx context.Context, db Writer, sql string, args ...any) error {
 	return nil
 }
 
-// Preview says whether the sums for a report with these settings are kept, or will be.
+// Preview reports whether the aggregates for a report with these settings exist, are being built, or could be built.
 func Preview(ctx context.Context, c *pgx.Conn, run int32, by content.Settings) (out content.Preview, err error) {
 	var text string
 	var frozen bool
@@ -82,7 +87,7 @@ GROUP BY k.run_id`, run, by.By, by.Days).Scan(&text, &frozen, &asked, &out.Asked
 	} else if err != nil {
 		return out, fmt.Errorf("look for kept sums: %w", err)
 	}
-	has, err := parseScope(text)
+	has, err := parseSpec(text)
 	out.Large, out.Keepable = true, Serves(by) && !frozen && (out.Asked || asked < maxBreakdowns)
 	out.Kept = Serves(by) && text != "" && (by.By == "" || slices.Contains(has.By, by.By)) && by.Days <= has.Days
 	out.Asked = out.Asked && out.Keepable && !out.Kept

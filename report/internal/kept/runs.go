@@ -6,12 +6,12 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Past knows all versions of an experiment, the first one first.
+// Past returns the version history of an experiment, oldest first.
 type Past interface {
 	Versions(ctx context.Context, key string) ([]experiment.Version, error)
 }
 
-// EarlierRuns returns e as each run before its current one ended. Without past there are none.
+// EarlierRuns returns e as it was at the end of each of its earlier runs. It returns nil if past is nil.
 func EarlierRuns(ctx context.Context, past Past, e experiment.Experiment) ([]experiment.Experiment, error) {
 	if past == nil || e.Run == nil || e.Run.No == 1 {
 		return nil, nil
@@ -20,7 +20,7 @@ func EarlierRuns(ctx context.Context, past Past, e experiment.Experiment) ([]exp
 	return experiment.EarlierRuns(versions), err
 }
 
-// AllRuns returns each run of some experiments as one.
+// AllRuns returns one Experiment for each run, past or current, of the given experiments.
 func AllRuns(ctx context.Context, past Past, all []experiment.Experiment) ([]experiment.Experiment, error) {
 	var out []experiment.Experiment
 	for _, e := range all {
@@ -35,7 +35,8 @@ func AllRuns(ctx context.Context, past Past, all []experiment.Experiment) ([]exp
 	return out, nil
 }
 
-// IsClosed reports whether nobody can go on with the run of e, nor change its metrics.
+// IsClosed reports whether e's run is archived or superseded, so that it cannot be resumed and its metrics cannot
+// change.
 func IsClosed(e experiment.Experiment) bool {
 	return e.State == experiment.StateArchived || e.Run.Superseded
 }

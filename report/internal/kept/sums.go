@@ -18,61 +18,62 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// Sums are sums that are kept up in steps: of a run, or of a part of it. They are an analysis.Source.
+// Sums reads the incremental aggregates of a run, or of one of its segments or days. It implements analysis.Source.
 type Sums struct {
-	events  eventsql.Scope  // the same units, for what no sums are kept of
-	Through time.Time       // they have all that was committed before
-	Place   *pipeline.Place // of just what they have; nil if that is none
+	events  eventsql.Scope  // the same units on raw events, for metrics without aggregates
+	Through time.Time       // the aggregates include everything committed before this time
+	Place   *pipeline.Place // the export offset that matches the aggregates exactly; nil if there is none
 
-	property string   // empty: all units
-	values   []string // of the property
-	day      int      // since the exposure, from 1 on; 0: all
+	property string   // the property of the segment; empty means all units
+	values   []string // the property's values in the segment
+	day      int      // day after exposure, counted from 1; 0 means all days
 
-	Gone    bool // the events were moved out, and the sums are frozen
-	scope   scope
-	defined []experiment.Metric // as the experiment has them now
+	Gone    bool // the raw events were archived, and the aggregates are frozen
+	spec    aggregateSpec
+	defined []experiment.Metric // the experiment's current metric definitions
 }
 
-// Read returns nil if nothing is kept for these settings, and an *experiment.InvalidError if
-// there is nothing else for them.
+// Read returns the aggregates of e's run, or nil if they cannot serve these settings and the caller must read raw
+// events. It returns an *experiment.InvalidError if those raw events have been archived.
 func Read(ctx context.Context, v eventsql.View, e experiment.Experiment, strata analysis.Strata, by content.Settings) (*Sums, error) {
 	k := Sums{defined: analysis.MetricsOf(e)}
 	var has string
 	var frozen bool
 	err := v.Tx.QueryRow(ctx, `SELECT scope, through, frozen FROM kept_run WHERE run_id = $1`, e.Run.ID).Scan(&has, &k.Through, &frozen)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return nil, movedOut(ctx, v.Tx, e)
+		return nil, checkEventsPresent(ctx, v, e)
 	} else if err != nil {
 		return nil, fmt.Errorf("look for kept sums: %w", err)
 	}
-	if k.scope, err = parseScope(has); err != nil {
+	if k.spec, err = parseSpec(has); err != nil {
 		return nil, err
 	}
-	k.events = eventsql.NewScope(v, *e.Run, by, k.Through).Stratified(k.scope.Strata)
+	k.events = eventsql.NewScope(v, *e.Run, by, k.Through).Stratified(k.spec.Strata)
 	if frozen {
-		return k.frozen(ctx, e, by)
+		return k.readFrozen(ctx, e, by)
 	}
-	wanted := newScope(e, k.scope.breakdown)
+	wanted := newSpec(e, k.spec.breakdown)
 	wanted.Strata = strata
-	if k.scope.Form > 1 && k.scope.Form < form { // they serve until the keeper's node is upgraded too, and has worked them out anew
-		wanted.Form = k.scope.Form
+	if k.spec.Form > 1 && k.spec.Form < currentForm { // older aggregates stay in use until the Keeper's node is upgraded and rebuilds them
+		wanted.Form = k.spec.Form
 	}
-	want, err := wanted.text()
+	want, err := wanted.encode()
 	if err != nil {
 		return nil, err
 	}
-	if has != want || readsEvents(by) != "" || by.By != "" && !slices.Contains(k.scope.By, by.By) || by.Days > k.scope.Days {
-		return nil, movedOut(ctx, v.Tx, e)
+	if has != want || unsupportedSetting(by) != "" || by.By != "" && !slices.Contains(k.spec.By, by.By) || by.Days > k.spec.Days {
+		return nil, checkEventsPresent(ctx, v, e)
 	}
 	if v.Place != nil {
-		k.Place, err = placeOf(ctx, v.Tx, k.Through)
+		k.Place, err = readOffset(ctx, v.Tx, k.Through)
 	}
 	return &k, err
 }
 
-// Metrics returns those that the sums are of: of a frozen run as they were then.
+// Metrics returns the metrics that the aggregates cover. For a frozen run, these are the metrics at the time of
+// freezing.
 func (k *Sums) Metrics() []experiment.Metric {
-	out := slices.Clone(k.scope.Metrics)
+	out := slices.Clone(k.spec.Metrics)
 	for _, m := range k.defined {
 		if i := slices.IndexFunc(out, func(o experiment.Metric) bool { return reflect.DeepEqual(o, m.Bare()) }); i >= 0 {
 			out[i] = m
@@ -82,13 +83,10 @@ func (k *Sums) Metrics() []experiment.Metric {
 }
 
 // Strata implements analysis.Source.
-func (k *Sums) Strata() analysis.Strata { return k.scope.Strata }
+func (k *Sums) Strata() analysis.Strata { return k.spec.Strata }
 
-// Look returns the last one of a planned run, as it was when it was reached.
-func (k *Sums) Look() *analysis.Look { return k.scope.Look }
-
-// Unstratified reports whether an earlier release worked the sums out, which knew no strata.
-func (k *Sums) Unstratified() bool { return k.scope.Form < 4 }
+// Unstratified reports whether the aggregates were computed by an earlier release that did not support strata.
+func (k *Sums) Unstratified() bool { return k.spec.Form < 4 }
 
 // Segments implements analysis.Source.
 func (k *Sums) Segments(ctx context.Context, property string) ([]analysis.Segment, error) {
@@ -115,8 +113,8 @@ func (k *Sums) OnDay(day int) analysis.Source {
 	return &part
 }
 
-// partSQL is true for the sums of the part that k is of.
-func (k *Sums) partSQL(q *eventsql.Query) string {
+// subsetSQL returns a condition that selects the aggregate rows of k's run and segment.
+func (k *Sums) subsetSQL(q *eventsql.Query) string {
 	sql := `run_id = $1::integer AND property = ` + q.Arg(k.property, "text")
 	if k.property != "" {
 		sql += ` AND segment = ANY (` + q.Arg(k.values, "text[]") + `)`
@@ -124,7 +122,7 @@ func (k *Sums) partSQL(q *eventsql.Query) string {
 	return sql
 }
 
-// segmentSQL is true for the units of that part.
+// segmentSQL returns a condition that selects the units of k's segment.
 func (k *Sums) segmentSQL(q *eventsql.Query) string {
 	return `segments ->> ` + q.Arg(k.property, "text") + ` = ANY (` + q.Arg(k.values, "text[]") + `)`
 }
@@ -136,7 +134,7 @@ func (k *Sums) Counts(ctx context.Context) ([]analysis.Count, error) {
 SELECT treatment, version, sum(assigned)::bigint AS assigned, sum(exposed)::bigint AS exposed, sum(late)::bigint AS late,
 	sum(conflicting)::bigint AS conflicting, sum(excluded)::bigint AS excluded
 FROM kept_count
-WHERE `+k.partSQL(q)+`
+WHERE `+k.subsetSQL(q)+`
 GROUP BY treatment, version`)
 }
 
@@ -148,33 +146,33 @@ func (k *Sums) Mature(ctx context.Context, window time.Duration) ([]analysis.Cou
 	q := k.events.Query()
 	return eventsql.Collect[analysis.Count](ctx, q, "count units whose window has ended", `
 SELECT treatment, version, sum(exposed)::bigint AS exposed FROM kept_count
-WHERE `+k.partSQL(q)+` AND hour < `+q.Arg(k.events.Closed(window), "timestamptz")+`
+WHERE `+k.subsetSQL(q)+` AND hour < `+q.Arg(k.events.Closed(window), "timestamptz")+`
 GROUP BY treatment, version`)
 }
 
-// no returns the number of a metric in the tables.
-func (k *Sums) no(q *eventsql.Query, m experiment.Metric) string {
-	place := slices.IndexFunc(k.scope.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key })
-	return q.Arg(place+k.day*len(k.scope.Metrics), "smallint")
+// metricNoSQL returns a placeholder for the number under which m is stored for k's day.
+func (k *Sums) metricNoSQL(q *eventsql.Query, m experiment.Metric) string {
+	index := slices.IndexFunc(k.spec.Metrics, func(o experiment.Metric) bool { return o.Key == m.Key })
+	return q.Arg(index+k.day*len(k.spec.Metrics), "smallint")
 }
 
-// Quantile implements analysis.Source. No sums can be kept of one.
+// Quantile implements analysis.Source. It reads raw events, because quantiles cannot be aggregated incrementally.
 func (k *Sums) Quantile(ctx context.Context, m experiment.Metric, treatment int16) (stats.QuantilePoints, int64, error) {
 	return k.events.Quantile(ctx, m, treatment)
 }
 
 // Caps implements analysis.Source.
 func (k *Sums) Caps(ctx context.Context, m experiment.Metric, exposed int64) (analysis.Caps, error) {
-	if !keepable(m) {
+	if !isAggregatable(m) {
 		return k.events.Caps(ctx, m, exposed)
 	}
 	q := k.events.Query()
 	return eventsql.ReadCaps(ctx, q, k.totalsSQL(q, m), m, exposed)
 }
 
-// totalsSQL reads what eventsql.UnitsSQL came to.
+// totalsSQL selects the stored per-unit totals, which correspond to the rows of eventsql.UnitsSQL.
 func (k *Sums) totalsSQL(q *eventsql.Query, m experiment.Metric) string {
-	sql := `SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = ` + k.no(q, m)
+	sql := `SELECT * FROM kept_total WHERE run_id = $1::integer AND metric = ` + k.metricNoSQL(q, m)
 	if k.property != "" {
 		sql += ` AND ` + k.segmentSQL(q)
 	}
@@ -184,18 +182,18 @@ func (k *Sums) totalsSQL(q *eventsql.Query, m experiment.Metric) string {
 	return sql
 }
 
-// Sums implements analysis.Source. Caps that are not fixed are no part of what is kept: their
-// effect comes from the few units that are above them.
+// Sums implements analysis.Source. Quantile caps are not part of the stored aggregates. They are applied at read time,
+// from the totals of the few units that exceed them.
 func (k *Sums) Sums(ctx context.Context, m experiment.Metric, caps analysis.Caps) ([]analysis.SumsRow, error) {
-	if !keepable(m) {
+	if !isAggregatable(m) {
 		return k.events.Sums(ctx, m, caps)
 	}
 	q := k.events.Query()
 	paired := `sum(paired)::text`
-	if k.scope.Form < 5 {
+	if k.spec.Form < 5 {
 		paired = `''`
 	}
-	var before *time.Time // nil: all
+	var before *time.Time // nil means no cutoff
 	if analysis.WaitsForWindow(m) {
 		before = new(k.events.Closed(analysis.Hours(m.Window.ToHours)))
 	}
@@ -209,14 +207,15 @@ FROM (
 	SELECT treatment, currency, counted, converted, capped, sum, squares, others, alone, other, other_squares, products, paired,
 		`+eventsql.EachTally(`@`)+`
 	FROM kept_sum
-	WHERE `+k.partSQL(q)+` AND metric = `+k.no(q, m)+` AND hour < coalesce(`+q.Arg(before, "timestamptz")+`, 'infinity')`+
-		k.cutSQL(q, m, caps)+`
+	WHERE `+k.subsetSQL(q)+` AND metric = `+k.metricNoSQL(q, m)+` AND hour < coalesce(`+q.Arg(before, "timestamptz")+`, 'infinity')`+
+		k.capCorrectionSQL(q, m, caps)+`
 ) part
 GROUP BY treatment, currency`)
 }
 
-// cutSQL adds to the rows of Sums what caps take off them.
-func (k *Sums) cutSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps) string {
+// capCorrectionSQL returns a UNION ALL branch for Sums that subtracts the amounts by which units exceed their quantile
+// cap.
+func (k *Sums) capCorrectionSQL(q *eventsql.Query, m experiment.Metric, caps analysis.Caps) string {
 	if m.CapQuantile == 0 || len(caps) == 0 {
 		return ""
 	}

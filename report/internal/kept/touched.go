@@ -11,15 +11,16 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// touches bounds one transaction.
-const touches = 20_000
+// touchedBatchSize is the maximum number of rows of the touched table that one transaction processes.
+const touchedBatchSize = 20_000
 
-// unitsOf are the units of which something changed, by the type of event, which is empty if it
-// was something else.
-type unitsOf map[string][][16]byte
+// touchedUnits holds the keys of the units whose data changed, by event type. The empty type stands for changes other
+// than events, such as assignments.
+type touchedUnits map[string][][16]byte
 
-// forgetTouchedSQL comes before all sums of a run are worked out, which then have these changes. What
-// concerns no other run would be worked out once more for nothing: after an import, for half an hour.
+// forgetTouchedSQL runs before a full build of a run's aggregates, which includes all pending changes. It deletes the
+// pending changes that affect no other run. Otherwise they would be processed again, which can take half an hour after
+// an import.
 const forgetTouchedSQL = `
 WITH other AS (SELECT run_id FROM kept_run WHERE run_id <> $1 AND scope <> '' AND NOT frozen)
 DELETE FROM touched t
@@ -28,14 +29,14 @@ WHERE NOT EXISTS (SELECT FROM kept_unit k WHERE k.unit_key = t.unit_key AND k.ru
 	AND NOT EXISTS (SELECT FROM alias m WHERE m.unit_key = t.unit_key)
 	AND NOT EXISTS (SELECT FROM alias m WHERE m.person = t.unit_key)`
 
-// takeTouched also returns how many rows there were.
-func takeTouched(ctx context.Context, tx pgx.Tx) (touched unitsOf, n int, err error) {
-	touched = unitsOf{}
+// takeTouched removes a batch of rows from the touched table. It returns their units and the number of rows.
+func takeTouched(ctx context.Context, tx pgx.Tx) (touched touchedUnits, n int, err error) {
+	touched = touchedUnits{}
 	rows, err := tx.Query(ctx, `
 WITH taken AS (
 	DELETE FROM touched WHERE ctid = ANY (ARRAY(SELECT ctid FROM touched LIMIT $1)) RETURNING unit_key, type
 )
-SELECT t.unit_key, t.type, m.person FROM taken t LEFT JOIN alias m ON m.unit_key = t.unit_key`, touches)
+SELECT t.unit_key, t.type, m.person FROM taken t LEFT JOIN alias m ON m.unit_key = t.unit_key`, touchedBatchSize)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -54,8 +55,8 @@ SELECT t.unit_key, t.type, m.person FROM taken t LEFT JOIN alias m ON m.unit_key
 	return touched, len(all), err
 }
 
-// by returns the units whose value of m may have changed, each once.
-func (t unitsOf) by(m experiment.Metric) [][16]byte {
+// forMetric returns the distinct units whose value of m may have changed.
+func (t touchedUnits) forMetric(m experiment.Metric) [][16]byte {
 	events := []string{"", m.Event}
 	if m.Per != "" {
 		events = append(events, m.Per)
@@ -64,10 +65,10 @@ func (t unitsOf) by(m experiment.Metric) [][16]byte {
 		events = append(events, *m.Steps...)
 	}
 	slices.Sort(events)
-	return t.once(slices.Compact(events)...)
+	return t.distinct(slices.Compact(events)...)
 }
 
-func (t unitsOf) once(events ...string) [][16]byte {
+func (t touchedUnits) distinct(events ...string) [][16]byte {
 	seen := map[[16]byte]bool{}
 	for _, event := range events {
 		for _, unit := range t[event] {
@@ -77,48 +78,48 @@ func (t unitsOf) once(events ...string) [][16]byte {
 	return slices.Collect(maps.Keys(seen))
 }
 
-// update works out anew what touched units come to.
-func (u upkeep) update(ctx context.Context, touched unitsOf) error {
-	touched, err := u.concerning(ctx, touched)
+// update recomputes the totals of the touched units and applies the differences to the aggregates.
+func (a aggregator) update(ctx context.Context, touched touchedUnits) error {
+	touched, err := a.filterTouched(ctx, touched)
 	if err != nil {
 		return err
 	}
-	moved, err := u.moved(ctx, touched)
+	moved, err := a.unitsWithChangedSegment(ctx, touched)
 	if err != nil {
 		return err
 	}
 	touched[""] = append(moved, touched[""]...)
-	if u.events.Only = touched.once(""); len(u.events.Only) > 0 {
-		if err := u.takeMembers(ctx); err != nil {
+	if a.events.Only = touched.distinct(""); len(a.events.Only) > 0 {
+		if err := a.removeMembers(ctx); err != nil {
 			return err
 		}
-		if err := u.addMembers(ctx); err != nil {
+		if err := a.addMembers(ctx); err != nil {
 			return err
 		}
 	}
-	for no, m := range u.metrics {
-		if u.events.Only = touched.by(m); len(u.events.Only) == 0 || !keepable(m) {
+	for no, m := range a.metrics {
+		if a.events.Only = touched.forMetric(m); len(a.events.Only) == 0 || !isAggregatable(m) {
 			continue
 		}
-		if err := u.takeUnits(ctx, no, m); err != nil {
+		if err := a.removeTotals(ctx, no, m); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
-		if err := u.addUnits(ctx, no, m); err != nil {
+		if err := a.addTotals(ctx, no, m); err != nil {
 			return fmt.Errorf("metric %q: %w", m.Key, err)
 		}
 	}
 	return nil
 }
 
-// concerning leaves out the units of which only events have come and that are not in the run: next
-// to a large import, nearly all.
-func (u upkeep) concerning(ctx context.Context, touched unitsOf) (unitsOf, error) {
-	all, out := touched.once(slices.Collect(maps.Keys(touched))...), unitsOf{"": touched[""]}
+// filterTouched drops the units that only have new events and are not enrolled in the run. After a large import, that
+// is nearly all units.
+func (a aggregator) filterTouched(ctx context.Context, touched touchedUnits) (touchedUnits, error) {
+	all, out := touched.distinct(slices.Collect(maps.Keys(touched))...), touchedUnits{"": touched[""]}
 	if len(all) == 0 {
 		return out, nil
 	}
 	var members [][16]byte
-	err := u.events.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]))`, u.events.Run, all).Scan(&members)
+	err := a.events.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT unit_key FROM kept_unit WHERE run_id = $1 AND unit_key = ANY ($2::uuid[]))`, a.events.Run, all).Scan(&members)
 	in := make(map[[16]byte]bool, len(members))
 	for _, unit := range members {
 		in[unit] = true
@@ -131,15 +132,15 @@ func (u upkeep) concerning(ctx context.Context, touched unitsOf) (unitsOf, error
 	return out, err
 }
 
-// moved returns the units that are in other segments now, because of any event.
-func (u upkeep) moved(ctx context.Context, touched unitsOf) ([][16]byte, error) {
-	u.events.Only = touched.once(slices.Collect(maps.Keys(touched))...)
-	if len(u.By) == 0 || len(u.events.Only) == 0 {
+// unitsWithChangedSegment returns the touched units whose segment has changed, which an event of any type can cause.
+func (a aggregator) unitsWithChangedSegment(ctx context.Context, touched touchedUnits) ([][16]byte, error) {
+	a.events.Only = touched.distinct(slices.Collect(maps.Keys(touched))...)
+	if len(a.By) == 0 || len(a.events.Only) == 0 {
 		return nil, nil
 	}
-	q := u.events.Query()
-	members := u.segmentedSQL(q)
-	rows, err := u.events.Tx.Query(ctx, `
+	q := a.events.Query()
+	members := a.segmentedSQL(q)
+	rows, err := a.events.Tx.Query(ctx, `
 SELECT unit_key FROM (`+members+`) now JOIN kept_unit was USING (unit_key)
 WHERE was.run_id = $1::integer AND was.segments IS DISTINCT FROM now.segments`, q.Args...)
 	if err != nil {

@@ -12,19 +12,19 @@ import (
 	"github.com/xpd-platform/xpd/stats"
 )
 
-// What is taken where nobody says anything else.
+// Defaults for omitted query values.
 const (
-	usualPower  = 0.8
-	usualBefore = 14  // days
-	exampleTie  = 0.5 // correlation with what units did in them
+	defaultPower        = 0.8
+	defaultBaselineDays = 14  // days of pre-exposure data for CUPED
+	defaultCorrelation  = 0.5 // assumed correlation between a metric and its pre-exposure value
 )
 
-// Answer fills in what q leaves open.
+// Answer runs the power analysis for q. Values that q omits come from p or from the defaults.
 func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
-	if err := p.settle(&q); err != nil {
+	if err := p.fillDesign(&q); err != nil {
 		return content.Power{}, err
 	}
-	seen, known, err := p.traffic(&q)
+	seen, known, err := p.forecastTraffic(&q)
 	if err != nil {
 		return content.Power{}, err
 	}
@@ -32,10 +32,10 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 	if err != nil {
 		return content.Power{}, err
 	}
-	how := p.tie(&q)
+	how := p.fillCorrelation(&q)
 	adjusted := plain
 	adjusted.Correlation = *q.Correlation
-	o := outlook{design: designOf(q, q.Weights), baseline: plain, part: 1, seen: seen}
+	o := calculator{design: designOf(q, q.Weights), baseline: plain, fraction: 1, cumulativeUnits: seen}
 	if p.metric != nil && p.metric.DefinedAs.BaselineDays > 0 {
 		o.baseline = adjusted
 	}
@@ -50,10 +50,10 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 		return content.Power{}, err
 	}
 	if once := out.Plan.FixedHorizon.Units; q.Lift != 0 && once != nil {
-		out.Planned = max(100, int64(math.Ceil(dearer*float64(*once)/100))*100)
+		out.Planned = max(100, int64(math.Ceil(groupSequentialInflation*float64(*once)/100))*100)
 	}
 	for _, days := range []int{7, 14, 28, 56} {
-		after, err := o.after(days)
+		after, err := o.liftsAfter(days)
 		if err != nil {
 			return content.Power{}, err
 		}
@@ -66,8 +66,8 @@ func (p *Precedent) Answer(q content.PowerQuery) (content.Power, error) {
 	return out, nil
 }
 
-// settle chooses a design.
-func (p *Precedent) settle(q *content.PowerQuery) error {
+// fillDesign fills in the weights, the number of goals, the power and the factor levels that q omits.
+func (p *Precedent) fillDesign(q *content.PowerQuery) error {
 	if q.Weights == nil {
 		if q.Weights = []int{1, 1}; p.Key != "" {
 			q.Weights = p.weights()
@@ -82,7 +82,7 @@ func (p *Precedent) settle(q *content.PowerQuery) error {
 			goals++
 		}
 	}
-	q.Goals, q.Power = cmp.Or(q.Goals, goals, 1), cmp.Or(q.Power, usualPower)
+	q.Goals, q.Power = cmp.Or(q.Goals, goals, 1), cmp.Or(q.Power, defaultPower)
 	if q.Levels != nil {
 		return nil
 	}
@@ -103,9 +103,9 @@ func designOf(q content.PowerQuery, weights []int) stats.Design {
 	return d
 }
 
-// traffic returns how many different units will have come by the end of each day, and how many
-// days of them are known.
-func (p *Precedent) traffic(q *content.PowerQuery) (seen []int64, known int, err error) {
+// forecastTraffic returns the expected cumulative number of distinct units at the end of each day, and the number of
+// days that are observed rather than extrapolated.
+func (p *Precedent) forecastTraffic(q *content.PowerQuery) (seen []int64, known int, err error) {
 	if q.UnitsPerDay > 0 {
 		q.Traffic = cmp.Or(q.Traffic, 1)
 		return forecast([]float64{q.UnitsPerDay}, q.Traffic), 0, nil
@@ -113,22 +113,23 @@ func (p *Precedent) traffic(q *content.PowerQuery) (seen []int64, known int, err
 	if len(p.Came) == 0 {
 		return nil, 0, analysis.Invalid("experiment", "no unit has seen its treatment, so that nobody knows how many come: confirm exposures, name another experiment, or say units_per_day")
 	}
-	had := cmp.Or(p.share, 1) // without slots it has what was imported
+	had := cmp.Or(p.share, 1) // a run without slots has only imported units
 	q.Traffic = cmp.Or(q.Traffic, had)
-	came := p.seen()
+	came := p.cumulativeUnits()
 	seen = forecast(came, q.Traffic/had)
-	return slices.Concat(make([]int64, p.wait()), seen)[:longest], len(came), nil
+	return slices.Concat(make([]int64, p.windowDays()), seen)[:maxDays], len(came), nil
 }
 
-// wait is for how many days a unit does not count yet after its exposure.
-func (p *Precedent) wait() int {
+// windowDays returns the number of days after its exposure for which a unit does not count yet.
+func (p *Precedent) windowDays() int {
 	if p.metric == nil || !analysis.WaitsForWindow(*p.metric.DefinedAs) {
 		return 0
 	}
-	return min(longest, int(math.Ceil(p.metric.DefinedAs.Window.ToHours/24)))
+	return min(maxDays, int(math.Ceil(p.metric.DefinedAs.Window.ToHours/24)))
 }
 
-// baseline returns the metric as it is in the control, which q then tells, too.
+// baseline returns the metric's distribution in the control. If the values come from the past experiment, it also
+// records them in q.
 func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 	switch {
 	case q.Rate != nil:
@@ -143,7 +144,7 @@ func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 		return stats.Baseline{}, analysis.Invalid("metric", "%s: %s. Or %s", m.Metric, m.Problem, remedy)
 	}
 	control := m.Results[slices.IndexFunc(p.Treatments, func(t experiment.Treatment) bool { return t.Control })]
-	value, variance := control.Value.Value, control.Variance.Value
+	value, variance := baselineValue(control), control.Variance.Value
 	switch {
 	case !control.Variance.Defined:
 		return stats.Baseline{}, analysis.Invalid("metric", "%s: the control has %d units that count, which is too few to plan with: wait for more, %s", m.Metric, control.Units, remedy)
@@ -159,14 +160,23 @@ func (p *Precedent) baseline(q *content.PowerQuery) (stats.Baseline, error) {
 		}
 		return stats.Baseline{Mean: value, Converts: true}, nil
 	}
-	variance *= p.idle()
+	variance *= p.dilution()
 	q.Mean, q.SD = &value, new(math.Sqrt(variance))
 	return stats.Baseline{Mean: value, Variance: variance}, nil
 }
 
-// idle is how many units come for each one that has a part in the metric. Those without anything
-// to divide by have none in a ratio.
-func (p *Precedent) idle() float64 {
+// baselineValue returns the value of the control that reports show. If the control shares no period
+// with a treatment, it has no weighted value, and its plain value serves.
+func baselineValue(control content.Result) float64 {
+	if shown := control.Shown(); shown.Defined {
+		return shown.Value
+	}
+	return control.Value.Value
+}
+
+// dilution returns the number of exposed units per unit that contributes to the metric. In a ratio metric, units
+// without a denominator do not contribute.
+func (p *Precedent) dilution() float64 {
 	units := int64(0)
 	for _, r := range p.metric.Results {
 		units += r.Units
@@ -174,20 +184,20 @@ func (p *Precedent) idle() float64 {
 	return float64(p.exposed-p.metric.LeftOut.OpenWindow) / float64(units)
 }
 
-// tie fills in by how much the metric hangs together with what units did before, and says where
-// that is from.
-func (p *Precedent) tie(q *content.PowerQuery) string {
+// fillCorrelation fills in the CUPED correlation and baseline days that q omits. It returns a description that says
+// where the correlation comes from.
+func (p *Precedent) fillCorrelation(q *content.PowerQuery) string {
 	from := "an example: name an experiment with such a metric to have it measured"
 	if q.Correlation != nil {
 		from = "as you said"
 	}
-	for _, m := range []*content.Metric{p.metric, p.before} {
+	for _, m := range []*content.Metric{p.metric, p.cupedMetric} {
 		if m == nil || m.DefinedAs.BaselineDays == 0 || q.Correlation != nil {
 			continue
 		}
 		for _, r := range m.Results {
 			if c := r.Comparison; c != nil && c.Adjusted != nil && c.Adjusted.Reduction.Defined {
-				const most = 0.999 // what is the same as before needs no experiment
+				const most = 0.999 // a correlation of 1 would make the sample size 0
 				q.Correlation = new(min(most, math.Sqrt(max(0, c.Adjusted.Reduction.Value))))
 				q.BaselineDays = m.DefinedAs.BaselineDays
 				from = "as measured for " + m.Metric
@@ -196,9 +206,9 @@ func (p *Precedent) tie(q *content.PowerQuery) string {
 		}
 	}
 	if q.Correlation == nil {
-		q.Correlation = new(exampleTie)
+		q.Correlation = new(defaultCorrelation)
 	}
-	q.BaselineDays = cmp.Or(q.BaselineDays, usualBefore)
+	q.BaselineDays = cmp.Or(q.BaselineDays, defaultBaselineDays)
 	text := fmt.Sprintf("Taking account of what units did in the %d days before their exposure (baseline_days), with a correlation of %.2g (%s).",
 		q.BaselineDays, *q.Correlation, from)
 	if q.Rate != nil {
@@ -207,11 +217,11 @@ func (p *Precedent) tie(q *content.PowerQuery) string {
 	return text
 }
 
-// savings compares o with other ways to ask the same.
-func (o outlook) savings(q content.PowerQuery, plain, adjusted stats.Baseline, how string) ([]content.PowerSaving, error) {
-	without, with := o, o
+// savings compares the plans with and without CUPED and, if q has factor levels, with and without a factorial design.
+func (c calculator) savings(q content.PowerQuery, plain, adjusted stats.Baseline, how string) ([]content.PowerSaving, error) {
+	without, with := c, c
 	without.baseline, with.baseline = plain, adjusted
-	before, err := saving(q, how, without, with)
+	before, err := compareSaving(q, how, without, with)
 	if err != nil || q.Levels == nil {
 		return []content.PowerSaving{before}, err
 	}
@@ -219,15 +229,15 @@ func (o outlook) savings(q content.PowerQuery, plain, adjusted stats.Baseline, h
 	for _, n := range q.Levels {
 		arms += n - 1
 	}
-	apart := o
+	apart := c
 	apart.design = designOf(q, slices.Repeat([]int{1}, arms))
 	together := apart
-	together.part = stats.FactorialShare(q.Levels...).Value
-	crossed, err := saving(q, fmt.Sprintf("Varying %d things together as factors, instead of a treatment for each change: every unit tells about all of them.", len(q.Levels)), apart, together)
+	together.fraction = stats.FactorialShare(q.Levels...).Value
+	crossed, err := compareSaving(q, fmt.Sprintf("Varying %d things together as factors, instead of a treatment for each change: every unit tells about all of them.", len(q.Levels)), apart, together)
 	return []content.PowerSaving{before, crossed}, err
 }
 
-func saving(q content.PowerQuery, how string, without, with outlook) (content.PowerSaving, error) {
+func compareSaving(q content.PowerQuery, how string, without, with calculator) (content.PowerSaving, error) {
 	out := content.PowerSaving{How: how}
 	var err error
 	if out.Without, err = without.plans(q); err != nil {
@@ -237,7 +247,7 @@ func saving(q content.PowerQuery, how string, without, with outlook) (content.Po
 	return out, err
 }
 
-// notes says what the figures take for granted, given how many days of traffic are known.
+// notes returns the assumptions behind the result. known is the number of days with observed traffic.
 func (p *Precedent) notes(q content.PowerQuery, known int) []string {
 	out := []string{"Let it run for whole weeks: people do other things at weekends."}
 	if known == 0 {
@@ -246,10 +256,10 @@ func (p *Precedent) notes(q content.PowerQuery, known int) []string {
 			remedy = "leave out units_per_day to plan with the traffic of " + q.Experiment + "."
 		}
 		out = append(out, "As many new units are expected every day. In fact they become fewer, as who comes back is not new: "+remedy)
-	} else if known < longest {
+	} else if known < maxDays {
 		out = append(out, fmt.Sprintf("How many units come is known from %d days of %s. What is later is an estimate.", known, q.Experiment))
 	}
-	if wait := p.wait(); wait > 0 {
+	if wait := p.windowDays(); wait > 0 {
 		out = append(out, fmt.Sprintf("A unit counts %d days after its exposure, when the window of %s has ended.", wait, q.Metric))
 	}
 	return out

@@ -1,2 +1,3 @@
-// Package power plans an experiment: how long it must run to show a lift, or which lift it can show.
+// Package power does power analysis: it computes how long an experiment must run to detect a lift, or the minimum
+// detectable lift for a duration.
 package power

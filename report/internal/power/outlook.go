@@ -13,25 +13,26 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// PaceSpan is how far back it counts how fast units come.
+// PaceSpan is the recent period over which the arrival rate of units is measured.
 const PaceSpan = 7 * day
 
 const (
 	day = 24 * time.Hour
-	// dearer is how many more units four looks take than one, by their bounds.
-	dearer = 1.02
+	// groupSequentialInflation is the factor by which a group sequential test with four analyses needs more units than
+	// a fixed-horizon test.
+	groupSequentialInflation = 1.02
 )
 
-// Pace tells of a fair sample of a run's exposed units when they came.
+// Pace summarizes the exposure times of a random sample of a run's units.
 type Pace struct {
 	First         *time.Time
-	Units, Recent int64 // Recent: within PaceSpan
+	Units, Recent int64 // the sample size, and the number of sampled units exposed within PaceSpan
 }
 
-// Outlook returns that of a report that was judged. It is worked out as a plan is, with the
-// control as it is now.
+// Outlook estimates the power of a run and the time to its verdict, given its evaluated report. It runs a power
+// analysis with the current control as the baseline.
 func Outlook(e experiment.Experiment, r content.Report, pace Pace) *content.Outlook {
-	out := &content.Outlook{FirstExposure: pace.First, Power: usualPower, Units: r.Exposed()}
+	out := &content.Outlook{FirstExposure: pace.First, Power: defaultPower, Units: r.Exposed()}
 	if pace.First != nil {
 		if age := r.GeneratedAt.Sub(*pace.First); e.State != experiment.StateRunning {
 			out.PerDay = figure.Of(0)
@@ -41,69 +42,95 @@ func Outlook(e experiment.Experiment, r content.Report, pace Pace) *content.Outl
 	}
 	open := r.StoppedAt == nil && !r.Answered()
 	if first := slices.IndexFunc(r.Metrics, func(m content.Metric) bool { return m.DefinedAs.IsGoal() }); first >= 0 {
-		foresee(e, r, r.Metrics[first], open, out)
+		estimatePower(e, r, r.Metrics[first], open, out)
 	}
 	switch {
 	case !open:
 	case r.Method.Plan != nil:
-		out.Needed = r.Method.Plan.Next
+		estimateNextAnalysis(*r.Method.Plan, r.GeneratedAt, out)
+		return out
 	case e.FixedHorizon && e.End != nil:
 		out.Days = max(0, int(math.Ceil(e.End.Sub(r.GeneratedAt).Hours()/day.Hours())))
 	}
 	if more := float64(out.Needed - r.Exposed()); more > 0 && out.PerDay.Value > 0 {
-		out.Days = int(math.Ceil(min(more/out.PerDay.Value, 10*longest)))
+		out.Days = int(math.Ceil(min(more/out.PerDay.Value, 10*maxDays)))
 	}
 	return out
 }
 
-// foresee leaves undefined what the metric has too little for.
-func foresee(e experiment.Experiment, r content.Report, m content.Metric, open bool, out *content.Outlook) {
-	o, counted, ok := outlookOf(e, r, m)
+// estimateNextAnalysis estimates when the next interim analysis of a planned run is evaluated.
+func estimateNextAnalysis(p content.Plan, now time.Time, out *content.Outlook) {
+	if p.Pending != nil {
+		out.Days = max(1, int(math.Ceil(p.Pending.Until.Sub(now).Hours()/day.Hours())))
+		return
+	}
+	out.Needed = p.Next
+	if more := float64(p.Next - p.Exposed); more > 0 && out.PerDay.Value > 0 {
+		out.Days = int(math.Ceil(min(more/out.PerDay.Value+p.FollowUp/day.Seconds(), 10*maxDays)))
+	}
+}
+
+// estimatePower sets the minimum detectable lift in out and, if the result is still open, the observed lift and the
+// units needed to detect it. Fields stay undefined if the metric has too little data.
+func estimatePower(e experiment.Experiment, r content.Report, m content.Metric, open bool, out *content.Outlook) {
+	o, counted, ok := calculatorFor(e, r, m)
 	if !ok {
 		return
 	}
-	// Not all exposed units have a part in a ratio, or count before their window has ended.
+	// Not all exposed units count: a ratio omits units without a denominator, and a window omits units for which it is
+	// still open.
 	measured := r.Exposed()
-	if p := r.Method.Plan; p != nil && p.Look > 0 && r.StoppedAt == nil {
-		measured = min(measured, p.Units*int64(p.Look)/int64(p.Looks))
+	if p := r.Method.Plan; p != nil && p.Analyzed > 0 {
+		measured = p.Analyzed
 	}
-	by, part := rule(o.watched), float64(counted)/float64(measured)
+	by, part := rule(o.alwaysValid), float64(counted)/float64(measured)
 	units := float64(out.Units) * part
 	if p := r.Method.Plan; p != nil {
 		if r.StoppedAt == nil {
 			out.Units = p.Units
 		}
-		units = float64(min(out.Units, p.Units)) * part / dearer
+		units = float64(min(out.Units, p.Units)) * part / groupSequentialInflation
 	}
 	if r.Method.Plan != nil || e.FixedHorizon {
-		by = o.once
+		by = o.fixedHorizon
 	}
-	out.Detectable, _ = o.detectable(int64(math.Round(units)), by) // undefined with an error
+	out.Detectable, _ = o.detectableLift(int64(math.Round(units)), by) // the result is undefined after an error
 	if !open || r.Method.Plan != nil || e.FixedHorizon {
 		return
 	}
-	const hopeless = 100
-	difference := 0.0
-	for _, c := range m.Comparisons() {
-		if d, _, _ := c.Shown(r.Method); c.Decided() && math.Abs(d.Estimate.Value) >= math.Abs(difference) {
-			difference, out.Seen = d.Estimate.Value, figure.Of(d.Estimate.Value/math.Abs(o.baseline.Mean))
-		}
-	}
-	if needed, err := o.needed(difference, by); err == nil && needed < hopeless*units {
+	const maxGrowth = 100
+	out.Seen = largestLift(m, o.baseline.Mean)
+	if needed, err := o.unitsNeeded(out.Seen.Value*math.Abs(o.baseline.Mean), by); err == nil && needed < maxGrowth*units {
 		out.Needed = max(out.Units+1, int64(needed/part))
 	}
 }
 
-func outlookOf(e experiment.Experiment, r content.Report, m content.Metric) (o outlook, units int64, ok bool) {
-	o = outlook{part: 1, tuned: cmp.Or(e.ExpectedUnits, analysis.TunedUnits)}
-	o.design = stats.Design{Alpha: r.Alpha, Power: usualPower, Tests: max(r.Method.Comparisons, len(m.Results)-1), Shares: []float64{0}}
+// largestLift returns the lift of the treatment that is furthest from the control. Each lift is
+// relative to the control in the periods that the two share, or else to the given value.
+func largestLift(m content.Metric, control float64) (largest figure.Number) {
+	for _, c := range m.Comparisons() {
+		base := control
+		if c.Stratified != nil {
+			base = c.Stratified.Control.Value
+		}
+		difference, _, _ := c.Shown(content.Method{})
+		if lift := figure.Of(difference.Estimate.Value / math.Abs(base)); c.Decided() && lift.Defined && math.Abs(lift.Value) >= math.Abs(largest.Value) {
+			largest = lift
+		}
+	}
+	return largest
+}
+
+func calculatorFor(e experiment.Experiment, r content.Report, m content.Metric) (o calculator, units int64, ok bool) {
+	o = calculator{fraction: 1, tuned: cmp.Or(e.ExpectedUnits, analysis.TunedUnits)}
+	o.design = stats.Design{Alpha: r.Alpha, Power: defaultPower, Tests: max(r.Method.Comparisons, len(m.Results)-1), Shares: []float64{0}}
 	for _, result := range m.Results {
 		units += result.Units
 		c := result.Comparison
 		if c == nil {
 			o.design.Shares[0] = float64(result.Units)
-			o.baseline.Mean, o.baseline.Converts = result.Value.Value, m.Kind.Traits().Share
-			if ok = result.Variance.Value > 0 && result.Value.Value != 0; !o.baseline.Converts {
+			o.baseline.Mean, o.baseline.Converts = baselineValue(result), m.Kind.Traits().Share
+			if ok = result.Variance.Value > 0 && o.baseline.Mean != 0; !o.baseline.Converts {
 				o.baseline.Variance = result.Variance.Value
 			}
 			continue

@@ -12,81 +12,81 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// longest is for how many days anything is planned.
-const longest = 366
+// maxDays is the planning horizon, in days.
+const maxDays = 366
 
-// outlook is what an experiment can show as its units come in.
-type outlook struct {
-	design   stats.Design // for a result that is judged once
-	baseline stats.Baseline
-	part     float64 // of the units that the design asks for, which are enough
-	tuned    int64   // units at which what is watched is at its sharpest
-	seen     []int64 // different units by the end of each day
+// calculator computes sample sizes and minimum detectable lifts for one design.
+type calculator struct {
+	design          stats.Design // the design for a fixed-horizon test
+	baseline        stats.Baseline
+	fraction        float64 // the fraction of the design's sample size that suffices; below 1 for a factorial design
+	tuned           int64   // the sample size to which the always-valid test is tuned
+	cumulativeUnits []int64 // cumulative number of distinct units at the end of each day
 }
 
-// plans answers q for both ways to judge a result.
-func (o outlook) plans(q content.PowerQuery) (content.PowerPlans, error) {
-	watched, err := o.plan(q, o.watched)
+// plans solves q for both an always-valid test and a fixed-horizon test.
+func (c calculator) plans(q content.PowerQuery) (content.PowerPlans, error) {
+	watched, err := c.plan(q, c.alwaysValid)
 	if err != nil {
 		return content.PowerPlans{}, err
 	}
-	once, err := o.plan(q, o.once)
+	once, err := c.plan(q, c.fixedHorizon)
 	return content.PowerPlans{Watched: watched, FixedHorizon: once}, err
 }
 
-// rule returns the design whose tests a result of so many units has to pass.
+// rule returns the fixed-horizon design that is equivalent to a test method at the given sample size.
 type rule func(units float64) (stats.Design, error)
 
-func (o outlook) plan(q content.PowerQuery, by rule) (content.PowerPlan, error) {
+func (c calculator) plan(q content.PowerQuery, by rule) (content.PowerPlan, error) {
 	if q.Days > 0 {
-		units := o.seen[q.Days-1]
-		lift, err := o.detectable(units, by)
+		units := c.cumulativeUnits[q.Days-1]
+		lift, err := c.detectableLift(units, by)
 		return content.PowerPlan{Lift: lift, Days: &q.Days, Units: &units}, err
 	}
 	out := content.PowerPlan{Lift: figure.Of(q.Lift)}
-	units, err := o.needed(q.Lift*math.Abs(o.baseline.Mean), by)
-	const most = 1e15 // beyond it, numbers in JSON lose digits, and nobody has so many
+	units, err := c.unitsNeeded(q.Lift*math.Abs(c.baseline.Mean), by)
+	const most = 1e15 // larger numbers lose precision in JSON, and are unrealistic
 	if err != nil || !(units < most) {
 		return out, err
 	}
 	out.Units = new(int64(math.Ceil(units)))
-	if days, ok := stats.Runtime(units, o.seen); ok {
+	if days, ok := stats.Runtime(units, c.cumulativeUnits); ok {
 		out.Days = &days
 	}
 	return out, nil
 }
 
-// after returns the smallest lifts at the end of a day.
-func (o outlook) after(days int) (content.PowerAfter, error) {
-	out := content.PowerAfter{Days: days, Units: o.seen[days-1]}
+// liftsAfter returns the minimum detectable lifts after a number of days.
+func (c calculator) liftsAfter(days int) (content.PowerAfter, error) {
+	out := content.PowerAfter{Days: days, Units: c.cumulativeUnits[days-1]}
 	var err error
-	if out.Watched, err = o.detectable(out.Units, o.watched); err != nil {
+	if out.Watched, err = c.detectableLift(out.Units, c.alwaysValid); err != nil {
 		return out, err
 	}
-	out.FixedHorizon, err = o.detectable(out.Units, o.once)
+	out.FixedHorizon, err = c.detectableLift(out.Units, c.fixedHorizon)
 	return out, err
 }
 
-func (o outlook) detectable(units int64, by rule) (stats.Number, error) {
-	whole := float64(units) / o.part
+func (c calculator) detectableLift(units int64, by rule) (stats.Number, error) {
+	whole := float64(units) / c.fraction
 	design, err := by(whole)
 	if err != nil {
 		return stats.Number{}, err
 	}
-	_, lift, err := stats.Detectable(design, o.baseline, int64(whole))
+	_, lift, err := stats.Detectable(design, c.baseline, int64(whole))
 	return lift, err
 }
 
-// needed returns how many units show a difference. What a test asks for depends on how many there
-// are, but so little that a guess which goes half of the way each time ends at the answer.
-func (o outlook) needed(difference float64, by rule) (float64, error) {
+// unitsNeeded returns the sample size that detects a difference. The critical value depends weakly on the sample size,
+// so a damped fixed-point iteration converges to the result.
+func (c calculator) unitsNeeded(difference float64, by rule) (float64, error) {
 	units := float64(analysis.TunedUnits)
 	for range 80 {
 		design, err := by(units)
 		if err != nil {
 			return 0, err
 		}
-		next, err := stats.SampleSize(design, o.baseline, difference)
+		next, err := stats.SampleSize(design, c.baseline, difference)
 		if err != nil {
 			return 0, err
 		}
@@ -95,23 +95,23 @@ func (o outlook) needed(difference float64, by rule) (float64, error) {
 		}
 		units = math.Sqrt(units) * math.Sqrt(next.Value)
 	}
-	return units * o.part, nil
+	return units * c.fraction, nil
 }
 
-func (o outlook) once(float64) (stats.Design, error) { return o.design, nil }
+func (c calculator) fixedHorizon(float64) (stats.Design, error) { return c.design, nil }
 
-// watched has the test ask for the z at which a report that may be looked at any time calls a
-// difference of so many units a result.
-func (o outlook) watched(units float64) (stats.Design, error) {
-	d, all := o.design, 0.0
+// alwaysValid is the rule for the always-valid test. It returns a design whose critical value is the z at which that
+// test becomes significant with the given number of units.
+func (c calculator) alwaysValid(units float64) (stats.Design, error) {
+	d, all := c.design, 0.0
 	for _, share := range d.Shares {
 		all += share
 	}
 	compared := max(1, int64(units*(d.Shares[0]+slices.Min(d.Shares[1:]))/all))
-	low, high := 0.0, 37.0 // beyond it, float64 has no probabilities
+	low, high := 0.0, 37.0 // beyond z = 37, tail probabilities underflow float64
 	for range 50 {
 		z := (low + high) / 2
-		_, p, err := stats.Sequence(z, 1, compared, cmp.Or(o.tuned, analysis.TunedUnits), d.Alpha)
+		_, p, err := stats.Sequence(z, 1, compared, cmp.Or(c.tuned, analysis.TunedUnits), d.Alpha)
 		if err != nil {
 			return d, fmt.Errorf("find what is asked of %d units: %w", compared, err)
 		}
@@ -125,9 +125,9 @@ func (o outlook) watched(units float64) (stats.Design, error) {
 	return d, nil
 }
 
-// forecast goes on with a curve of different units as it has bent so far, for all days that can be
-// planned. Who comes often has been seen soon, so that fewer new ones come every day: their sum
-// grows by a power of time. That is 1 if as many come every day, and 0 if all have been seen.
+// forecast extrapolates the cumulative number of distinct units to maxDays, and multiplies it by scale. Frequent
+// visitors appear early, so fewer new units arrive each day, and the total grows as a power of time. The exponent is
+// fitted to the data: 1 means a constant arrival rate, and 0 means that all units have been seen.
 func forecast(seen []float64, scale float64) []int64 {
 	days := len(seen)
 	total, power := seen[days-1], 1.0
@@ -136,7 +136,7 @@ func forecast(seen []float64, scale float64) []int64 {
 			power = min(1, math.Log(total/units)/math.Log(float64(days)/float64(half)))
 		}
 	}
-	out := make([]int64, longest)
+	out := make([]int64, maxDays)
 	for i := range out {
 		units := total * math.Pow(float64(i+1)/float64(days), power)
 		if i < days {

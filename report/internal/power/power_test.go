@@ -86,8 +86,8 @@ func TestEnrolled(t *testing.T) {
 	}
 }
 
-// TestSeen: a day that is not over does not count, unless there is no other.
-func TestSeen(t *testing.T) {
+// TestCumulativeUnits: a day that is not over does not count, unless there is no other.
+func TestCumulativeUnits(t *testing.T) {
 	t.Parallel()
 	at := func(hours int) time.Time { return time.Date(2026, 3, 1, hours, 0, 0, 0, time.UTC) }
 	came := []Newcomers{{at(7), 4}, {at(30), 3}, {at(31), 2}, {at(24 + 24 + 9), 1}}
@@ -101,7 +101,7 @@ func TestSeen(t *testing.T) {
 		"the history of another system is over": {1000, 2000, []float64{7, 9, 10}},
 	} {
 		p := Precedent{Came: came, until: at(tt.until), Experiment: experiment.Experiment{Run: &experiment.Run{StartedAt: at(tt.started)}}}
-		got := p.seen()
+		got := p.cumulativeUnits()
 		if len(got) != len(tt.want) || got[len(got)-1] != tt.want[len(got)-1] || got[0] != tt.want[0] {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}

@@ -12,29 +12,29 @@ import (
 	"github.com/xpd-platform/xpd/report/internal/analysis"
 )
 
-// Newcomers are the units that saw their treatment for the first time in an hour.
+// Newcomers counts the units that were first exposed in one hour.
 type Newcomers struct {
 	Hour  time.Time
 	Units int64
 }
 
-// Precedent is what an experiment that has run tells about one to come. The zero value tells
-// nothing.
+// Precedent holds the data of a past experiment that serve to plan a new experiment. The zero value has no data.
 type Precedent struct {
 	experiment.Experiment
 
-	share   float64 // of its layer, the largest that it had
-	until   time.Time
-	Came    []Newcomers
-	exposed int64           // units
-	metric  *content.Metric // that is asked for
-	before  *content.Metric // the first that takes account of what units did before, if metric does not
+	share       float64 // the largest share of its layer that the run had
+	until       time.Time
+	Came        []Newcomers
+	exposed     int64           // number of exposed units
+	metric      *content.Metric // the requested metric
+	cupedMetric *content.Metric // the first metric that uses CUPED, if the requested metric does not
 }
 
-// ChooseMetric returns nil if the baseline is given by hand.
+// ChooseMetric returns the metric of e that q requests, by default the first goal. It returns nil if q specifies the
+// baseline itself.
 func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Metric, error) {
 	if q.Rate != nil || q.Mean != nil {
-		return nil, nil //nolint:nilnil // it is no error
+		return nil, nil //nolint:nilnil // nil means that no metric is needed
 	}
 	all := analysis.MetricsOf(e)
 	i := max(0, slices.IndexFunc(all, experiment.Metric.IsGoal))
@@ -54,7 +54,7 @@ func ChooseMetric(e experiment.Experiment, q content.PowerQuery) (*experiment.Me
 	return &all[i], nil
 }
 
-// Enrolled finds out which share of its layer the run had, and until when units could join it.
+// Enrolled records in p the run's share of its layer, and until when the run enrolled units.
 func (p *Precedent) Enrolled(versions []experiment.Version, now time.Time) {
 	end := now
 	if stopped := p.Run.StoppedAt; !stopped.IsZero() {
@@ -77,7 +77,7 @@ func (p *Precedent) Enrolled(versions []experiment.Version, now time.Time) {
 	}
 }
 
-// slotShare returns which share of its layer a definition enrols at a time.
+// slotShare returns the share of its layer that a definition enrolls at the given time.
 func slotShare(d experiment.Definition, at time.Time) float64 {
 	slots := 0
 	for _, s := range d.Slots {
@@ -95,7 +95,7 @@ func slotShare(d experiment.Definition, at time.Time) float64 {
 	return float64(min(open, slots)) / experiment.SlotCount
 }
 
-// Learn measures m, one of all that s has. It may run again.
+// Learn measures the baseline of m, which must be among all, the metrics that s provides. It is safe to retry.
 func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experiment.Metric, m experiment.Metric, q content.PowerQuery) error {
 	d := analysis.NewDesign(p.Experiment, nil)
 	arms, err := d.ReadArms(ctx, s)
@@ -110,7 +110,7 @@ func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experime
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", m.Key, err)
 	}
-	p.metric, p.before, p.exposed = &found, nil, analysis.ExposedOf(arms)
+	p.metric, p.cupedMetric, p.exposed = &found, nil, analysis.ExposedOf(arms)
 	other := slices.IndexFunc(all, func(o experiment.Metric) bool { return o.BaselineDays > 0 })
 	if all[i].BaselineDays > 0 || other < 0 || q.Correlation != nil {
 		return nil
@@ -119,20 +119,20 @@ func (p *Precedent) Learn(ctx context.Context, s analysis.Source, all []experime
 	if err != nil {
 		return fmt.Errorf("metric %q: %w", all[other].Key, err)
 	}
-	p.before = &before
+	p.cupedMetric = &before
 	return nil
 }
 
-// seen returns how many different units had come by the end of each day since the first one.
-func (p *Precedent) seen() []float64 {
+// cumulativeUnits returns the cumulative number of distinct units at the end of each day since the first exposure.
+func (p *Precedent) cumulativeUnits() []float64 {
 	const day = 24 * time.Hour
 	first, last := p.Came[0].Hour, p.Came[len(p.Came)-1].Hour
 	until := p.until
-	if last.Before(p.Run.StartedAt.Truncate(time.Hour)) { // the history of another system
+	if last.Before(p.Run.StartedAt.Truncate(time.Hour)) { // the units were imported from another system
 		until = last.Add(day)
 	}
-	// A day that is not over would look like a weak one.
-	days := make([]float64, min(max(int(until.Sub(first)/day), 1), longest))
+	// Use only complete days, because a partial day would look like low traffic.
+	days := make([]float64, min(max(int(until.Sub(first)/day), 1), maxDays))
 	for _, c := range p.Came {
 		if i := int(c.Hour.Sub(first) / day); i < len(days) {
 			days[i] += float64(c.Units)
@@ -144,8 +144,8 @@ func (p *Precedent) seen() []float64 {
 	return days
 }
 
-// weights returns those of the treatments that still get units, the control first. There are none
-// without a control.
+// weights returns the weights of the treatments that still enroll units, control first. It returns nil if the control's
+// weight is 0.
 func (p *Precedent) weights() []int {
 	var out []int
 	for _, t := range p.Treatments {

@@ -1,3 +1,23 @@
+SELECT count(DISTINCT a.unit_key)
+FROM (
+  SELECT seen.unit_key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
+  FROM (
+    SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
+    FROM event e
+    LEFT JOIN alias m ON m.unit_key = e.unit_key
+    WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
+    GROUP BY 1
+  ) seen
+  JOIN unit u ON u.key = seen.unit_key
+  WHERE u.type = 'user' AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) a
+LEFT JOIN alias m ON m.person = a.unit_key
+JOIN assignment t ON t.unit_key = coalesce(m.unit_key, a.unit_key)
+JOIN run r ON r.id = t.run_id
+JOIN experiment x ON x.id = r.experiment_id
+LEFT JOIN layer_domain d ON d.layer_id = x.layer_id
+WHERE a.treatment = 0 AND $1::integer IS NOT NULL
+  AND coalesce(d.domain, 'everyone') = ANY ($2::text[]);
+
 SELECT treatment, version,
   count(*) FILTER (WHERE counts) AS assigned,
   count(*) FILTER (WHERE counts AND exposed_at <= coalesce($2::timestamptz, 'infinity')) AS exposed,
@@ -79,23 +99,3 @@ FROM (
     GROUP BY unit_key, treatment, currency) unit
 ) unit
 GROUP BY treatment, currency;
-
-SELECT count(DISTINCT a.unit_key)
-FROM (
-  SELECT seen.unit_key, CASE WHEN sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x199999999999999a'::bytea THEN 0 ELSE 1 END::smallint AS treatment, 0::bigint AS version, first AS assigned_at, first AS exposed_at
-  FROM (
-    SELECT coalesce(m.person, e.unit_key) AS unit_key, min(e.occurred_at) AS first
-    FROM event e
-    LEFT JOIN alias m ON m.unit_key = e.unit_key
-    WHERE e.type NOT LIKE '(%' AND e.occurred_at >= '2026-01-01T00:00:00Z'::timestamptz AND e.occurred_at < '2026-02-01T00:00:00Z'::timestamptz
-    GROUP BY 1
-  ) seen
-  JOIN unit u ON u.key = seen.unit_key
-  WHERE u.type = 'user' AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND (sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) < '\x8000000000000000'::bytea) AND sha256('salt'::bytea || int4send(octet_length(u.id)) || convert_to(u.id, 'UTF8')) >= '\x0000000000000000'::bytea) a
-LEFT JOIN alias m ON m.person = a.unit_key
-JOIN assignment t ON t.unit_key = coalesce(m.unit_key, a.unit_key)
-JOIN run r ON r.id = t.run_id
-JOIN experiment x ON x.id = r.experiment_id
-LEFT JOIN layer_domain d ON d.layer_id = x.layer_id
-WHERE a.treatment = 0 AND $1::integer IS NOT NULL
-  AND coalesce(d.domain, 'everyone') = ANY ($2::text[]);

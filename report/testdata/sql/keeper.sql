@@ -1,4 +1,5 @@
-WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1)
+WITH forgotten AS (DELETE FROM kept_breakdown WHERE run_id = $1),
+  reopened AS (DELETE FROM interim_analysis WHERE run_id = $1 AND NOT EXISTS (SELECT FROM kept_run WHERE run_id = $1 AND frozen))
 UPDATE kept_run SET scope = '' WHERE run_id = $1 AND NOT frozen;
 
 WITH run AS (INSERT INTO kept_run (run_id, scope, through) VALUES ($1, '', now()) ON CONFLICT DO NOTHING)

@@ -137,3 +137,33 @@ FROM (
     GROUP BY unit_key, treatment, currency) unit
 ) unit
 GROUP BY treatment, currency;
+
+-- $2 = device, $4 = -1m0s, $6 = -1m0s
+SELECT count(*), count(coalesce(found.afterwards, fed.afterwards)), count(*) FILTER (WHERE coalesce(found.afterwards, fed.afterwards))
+FROM (SELECT a.unit_key FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)) unit
+LEFT JOIN (
+  SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= since) AS afterwards
+  FROM (
+    SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $4::interval AS since,
+      'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($5::timestamptz, 'infinity') AS late,
+      (e.sender IS NOT DISTINCT FROM 3) AS unsigned, e.type = ANY ($3::text[]) AS outcome
+    FROM assignment a
+    JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+    JOIN event e ON e.unit_key = a.unit_key
+    WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ->> $2::text IS NOT NULL) seen
+  WHERE NOT late
+  GROUP BY unit_key) found USING (unit_key)
+LEFT JOIN (
+  SELECT * FROM (
+    SELECT unit_key, bool_and(occurred_at > exposed OR outcome AND occurred_at >= since) AS afterwards
+    FROM (
+      SELECT a.unit_key, a.treatment, greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(x.exposed_at, a.assigned_at) + $6::interval AS since,
+        'infinity'::timestamptz AS till, e.occurred_at, e.occurred_at > coalesce($7::timestamptz, 'infinity') AS late,
+        (e.sender IS NOT DISTINCT FROM 3) AS unsigned, false AS outcome
+      FROM assignment a
+      JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id
+      JOIN (SELECT unit_key, since AS occurred_at, since AS received_at, attributes AS properties, NULL::smallint AS sender FROM unit_attribute) e ON e.unit_key = a.unit_key
+      WHERE a.run_id = $1 AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1) AND e.properties ->> $2::text IS NOT NULL) seen
+    WHERE NOT late
+    GROUP BY unit_key) known WHERE EXISTS (SELECT FROM attribute_name WHERE name = $2::text)
+) fed USING (unit_key);

@@ -1,5 +1,17 @@
-SELECT greatest(greatest(x.exposed_at, a.assigned_at), $2::timestamptz) FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)
-ORDER BY 1 LIMIT 1 OFFSET $3::bigint;
+SELECT (SELECT jsonb_agg(analysis ORDER BY no) FROM interim_analysis WHERE run_id = $1 AND basis = $2),
+  (SELECT upgraded_at FROM legacy_plan WHERE run_id = $1);
+
+SELECT at, last_exposure, units
+FROM (
+  SELECT at, max(exposed) AS last_exposure, count(*) AS joined, (sum(count(*)) OVER (ORDER BY at))::bigint AS units
+  FROM (
+    SELECT greatest(x.exposed_at, a.assigned_at) AS exposed, greatest(greatest(x.exposed_at, a.assigned_at), $2::timestamptz) AS at
+    FROM assignment a LEFT JOIN exposure x ON x.unit_key = a.unit_key AND x.run_id = a.run_id WHERE a.run_id = $1 AND x.exposed_at IS NOT NULL AND a.unit_key NOT IN (SELECT unit_key FROM exclusion) AND a.unit_key NOT IN (SELECT unit_key FROM assignment_conflict c WHERE run_id = $1)
+  ) unit
+  GROUP BY at
+) moment
+WHERE width_bucket(units, $3::bigint[]) > width_bucket(units - joined, $4::bigint[])
+ORDER BY at;
 
 -- $2 = -1m0s, $5 = visit
 SELECT treatment, currency, sum(counted)::bigint AS counted, count(*) FILTER (WHERE acted) AS converted,

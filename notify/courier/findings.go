@@ -1,0 +1,29 @@
+package courier
+
+import (
+	"fmt"
+
+	"github.com/xpd-platform/xpd/internal/finding"
+)
+
+const codeReceiverUnreachable finding.Code = "XPD-D049"
+
+// Findings returns this node's findings about notifications.
+func (c *Courier) Findings() []finding.Finding { return WarnAboutReceivers(c.Failing()) }
+
+// Failing lists the receivers that this node cannot reach, each with the reason.
+func (c *Courier) Failing() []string {
+	var all []string
+	for _, l := range c.senders {
+		if why := l.failureReason(); why != "" {
+			all = append(all, fmt.Sprintf("%s (%s)", l.Name, why))
+		}
+	}
+	return all
+}
+
+// WarnAboutReceivers returns the finding for a result of [Courier.Failing].
+func WarnAboutReceivers(failing []string) []finding.Finding {
+	return finding.WarnAbout(failing, codeReceiverUnreachable, "cannot send messages to",
+		"fix the address, the credentials or the network; pgctl notify test --all sends a test message, and xpd retries the queued messages")
+}

@@ -1,0 +1,70 @@
+package content
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// factorNotes returns a note for each contrast of the main effects and interactions of a factorial experiment.
+func (m Metric) factorNotes() (notes []string) {
+	scale := Scale{Kind: m.Kind, Currency: m.Currency}
+	for _, f := range m.Factors {
+		name := strings.Join(f.Factors, " with ")
+		for _, c := range f.Contrasts {
+			levels := make([]string, len(c.Levels))
+			for i, level := range c.Levels {
+				levels[i] = levelText(level)
+			}
+			notes = append(notes, fmt.Sprintf("%s %s: %s (p %s)", name, strings.Join(levels, ", "), scale.formatEffect(c.Difference, c.Difference), pValue(c.P)))
+		}
+	}
+	return notes
+}
+
+func levelText(v experiment.Value) string { return fmt.Sprint(v.Any()) }
+
+// writeHeterogeneity writes, for each effect, whether it differs between segments.
+func (r Report) writeHeterogeneity(b *strings.Builder) {
+	if len(r.Differing) == 0 {
+		return
+	}
+	b.WriteByte('\n')
+	for _, d := range r.Differing {
+		text := "no sign that it differs between segments"
+		if d.P.Defined && d.P.Value < r.Alpha {
+			text = "differs between segments"
+		}
+		writeParagraph(b, "", fmt.Sprintf("%s of %s %s (p %s)", d.Metric, d.Treatment, text, pValue(d.P)))
+	}
+}
+
+// writeDays writes the results for each day after exposure, which show whether an effect lasts.
+func (r Report) writeDays(b *strings.Builder) {
+	if len(r.Days) == 0 {
+		return
+	}
+	for i, m := range r.Days[0].Metrics {
+		if whole := slices.IndexFunc(r.Metrics, func(o Metric) bool { return o.Metric == m.Metric }); whole >= 0 {
+			m.Currency = r.Metrics[whole].Currency // a single day's main currency may differ from the run's
+		}
+		in := ""
+		if m.Currency != "" {
+			in = " in " + m.Currency
+		}
+		fmt.Fprintf(b, "\n%s%s, by days since the exposure (day 1 is the first 24 hours)\n", m.Metric, in)
+		for _, day := range r.Days {
+			fmt.Fprintf(b, "%5d", day.Day+1)
+			for _, result := range day.Metrics[i].In(m.Currency).Results {
+				shown := result.displayResult(r.Method)
+				fmt.Fprintf(b, "  %s %s", shorten(result.Treatment, nameWidth), m.Scale(r.Method).Value(shown.Value))
+				if shown.Lift != nil && shown.Lift.Estimate.Defined {
+					fmt.Fprintf(b, " (%s)", Scale{Relative: true}.Change(shown.Lift.Estimate.Value))
+				}
+			}
+			b.WriteByte('\n')
+		}
+	}
+}

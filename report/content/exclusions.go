@@ -1,0 +1,83 @@
+package content
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// UnitsLeftOut describes the units that the report excludes, one line per reason.
+func (r Report) UnitsLeftOut() []string {
+	return exclusionLines([]exclusion{
+		{r.LeftOut.Conflicting, "units seen in two treatments"},
+		{r.LeftOut.Overridden, "units shown the value of another experiment"},
+		{r.LeftOut.ExposedAfterStop, "units first exposed after the stop"},
+		{r.LeftOut.Excluded, "units taken out by hand"},
+	})
+}
+
+// writeEdits writes the changes during the run that bias the result.
+func (r Report) writeEdits(b *strings.Builder) {
+	for _, e := range r.Edits {
+		if e.What != "" {
+			writeParagraph(b, "", "biased: "+e.What+"; "+e.Why)
+			continue
+		}
+		by := ""
+		if e.Author != "" {
+			by = " by " + e.Author
+		}
+		writeParagraph(b, "", fmt.Sprintf("biased: %s was changed %s%s; %s", e.Field, e.At.UTC().Format(minuteLayout), by, e.Why))
+	}
+}
+
+// excludedEventLines describes the events that a metric excludes, one line per reason.
+func (r Report) excludedEventLines(e LeftOutEvents) []string {
+	before := "events before the exposure"
+	if r.Tolerance > 0 {
+		before = "events more than " + spanText(r.Tolerance) + " before the exposure"
+	}
+	after := "events after the stop"
+	if r.AfterStop > 0 {
+		after = "events more than " + spanText(r.AfterStop) + " after the stop"
+	}
+	open := "units whose window is still open"
+	if r.StoppedAt != nil {
+		open = "units whose window was still open at the stop"
+	}
+	return exclusionLines([]exclusion{
+		{e.BeforeExposure, before},
+		{e.AfterStop, after},
+		{e.WithoutValue, "events without a value"},
+		{e.Corrected, "totals of orders that were corrected later"},
+		{e.Cancelled, "orders cancelled or refunded in full"},
+		{e.WithoutOrder, "refunds of orders that were never received"},
+		{e.OpenWindow, open},
+	})
+}
+
+// exclusion is a count of excluded units or events, with a description. The description's first word must be a plural
+// that ends in s.
+type exclusion struct {
+	n    int64
+	name string
+}
+
+// exclusionLines returns a line for each exclusion whose count is positive.
+func exclusionLines(items []exclusion) (lines []string) {
+	for _, i := range items {
+		if i.n == 1 {
+			i.name = strings.Replace(i.name, "s ", " ", 1)
+		}
+		if i.n > 0 {
+			lines = append(lines, "left out: "+words.Count(i.n)+" "+i.name)
+		}
+	}
+	return lines
+}
+
+func spanText(seconds float64) string {
+	return words.ExactSpan(time.Duration(seconds * float64(time.Second)))
+}

@@ -1,0 +1,123 @@
+package content
+
+import (
+	"slices"
+	"time"
+)
+
+// Outcome classifies the result of a run.
+type Outcome string
+
+// The outcomes of a run.
+const (
+	OutcomeOpen      Outcome = "open"          // no verdict yet, or too little data for a verdict
+	OutcomeWon       Outcome = "won"           // a treatment is better than the control
+	OutcomeLost      Outcome = "lost"          // all treatments are worse than the control
+	OutcomeEven      Outcome = "no_difference" // the analysis is final and shows neither a win nor a loss
+	OutcomeUntrusted Outcome = "untrusted"
+)
+
+// Gist is a one-line summary of a report, for lists of experiments.
+//
+//openapi:name ReportGist
+type Gist struct {
+	Experiment string    `json:"experiment"`
+	Version    int64     `json:"version"`
+	At         time.Time `json:"at"` // When the report was computed.
+
+	Answer  string  `json:"answer"`
+	Outcome Outcome `json:"outcome" jsonschema:"enum=open,enum=won,enum=lost,enum=no_difference,enum=untrusted"`
+	Units   int64   `json:"units"`
+	Metric  string  `json:"metric,omitempty"` // The metric that decides.
+	Change  string  `json:"change,omitempty"` // The change in that metric for the best treatment, or else the most significant one.
+	When    string  `json:"when"`             // When a verdict is expected, in plain language.
+	Days    int     `json:"days,omitempty"`   // The days until a verdict is expected.
+
+	Troubles  []string `json:"troubles,omitempty"`
+	Overlaps  []string `json:"overlaps,omitempty"`  // The experiments that share units with this one.
+	Disturbed []string `json:"disturbed,omitempty"` // The overlapping experiments that interact with this one.
+}
+
+// Gists lists the latest summary of each experiment that has one.
+//
+//openapi:name ReportGists
+type Gists struct {
+	Gists []Gist `json:"gists"`
+}
+
+// Gist returns the one-line summary of r.
+func (r Report) Gist() Gist {
+	g := Gist{
+		Experiment: r.Experiment, Version: r.Version, At: r.GeneratedAt, Answer: r.Answer, Outcome: OutcomeOpen, Units: r.Exposed(),
+		When: r.When(), Troubles: r.problems(),
+	}
+	if r.Outlook != nil {
+		g.Days = r.Outlook.Days
+	}
+	if r.Checks != nil {
+		for _, o := range r.Checks.Overlaps {
+			if g.Overlaps = append(g.Overlaps, o.Experiment); o.Alarm {
+				g.Disturbed = append(g.Disturbed, o.Experiment)
+			}
+		}
+	}
+	c, why := r.rankByFirstGoal()
+	if why == "" {
+		featured := c.mostSignificant
+		switch {
+		case c.leader != nil:
+			g.Outcome, featured = OutcomeWon, c.leader
+		case c.worse == len(c.others):
+			g.Outcome = OutcomeLost
+		case c.final:
+			g.Outcome = OutcomeEven
+		}
+		difference, lift, _ := featured.Comparison.Shown(r.Method)
+		if earlier := featured.Comparison.earlierVerdictInForce(r.Alpha); earlier != nil {
+			difference, lift = earlier.Difference, earlier.Lift
+		}
+		scale := c.metric.Scale(r.Method)
+		g.Metric, g.Change = c.metric.Metric, scale.Change(scale.Effect(difference, lift).Estimate.Value)
+	}
+	if r.SRM.Mismatch || r.Checks.hasPreExposureBias() || len(r.Edits) > 0 {
+		g.Outcome, g.Change = OutcomeUntrusted, ""
+	}
+	return g
+}
+
+// problems returns a short phrase for each problem of the report that needs attention.
+func (r Report) problems() (out []string) {
+	note := func(is bool, text string) {
+		if is {
+			out = append(out, text)
+		}
+	}
+	note(r.SRM.Mismatch, "the split is off")
+	note(r.Checks.hasPreExposureBias(), "the groups differed before")
+	note(len(r.Edits) > 0, "edited on the way")
+	note(r.Checks.interactionCaveat() != "", "disturbed by another experiment")
+	note(r.Exposed() == 0, "nobody has seen it")
+	if p := r.Method.Plan; p != nil && r.StoppedAt == nil {
+		note(p.Look == p.Looks && p.Exposed > p.Units, "runs past its plan")
+	}
+	for _, m := range r.Metrics {
+		worse := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return r.Find(m, *c) == Worse })
+		note(worse && m.DefinedAs != nil && m.DefinedAs.Guardrail, "harms "+m.Metric)
+		unconfirmed := slices.ContainsFunc(m.Comparisons(), func(c *Comparison) bool { return !m.confirmsEarlier(*c, r.Alpha) })
+		note(unconfirmed, "later data do not confirm the verdict on "+m.Metric)
+		note(m.Problem != "" && r.Exposed() > 0, "no result by "+m.Metric)
+	}
+	note(len(out) == 0 && len(r.Warnings) > 0, "has a warning")
+	return out
+}
+
+// Stale reports whether the summary should be recomputed. version is the experiment's current version, and ended is
+// when the experiment ended (nil if it has not). After the end, only late events change the result, so the refresh
+// interval grows with time.
+func (g Gist) Stale(version int64, ended *time.Time, now time.Time) bool {
+	life := time.Minute
+	if ended != nil {
+		life = max(life, g.At.Sub(*ended))
+	}
+	return g.Version != version || now.Sub(g.At) > life
+}

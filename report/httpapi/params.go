@@ -1,0 +1,38 @@
+package httpapi
+
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/route"
+)
+
+// attributionParams returns the parameters that select the units and events of a run.
+func attributionParams() []route.Param {
+	return []route.Param{
+		route.Query[float64]("tolerance_seconds", "How long before its unit's exposure an event may occur and still count.").
+			Constrain("minimum=0,maximum=86400,default=60"),
+		route.Query[float64]("after_stop_seconds", "How long after the stop of the run events still count.").Constrain("minimum=0,maximum=31622400,default=0"),
+		route.Query[bool]("conflicting", "Count units that were seen in two treatments, in their assigned treatment.").Constrain("default=false"),
+		runParam(),
+		route.Query[time.Time]("as_of", "Include only data that was received by this time."),
+	}
+}
+
+func breakdownParams() []route.Param {
+	return []route.Param{
+		route.Query[string]("by", "Add the results for each value of this event property."),
+		route.Query[int]("days", "Add the results for each of this many days after exposure.").Constrain("minimum=1,maximum=28"),
+	}
+}
+
+func runParam() route.Param {
+	return route.Query[int]("run", "The number of a run of the experiment. The default is the latest run.").Constrain("minimum=1")
+}
+
+func timeZoneParam() route.Param {
+	return route.Query[string]("tz", "The IANA time zone that defines the days, such as Europe/Berlin.").Constrain("default=UTC")
+}
+
+func dateParam(name, description string) route.Param {
+	return route.Query[string](name, description).Constrain("format=date")
+}

@@ -1,0 +1,354 @@
+package report_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/experiment/targeting"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/report"
+)
+
+const day = 24 * time.Hour
+
+// story is a running experiment called button, whose clock the test moves. It begins on 1 June 2025.
+type story struct {
+	fixture
+
+	t      *testing.T
+	d      experiment.Definition
+	passed *atomic.Int64
+	keeper *report.Keeper // nil: reports read the events
+	waves  int
+}
+
+func bought() experiment.Metric {
+	return experiment.Metric{Key: "bought", Kind: experiment.MetricConversion, Event: "purchase"}
+}
+
+// newStory starts an experiment with the control a, the treatment b and the goal bought, after change has edited it.
+func newStory(t *testing.T, change func(*experiment.Definition)) *story {
+	t.Helper()
+	s := &story{fixture: newFixture(t), t: t, passed: new(atomic.Int64)}
+	db := pgtest.DB{Pool: s.pool}
+	var err error
+	s.Store, err = pgstore.New(pgstore.Options{
+		DB: db, Now: s.now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(), Compile: targeting.Rules(),
+		ListenConn: func(ctx context.Context) (*pgx.Conn, error) {
+			return pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
+		},
+	})
+	s.must(err)
+	s.Reporter, err = report.New(report.Options{DB: db, Writer: db, Experiments: s.Store, Past: s.Store, Domains: s.Store, Now: s.now})
+	s.must(err)
+	s.d = experiment.Definition{
+		Key: "button", Layer: "shop", Metrics: []experiment.Metric{bought()},
+		Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}, {Key: "b", Weight: 1}},
+	}
+	if change != nil {
+		change(&s.d)
+	}
+	_, err = s.CreateExperiment(t.Context(), s.d)
+	s.must(err)
+	s.start(t)
+	s.wait(time.Hour)
+	return s
+}
+
+func withPlan(size int64) func(*experiment.Definition) {
+	return func(d *experiment.Definition) { d.PlannedUnits = size }
+}
+
+// onBothPaths tells a story twice: with reports from the events, and with reports from kept sums.
+func onBothPaths(t *testing.T, change func(*experiment.Definition), tell func(*story)) {
+	t.Helper()
+	for _, path := range []string{"events", "sums"} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			s := newStory(t, change)
+			if path == "sums" {
+				s.keepSums()
+			}
+			tell(s)
+		})
+	}
+}
+
+func (s *story) keepSums() {
+	s.t.Helper()
+	s.exec(`INSERT INTO kept_run SELECT id, '', now() FROM run`)
+	s.keeper = &report.Keeper{DB: pgtest.DB{Pool: s.pool}, Experiments: s.Store, Logger: slog.New(slog.DiscardHandler)}
+	s.keeper.Now = s.now
+}
+
+func (s *story) now() time.Time {
+	return time.Date(2025, 6, 1, 0, 0, 0, 0, time.UTC).Add(time.Duration(s.passed.Load()))
+}
+
+func (s *story) wait(d time.Duration) { s.passed.Add(int64(d)) }
+
+func (s *story) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *story) exec(sql string, args ...any) {
+	s.t.Helper()
+	_, err := s.pool.Exec(s.t.Context(), sql, args...)
+	s.must(err)
+}
+
+func (s *story) revise(change func(*experiment.Definition)) {
+	s.t.Helper()
+	s.wait(time.Minute)
+	s.d.Treatments = slices.Clone(s.d.Treatments)
+	change(&s.d)
+	_, err := s.ReviseExperiment(s.t.Context(), s.d, 0)
+	s.must(err)
+	s.wait(time.Minute)
+}
+
+func (s *story) move(to experiment.State) {
+	s.t.Helper()
+	s.wait(time.Minute)
+	_, err := s.MoveExperiment(s.t.Context(), "button", to, 0)
+	s.must(err)
+	s.wait(time.Minute)
+}
+
+// expose has so many new units see a treatment now.
+func (s *story) expose(treatment string, n int) []string {
+	s.t.Helper()
+	s.waves++
+	ids := units(fmt.Sprint(treatment, s.waves, "-"), n)
+	s.assign(s.t, treatment, s.now(), ids...)
+	return ids
+}
+
+func (s *story) buy(at time.Time, ids ...string) {
+	s.t.Helper()
+	var events []experiment.Event
+	for _, id := range ids {
+		events = append(events, purchase(id, at, 100, "EUR"))
+	}
+	s.record(s.t, events...)
+}
+
+// wave exposes so many units to each of a, b, c and so on, of which the given numbers buy an hour later.
+func (s *story) wave(each int, buyers ...int) {
+	s.t.Helper()
+	var all []string
+	for i, n := range buyers {
+		all = append(all, s.expose(string(rune('a'+i)), each)[:n]...)
+	}
+	s.wait(time.Hour)
+	s.buy(s.now(), all...)
+}
+
+func (s *story) read() report.Report {
+	s.t.Helper()
+	if s.keeper != nil { // one step counts the units, and the next finds an analysis due
+		s.must(errors.Join(s.keeper.Step(s.t.Context()), s.keeper.Step(s.t.Context())))
+	}
+	r := s.report(s.t)
+	if fromSums := !r.Watermark.Equal(r.GeneratedAt); fromSums != (s.keeper != nil) {
+		s.t.Errorf("the report is from kept sums: %v", fromSums)
+	}
+	return r
+}
+
+// expect reads the report, and checks the counts of its first metric and phrases of its text.
+func (s *story) expect(counts string, phrases ...string) report.Report {
+	s.t.Helper()
+	r := s.read()
+	var got []string
+	for _, result := range r.Metrics[0].Results {
+		got = append(got, fmt.Sprint(result.Converted, "/", result.Units))
+	}
+	if strings.Join(got, " ") != counts {
+		s.t.Errorf("the counts are %v, want %s", got, counts)
+	}
+	expectText(s.t, r, phrases...)
+	return r
+}
+
+func expectText(t *testing.T, r report.Report, phrases ...string) {
+	t.Helper()
+	var b strings.Builder
+	if err := r.WriteText(&b); err != nil {
+		t.Fatal(err)
+	}
+	for _, phrase := range phrases {
+		if !strings.Contains(strings.Join(strings.Fields(b.String()), " "), phrase) {
+			t.Errorf("no %q in:\n%s", phrase, b.String())
+		}
+	}
+}
+
+func (s *story) expectWinner(r report.Report, want string) {
+	s.t.Helper()
+	if r.Winner != want {
+		s.t.Errorf("the winner is %q, want %q: %s", r.Winner, want, r.Answer)
+	}
+}
+
+// A newsletter exposes all units at once, and they buy afterwards.
+func TestInterim_waitsForOutcomes(t *testing.T) {
+	t.Parallel()
+	onBothPaths(t, withPlan(2000), func(s *story) {
+		s.wave(1000, 100, 200)
+		r := s.expect("100/1000 200/1000", "No answer yet: the first verdict comes at 2025-06-02 01:00 UTC", "interim 4 of 4: 2,000 units, waits until")
+		if r.Answered() {
+			s.t.Errorf("the run has an answer before the follow-up period has ended: %s", r.Answer)
+		}
+		s.wait(day)
+		s.expect("100/1000 200/1000", "b is ahead by bought: 20 % against 10 %", "The goals show interim analysis 4 of 4")
+		s.move(experiment.StateStopped)
+		s.expectWinner(s.expect("100/1000 200/1000", "b won"), "b")
+	})
+}
+
+func TestInterim_stopCountsAllOutcomes(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		early int           // units of each treatment that buy at once
+		after time.Duration // the others buy this late
+	}{
+		"before the follow-up ends":   {0, time.Hour},
+		"after an empty analysis":     {0, 3 * day},
+		"after an undecided analysis": {20, 3 * day},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onBothPaths(t, withPlan(2000), func(s *story) {
+				a, b := s.expose("a", 1000), s.expose("b", 1000)
+				if tt.early > 0 {
+					s.buy(s.now(), slices.Concat(a[:tt.early], b[:tt.early])...)
+				}
+				s.wait(tt.after)
+				s.read()
+				s.buy(s.now(), slices.Concat(a[:100], b[:200])...)
+				s.move(experiment.StateStopped)
+				s.expectWinner(s.expect("100/1000 200/1000", "The goals show the analysis at the stop", "at the stop: 2,000 units"), "b")
+			})
+		})
+	}
+}
+
+// A goal with a window waits for that window, also for the very last unit, and not for the follow-up period.
+func TestInterim_waitsForTheWindow(t *testing.T) {
+	t.Parallel()
+	for _, hours := range []float64{0.01, 48} {
+		t.Run(fmt.Sprint(hours), func(t *testing.T) {
+			t.Parallel()
+			onBothPaths(t, func(d *experiment.Definition) {
+				d.PlannedUnits, d.Metrics[0].Window = 1000, &experiment.Window{ToHours: hours}
+			}, func(s *story) {
+				s.wait(10 * time.Minute)
+				s.buy(s.now(), slices.Concat(s.expose("a", 500)[:50], s.expose("b", 500)[:150])...)
+				s.wait(time.Duration(hours*float64(time.Hour)) - time.Second)
+				expectText(s.t, s.read(), "No answer yet")
+				s.wait(2 * time.Second)
+				s.expect("50/500 150/500", "b is ahead by bought: 30 % against 10 %")
+			})
+		})
+	}
+}
+
+func TestInterim_pastThePlan(t *testing.T) {
+	t.Parallel()
+	onBothPaths(t, withPlan(400), func(s *story) {
+		s.wave(100, 10, 12)
+		s.wait(day)
+		s.wave(100, 10, 12)
+		s.wave(1000, 100, 50)
+		s.expect("10/100 12/100", "has continued past its plan", "current data: 2,400 units", "b 6.17 % is judged later")
+		s.wait(day)
+		s.wave(1000, 100, 50)
+		r := s.expect("220/2200 124/2200", "has continued past its plan", "The goals show the current data", "a, the control, is ahead", "interim 4 of 4: 400 units")
+		if troubles := r.Gist().Troubles; !slices.Contains(troubles, "runs past its plan") {
+			s.t.Errorf("the overview has the problems %q", troubles)
+		}
+	})
+}
+
+// A difference that a single test would accept is not enough once the plan has spent its error rate.
+func TestInterim_stopSpendsNoExtraAlpha(t *testing.T) {
+	t.Parallel()
+	s := newStory(t, withPlan(2000))
+	s.wave(1000, 100, 110)
+	s.wait(day)
+	s.wave(1000, 100, 145)
+	s.move(experiment.StateStopped)
+	s.expectWinner(s.expect("200/2000 255/2000", "No winner", "a new verdict needs much stronger evidence"), "") // z is 2.7
+}
+
+func TestInterim_verdictStays(t *testing.T) {
+	t.Parallel()
+	onBothPaths(t, withPlan(2000), func(s *story) {
+		for range 3 {
+			s.wave(250, 25, 36)
+			s.wait(day)
+		}
+		s.expect("75/750 108/750", "b is ahead by bought") // z is 2.6
+		s.wave(250, 50, 15)
+		s.wait(day)
+		history := []string{
+			"14.4 % against 10 % in a at interim analysis 3 of 4", "the later data do not confirm it: 12.3 % in b against 12.5 % in a",
+			"interim 1 of 4: 500 units", "interim 2 of 4: 1,000 units", "interim 3 of 4: 1,500 units", "interim 4 of 4: 2,000 units",
+		}
+		s.expect("125/1000 123/1000", append(history, "b is ahead")...)
+		s.move(experiment.StateStopped)
+		s.expectWinner(s.expect("125/1000 123/1000", history...), "b")
+		s.move(experiment.StateArchived)
+		s.expectWinner(s.expect("125/1000 123/1000", history...), "b")
+	})
+}
+
+// An analysis is evaluated once. Only a rebuild, which users ask for after correcting data, evaluates it again.
+func TestInterim_isEvaluatedOnce(t *testing.T) {
+	t.Parallel()
+	onBothPaths(t, withPlan(4000), func(s *story) {
+		began, a, b := s.now(), s.expose("a", 1000), s.expose("b", 1000)
+		s.buy(began, slices.Concat(a[:100], b[:200])...)
+		s.wait(2 * day)
+		s.expect("100/1000 200/1000", "b is ahead")
+		s.buy(began, a[100:200]...)
+		s.wait(2 * time.Hour)
+		s.expect("100/1000 200/1000", "b is ahead")
+		s.must(s.RebuildSums(s.t.Context(), "button"))
+		s.expect("200/1000 200/1000", "No winner yet")
+	})
+}
+
+// History is imported in parts: the assignments, then the events of one treatment, then those of the other.
+func TestInterim_followsAnImport(t *testing.T) {
+	t.Parallel()
+	onBothPaths(t, withPlan(4000), func(s *story) {
+		past, a, b := s.now().Add(-10*day), units("a", 1000), units("b", 1000)
+		s.assign(s.t, "a", past, a...)
+		s.assign(s.t, "b", past, b...)
+		s.wait(3 * time.Hour)
+		s.read()
+		s.buy(past, a[:100]...)
+		s.wait(time.Minute)
+		s.expect("100/1000 0/1000")
+		s.buy(past, b[:200]...)
+		s.wait(2 * time.Hour)
+		s.expect("100/1000 200/1000", "b is ahead")
+	})
+}

@@ -1,0 +1,216 @@
+package analysis
+
+import (
+	"math"
+	"slices"
+
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// Judge evaluates a report that d has filled: it sets the deciding p-values, the verdicts and the answer. lost has the
+// p-values of goals whose events were archived. Those goals have no results, but still count in the multiple comparison
+// correction.
+func (d *Design) Judge(r *content.Report, lost []stats.Number) (err error) {
+	r.Method = content.Method{FixedHorizon: d.e.FixedHorizon, Correction: "holm", Plan: d.plan}
+	r.Analyses = d.analyses
+	if r.Method.Comparisons, err = d.evaluateGoals(r.Metrics, lost); err != nil {
+		return err
+	}
+	if first := slices.IndexFunc(r.Metrics, isGoal); first >= 0 {
+		if r.Metrics[first].HeadToHead, err = d.headToHead(r.Metrics[first]); err != nil {
+			return err
+		}
+	}
+	for i, m := range r.Metrics {
+		if err := d.addChanceToBeat(m); err != nil {
+			return err
+		}
+		r.Metrics[i].Answer = r.Verdict(m)
+		if r.Metrics[i].Factors, err = d.factorEffects(m.Results); err != nil {
+			return err
+		}
+	}
+	for _, day := range r.Days {
+		if _, err := d.evaluateFamily(day.Metrics, func(content.Metric) bool { return false }, nil, holmCorrection); err != nil {
+			return err
+		}
+	}
+	if err := d.evaluateSegments(r); err != nil {
+		return err
+	}
+	r.Warnings = content.Warn(*r)
+	r.Answer, r.Winner = content.Decide(*r)
+	if r.BeatControl = content.BeatControl(*r); d.e.AA {
+		r.Answer, r.Winner, r.BeatControl = aaTestAnswer(*r), "", nil
+	}
+	return nil
+}
+
+// evaluateGoals corrects the comparisons of all treatments on all goals as one family, and returns the family's size.
+// Guardrails and informational metrics cannot produce a winner, so they are not part of the family.
+func (d *Design) evaluateGoals(metrics []content.Metric, lost []stats.Number) (comparisons int, err error) {
+	if comparisons, err = d.evaluateFamily(metrics, isGoal, lost, holmCorrection); err == nil {
+		d.attachEarlierVerdicts(metrics)
+	}
+	return comparisons, err
+}
+
+func isGoal(m content.Metric) bool { return m.DefinedAs.IsGoal() }
+
+// correction is a correction for multiple comparisons.
+type correction struct {
+	correct func([]stats.Number) []stats.Number
+	// level returns the significance level at which intervals exclude 0 exactly when the corrected p-value is below
+	// Alpha.
+	level func(found, of int) float64
+}
+
+// holmCorrection limits the family-wise error rate to Alpha.
+func holmCorrection() correction {
+	return correction{stats.Holm, func(found, of int) float64 { return Alpha / float64(max(1, of-found)) }}
+}
+
+// fdrCorrection limits the false discovery rate to Alpha. Its intervals follow Benjamini and Yekutieli 2005, JASA
+// 100:71.
+func fdrCorrection() correction {
+	return correction{stats.BenjaminiHochberg, func(found, of int) float64 { return Alpha * float64(max(1, found)) / float64(max(1, of)) }}
+}
+
+// evaluateFamily sets the deciding p-value and the matching intervals of all comparisons of metrics. The comparisons of
+// the metrics that member selects, in their main currency, are corrected as one family. It returns the family's size.
+func (d *Design) evaluateFamily(metrics []content.Metric, member func(content.Metric) bool, lost []stats.Number, by func() correction) (int, error) {
+	var members []*content.Comparison
+	var family []stats.Number
+	for _, m := range metrics {
+		for i, in := range m.Currencies() {
+			for _, c := range in.Comparisons() {
+				p := d.uncorrectedP(c)
+				if i == 0 && member(m) {
+					members, family = append(members, c), append(family, p)
+				} else if err := d.finalizeComparison(c, p, Alpha); err != nil {
+					return 0, err
+				}
+			}
+		}
+	}
+	corrected := by().correct(append(family, lost...))
+	found, of := countSignificant(corrected)
+	for i, c := range members {
+		if err := d.finalizeComparison(c, corrected[i], by().level(found, of)); err != nil {
+			return 0, err
+		}
+	}
+	return len(corrected), nil
+}
+
+// countSignificant returns the number of p-values below Alpha and the number of defined p-values.
+func countSignificant(ps []stats.Number) (significant, total int) {
+	for _, p := range ps {
+		if p.Defined {
+			total++
+		}
+		if p.Defined && p.Value < Alpha {
+			significant++
+		}
+	}
+	return significant, total
+}
+
+// Limits beyond which a result is withheld as uninformative.
+const (
+	minUnitsPerArm = 10 // per arm; the mean of fewer units is not normally distributed
+	maxWidthRatio  = 4  // relative to the width of the fixed-horizon interval
+)
+
+// uncorrectedP returns a comparison's p-value under its decision rule, before the multiple comparison correction. It
+// sets c.Withheld if there is no result to show. A comparison with too little data gets the p-value 1, so that it still
+// counts in the family.
+func (d *Design) uncorrectedP(c *content.Comparison) stats.Number {
+	spec, p := d.tests[c], nominalP(*c)
+	if spec.rule == nil {
+		c.Withheld = content.NotYet
+		return stats.Number{}
+	}
+	if p.Defined {
+		p.Value = spec.rule.p(p.Value, spec.units)
+	}
+	_, watched := spec.rule.(sequentialRule)
+	if spec.minArmUnits < minUnitsPerArm || watched && p.Defined && p.Value >= Alpha && isUninformative(*c, spec.rule.alpha(Alpha, spec.units)) {
+		c.Withheld, p.Value = content.TooFew, 1
+		if !p.Defined {
+			return stats.Number{}
+		}
+	}
+	return p
+}
+
+// isUninformative reports whether an always-valid interval, whose nominal significance level is alpha, is too wide to
+// rule out any plausible effect.
+func isUninformative(c content.Comparison, alpha float64) bool {
+	width := func(i stats.Interval) float64 { return i.High - i.Low }
+	return zFromP(alpha) > maxWidthRatio*zFromP(Alpha) || c.Watched != nil && width(c.Watched.Difference) > maxWidthRatio*width(c.Difference.Interval)
+}
+
+// finalizeComparison sets a comparison's deciding p-value, and its intervals at the given significance level.
+func (d *Design) finalizeComparison(c *content.Comparison, p stats.Number, level float64) error {
+	if c.Withheld != "" || !p.Defined {
+		c.Decisive = p // 1 if there is too little data, because some clients treat null as less than any level
+		return nil
+	}
+	spec := d.tests[c]
+	within, err := spec.intervals(spec.rule.alpha(level, spec.units))
+	c.Decisive, c.Intervals = p, &within
+	return err
+}
+
+// addChanceToBeat sets each treatment's Bayesian chance to beat the control, assuming a flat prior.
+func (d *Design) addChanceToBeat(m content.Metric) (err error) {
+	for _, in := range m.Currencies() {
+		for _, c := range in.Comparisons() {
+			if !c.Decided() {
+				continue
+			}
+			difference, _, _ := c.Shown(content.Method{})
+			higher := math.Erfc(-math.Copysign(zFromP(nominalP(*c).Value), difference.Estimate.Value)/math.Sqrt2) / 2
+			if exact := d.tests[c].probHigher; exact != nil {
+				if higher, err = exact(); err != nil {
+					return err
+				}
+			}
+			if m.LowerIsBetter {
+				higher = 1 - higher
+			}
+			c.Likely = figure.Of(min(max(higher, 0), 1))
+		}
+	}
+	return nil
+}
+
+// aaTestAnswer returns the answer for an A/A test, which states whether the test found a spurious difference.
+func aaTestAnswer(r content.Report) string {
+	judged := false
+	for _, m := range r.Metrics {
+		for _, c := range m.Comparisons() {
+			judged = judged || c.Decided()
+			if !r.SRM.Mismatch && m.Direction(*c, r.Alpha) != 0 {
+				return "Something is wrong: the treatments are the same, and " + m.Metric + " differs between them. Look at how events and exposures are sent."
+			}
+		}
+	}
+	if r.SRM.Mismatch || !judged {
+		return r.Answer
+	}
+	return "The treatments are the same, and nothing differs between them: all is well so far."
+}
+
+// Uncorrected returns the p-values of a metric that d has measured, before the multiple comparison correction. Judge
+// accepts them in its lost argument.
+func (d *Design) Uncorrected(m content.Metric) []stats.Number {
+	var out []stats.Number
+	for _, c := range m.Comparisons() {
+		out = append(out, d.uncorrectedP(c))
+	}
+	return out
+}

@@ -1,0 +1,112 @@
+package analysis
+
+import (
+	"slices"
+
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// headToHead compares the leading treatment of an evaluated metric with every other non-control treatment that has
+// units. The leader is the treatment that wins most of these comparisons, among those that beat the control.
+//
+// A single winner has to win all of its comparisons. That is an intersection-union test, so the comparisons need no
+// correction for their number.
+func (d *Design) headToHead(m content.Metric) ([]content.HeadToHead, error) {
+	var best []matchup
+	most := -1
+	for i, r := range m.Results {
+		if r.Comparison == nil || m.Direction(*r.Comparison, Alpha) <= 0 {
+			continue
+		}
+		matchups, err := d.matchupsOf(m, i)
+		if err != nil {
+			return nil, err
+		}
+		if score := scoreMatchups(m, matchups); score > most {
+			best, most = matchups, score
+		}
+	}
+	var out []content.HeadToHead
+	for _, one := range best {
+		if p := nominalP(*one.comparison); p.Defined && one.spec.minArmUnits >= minUnitsPerArm {
+			one.P = figure.Of(one.spec.rule.p(p.Value, one.spec.units))
+		}
+		out = append(out, one.HeadToHead)
+	}
+	return out, nil
+}
+
+// matchup is a head-to-head comparison of two treatments. Its p-value is computed later, and only for the leader.
+type matchup struct {
+	content.HeadToHead
+
+	spec       testSpec
+	comparison *content.Comparison
+}
+
+// scoreMatchups scores a treatment by the number of matchups that it wins. Ties are broken by the number in which its
+// estimate is ahead.
+func scoreMatchups(m content.Metric, matchups []matchup) (score int) {
+	for _, one := range matchups {
+		if one.Better {
+			score += CellsPerStratum
+		}
+		if isAhead(m, one.comparison) {
+			score++
+		}
+	}
+	return score
+}
+
+func isAhead(m content.Metric, c *content.Comparison) bool {
+	difference, _, _ := c.Shown(content.Method{})
+	return difference.Estimate.Value != 0 && (difference.Estimate.Value < 0) == m.LowerIsBetter
+}
+
+// matchupsOf compares the treatment at the given index of m.Results with each other non-control treatment.
+func (d *Design) matchupsOf(m content.Metric, index int) (out []matchup, err error) {
+	for i, other := range m.Results {
+		if i == index || other.Comparison == nil || other.Units == 0 {
+			continue
+		}
+		one, decided, err := d.compareHeadToHead(m.Results[index].Comparison, i)
+		if err != nil {
+			return nil, err
+		}
+		// A treatment that beats the control also beats one that is worse than the control.
+		one.Better = decided && isAhead(m, one.comparison) || !decided && m.Direction(*other.Comparison, Alpha) < 0
+		one.Treatment, one.Against, one.Value, one.Other = m.Results[index].Treatment, other.Treatment, one.spec.values[1], one.spec.values[0]
+		out = append(out, one)
+	}
+	return out, nil
+}
+
+// compareHeadToHead compares the treatment of c with another treatment, by the run's test method. In a planned run it
+// returns the latest analysis with a significant difference, or else the latest analysis.
+func (d *Design) compareHeadToHead(c *content.Comparison, other int) (out matchup, decided bool, err error) {
+	var analyses, earlier []testSpec
+	for p := c; p != nil; p = d.tests[p].previous {
+		analyses = append(analyses, d.tests[p])
+	}
+	for _, own := range slices.Backward(analyses) {
+		spec := own.versus(other)
+		if spec.rule, spec.stage = own.rule, own.stage; d.plan != nil {
+			spec.rule = d.ruleAt(spec, earlier)
+		}
+		found, err := spec.test(Alpha)
+		if err != nil {
+			return out, false, err
+		}
+		p := nominalP(*found)
+		testable := p.Defined && spec.minArmUnits >= minUnitsPerArm
+		if testable {
+			earlier = append(earlier, spec)
+		}
+		crossed := testable && p.Value < Alpha && p.Value < spec.rule.alpha(Alpha, spec.units)
+		if crossed || !decided {
+			out, decided = matchup{spec: spec, comparison: found}, crossed
+		}
+	}
+	return out, decided, nil
+}

@@ -1,0 +1,87 @@
+package analysis
+
+import (
+	"context"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/stats"
+)
+
+// Goal records everything that a Source returned for one goal metric.
+type Goal struct {
+	Mature    []Count                 `json:"mature,omitempty"`
+	Caps      Caps                    `json:"caps,omitempty"`
+	Rows      []SumsRow               `json:"rows,omitempty"`
+	Quantiles map[int16]QuantileOfAll `json:"quantiles,omitempty"`
+	Problem   string                  `json:"problem,omitempty"`
+}
+
+// QuantileOfAll holds the quantile of a cell (see CellsPerStratum) and the number of the cell's units that have a
+// value.
+type QuantileOfAll struct {
+	Points stats.QuantilePoints `json:"points"`
+	Units  int64                `json:"units"`
+}
+
+// recordingSource is a Source that records its results for one goal.
+type recordingSource struct {
+	Source
+
+	goal *Goal
+}
+
+func (n recordingSource) Mature(ctx context.Context, window time.Duration) (_ []Count, err error) {
+	n.goal.Mature, err = n.Source.Mature(ctx, window)
+	return n.goal.Mature, err
+}
+
+func (n recordingSource) Caps(ctx context.Context, m experiment.Metric, exposed int64) (_ Caps, err error) {
+	n.goal.Caps, err = n.Source.Caps(ctx, m, exposed)
+	return n.goal.Caps, err
+}
+
+func (n recordingSource) Sums(ctx context.Context, m experiment.Metric, caps Caps) (_ []SumsRow, err error) {
+	n.goal.Rows, err = n.Source.Sums(ctx, m, caps)
+	return n.goal.Rows, err
+}
+
+func (n recordingSource) Quantile(ctx context.Context, m experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
+	points, units, err := n.Source.Quantile(ctx, m, cell)
+	n.goal.Quantiles[cell] = QuantileOfAll{points, units}
+	return points, units, err
+}
+
+func (n recordingSource) NeverReceived(ctx context.Context, m experiment.Metric) (_ string, err error) {
+	n.goal.Problem, err = n.Source.NeverReceived(ctx, m)
+	return n.goal.Problem, err
+}
+
+// replaySource is a Source that returns the results recorded in a Goal.
+type replaySource struct {
+	Source
+
+	goal Goal
+}
+
+func (replaySource) Lacks(experiment.Metric) bool { return false }
+
+func (r replaySource) Mature(context.Context, time.Duration) ([]Count, error) {
+	return r.goal.Mature, nil
+}
+
+func (r replaySource) Caps(context.Context, experiment.Metric, int64) (Caps, error) {
+	return r.goal.Caps, nil
+}
+
+func (r replaySource) Sums(context.Context, experiment.Metric, Caps) ([]SumsRow, error) {
+	return r.goal.Rows, nil
+}
+
+func (r replaySource) Quantile(_ context.Context, _ experiment.Metric, cell int16) (stats.QuantilePoints, int64, error) {
+	return r.goal.Quantiles[cell].Points, r.goal.Quantiles[cell].Units, nil
+}
+
+func (r replaySource) NeverReceived(context.Context, experiment.Metric) (string, error) {
+	return r.goal.Problem, nil
+}

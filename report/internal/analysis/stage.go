@@ -1,0 +1,105 @@
+package analysis
+
+import (
+	"slices"
+
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// stage is the position of an analysis in a group sequential plan. The zero value means that no test is run.
+type stage struct {
+	look      int  // the analysis number, which determines how much of Alpha is spent; Looks at the stop
+	legacy    bool // evaluated by an earlier release, which assumed equally informative analyses
+	afterPlan bool // the last planned analysis has already been evaluated
+}
+
+// evaluateStage evaluates the goals of one analysis, given the goals of the previous analysis.
+func (d *Design) evaluateStage(goals, previous []content.Metric, at stage) error {
+	for i, m := range goals {
+		for _, in := range m.Currencies() {
+			var before []*content.Comparison
+			if previous != nil {
+				before = previous[i].In(in.Currency).Comparisons()
+			}
+			d.chooseRules(in.Comparisons(), before, at)
+		}
+	}
+	_, err := d.evaluateGoals(goals, nil)
+	return err
+}
+
+// chooseRules links the comparisons of one goal to those of the previous analysis, and sets their decision rules.
+func (d *Design) chooseRules(all, before []*content.Comparison, at stage) {
+	// If the last look could test nothing, it spent no alpha, and the analysis at the stop may spend it.
+	at.afterPlan = at.afterPlan && (!d.isStopped() || slices.ContainsFunc(before, (*content.Comparison).Decided))
+	for i, c := range all {
+		spec := d.tests[c]
+		if spec.stage = at; i < len(before) {
+			spec.previous = before[i]
+		}
+		var earlier []testSpec
+		for p := spec.previous; p != nil; p = d.tests[p].previous {
+			if p.Decided() {
+				earlier = slices.Insert(earlier, 0, d.tests[p])
+			}
+		}
+		spec.rule = d.ruleAt(spec, earlier)
+		if p := spec.previous; at.afterPlan && p != nil && (p.Earlier != nil || p.Decided() && p.Decisive.Value < Alpha) {
+			spec.rule = d.tests[p].rule // the verdict already stands, so testing it again adds no error
+		}
+		d.tests[c] = spec
+	}
+}
+
+// minInformationStep is the smallest assumed increase in information between two analyses of a comparison. Assuming a
+// larger step than the real one makes the boundaries conservative.
+const minInformationStep = 0.02
+
+// ruleAt returns the rule for a comparison that the earlier analyses have already tested. The plan
+// decides how much of Alpha each analysis spends. The data decide how the analyses are correlated,
+// because delayed outcomes, seasons and late treatments make their information uneven.
+func (d *Design) ruleAt(spec testSpec, earlier []testSpec) rule {
+	switch {
+	case spec.stage.look == 0:
+		return nil
+	case spec.stage.afterPlan:
+		return overrunRule{d.alwaysValidRule()}
+	case spec.stage.legacy || spec.information == 0:
+		return equalLooksRule{spec.stage.look}
+	}
+	last := len(earlier)
+	by := spendingRule{make([]float64, last+1), make([]float64, last+1)}
+	by.schedule[last], by.information[last] = float64(spec.stage.look)/Looks, 1
+	for i, look := range slices.Backward(earlier) {
+		by.schedule[i] = float64(look.stage.look) / Looks
+		by.information[i] = max(min(look.information/spec.information, by.information[i+1]-minInformationStep), minInformationStep*float64(i+1))
+	}
+	return by
+}
+
+// attachEarlierVerdicts sets each comparison's Earlier field to the first verdict of the previous analyses, if there
+// was a verdict.
+func (d *Design) attachEarlierVerdicts(metrics []content.Metric) {
+	for _, m := range metrics {
+		for _, in := range m.Currencies() {
+			for _, c := range in.Comparisons() {
+				if p := d.tests[c].previous; p != nil {
+					c.Earlier = d.firstVerdict(m, p)
+				}
+			}
+		}
+	}
+}
+
+// firstVerdict returns the first verdict that a comparison has had up to its own analysis, or nil.
+func (d *Design) firstVerdict(m content.Metric, c *content.Comparison) *content.EarlierVerdict {
+	direction := m.Direction(*c, Alpha)
+	if c.Earlier != nil || direction == 0 {
+		return c.Earlier
+	}
+	spec := d.tests[c]
+	difference, lift, p := c.Shown(content.Method{})
+	return &content.EarlierVerdict{
+		Look: spec.stage.look, Better: direction > 0, Value: spec.values[1], Control: spec.values[0], Difference: difference, Lift: lift, P: p,
+	}
+}

@@ -1,0 +1,91 @@
+package eventsql
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/months"
+)
+
+// typesSQL selects the event types among up to a million events, which is all events in most installations, plus the
+// types that the planner statistics list as common. The second column is true if all events were read.
+const typesSQL = `
+WITH million AS MATERIALIZED (SELECT type FROM event WHERE type NOT LIKE '(%' LIMIT 1000000)
+SELECT ARRAY(
+	SELECT type FROM million
+	UNION
+	SELECT unnest(most_common_vals::text::text[])
+	FROM pg_stats
+	WHERE schemaname = current_schema() AND tablename = 'event' AND attname = 'type'
+), (SELECT count(*) < 1000000 FROM million)`
+
+// NeverReceived implements analysis.Source.
+func (v View) NeverReceived(ctx context.Context, m experiment.Metric) (string, error) {
+	return v.MissingType(ctx, m.Event)
+}
+
+// MissingType returns an explanation if no event of a type was received, and otherwise "". Without the explanation, a
+// wrong event type would look like a treatment on which nobody converts. Callers use it when no exposed unit has such
+// an event.
+func (v View) MissingType(ctx context.Context, eventType string) (string, error) {
+	var types []string
+	var all bool
+	if err := v.Tx.QueryRow(ctx, typesSQL).Scan(&types, &all); err != nil {
+		return "", fmt.Errorf("list the types of events: %w", err)
+	}
+	if slices.Contains(types, eventType) {
+		return "", nil
+	}
+	text := fmt.Sprintf("no event %q was ever received", eventType)
+	if !all {
+		text = fmt.Sprintf("no exposed unit had an event %q, and hardly any other can have had one", eventType)
+	}
+	if len(types) == 0 {
+		return text + ", nor any other", nil
+	}
+	slices.SortFunc(types, func(a, b string) int {
+		return cmp.Or(cmp.Compare(editDistance(eventType, a), editDistance(eventType, b)), cmp.Compare(a, b))
+	})
+	const shown = 5
+	if len(types) > shown {
+		return text + "; the most similar ones are " + strings.Join(types[:shown], ", "), nil
+	}
+	return text + ", only " + strings.Join(types, ", "), nil
+}
+
+// editDistance returns the Levenshtein distance between a and b (Levenshtein 1966).
+func editDistance(a, b string) int {
+	row := make([]int, len(b)+1) // distances from the processed prefix of a to each prefix of b
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			replaced := diagonal
+			if a[i] != b[j] {
+				replaced++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(replaced, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}
+
+// MovedMonths returns a comma-separated list of the months in [from, to) whose events were archived.
+func (v View) MovedMonths(ctx context.Context, from, to time.Time) (string, error) {
+	var names []string
+	err := v.Tx.QueryRow(ctx, `SELECT ARRAY(SELECT month FROM moved_month WHERE events > 0 AND month BETWEEN $1 AND $2 ORDER BY month)`,
+		months.Name(from), months.Name(to.Add(-1))).Scan(&names)
+	if err != nil {
+		return "", fmt.Errorf("look for events that were moved out: %w", err)
+	}
+	return strings.Join(names, ", "), nil
+}

@@ -1,0 +1,117 @@
+package report_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pipeline"
+	"github.com/xpd-platform/xpd/pipeline/outbox"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/internal/kept"
+)
+
+// lake is a sink.
+type lake struct {
+	mu      sync.Mutex
+	records []pipeline.Record
+	through pipeline.Place // once it is whole
+}
+
+func (l *lake) Write(_ context.Context, b pipeline.Batch) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.records = append(l.records, b.Records...); b.Whole {
+		l.through = b.Through
+	}
+	return nil
+}
+
+func (*lake) Close() error { return nil }
+
+// sales waits for a place, and adds up what there is by then.
+func (l *lake) sales(t *testing.T, at pipeline.Place) (sum int64) {
+	t.Helper()
+	if err := poll.Until(t.Context(), 10*time.Millisecond, func(context.Context) (bool, error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.through.Generation == 0 || l.through.Position < at.Position {
+			return false, nil
+		}
+		for _, r := range pipeline.Current(l.records, at)["events"] {
+			sum += r.Value("items_total").(int64)
+		}
+		return true, nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return sum
+}
+
+// While orders keep coming, a report has just those up to its place: from the events as from kept sums.
+func TestReport_exportOffset(t *testing.T) {
+	t.Parallel()
+	f, quiet := newSlowFixture(t), slog.New(slog.DiscardHandler)
+	f.define(t, []experiment.Metric{{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"}}, map[string]int{"blue": 1, "green": 1}, "blue", "green")
+	f.start(t)
+	f.assign(t, "blue", time.Now().Add(-time.Hour), units("blue", 20)...)
+	db, must := pgtest.DB{Pool: f.pool}, func(err error) {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	reporter, err := report.New(report.Options{DB: db, Writer: db, Experiments: f.Store, Now: time.Now, Timeout: time.Hour})
+	must(err)
+	if r, err := reporter.Report(t.Context(), "button"); err != nil || r.Place != nil {
+		t.Fatalf("without a sink the place is %v: %v", r.Place, err)
+	}
+	sink, sinks := &lake{}, outbox.Store{DB: db}
+	must(sinks.Add(t.Context(), pipeline.Sink{Name: "lake", MaxBacklog: 1 << 30}, nil, false))
+	ctx, stop := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	wg.Go(func() {
+		_ = outbox.New(outbox.Options{
+			Store: sinks, Tick: 100 * time.Millisecond, Logger: quiet, Registry: prometheus.NewRegistry(),
+			Here: func() (outbox.Term, bool) { return outbox.Term{Epoch: 1, Timeline: 1}, true },
+			Open: func(context.Context, pipeline.Sink) (pipeline.Writer, error) { return sink, nil },
+		}).Run(ctx)
+	})
+	sink.sales(t, pipeline.Place{})
+	wg.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			e := purchase(units("blue", 20)[i%20], time.Now(), int64(1+i), "EUR")
+			e.ID = experiment.EventID(uuid.New())
+			_, _ = f.Record(ctx, []experiment.Event{e}) // what is not stored is in neither
+		}
+	})
+	keeper := report.Keeper{DB: db, Experiments: f.Store, Logger: quiet}
+	for _, fromSums := range []bool{false, true} {
+		if e, err := f.Experiment(ctx, "button"); fromSums && err == nil {
+			must(kept.Request(ctx, db, e.Run.ID, report.Settings{}))
+		}
+		for places := map[string]bool{}; len(places) < 4; {
+			must(keeper.Step(ctx))
+			r, err := reporter.Report(ctx, "button")
+			if must(err); r.Place == nil || r.Watermark.Before(r.GeneratedAt) != fromSums {
+				continue
+			}
+			places[fmt.Sprint(r.Place)] = true
+			blue := r.Metrics[0].Results[0]
+			if got, want := int64(math.Round(blue.Value.Value*float64(blue.Units))), sink.sales(t, *r.Place); got != want {
+				t.Fatalf("from sums: %v; at %v the report has sales of %d, and the sink of %d", fromSums, r.Place, got, want)
+			}
+		}
+	}
+}
