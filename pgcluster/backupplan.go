@@ -7,32 +7,32 @@ import (
 	"time"
 )
 
-// BackupPlan says where a cluster's backups go, when they are taken and how long they stay.
+// BackupPlan sets the repositories, the schedule and the retention of a cluster's backups.
 type BackupPlan struct {
-	Repositories []Repository `json:"repositories"`          // one or two; each gets everything
-	Unencrypted  bool         `json:"unencrypted,omitempty"` // else with the key called Passphrase
+	Repositories []Repository `json:"repositories"`          // One or two repositories. Each receives all backups and all WAL.
+	Unencrypted  bool         `json:"unencrypted,omitempty"` // If false, backups are encrypted with the passphrase from the hosts' credentials file.
 
 	FullEvery time.Duration `json:"full_every_ns"`
-	Every     time.Duration `json:"every_ns"`      // of incremental ones
-	TestEvery time.Duration `json:"test_every_ns"` // of restores; 0: never
-	At        time.Duration `json:"at_ns"`         // after a Sunday's midnight in UTC: from there all three count
-	KeepDays  int           `json:"keep_days"`     // so far back any moment can be restored
+	Every     time.Duration `json:"every_ns"`      // The interval between incremental backups.
+	TestEvery time.Duration `json:"test_every_ns"` // The interval between restore tests. The value 0 disables the tests.
+	At        time.Duration `json:"at_ns"`         // The offset from Sunday 00:00 UTC at which all three intervals start.
+	KeepDays  int           `json:"keep_days"`     // The retention period for point-in-time recovery.
 
-	// MaxWaiting is how many bytes of WAL may wait for a repository; 0: see [BackupPlan.Bound].
+	// The limit for WAL that is queued for a repository. The default is a fifth of the disk.
 	MaxWaiting uint64 `json:"max_waiting_bytes,omitempty"`
 }
 
 const day = 24 * time.Hour
 
-// UsualBackupPlan has all but repositories.
+// UsualBackupPlan returns the default plan, which has no repositories.
 func UsualBackupPlan() BackupPlan {
 	return BackupPlan{FullEvery: 7 * day, Every: 6 * time.Hour, TestEvery: 7 * day, At: 2 * time.Hour, KeepDays: 30}
 }
 
-// leastWaiting is two of the largest segments that are in use.
-const leastWaiting = 128 << 20
+// minWALQueueBytes is the lowest limit for queued WAL: two WAL segments of the largest size in common use.
+const minWALQueueBytes = 128 << 20
 
-// Check says what cannot be.
+// Check returns an error if the plan is invalid.
 func (p BackupPlan) Check() error {
 	for _, r := range p.Repositories {
 		if err := r.check(); err != nil {
@@ -40,7 +40,7 @@ func (p BackupPlan) Check() error {
 		}
 	}
 	switch n := len(p.Repositories); {
-	case n < 1 || n > 2:
+	case n < 1 || n > MaxRepositories:
 		return fmt.Errorf("%d repositories: want one or two", n)
 	case n == 2 && p.Repositories[0].SamePlace(p.Repositories[1]):
 		return errors.New("both repositories are the same")
@@ -52,13 +52,13 @@ func (p BackupPlan) Check() error {
 		return errors.New("the schedule begins within a week")
 	case p.KeepDays < 1 || p.KeepDays > 3660:
 		return fmt.Errorf("backups are kept for 1 to 3660 days, not %d", p.KeepDays)
-	case p.MaxWaiting != 0 && p.MaxWaiting < leastWaiting:
-		return fmt.Errorf("let at least %d MB of WAL wait", leastWaiting>>20)
+	case p.MaxWaiting != 0 && p.MaxWaiting < minWALQueueBytes:
+		return fmt.Errorf("let at least %d MB of WAL wait", minWALQueueBytes>>20)
 	}
 	return nil
 }
 
-// Keys lists the names of those that each host needs.
+// Keys returns the names of the credentials that each host needs for this plan.
 func (p BackupPlan) Keys() []string {
 	var names []string
 	if !p.Unencrypted {
@@ -73,20 +73,20 @@ func (p BackupPlan) Keys() []string {
 	return slices.Compact(names)
 }
 
-// LastTurn returns the latest time, up to now, at which something is due that comes so often.
+// LastTurn returns the latest scheduled time, up to now, of a job that runs at the interval every.
 func (p BackupPlan) LastTurn(every time.Duration, now time.Time) time.Time {
 	first := time.Date(1969, time.December, 28, 0, 0, 0, 0, time.UTC).Add(p.At) // a Sunday
 	return first.Add(now.Sub(first).Truncate(every))
 }
 
-// Bound returns how many bytes of WAL may wait on a disk where so many do: a fifth of it unless
-// the plan says otherwise, and never more than half of the room that they could take. It moves in
-// steps, because files are written when it does.
+// Bound returns the limit in bytes for queued WAL on disk d, where waiting bytes are already queued. The limit is
+// MaxWaiting, or a fifth of the disk by default, and at most half of the space available to the queue. It changes in
+// steps, because each change rewrites configuration files.
 func (p BackupPlan) Bound(d Disk, waiting uint64) uint64 {
 	most := p.MaxWaiting
 	if most == 0 {
 		most = d.Total / 5
 	}
-	const step = leastWaiting / 2
-	return max(leastWaiting, min(most, (d.Free+waiting)/2)/step*step)
+	const step = minWALQueueBytes / 2
+	return max(minWALQueueBytes, min(most, (d.Free+waiting)/2)/step*step)
 }

@@ -7,46 +7,59 @@ import (
 	"time"
 )
 
-// Backup is one that a repository holds.
+// Backup is a backup in a repository.
 type Backup struct {
 	Name       string    `json:"name"`
 	Kind       JobKind   `json:"kind"`
-	Repository int       `json:"repository"` // from 1 on
+	Repository int       `json:"repository"` // The number of the repository, starting at 1.
 	Began      time.Time `json:"began"`
-	Ended      time.Time `json:"ended"` // the first moment that it can be restored to
+	Ended      time.Time `json:"ended"` // The earliest time to which the backup can be restored.
 	End        Position  `json:"end"`
 	Major      int       `json:"postgres_version"`
-	Bytes      int64     `json:"bytes"`             // of the data
-	Stored     int64     `json:"stored_bytes"`      // that it added to the repository
-	Damaged    bool      `json:"damaged,omitempty"` // pages in it have wrong checksums
+	Bytes      int64     `json:"bytes"`             // The size of the data.
+	Stored     int64     `json:"stored_bytes"`      // The size that the backup added to the repository.
+	Damaged    bool      `json:"damaged,omitempty"` // True if pages in the backup have wrong checksums.
+
+	Missing MissingWAL `json:"missing_wal,omitzero"`
 }
 
-// Catalog is the backups of one repository, oldest first.
+// Catalog lists the backups of one repository, oldest first.
 type Catalog []Backup
 
-// RestoreTarget is the moment to go back to. The zero value is the last one that a repository has.
+// RestoreTarget is the point to restore to. An empty target stands for the latest point in the repository.
 type RestoreTarget struct {
-	At       time.Time `json:"at,omitzero"`        // what was committed up to then is there
-	Before   LSN       `json:"before,omitempty"`   // or all that was written before this
-	Timeline Timeline  `json:"timeline,omitempty"` // 0: the cluster's at that moment
+	At       time.Time `json:"at,omitzero"`        // The restore includes all transactions committed up to this time.
+	Before   LSN       `json:"before,omitempty"`   // Alternatively, the restore includes all WAL before this position.
+	Timeline Timeline  `json:"timeline,omitempty"` // The default is the cluster's timeline at the target.
+	// A restore point that pg_create_restore_point created. A preview returns its position in "before", which a restore job
+	// requires.
+	Name string `json:"name,omitempty"`
+	// A preview sets this field while its search for the restore point is unfinished: the restore point is not in the WAL from
+	// this position on. Repeat the preview with the returned target.
+	Searched LSN `json:"searched,omitempty"`
 }
 
-// String tells it to people.
+// IsLatest reports whether the target is the end of the WAL archive.
+func (t RestoreTarget) IsLatest() bool { return t.At.IsZero() && t.Before == 0 && t.Name == "" }
+
+// String describes the target for messages.
 func (t RestoreTarget) String() string {
 	switch {
 	case !t.At.IsZero():
 		return Moment(t.At)
+	case t.Name != "":
+		return fmt.Sprintf("restore point %q", t.Name)
 	case t.Before != 0:
-		return t.Before.String()
+		return "LSN " + t.Before.String()
 	}
 	return "the last moment that the repository has"
 }
 
-// Moment writes a time as restores take it.
+// Moment formats a time in the syntax of a restore target.
 func Moment(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.999999Z") }
 
-// ParseMoment reads a time as people type it. One without a zone is in UTC, like all that xpd
-// prints; where clocks show another time, as those of local do, that is too likely a mistake.
+// ParseMoment parses a time that a user typed. A time without a zone is UTC, like all times that xpd prints. If local
+// has a different offset than UTC, such a time is probably a mistake, so ParseMoment rejects it.
 func ParseMoment(text string, local *time.Location) (time.Time, error) {
 	for _, layout := range []string{"2006-01-02 15:04:05", "2006-01-02T15:04:05", "2006-01-02 15:04", "2006-01-02T15:04"} {
 		for _, zone := range []string{"Z07:00", " Z07:00", "Z0700", " Z0700", "Z07", " Z07", " UTC"} {
@@ -66,7 +79,7 @@ func ParseMoment(text string, local *time.Location) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q: want a time such as '2026-12-20 14:05', '2026-12-20 14:05:30.25Z' or '2026-12-20 15:05+01:00'", text)
 }
 
-// On returns the target with the timeline that the cluster was on then, if that has been abandoned.
+// On returns the target with its timeline set, if the cluster was on a since abandoned timeline at the target time.
 func (t RestoreTarget) On(abandoned []Abandoned) RestoreTarget {
 	i := slices.IndexFunc(abandoned, func(a Abandoned) bool { return t.At.Before(a.At) })
 	if t.Timeline == 0 && !t.At.IsZero() && i >= 0 {
@@ -75,10 +88,15 @@ func (t RestoreTarget) On(abandoned []Abandoned) RestoreTarget {
 	return t
 }
 
-// For returns the newest backup from which the WAL of a lineage leads to the target.
+// For returns the newest backup from which replaying the WAL of lineage l reaches the target.
 func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
+	var incomplete Backup
 	for _, b := range slices.Backward(c) {
 		if !l.Holds(b.End) || (!t.At.IsZero() && b.Ended.After(t.At)) || (t.Before != 0 && b.End.LSN > t.Before) {
+			continue
+		}
+		if !b.Restorable() {
+			incomplete = b
 			continue
 		}
 		for _, g := range gaps {
@@ -86,9 +104,15 @@ func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 				return Backup{}, fmt.Errorf("the repository lacks WAL of the time after %s: restore to that, or to the end of a later backup (pgctl backup list)", Moment(g.From))
 			}
 		}
+		if err := b.checkReachesTarget(t); err != nil {
+			return Backup{}, err
+		}
 		return b, nil
 	}
 	switch {
+	case incomplete.Name != "":
+		return Backup{}, fmt.Errorf("cannot restore backup %s: the repository lacks WAL file %s. See pgctl backup list for the periods that you can restore",
+			incomplete.Name, incomplete.Missing.File)
 	case len(c) == 0:
 		return Backup{}, errors.New("the repository holds no backup yet")
 	case !t.At.IsZero() && c[0].Ended.After(t.At):
@@ -97,48 +121,60 @@ func (c Catalog) For(t RestoreTarget, l Lineage, gaps []Gap) (Backup, error) {
 	return Backup{}, fmt.Errorf("no backup leads to %s on timeline %d", t, l.Current())
 }
 
-// Window is a time of which every moment can be restored.
+// Window is a period in which point-in-time recovery can reach every moment.
+//
+//openapi:inline
 type Window struct {
 	Repository int       `json:"repository"`
 	From       time.Time `json:"from"`
-	To         time.Time `json:"to,omitzero"` // zero: as far as WAL was archived
+	To         time.Time `json:"to,omitzero"` // The end of the period. If it is absent, the period extends to the end of the WAL archive.
 }
 
-// Windows returns what can be restored, oldest first.
+// Windows returns the periods that can be restored, oldest first. A restore starts from the newest
+// backup before its target, so each backup determines the window up to the next backup.
 func (c Catalog) Windows(gaps []Gap) []Window {
 	var out []Window
 	for _, b := range c {
-		w := Window{Repository: b.Repository, From: b.Ended}
-		if i := slices.IndexFunc(gaps, func(g Gap) bool { return g.To.After(b.Began) }); i >= 0 {
+		if !b.Restorable() {
+			continue
+		}
+		w := Window{Repository: b.Repository, From: b.Ended, To: b.Missing.After}
+		if i := slices.IndexFunc(gaps, func(g Gap) bool { return g.To.After(b.Began) }); i >= 0 && (w.To.IsZero() || gaps[i].From.Before(w.To)) {
 			w.To = gaps[i].From
 		}
-		switch {
-		case !w.To.IsZero() && w.To.Before(w.From):
-		case len(out) == 0 || !out[len(out)-1].To.Equal(w.To):
+		empty, last := !w.To.IsZero() && w.To.Before(w.From), len(out)-1
+		switch joins := last >= 0 && (out[last].To.IsZero() || !out[last].To.Before(w.From)); {
+		case joins && empty:
+			out[last].To = w.From
+		case joins:
+			out[last].To = w.To
+		case !empty:
 			out = append(out, w)
 		}
 	}
 	return out
 }
 
-// RoomToRestore returns how many bytes a copy of so many takes, with the WAL that it replays.
+// RoomToRestore returns the disk space in bytes that is needed to restore data bytes, including the WAL to replay.
 func RoomToRestore(data uint64) uint64 { return data + data/10 + min(data, 1<<30) }
 
-// RestorePreview is what a restore would begin with, and what it would leave out.
+// RestorePreview shows which backup a restore would start from and which data it would discard.
 type RestorePreview struct {
-	Target      RestoreTarget     `json:"target"` // with its timeline
+	Target      RestoreTarget     `json:"target"` // The target, including its timeline.
 	Backup      Backup            `json:"backup"`
 	Primary     NodeID            `json:"primary,omitempty"`
-	Databases   []string          `json:"databases,omitempty"`   // that are there now
-	Tablespaces map[string]string `json:"tablespaces,omitempty"` // their folders, by their numbers
-	Rows        map[string]int64  `json:"later_rows,omitempty"`  // in xpd's own tables
+	Databases   []string          `json:"databases,omitempty"`   // The databases that currently exist.
+	Tablespaces map[string]string `json:"tablespaces,omitempty"` // The directories of the tablespaces, by OID.
+	Rows        map[string]int64  `json:"later_rows,omitempty"`  // The number of rows after the target in each of xpd's own tables.
 	Warning     string            `json:"warning,omitempty"`
 }
 
-// Holdings is what a repository has.
+// Holdings lists the backups and the restorable periods of a repository.
+//
+//openapi:name BackupHoldings
 type Holdings struct {
 	Repository string   `json:"repository"`
 	Backups    Catalog  `json:"backups"`
 	Windows    []Window `json:"windows"`
-	Error      string   `json:"error,omitempty"` // why that is not known
+	Error      string   `json:"error,omitempty"` // The reason why the repository could not be read.
 }

@@ -7,47 +7,45 @@ import (
 	"strings"
 )
 
-// Config is what the cluster has agreed on and every node applies by itself, as soon
-// as it learns of it, with no order.
+// Config is the cluster-wide configuration. Every node applies it as soon as the node receives it, without an order.
 type Config struct {
-	Version  uint64            `json:"version"` // grows with every change of the rest
+	Version  uint64            `json:"version"` // increases with every change to the other fields
 	Members  []Member          `json:"members,omitempty"`
-	Settings map[string]string `json:"settings,omitempty"` // of PostgreSQL, on every node
+	Settings map[string]string `json:"settings,omitempty"` // PostgreSQL settings for all nodes
 	Archive  Archiving         `json:"archive,omitempty"`
 }
 
-// Archiving says whether WAL goes to the repositories of backups. Empty: it never did.
+// Archiving is the state of WAL archiving to the backup repositories. It is empty if archiving was never enabled.
 type Archiving string
 
-// Once it has ended, PostgreSQL goes on archiving until it is restarted.
+// Archiving states. After ArchivingEnded, PostgreSQL's archiver keeps running until the next restart.
 const (
 	ArchivingOn    Archiving = "on"
 	ArchivingEnded Archiving = "ended"
 )
 
-// Equal reports whether both say the same, whatever their version.
+// Equal reports whether c and o are equal, ignoring Version.
 func (c Config) Equal(o Config) bool {
 	return slices.Equal(c.Members, o.Members) && maps.Equal(c.Settings, o.Settings) && c.Archive == o.Archive
 }
 
 const slotPrefix = "xpd_"
 
-// SlotName names the physical replication slot through which node streams from the
-// primary of epoch. A primary has the slots of its own epoch only, so that nobody
-// streams from it on the orders of another one; and a slot serves one walsender at a
-// time, so that a standby which reconnects is never two of K.
+// SlotName returns the name of the physical replication slot through which node streams from the primary of epoch. A
+// primary has only the slots of its own epoch, so a standby that follows an order from another epoch cannot stream from
+// it. A slot serves one walsender at a time, so a reconnecting standby never counts twice toward K.
 func SlotName(epoch uint64, node NodeID) string {
-	return fmt.Sprintf("%s%d_%s", slotPrefix, epoch, node.inSlot())
+	return fmt.Sprintf("%s%d_%s", slotPrefix, epoch, node.encodeForSlot())
 }
 
-// ParseSlotName takes a name apart that SlotName made.
+// ParseSlotName is the inverse of SlotName.
 func ParseSlotName(name string) (epoch uint64, node NodeID, ok bool) {
 	rest, found := strings.CutPrefix(name, slotPrefix)
 	number, id, cut := strings.Cut(rest, "_")
 	if !found || !cut {
 		return 0, "", false
 	}
-	node = nodeInSlot(id)
+	node = decodeSlotNode(id)
 	if _, err := fmt.Sscanf(number, "%d", &epoch); err != nil || SlotName(epoch, node) != name {
 		return 0, "", false
 	}

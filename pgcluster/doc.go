@@ -1,8 +1,6 @@
-// Package pgcluster is the vocabulary of a PostgreSQL cluster: nodes, log
-// positions, timelines, synchronous replication sets, what a node reports about
-// itself and what it can be ordered to do.
+// Package pgcluster defines the types that describe a PostgreSQL cluster: nodes, WAL positions, timelines, synchronous
+// replication sets, node reports and orders.
 //
-// It holds values and their rules only. It does no I/O, starts no goroutine and
-// reads no clock; running a PostgreSQL is pgcluster/agent, reaching one is
-// pgcluster/pool, and deciding what should happen is package failover.
+// The package does no I/O, starts no goroutines and reads no clock. Package pgcluster/agent runs a PostgreSQL server,
+// pgcluster/pool connects to the servers, and package failover makes the decisions.
 package pgcluster

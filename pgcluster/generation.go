@@ -1,67 +1,74 @@
 package pgcluster
 
-// Generation says which data count once an upgrade, or its undoing, has replaced them by others
-// with the same rows. Every order names it, and a node that has an older one changes over first.
+// Generation identifies the cluster's current data directories after a major upgrade or a rollback has replaced them
+// with new directories that hold the same rows. Every order carries the generation. A node with an older generation
+// switches its data directory before it carries out the order.
 type Generation struct {
-	ID       uint64 `json:"id"` // of the operation that made it
+	ID       uint64 `json:"id"` // the operation that created the generation
 	Major    int    `json:"major"`
-	Epoch    uint64 `json:"epoch"`    // that counts as having written these data
-	Replaces string `json:"replaces"` // the system id before
+	Epoch    uint64 `json:"epoch"`    // the epoch to which the generation's data is attributed
+	Replaces string `json:"replaces"` // the previous system identifier
 	Undoes   bool   `json:"undoes,omitempty"`
-	Keeper   NodeID `json:"keeper,omitempty"` // keeps the data before as the way back, until the upgrade is finished
-	Fresh    bool   `json:"fresh,omitempty"`  // no client has been let in yet
-	Made     bool   `json:"made,omitempty"`   // in an order: what its node has made for the operation counts
+	Keeper   NodeID `json:"keeper,omitempty"` // the node that keeps the previous data for a rollback, until the upgrade is finished
+	Fresh    bool   `json:"fresh,omitempty"`  // no client has been admitted yet
+	Made     bool   `json:"made,omitempty"`   // in an order: the node must use the data that it built for the operation
 }
 
-// UpgradeStep is a node's part in a phase of an upgrade or its undoing. None of them changes the
-// data that count.
+// UpgradeStep is a node's task in one phase of a major upgrade or a rollback. No step modifies the data of the current
+// generation.
 type UpgradeStep string
 
-// Steps of an upgrade, then those of its undoing.
+// The steps of an upgrade, followed by the steps of a rollback.
 const (
-	StepPrepare UpgradeStep = "prepare" // find the programs; the source makes empty data with them
-	StepConvert UpgradeStep = "convert" // stop at End; the source runs pg_upgrade
-	StepLink    UpgradeStep = "link"    // join the source's new catalogs to this node's own tables
-	StepSeal    UpgradeStep = "seal"    // the primary runs on, and lets nobody but agents in
-	StepDrain   UpgradeStep = "drain"   // the way back takes the last writes, and is shut down
-	StepHalt    UpgradeStep = "halt"    // its copy stops at End
+	StepPrepare UpgradeStep = "prepare" // find the new binaries; the source node runs initdb with them
+	StepConvert UpgradeStep = "convert" // stop at End; the source node runs pg_upgrade
+	StepLink    UpgradeStep = "link"    // combine the source's new catalogs with this node's own table files
+	StepSeal    UpgradeStep = "seal"    // keep the primary running, but admit only agents
+	StepDrain   UpgradeStep = "drain"   // apply the last writes to the rollback server, then shut it down
+	StepHalt    UpgradeStep = "halt"    // stop the copy of the rollback server at End
 )
 
-// UpgradeOrder is what an order of the kind OrderUpgrade says.
+// UpgradeOrder holds the parameters of an order of kind OrderUpgrade.
+//
+//openapi:inline
 type UpgradeOrder struct {
-	ID     uint64      `json:"id"` // of the operation
+	ID     uint64      `json:"id"` // The ID of the operation.
 	Step   UpgradeStep `json:"step"`
 	Major  int         `json:"major"`
-	Source NodeID      `json:"source"` // makes the next data; of StepDrain, has the last writes
+	Source NodeID      `json:"source"` // The node that builds the next data. In the drain step, the node that has the last writes.
 	End    Position    `json:"end,omitzero"`
 }
 
-// UpgradeGoal is what the cluster has agreed on about upgrades, for work that needs no order.
+// UpgradeGoal is the part of the cluster state that drives upgrade work for which no order is sent.
 type UpgradeGoal struct {
-	Ops        uint64 // the highest number of an operation
-	Op         uint64 // of the upgrade or undoing that is under way
+	Ops        uint64 // the highest operation ID so far
+	Op         uint64 // the ID of the upgrade or rollback in progress
 	Generation uint64
-	Primary    NodeID // empty while none is open
-	Keeper     NodeID // empty without a way back
-	Major      int    // of the way back
-	Undo       uint64 // the undoing that is got ready for: all others copy the way back
-	Analyze    bool   // the planner has only rough statistics
-	Unpublish  bool   // nothing is to be kept for the way back any more
+	Primary    NodeID // empty while no primary is open
+	Keeper     NodeID // the node that runs the rollback server; empty if there is none
+	Major      int    // the major version of the rollback server
+	Undo       uint64 // the rollback being prepared, for which all other nodes clone the rollback server
+	Analyze    bool   // ANALYZE is needed, because the planner has only rough statistics
+	Unpublish  bool   // the publications for rollback replication must be removed
 }
 
-// UpgradeReport is what a node says about upgrades.
+// UpgradeReport is a node's progress in a major upgrade or a rollback.
+//
+//openapi:inline
 type UpgradeReport struct {
-	Last uint64    `json:"last,omitempty"` // the highest number of such an operation that it knows
-	Made *MadeData `json:"made,omitempty"` // by the source
+	Last uint64    `json:"last,omitempty"` // The highest ID of an upgrade or a rollback that the node knows.
+	Made *MadeData `json:"made,omitempty"` // The data that the source node has built.
 
-	Analyzed    uint64 `json:"analyzed,omitempty"`    // the generation for which that is done
-	Unpublished uint64 `json:"unpublished,omitempty"` // likewise
-	Synced      uint64 `json:"synced,omitempty"`      // likewise: a promotion would keep the slots of the way back
+	Analyzed    uint64 `json:"analyzed,omitempty"`    // The generation for which ANALYZE has finished.
+	Unpublished uint64 `json:"unpublished,omitempty"` // The generation whose rollback publications have been removed.
+	Synced      uint64 `json:"synced,omitempty"`      // The generation for which a promotion would keep the slots of rollback replication.
 
-	WayBack *WayBack `json:"way_back,omitempty"` // of the keeper, or of a copy
+	WayBack *WayBack `json:"way_back,omitempty"` // The status of rollback replication on the node that keeps the old version, or on a copy.
 }
 
-// MadeData are the data of a primary that was shut down, ready to become the next generation.
+// MadeData describes the data directory of a cleanly stopped primary that is ready to become the next generation.
+//
+//openapi:inline
 type MadeData struct {
 	ID       uint64   `json:"id"`
 	SystemID string   `json:"system_id"`
@@ -69,12 +76,12 @@ type MadeData struct {
 	Lineage  Lineage  `json:"lineage,omitempty"`
 }
 
-// WayBack is how the old version follows what is written to the new one.
+// WayBack is the status of rollback replication, which copies writes from the new version to the old version.
 type WayBack struct {
-	Undo    uint64 `json:"undo,omitempty"` // that was asked for when this was found
+	Undo    uint64 `json:"undo,omitempty"` // The rollback that had been requested when this status was determined.
 	Follows bool   `json:"follows"`
 	Behind  uint64 `json:"behind_bytes"`
-	Trouble string `json:"trouble,omitempty"` // why it does not follow now; it may pass
-	Broken  string `json:"broken,omitempty"`  // why an undoing would lose writes
-	Lost    int64  `json:"lost,omitempty"`    // and how many rows at most; -1: not known
+	Trouble string `json:"trouble,omitempty"` // The reason why replication is interrupted. The problem can be temporary.
+	Broken  string `json:"broken,omitempty"`  // The reason why a rollback would lose writes.
+	Lost    int64  `json:"lost,omitempty"`    // The maximum number of rows that a rollback would lose, or -1 if unknown.
 }

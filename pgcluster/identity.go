@@ -1,21 +1,21 @@
 package pgcluster
 
-// Identity is who a node is and what it belongs to, as it says to the other nodes.
+// Identity tells other nodes which node this is and to which cluster it belongs.
 type Identity struct {
 	Node     NodeID   `json:"node"`
-	SystemID string   `json:"system_id,omitempty"` // of its data directory; empty if there is none
+	SystemID string   `json:"system_id,omitempty"` // the system identifier of the data directory; empty without one
 	Role     Role     `json:"role"`
-	Cluster  string   `json:"cluster,omitempty"` // the first system id of PostgreSQL in its agreed state
-	Members  []NodeID `json:"members,omitempty"` // of its agreed state; none: it belongs to no cluster yet
-	Applied  uint64   `json:"applied"`           // Raft index of that state
-	// Folder is the data folder of this node, unless it is new; Folders are those of the
-	// members in that state.
+	Cluster  string   `json:"cluster,omitempty"` // the first system identifier that the node's cluster state recorded
+	Members  []NodeID `json:"members,omitempty"` // the members in the cluster state; empty if the node has not joined a cluster
+	Applied  uint64   `json:"applied"`           // the Raft index of that cluster state
+	// Folder identifies this node's data directory, and is empty while the directory is new. Folders holds the same
+	// identifier for each member in the cluster state.
 	Folder  string            `json:"folder,omitempty"`
 	Folders map[NodeID]string `json:"folders,omitempty"`
-	Roster  bool              `json:"roster,omitempty"` // as in a Report
+	Roster  bool              `json:"roster,omitempty"` // see Report.Roster
 }
 
-// IdentityToken returns what asks a node only who it is, made from what the nodes know
-// each other by. A node that is to join is asked at an address that somebody has typed
-// in: whoever listens there must not learn what gives orders.
+// IdentityToken derives from the node token a weaker token that only permits requesting a node's Identity. A joining
+// node is contacted at an address that an operator typed, and whatever listens there must not learn the token that
+// authorizes orders.
 func IdentityToken(nodeToken string) string { return Secret(nodeToken).Password("identity") }

@@ -2,22 +2,22 @@ package pgcluster
 
 import "time"
 
-// GrantSource says on whose word a lease was granted.
+// GrantSource is the authority that granted a node lease.
 type GrantSource string
 
 // Sources of a grant.
 const (
-	GrantLeader  GrantSource = "leader"  // of Raft, which had made sure that it leads
-	GrantPrimary GrantSource = "primary" // out of its own lease
+	GrantLeader  GrantSource = "leader"  // the Raft leader, after verifying its leadership
+	GrantPrimary GrantSource = "primary" // the primary, from the remainder of its own lease
 	GrantQuorum  GrantSource = "quorum"  // as many standbys as a commit waits for
 )
 
-// Grant is a lease as it is handed out: at the moment when it was asked for, no
-// epoch above Epoch had been opened. Whoever gets it trusts that for For, counted
-// from before it asked, so that no two clocks are ever compared.
+// Grant is a granted node lease. It certifies that no epoch above Epoch had been opened when the lease was requested.
+// The holder relies on that for the duration For, counted from before its request, so the clocks of two hosts are never
+// compared.
 type Grant struct {
 	Epoch  uint64        `json:"epoch"`
 	For    time.Duration `json:"for_ns"`
-	Alone  bool          `json:"alone,omitempty"` // the primary acknowledges without a standby: writes need the lease too
+	Alone  bool          `json:"alone,omitempty"` // the primary commits without a standby, so writes also need the lease
 	Source GrantSource   `json:"source"`
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// NodeID names a host of the cluster for good; a name is never used again for
-// another host. It is also the node's application_name in PostgreSQL.
+// NodeID is the permanent name of a node, and is never reused for another host. It is also the node's application_name
+// in PostgreSQL.
 type NodeID string
 
 var nodeID = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,30}$`)
@@ -22,20 +22,20 @@ func ParseNodeID(s string) (NodeID, error) {
 	return NodeID(s), nil
 }
 
-// Like reports whether PostgreSQL takes both for one standby: it ignores case when it
-// counts acknowledgements. No two such names are in one cluster.
+// Like reports whether PostgreSQL treats both names as the same standby, because it ignores case when it counts
+// acknowledgements. A cluster never has two such names.
 func (id NodeID) Like(other NodeID) bool { return strings.EqualFold(string(id), string(other)) }
 
-// Plain reports whether id has neither capitals nor hyphens, so that PostgreSQL takes it
-// as it is wherever a name goes.
+// Plain reports whether id has neither capitals nor hyphens, so that PostgreSQL accepts it everywhere without quoting
+// or encoding.
 func (id NodeID) Plain() bool { return id.folded() == string(id) }
 
 func (id NodeID) folded() string { return strings.ReplaceAll(strings.ToLower(string(id)), "-", "_") }
 
-// inSlot returns id in the letters that slots may have. A name that is not plain is folded,
-// behind a number with a bit for each place that has changed: DB-1 is 7_db_1. No name begins
-// with a digit, so no two nodes get the same.
-func (id NodeID) inSlot() string {
+// encodeForSlot encodes id with the characters that replication slot names allow. A name that is not plain is folded,
+// and prefixed with a bit mask of the changed positions: DB-1 becomes 7_db_1. No node name begins with a digit, so the
+// encoding is unique.
+func (id NodeID) encodeForSlot() string {
 	if id.Plain() {
 		return string(id)
 	}
@@ -48,8 +48,8 @@ func (id NodeID) inSlot() string {
 	return fmt.Sprintf("%d_%s", changed, folded)
 }
 
-// nodeInSlot undoes inSlot.
-func nodeInSlot(s string) NodeID {
+// decodeSlotNode is the inverse of encodeForSlot.
+func decodeSlotNode(s string) NodeID {
 	number, folded, _ := strings.Cut(s, "_")
 	changed, err := strconv.ParseUint(number, 10, 32)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestSlotName_ofEveryNode(t *testing.T) {
+func TestSlotName_roundTripsEveryNodeName(t *testing.T) {
 	t.Parallel()
 	const epoch = 1 << 40
 	takes := regexp.MustCompile(`^[a-z0-9_]{1,63}$`)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Member is one host as every other host reaches it.
+// Member describes one node of the cluster: the addresses at which other nodes reach it, and its tags.
 type Member struct {
 	ID       NodeID `json:"id"`
 	Host     string `json:"host"`
@@ -17,16 +17,16 @@ type Member struct {
 	PGPort   int    `json:"pg_port"`
 
 	Witness    bool   `json:"witness,omitempty"`    // votes in Raft and runs no PostgreSQL; its PGPort is not used
-	Zone       string `json:"zone,omitempty"`       // hosts that may fail together share one
-	Priority   int    `json:"priority,omitempty"`   // of equals, the higher is promoted
-	NoFailover bool   `json:"nofailover,omitempty"` // is never promoted
-	NoSync     bool   `json:"nosync,omitempty"`     // no commit waits for it, so that it is never promoted without being asked for
-	Leaving    bool   `json:"leaving,omitempty"`    // on its way out: neither waited for nor promoted
+	Zone       string `json:"zone,omitempty"`       // failure domain, shared by hosts that may fail together
+	Priority   int    `json:"priority,omitempty"`   // breaks ties between candidates for promotion; higher wins
+	NoFailover bool   `json:"nofailover,omitempty"` // the node is never promoted
+	NoSync     bool   `json:"nosync,omitempty"`     // commits never wait for the node, so it is promoted only on request
+	Leaving    bool   `json:"leaving,omitempty"`    // the node is being removed; it is neither waited for nor promoted
 
-	Delay time.Duration `json:"delay_ns,omitempty"` // of its replay, on purpose; it has NoSync and NoFailover then
+	Delay time.Duration `json:"delay_ns,omitempty"` // intentional replay delay; implies NoSync and NoFailover
 }
 
-// Data reports whether the member runs a PostgreSQL.
+// Data reports whether the member runs PostgreSQL, that is, whether it is not a witness.
 func (m Member) Data() bool { return !m.Witness }
 
 // Ports that ParseMembers assumes where none is given.
@@ -45,8 +45,8 @@ func (m Member) RaftAddr() string { return net.JoinHostPort(m.Host, fmt.Sprint(m
 // PGAddr is where the member's PostgreSQL listens.
 func (m Member) PGAddr() string { return net.JoinHostPort(m.Host, fmt.Sprint(m.PGPort)) }
 
-// String returns m as ParseMembers reads it.
-func (m Member) String() string { return string(m.ID) + "=" + m.Addresses() + m.tags() }
+// String formats m in the syntax of ParseMembers.
+func (m Member) String() string { return string(m.ID) + "=" + m.Addresses() + m.formatTags() }
 
 // Addresses returns HOST:HTTP:RAFT:POSTGRES.
 func (m Member) Addresses() string {
@@ -66,7 +66,7 @@ func (m Member) At(o Member) Member {
 // SameAddresses reports whether o has the addresses that m uses.
 func (m Member) SameAddresses(o Member) bool { return slices.Equal(m.addrs(), m.At(o).addrs()) }
 
-// FormatMembers returns a cluster definition as ParseMembers reads it.
+// FormatMembers formats a cluster definition in the syntax of ParseMembers.
 func FormatMembers(members []Member) string {
 	parts := make([]string, len(members))
 	for i, m := range members {
@@ -103,7 +103,7 @@ func ParseMembers(s string) ([]Member, error) {
 	return members, nil
 }
 
-// addrs are the addresses that m alone may use.
+// addrs returns the addresses that m listens on. No other member may use them.
 func (m Member) addrs() []string {
 	if m.Witness {
 		return []string{m.HTTPAddr(), m.RaftAddr()}

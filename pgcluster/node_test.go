@@ -92,7 +92,7 @@ func TestParseMembers_witnessNeedsNoPostgresPort(t *testing.T) {
 	}
 }
 
-func TestWithTags_takesTagsBack(t *testing.T) {
+func TestWithTags_clearsTags(t *testing.T) {
 	t.Parallel()
 	m := pgcluster.Member{ID: "n1", Zone: "a", Priority: 3, NoFailover: true, NoSync: true}
 	got, err := m.WithTags("zone=", "priority=0", "nofailover=false", "nosync=false")

@@ -2,74 +2,73 @@ package pgcluster
 
 import "errors"
 
-// ErrStaleOrder is returned for an order below the stamp that a node has made
-// durable: it comes from a deposed leader, or from an epoch that has passed.
+// ErrStaleOrder is returned for an order whose stamp is below the stamp that the node has stored durably. Such an order
+// comes from a deposed leader or from a past epoch.
 var ErrStaleOrder = errors.New("order is older than what this node has pledged")
 
 // ErrWrongSystem is returned when a node's data directory belongs to another
 // cluster.
 var ErrWrongSystem = errors.New("data directory belongs to another cluster")
 
-// OrderKind names what a node is ordered to be. Orders are goals: repeating one
-// changes nothing, and a later one replaces it.
+// OrderKind is the type of an order. An order describes a desired state, so repeating it has no effect, and a later
+// order replaces it.
 type OrderKind string
 
-// Orders. The set is closed.
+// The complete list of order kinds.
 const (
-	// OrderInit: run initdb in an empty node and start a primary that is closed.
-	// Refused if there is a data directory.
+	// OrderInit runs initdb and starts a primary that is closed to clients. The agent refuses the order if a data
+	// directory exists.
 	OrderInit OrderKind = "init"
-	// OrderRecruit: pledge to the epoch. A standby is cut off from its upstream
-	// and its walreceiver is gone; a primary is stopped. A standby that is down is
-	// started, detached, so that the end of its WAL is known.
+	// OrderRecruit makes the node pledge to the epoch. A standby detaches from its upstream and waits until its
+	// walreceiver has exited. A primary stops. A stopped standby starts detached, so that the end of its WAL is known.
 	OrderRecruit OrderKind = "recruit"
-	// OrderLead: be the primary of the epoch: a standby is promoted, a stopped
-	// primary is started in place, at most once for each epoch. Then keep
-	// Sync in force, run the barrier commit if Barrier, let clients write if Open.
+	// OrderLead makes the node the primary of the epoch. A standby is promoted, and a stopped primary is started in
+	// place, at most once per epoch. The agent then enforces Sync, runs the barrier commit if Barrier is set, and
+	// admits clients if Open is set.
 	OrderLead OrderKind = "lead"
-	// OrderFollow: be a streaming standby of Upstream, whose lineage is Lineage:
-	// follow, rewind or clone, whichever the local WAL needs.
+	// OrderFollow makes the node a streaming standby of Upstream, whose lineage is Lineage. Depending on the local WAL,
+	// the node follows directly, rewinds or clones.
 	OrderFollow OrderKind = "follow"
-	// OrderCheckpoint: run a checkpoint, so that a fast stop is short.
+	// OrderCheckpoint runs a checkpoint, so that a following fast shutdown is short.
 	OrderCheckpoint OrderKind = "checkpoint"
-	// OrderStop: pledge to the epoch, let transactions in flight end for a bounded
-	// time, then shut down cleanly. If Upstream is named, it takes over: as soon as it has
-	// all WAL, nothing else is waited for.
+	// OrderStop makes the node pledge to the epoch, wait a limited time for running transactions, and shut down
+	// cleanly. If Upstream is set, it names the next primary, and the shutdown waits only until that node has all WAL.
 	OrderStop OrderKind = "stop"
-	// OrderRestart: restart a standby where it is, so that it runs with the settings in
-	// its files, and stream again from the same upstream. Carried out once for each
-	// Restart number.
+	// OrderRestart restarts a standby to apply the settings in its configuration files. The standby keeps its upstream.
+	// The agent restarts once for each Restart number.
 	OrderRestart OrderKind = "restart"
-	// OrderRest: leave PostgreSQL alone, whether it runs or not: people work on the host.
+	// OrderRest puts the node in maintenance mode: the agent neither starts nor stops PostgreSQL while operators work
+	// on the host.
 	OrderRest OrderKind = "rest"
-	// OrderRestore: stop, and take the copy that the job numbered Clone has restored, which has
-	// Lineage, in the place of the data.
+	// OrderRestore stops PostgreSQL and replaces the data directory with the copy that the job with ID Clone has
+	// restored. Lineage is the lineage of that copy.
 	OrderRestore OrderKind = "restore"
-	// OrderUpgrade: take a step towards the data of another version of PostgreSQL.
+	// OrderUpgrade runs one step of a major upgrade or a rollback.
 	OrderUpgrade OrderKind = "upgrade"
 )
 
-// Order is a goal for one node. Fields that a kind does not name are zero.
+// Order is the desired state of one node. A field comment starts with the order kinds that use the field. For other
+// kinds, the field is zero.
 type Order struct {
 	Node  NodeID    `json:"node"`
 	Kind  OrderKind `json:"kind"`
 	Stamp Stamp     `json:"stamp"`
 
-	SystemID string  `json:"system_id,omitempty"` // of the cluster; checked against the data directory
-	Upstream NodeID  `json:"upstream,omitempty"`  // follow; stop: may be empty
-	Lineage  Lineage `json:"lineage,omitempty"`   // follow: the upstream's
-	Reclone  bool    `json:"reclone,omitempty"`   // follow: clone, unless this epoch was followed already
-	Clone    uint64  `json:"clone,omitempty"`     // follow: clone, once for each of these numbers
-	Discard  bool    `json:"discard,omitempty"`   // follow: what is there goes before the clone is made
-	Void     bool    `json:"void,omitempty"`      // follow: count the clone of that number as made, and make none
-	Sync     SyncSet `json:"sync"`                // lead; follow: be ready to be promoted with this rule, unless it is empty
-	SyncSeq  uint64  `json:"sync_seq,omitempty"`  // lead: which change of Sync this is
-	Barrier  bool    `json:"barrier,omitempty"`   // lead
-	Open     bool    `json:"open,omitempty"`      // lead
-	Restart  uint64  `json:"restart,omitempty"`   // restart: which one this is
+	SystemID string  `json:"system_id,omitempty"` // all: the cluster's system identifier, checked against the data directory
+	Upstream NodeID  `json:"upstream,omitempty"`  // follow: the node to stream from; stop: the next primary, if known
+	Lineage  Lineage `json:"lineage,omitempty"`   // follow: the upstream's lineage; restore: the copy's lineage
+	Reclone  bool    `json:"reclone,omitempty"`   // follow: clone, unless the node has already followed this epoch
+	Clone    uint64  `json:"clone,omitempty"`     // follow: clone once for each distinct number; restore: the job ID
+	Discard  bool    `json:"discard,omitempty"`   // follow: delete the existing data before cloning
+	Void     bool    `json:"void,omitempty"`      // follow: cancel the clone numbered Clone by recording it as done
+	Sync     SyncSet `json:"sync"`                // lead: the rule to enforce; follow: if not empty, the rule to preset for a promotion
+	SyncSeq  uint64  `json:"sync_seq,omitempty"`  // lead: the sequence number of this change of Sync
+	Barrier  bool    `json:"barrier,omitempty"`   // lead: run the barrier commit
+	Open     bool    `json:"open,omitempty"`      // lead: admit clients
+	Restart  uint64  `json:"restart,omitempty"`   // restart: the sequence number of the restart
 
-	Superseded bool `json:"superseded,omitempty"` // follow: its data are of before a restore, and nothing of them is set aside
+	Superseded bool `json:"superseded,omitempty"` // follow: the node's data predates a restore, so no diverged WAL is saved
 
 	Upgrade    UpgradeOrder `json:"upgrade,omitzero"`
-	Generation Generation   `json:"generation,omitzero"` // of every kind; zero before the first upgrade
+	Generation Generation   `json:"generation,omitzero"` // all: zero before the first upgrade
 }

@@ -47,8 +47,10 @@ func (l *LSN) UnmarshalText(b []byte) error {
 // unknown.
 type Timeline uint32
 
-// Position is a point in a lineage of timelines. Positions are compared only
-// after their timelines are known to be on one lineage (see Lineage).
+// Position is a point in the WAL of a timeline. Two positions are comparable only if their timelines are on the same
+// lineage.
+//
+//openapi:name WALPosition
 type Position struct {
 	Timeline Timeline `json:"timeline"`
 	LSN      LSN      `json:"lsn"`
@@ -57,9 +59,8 @@ type Position struct {
 // String returns "timeline:LSN".
 func (p Position) String() string { return fmt.Sprintf("%d:%s", p.Timeline, p.LSN) }
 
-// Compare orders positions of one lineage: by LSN, then by timeline. The LSN
-// comes first because a node that has a later timeline's beginning but less WAL
-// has less.
+// Compare orders positions of one lineage by LSN, then by timeline. The LSN takes precedence, because a node can know
+// of a later timeline and still have less WAL.
 func (p Position) Compare(q Position) int {
 	if c := cmp.Compare(p.LSN, q.LSN); c != 0 {
 		return c
@@ -67,8 +68,9 @@ func (p Position) Compare(q Position) int {
 	return cmp.Compare(p.Timeline, q.Timeline)
 }
 
-// Switch is where a timeline left its parent: what PostgreSQL writes into a
-// .history file.
+// Switch is the point at which a timeline branched from its parent. It corresponds to a line of a .history file.
+//
+//openapi:inline
 type Switch struct {
 	Parent Timeline `json:"parent"`
 	At     LSN      `json:"at"`
@@ -103,8 +105,8 @@ func (l Lineage) Holds(p Position) bool {
 	return p.Timeline == l.Current()
 }
 
-// Left returns the LSN at which the lineage left timeline t, or false if it is
-// still on t or never was.
+// Left returns the LSN at which the lineage branched off timeline t. It returns false if t is the current timeline or
+// is not part of the lineage.
 func (l Lineage) Left(t Timeline) (LSN, bool) {
 	for _, s := range l {
 		if s.Parent == t {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Role is what a PostgreSQL is, or, while it is stopped, what its data directory
-// would start as.
+// Role is the replication role of a PostgreSQL server. For a stopped server, it is the role in which the data directory
+// would start.
 type Role string
 
 // Roles. RoleNone means that there is no data directory.
@@ -17,23 +17,27 @@ const (
 )
 
 // Process is the state of the PostgreSQL server process.
+//
+//openapi:schema {"enum": ["stopped", "crashed", "starting", "running", "foreign"]}
 type Process string
 
-// Process states. Crashed means that it ended without having been asked to.
+// Process states. ProcessCrashed means that the server exited without a request from xpd.
 const (
 	ProcessStopped  Process = "stopped"
 	ProcessCrashed  Process = "crashed"
 	ProcessStarting Process = "starting"
-	ProcessRunning  Process = "running" // answers queries
-	ProcessForeign  Process = "foreign" // runs under somebody else's configuration, to be taken over by the first order
+	ProcessRunning  Process = "running" // responds to queries
+	ProcessForeign  Process = "foreign" // runs with a configuration that xpd does not manage; the first order adopts it
 )
 
-// Stamp orders the orders that a node receives: an agent refuses one that is
-// below the highest it has made durable.
+// Stamp is the sequence number of an order. An agent refuses an order whose stamp is below the highest stamp that it has
+// stored durably.
+//
+//openapi:name OrderStamp
 type Stamp struct {
-	Epoch uint64 `json:"epoch"` // of the primary that the order is about
-	Term  uint64 `json:"term"`  // Raft term of the leader that gives it
-	Index uint64 `json:"index"` // of the state that justifies it
+	Epoch uint64 `json:"epoch"` // The epoch of the primary that the order refers to.
+	Term  uint64 `json:"term"`  // The Raft term of the leader that sent the order.
+	Index uint64 `json:"index"` // The Raft index of the state that justifies the order.
 }
 
 // Before reports whether s is older than o.
@@ -48,235 +52,274 @@ func (s Stamp) Before(o Stamp) bool {
 }
 
 // Sender is one row of pg_stat_replication on the reporting node.
+//
+//openapi:inline
 type Sender struct {
 	Node         NodeID        `json:"node"`
-	Streaming    bool          `json:"streaming"`     // state is streaming, not catchup or backup
-	SyncPriority int           `json:"sync_priority"` // as the walsender itself has loaded it; 0 is asynchronous
+	Streaming    bool          `json:"streaming"`     // True if the sender's state is streaming, and not catchup or backup.
+	SyncPriority int           `json:"sync_priority"` // The priority that the WAL sender has loaded. The value 0 means asynchronous.
 	Flushed      LSN           `json:"flushed"`
 	Replayed     LSN           `json:"replayed"`
-	ReplayLag    time.Duration `json:"replay_lag"`
-	Slow         time.Duration `json:"slow_ns,omitempty"` // how long it took to confirm WAL in the last ten seconds, in steps of a probe
+	ReplayLag    time.Duration `json:"replay_lag"`        // The replay lag in nanoseconds.
+	Slow         time.Duration `json:"slow_ns,omitempty"` // How long the standby took to confirm WAL in the last ten seconds. The resolution is the probe interval.
 }
 
 // Receiver is the standby's side of streaming.
+//
+//openapi:inline
 type Receiver struct {
-	Upstream  NodeID        `json:"upstream"`  // whom the node was told to follow; empty when detached
-	Streaming bool          `json:"streaming"` // a walreceiver is connected
-	HeardAgo  time.Duration `json:"heard_ago"` // since the upstream last sent anything; meaningful only if Streaming
+	Upstream  NodeID        `json:"upstream"`  // The node that this standby was ordered to follow. It is empty while the standby is detached.
+	Streaming bool          `json:"streaming"` // True if a WAL receiver is connected.
+	HeardAgo  time.Duration `json:"heard_ago"` // The nanoseconds since the upstream last sent a message. The value is meaningful only while streaming.
 }
 
-// OrderStatus is how far the agent is with the last order that it accepted.
+// OrderStatus is the agent's progress with the last order that it accepted.
 type OrderStatus struct {
 	Kind  OrderKind `json:"kind"`
 	Stamp Stamp     `json:"stamp"`
-	Step  string    `json:"step"` // what it is doing, for people
+	Step  string    `json:"step"` // A description of the current step.
 
-	// Of a lead order, once SyncNames and Senders were read after it was accepted:
+	// The field is set for a lead order, once the sync names and the senders have been read after the order was accepted.
 	SyncSeq uint64 `json:"sync_seq,omitempty"`
 
-	// Of a follow order:
-	Upstream NodeID   `json:"upstream,omitempty"`
-	Timeline Timeline `json:"timeline,omitempty"` // that the ordered lineage ends in
+	Upstream NodeID   `json:"upstream,omitempty"` // In a follow order, the node to stream from.
+	Timeline Timeline `json:"timeline,omitempty"` // In a follow order, the last timeline of the ordered lineage.
 	Reclone  bool     `json:"reclone,omitempty"`
 	Clone    uint64   `json:"clone,omitempty"`
-	Sync     string   `json:"sync,omitempty"` // the rule that it is ready to be promoted with, once this is done
+	Sync     string   `json:"sync,omitempty"` // In a follow order, the rule with which the standby is ready for promotion once the order is done.
 
-	Upgrade UpgradeOrder `json:"upgrade,omitzero"` // of an order of that kind
+	Upgrade UpgradeOrder `json:"upgrade,omitzero"` // In an upgrade order, the step of the major upgrade.
 
 	Done  bool   `json:"done"`
-	Error string `json:"error,omitempty"` // of the last attempt; the agent goes on trying
-	Stuck bool   `json:"stuck,omitempty"` // attempts have failed alike for a while
+	Error string `json:"error,omitempty"` // The error of the last attempt. The agent keeps retrying.
+	Stuck bool   `json:"stuck,omitempty"` // True if attempts have failed with the same error for some time.
 }
 
-// Report is what an agent says about its node. It is a snapshot of one moment.
+// Report is an agent's snapshot of its node's status.
+//
+//openapi:name NodeReport
 type Report struct {
 	Node     NodeID  `json:"node"`
-	Seq      uint64  `json:"seq"` // grows when anything but a position changes
+	Seq      uint64  `json:"seq"` // The sequence number increases when anything other than a position changes.
 	SystemID string  `json:"system_id,omitempty"`
-	Folder   string  `json:"folder,omitempty"`   // of all that the node keeps; another one has another name
-	AnyName  bool    `json:"any_name,omitempty"` // its xpd works with members whose names are not plain
-	Roster   bool    `json:"roster,omitempty"`   // its xpd keeps a Roster in the agreed state
+	Folder   string  `json:"folder,omitempty"`   // The name of the node's data directory. Each new directory gets a different name.
+	AnyName  bool    `json:"any_name,omitempty"` // True if the node's xpd supports member names with capitals or hyphens.
+	Roster   bool    `json:"roster,omitempty"`   // True if the node's xpd keeps tokens and users in the cluster state.
 	Process  Process `json:"process"`
-	Ending   bool    `json:"ending,omitempty"`    // it crashed or was stopped, and what it left running is being ended
-	ByOthers bool    `json:"by_others,omitempty"` // it crashed, as far as xpd is concerned, because somebody else had it shut down
+	Ending   bool    `json:"ending,omitempty"`    // True if PostgreSQL crashed or was stopped, and its remaining processes are being terminated.
+	ByOthers bool    `json:"by_others,omitempty"` // True if something other than xpd shut PostgreSQL down. xpd treats that as a crash.
 	Role     Role    `json:"role"`
 
-	// Data that are there and cannot be started with. Role is what they were last.
-	Torn    bool   `json:"torn,omitempty"`    // a rewind has begun and not ended
-	Damaged string `json:"damaged,omitempty"` // why their control file cannot be read
+	// True if a rewind has started and not finished. PostgreSQL cannot start, and the role is the last known one.
+	Torn    bool   `json:"torn,omitempty"`
+	Damaged string `json:"damaged,omitempty"` // The reason why the control file cannot be read. PostgreSQL cannot start, and the role is the last known one.
 
-	// Of PostgreSQL, as it tells its version: the server that runs, and the program that would be started.
-	Version   string `json:"postgres_version,omitempty"`
-	Installed string `json:"postgres_installed,omitempty"`
+	Version   string `json:"postgres_version,omitempty"`   // The version of the running PostgreSQL.
+	Installed string `json:"postgres_installed,omitempty"` // The PostgreSQL version that a restart would run.
 
-	// Position is the end of the WAL that is flushed on this node. For a server
-	// that is not running it is known only if it was stopped in order.
+	// The end of the WAL that this node has flushed. For a stopped server, it is known only after a clean shutdown.
 	Position      Position `json:"position"`
 	PositionKnown bool     `json:"position_known"`
-	Replayed      LSN      `json:"replayed"` // standby only
-	Lineage       Lineage  `json:"lineage,omitempty"`
+	Replayed      LSN      `json:"replayed"`          // The replay position of a standby.
+	Lineage       Lineage  `json:"lineage,omitempty"` // The timeline switches, oldest first.
 
-	Pledged   Stamp  `json:"pledged"`   // highest stamp made durable
-	Recruited uint64 `json:"recruited"` // epoch that the node is detached for: pledged, not streaming, not primary
-	Led       uint64 `json:"led"`       // last epoch in which the node became primary; 0 again after a clone
-	Followed  uint64 `json:"followed"`  // last epoch for whose primary the node was pointed at an upstream
+	Pledged   Stamp  `json:"pledged"`   // The highest stamp that the node has stored durably.
+	Recruited uint64 `json:"recruited"` // The epoch for which the node is detached: it has pledged, does not stream, and is not the primary.
+	Led       uint64 `json:"led"`       // The last epoch in which the node became the primary. A clone resets it to 0.
+	Followed  uint64 `json:"followed"`  // The last epoch for whose primary the node was given an upstream.
 
 	Receiver Receiver `json:"receiver"`
 	Senders  []Sender `json:"senders,omitempty"`
 
-	SyncNames string `json:"sync_names,omitempty"` // synchronous_standby_names in force
-	Barrier   uint64 `json:"barrier"`              // epoch for which a synchronous commit was acknowledged
-	BarrierAt LSN    `json:"barrier_at"`           // a position in that commit, past everything acknowledged before it
-	Open      uint64 `json:"open"`                 // epoch for which ordinary clients may write
-	Stopping  bool   `json:"stopping,omitempty"`   // this node's xpd is being shut down
+	SyncNames string `json:"sync_names,omitempty"` // The value of synchronous_standby_names in effect.
+	Barrier   uint64 `json:"barrier"`              // The epoch for which a synchronous commit was acknowledged.
+	BarrierAt LSN    `json:"barrier_at"`           // A position in that commit, after all commits that were acknowledged earlier.
+	Open      uint64 `json:"open"`                 // The epoch for which ordinary clients can write.
+	Stopping  bool   `json:"stopping,omitempty"`   // True while the node's xpd shuts down.
 
-	// LeaseLeft is for how long yet this node may trust what it knows of the primary.
+	// How much longer the node can trust its view of the primary, in nanoseconds.
 	LeaseLeft time.Duration `json:"lease_left"`
 
-	// LeaderFor is for how long this node has heard a Raft leader, and Leaderless for how
-	// long it had heard none before that, both but for short breaks; 0 if it does not, or
-	// did since it was started.
-	LeaderFor  time.Duration `json:"leader_for,omitempty"`
+	// How long the node has been in contact with a Raft leader, in nanoseconds and ignoring short breaks. It is 0 if the node
+	// has no contact.
+	LeaderFor time.Duration `json:"leader_for,omitempty"`
+	// How long the node had no leader before that, in nanoseconds and ignoring short breaks. It is 0 if the node has had
+	// contact since it started.
 	Leaderless time.Duration `json:"leaderless,omitempty"`
 
-	// AnsweredAgo is how long ago PostgreSQL answered the agent, or was started or
-	// found if it has not yet; zero if it is down. One that hangs is not down.
+	// The nanoseconds since PostgreSQL last responded to the agent or, before its first response, since it was started or
+	// found. It is 0 if PostgreSQL is down. A hanging server does not count as down.
 	AnsweredAgo time.Duration `json:"answered_ago"`
 
-	// Evidence of a server that answers and yet does not work; zero while it does, and
-	// when it is down.
-	ConnectStalled time.Duration `json:"connect_stalled,omitempty"` // since a new connection was last possible
-	WriteStalled   time.Duration `json:"write_stalled,omitempty"`   // since WAL that waits for this node's own disk last got on
-	DataStalled    time.Duration `json:"data_stalled,omitempty"`    // since the disk of the data last answered anything, while something waits for it
+	// The nanoseconds since a new connection was last possible. Like the next two fields, it is 0 while the server works or is
+	// down.
+	ConnectStalled time.Duration `json:"connect_stalled,omitempty"`
+	WriteStalled   time.Duration `json:"write_stalled,omitempty"` // The nanoseconds since WAL that waits for the node's own disk last made progress.
+	DataStalled    time.Duration `json:"data_stalled,omitempty"`  // The nanoseconds since the data disk last responded, while a request waits for it.
 
-	WriteRefused *Refusal `json:"write_refused,omitempty"` // of a write that was just tried; nil while they go through
+	WriteRefused *Refusal `json:"write_refused,omitempty"` // The error of a recent test write on an open primary. It stays until the node can write again.
 
-	Slots    []SlotWAL  `json:"slots,omitempty"`   // those that hold much, or lost what they held
-	Archive  *Archive   `json:"archive,omitempty"` // nil while nothing waits to be archived
+	Slots    []SlotWAL  `json:"slots,omitempty"`   // The replication slots that retain much WAL or have lost their WAL.
+	Archive  *Archive   `json:"archive,omitempty"` // The WAL that is waiting to be archived, if there is any.
 	Disks    []Disk     `json:"disks,omitempty"`
-	SetAside []SetAside `json:"set_aside,omitempty"`      // diverged WAL that is kept, oldest first
-	Ended    *Ended     `json:"ended_sessions,omitempty"` // the last that were ended because writes waited for them
+	SetAside []SetAside `json:"set_aside,omitempty"`      // The diverged WAL that the node keeps, oldest first.
+	Ended    *Ended     `json:"ended_sessions,omitempty"` // The last sessions that were terminated because they blocked replay on this standby, and therefore writes.
 
-	Config        uint64    `json:"config"`                       // version of the Config that the configuration files have
-	Pending       []string  `json:"pending_restart,omitempty"`    // settings that wait for a restart of PostgreSQL
-	Higher        []string  `json:"pending_higher,omitempty"`     // of Pending, what a standby may not have less of than its primary, and gets higher
-	Lower         []string  `json:"pending_lower,omitempty"`      // the same, and gets lower
-	Refused       []string  `json:"refused,omitempty"`            // settings that PostgreSQL does not take, with the reason; it runs without them
-	Overrides     []string  `json:"overrides,omitempty"`          // settings and roles of the agent's own that were changed by hand, and taken back
-	Weak          []string  `json:"weak,omitempty"`               // roles and databases whose commits do not wait for a standby; a session that says so itself shows nowhere
-	Unready       []string  `json:"unready,omitempty"`            // why a change of primary would fail at this node, though all seems well
-	Collations    []string  `json:"changed_collations,omitempty"` // databases whose indexes were built with another collation version than this host has
-	Crowd         []string  `json:"crowd,omitempty"`              // who holds all connections, where others get none
-	LogicalSlots  []string  `json:"logical_slots,omitempty"`      // of a primary; without copies they would not survive the loss of this node
-	CopiedSlots   []string  `json:"copied_slots,omitempty"`       // of those, the ones that a promotion of this standby would keep
-	UncopiedSlots []string  `json:"uncopied_slots,omitempty"`     // of those, the ones that this standby copies when it is restarted
-	UnusedTLS     string    `json:"unused_tls,omitempty"`         // why the files in the TLS folder are not in use, but those of before
-	Restarted     uint64    `json:"restarted,omitempty"`          // number of the last restart order that was carried out
-	Cloned        uint64    `json:"cloned,omitempty"`             // number of the last clone that was asked for, and made or taken back
-	DataBytes     uint64    `json:"data_bytes,omitempty"`         // size of all databases, looked at now and then; 0 unknown
-	Wall          time.Time `json:"wall"`                         // this node's clock, to compare clocks by
+	Config        uint64    `json:"config"`                       // The version of the settings in the configuration files.
+	Pending       []string  `json:"pending_restart,omitempty"`    // The settings that wait for a restart of PostgreSQL.
+	Higher        []string  `json:"pending_higher,omitempty"`     // The pending settings that increase and must not be lower on a standby than on its primary.
+	Lower         []string  `json:"pending_lower,omitempty"`      // The pending settings that decrease and must not be lower on a standby than on its primary.
+	Refused       []string  `json:"refused,omitempty"`            // The settings that PostgreSQL rejects, each with the reason. PostgreSQL runs without them.
+	Overrides     []string  `json:"overrides,omitempty"`          // Manual changes to xpd's own settings and roles that xpd has reverted.
+	Weak          []string  `json:"weak,omitempty"`               // The roles and databases whose commits do not wait for a standby. A setting in a single session is not detected.
+	Unready       []string  `json:"unready,omitempty"`            // The reasons why a change of the primary would fail on this node, although the node seems healthy.
+	Collations    []string  `json:"changed_collations,omitempty"` // The databases whose indexes were built with a different collation version than this host has.
+	Crowd         []string  `json:"crowd,omitempty"`              // The clients that hold all connections while other clients get none.
+	LogicalSlots  []string  `json:"logical_slots,omitempty"`      // The logical slots of a primary. A slot without a copy does not survive the loss of this node.
+	CopiedSlots   []string  `json:"copied_slots,omitempty"`       // The primary's logical slots that a promotion of this standby would keep.
+	UncopiedSlots []string  `json:"uncopied_slots,omitempty"`     // The primary's logical slots that this standby copies after a restart.
+	UnusedTLS     string    `json:"unused_tls,omitempty"`         // The reason why the node still uses its earlier certificates instead of the files in the TLS directory.
+	Restarted     uint64    `json:"restarted,omitempty"`          // The number of the last completed restart order.
+	Cloned        uint64    `json:"cloned,omitempty"`             // The number of the last requested clone that was completed or cancelled.
+	DataBytes     uint64    `json:"data_bytes,omitempty"`         // The size of all databases, measured periodically, or 0 if unknown.
+	Wall          time.Time `json:"wall"`                         // The node's clock, for detecting clock skew.
 
-	FailoverSlots bool `json:"failover_slots,omitempty"` // it has the settings with which PostgreSQL synchronises such slots
-	OwnSlots      bool `json:"own_slots,omitempty"`      // of a standby: somebody decodes there
+	FailoverSlots bool `json:"failover_slots,omitempty"` // True if the node has the settings that PostgreSQL needs to synchronize failover slots.
+	OwnSlots      bool `json:"own_slots,omitempty"`      // True if a client uses logical decoding on this standby.
 
-	LogicalSlotsIn uint64      `json:"logical_slots_in,omitempty"` // the epoch in which this node led when LogicalSlots were listed
-	Lacks          []string    `json:"lacks,omitempty"`            // locales and libraries that databases need and this host does not have
-	Locks          []LockQueue `json:"locks,omitempty"`            // of a primary; those in which xpd waits first
+	LogicalSlotsIn uint64      `json:"logical_slots_in,omitempty"` // The epoch in which this node was the primary when it listed its logical slots.
+	Lacks          []string    `json:"lacks,omitempty"`            // The locales and libraries that databases need and this host lacks.
+	MD5Roles       []string    `json:"md5_roles,omitempty"`        // The roles that cannot log in because their password is an MD5 hash. Only a primary reports them.
+	Locks          []LockQueue `json:"locks,omitempty"`            // The lock queues on a primary. Queues in which xpd waits come first.
 
-	CertificateEnds time.Time `json:"certificate_ends,omitzero"` // of this node, or its CA before it
-	RunsSince       time.Time `json:"runs_since,omitzero"`       // its xpd has seen PostgreSQL answer, by the clock of Wall
-	Unheard         []NodeID  `json:"unheard,omitempty"`         // whose xpd this node has not heard for a while
-	Unreached       []NodeID  `json:"unreached,omitempty"`       // whose PostgreSQL it could not connect to for a while
+	CertificateEnds time.Time `json:"certificate_ends,omitzero"` // The expiry of the node's certificate, or of its CA if that is earlier.
+	RunsSince       time.Time `json:"runs_since,omitzero"`       // The time since which xpd has seen PostgreSQL respond, by the node's clock.
+	Unheard         []NodeID  `json:"unheard,omitempty"`         // The nodes whose xpd this node has not reached for some time.
+	Unreached       []NodeID  `json:"unreached,omitempty"`       // The nodes whose PostgreSQL this node has not reached for some time.
 
-	ForbidsPrograms bool `json:"forbids_programs,omitempty"` // its host takes no settings from the cluster for which RunsCode is true
+	ForbidsPrograms bool `json:"forbids_programs,omitempty"` // True if the host rejects cluster-wide settings that name programs or libraries.
 
-	Tries    bool      `json:"tries,omitempty"`    // this node's xpd knows trials of settings
-	Requests *Requests `json:"requests,omitempty"` // that this node's xpd answered lately; nil: none
+	Tries    bool      `json:"tries,omitempty"`    // True if the node's xpd supports trials of settings.
+	Requests *Requests `json:"requests,omitempty"` // The requests that the node's xpd served in the last ten seconds, if there were any.
 	Pool     *PoolUse  `json:"exhausted_pool,omitempty"`
 
 	Backups  *BackupReport `json:"backups,omitempty"`
-	Sinks    []string      `json:"sinks,omitempty"`    // that it feeds and somebody should see to, and why
-	Feeds    []string      `json:"feeds,omitempty"`    // that it runs, likewise
-	Untold   []string      `json:"untold,omitempty"`   // receivers of messages that it does not reach, and why
-	Delaying bool          `json:"delaying,omitempty"` // its replay waits on purpose
+	Delaying bool          `json:"delaying,omitempty"` // True while a configured delay holds back replay.
 
-	Upgrades bool          `json:"upgrades,omitempty"` // this node's xpd knows upgrades of PostgreSQL
-	Upgrade  UpgradeReport `json:"upgrade,omitzero"`
+	// The findings of the node's features, such as sinks, feeds and notifications.
+	Findings []ReportedFinding `json:"findings,omitempty"`
+
+	// Nodes of release e40197a4 send and read these three lists instead of Findings.
+
+	// The sinks that need attention, each with the reason. Nodes of release e40197a4 use this list and the next two instead of
+	// findings.
+	Sinks  []string `json:"sinks,omitempty"`
+	Feeds  []string `json:"feeds,omitempty"`  // The feeds that need attention, each with the reason.
+	Untold []string `json:"untold,omitempty"` // The unreachable notification receivers, each with the reason.
+
+	Upgrades bool          `json:"upgrades,omitempty"` // True if the node's xpd supports major upgrades of PostgreSQL.
+	Upgrade  UpgradeReport `json:"upgrade,omitzero"`   // The node's progress in a major upgrade.
 
 	Order     OrderStatus `json:"order"`
-	LastError string      `json:"last_error,omitempty"` // from PostgreSQL's own log or a failed probe
+	LastError string      `json:"last_error,omitempty"` // The last error from PostgreSQL's log or from a failed probe.
 }
 
-// Requests are those for and about units that a node has answered in the last ten seconds.
+// ReportedFinding is a finding of pgctl doctor that a node reports about itself.
+//
+//openapi:inline
+type ReportedFinding struct {
+	Code     string `json:"code"`     // One of the codes in docs/reference/doctor-codes.md.
+	Severity string `json:"severity"` // The severity is critical, warning or notice.
+	Problem  string `json:"problem"`  // A description of the problem.
+	Do       string `json:"do"`       // The suggested next step.
+}
+
+// Requests summarizes the requests about units that a node served in the last ten seconds.
+//
+//openapi:inline
 type Requests struct {
 	Count  int           `json:"count"`
-	Failed int           `json:"failed"` // by no fault of the client
-	P95    time.Duration `json:"p95_ns"` // so long took 95 of 100 at most
+	Failed int           `json:"failed"` // The number of requests that failed with a server error.
+	P95    time.Duration `json:"p95_ns"` // The p95 latency.
 }
 
-// Refusal is what a PostgreSQL says that is open to clients and takes no writes. It
-// stands, also while the server is down or a standby, until the node could write again.
+// Refusal describes a primary that is open to clients but rejects writes. It is reported until the node can write
+// again, even while the server is down or is a standby.
+//
+//openapi:inline
 type Refusal struct {
-	For   time.Duration `json:"for"` // since the first refusal
+	For   time.Duration `json:"for"` // The nanoseconds since the first refused write.
 	Error string        `json:"error"`
-	Disk  bool          `json:"disk,omitempty"` // for the sake of this node's disk: another node may take writes
+	Disk  bool          `json:"disk,omitempty"` // True if the node's disk is the cause, so that another node may be able to accept writes.
 }
 
-// LockQueue is sessions that have waited for seconds, and the one at the head of their queue.
+// LockQueue describes sessions that have waited several seconds for a lock, and the session that blocks them.
+//
+//openapi:inline
 type LockQueue struct {
-	PID      int           `json:"pid"` // that holds the lock; 0 is a prepared transaction
+	PID      int           `json:"pid"` // The process that holds the lock. The value 0 means a prepared transaction.
 	User     string        `json:"user"`
 	Program  string        `json:"application,omitempty"`
-	State    string        `json:"state"` // as in pg_stat_activity
+	State    string        `json:"state"` // The state in pg_stat_activity.
 	Database string        `json:"database"`
 	Waiting  int           `json:"waiting"`
-	For      time.Duration `json:"for"`
-	Service  bool          `json:"service,omitempty"` // sessions of xpd's own wait there, for somebody else
+	For      time.Duration `json:"for"`               // The waiting time in nanoseconds.
+	Service  bool          `json:"service,omitempty"` // True if xpd's own sessions wait in the queue for another client.
 }
 
 // Disk is a filesystem that the node depends on.
+//
+//openapi:inline
 type Disk struct {
-	Use   string `json:"use"` // data, wal or state
+	Use   string `json:"use" jsonschema:"enum=data,enum=wal,enum=state"`
 	Path  string `json:"path"`
 	Free  uint64 `json:"free_bytes"`
 	Total uint64 `json:"total_bytes"`
 
-	FullIn time.Duration `json:"full_in,omitempty"` // at the rate of the last hour, or of the last minute if that fills it within one; 0 if it does not fill up, or that is not known yet
+	// The nanoseconds until the disk is full at the last hour's rate, or at the last minute's rate if that fills it within an
+	// hour. It is 0 if the disk is not filling or the rate is unknown.
+	FullIn time.Duration `json:"full_in,omitempty"`
 }
 
-// Archive is what a node has yet to send to the WAL archive.
+// Archive describes the WAL that a node has not yet archived.
+//
+//openapi:inline
 type Archive struct {
-	Waiting int           `json:"waiting"`          // files
-	Failed  string        `json:"failed,omitempty"` // the file that the archiver of a primary cannot archive
-	For     time.Duration `json:"for,omitempty"`    // since it archived anything, if it fails
+	Waiting int           `json:"waiting"`          // The number of waiting files.
+	Failed  string        `json:"failed,omitempty"` // The file that a primary's archiver fails to archive.
+	For     time.Duration `json:"for,omitempty"`    // If archiving fails, the nanoseconds since the last success.
 }
 
-// SlotWAL is WAL that a server keeps for whoever reads through a replication slot.
+// SlotWAL is the amount of WAL that a replication slot retains for its consumer.
+//
+//openapi:inline
 type SlotWAL struct {
 	Slot  string `json:"slot"`
 	Bytes uint64 `json:"bytes"`
-	Lost  bool   `json:"lost,omitempty"` // it was more than a slot may hold: who reads there cannot go on
+	Lost  bool   `json:"lost,omitempty"` // True if the slot exceeded its WAL limit, so that its consumer cannot continue.
 }
 
-// Scarce reports whether so little is free that writes are about to be refused.
+// Scarce reports whether the disk is so full that writes are about to be rejected.
 func (d Disk) Scarce() bool { return d.Total > 0 && d.Free < min(d.Total/8, 256<<20) }
 
-// SetAside is WAL that a node had and the cluster did not: nothing in it was ever
+// SetAside is diverged WAL that a node keeps, although it is not part of the cluster's history. None of its commits was
 // acknowledged.
 type SetAside struct {
 	At    time.Time `json:"at"`
-	From  Position  `json:"from"` // where it left the cluster's history
-	To    LSN       `json:"to"`   // its end; 0 if that is not known
+	From  Position  `json:"from"` // The position at which the WAL diverged from the cluster's history.
+	To    LSN       `json:"to"`   // The end of the diverged WAL, or 0 if unknown.
 	Bytes int64     `json:"bytes"`
-	Path  string    `json:"path"`
+	Path  string    `json:"path"` // The location on the node.
 }
 
-// Ended are sessions of a standby that xpd ended: one of them held up its replay, and writes
-// waited for that.
+// Ended lists the sessions that xpd terminated on a standby, because one of them blocked replay and writes were waiting
+// for replay.
+//
+//openapi:inline
 type Ended struct {
 	At       time.Time `json:"at"`
-	Sessions []string  `json:"sessions"`       // for people; the oldest transactions
-	More     int       `json:"more,omitempty"` // that are not named
+	Sessions []string  `json:"sessions"`       // Descriptions of the sessions with the oldest transactions.
+	More     int       `json:"more,omitempty"` // The number of further sessions that are not listed.
 }
 
 // Running reports whether PostgreSQL answers queries.
@@ -287,16 +330,16 @@ func (r Report) Down() bool {
 	return (r.Process == ProcessStopped || r.Process == ProcessCrashed) && !r.Ending
 }
 
-// Shut reports whether no commit is possible any more, though processes may be left: a primary
-// that was stopped has written its last.
+// Shut reports whether the server can no longer commit. Unlike Down, it is also true for a stopped primary whose
+// remaining processes are still exiting.
 func (r Report) Shut() bool { return r.Down() || (r.Ending && r.Process == ProcessStopped) }
 
-// Outdated reports whether another PostgreSQL is installed than the one that runs.
+// Outdated reports whether the installed PostgreSQL version differs from the running version.
 func (r Report) Outdated() bool {
 	return r.Running() && r.Version != "" && r.Installed != "" && r.Version != r.Installed
 }
 
-// OutOfRoom reports whether the node has next to no room for data or WAL, as of a moment ago.
+// OutOfRoom reports whether the data disk or the WAL disk was almost full at the last measurement.
 func (r Report) OutOfRoom() bool {
 	return slices.ContainsFunc(r.Disks, func(d Disk) bool { return d.Use != "state" && d.Free < min(d.Total/16, 64<<20) })
 }

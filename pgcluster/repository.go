@@ -10,28 +10,31 @@ import (
 	"strings"
 )
 
-// Repository is where backups and WAL are kept: a bucket, or a folder that all hosts share.
+// Repository is a storage location for backups and WAL: an S3 bucket, or a directory that all hosts share.
+//
+//openapi:inline
 type Repository struct {
-	Path     string `json:"path"` // the folder, or the one in the bucket
+	Path     string `json:"path"` // The directory, or the path in the bucket.
 	Bucket   string `json:"bucket,omitempty"`
-	Endpoint string `json:"endpoint,omitempty"` // HOST[:PORT], which speaks https; empty: Amazon's of the region
+	Endpoint string `json:"endpoint,omitempty"` // The HTTPS endpoint as HOST[:PORT]. The default is Amazon's endpoint for the region.
 	Region   string `json:"region,omitempty"`
-	Key      string `json:"key,omitempty"` // the hosts' file of keys has it as KEY.id and KEY.secret
-	CA       string `json:"ca,omitempty"`  // PEM of who signed the endpoint's certificate, if the hosts do not know
+	Key      string `json:"key,omitempty"` // The name of the access key. The hosts' credentials file has it as KEY.id and KEY.secret.
+	CA       string `json:"ca,omitempty"`  // The CA certificate of the endpoint in PEM format, if the hosts do not already trust it.
 }
 
-// InstanceRole as a repository's Key is the role that Amazon gives the host, and no key in the file.
+// InstanceRole is a value for Repository.Key that selects the host's AWS instance role instead of a key from the
+// credentials file.
 const InstanceRole = "instance-role"
 
-// Passphrase is the name of the key that backups are encrypted with. Nobody chooses another: who
-// could name a key that he knows could have the hosts restore what he has made himself.
+// Passphrase is the name of the credential that encrypts backups. The name is fixed: an attacker who could select a
+// credential with a known value could make the hosts restore a forged backup.
 const Passphrase = "backup-passphrase"
 
 var (
-	bucketName   = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
-	endpointName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,252}(:[0-9]{1,5})?$`)
-	plainWord    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
-	folderName   = regexp.MustCompile(`^/[^\x00-\x1f]{0,500}$`)
+	bucketName    = regexp.MustCompile(`^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$`)
+	endpointName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,252}(:[0-9]{1,5})?$`)
+	plainWord     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+	directoryPath = regexp.MustCompile(`^/[^\x00-\x1f]{0,500}$`)
 )
 
 // ParseRepository reads /FOLDER or s3://BUCKET[/FOLDER][?endpoint=HOST[:PORT]&region=NAME&key=NAME].
@@ -41,7 +44,7 @@ func ParseRepository(text string) (Repository, error) {
 		return r, r.check()
 	}
 	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "s3" || u.Opaque != "" { // the text is not repeated: it may hold a key
+	if err != nil || u.Scheme != "s3" || u.Opaque != "" { // the error omits the text, which may contain a key
 		return Repository{}, errors.New("want a repository as s3://BUCKET/FOLDER, or as a folder's whole path")
 	}
 	if u.User != nil {
@@ -62,7 +65,7 @@ func ParseRepository(text string) (Repository, error) {
 
 func (r Repository) check() error {
 	switch {
-	case !folderName.MatchString(r.Path) || r.Path != path.Clean(r.Path) || r.Path != strings.TrimSpace(r.Path):
+	case !directoryPath.MatchString(r.Path) || r.Path != path.Clean(r.Path) || r.Path != strings.TrimSpace(r.Path):
 		return fmt.Errorf("repository %q: want a whole path of one line", r.Path)
 	case r.Bucket == "" && r != Repository{Path: r.Path}:
 		return errors.New("a repository on S3 needs a bucket: s3://BUCKET/FOLDER")
@@ -80,7 +83,16 @@ func (r Repository) check() error {
 	return nil
 }
 
-// String returns r as ParseRepository reads it.
+// CheckTool returns an error if that version of pgBackRest cannot use the repository.
+func (r Repository) CheckTool(version string) error {
+	if strings.Contains(r.Bucket, ".") && !ToolHas(version, ToolDottedName) {
+		return fmt.Errorf("pgBackRest %s cannot use bucket %q, because the name contains a dot: choose a bucket without a dot, or install pgBackRest %s or later",
+			version, r.Bucket, ToolDottedName)
+	}
+	return nil
+}
+
+// String formats r in the syntax of ParseRepository.
 func (r Repository) String() string {
 	if r.Bucket == "" {
 		return r.Path
@@ -94,8 +106,8 @@ func (r Repository) String() string {
 	return (&url.URL{Scheme: "s3", Host: r.Bucket, Path: strings.TrimSuffix(r.Path, "/"), RawQuery: strings.Join(with, "&")}).String()
 }
 
-// Place is the same for repositories that hold the same files, however they are reached.
+// Place identifies the storage location of r, regardless of the region, credentials and CA that are used to access it.
 func (r Repository) Place() string { return r.Endpoint + "/" + r.Bucket + r.Path }
 
-// SamePlace reports whether o has the Place of r.
+// SamePlace reports whether r and o have the same storage location.
 func (r Repository) SamePlace(o Repository) bool { return r.Place() == o.Place() }

@@ -2,50 +2,49 @@ package pgcluster
 
 import "time"
 
-// Roster is whom admins have let in and shut out, beside the nodes' token files. It is shared
-// between readers and never changed in place. It has hashes of tokens: no route gives it out.
+// Roster is the cluster-wide registry of tokens and console users, which supplements the nodes' token files. Readers
+// share a Roster, so it is never modified in place. It contains token hashes, so no route returns it.
 type Roster struct {
-	Version uint64      `json:"version"` // grows with every change
+	Version uint64      `json:"version"` // increases with every change
 	Tokens  []Admission `json:"tokens,omitempty"`
-	People  []Admission `json:"people,omitempty"`  // whom a sign-in proxy names
-	Revoked []Admission `json:"revoked,omitempty"` // tokens of the files
+	People  []Admission `json:"people,omitempty"`  // console users, by the name that the sign-in proxy sends
+	Revoked []Admission `json:"revoked,omitempty"` // revoked tokens from the token files
 }
 
-// Admission is a line of a Roster.
+// Admission is one entry of a Roster.
 type Admission struct {
 	Holder
 
-	Hash string `json:"hash,omitempty"` // of a token
+	Hash string `json:"hash,omitempty"` // the token's hash; empty for a user
 }
 
-// Holder is a token or a person, as admins see them.
+// Holder is a token or a console user, as shown to admins.
 type Holder struct {
-	Name    string    `json:"name"`
-	Roles   []string  `json:"roles"`
-	Person  string    `json:"person,omitempty"` // whose token it is
+	Name    string    `json:"name" jsonschema:"required"`
+	Roles   []string  `json:"roles" jsonschema:"required"`
+	Person  string    `json:"person,omitempty"` // The token's owner.
 	Expires time.Time `json:"expires,omitzero"`
-	By      string    `json:"by,omitempty"` // who made it, changed it, or revoked it
+	By      string    `json:"by,omitempty"` // The admin who created, changed or revoked the entry.
 	At      time.Time `json:"at,omitzero"`
 
-	// OnHost is what the token file or the options of the node that answers say, and not the Roster.
+	// True if the entry comes from the responding node's token file or options, and not from the cluster state.
 	OnHost  bool `json:"on_host,omitempty"`
-	Revoked bool `json:"revoked,omitempty"` // though the file still has it
+	Revoked bool `json:"revoked,omitempty"` // True if the token is revoked, although the token file may still list it.
 }
 
-// Holders is who may get in.
+// Holders lists the tokens and console users that have access.
 type Holders struct {
-	Tokens []Holder `json:"tokens"`
-	People []Holder `json:"people"`
-	// SignInProxy says that there is one; without, People count for nothing. Everybody are the
-	// roles of others whom it names.
-	SignInProxy bool     `json:"sign_in_proxy"`
-	Everybody   []string `json:"everybody,omitempty"`
+	Tokens []Holder `json:"tokens" jsonschema:"required"`
+	People []Holder `json:"people" jsonschema:"required"`
+	// True if a sign-in proxy is configured. Without a proxy, the list of users has no effect.
+	SignInProxy bool     `json:"sign_in_proxy" jsonschema:"required"`
+	Everybody   []string `json:"everybody,omitempty"` // The default roles of all other users whom the proxy authenticates.
 }
 
-// NewToken is a token at the only time that it is shown.
+// NewToken is a newly created token. Its secret is shown only this once.
 type NewToken struct {
 	Holder
 
-	Token      string `json:"token"`
-	SigningKey string `json:"signing_key,omitempty"` // if it has the roles to sign for pages
+	Token      string `json:"token" jsonschema:"required"`
+	SigningKey string `json:"signing_key,omitempty"` // The key for signing user tokens. It is set if the token has the roles assign and ingest.
 }

@@ -8,15 +8,14 @@ import (
 	"fmt"
 )
 
-// Secret is what all nodes of a cluster share and nobody else knows. Every
-// password is derived from it, so that nodes agree on them without storing or
-// sending any.
+// Secret is the shared secret of a cluster's nodes. All passwords are derived from it, so the nodes never store or
+// transmit a password to agree on it.
 type Secret []byte
 
-// minSecret is the least length of a secret that is worth the name, in bytes.
+// minSecret is the minimum length of a secret, in bytes.
 const minSecret = 32
 
-// ParseSecret accepts at least 32 characters, white space around them aside.
+// ParseSecret trims surrounding white space and requires at least 32 bytes.
 func ParseSecret(b []byte) (Secret, error) {
 	s := bytes.TrimSpace(b)
 	if len(s) < minSecret {
@@ -25,10 +24,10 @@ func ParseSecret(b []byte) (Secret, error) {
 	return Secret(s), nil
 }
 
-// What passwords are for.
+// The purposes for which Secret.Password derives a password.
 const (
-	PasswordAdmin       = "admin"       // the superuser of PostgreSQL
-	PasswordReplication = "replication" // standbys
+	PasswordAdmin       = "admin"       // the PostgreSQL superuser
+	PasswordReplication = "replication" // the replication role that standbys use
 	PasswordService     = "service"     // the role that xpd and its DSN connect as
 	PasswordNode        = "node"        // between the nodes' HTTP listeners
 )

@@ -6,30 +6,29 @@ import (
 	"strings"
 )
 
-// SessionSettings returns the settings that every session of xpd's own is opened with, and
-// whatever more it needs goes on top. As parameters of its start they outrank the
-// configuration files, ALTER SYSTEM, and what roles and databases were given: none of those
-// may have a say in what xpd reads, or in whether a commit is known to be safe.
+// SessionSettings returns the base settings for all of xpd's own sessions. Callers may add more. The settings are sent
+// as startup parameters, which override the configuration files, ALTER SYSTEM, ALTER ROLE and ALTER DATABASE. None of
+// those sources may affect the results that xpd reads or the durability of its commits.
 func SessionSettings(application string) map[string]string {
-	all := pinned(func(s Setting) *string { return s.Session })
+	all := pinnedSettings(func(s Setting) *string { return s.Session })
 	all["application_name"] = application
 	return all
 }
 
-// AdminSessionSettings is SessionSettings for a superuser, who may pin more.
+// AdminSessionSettings returns SessionSettings plus the settings for superuser sessions.
 func AdminSessionSettings(application string) map[string]string {
 	all := SessionSettings(application)
-	maps.Copy(all, pinned(func(s Setting) *string { return s.Admin }))
+	maps.Copy(all, pinnedSettings(func(s Setting) *string { return s.Admin }))
 	return all
 }
 
-// ReceiverSessionSettings keep a standby's session on its upstream from being refused or ended.
-// It runs no SQL, so that the other settings of sessions mean nothing to it.
+// ReceiverSessionSettings returns the settings that keep a standby's replication connection from being refused or
+// terminated. That connection runs no SQL, so it does not need the other session settings.
 func ReceiverSessionSettings() map[string]string {
-	return pinned(func(s Setting) *string { return s.Receiver })
+	return pinnedSettings(func(s Setting) *string { return s.Receiver })
 }
 
-func pinned(value func(Setting) *string) map[string]string {
+func pinnedSettings(value func(Setting) *string) map[string]string {
 	all := map[string]string{}
 	for _, s := range settings {
 		if v := value(s); v != nil && s.Since == 0 {
@@ -39,8 +38,8 @@ func pinned(value func(Setting) *string) map[string]string {
 	return all
 }
 
-// StartOptions returns settings as the parameter options of libpq takes them. The name of
-// the application has a parameter of its own there.
+// StartOptions formats settings for libpq's options parameter. It omits application_name, for which libpq has a
+// separate parameter.
 func StartOptions(settings map[string]string) string {
 	escape := strings.NewReplacer(`\`, `\\`, " ", `\ `)
 	var parts []string
@@ -52,9 +51,9 @@ func StartOptions(settings map[string]string) string {
 	return strings.Join(parts, " ")
 }
 
-// SaysUnreplicated reports whether a warning of PostgreSQL, by its routine and message, is one of
-// those that a commit's wait for replication was cancelled, by a cancel or by a terminate. No other
-// warning says anything about a commit. The routine's name, unlike the text, is not translated.
+// SaysUnreplicated reports whether a PostgreSQL warning means that a commit's wait for synchronous replication was
+// cancelled or terminated. No other warning affects the outcome of a commit. The routine name is checked because,
+// unlike the message, it is not translated.
 func SaysUnreplicated(routine, message string) bool {
 	return routine == "SyncRepWaitForLSN" || strings.Contains(message, "wait for synchronous replication")
 }

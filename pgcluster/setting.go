@@ -6,54 +6,55 @@ import (
 	"time"
 )
 
-// Setting is what a cluster makes of one of PostgreSQL's settings. One that is not in the
-// table is people's to choose, and has PostgreSQL's own default.
+// Setting describes how xpd manages one PostgreSQL setting. A setting that is not in xpd's table is left to operators,
+// and has PostgreSQL's own default.
 type Setting struct {
 	Name    string
 	Owner   Owner
-	Default string // of a cluster; of a setting that people do not own, the only value. Empty: none, or it differs from node to node
+	Default string // xpd's default, or the fixed value if the agent owns the setting; empty if there is none or it varies by node
 
-	// The first major version that has it, and the first that has it no more; 0: there is none.
+	// Since is the first major version with the setting, and Until is the first version without it. Zero means no
+	// limit.
 	Since, Until int
 
-	// What people may choose.
+	// The following fields restrict the values that operators may choose.
 	OneOf    []string
-	Not      string // a value that it must not have
-	Least    int    // of a number: a cluster cannot do with less
+	Not      string // a forbidden value
+	Least    int    // the minimum of a numeric setting
 	Min, Max time.Duration
-	Unit     time.Duration // of a time that is written without one
-	Bounded  bool          // no negative value, which PostgreSQL takes for no bound
-	Why      string        // for Not, Min, Max and Bounded
-	Guarded  bool          // ALTER SYSTEM is undone: people choose it for the cluster, or with xpd's own options
+	Unit     time.Duration // the unit of a duration that is written without a unit
+	Bounded  bool          // forbids negative values, which PostgreSQL treats as unlimited
+	Why      string        // the reason for Not, Min, Max and Bounded
+	Guarded  bool          // the agent reverts ALTER SYSTEM; operators must use cluster settings or xpd's options
 
-	// AdoptIf reports whether the value of an adopted server is kept; nil: any.
+	// AdoptIf reports whether to keep the value of an adopted server. If AdoptIf is nil, every value is kept.
 	AdoptIf func(value string) bool
 
-	// A standby needs at least as much as its primary has, which pg_controldata shows
-	// under this name. BuiltIn is PostgreSQL's own default.
+	// StandbyNeeds is set if a standby's value must be at least the primary's value. It holds the label under which
+	// pg_controldata prints that value. BuiltIn is PostgreSQL's own default.
 	StandbyNeeds, BuiltIn string
 
-	// With what xpd's own sessions are opened, nil: as it comes. It is pinned if the driver or
-	// a statement takes it for granted, and if it could end a session or keep it from beginning.
+	// Session is the value that xpd's own sessions pin, or nil if they inherit the value. A setting is pinned if the
+	// driver or a statement depends on it, or if it could terminate a session or prevent a login.
 	Session  *string
-	Admin    *string // of a superuser, instead of Session
-	Receiver *string // of a standby that streams
+	Admin    *string // overrides Session for superuser sessions
+	Receiver *string // the value for a standby's replication connection
 }
 
-// Owner is whose a setting is.
+// Owner identifies who may change a setting.
 type Owner int
 
 // Owners of settings.
 const (
 	OwnedByPeople Owner = iota
 	OwnedByAgent
-	OwnedByAgentWithTLS // people's where the agent was given no certificates
+	OwnedByAgentWithTLS // owned by operators if the agent has no certificates
 )
 
-// Settings returns all that a cluster has to do with, sorted by name.
+// Settings returns all settings that xpd manages, sorted by name.
 func Settings() []Setting { return slices.Clone(settings) }
 
-// SettingNamed returns what is known of a setting: its name alone if that is nothing.
+// SettingNamed returns the table entry for name. For an unknown setting, only Name is set.
 func SettingNamed(name string) Setting {
 	i, known := slices.BinarySearchFunc(settings, name, func(s Setting, name string) int { return strings.Compare(s.Name, name) })
 	if !known {
@@ -62,11 +63,11 @@ func SettingNamed(name string) Setting {
 	return settings[i]
 }
 
-// settingNames returns the names of all settings that are meant, sorted.
-func settingNames(meant func(Setting) bool) []string {
+// settingNames returns the sorted names of the settings for which match is true.
+func settingNames(match func(Setting) bool) []string {
 	var names []string
 	for _, s := range settings {
-		if meant(s) {
+		if match(s) {
 			names = append(names, s.Name)
 		}
 	}

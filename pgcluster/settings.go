@@ -10,30 +10,29 @@ import (
 
 var settingName = regexp.MustCompile(`^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?$`)
 
-// ValidSettingName reports whether name can be that of a PostgreSQL setting, written
-// as PostgreSQL shows it. Whether there is such a setting only PostgreSQL knows.
+// ValidSettingName reports whether name has the syntax of a lower-case PostgreSQL setting name. It does not check that
+// the setting exists.
 func ValidSettingName(name string) bool { return len(name) <= 63 && settingName.MatchString(name) }
 
-// OwnedSetting reports whether nobody but a node's agent may set name, because the
-// promises rest on it.
+// OwnedSetting reports whether only the agent may set name, because xpd's guarantees depend on the setting.
 func OwnedSetting(name string) bool { return SettingNamed(name).Owner == OwnedByAgent }
 
-// OwnedSettings returns the names of all of them, sorted.
+// OwnedSettings returns the sorted names of the settings that only the agent may set.
 func OwnedSettings() []string {
 	return settingNames(func(s Setting) bool { return s.Owner == OwnedByAgent })
 }
 
-// Timers returns the names of the settings in which people may choose a time within bounds,
-// sorted. The bounds of failover.Policy rest on them.
-func Timers() []string { return settingNames(Setting.timer) }
+// Timers returns the sorted names of the duration settings that operators may change within limits. The limits of
+// failover.Policy depend on these settings.
+func Timers() []string { return settingNames(Setting.isTimer) }
 
-func (s Setting) timer() bool { return s.Max > 0 }
+func (s Setting) isTimer() bool { return s.Max > 0 }
 
 // Unbearable is the former name of [OutOfBounds].
 func Unbearable(name, value string) string { return OutOfBounds(name, value) }
 
-// OutOfBounds says why the promises cannot be kept with a setting, or "". What PostgreSQL
-// itself makes of the value is not looked at.
+// OutOfBounds returns the reason why a value would break xpd's guarantees, or "" if the value is acceptable. It does
+// not check whether PostgreSQL accepts the value.
 func OutOfBounds(name, value string) string {
 	s := SettingNamed(name)
 	if s.Bounded && strings.HasPrefix(strings.TrimSpace(value), "-") {
@@ -42,18 +41,18 @@ func OutOfBounds(name, value string) string {
 	if s.Not != "" && strings.EqualFold(value, s.Not) {
 		return "want another value: " + s.Why
 	}
-	if !s.timer() {
+	if !s.isTimer() {
 		return ""
 	}
-	d, ok := duration(value, s.Unit)
+	d, ok := parseDuration(value, s.Unit)
 	if !ok || d < s.Min || d > s.Max {
 		return fmt.Sprintf("want %s to %s, such as %dms: %s", s.Min, s.Max, s.Max.Milliseconds(), s.Why)
 	}
 	return ""
 }
 
-// duration reads a time as PostgreSQL writes it.
-func duration(value string, unit time.Duration) (time.Duration, bool) {
+// parseDuration parses a duration in PostgreSQL's syntax. The unit applies to a number without a suffix.
+func parseDuration(value string, unit time.Duration) (time.Duration, bool) {
 	value = strings.TrimSpace(value)
 	number := strings.TrimRight(value, "adhimnsu")
 	switch value[len(number):] {
@@ -74,7 +73,7 @@ func duration(value string, unit time.Duration) (time.Duration, bool) {
 		return 0, false
 	}
 	n, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
-	// What is too large for a Duration is too large anyway.
+	// Capping n limits overflow. A value this large is out of bounds anyway.
 	return time.Duration(min(n, 1e6) * float64(unit)), err == nil && n >= 0
 }
 
@@ -84,10 +83,12 @@ func ValidSettingValue(value string) bool {
 }
 
 // RunningSetting is a setting with which a node's PostgreSQL runs.
+//
+//openapi:inline
 type RunningSetting struct {
-	Name    string `json:"name"`
-	Value   string `json:"value"`             // as SHOW tells it, with a unit
-	Written string `json:"written,omitempty"` // what the configuration files say last, as they say it
-	File    string `json:"file,omitempty"`    // the one that says so; without one PostgreSQL was told otherwise
+	Name    string `json:"name" jsonschema:"required"`
+	Value   string `json:"value" jsonschema:"required"` // The value as SHOW prints it, with its unit.
+	Written string `json:"written,omitempty"`           // The last value in the configuration files, as it is written there.
+	File    string `json:"file,omitempty"`              // The file that has this value. It is empty if the value has another source.
 	Pending bool   `json:"pending_restart,omitempty"`
 }

@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// settings is all that xpd has to do with PostgreSQL's settings, sorted by name. To add or to
-// change one is to edit its line.
+// settings is the table of all PostgreSQL settings that xpd manages, sorted by name. Adding or changing a setting needs
+// only an edit to this table.
 //
-// include and its like are no settings: in a file they read another one, which could set
-// anything.
+// The directives include, include_dir and include_if_exists are not settings. They are listed because they load another
+// file, which could set anything.
 var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "bytea_output", Session: new("hex")},
 	{Name: "checkpoint_timeout", Default: "5min"},
 	{Name: "client_encoding", Session: new("UTF8")},
-	{Name: "client_min_messages", Session: new("warning")}, // one of them tells that a commit did not wait for its standbys
+	{Name: "client_min_messages", Session: new("warning")}, // a warning is the only sign that a commit did not wait for its standbys
 	{Name: "config_file", Owner: OwnedByAgent},
 	{Name: "data_directory", Owner: OwnedByAgent},
 	{Name: "data_sync_retry", Owner: OwnedByAgent},
 	{Name: "datestyle", Session: new("ISO, MDY")},
 	{Name: "default_transaction_deferrable", Session: new("off")},
-	{Name: "default_transaction_isolation", Session: new("read committed")}, // a hot standby refuses serializable, and a promotion asks it a lot
+	{Name: "default_transaction_isolation", Session: new("read committed")}, // a hot standby rejects serializable, and a promotion runs many queries on it
 	{Name: "default_transaction_read_only", Owner: OwnedByAgent, Session: new("off")},
-	{Name: "event_triggers", Since: 17, Admin: new("off")}, // one at login would run as the superuser, or lock it out
+	{Name: "event_triggers", Since: 17, Admin: new("off")}, // a login trigger would run as the superuser, or lock the superuser out
 	{Name: "exit_on_error", Session: new("off")},
 	{Name: "external_pid_file", Owner: OwnedByAgent},
 	{Name: "extra_float_digits", Session: new("1")},
@@ -33,14 +33,14 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "hot_standby_feedback", Default: "off"},
 	{Name: "ident_file", Owner: OwnedByAgent},
 	{Name: "idle_in_transaction_session_timeout", Session: new("0")},
-	{Name: "idle_replication_slot_timeout", Since: 18, Owner: OwnedByAgent, Default: "0"}, // slots wait for standbys that are away, and for the next epoch
+	{Name: "idle_replication_slot_timeout", Since: 18, Owner: OwnedByAgent, Default: "0"}, // slots must survive for absent standbys and for the next epoch
 	{Name: "idle_session_timeout", Session: new("0"), Receiver: new("0")},
 	{Name: "include", Owner: OwnedByAgent},
 	{Name: "include_dir", Owner: OwnedByAgent},
 	{Name: "include_if_exists", Owner: OwnedByAgent},
 	{Name: "intervalstyle", Session: new("postgres")},
-	{Name: "jit", Default: "off"},                                             // compiling costs more than any statement of a request
-	{Name: "lc_messages", Owner: OwnedByAgent, Default: "C", Admin: new("C")}, // the barrier reads warnings
+	{Name: "jit", Default: "off"},                                             // compilation takes longer than any statement of a request
+	{Name: "lc_messages", Owner: OwnedByAgent, Default: "C", Admin: new("C")}, // the barrier commit parses warnings
 	{Name: "listen_addresses", Owner: OwnedByAgent},
 	{Name: "local_preload_libraries", Session: new(""), Receiver: new("")},
 	{Name: "lock_timeout", Session: new("0")},
@@ -51,7 +51,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "max_connections", Default: "200", AdoptIf: atLeast(50), StandbyNeeds: "max_connections setting"},
 	{Name: "max_locks_per_transaction", BuiltIn: "64", StandbyNeeds: "max_locks_per_xact setting"},
 	{Name: "max_prepared_transactions", BuiltIn: "0", StandbyNeeds: "max_prepared_xacts setting"},
-	{Name: "max_replication_slots", Default: "32", Least: 16, AdoptIf: atLeast(32)}, // slots of an epoch beside those that they are copied from
+	{Name: "max_replication_slots", Default: "32", Least: 16, AdoptIf: atLeast(32)}, // the slots of a new epoch coexist with the slots that they are copied from
 	{
 		Name: "max_slot_wal_keep_size", Bounded: true, AdoptIf: never,
 		Why: "a standby that is away would fill the disk of the primary with WAL",
@@ -74,7 +74,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "restore_command", Owner: OwnedByAgent},
 	{Name: "role", Session: new("none")},
 	{Name: "row_security", Session: new("on")},
-	{Name: "search_path", Session: new(`"$user", public`), Admin: new("pg_catalog")}, // a superuser must not call what somebody has put in the place of a function of PostgreSQL's
+	{Name: "search_path", Session: new(`"$user", public`), Admin: new("pg_catalog")}, // a superuser must not call user-defined functions that shadow built-in functions
 	{Name: "session_preload_libraries", Admin: new("")},
 	{Name: "session_replication_role", Owner: OwnedByAgent, Admin: new("origin")},
 	{Name: "shared_buffers", Default: "128MB"},
@@ -88,12 +88,12 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "ssl_min_protocol_version", Owner: OwnedByAgentWithTLS, Default: "TLSv1.3"},
 	{Name: "standard_conforming_strings", Session: new("on")},
 	{Name: "statement_timeout", Session: new("0")},
-	{Name: "superuser_reserved_connections", Default: "10", Least: 5, AdoptIf: atLeast(5)}, // the agents' own sessions
+	{Name: "superuser_reserved_connections", Default: "10", Least: 5, AdoptIf: atLeast(5)}, // for the agents' sessions
 	{Name: "sync_replication_slots", Since: 17, Owner: OwnedByAgent},
 	{Name: "synchronized_standby_slots", Since: 17, Owner: OwnedByAgent},
 	{Name: "synchronous_commit", Owner: OwnedByAgent, Default: "on", Session: new("on")},
 	{Name: "synchronous_standby_names", Owner: OwnedByAgent},
-	{Name: "tcp_keepalives_count", Default: "3", AdoptIf: never}, // xpd's way of noticing silence rests on the three
+	{Name: "tcp_keepalives_count", Default: "3", AdoptIf: never}, // xpd detects dead peers with these three keepalive settings
 	{Name: "tcp_keepalives_idle", Default: "5", AdoptIf: never},
 	{Name: "tcp_keepalives_interval", Default: "2", AdoptIf: never},
 	{Name: "timezone", Session: new("UTC")},
@@ -103,7 +103,7 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 	{Name: "unix_socket_permissions", Owner: OwnedByAgent, Default: "0700"},
 	{Name: "wal_compression", Default: "on"},
 	{Name: "wal_level", Default: "replica", OneOf: []string{"replica", "logical"}, Guarded: true, AdoptIf: isLogical},
-	{Name: "wal_log_hints", Owner: OwnedByAgent, Default: "on"}, // pg_rewind needs them where there are no checksums
+	{Name: "wal_log_hints", Owner: OwnedByAgent, Default: "on"}, // pg_rewind needs hint logging if checksums are off
 	{
 		Name: "wal_receiver_status_interval", Default: "1s", Min: time.Second, Max: 5 * time.Second, Unit: time.Second, Guarded: true, AdoptIf: never,
 		Why: "that often an idle standby says how far it is, which changes of the sync set and switchovers look at",
@@ -116,11 +116,11 @@ var settings = []Setting{ //nolint:gochecknoglobals // a constant table
 		Name: "wal_retrieve_retry_interval", Default: "100ms", Min: time.Millisecond, Max: time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
 		Why: "a standby waits for so long before it connects to a new primary, and writes with it",
 	},
-	{ // readers that are not the cluster's own may be silent for longer, while they work on a large transaction
+	{ // external consumers get longer than standbys, because they may be silent while they process a large transaction
 		Name: "wal_sender_timeout", Default: "1min", Receiver: new("4s"), Min: time.Second, Max: 5 * time.Second, Unit: time.Millisecond, Guarded: true, AdoptIf: never,
 		Why: "a standby whose host fell silent counts as streaming for so long, and writes wait for it",
 	},
-	{Name: "xpd.copy_logical_slots", OneOf: []string{"on", "off"}}, // PostgreSQL only carries it
+	{Name: "xpd.copy_logical_slots", OneOf: []string{"on", "off"}}, // read only by xpd; PostgreSQL just stores the value
 }
 
 func never(string) bool { return false }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// PlainSwitch returns "on" or "off" for each way in which PostgreSQL takes these, and any other
-// value as it is. ALTER ROLE and ALTER DATABASE keep a value as it was typed.
+// PlainSwitch normalizes every spelling of a PostgreSQL boolean to "on" or "off", and returns other values unchanged.
+// It is needed because ALTER ROLE and ALTER DATABASE store a value as it was typed.
 func PlainSwitch(value string) string {
 	v := strings.ToLower(value)
 	begins := func(word string) bool { return v != "" && strings.HasPrefix(word, v) }
@@ -19,7 +19,7 @@ func PlainSwitch(value string) string {
 	return value
 }
 
-// WeakCommits reports whether commits with this synchronous_commit wait for no standby's disk.
+// WeakCommits reports whether this value of synchronous_commit lets a commit return before a standby has flushed it.
 func WeakCommits(value string) bool {
 	return !slices.Contains([]string{"on", "remote_apply"}, strings.ToLower(PlainSwitch(value)))
 }

@@ -7,11 +7,13 @@ import (
 	"strings"
 )
 
-// SyncSet is a synchronous replication rule: a commit is acknowledged once K of
-// Members have flushed it. K = 0 acknowledges alone.
+// SyncSet is a synchronous replication rule: a commit is acknowledged once K of Members have flushed it. With K = 0,
+// the primary waits for no standby.
+//
+//openapi:name SyncRule
 type SyncSet struct {
-	Members []NodeID `json:"members"` // sorted, distinct, never the primary itself
-	K       int      `json:"k"`
+	Members []NodeID `json:"members"` // The candidate standbys, sorted and distinct. The primary is never a member.
+	K       int      `json:"k"`       // The number of members that must flush a commit.
 }
 
 // Names returns the value of synchronous_standby_names: ANY k (a, b), or empty
@@ -23,14 +25,14 @@ func (s SyncSet) Names() string {
 	names := make([]string, len(s.Members))
 	for i, m := range s.Members {
 		names[i] = string(m)
-		if !m.Plain() || m == "any" || m == "first" { // the two are keywords there
+		if !m.Plain() || m == "any" || m == "first" { // both words are keywords in this setting
 			names[i] = `"` + names[i] + `"`
 		}
 	}
 	return fmt.Sprintf("ANY %d (%s)", s.K, strings.Join(names, ", "))
 }
 
-// ParseSyncSet reads what Names returns; false for a rule that it did not make.
+// ParseSyncSet is the inverse of Names. It returns false for a value that Names would not produce.
 func ParseSyncSet(names string) (SyncSet, bool) {
 	if names == "" {
 		return SyncSet{}, true
@@ -50,9 +52,9 @@ func ParseSyncSet(names string) (SyncSet, bool) {
 	return s, s.Names() == names
 }
 
-// Quorum returns how many members a failover must recruit so that they include
-// one with every acknowledged commit and leave fewer than K to acknowledge more:
-// n - k + 1. For K = 0 that is more than there are: only the primary itself will do.
+// Quorum returns n - k + 1, the number of members that a failover must recruit. That many members include one that has
+// every acknowledged commit, and leave fewer than K members to acknowledge new commits. For K = 0 the result exceeds
+// the number of members, so only the primary itself qualifies.
 func (s SyncSet) Quorum() int {
 	return len(s.Members) - s.K + 1
 }

@@ -12,12 +12,12 @@ import (
 
 var zoneName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// maxPriority bounds priorities on both sides of 0.
+// maxPriority is the largest absolute value of a priority.
 const maxPriority = 1000
 
-// WithTags returns m with the given tags set: witness, zone=NAME, priority=NUMBER,
-// delay=DURATION, nofailover and nosync. Those without a value take true or false too, and an
-// empty zone or delay is none. A delay brings the last two with it, and takes them away again.
+// WithTags returns m with the given tags set: witness, zone=NAME, priority=NUMBER, delay=DURATION, nofailover and
+// nosync. The boolean tags also accept =true or =false, and an empty zone or delay clears the tag. Setting a delay also
+// sets nofailover and nosync, and clearing the delay clears both.
 func (m Member) WithTags(tags ...string) (Member, error) {
 	for _, tag := range tags {
 		name, value, valued := strings.Cut(tag, "=")
@@ -54,7 +54,7 @@ func (m Member) WithTags(tags ...string) (Member, error) {
 	return m, nil
 }
 
-// maxDelay is below the 24 days that PostgreSQL can count.
+// maxDelay is the longest replay delay. PostgreSQL's own limit is 24 days.
 const maxDelay = 7 * 24 * time.Hour
 
 func setDelay(m *Member, tag, value string) error {
@@ -81,8 +81,8 @@ func setFlag(to *bool, tag, value string, valued bool) error {
 	return nil
 }
 
-// tags returns the tags of m as WithTags reads them, each after a slash.
-func (m Member) tags() string {
+// formatTags formats the tags of m in the syntax of WithTags, each preceded by a slash.
+func (m Member) formatTags() string {
 	var b strings.Builder
 	if m.Witness {
 		b.WriteString("/witness")

@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// Version is a major version of PostgreSQL with all that xpd does otherwise for it. Code asks
-// for these fields, and never for the number. Settings that came or went say so in their own table.
+// Version describes a major version of PostgreSQL and the differences that matter to xpd. Code should test these fields
+// and never the version number. Settings that were added or removed are marked in the settings table instead.
 type Version struct {
 	Major   int
-	Untried bool   // xpd's tests have not run with it
-	Debian  string // the release that has it, if any
+	Untried bool   // xpd has not been tested with this version
+	Debian  string // the Debian release that ships this version, if any
 
-	SlotFile         uint32   // the format of a replication slot's file
-	DecodesOnStandby bool     // so a standby's logical slots may be somebody's own
-	SyncsSlots       bool     // it keeps failover slots on standbys by itself
+	SlotFile         uint32   // the format version of a replication slot's state file
+	DecodesOnStandby bool     // supports logical decoding on a standby, whose logical slots may therefore belong to a client
+	SyncsSlots       bool     // synchronizes failover slots to standbys natively
 	RuleIncludes     bool     // pg_hba.conf and pg_ident.conf may include files
-	Checkpointer     bool     // pg_stat_checkpointer and pg_stat_io have what pg_stat_bgwriter had
-	Checksums        bool     // initdb turns them on unless it is told not to
-	KeepsStatistics  bool     // its pg_upgrade carries those of the planner over
-	WALGone          []string // what a standby logs when its upstream lacks the WAL that it needs
+	Checkpointer     bool     // pg_stat_checkpointer and pg_stat_io replace columns of pg_stat_bgwriter
+	Checksums        bool     // initdb enables data checksums by default
+	KeepsStatistics  bool     // pg_upgrade preserves planner statistics
+	WALGone          []string // log messages of a standby whose upstream no longer has the required WAL
 }
 
-// Versions returns all that xpd knows, the oldest first. Each has what the one before has.
+// Versions returns all versions that xpd knows, oldest first. Each version inherits the features of its predecessor.
 func Versions() []Version {
 	v15 := Version{Major: 15, Debian: "12", SlotFile: 2, WALGone: []string{"has already been removed"}}
 
@@ -44,8 +44,8 @@ func Versions() []Version {
 	return []Version{v15, v16, v17, v18}
 }
 
-// ParseVersion reads a version as PostgreSQL tells it: 17, 17.6 (Debian 17.6-1), 19beta1. One that
-// is newer than all that are known is taken to be like the newest, and untried.
+// ParseVersion parses a version as PostgreSQL prints it, such as 17, 17.6 (Debian 17.6-1) or 19beta1. A version that is
+// newer than all known versions gets the features of the newest one and is marked Untried.
 func ParseVersion(text string) (Version, error) {
 	text = strings.TrimSpace(text)
 	major, err := strconv.Atoi(strings.TrimSuffix(text, strings.TrimLeft(text, "0123456789")))
@@ -64,7 +64,7 @@ func ParseVersion(text string) (Version, error) {
 	return Version{}, fmt.Errorf("PostgreSQL %d is too old: xpd runs %s", major, TriedVersions())
 }
 
-// TriedVersions names them for people.
+// TriedVersions lists the tested major versions, for use in messages.
 func TriedVersions() string {
 	var names []string
 	for _, v := range Versions() {
@@ -75,13 +75,13 @@ func TriedVersions() string {
 	return strings.Join(names[:len(names)-1], ", ") + " and " + names[len(names)-1]
 }
 
-// Has reports whether v has a setting. The zero Version has those of the oldest.
+// Has reports whether setting s exists in v. The zero Version has the settings of the oldest version.
 func (v Version) Has(s Setting) bool {
 	return s.Since <= v.Major && (s.Until == 0 || v.Major < s.Until)
 }
 
-// SessionSettings returns what sessions are opened with beyond the function of that name: the
-// settings that not every version has. An older one would refuse the session for them.
+// SessionSettings returns the version-specific session settings, which supplement the package-level SessionSettings. An
+// older server would reject a connection that sends them.
 func (v Version) SessionSettings(superuser bool) map[string]string {
 	all := map[string]string{}
 	for _, s := range settings {
@@ -96,10 +96,10 @@ func (v Version) SessionSettings(superuser bool) map[string]string {
 	return all
 }
 
-// SessionSQL sets them in a session that has learnt its server's version only from the server. It
-// is empty if there are none.
+// SessionSQL returns SET statements for the version-specific session settings, or "" if there are none. It is for
+// sessions that learn the server's version only after connecting.
 func SessionSQL(serverVersion string) string {
-	v, _ := ParseVersion(serverVersion) // of which nothing is known has none
+	v, _ := ParseVersion(serverVersion) // an unknown version has no such settings
 	var statements []string
 	for name, value := range v.SessionSettings(false) {
 		statements = append(statements, "SET "+name+" = '"+value+"'")

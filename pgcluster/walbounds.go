@@ -1,18 +1,18 @@
 package pgcluster
 
-// WALBounds say how much WAL a node keeps, in megabytes.
+// WALBounds holds the limits on the WAL that a node keeps, in megabytes.
 type WALBounds struct {
-	Slot       uint64 // max_slot_wal_keep_size: what a reader that is away may hold back
-	Checkpoint uint64 // max_wal_size; a standby has half as much again before it lets go
-	Keep       uint64 // wal_keep_size: for who has no slot, such as a backup
+	Slot       uint64 // max_slot_wal_keep_size: the WAL that an absent consumer may retain
+	Checkpoint uint64 // max_wal_size; a standby keeps up to 1.5 times as much
+	Keep       uint64 // wal_keep_size: for consumers without a slot, such as a backup
 
 	// Largest is what Checkpoint could be raised to on this disk.
 	Largest uint64
 }
 
-// FitWAL returns the bounds for a disk of so many bytes, 0 if that is not known. WAL takes at
-// most half of one that it shares with the data, and four fifths of its own. The size alone
-// counts, so that settings do not change all the time.
+// FitWAL returns the limits for a disk of the given size in bytes, where 0 means unknown. WAL may use half of a disk
+// that it shares with the data, or four fifths of a dedicated disk (own). The limits ignore free space, so that the
+// settings stay stable.
 func FitWAL(disk uint64, own bool) WALBounds {
 	const (
 		slot, checkpoint, keep = 2 << 10, 1 << 10, 512

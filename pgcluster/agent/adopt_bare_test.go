@@ -32,7 +32,7 @@ func (n *node) archiveKey() string {
 
 // The server is down because its DBA repairs something in single-user mode; it has no database
 // postgres, and its archive_command finds a key in the file of Debian's tools.
-func TestAgent_adoptsWhatIsNotAsUsual(t *testing.T) {
+func TestAgent_adoptsUnusualInstallation(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, 1)[0]
 	s := newShop(t, []int{n.m.PGPort})
@@ -84,7 +84,7 @@ func TestAgent_adoptsWhatIsNotAsUsual(t *testing.T) {
 }
 
 // A server that was built with other blocks of WAL is refused before anything is done to it.
-func TestAgent_refusesOtherBlocksOfWAL(t *testing.T) {
+func TestAgent_refusesOtherWALBlockSize(t *testing.T) {
 	t.Parallel()
 	data := filepath.Join(pgtest.Dir(t), "data")
 	n := newNodes(t, 1)[0]

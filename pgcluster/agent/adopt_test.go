@@ -187,7 +187,7 @@ func TestAgent_adoptsAPrimaryAndItsStandbyInPlace(t *testing.T) {
 
 // A unit manager that starts the adopted server with its former configuration makes a
 // primary that knows nothing of epochs.
-func TestAgent_stopsWhoIsStartedOnItsData(t *testing.T) {
+func TestAgent_stopsForeignServerOnItsData(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, 1)[0]
 	s := newShop(t, []int{n.m.PGPort})
@@ -208,7 +208,7 @@ func TestAgent_stopsWhoIsStartedOnItsData(t *testing.T) {
 
 // One of the settings works on the adopted host only, and one rule nowhere: it was added
 // since the server had read the file. The others count, also on a clone.
-func TestAgent_leavesOutWhatIsUnusableOfAnAdoptedServer(t *testing.T) {
+func TestAgent_omitsUnusableAdoptedConfiguration(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 2)
 	n1, n2 := nodes[0], nodes[1]

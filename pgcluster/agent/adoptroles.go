@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// makeAdmin gives the agent a role to log in with, and a database to be in. Nobody knows the
-// superuser of an adopted database or how to log in as him; PostgreSQL's single-user mode asks
-// no one. The server is stopped, and the data a primary's.
-func (t *takeover) makeAdmin(ctx context.Context) error {
-	t.publisher.step("creating the role " + AdminRole)
+// createAdminRole creates the agent's superuser role in adopted data, and a database to connect to if there is none.
+// The adopted superuser's name and credentials are unknown, so it uses single-user mode, which needs no authentication.
+// The server must be stopped, and the data must be a primary's.
+func (t *adopter) createAdminRole(ctx context.Context) error {
+	t.publisher.setStep("creating the role " + AdminRole)
 	if err := t.conf.write(); err != nil {
 		return err
 	}
 	if found, err := t.server.findServer(ctx); err != nil || found {
 		if found {
-			err = t.server.expel(ctx)
+			err = t.server.stopForeign(ctx)
 		}
 		return err
 	}
-	found, err := t.singleUser(ctx,
+	found, err := t.runSingleUser(ctx,
 		"DO $$ BEGIN IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = '"+AdminRole+"') THEN CREATE ROLE "+AdminRole+"; END IF; END $$",
 		"ALTER ROLE "+AdminRole+" LOGIN SUPERUSER",
 		"SELECT 'open to sessions' FROM pg_database WHERE datname IN ('postgres', '"+Database+"') AND datallowconn")
@@ -34,13 +34,13 @@ func (t *takeover) makeAdmin(ctx context.Context) error {
 		return err
 	}
 	t.log.InfoContext(ctx, "the adopted PostgreSQL has no database postgres, making it")
-	_, err = t.singleUser(ctx, "CREATE DATABASE postgres TEMPLATE template0")
+	_, err = t.runSingleUser(ctx, "CREATE DATABASE postgres TEMPLATE template0")
 	return err
 }
 
-// singleUser runs statements, of one line each, and returns what they print. template1 is there
+// runSingleUser runs one-line statements in single-user mode and returns their output. It uses template1, which exists
 // wherever CREATE DATABASE works.
-func (t *takeover) singleUser(ctx context.Context, statements ...string) (string, error) {
+func (t *adopter) runSingleUser(ctx context.Context, statements ...string) (string, error) {
 	args := slices.Concat([]string{"--single", "-D", t.paths.data, "-c", "config_file=" + t.paths.conf.Config()}, t.paths.conf.Arguments(), []string{
 		"-c", "default_transaction_read_only=off", "-c", "exit_on_error=on", "-c", "synchronous_commit=local", "template1",
 	})
@@ -60,18 +60,18 @@ func (t *takeover) singleUser(ctx context.Context, statements ...string) (string
 	return string(out), nil
 }
 
-// adoptRoles makes the rest of the roles, and the database, of an adopted primary.
+// adoptRoles creates the remaining roles and xpd's database on an adopted primary.
 func (l *leader) adoptRoles(ctx context.Context) error {
 	ad := l.state.get().Adopted
 	if ad == nil || ad.Roles {
 		return nil
 	}
-	l.publisher.step("creating roles")
+	l.publisher.setStep("creating roles")
 	if err := l.createRoles(ctx); err != nil {
 		return err
 	}
 	next := *ad
 	next.Roles = true
-	_, err := l.state.save(func(s *saved) { s.Adopted = &next })
+	_, err := l.state.save(func(s *savedState) { s.Adopted = &next })
 	return err
 }

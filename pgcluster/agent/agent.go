@@ -21,53 +21,53 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Agent runs the PostgreSQL of one node. Its methods may be called at any time,
-// from any goroutine; orders are carried out while Run runs.
+// Agent runs the PostgreSQL server of one node. Its methods are safe for concurrent use at any time, but orders are
+// executed only while Run is running.
 //
-// It takes the orders and looks after the server. What an order takes is done by parts that
-// know nothing of each other.
+// Agent accepts orders and supervises the server. It delegates the execution of each order to one of several
+// independent components.
 type Agent struct {
-	self       pgcluster.NodeID
-	programs   *programs
-	stopOnExit bool
-	paths      paths
-	owner      userfs.Owner
-	state      *stateFile
-	publisher  *publisher
-	orders     *orders
-	roster     *roster
-	dialer     *dialer
-	work       *work
-	rules      *ruleSessions
-	choices    *pgconf.Choices
-	conf       *configuration
-	postmaster *postmaster.Postmaster
-	storage    *storage
-	archive    *archive.Archive
-	slotKeeper *slotKeeper
-	observer   *observer
-	server     *server
-	leader     *leader
-	recruiter  *recruiter
-	joiner     *joiner
-	takeover   *takeover
-	caretaker  *caretaker
-	monitor    *monitor
-	mover      *environmentMover
-	clearer    *wayClearer
-	hosts      *hostFinder
-	upgrader   *upgrader
-	log        *slog.Logger
+	self        pgcluster.NodeID
+	binaries    *binaries
+	stopOnExit  bool
+	paths       paths
+	owner       userfs.Owner
+	state       *stateFile
+	publisher   *publisher
+	orders      *orders
+	members     *memberList
+	dialer      *dialer
+	work        *workSession
+	rules       *ruleSessions
+	choices     *pgconf.Choices
+	conf        *configuration
+	postmaster  *postmaster.Postmaster
+	storage     *storage
+	archive     *archive.Archive
+	slotManager *slotManager
+	observer    *observer
+	server      *server
+	leader      *leader
+	recruiter   *recruiter
+	joiner      *joiner
+	adopter     *adopter
+	maintainer  *maintainer
+	monitor     *monitor
+	mover       *environmentMover
+	unblocker   *replayUnblocker
+	hosts       *hostResolver
+	upgrader    *upgrader
+	log         *slog.Logger
 
-	// Of the reconcile loop alone.
-	lastError  string
-	failures   repeats // of the order whose number is failing
-	failing    uint64
-	lastReview string // error of the last review
+	// The following fields are used only by the reconcile loop.
+	lastError    string
+	failures     failureStreak // consecutive failures of the order numbered failingOrder
+	failingOrder uint64
+	lastReview   string // error of the last review
 }
 
-// New prepares an agent. It reads the agent's saved state and touches nothing
-// else; until Run has looked, the report says that PostgreSQL is starting.
+// New creates an agent. It reads the agent's saved state and changes nothing. Until Run has inspected the server, the
+// report shows PostgreSQL as starting.
 func New(o Options) (*Agent, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -88,58 +88,57 @@ func New(o Options) (*Agent, error) {
 		return nil, err
 	}
 	owner := userfs.Owner{Credential: cred}
-	if o, err = o.withPrograms(owner, p.data, state.get()); err != nil {
+	if o, err = o.withBinaries(owner, p.data, state.get()); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
-	if err := o.node(p).Check(); err != nil {
+	if err := o.nodeConfig(p).Check(); err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
 	if o.limits == (limits{}) {
-		o.limits = usualLimits()
+		o.limits = defaultLimits()
 	}
 	if o.lookup == nil {
 		o.lookup = net.DefaultResolver.LookupNetIP
 	}
-	all := &parts{paths: p, owner: owner, state: state}
+	all := &components{paths: p, owner: owner, state: state}
 	return all.assemble(o), nil
 }
 
-// Run adopts a running PostgreSQL or finds out how it ended, then carries out
-// orders until ctx ends. It leaves PostgreSQL running unless StopOnExit is set,
-// and returns after every goroutine that it started has ended. It ends by itself with a
-// [*VersionError] if it has to be made anew.
+// Run attaches to a running PostgreSQL server or determines how the server exited, and then executes orders until ctx
+// ends. It leaves PostgreSQL running unless StopOnExit is set, and returns after all of its goroutines have exited. If
+// Run returns a [*VersionError], the caller must create a new agent.
 func (a *Agent) Run(ctx context.Context) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	defer a.state.close()
 	defer a.postmaster.Leave()
-	if err := a.begin(ctx); err != nil {
+	if err := a.startUp(ctx); err != nil {
 		if ctx.Err() != nil {
-			return nil // we were asked to end
+			return nil // the error was caused by the shutdown
 		}
 		return err
 	}
 	var loops sync.WaitGroup
 	loops.Go(func() { a.observer.probe(ctx) })
 	loops.Go(func() { a.monitor.heartbeat(ctx) })
-	loops.Go(func() { a.monitor.tryConnections(ctx) })
+	loops.Go(func() { a.monitor.checkConnects(ctx) })
 	loops.Go(func() { a.leader.commitBarriers(ctx) })
-	loops.Go(func() { a.slotKeeper.retain(ctx) })
+	loops.Go(func() { a.slotManager.run(ctx) })
 	loops.Go(func() { a.reconcile(ctx) })
-	loops.Go(func() { a.conf.keep(ctx) })
-	loops.Go(func() { a.conf.keepCerts(ctx) })
-	loops.Go(func() { a.caretaker.lookAfter(ctx) })
+	loops.Go(func() { a.conf.run(ctx) })
+	loops.Go(func() { a.conf.watchCerts(ctx) })
+	loops.Go(func() { a.maintainer.run(ctx) })
 	loops.Go(func() { a.storage.watchDisks(ctx) })
-	loops.Go(func() { a.publisher.vitals.reads.watch(ctx, a.owner, a.paths.data) })
-	loops.Go(func() { a.monitor.tryWrites(ctx) })
+	loops.Go(func() { a.publisher.health.reads.watch(ctx, a.owner, a.paths.data) })
+	loops.Go(func() { a.monitor.checkWrites(ctx) })
 	loops.Go(func() { a.archive.Run(ctx) })
 	loops.Go(func() { a.mover.run(ctx) })
-	loops.Go(func() { a.clearer.run(ctx) })
+	loops.Go(func() { a.unblocker.run(ctx) })
 	loops.Go(func() { a.hosts.run(ctx) })
-	loops.Go(func() { a.upgrader.back.run(ctx) })
+	loops.Go(func() { a.upgrader.rollback.run(ctx) })
 	select {
 	case <-ctx.Done():
-	case other := <-a.joiner.otherVersion: // there are no data, and so no server
+	case other := <-a.joiner.otherVersion: // the node has no data, so there is no server to stop
 		end()
 		loops.Wait()
 		return other
@@ -150,11 +149,11 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	a.publisher.publish(func(r *pgcluster.Report) { r.Stopping = true })
 	loops.Wait()
-	return a.server.stop(context.WithoutCancel(ctx), fastStop)
+	return a.server.stop(context.WithoutCancel(ctx), fastStopTimeout)
 }
 
-// begin makes the folders and takes over what is there.
-func (a *Agent) begin(ctx context.Context) error {
+// startUp creates the node's directories and takes control of any existing data and server.
+func (a *Agent) startUp(ctx context.Context) error {
 	if err := a.postmaster.CheckHost(); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -166,50 +165,50 @@ func (a *Agent) begin(ctx context.Context) error {
 	if dir := filepath.Dir(a.paths.pg); a.owner.Credential != nil && a.owner.MayWrite(dir) {
 		a.log.WarnContext(ctx, "PostgreSQL's user can replace the files that xpd writes as root: give the folder to root, or run xpd as that user", "folder", dir)
 	}
-	if err := a.upgrader.changer.goOn(ctx); err != nil {
+	if err := a.upgrader.switcher.finishSwitch(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	if err := a.takeover.checkDataDir(ctx); err != nil {
+	if err := a.adopter.checkDataDir(ctx); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	if err := a.choices.Validate(ctx); err != nil {
 		a.log.WarnContext(ctx, "settings not checked, will retry", "error", err)
 	}
-	a.hosts.find(ctx, lookupAtStart)
-	a.storage.reportSetAside()
+	a.hosts.resolveAll(ctx, startupLookupTimeout)
+	a.storage.reportDiverged()
 	found, err := a.server.findServer(ctx)
 	if err != nil {
 		return fmt.Errorf("agent: find PostgreSQL: %w", err)
 	}
 	if s := a.postmaster.Server(); s != nil && s.Foreign {
-		return a.takeover.beginForeign(ctx)
+		return a.adopter.handleForeignServer(ctx)
 	}
 	if !found {
-		if a.takeover.foreign() { // what runs there is not for us to kill
-			a.server.beginStopped(ctx)
+		if a.adopter.isForeign() { // the agent must not kill processes on data that it has not adopted
+			a.server.inspectStopped(ctx)
 			return nil
 		}
 		if err := a.postmaster.KillOrphans(ctx); err != nil {
 			return fmt.Errorf("agent: %w", err)
 		}
-		a.server.beginStopped(ctx)
+		a.server.inspectStopped(ctx)
 		return nil
 	}
-	return a.beginRunning(ctx)
+	return a.attachRunning(ctx)
 }
 
-// beginRunning takes over a server that our predecessor has started.
-func (a *Agent) beginRunning(ctx context.Context) error {
+// attachRunning takes control of a server that the previous xpd process started.
+func (a *Agent) attachRunning(ctx context.Context) error {
 	a.log.InfoContext(ctx, "found PostgreSQL running", "pid", a.postmaster.Server().PID)
-	damaged := a.storage.damage() != "" // which is reported, and mended by a clone
-	if err := a.server.findNeeds(ctx); err != nil && !damaged {
+	damaged := a.storage.damage() != "" // damage is reported, and a clone repairs it
+	if err := a.server.findMinimumSettings(ctx); err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
 	}
-	// What was saved may not have been written when our predecessor ended.
+	// The previous xpd process may have exited after saving settings but before writing the files.
 	if err := a.conf.apply(func(*settings) {}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	c, err := wal.ReadControl(ctx, a.owner, a.programs.dir(), a.paths.data)
+	c, err := wal.ReadControl(ctx, a.owner, a.binaries.dir(), a.paths.data)
 	if err != nil && !damaged {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -217,10 +216,10 @@ func (a *Agent) beginRunning(ctx context.Context) error {
 	return nil
 }
 
-// Submit accepts an order: it returns nil once the order's stamp is durable and
-// the order has replaced the one before. Repeating an order changes nothing, but
-// makes the agent try again if PostgreSQL has died since. It returns
-// [pgcluster.ErrStaleOrder] for a stamp below the highest accepted and
+// Submit accepts an order. It returns nil once the order's stamp is durable and the order has replaced the previous
+// order. Repeating an order has no effect, except that the agent retries if PostgreSQL has crashed in the meantime.
+//
+// Submit returns [pgcluster.ErrStaleOrder] if the stamp is below the highest accepted stamp, and
 // [pgcluster.ErrWrongSystem] if the data directory belongs to another cluster.
 func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	if err := a.checkOrder(o); err != nil {
@@ -229,11 +228,11 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if a.repeated(o) {
+	if a.acceptRepeated(o) {
 		return nil
 	}
-	a.storage.makeRoomFor(ctx, o)
-	_, err := a.state.update(func(s *saved) error {
+	a.storage.freeReserveFor(ctx, o)
+	_, err := a.state.update(func(s *savedState) error {
 		if o.Stamp.Before(s.Pledged) {
 			return fmt.Errorf("%w: %v, pledged %v", pgcluster.ErrStaleOrder, o.Stamp, s.Pledged)
 		}
@@ -248,13 +247,13 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	if o.Stamp.Before(a.orders.order.Stamp) {
 		return fmt.Errorf("%w: overtaken", pgcluster.ErrStaleOrder)
 	}
-	resume := a.orders.held
-	a.orders.held = false
+	resume := a.orders.holdAfterCrash
+	a.orders.holdAfterCrash = false
 	if sameGoal(o, a.orders.order) && (o.Kind != pgcluster.OrderCheckpoint || !a.publisher.report.Order.Done) {
-		// A new reason for what is under way or done: a clone need not start over.
+		// Only the stamp has changed, so work such as a running clone need not start over.
 		a.orders.order = o
 		a.publisher.publishLocked(func(r *pgcluster.Report) {
-			a.state.get().report(r)
+			a.state.get().fillReport(r)
 			r.Order.Stamp = o.Stamp
 		})
 		if resume {
@@ -268,7 +267,7 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 		a.orders.interrupt()
 	}
 	a.publisher.publishLocked(func(r *pgcluster.Report) {
-		a.state.get().report(r)
+		a.state.get().fillReport(r)
 		r.Order = pgcluster.OrderStatus{Kind: o.Kind, Stamp: o.Stamp, Step: "accepted", Upgrade: o.Upgrade}
 		if o.Kind == pgcluster.OrderFollow {
 			r.Order.Upstream, r.Order.Timeline, r.Order.Reclone, r.Order.Clone = o.Upstream, o.Lineage.Current(), o.Reclone, o.Clone
@@ -279,23 +278,21 @@ func (a *Agent) Submit(ctx context.Context, o pgcluster.Order) error {
 	return nil
 }
 
-// repeated reports whether o is the current order, and takes back the agent's
-// reluctance to restart a server that died.
-func (a *Agent) repeated(o pgcluster.Order) bool {
+// acceptRepeated reports whether o is the current order. If so, it also allows the agent to restart a crashed server.
+func (a *Agent) acceptRepeated(o pgcluster.Order) bool {
 	a.publisher.mu.Lock()
 	defer a.publisher.mu.Unlock()
 	if !reflect.DeepEqual(o, a.orders.order) {
 		return false
 	}
-	if a.orders.held {
-		a.orders.held = false
+	if a.orders.holdAfterCrash {
+		a.orders.holdAfterCrash = false
 		a.orders.wakeUp()
 	}
 	return true
 }
 
-// sameGoal reports whether two orders differ in nothing but when the epoch's
-// leader gave them.
+// sameGoal reports whether two orders are equal except for the Raft term and index in their stamps.
 func sameGoal(x, y pgcluster.Order) bool {
 	x.Stamp = pgcluster.Stamp{Epoch: x.Stamp.Epoch}
 	y.Stamp = pgcluster.Stamp{Epoch: y.Stamp.Epoch}
@@ -310,13 +307,13 @@ func (a *Agent) checkOrder(o pgcluster.Order) error {
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderLead, pgcluster.OrderCheckpoint, pgcluster.OrderStop,
 		pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore, pgcluster.OrderUpgrade:
 	case pgcluster.OrderFollow:
-		if _, ok := a.roster.member(o.Upstream); !ok || o.Upstream == a.self {
+		if _, ok := a.members.member(o.Upstream); !ok || o.Upstream == a.self {
 			return fmt.Errorf("order to follow %q: not another member", o.Upstream)
 		}
 	default:
 		return fmt.Errorf("order kind %q is unknown", o.Kind)
 	}
-	if own := a.publisher.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID && !a.state.get().replaced(own, o.Generation) {
+	if own := a.publisher.Report().SystemID; o.SystemID != "" && own != "" && own != o.SystemID && !a.state.get().awaitsReplacement(own, o.Generation) {
 		return fmt.Errorf("%w: system id %s, ordered %s", pgcluster.ErrWrongSystem, own, o.SystemID)
 	}
 	return nil
@@ -327,10 +324,10 @@ const (
 	reviewInterval = time.Second
 )
 
-// reconcile carries out the current order until ctx ends, again after a failure,
-// and again when the node has slipped from it.
+// reconcile executes the current order until ctx ends. It retries after a failure, and whenever the node drifts from
+// the ordered state.
 func (a *Agent) reconcile(ctx context.Context) {
-	defer a.work.closeWork(ctx)
+	defer a.work.disconnect(ctx)
 	pause := reviewInterval
 	for {
 		next := time.After(pause)
@@ -343,47 +340,47 @@ func (a *Agent) reconcile(ctx context.Context) {
 		case <-a.orders.wake:
 		case <-next:
 		}
-		pause = a.attempt(ctx)
+		pause = a.attemptOrder(ctx)
 	}
 }
 
-// attempt tries once to carry out the current order and returns when to look again.
-func (a *Agent) attempt(ctx context.Context) time.Duration {
+// attemptOrder makes one attempt to execute the current order, and returns the delay until the next attempt or review.
+func (a *Agent) attemptOrder(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	a.publisher.mu.Lock()
-	o, number, held := a.orders.order, a.orders.accepted, a.orders.held
-	idle := number == 0 || held || (a.publisher.report.Order.Done && satisfied(o, a.publisher.report))
+	o, number, held := a.orders.order, a.orders.accepted, a.orders.holdAfterCrash
+	idle := number == 0 || held || (a.publisher.report.Order.Done && isSatisfied(o, a.publisher.report))
 	a.orders.interrupt = cancel
 	a.publisher.mu.Unlock()
 	if idle {
-		a.review(ctx, o)
+		a.reviewOrder(ctx, o)
 		return reviewInterval
 	}
-	err := a.checkOrder(o) // again: the data may have come after the order
+	err := a.checkOrder(o) // checked again, because the data directory may have appeared after the order
 	if err == nil {
-		err = a.server.settle(ctx)
+		err = a.server.resolveTransientState(ctx)
 	}
 	if err == nil && o.Kind != pgcluster.OrderRest {
-		if err = a.upgrader.changer.changeOver(ctx, o); err == nil {
-			err = a.takeover.takeOver(ctx, o)
+		if err = a.upgrader.switcher.switchGeneration(ctx, o); err == nil {
+			err = a.adopter.adoptIfNeeded(ctx, o)
 		}
 	}
 	if err == nil {
 		if o.Kind != pgcluster.OrderLead {
-			a.rules.keepFresh(ctx, nil)
+			a.rules.reserveFresh(ctx, nil)
 		}
-		err = a.carryOut(ctx, o)
+		err = a.executeOrder(ctx, o)
 	}
 	if ctx.Err() != nil {
-		return 0 // another order, or the end
+		return 0 // interrupted by a new order or by shutdown
 	}
-	a.publisher.metrics.attempt(o.Kind, err)
-	return a.finish(ctx, o.Kind, number, err)
+	a.publisher.metrics.countAttempt(o.Kind, err)
+	return a.finishAttempt(ctx, o.Kind, number, err)
 }
 
-// review mends what can slip without a report that shows it.
-func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
+// reviewOrder repairs drift from a completed order that the report would not show.
+func (a *Agent) reviewOrder(ctx context.Context, o pgcluster.Order) {
 	r := a.publisher.Report()
 	if !r.Order.Done || !r.Running() {
 		return
@@ -391,13 +388,13 @@ func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
 	var err error
 	switch o.Kind {
 	case pgcluster.OrderLead:
-		err = a.leader.serve(ctx, o.Stamp.Epoch)
+		err = a.leader.allowStreaming(ctx, o.Stamp.Epoch)
 	case pgcluster.OrderFollow, pgcluster.OrderRestart:
 		var stopped bool
-		if stopped, err = a.server.stopLacking(ctx); stopped {
-			a.orders.wakeUp() // to start it again
+		if stopped, err = a.server.stopIfSettingsTooLow(ctx); stopped {
+			a.orders.wakeUp() // the next attempt restarts the server
 		} else if err == nil {
-			err = a.server.rehearse(ctx)
+			err = a.server.warmUp(ctx)
 		}
 	case pgcluster.OrderInit, pgcluster.OrderRecruit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRest, pgcluster.OrderRestore,
 		pgcluster.OrderUpgrade:
@@ -409,11 +406,11 @@ func (a *Agent) review(ctx context.Context, o pgcluster.Order) {
 	}
 	if ctx.Err() == nil && text != a.lastReview {
 		a.lastReview = text
-		a.log.WarnContext(ctx, "reviewed", "order", string(o.Kind), "error", text) // empty once all is in order again
+		a.log.WarnContext(ctx, "reviewed", "order", string(o.Kind), "error", text) // the error is empty once the problem is resolved
 	}
 }
 
-func (a *Agent) carryOut(ctx context.Context, o pgcluster.Order) error {
+func (a *Agent) executeOrder(ctx context.Context, o pgcluster.Order) error {
 	switch o.Kind {
 	case pgcluster.OrderInit:
 		return a.leader.initialize(ctx, o)
@@ -426,13 +423,13 @@ func (a *Agent) carryOut(ctx context.Context, o pgcluster.Order) error {
 	case pgcluster.OrderCheckpoint:
 		return a.checkpoint(ctx)
 	case pgcluster.OrderStop:
-		return a.recruiter.stopInOrder(ctx, o)
+		return a.recruiter.stopGracefully(ctx, o)
 	case pgcluster.OrderRestart:
 		return a.joiner.restart(ctx, o)
 	case pgcluster.OrderRestore:
-		return a.joiner.takeRestored(ctx, o)
+		return a.joiner.installRestored(ctx, o)
 	case pgcluster.OrderUpgrade:
-		return a.upgrader.carryOut(ctx, o.Upgrade)
+		return a.upgrader.executeOrder(ctx, o.Upgrade)
 	case pgcluster.OrderRest:
 		return nil
 	default:
@@ -440,16 +437,16 @@ func (a *Agent) carryOut(ctx context.Context, o pgcluster.Order) error {
 	}
 }
 
-// satisfied reports whether r shows what o asks for, of an order that was carried
-// out before. Only orders that describe a lasting state can slip.
-func satisfied(o pgcluster.Order, r pgcluster.Report) bool {
+// isSatisfied reports whether r still shows the state that the completed order o requires. Only orders that describe a
+// lasting state can become unsatisfied.
+func isSatisfied(o pgcluster.Order, r pgcluster.Report) bool {
 	switch o.Kind {
 	case pgcluster.OrderLead:
 		return r.Running() && r.Role == pgcluster.RolePrimary && r.SyncNames == o.Sync.Names()
 	case pgcluster.OrderFollow:
 		return r.Running() && r.Role == pgcluster.RoleStandby && (r.Receiver.Streaming || r.Delaying)
 	case pgcluster.OrderRecruit:
-		return !r.Running() || r.Role != pgcluster.RolePrimary // promoted by hand
+		return !r.Running() || r.Role != pgcluster.RolePrimary // a running primary means that the node was promoted manually
 	case pgcluster.OrderInit, pgcluster.OrderCheckpoint, pgcluster.OrderStop, pgcluster.OrderRestart, pgcluster.OrderRest, pgcluster.OrderRestore,
 		pgcluster.OrderUpgrade:
 		return true
@@ -458,14 +455,14 @@ func satisfied(o pgcluster.Order, r pgcluster.Report) bool {
 	}
 }
 
-// archiveWait is how long a switchover waits for the archiver, while clients are served.
+// archiveWait is how long a switchover waits for the archiver. Clients are still served during the wait.
 const archiveWait = 5 * time.Second
 
-// checkpoint makes a fast stop short.
+// checkpoint runs a checkpoint and gives the archiver time to catch up, so that a following fast shutdown is short.
 func (a *Agent) checkpoint(ctx context.Context) error {
-	a.publisher.step("checkpoint")
+	a.publisher.setStep("checkpoint")
 	began := time.Now()
-	conn, err := a.work.admin(ctx)
+	conn, err := a.work.connection(ctx)
 	if err != nil {
 		return err
 	}
@@ -475,9 +472,9 @@ func (a *Agent) checkpoint(ctx context.Context) error {
 	if !a.archive.Behind() {
 		return nil
 	}
-	a.publisher.step("letting the archiver finish")
+	a.publisher.setStep("letting the archiver finish")
 	return a.archive.Await(ctx, began.Add(archiveWait))
 }
 
-// errNoData is the answer to orders that need a data directory.
+// errNoData is returned for orders that need a data directory when the node has none.
 var errNoData = errors.New("there are no data here, or those of a rewind that was broken off: they are copied once a primary is open")

@@ -6,7 +6,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestAhead(t *testing.T) {
+func TestIsAhead(t *testing.T) {
 	t.Parallel()
 	one := pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}}
 	two := append(one[:1:1], pgcluster.Switch{Parent: 2, At: 200, Child: 3})
@@ -23,7 +23,7 @@ func TestAhead(t *testing.T) {
 		{"another history of the same numbers", one, other, false},
 	}
 	for _, tt := range tests {
-		if got := ahead(tt.ordered, tt.local); got != tt.want {
+		if got := isAhead(tt.ordered, tt.local); got != tt.want {
 			t.Errorf("%s: ahead() = %t, want %t", tt.name, got, tt.want)
 		}
 	}

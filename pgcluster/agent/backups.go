@@ -12,23 +12,24 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Backups is what the agent asks of the cluster's repositories.
+// Backups is the agent's interface to the cluster's backup repositories.
 type Backups interface {
-	// ArchiveCommand is that of a PostgreSQL with this folder.
+	// ArchiveCommand returns the archive_command for the server whose files are in folder.
 	ArchiveCommand(folder string) string
-	// Keep returns once they have a file of WAL.
+	// Keep archives the WAL file at path, and returns once the repositories have stored it.
 	Keep(ctx context.Context, path string) error
-	// Clone makes data a standby's of that lineage. It returns errors.ErrUnsupported if there are none.
+	// Clone restores a backup into the directory data, for a standby on lineage l. It returns errors.ErrUnsupported if
+	// the cluster has no backups.
 	Clone(ctx context.Context, data string, l pgcluster.Lineage, progress func(step string)) error
 }
 
-// Site is where the node's PostgreSQL is, for who backs it up.
+// Site tells the backup code where the node's PostgreSQL server is and how to connect to it.
 type Site struct {
 	Folder  string
 	Data    string
 	Sockets string
 	Port    int
-	BinDir  func() string // an upgrade changes both
+	BinDir  func() string // BinDir and Version change with a major upgrade
 	Version func() pgcluster.Version
 	User    *syscall.Credential
 	Beside  func(name string) string
@@ -36,29 +37,29 @@ type Site struct {
 	Report  func() pgcluster.Report
 }
 
-// Site returns it.
+// Site returns the location of the node's PostgreSQL server.
 func (a *Agent) Site() Site {
 	return Site{
-		Folder: a.paths.pg, Data: a.paths.data, Sockets: a.paths.run, Port: a.dialer.port, BinDir: a.programs.dir, Version: a.dialer.version,
+		Folder: a.paths.pg, Data: a.paths.data, Sockets: a.paths.run, Port: a.dialer.port, BinDir: a.binaries.dir, Version: a.dialer.version,
 		User: a.owner.Credential, Beside: a.joiner.data.Beside, Report: a.Report,
 		Connect: func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error) {
 			if node != a.self {
 				return a.dialer.connectTo(ctx, node)
 			}
-			return a.dialer.in("")(ctx, database)
+			return a.dialer.connector("")(ctx, database)
 		},
 	}
 }
 
-// archiveSettings returns those that people chose, with what the cluster's backups need. Only an open
-// primary archives: two promotions that fail may give their timelines the same number.
+// archiveSettings returns the operator's chosen settings plus the settings that backups need. Only an open primary
+// archives, because two failed promotions can give their timelines the same number.
 func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command string, open bool) map[string]string {
 	all := map[string]string{}
 	switch a {
 	case pgcluster.ArchivingOn:
 		all["archive_timeout"] = "1min"
 	case pgcluster.ArchivingEnded:
-		all["archive_command"] = "true" // until the next start WAL waits for one
+		all["archive_command"] = "true" // until the next restart, PostgreSQL would retain WAL if there were no command
 	default:
 		return chosen
 	}
@@ -72,13 +73,13 @@ func archiveSettings(chosen map[string]string, a pgcluster.Archiving, command st
 	return all
 }
 
-// fromBackup makes a new node's first copy without the primary, and reports whether it did. It is
-// tried once: a copy that cannot catch up is replaced by one of the primary.
-func (j *joiner) fromBackup(ctx context.Context, o pgcluster.Order, temp string) bool {
+// cloneFromBackup restores a new node's first data directory from a backup, which spares the primary, and reports
+// whether it succeeded. It tries only once: a restored copy that cannot catch up is replaced by a clone of the primary.
+func (j *joiner) cloneFromBackup(ctx context.Context, o pgcluster.Order, temp string) bool {
 	if j.backups == nil || j.triedBackup || j.data.Exists() || o.Clone != 0 {
 		return false
 	}
-	err := j.backups.Clone(ctx, temp, o.Lineage, j.publisher.step)
+	err := j.backups.Clone(ctx, temp, o.Lineage, j.publisher.setStep)
 	j.triedBackup = ctx.Err() == nil && !errors.Is(err, errors.ErrUnsupported)
 	if err == nil {
 		j.log.InfoContext(ctx, "restored the data from a backup")
@@ -87,17 +88,17 @@ func (j *joiner) fromBackup(ctx context.Context, o pgcluster.Order, temp string)
 	if j.triedBackup {
 		j.log.WarnContext(ctx, "no copy from a backup, taking one of the primary", "error", err)
 	}
-	_ = j.owner.RemoveAll(temp) // or the next copy fails, and says why
+	_ = j.owner.RemoveAll(temp) // if removal fails, the next clone reports the error
 	return false
 }
 
-// takeRestored puts the copy that a restore has made in the place of the data.
-func (j *joiner) takeRestored(ctx context.Context, o pgcluster.Order) error {
-	j.publisher.step("taking the restored data")
-	if err := j.server.stop(ctx, fastStop); err != nil {
+// installRestored replaces the data directory with the copy that a restore job created.
+func (j *joiner) installRestored(ctx context.Context, o pgcluster.Order) error {
+	j.publisher.setStep("taking the restored data")
+	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
-	if err := errors.Join(j.postmaster.KillOrphans(ctx), j.slotKeeper.forgetCopies()); err != nil {
+	if err := errors.Join(j.postmaster.KillOrphans(ctx), j.slotManager.forgetCopies()); err != nil {
 		return err
 	}
 	if restored := j.data.Beside(pgcluster.RestoredCopy(o.Clone)); exists(restored) && !j.data.Torn() {

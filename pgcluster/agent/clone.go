@@ -12,18 +12,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// clone copies the upstream's data directory and starts it. What was there before
-// is moved aside until the copy streams. The WAL that is written meanwhile comes
-// through the slot that the copy will stream through, so that none of it is missing.
+// clone copies the upstream's data directory and starts the copy as a standby. The previous data is kept until the copy
+// streams. WAL written during the copy comes through the slot that the standby will use, so no WAL is missed.
 func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
-	j.publisher.step("cloning " + string(o.Upstream))
+	j.publisher.setStep("cloning " + string(o.Upstream))
 	if err := j.checkVersion(ctx, o.Upstream); err != nil {
 		return err
 	}
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if err := j.roomFor(ctx, wal.Clone, o); err != nil {
+	if err := j.checkDiskSpace(ctx, wal.Clone, o); err != nil {
 		return err
 	}
 	temp := j.data.Beside("clone")
@@ -43,19 +42,19 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 	if err != nil {
 		return j.copyFailed(ctx, o, err)
 	}
-	if len(spaces) > 0 || !j.fromBackup(ctx, o, temp) {
+	if len(spaces) > 0 || !j.cloneFromBackup(ctx, o, temp) {
 		if err := j.baseBackup(ctx, o, temp, spaces); err != nil {
 			return err
 		}
 	}
-	if err := j.conf.keepInitial(ctx, temp); err != nil {
+	if err := j.conf.saveInitialSettings(ctx, temp); err != nil {
 		return err
 	}
-	if err := j.install(ctx, o, temp); err != nil {
+	if err := j.installClone(ctx, o, temp); err != nil {
 		return err
 	}
-	// The copy was never a primary here.
-	if _, err := j.state.save(func(s *saved) { s.Led, s.Followed, s.Cloned = 0, 0, max(s.Cloned, o.Clone) }); err != nil {
+	// The epochs that the node led or followed do not apply to the new copy.
+	if _, err := j.state.save(func(s *savedState) { s.Led, s.Followed, s.Cloned = 0, 0, max(s.Cloned, o.Clone) }); err != nil {
 		return err
 	}
 	j.server.refreshStopped(ctx, false, "")
@@ -66,8 +65,8 @@ func (j *joiner) clone(ctx context.Context, o pgcluster.Order) error {
 }
 
 func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string, spaces []datadir.Tablespace) error {
-	m, _ := j.roster.member(o.Upstream) // checkOrder made sure
-	j.publisher.step("cloning " + string(o.Upstream))
+	m, _ := j.members.member(o.Upstream) // checkOrder has verified the member
+	j.publisher.setStep("cloning " + string(o.Upstream))
 	source := pgconf.Conninfo(j.choices.Node().ToolSource(m, "xpd-clone", ReplicationRole))
 	args := []string{
 		"-D", temp, "-d", source,
@@ -77,14 +76,14 @@ func (j *joiner) baseBackup(ctx context.Context, o pgcluster.Order, temp string,
 		args = append(args, t.Mapping())
 	}
 	if err := j.tools.runTool(ctx, j.secrets.Replication, "pg_basebackup", args...); err != nil {
-		// A part of a copy is worth nothing, and its room may be needed.
+		// A partial copy is useless, and its disk space may be needed.
 		return j.copyFailed(ctx, o, errors.Join(err, j.owner.RemoveAll(temp), j.data.DropCopies(spaces)))
 	}
 	return nil
 }
 
-// install puts a finished clone where the data directory is.
-func (j *joiner) install(ctx context.Context, o pgcluster.Order, temp string) error {
+// installClone moves a finished clone into place as the data directory.
+func (j *joiner) installClone(ctx context.Context, o pgcluster.Order, temp string) error {
 	c, err := wal.ReadControl(ctx, j.owner, j.binDir(), temp)
 	if err != nil {
 		return err
@@ -92,7 +91,7 @@ func (j *joiner) install(ctx context.Context, o pgcluster.Order, temp string) er
 	if o.SystemID != "" && c.SystemID != o.SystemID {
 		return fmt.Errorf("%w: %s has system id %s, ordered %s", pgcluster.ErrWrongSystem, o.Upstream, c.SystemID, o.SystemID)
 	}
-	// Before the rename, so that no moment sees a copy that would start as a primary.
+	// Create standby.signal before the rename, so that the copy can never start as a primary.
 	if err := j.owner.Replace(filepath.Join(temp, "standby.signal"), nil); err != nil {
 		return fmt.Errorf("mark as standby: %w", err)
 	}
@@ -104,23 +103,23 @@ func (j *joiner) install(ctx context.Context, o pgcluster.Order, temp string) er
 	if err := j.data.Install(temp, j.data.Old()); err != nil {
 		return err
 	}
-	// What comes after the oldest are copies that never streamed.
+	// Keep only the oldest replaced directory. The later ones are clones that never streamed.
 	return j.data.RemoveOld(1)
 }
 
-// discard deletes the data of a standby that is to be cloned, to make room. WAL that only
-// this node has is saved before, as ever; and the upstream must be there.
-func (j *joiner) discard(ctx context.Context, o pgcluster.Order) error {
+// discardData deletes a standby's data to free disk space for a clone. It first checks that the upstream is available,
+// and saves any diverged WAL.
+func (j *joiner) discardData(ctx context.Context, o pgcluster.Order) error {
 	if !j.data.Exists() {
 		return nil
 	}
 	if err := j.checkUpstream(ctx, o); err != nil {
 		return err
 	}
-	if err := j.server.stop(ctx, fastStop); err != nil {
+	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
-	j.publisher.step("deleting the data that is there")
+	j.publisher.setStep("deleting the data that is there")
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
@@ -129,7 +128,7 @@ func (j *joiner) discard(ctx context.Context, o pgcluster.Order) error {
 			return j.copyFailed(ctx, o, err)
 		}
 	}
-	// Half a data directory must not pass for a whole one.
+	// Rename before deleting, so that a partly deleted directory is never mistaken for valid data.
 	if err := j.data.TakeAway(j.data.Old()); err != nil {
 		return err
 	}

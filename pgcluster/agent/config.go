@@ -19,56 +19,56 @@ import (
 // settings are the parts of PostgreSQL's configuration that orders change.
 type settings = pgconf.Ordered
 
-// configuration brings what is chosen and saved into the files, and into the running server.
+// configuration writes the chosen and saved settings to the configuration files, and makes the running server reload
+// them.
 type configuration struct {
-	dialer     *dialer
-	publisher  *publisher
-	choices    *pgconf.Choices
-	files      *pgconf.Files // while writing is held, but for the key to the upstream
-	postmaster *postmaster.Postmaster
-	certs      *certs.Store // nil: none
-	disks      func() []pgcluster.Disk
-	state      *stateFile
-	initial    func(data string, chosen map[string]string) (map[string]string, error)
-	unprove    func() // synchronous_standby_names changes
-	log        *slog.Logger
+	dialer          *dialer
+	publisher       *publisher
+	choices         *pgconf.Choices
+	files           *pgconf.Files // guarded by writing, except for the upstream password file
+	postmaster      *postmaster.Postmaster
+	certs           *certs.Store // nil without TLS
+	disks           func() []pgcluster.Disk
+	state           *stateFile
+	initial         func(data string, chosen map[string]string) (map[string]string, error)
+	invalidateProof func() // called when synchronous_standby_names changes
+	log             *slog.Logger
 
-	archiveCommand string // while the cluster has backups
+	archiveCommand string // used while the cluster has backups
 
-	hosts atomic.Pointer[map[string][]netip.Addr] // of members that are known by name; what it points to never changes
+	hosts atomic.Pointer[map[string][]netip.Addr] // addresses of members that have a host name; the map is never modified
 
-	again   chan struct{} // the files are to be written again
-	writing sync.Mutex    // one writer of the files at a time
-	owed    atomic.Bool   // the files or the running server may not have what is saved
-	told    atomic.Int64  // when the server was last told to read the files again, in microseconds since 1970
+	rewrite         chan struct{} // signals that the files must be rewritten
+	writing         sync.Mutex    // serializes writers of the files
+	dirty           atomic.Bool   // the files or the running server may lag behind the saved state
+	reloadRequested atomic.Int64  // when the last reload was requested, in Unix microseconds
 }
 
-// Configure makes c the members and the cluster-wide settings. It returns at once;
-// the files follow, and Report.Config tells when. An older version than one that is
-// known is ignored, and so is one without members, on which nobody has agreed yet.
-// The caller does not change what c points to.
+// Configure sets the members and the cluster-wide settings. It returns immediately, and Report.Config shows when the
+// files have been updated. It ignores a version older than the known version, and a configuration without members,
+// which the cluster has not agreed on yet. The caller must not modify the slices and maps in c.
 func (a *Agent) Configure(c pgcluster.Config) {
 	if a.choices.Agree(c) {
-		a.conf.renew()
+		a.conf.requestRewrite()
 	}
 }
 
-// renew has the files written again soon.
-func (c *configuration) renew() {
+// requestRewrite schedules a rewrite of the configuration files.
+func (c *configuration) requestRewrite() {
 	select {
-	case c.again <- struct{}{}:
-	default: // it is on its way
+	case c.rewrite <- struct{}{}:
+	default: // a rewrite is already pending
 	}
 }
 
-// keep brings the files up to date with each new configuration until ctx ends.
-func (c *configuration) keep(ctx context.Context) {
+// run applies each new configuration until ctx ends.
+func (c *configuration) run(ctx context.Context) {
 	for {
 		var again <-chan time.Time
 		if err := c.configure(ctx); err != nil && ctx.Err() == nil {
 			level := slog.LevelError
 			if errors.Is(err, errUnconfirmed) {
-				level = slog.LevelDebug // it starts, or hangs, which is reported
+				level = slog.LevelDebug // the server is starting or hanging, which the report already shows
 			}
 			c.log.Log(ctx, level, "configuration not applied, will retry", "error", err)
 			again = time.After(reviewInterval)
@@ -76,21 +76,21 @@ func (c *configuration) keep(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.again:
+		case <-c.rewrite:
 		case <-again:
 		}
 	}
 }
 
-// keepCerts has the copies written again, and the server reload them, whenever there
-// are new certificates, until ctx ends.
-func (c *configuration) keepCerts(ctx context.Context) {
+// watchCerts schedules a rewrite of the server's certificate copies and a reload whenever the certificates change,
+// until ctx ends.
+func (c *configuration) watchCerts(ctx context.Context) {
 	if c.certs == nil {
 		return
 	}
 	for {
-		changed := c.certs.Changed() // before the copy, so that none is missed
-		c.renew()
+		changed := c.certs.Changed() // subscribe before copying, so that no change is missed
+		c.requestRewrite()
 		select {
 		case <-ctx.Done():
 			return
@@ -105,7 +105,7 @@ func (c *configuration) configure(ctx context.Context) error {
 	agreed := c.choices.Agreed()
 	if known := c.state.get().Config; agreed.Version > 0 || len(agreed.Members) > 0 {
 		if known == nil || known.Version != agreed.Version || !known.Equal(agreed) {
-			if _, err := c.state.save(func(s *saved) { s.Config = &agreed }); err != nil {
+			if _, err := c.state.save(func(s *savedState) { s.Config = &agreed }); err != nil {
 				return err
 			}
 		}
@@ -120,15 +120,15 @@ func (c *configuration) configure(ctx context.Context) error {
 	if c.server() == nil {
 		return nil
 	}
-	return c.confirm(ctx, before, agreed.Version)
+	return c.confirmReload(ctx, before, agreed.Version)
 }
 
-// errUnconfirmed is a configuration in the files that the server may not have read.
+// errUnconfirmed means that the files were written, but the server may not have reloaded them.
 var errUnconfirmed = errors.New("configuration not read by PostgreSQL yet")
 
-// confirm reports a version of the configuration together with the settings that wait
-// for a restart because of it, once the server has reloaded its files.
-func (c *configuration) confirm(ctx context.Context, before time.Time, version uint64) error {
+// confirmReload waits until the server has reloaded its files. It then publishes the configuration version, together
+// with the settings that need a restart.
+func (c *configuration) confirmReload(ctx context.Context, before time.Time, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := c.dialer.connect(ctx)
@@ -136,7 +136,7 @@ func (c *configuration) confirm(ctx context.Context, before time.Time, version u
 		return fmt.Errorf("%w: %w", errUnconfirmed, err)
 	}
 	defer closeConn(ctx, conn)
-	err = until(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
+	err = pollUntil(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var loaded time.Time
 		err := conn.QueryRow(ctx, "SELECT pg_conf_load_time()").Scan(&loaded)
 		return !loaded.Before(before.Truncate(time.Microsecond)), err
@@ -155,7 +155,7 @@ func (c *configuration) confirm(ctx context.Context, before time.Time, version u
 	return nil
 }
 
-// write brings the files in conf/ up to date with what is saved and agreed on.
+// write updates the files in conf/ from the saved state and the cluster's configuration.
 func (c *configuration) write() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -164,8 +164,8 @@ func (c *configuration) write() error {
 	if st.Config != nil {
 		version = st.Config.Version
 	}
-	n, complaints := c.choices.Node(), c.choices.Complaints()
-	n.Defaults, n.Feeds, n.Led = walSettings(c.disks()), st.feeds(), st.Led
+	n, rejected := c.choices.Node(), c.choices.Complaints()
+	n.Defaults, n.Feeds, n.Led = walSettings(c.disks()), st.logicalSlotState(), st.Led
 	n.Settings = archiveSettings(n.Settings, c.choices.Agreed().Archive, c.archiveCommand, st.Settings.Writable)
 	if hosts := c.hosts.Load(); hosts != nil {
 		n.Hosts = *hosts
@@ -177,7 +177,7 @@ func (c *configuration) write() error {
 		}
 	}
 	if ad := c.choices.Adopted(); ad != nil {
-		if err := errors.Join(c.state.keepEnvironment(ad.Environment), c.files.OfferEnvironment(ad.Environment)); err != nil {
+		if err := errors.Join(c.state.saveEnvironment(ad.Environment), c.files.OfferEnvironment(ad.Environment)); err != nil {
 			return err
 		}
 	}
@@ -186,33 +186,32 @@ func (c *configuration) write() error {
 	}
 	idle, forbids := c.server() == nil, c.choices.ForbidsPrograms()
 	c.publisher.publish(func(r *pgcluster.Report) {
-		r.Refused, r.ForbidsPrograms = complaints, forbids
-		if idle { // else confirm sets it, once it is known what waits for a restart
+		r.Refused, r.ForbidsPrograms = rejected, forbids
+		if idle { // with a running server, confirmReload sets it once pending restarts are known
 			r.Config = version
 		}
 	})
 	return nil
 }
 
-// undoEdits has the files written again if they are not as the agent wrote them.
-func (c *configuration) undoEdits() {
+// revertEdits schedules a rewrite if the files were edited since the agent wrote them.
+func (c *configuration) revertEdits() {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	if c.files.Edited() {
-		c.renew()
+		c.requestRewrite()
 	}
 }
 
-// apply makes s the settings: on disk at once, in a running server soon. It does
-// not wait for the server; see awaitRule and awaitReload.
+// apply changes the ordered settings, writes the files and signals a running server to reload. It does not wait for the
+// reload; see awaitRule and awaitReload.
 func (c *configuration) apply(change func(*settings)) error {
-	c.owed.Store(true)
-	// Saved before it is written: after a crash in between, the agent writes the
-	// files again from what it saved.
-	_, err := c.state.save(func(s *saved) {
+	c.dirty.Store(true)
+	// Save before writing. After a crash between the two steps, the agent rewrites the files from the saved state.
+	_, err := c.state.save(func(s *savedState) {
 		before := s.Settings.Sync
 		if change(&s.Settings); s.Settings.Sync != before {
-			c.unprove()
+			c.invalidateProof()
 		}
 	})
 	if err != nil {
@@ -222,16 +221,16 @@ func (c *configuration) apply(change func(*settings)) error {
 		return err
 	}
 	if srv := c.server(); srv != nil {
-		c.told.Store(time.Now().UnixMicro())
+		c.reloadRequested.Store(time.Now().UnixMicro())
 		if err := srv.Reload(); err != nil {
 			return err
 		}
 	}
-	c.owed.Store(false)
+	c.dirty.Store(false)
 	return nil
 }
 
-// server returns the one that has these files, or nil.
+// server returns the running server that uses these configuration files, or nil.
 func (c *configuration) server() *postmaster.Server {
 	if s := c.postmaster.Server(); s != nil && !s.Foreign {
 		return s

@@ -86,7 +86,7 @@ func TestAgent_appliesClusterSettings(t *testing.T) {
 }
 
 // Which way a setting goes that waits for a restart decides which node is the first.
-func TestAgent_F42_whichWaySettingsGo(t *testing.T) {
+func TestAgent_F42_reportsDirectionOfPendingSettings(t *testing.T) {
 	t.Parallel()
 	n := initialized(t, 1, false)[0]
 	members := n.o.Members
@@ -154,7 +154,7 @@ func (n *node) awaitProof(name, value string) {
 }
 
 // Only what is in the data keeps PostgreSQL from starting with the new value.
-func TestAgent_startsWithWhatLastServed(t *testing.T) {
+func TestAgent_fallsBackToLastWorkingSettings(t *testing.T) {
 	t.Parallel()
 	for by, lower := range map[string]func(*node){
 		"the cluster":  func(n *node) { n.configured(1, n.o.Members, map[string]string{"max_prepared_transactions": "0"}) },
@@ -204,7 +204,7 @@ func TestAgent_followsANewMember(t *testing.T) {
 }
 
 // An adopted primary may have more than xpd's default, and a new standby does not know.
-func TestAgent_givesAStandbyWhatItsPrimaryHas(t *testing.T) {
+func TestAgent_raisesStandbySettingsToThePrimarys(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 2)
 	n1, n2 := nodes[0], nodes[1]
@@ -237,7 +237,7 @@ func TestAgent_givesAStandbyWhatItsPrimaryHas(t *testing.T) {
 
 // Somebody gives a primary's host more than the standbys have. A standby that runs keeps
 // receiving, stops replaying, and could not be promoted any more.
-func TestAgent_F42_aStandbyThatHasLessThanItsPrimary(t *testing.T) {
+func TestAgent_F42_standbyWithLowerSettingsThanPrimary(t *testing.T) {
 	t.Parallel()
 	nodes := initialized(t, 2, true)
 	n1, n2 := nodes[0], nodes[1]

@@ -9,7 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// The holders of connections, once only superuser_reserved_connections are left.
+// connectionHoldersSQL lists the clients that hold the most connections, but only if no more than
+// superuser_reserved_connections are left.
 const connectionHoldersSQL = `
 WITH taken AS (
 	SELECT coalesce(usename, '?') AS who, coalesce(datname, '?') AS place, count(*) AS n, count(*) FILTER (WHERE state = 'idle') AS idle
@@ -19,12 +20,12 @@ SELECT format('%s by %s in %s (%s idle)', n, who, place, idle) FROM taken
 WHERE (SELECT sum(n) FROM taken) >= current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
 ORDER BY n DESC, who, place LIMIT 5`
 
-// checkConnections reports who holds all connections, if they are taken.
-func (ct *caretaker) checkConnections(ctx context.Context, conn *pgx.Conn) error {
-	holders, err := names(ctx, conn, connectionHoldersSQL)
+// checkConnections reports the clients that hold the connections, if all connections are in use.
+func (mt *maintainer) checkConnections(ctx context.Context, conn *pgx.Conn) error {
+	holders, err := queryStrings(ctx, conn, connectionHoldersSQL)
 	if err != nil {
 		return fmt.Errorf("look at who is connected: %w", err)
 	}
-	ct.publisher.publish(func(r *pgcluster.Report) { r.Crowd = holders })
+	mt.publisher.publish(func(r *pgcluster.Report) { r.Crowd = holders })
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// storage looks at the data directory and the disks under it, without asking a server.
+// storage inspects the data directory and its disks without querying the server.
 type storage struct {
 	binDir     func() string
 	paths      paths
@@ -34,21 +34,21 @@ type storage struct {
 
 const diskInterval = 2 * time.Second
 
-// watchDisks reports how full the filesystems are and whether the data can be read until ctx ends, keeps a
-// reserve, and bounds the server's log. It is a loop of its own: a filesystem that hangs holds up nothing else.
+// watchDisks reports disk usage and damaged data, maintains the reserve file and limits the size of the server's log,
+// until ctx ends. It runs in its own goroutine, so that a hanging filesystem blocks nothing else.
 func (sg *storage) watchDisks(ctx context.Context) {
-	trends, rushes := map[string]*trend{}, map[string]*rush{}
+	trends, bursts := map[string]*diskTrend{}, map[string]*diskBurst{}
 	for {
 		disks, now := sg.disks(), time.Now()
 		for i, d := range disks {
 			if trends[d.Use] == nil {
-				trends[d.Use], rushes[d.Use] = &trend{}, &rush{}
+				trends[d.Use], bursts[d.Use] = &diskTrend{}, &diskBurst{}
 			}
-			disks[i].FullIn = cmp.Or(rushes[d.Use].fullIn(now, d.Free), trends[d.Use].fullIn(now, d.Free))
+			disks[i].FullIn = cmp.Or(bursts[d.Use].fullIn(now, d.Free), trends[d.Use].fullIn(now, d.Free))
 		}
 		sg.publisher.publish(func(r *pgcluster.Report) { r.Disks = disks })
 		sg.reportDamage()
-		if err := sg.keepReserve(ctx, disks); err != nil {
+		if err := sg.ensureReserve(ctx, disks); err != nil {
 			sg.log.WarnContext(ctx, "disk not well", "error", err)
 		}
 		if err := sg.postmaster.TrimLog(); err != nil {
@@ -62,32 +62,31 @@ func (sg *storage) watchDisks(ctx context.Context) {
 	}
 }
 
-// disks lists the filesystems that the node depends on. The WAL is listed if it has
-// one of its own.
+// disks lists the filesystems that the node depends on. The WAL is listed only if it is on a separate filesystem.
 func (sg *storage) disks() []pgcluster.Disk {
 	data := sg.paths.data
 	if !exists(data) {
 		data = filepath.Dir(data)
 	}
 	uses := []pgcluster.Disk{{Use: "data", Path: data}, {Use: "state", Path: filepath.Dir(sg.paths.state)}}
-	// Follows a link, which is how initdb puts the WAL elsewhere.
-	if dir, err := filepath.EvalSymlinks(sg.wal.Path); err == nil && device(dir) != device(data) {
+	// initdb places the WAL on another disk with a symbolic link.
+	if dir, err := filepath.EvalSymlinks(sg.wal.Path); err == nil && deviceOf(dir) != deviceOf(data) {
 		uses = append(uses, pgcluster.Disk{Use: "wal", Path: dir})
 	}
 	var all []pgcluster.Disk
 	for _, d := range uses {
 		var s unix.Statfs_t
 		if err := unix.Statfs(d.Path, &s); err != nil {
-			continue // it says nothing, and the probes will
+			continue // the probes will report the problem
 		}
-		block := uint64(s.Bsize) //nolint:gosec // a size
+		block := uint64(s.Bsize) //nolint:gosec // a block size is never negative
 		d.Free, d.Total = s.Bavail*block, s.Blocks*block
 		all = append(all, d)
 	}
 	return all
 }
 
-// dataDisk returns the one of the data, if it could be asked.
+// dataDisk returns the data disk, or false if disks does not contain it.
 func dataDisk(disks []pgcluster.Disk) (pgcluster.Disk, bool) {
 	i := slices.IndexFunc(disks, func(d pgcluster.Disk) bool { return d.Use == "data" })
 	if i < 0 {
@@ -96,8 +95,8 @@ func dataDisk(disks []pgcluster.Disk) (pgcluster.Disk, bool) {
 	return disks[i], true
 }
 
-// device tells filesystems apart.
-func device(path string) uint64 {
+// deviceOf returns the ID of the device that holds path, or 0 on an error.
+func deviceOf(path string) uint64 {
 	var s unix.Stat_t
 	if err := unix.Stat(path, &s); err != nil {
 		return 0

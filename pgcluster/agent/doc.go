@@ -1,93 +1,83 @@
-// Package agent runs the one PostgreSQL of a node: it makes the data directory,
-// owns the server process, carries out the orders of the controller and reports
-// what it sees.
+// Package agent runs the PostgreSQL server of a node. It creates the data directory, owns the server process, executes
+// the controller's orders and reports the server's state.
 //
-// It decides nothing. Which node leads, who follows whom and when clients may
-// write comes in as a [pgcluster.Order], and an order below the stamp that the
-// agent has made durable is refused. Orders are goals: the agent tries until the
-// goal is reached or a newer order replaces it. The one exception is a server
-// that dies by itself: it stays down until somebody orders something, because
-// restarting a primary on one's own is what split brains are made of.
+// The agent makes no decisions. Each [pgcluster.Order] says which node is primary, which upstream a standby follows and
+// when clients may write. The agent rejects an order whose stamp is below the stamp that it has stored durably. An
+// order describes a desired state, and the agent retries until that state is reached or a newer order arrives. The
+// exception is a crashed server, which stays down until an order arrives, because restarting a primary without the
+// cluster's consent risks split brain.
 //
-// # Parts
+// # Components
 //
-// [Agent] takes orders, and has one part carry out each: leader, joiner (follow, rewind, clone)
-// or recruiter; takeover is for data that others have set up. They use server, which runs
-// PostgreSQL, and observer, which asks it how it is. Beside the orders, monitor, caretaker,
-// slotKeeper, wayClearer and storage each watch over something in loops of their own. The fields of a part
-// name all that it may touch; parts.go puts them together. What PostgreSQL is like is in packages
-// of their own in pgcluster/internal: wal, slots, archive, datadir, pgconf and postmaster.
+// [Agent] accepts orders and passes each to one component: leader, joiner (follow, rewind, clone) or recruiter. The
+// adopter takes over data that xpd did not create. These components use server, which starts and stops PostgreSQL, and
+// observer, which probes it. Independently of orders, monitor, maintainer, slotManager, replayUnblocker and storage run
+// background loops. A component's fields list all of its dependencies, and components.go wires them together. Code that
+// depends on PostgreSQL's internals is in pgcluster/internal: wal, slots, archive, datadir, pgconf and postmaster.
 //
-// # What is where
+// # Files
 //
-// <Dir>/agent.json holds what the agent must not forget, in its last line: its pledge, the epoch it
-// led, the settings it chose. <Dir>/pg belongs to the operating system user that
-// runs PostgreSQL:
+// The last line of <Dir>/agent.json is the agent's durable state: its pledge, the last epoch in which the node was
+// primary, and its settings. <Dir>/pg belongs to the operating system user that runs PostgreSQL:
 //
 //	data/      PGDATA
 //	conf/      postgresql.conf, pg_hba.conf, pg_ident.conf, upstream.pgpass, environment.json,
-//	           ca.crt and node.pem, copies of what [Options].TLS holds;
+//	           and ca.crt and node.pem, which are copied from [Options].TLS;
 //	           outside PGDATA, so that pg_rewind and pg_basebackup leave them alone
-//	run/       the local socket; who can enter this folder is trusted
+//	run/       the local socket; any user who can enter this directory is trusted
 //	log/       postgres.log
-//	diverged/  WAL that was set aside before a rewind, newest five
+//	diverged/  diverged WAL from the last five rewinds
 //
-// data.init, data.clone and data.old are steps on the way; the next attempt
-// removes them, data.old when its successor streams. While rewind.in-progress is
-// there, data/ is half of one thing and half of another: it counts as no data and is
-// replaced by a clone. PGDATA may be elsewhere ([Options].DataDir); then these steps
-// are beside it; or within it, as pgsql_tmp.clone and so on, where a disk is mounted there.
-// The copy of a tablespace gets a folder of its own in the upstream's path.
+// The directories data.init, data.clone and data.old are temporary. The next attempt removes the first two, and
+// data.old is removed once its replacement streams. While the file rewind.in-progress exists, data/ is inconsistent, so
+// the agent treats it as missing and replaces it with a clone. If PGDATA is elsewhere ([Options].DataDir), the
+// temporary directories are next to it. If PGDATA is a mount point, they are inside it, with names such as
+// pgsql_tmp.clone. A tablespace is cloned into a subdirectory of the path that it has on the upstream.
 //
-// # Slots
+// # Replication slots
 //
-// A primary has one physical slot for each other member, named after the epoch
-// ([pgcluster.SlotName]), and a standby streams through the one of the epoch that it
-// was ordered to follow in. So nobody streams on the orders of another epoch, even if
-// its xpd is down, and no standby counts twice. No standby may log in before the
-// slots are in order; a role of others that may replicate can, and is ended within a
-// second if it calls itself like a node. A standby has the slots of the epoch after its own:
-// they keep the WAL that other members lack, and a promotion finds them made.
+// A primary has one physical slot for each other member, named after the epoch ([pgcluster.SlotName]). A standby
+// streams through the slot of the epoch in its follow order. As a result, no standby can stream under an order from
+// another epoch, even if its xpd is down, and no standby counts twice. Standbys cannot log in until the slots are set
+// up. Other roles with the replication privilege can, but such a session is terminated within a second if it uses a
+// node's name. A standby keeps slots for the next epoch. These slots retain the WAL that other members lack, and
+// already exist when the standby is promoted.
 //
 // # Settings
 //
-// Of a setting that several chose, the last wins: the agent's default, what an adopted
-// server had, [Options].Settings, the cluster's ([Agent.Configure]). PostgreSQL's own
-// parser is asked about each before it is written. What it refuses is left out and
-// reported. Values that it takes may still keep it from starting: a start without data
-// (try/) tells which, and the next one is without them. If that finds nothing, it is with
-// those that a server has served with before.
+// Settings come from these sources, in increasing priority: the agent's defaults, an adopted server's configuration,
+// [Options].Settings, and the cluster ([Agent.Configure]). PostgreSQL's own parser validates each setting before it is
+// written, and rejected settings are omitted and reported. A valid value can still prevent the server from starting. A
+// trial start without data (in try/) then identifies the setting, and the next start omits it. If the trial finds
+// nothing, the next start uses the last settings that worked.
 //
-// The settings of [pgcluster.OwnedSettings] are the agent's own: ALTER SYSTEM on one of
-// them is undone as soon as it is noticed, within about a tenth of a second for the
-// rule of synchronous commits and two for others, and so is ALTER ROLE on the agent's
-// roles; both are logged as errors and reported. Where the agent has certificates
-// ([Options].TLS), ssl and its files are its own, too.
+// The agent owns the settings in [pgcluster.OwnedSettings], and reverts ALTER SYSTEM on them: within about a tenth of a
+// second for synchronous_standby_names, and within two seconds for the others. It also reverts ALTER ROLE on its own
+// roles. Both are logged as errors and reported. If the agent has certificates ([Options].TLS), it also owns ssl and
+// the related file settings.
 //
 // # Adoption
 //
-// A data directory that others have set up is reported as what it is and left alone,
-// its server too ([pgcluster.ProcessForeign]), until the first order to lead or to
-// follow. Then that server is stopped, what is the agent's is taken out of
-// postgresql.auto.conf, and the rest of its configuration is kept in agent.json. A
-// server that others start on the data later is stopped: it knows nothing of epochs.
+// A foreign data directory is one that xpd did not create. The agent reports it and its server
+// ([pgcluster.ProcessForeign]), but leaves both alone until the first lead or follow order. The agent then stops the
+// server, removes the agent-owned settings from postgresql.auto.conf, and saves the rest of the configuration in
+// agent.json. If anything else later starts a server on the data, the agent stops that server, because it would ignore
+// epochs.
 //
 // # Why a pledge holds
 //
-// A standby logs in to its upstream with a password that libpq reads from
-// upstream.pgpass at every attempt. Recruiting removes that file first and ends
-// the walreceiver second. A walreceiver that is not yet visible at that moment
-// has not connected either, and will find no password. So once none is visible
-// the node streams no more, whether or not PostgreSQL has reloaded its settings.
+// A standby logs in to its upstream with a password that libpq reads from upstream.pgpass on every attempt. Recruiting
+// first removes that file and then terminates the walreceiver. A walreceiver that is not yet visible at that moment has
+// not connected yet, and will find no password. So once no walreceiver is visible, the node has stopped streaming,
+// whether or not PostgreSQL has reloaded its settings.
 //
-// A primary has pledged once it can write nothing more: it has ended, or has written its last
-// checkpoint, or every process of it stands still and is about to be killed.
+// A primary has pledged once it can no longer write: it has exited, it has written its shutdown checkpoint, or all of
+// its processes are frozen and about to be killed.
 //
-// # Why commits wait from the first moment
+// # Why commits are synchronous immediately after a promotion
 //
-// Backends skip the wait for standbys while a flag in shared memory says that
-// nobody is synchronous; the checkpointer sets that flag, some time after a
-// reload. A standby therefore always carries a rule that nobody can meet
-// ("ANY 1 (_nobody)"), so that the flag is set long before any promotion: a
-// standby that is promoted by hand acknowledges nothing at all.
+// Backends skip the wait for standbys while a flag in shared memory says that no synchronous standbys are defined. The
+// checkpointer updates that flag some time after a reload. A standby therefore always has a rule that cannot be met
+// ("ANY 1 (_nobody)"), so that the flag is correct long before any promotion. A standby that is promoted manually thus
+// acknowledges no commits.
 package agent

@@ -24,10 +24,10 @@ func TestAgent_attemptsNothingWhileItsServerEnds(t *testing.T) {
 	s := a.pretend(t)
 	a.orders.order, a.orders.accepted = pgcluster.Order{Kind: pgcluster.OrderLead, Node: "n1"}, 1
 	a.publisher.report.Process, a.publisher.report.Order = pgcluster.ProcessRunning, pgcluster.OrderStatus{Kind: pgcluster.OrderLead, Done: true}
-	a.server.publishEnding(s)
+	a.server.publishCrash(s)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if pause := a.attempt(ctx); pause != reviewInterval {
+	if pause := a.attemptOrder(ctx); pause != reviewInterval {
 		t.Errorf("attempt() = %v, want %v, as when there is nothing to do", pause, reviewInterval)
 	}
 }

@@ -13,40 +13,42 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// keepEnvironment saves the adopted environment on a clone. A node that was adopted keeps its own.
-func (f *stateFile) keepEnvironment(variables map[string]string) error {
+// saveEnvironment saves the environment variables of the adopted server on a cloned node. A node that was itself
+// adopted keeps its own variables.
+func (f *stateFile) saveEnvironment(variables map[string]string) error {
 	st := f.get()
 	if st.Adopted != nil || len(variables) == 0 || st.Environment != nil && maps.Equal(*st.Environment, variables) {
 		return nil
 	}
-	_, err := f.save(func(s *saved) { s.Environment = &variables })
+	_, err := f.save(func(s *savedState) { s.Environment = &variables })
 	return err
 }
 
-// fetchEnvironment gets from the upstream what a copy of its data will lack.
+// fetchEnvironment fetches and saves the upstream's adopted environment variables, which a clone of its data does not
+// include.
 func (j *joiner) fetchEnvironment(ctx context.Context, upstream pgcluster.NodeID) error {
-	return j.dialer.askMember(ctx, upstream, func(ctx context.Context, conn *pgx.Conn) error {
+	return j.dialer.withMember(ctx, upstream, func(ctx context.Context, conn *pgx.Conn) error {
 		variables, _, err := pgconf.FetchEnvironment(ctx, conn)
 		if err != nil {
 			return err
 		}
-		return j.state.keepEnvironment(variables)
+		return j.state.saveEnvironment(variables)
 	})
 }
 
-// environmentMover takes the adopted environment out of the data directory, where an older xpd
-// has left it.
+// environmentMover moves the adopted environment variables out of the data directory, where older xpd releases stored
+// them.
 type environmentMover struct {
 	owner     userfs.Owner
 	state     *stateFile
 	publisher *publisher
-	roster    *roster
+	members   *memberList
 	dialer    *dialer
 	choices   *pgconf.Choices
 	log       *slog.Logger
 }
 
-// run goes on until ctx ends: a clone or a rewind may bring it back.
+// run keeps checking until ctx ends, because a clone or a rewind can bring the variables back into the data directory.
 func (m *environmentMover) run(ctx context.Context) {
 	for {
 		select {
@@ -58,7 +60,7 @@ func (m *environmentMover) run(ctx context.Context) {
 		if ad == nil || !m.allUpgraded(ctx) || !m.publisher.Report().Running() {
 			continue
 		}
-		err := m.state.keepEnvironment(ad.Environment)
+		err := m.state.saveEnvironment(ad.Environment)
 		if err == nil {
 			err = ad.LeaveForClones(m.owner)
 		}
@@ -70,12 +72,12 @@ func (m *environmentMover) run(ctx context.Context) {
 	}
 }
 
-// allUpgraded reports whether no member is left that, once cloned or rewound, would look for
-// the environment in the data.
+// allUpgraded reports whether all other members run a release that no longer needs the variables in the data directory
+// after a clone or rewind.
 func (m *environmentMover) allUpgraded(ctx context.Context) bool {
-	for _, id := range m.roster.peers() {
+	for _, id := range m.members.peers() {
 		var offered bool
-		err := m.dialer.askMember(ctx, id, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		err := m.dialer.withMember(ctx, id, func(ctx context.Context, conn *pgx.Conn) (err error) {
 			_, offered, err = pgconf.FetchEnvironment(ctx, conn)
 			return err
 		})

@@ -8,4 +8,4 @@ func WaitPatiently(o *Options) {
 }
 
 // LookUpBy has the names of hosts looked up by f.
-func LookUpBy(o *Options, f lookup) { o.lookup = f }
+func LookUpBy(o *Options, f lookupFunc) { o.lookup = f }

@@ -7,5 +7,5 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// DataDir returns where PostgreSQL's data is.
+// DataDir returns the path of PostgreSQL's data directory.
 func (a *Agent) DataDir() string { return a.paths.data }

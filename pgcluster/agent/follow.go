@@ -18,58 +18,57 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// diagnoseAfter is how long a standby may fail to stream before the agent looks
-// for a reason that waiting does not cure.
+// diagnoseAfter is how long a standby may fail to stream before the agent checks for a permanent cause.
 const diagnoseAfter = 2 * time.Second
 
-// joiner makes the node a standby, whatever its data has been through.
+// joiner turns the node into a standby, whatever the state of its data directory.
 type joiner struct {
-	self       pgcluster.NodeID
-	binDir     func() string
-	secrets    Secrets
-	paths      paths
-	owner      userfs.Owner
-	data       datadir.Dir
-	wal        wal.Dir
-	state      *stateFile
-	publisher  *publisher
-	roster     *roster
-	dialer     *dialer
-	work       *work
-	choices    *pgconf.Choices
-	conf       *configuration
-	postmaster *postmaster.Postmaster
-	tools      *tools
-	storage    *storage
-	archive    *archive.Archive
-	slotKeeper *slotKeeper
-	observer   *observer
-	server     *server
-	log        *slog.Logger
+	self        pgcluster.NodeID
+	binDir      func() string
+	secrets     Secrets
+	paths       paths
+	owner       userfs.Owner
+	data        datadir.Dir
+	wal         wal.Dir
+	state       *stateFile
+	publisher   *publisher
+	members     *memberList
+	dialer      *dialer
+	work        *workSession
+	choices     *pgconf.Choices
+	conf        *configuration
+	postmaster  *postmaster.Postmaster
+	tools       *tools
+	storage     *storage
+	archive     *archive.Archive
+	slotManager *slotManager
+	observer    *observer
+	server      *server
+	log         *slog.Logger
 
-	wish         installed.Wish
+	binarySearch installed.Wish
 	otherVersion chan *VersionError
 
 	backups Backups
 
-	// Of the reconcile loop alone:
-	copies      backoff // of clones and rewinds
+	// The following fields are used only by the reconcile loop.
+	copyBackoff copyBackoff // delays the retry of a failed clone or rewind
 	triedBackup bool
 }
 
-// follow makes the node a standby of the order's upstream: by pointing what runs
-// at it, or by a start, a rewind or a clone, whichever the local WAL needs.
+// follow makes the node a standby of the order's upstream. Depending on the local WAL, it repoints the running server,
+// starts the server, rewinds or clones.
 func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
-	if _, err := j.state.save(func(s *saved) { s.Recruited, s.Barrier, s.Open = 0, 0, 0 }); err != nil {
+	if _, err := j.state.save(func(s *savedState) { s.Recruited, s.Barrier, s.Open = 0, 0, 0 }); err != nil {
 		return err
 	}
 	if err := j.server.fence(ctx); err != nil {
 		return err
 	}
 	if j.postmaster.Server() == nil {
-		j.archive.Save(ctx, o.Lineage) // before anything becomes of the data
+		j.archive.Save(ctx, o.Lineage) // before a rewind or clone can discard unarchived WAL
 	}
-	if err := j.replaceData(ctx, o); err != nil {
+	if err := j.recloneIfOrdered(ctx, o); err != nil {
 		return err
 	}
 	var err error
@@ -77,48 +76,48 @@ func (j *joiner) follow(ctx context.Context, o pgcluster.Order) error {
 	case j.postmaster.Server() == nil:
 		err = j.followFromStopped(ctx, o)
 	case !j.publisher.Report().Running():
-		// It may lack WAL without which it does not answer.
+		// The server may be waiting for WAL that it needs before it accepts connections.
 		err = j.startAttached(ctx, o)
 	}
 	if err != nil {
 		return err
 	}
-	if err := j.followUp(ctx, o); err != nil {
+	if err := j.followFromRunning(ctx, o); err != nil {
 		return err
 	}
 	if o.Sync.K > 0 {
-		if err := j.server.getReady(ctx, o.Sync.Names()); err != nil {
+		if err := j.server.prepareForPromotion(ctx, o.Sync.Names()); err != nil {
 			return err
 		}
 	}
-	j.copies = backoff{}
+	j.copyBackoff = copyBackoff{}
 	return j.data.RemoveOld(0)
 }
 
-// replaceData clones anew if the order asks for it.
-func (j *joiner) replaceData(ctx context.Context, o pgcluster.Order) error {
-	// Not again for a repeated order: what it has now may be what was acknowledged.
+// recloneIfOrdered replaces the data with a new clone if the order requests one.
+func (j *joiner) recloneIfOrdered(ctx context.Context, o pgcluster.Order) error {
+	// A repeated order must not clone again, because the node may have acknowledged commits since.
 	st := j.state.get()
 	asked := o.Clone > st.Cloned
 	if asked && o.Void {
 		asked = false
-		if _, err := j.state.save(func(s *saved) { s.Cloned = o.Clone }); err != nil {
+		if _, err := j.state.save(func(s *savedState) { s.Cloned = o.Clone }); err != nil {
 			return err
 		}
 	}
 	if asked && o.Discard {
-		if err := j.discard(ctx, o); err != nil {
+		if err := j.discardData(ctx, o); err != nil {
 			return err
 		}
 	}
 	if asked || (o.Reclone && max(st.Led, st.Followed) != o.Stamp.Epoch) {
-		return j.takeWay(ctx, o, wal.Clone)
+		return j.rewindOrClone(ctx, o, wal.Clone)
 	}
 	return nil
 }
 
-// followFromStopped brings the data directory onto the upstream's lineage as far
-// as one can tell without a server, and starts it.
+// followFromStopped starts a stopped node as a standby. It first rewinds or clones if the files show that this is
+// necessary.
 func (j *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error {
 	d, err := j.storage.inspect(ctx)
 	if err != nil {
@@ -133,48 +132,48 @@ func (j *joiner) followFromStopped(ctx context.Context, o pgcluster.Order) error
 	if d.role == pgcluster.RolePrimary {
 		return j.followAsFormerPrimary(ctx, o, d)
 	}
-	// What it has received is known only after a start.
+	// The end of a standby's WAL is known only after a start.
 	return j.startAttached(ctx, o)
 }
 
-func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d stopped) error {
-	if err := j.slotKeeper.forgetCopies(); err != nil {
+func (j *joiner) followAsFormerPrimary(ctx context.Context, o pgcluster.Order, d stoppedData) error {
+	if err := j.slotManager.forgetCopies(); err != nil {
 		return err
 	}
-	if !d.known { // it crashed, or was frozen and killed
+	if !d.known { // the server crashed, or was frozen and killed
 		d.position.LSN, d.known = j.wal.FindEnd(d.control, d.lineage)
 	}
 	end := d.position
 	way := wal.WayTo(o.Lineage, d.lineage, end)
 	if end.Timeline == o.Lineage.Current() {
-		// Two primaries on one timeline number share no more than its beginning.
+		// Two primaries with the same timeline number share at most the start of that timeline.
 		way = wal.Clone
 	}
 	if way == wal.Follow && !d.known {
 		way = wal.Rewind
 	}
 	if way == wal.Follow {
-		// Nobody reads them here, and they may be past where the upstream has them.
-		if err := j.slotKeeper.slots.RemoveCopies(ctx); err != nil {
+		// The logical slots have no consumers here, and may be ahead of the upstream's slots.
+		if err := j.slotManager.slots.RemoveCopies(ctx); err != nil {
 			return err
 		}
 		return j.startAttached(ctx, o)
 	}
-	return j.takeWay(ctx, o, way)
+	return j.rewindOrClone(ctx, o, way)
 }
 
-// takeWay rewinds or clones. Both need an upstream that is on its new timeline.
-func (j *joiner) takeWay(ctx context.Context, o pgcluster.Order, way wal.Way) error {
+// rewindOrClone stops the server, then rewinds or clones as way says. Both need an upstream that has been promoted.
+func (j *joiner) rewindOrClone(ctx context.Context, o pgcluster.Order, way wal.Way) error {
 	if err := j.checkUpstream(ctx, o); err != nil {
 		return err
 	}
-	if err := j.roomFor(ctx, way, o); err != nil {
+	if err := j.checkDiskSpace(ctx, way, o); err != nil {
 		return err
 	}
-	if err := j.server.stop(ctx, fastStop); err != nil {
+	if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 		return err
 	}
-	if err := j.slotKeeper.forgetCopies(); err != nil {
+	if err := j.slotManager.forgetCopies(); err != nil {
 		return err
 	}
 	if way == wal.Rewind {
@@ -183,7 +182,7 @@ func (j *joiner) takeWay(ctx context.Context, o pgcluster.Order, way wal.Way) er
 	return j.clone(ctx, o)
 }
 
-// checkUpstream makes sure that the upstream is a primary of our cluster.
+// checkUpstream returns an error unless the upstream is a primary of this cluster.
 func (j *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
@@ -208,9 +207,9 @@ func (j *joiner) checkUpstream(ctx context.Context, o pgcluster.Order) error {
 	return nil
 }
 
-// attach lets the node log in to its upstream and tells it to.
+// attach writes the replication password and configures the node to stream from the order's upstream.
 func (j *joiner) attach(o pgcluster.Order) error {
-	if _, err := j.state.save(func(s *saved) { s.Followed = o.Stamp.Epoch }); err != nil {
+	if _, err := j.state.save(func(s *savedState) { s.Followed = o.Stamp.Epoch }); err != nil {
 		return err
 	}
 	if err := j.conf.files.GiveKey(j.secrets.Replication); err != nil {
@@ -221,17 +220,16 @@ func (j *joiner) attach(o pgcluster.Order) error {
 	if o.Sync.K > 0 {
 		next.Sync, next.Serving = o.Sync.Names(), true
 	}
-	if j.state.get().Settings == next && !j.conf.owed.Load() {
-		return nil // to load it again would cost each session time
+	if j.state.get().Settings == next && !j.conf.dirty.Load() {
+		return nil // an unnecessary reload would slow down every session
 	}
 	return j.conf.apply(func(s *settings) { *s = next })
 }
 
-// startAttached starts a standby that streams from the upstream as soon as it has
-// replayed its own WAL. It is safe whatever that WAL is: the upstream refuses a
-// start from where it has never been.
+// startAttached starts a standby that streams from the upstream as soon as it has replayed its local WAL. This is safe
+// even if the local WAL has diverged, because the upstream refuses to stream from a position outside its history.
 func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
-	j.publisher.step("starting as a standby of " + string(o.Upstream))
+	j.publisher.setStep("starting as a standby of " + string(o.Upstream))
 	if err := j.data.MarkStandby(); err != nil {
 		return err
 	}
@@ -250,11 +248,11 @@ func (j *joiner) startAttached(ctx context.Context, o pgcluster.Order) error {
 		case err == nil || ctx.Err() != nil:
 			return err
 		case errors.Is(err, postmaster.ErrGone) && mark.Says("requested timeline"):
-			return j.takeWay(ctx, o, wal.Rewind)
+			return j.rewindOrClone(ctx, o, wal.Rewind)
 		case errors.Is(err, postmaster.ErrGone):
 			return err
 		case slices.ContainsFunc(j.dialer.version().WALGone, mark.Says):
-			return j.takeWay(ctx, o, wal.Clone)
+			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
 	}
 }
@@ -269,23 +267,23 @@ func (sv *server) launchIfDown(ctx context.Context) error {
 	return nil
 }
 
-// followUp points a running standby at the upstream and returns once it streams.
-func (j *joiner) followUp(ctx context.Context, o pgcluster.Order) error {
+// followFromRunning points a running standby at the upstream and returns once the standby streams.
+func (j *joiner) followFromRunning(ctx context.Context, o pgcluster.Order) error {
 	if err := j.server.awaitRunning(ctx); err != nil {
 		return err
 	}
-	way, err := j.currentWay(ctx, o)
+	way, err := j.chooseRejoinMethod(ctx, o)
 	if err != nil {
 		return err
 	}
 	if way != wal.Follow {
-		return j.takeWay(ctx, o, way)
+		return j.rewindOrClone(ctx, o, way)
 	}
 	mark := j.postmaster.MarkLog()
 	if err := j.attach(o); err != nil {
 		return err
 	}
-	j.publisher.step("waiting to stream from " + string(o.Upstream))
+	j.publisher.setStep("waiting to stream from " + string(o.Upstream))
 	for {
 		bounded, cancel := context.WithTimeout(ctx, diagnoseAfter)
 		err := j.awaitStreaming(bounded, o.Upstream, o.Stamp.Epoch)
@@ -294,47 +292,48 @@ func (j *joiner) followUp(ctx context.Context, o pgcluster.Order) error {
 			return err
 		}
 		if slices.ContainsFunc(j.dialer.version().WALGone, mark.Says) {
-			return j.takeWay(ctx, o, wal.Clone)
+			return j.rewindOrClone(ctx, o, wal.Clone)
 		}
-		if way, err := j.currentWay(ctx, o); err != nil || way != wal.Follow {
+		if way, err := j.chooseRejoinMethod(ctx, o); err != nil || way != wal.Follow {
 			return errors.Join(err, errors.New("the standby replayed past the upstream's lineage"))
 		}
 	}
 }
 
-func (j *joiner) currentWay(ctx context.Context, o pgcluster.Order) (wal.Way, error) {
-	conn, err := j.work.admin(ctx)
+func (j *joiner) chooseRejoinMethod(ctx context.Context, o pgcluster.Order) (wal.Way, error) {
+	conn, err := j.work.connection(ctx)
 	if err != nil {
 		return 0, err
 	}
-	now, err := j.observer.observeWithin(ctx, conn)
+	now, err := j.observer.observePosition(ctx, conn)
 	if err != nil {
 		return 0, err
 	}
-	if now.role == pgcluster.RolePrimary { // its timeline would pass for one of the upstream's
+	if now.role == pgcluster.RolePrimary { // its new timeline could be mistaken for one of the upstream's
 		return 0, errors.New("the standby was promoted by somebody else")
 	}
-	if ahead(o.Lineage, now.lineage) {
+	if isAhead(o.Lineage, now.lineage) {
 		return wal.Follow, nil
 	}
 	return wal.WayTo(o.Lineage, now.lineage, now.position), nil
 }
 
-// ahead reports whether a running standby has gone on from the ordered lineage: it
-// was pointed at its upstream before that was promoted, and streams the timeline
-// that the order does not know yet. WAL of its own on such a timeline is what
-// Reclone is ordered for.
-func ahead(ordered, local pgcluster.Lineage) bool {
+// isAhead reports whether a running standby's lineage extends the ordered lineage. This happens if the standby was
+// pointed at its upstream before the upstream's promotion, and now streams a timeline that the order does not know yet.
+// If the standby might have diverged WAL on such a timeline, the order sets Reclone.
+func isAhead(ordered, local pgcluster.Lineage) bool {
 	return len(local) > len(ordered) && slices.Equal(ordered, local[:len(ordered)])
 }
 
-// awaitStreaming waits for a walreceiver that streams from this very upstream in
-// this epoch: the one of the upstream before may live on for a moment. It must have heard
-// something: an upstream that lacks the WAL agrees to send it, and then fails. Until the
-// first message both times are that of the receiver's start. A standby with a delay is not waited
-// for: PostgreSQL starts a receiver only when it has nothing left to replay.
+// awaitStreaming waits for a walreceiver that streams from this upstream in this epoch, because the receiver of the
+// previous upstream may survive briefly. The receiver must also have received a message, because an upstream that lacks
+// the WAL accepts the request and only then fails. Until the first message, both message timestamps equal the
+// receiver's start time.
+//
+// A standby with a replay delay is not waited for, because PostgreSQL starts a receiver only when nothing is left to
+// replay.
 func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, epoch uint64) error {
-	m, ok := j.roster.member(upstream)
+	m, ok := j.members.member(upstream)
 	if !ok {
 		return fmt.Errorf("stream from %q: not a member", upstream)
 	}
@@ -342,7 +341,7 @@ func (j *joiner) awaitStreaming(ctx context.Context, upstream pgcluster.NodeID, 
 SELECT count(*) = 1 FROM pg_stat_wal_receiver
 WHERE status = 'streaming' AND last_msg_send_time <> last_msg_receipt_time AND sender_host = %s AND sender_port = %d AND slot_name = %s`,
 		quoteLiteral(m.Host), m.PGPort, quoteLiteral(pgcluster.SlotName(epoch, j.self)))
-	err := until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
+	err := pollUntil(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var streams bool
 		err := j.work.queryRow(ctx, sql, &streams)
 		return streams || j.publisher.Report().Delaying, err

@@ -10,12 +10,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// roleAndOverrides reports whether the server is in recovery and, of a primary, whether
-// somebody has changed what is the agent's, and that has not been mended in full.
+// roleAndOverrides reports whether the server is in recovery and, for a primary, whether an agent-owned setting was
+// overridden and has not been fully restored.
 func (l *leader) roleAndOverrides(ctx context.Context) (recovering, overridden bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	conn, err := l.work.admin(ctx)
+	conn, err := l.work.connection(ctx)
 	if err != nil {
 		return false, false, err
 	}
@@ -23,18 +23,18 @@ func (l *leader) roleAndOverrides(ctx context.Context) (recovering, overridden b
 	return recovering, overridden || l.state.get().Settings.Arming, err
 }
 
-// dropOverrides takes back what somebody set with ALTER SYSTEM although it is the agent's.
+// dropOverrides reverts ALTER SYSTEM changes to agent-owned settings.
 func (sv *server) dropOverrides(ctx context.Context) error {
-	conn, err := sv.work.admin(ctx)
+	conn, err := sv.work.connection(ctx)
 	if err != nil {
 		return err
 	}
 	return sv.guard.Undo(ctx, conn)
 }
 
-// prepareSettings settles with what the next start is.
+// prepareSettings determines the settings for the next start.
 func (sv *server) prepareSettings(ctx context.Context) error {
-	if err := sv.findNeeds(ctx); err != nil {
+	if err := sv.findMinimumSettings(ctx); err != nil {
 		return err
 	}
 	reset, err := sv.choices.ResetSystem()
@@ -45,7 +45,7 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 		sv.log.WarnContext(ctx, "taking back what ALTER SYSTEM set before PostgreSQL starts with it", "settings", strings.Join(reset, ","))
 		sv.guard.Changes.Note(time.Now(), reset...)
 	}
-	if err := sv.choices.Validate(ctx); err != nil { // a clone may have brought settings
+	if err := sv.choices.Validate(ctx); err != nil { // a clone may have brought new settings
 		sv.log.WarnContext(ctx, "settings not checked", "error", err)
 	}
 	if err := sv.choices.FindRejected(ctx); err != nil {
@@ -54,8 +54,8 @@ func (sv *server) prepareSettings(ctx context.Context) error {
 	return nil
 }
 
-// findNeeds looks up what the next start needs at least.
-func (sv *server) findNeeds(ctx context.Context) error {
+// findMinimumSettings determines the minimum values of the settings that a standby needs for its next start.
+func (sv *server) findMinimumSettings(ctx context.Context) error {
 	var needs pgconf.Needs
 	if exists(sv.paths.standbySignal()) {
 		fields, err := wal.ControlData(ctx, sv.owner, sv.binDir(), sv.paths.data)
@@ -70,10 +70,10 @@ func (sv *server) findNeeds(ctx context.Context) error {
 	return nil
 }
 
-// stopLacking stops a standby that has stopped replaying because its primary got more
-// of some settings than it has: it could not be promoted. It reports whether it did;
-// the next start raises them.
-func (sv *server) stopLacking(ctx context.Context) (bool, error) {
+// stopIfSettingsTooLow stops a standby whose replay has paused because some settings are lower than on its primary.
+// Such a standby cannot be promoted, and the next start raises the settings. The result reports whether the standby was
+// stopped.
+func (sv *server) stopIfSettingsTooLow(ctx context.Context) (bool, error) {
 	var paused bool
 	err := sv.work.queryRow(ctx, "SELECT CASE WHEN pg_is_in_recovery() THEN pg_get_wal_replay_pause_state() = 'paused' ELSE false END", &paused)
 	if err != nil {
@@ -82,18 +82,18 @@ func (sv *server) stopLacking(ctx context.Context) (bool, error) {
 	if !paused {
 		return false, nil
 	}
-	if err := sv.findNeeds(ctx); err != nil {
+	if err := sv.findMinimumSettings(ctx); err != nil {
 		return false, err
 	}
-	conn, err := sv.work.admin(ctx)
+	conn, err := sv.work.connection(ctx)
 	if err != nil {
 		return false, err
 	}
 	lacks, err := sv.choices.Needs().Unmet(ctx, conn)
 	if err != nil || len(lacks) == 0 {
-		return false, err // somebody has paused it
+		return false, err // replay was paused manually
 	}
 	sv.log.WarnContext(ctx, "restarting a standby that has less than its primary and cannot replay", "settings", strings.Join(lacks, ","))
-	sv.publisher.step("stopping to raise " + strings.Join(lacks, ", "))
-	return true, sv.stop(ctx, fastStop)
+	sv.publisher.setStep("stopping to raise " + strings.Join(lacks, ", "))
+	return true, sv.stop(ctx, fastStopTimeout)
 }

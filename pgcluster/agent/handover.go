@@ -12,33 +12,32 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
 )
 
-// limits bound what the end of a primary waits for, before it goes on in another way.
+// limits holds the timeouts for stopping a primary. After each timeout, the stop continues by another method.
 type limits struct {
-	drain    time.Duration // for transactions to end, once nobody may begin another
-	handOver time.Duration // until the successor has all WAL, and the server stands still
-	freeze   time.Duration // until the last process of the server stands still
+	drain    time.Duration // for open transactions to finish once new writes are refused
+	handOver time.Duration // for the successor to receive all WAL and the server to freeze
+	freeze   time.Duration // for all server processes to freeze
 }
 
-func usualLimits() limits {
+func defaultLimits() limits {
 	return limits{drain: 500 * time.Millisecond, handOver: 250 * time.Millisecond, freeze: 50 * time.Millisecond}
 }
 
-// stillTime is how long a frozen server stands still before it is killed, unless the agent is
-// ordered something else. A client that loses its connection asks for another one: by then the
-// successor is open, and has served those that waited for it.
-const stillTime = 500 * time.Millisecond
+// frozenTime is how long a frozen server stays frozen before it is killed, unless a new order arrives. Killing the
+// server makes its clients reconnect. By then, the successor is open and has served the waiting requests.
+const frozenTime = 500 * time.Millisecond
 
-// handover is where the WAL of a server ends that can write no more.
+// handover records the final WAL position of a server that can no longer write.
 type handover struct {
 	server *postmaster.Server
 	end    pgcluster.Position
 }
 
-// handOver pledges a running primary as soon as the order's upstream has all of its WAL. Every
-// process of the server is frozen where it is, so that it can neither write nor acknowledge
-// anything more, and is killed then: a switchover waits neither for the end of its sessions nor
-// for a last checkpoint, which take many times as long. It reports false if the server goes on,
-// because this did not succeed in time or no node takes over.
+// handOver makes a running primary pledge as soon as its successor, the order's upstream, has all of its WAL. It
+// freezes all server processes, so that they can neither write nor acknowledge anything, and the caller then kills
+// them. A switchover thus avoids the much longer wait for sessions to exit and for a shutdown checkpoint.
+//
+// It returns false, and the server keeps running, if the handover timed out or the order names no successor.
 func (rc *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
 	if o.Upstream == "" {
 		return false, nil
@@ -57,24 +56,24 @@ func (rc *recruiter) handOver(ctx context.Context, s *postmaster.Server, o pgclu
 	}
 	select {
 	case <-ctx.Done():
-	case <-time.After(stillTime):
+	case <-time.After(frozenTime):
 	}
 	return true, ctx.Err()
 }
 
-// tryHandOver returns false if something was written between the last look at the successor and
-// the moment when the last process stood still.
+// tryHandOver makes one attempt at a handover. It returns false if WAL was written between the last check of the
+// successor and the moment when all processes were frozen.
 func (rc *recruiter) tryHandOver(ctx context.Context, s *postmaster.Server, o pgcluster.Order) (bool, error) {
-	start, end, err := rc.passWAL(ctx, o.Upstream)
+	start, end, err := rc.flushToSuccessor(ctx, o.Upstream)
 	if err != nil {
 		return false, err
 	}
 	err = rc.freeze(ctx, s)
 	if err == nil && rc.wal.EndsAt(start, end) {
-		if _, err = rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err == nil {
+		if _, err = rc.state.save(func(s *savedState) { s.Recruited = o.Stamp.Epoch }); err == nil {
 			rc.server.handedOver.Store(&handover{server: s, end: end})
 			s.WillEnd()
-			rc.publishShut(s, end)
+			rc.publishShutdown(s, end)
 			return true, nil
 		}
 	}
@@ -87,10 +86,10 @@ func (rc *recruiter) freeze(ctx context.Context, s *postmaster.Server) error {
 	return rc.postmaster.Freeze(ctx, s)
 }
 
-// passWAL has the server write all WAL that there is, and waits until the successor has it. It
-// returns where the last record begins and where it ends.
-func (rc *recruiter) passWAL(ctx context.Context, successor pgcluster.NodeID) (start pgcluster.LSN, end pgcluster.Position, err error) {
-	conn, err := rc.work.admin(ctx)
+// flushToSuccessor flushes all WAL with a final commit, and waits until the successor has flushed that WAL too. It
+// returns the position of the final transaction's record and the end of the WAL.
+func (rc *recruiter) flushToSuccessor(ctx context.Context, successor pgcluster.NodeID) (start pgcluster.LSN, end pgcluster.Position, err error) {
+	conn, err := rc.work.connection(ctx)
 	if err != nil {
 		return 0, end, err
 	}
@@ -102,7 +101,7 @@ func (rc *recruiter) passWAL(ctx context.Context, successor pgcluster.NodeID) (s
 	if start, err = pgcluster.ParseLSN(string(results[1].Rows[0][0])); err != nil {
 		return 0, end, fmt.Errorf("write the last commit: %w", err)
 	}
-	err = until(ctx, time.Millisecond, func(ctx context.Context) (bool, error) {
+	err = pollUntil(ctx, time.Millisecond, func(ctx context.Context) (bool, error) {
 		o, err := rc.observer.observe(ctx, conn)
 		end = o.position
 		return slices.ContainsFunc(o.senders, func(s pgcluster.Sender) bool {

@@ -73,7 +73,7 @@ func TestAgent_endsAPrimaryThatIsWrittenTo(t *testing.T) {
 }
 
 // An xpd that ends while the primary that it has frozen stands still leaves it like that.
-func TestAgent_endsWhatItsPredecessorFroze(t *testing.T) {
+func TestAgent_killsServerFrozenByPreviousAgent(t *testing.T) {
 	t.Parallel()
 	nodes := initialized(t, 2, true)
 	n1, n2 := nodes[0], nodes[1]

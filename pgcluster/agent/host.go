@@ -20,27 +20,27 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// hostCheck holds the host against what is replicated to it and what runs on it: locales,
-// libraries, and the version of PostgreSQL. It belongs to the caretaker's loop.
+// hostCheck checks that the host has the locales and libraries that the databases need, and reports the installed
+// PostgreSQL version. Only the maintainer's loop uses it.
 type hostCheck struct {
 	binDir    func() string
 	owner     userfs.Owner
 	dialer    *dialer
 	publisher *publisher
 
-	program os.FileInfo // that was asked for its version
+	binary os.FileInfo // the postgres binary whose version was last read
 }
 
-// checkVersion reports which PostgreSQL runs, and which one is installed.
+// checkVersion reports the running and the installed PostgreSQL versions.
 func (h *hostCheck) checkVersion(conn *pgx.Conn) error {
 	running := conn.PgConn().ParameterStatus("server_version")
 	there := h.publisher.Report().Installed
 	now, err := os.Stat(filepath.Join(h.binDir(), "postgres"))
-	if err == nil && (!os.SameFile(h.program, now) || !h.program.ModTime().Equal(now.ModTime())) {
+	if err == nil && (!os.SameFile(h.binary, now) || !h.binary.ModTime().Equal(now.ModTime())) {
 		var told string
 		if told, err = installed.Ask(h.binDir(), h.owner.Credential); err == nil {
 			there = told
-			h.program = now
+			h.binary = now
 		}
 	}
 	h.publisher.publish(func(r *pgcluster.Report) { r.Version, r.Installed = running, there })
@@ -50,20 +50,20 @@ func (h *hostCheck) checkVersion(conn *pgx.Conn) error {
 	return nil
 }
 
-// A look into a database costs a session, so one in which nothing was amiss waits longer.
+// Inspecting a database costs a session, so a database without problems is inspected less often.
 const (
-	wellInterval     = time.Minute
-	amissInterval    = 4 * time.Second
-	databasesPerLook = 4
+	healthyDatabaseInterval = time.Minute
+	problemDatabaseInterval = 4 * time.Second
+	databasesPerRound       = 4
 )
 
 type database struct{ Name, Collate, Ctype string }
 
-// databaseNeeds is what was found in a database.
+// databaseNeeds is the result of inspecting one database.
 type databaseNeeds struct {
 	due        time.Time
-	lacks      []string
-	collations []string // of another version than this host has
+	missing    []string
+	collations []string // collations whose version differs from the host's
 }
 
 const (
@@ -73,7 +73,8 @@ const (
 SELECT datname::text FROM pg_database
 WHERE datallowconn AND datcollversion IS NOT NULL AND datcollversion IS DISTINCT FROM pg_database_collation_actual_version(oid)`
 
-	// Those that people or extensions have added. A bare name may be anywhere in dynamic_library_path.
+	// missingLibrariesSQL lists the missing libraries of functions that users or extensions added. It skips bare
+	// library names, which could be anywhere in dynamic_library_path.
 	missingLibrariesSQL = `
 SELECT probin FROM (SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND probin ~ '^(\$libdir)?/') p,
 	replace(probin, '$libdir', (SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR')) path
@@ -85,7 +86,8 @@ SELECT format('%s.%I', collnamespace::regnamespace, collname), coalesce(collcoll
 FROM pg_collation WHERE oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)`
 )
 
-// checkDatabases looks into the databases whose turn it is, and reports what all of them need.
+// checkDatabases inspects the databases that are due, and publishes the missing dependencies and changed collations of
+// all databases.
 func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known map[database]databaseNeeds) error {
 	rows, err := conn.Query(ctx, databasesSQL)
 	if err != nil {
@@ -96,23 +98,23 @@ func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known ma
 		return fmt.Errorf("list databases: %w", err)
 	}
 	maps.DeleteFunc(known, func(d database, _ databaseNeeds) bool { return !slices.Contains(all, d) })
-	if len(known) < len(all) { // who makes a database is changing others too, as likely as not
+	if len(known) < len(all) { // a new database suggests changes in other databases too, so all become due
 		for _, d := range all {
-			known[d] = databaseNeeds{lacks: known[d].lacks, collations: known[d].collations}
+			known[d] = databaseNeeds{missing: known[d].missing, collations: known[d].collations}
 		}
 	}
 	slices.SortFunc(all, func(a, b database) int { return known[a].due.Compare(known[b].due) })
 	var errs []error
-	for _, d := range all[:min(len(all), databasesPerLook)] {
+	for _, d := range all[:min(len(all), databasesPerRound)] {
 		if time.Now().After(known[d].due) {
-			known[d], err = h.lookInto(ctx, d, known[d])
+			known[d], err = h.inspectDatabase(ctx, d, known[d])
 			errs = append(errs, err)
 		}
 	}
-	changed, err := names(ctx, conn, databaseCollationsSQL)
+	changed, err := queryStrings(ctx, conn, databaseCollationsSQL)
 	var lacks []string
 	for _, n := range known {
-		lacks, changed = append(lacks, n.lacks...), append(changed, n.collations...)
+		lacks, changed = append(lacks, n.missing...), append(changed, n.collations...)
 	}
 	slices.Sort(lacks)
 	slices.Sort(changed)
@@ -120,37 +122,37 @@ func (h *hostCheck) checkDatabases(ctx context.Context, conn *pgx.Conn, known ma
 	return errors.Join(append(errs, err)...)
 }
 
-// lookInto returns what d needs; what was found before, if it cannot be asked.
-func (h *hostCheck) lookInto(ctx context.Context, d database, before databaseNeeds) (databaseNeeds, error) {
+// inspectDatabase returns the problems found in d. If d cannot be queried, it returns the previous result.
+func (h *hostCheck) inspectDatabase(ctx context.Context, d database, before databaseNeeds) (databaseNeeds, error) {
 	var n databaseNeeds
-	err := h.dialer.within(ctx, d.Name, func(conn *pgx.Conn) error { return n.find(ctx, conn, d.Name) })
+	err := h.dialer.withDatabase(ctx, d.Name, func(conn *pgx.Conn) error { return n.collect(ctx, conn, d.Name) })
 	for _, locale := range []string{d.Collate, d.Ctype} {
-		if lacksLocale(err, locale) {
-			n.lack("locale", locale, d.Name)
+		if isMissingLocale(err, locale) {
+			n.addMissing("locale", locale, d.Name)
 			err = nil
 		}
 	}
 	if err != nil {
 		n, err = before, fmt.Errorf("look into database %s: %w", d.Name, err)
 	}
-	n.due = time.Now().Add(wellInterval)
-	if len(n.lacks)+len(n.collations) > 0 {
-		n.due = time.Now().Add(amissInterval)
+	n.due = time.Now().Add(healthyDatabaseInterval)
+	if len(n.missing)+len(n.collations) > 0 {
+		n.due = time.Now().Add(problemDatabaseInterval)
 	}
 	return n, err
 }
 
-func (n *databaseNeeds) lack(kind, name, database string) {
-	n.lacks = append(n.lacks, fmt.Sprintf("%s %s (database %s)", kind, name, database))
+func (n *databaseNeeds) addMissing(kind, name, database string) {
+	n.missing = append(n.missing, fmt.Sprintf("%s %s (database %s)", kind, name, database))
 }
 
-func (n *databaseNeeds) find(ctx context.Context, conn *pgx.Conn, database string) error {
-	libraries, err := names(ctx, conn, missingLibrariesSQL)
+func (n *databaseNeeds) collect(ctx context.Context, conn *pgx.Conn, database string) error {
+	libraries, err := queryStrings(ctx, conn, missingLibrariesSQL)
 	if err != nil {
 		return err
 	}
 	for _, name := range libraries {
-		n.lack("library", name, database)
+		n.addMissing("library", name, database)
 	}
 	rows, err := conn.Query(ctx, usedCollationsSQL)
 	if err != nil {
@@ -164,11 +166,11 @@ func (n *databaseNeeds) find(ctx context.Context, conn *pgx.Conn, database strin
 		return err
 	}
 	for _, c := range used {
-		// Nothing but a comparison loads the locale.
+		// Only a comparison makes PostgreSQL load the locale.
 		_, err := conn.Exec(ctx, "SELECT 'a' < 'b' COLLATE "+c.Name)
 		switch {
-		case lacksLocale(err, c.Locale):
-			n.lack("locale", c.Locale, database)
+		case isMissingLocale(err, c.Locale):
+			n.addMissing("locale", c.Locale, database)
 		case err != nil:
 			return err
 		case c.Changed:
@@ -178,10 +180,10 @@ func (n *databaseNeeds) find(ctx context.Context, conn *pgx.Conn, database strin
 	return nil
 }
 
-// lacksLocale reports whether err says, in whatever language, that the host does not have it.
-func lacksLocale(err error, locale string) bool {
+// isMissingLocale reports whether err says that the host lacks the locale. It works for messages in any language.
+func isMissingLocale(err error, locale string) bool {
 	answer, ok := errors.AsType[*pgconn.PgError](err)
-	// At a login the error has no code of its own.
+	// During login, the error has no specific code.
 	return ok && (answer.Code == pgerrcode.InvalidParameterValue || answer.Code == pgerrcode.InternalError) &&
 		len(locale) > len("C") && strings.Contains(answer.Message+answer.Detail, locale)
 }

@@ -29,7 +29,7 @@ func ownBinDir(t *testing.T) string {
 	return dir
 }
 
-func TestAgent_tellsWhatIsWrongAroundIt(t *testing.T) { //nolint:tparallel // they share a server
+func TestAgent_reportsHostProblems(t *testing.T) { //nolint:tparallel // they share a server
 	t.Parallel()
 	bin := ownBinDir(t)
 	nodes := newNodesWith(t, 1, func(o *agent.Options) { o.BinDir, o.Settings["max_prepared_transactions"] = bin, "1" })

@@ -14,26 +14,26 @@ import (
 )
 
 const (
-	lookupInterval = 3 * time.Second
-	lookupAtStart  = 500 * time.Millisecond // the node does not report before
+	lookupInterval       = 3 * time.Second
+	startupLookupTimeout = 500 * time.Millisecond // short, because the node's first report waits for it
 )
 
-// lookup returns the addresses of a host.
-type lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+// lookupFunc returns the IP addresses of a host.
+type lookupFunc func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
-// hostFinder looks up the members that are known by name, for pg_hba.conf.
-type hostFinder struct {
-	lookup  lookup
+// hostResolver resolves the members' host names for pg_hba.conf.
+type hostResolver struct {
+	lookup  lookupFunc
 	choices *pgconf.Choices
 	conf    *configuration
 	log     *slog.Logger
 }
 
-// run has the files written again whenever a name gives other addresses, until ctx ends.
-func (h *hostFinder) run(ctx context.Context) {
+// run schedules a rewrite of the configuration files whenever a name resolves to different addresses, until ctx ends.
+func (h *hostResolver) run(ctx context.Context) {
 	for {
-		if h.find(ctx, 2*lookupInterval) { // long enough for the resolver to go on to its second server
-			h.conf.renew()
+		if h.resolveAll(ctx, 2*lookupInterval) { // long enough for the resolver to try its second name server
+			h.conf.requestRewrite()
 		}
 		select {
 		case <-ctx.Done():
@@ -43,10 +43,10 @@ func (h *hostFinder) run(ctx context.Context) {
 	}
 }
 
-// find looks all names up, and reports whether any has other addresses than before. One that is
-// not found keeps those that it had: trouble with DNS must shut no standby out.
-func (h *hostFinder) find(ctx context.Context, within time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, within)
+// resolveAll resolves all host names and reports whether any address has changed. A name that fails to resolve keeps
+// its previous addresses, so that a DNS outage does not lock out a standby.
+func (h *hostResolver) resolveAll(ctx context.Context, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	names := pgconf.HostNames(h.choices.Members())
 	found := make([][]netip.Addr, len(names))

@@ -14,8 +14,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// initialize makes the cluster's first data directory. Once it has been renamed
-// into place, only the order that made it may go on with it.
+// initialize creates the cluster's first data directory and starts the server. Once the directory has been renamed into
+// place, only an order of the same epoch may continue the initialization.
 func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	if !l.data.Whole() {
 		if err := l.initdb(ctx, o.Stamp.Epoch); err != nil {
@@ -29,16 +29,16 @@ func (l *leader) initialize(ctx context.Context, o pgcluster.Order) error {
 	if err := l.server.start(ctx); err != nil {
 		return err
 	}
-	l.publisher.step("creating roles")
+	l.publisher.setStep("creating roles")
 	if err := l.createRoles(ctx); err != nil {
 		return err
 	}
-	l.createStatements(ctx)
-	return l.serve(ctx, o.Stamp.Epoch)
+	l.createStatStatements(ctx)
+	return l.allowStreaming(ctx, o.Stamp.Epoch)
 }
 
 func (l *leader) initdb(ctx context.Context, epoch uint64) error {
-	l.publisher.step("running initdb")
+	l.publisher.setStep("running initdb")
 	temp := l.data.Beside("init")
 	if err := l.postmaster.KillOrphans(ctx); err != nil {
 		return err
@@ -46,25 +46,25 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	if err := errors.Join(l.owner.RemoveAll(temp), l.owner.RemoveAll(l.data.Half()), l.data.OwnMount()); err != nil {
 		return err
 	}
-	// Applications want lower('Ä') to be 'ä', and an order that no upgrade of the host changes.
+	// Applications expect lower('Ä') to be 'ä', and need a sort order that does not change with an OS upgrade.
 	args := []string{
 		"-D", temp, "-U", AdminRole, "--data-checksums", "--encoding=UTF8", "--locale=C", "--auth-local=trust",
 		"--auth-host=scram-sha-256", "--wal-segsize=" + strconv.Itoa(wal.NewSegmentSize>>20),
 	}
 	err := l.tools.runTool(ctx, "", "initdb", append(args, "--lc-ctype=C.UTF-8")...)
-	if err != nil && strings.Contains(err.Error(), "invalid locale name") { // a host without it
+	if err != nil && strings.Contains(err.Error(), "invalid locale name") { // the host lacks C.UTF-8
 		err = l.tools.runTool(ctx, "", "initdb", args...)
 	}
 	if err == nil {
 		err = errors.Join(pgconf.MarkStatements(l.owner, temp), l.choices.MarkPrograms(temp))
 	}
 	if err == nil {
-		err = l.conf.keepInitial(ctx, temp)
+		err = l.conf.saveInitialSettings(ctx, temp)
 	}
 	if err != nil {
 		return err
 	}
-	_, err = l.state.save(func(s *saved) {
+	_, err = l.state.save(func(s *savedState) {
 		s.Led, s.Recruited, s.Barrier, s.Open = epoch, 0, 0, 0
 		s.Settings = settings{Locked: true}
 	})
@@ -78,7 +78,7 @@ func (l *leader) initdb(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-// createRoles makes the roles and the database. It may be repeated.
+// createRoles creates xpd's roles and database. It is idempotent.
 func (l *leader) createRoles(ctx context.Context) error {
 	conn, err := l.dialer.connect(ctx)
 	if err != nil {
@@ -95,10 +95,10 @@ func (l *leader) createRoles(ctx context.Context) error {
 	if known {
 		return nil
 	}
-	// The same everywhere, whatever an adopted server's template is.
+	// Explicit options make the database independent of an adopted server's template.
 	for _, sql := range []string{
 		"CREATE DATABASE " + Database + " OWNER " + ServiceRole + " TEMPLATE template0 ENCODING 'UTF8' LOCALE_PROVIDER libc LC_COLLATE 'C' LC_CTYPE 'C'",
-		"REVOKE ALL ON DATABASE " + Database + " FROM PUBLIC", // applications have databases of their own
+		"REVOKE ALL ON DATABASE " + Database + " FROM PUBLIC", // applications have their own databases
 	} {
 		if _, err := conn.Exec(ctx, sql); err != nil {
 			return fmt.Errorf("create database: %w", err)
@@ -107,10 +107,10 @@ func (l *leader) createRoles(ctx context.Context) error {
 	return nil
 }
 
-// createStatements lets pgctl tune see the statistics of statements, which are those of all
-// databases, in the cluster's own. A cluster does without them where it must.
-func (l *leader) createStatements(ctx context.Context) {
-	err := l.dialer.within(ctx, Database, func(conn *pgx.Conn) error {
+// createStatStatements creates the pg_stat_statements extension in xpd's database, from which pgctl tune reads the
+// statistics of all databases. The extension is optional, so a failure is only logged.
+func (l *leader) createStatStatements(ctx context.Context) {
+	err := l.dialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error {
 		there, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_available_extensions WHERE name = $1)", pgconf.StatementsLibrary)
 		if err == nil && there {
 			_, err = conn.Exec(ctx, "CREATE EXTENSION IF NOT EXISTS "+pgconf.StatementsLibrary+" SCHEMA public")
@@ -128,7 +128,7 @@ func queryBool(ctx context.Context, conn *pgx.Conn, sql string, args ...any) (bo
 	return b, err
 }
 
-// lastLines shortens a program's output to what says why it failed.
+// lastLines returns the last lines of a program's output, which usually explain its failure.
 func lastLines(out string) string {
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	return strings.Join(lines[max(0, len(lines)-4):], "; ")

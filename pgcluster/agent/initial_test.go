@@ -9,7 +9,7 @@ import (
 
 // A new node begins with what suits its host, be its data made or cloned; what people choose
 // counts instead, and data that are there already stay as they were.
-func TestAgent_beginsWithWhatSuitsItsHost(t *testing.T) {
+func TestAgent_usesHostSpecificInitialSettings(t *testing.T) {
 	t.Parallel()
 	suits := func(data string, chosen map[string]string) (map[string]string, error) { //nolint:unparam // as the option wants it
 		if data == "" || chosen["min_wal_size"] != "32MB" {

@@ -19,18 +19,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// errLedBefore protects against a primary that crashed and comes back in the same
-// epoch: commits that waited for a standby are visible after a crash.
+// errLedBefore prevents a crashed primary from restarting in the same epoch. After a crash, commits that were still
+// waiting for a standby become visible.
 var errLedBefore = errors.New("this node's primary has ended in this epoch: leading again takes a new one")
 
-// leader makes the node the primary, and opens it to clients.
+// leader executes init and lead orders: it makes the node the primary and opens it to clients. It is unrelated to the
+// Raft leader.
 type leader struct {
 	owner      userfs.Owner
 	data       datadir.Dir
 	state      *stateFile
 	publisher  *publisher
 	dialer     *dialer
-	work       *work
+	work       *workSession
 	rules      *ruleSessions
 	choices    *pgconf.Choices
 	guard      *pgconf.Guard
@@ -44,14 +45,14 @@ type leader struct {
 	server     *server
 	log        *slog.Logger
 
-	barriers chan barrier // a commit that proves the sync rule
+	barriers chan barrier // requests to commitBarriers
 }
 
-// lead makes the node the primary of the order's epoch, with the rule for
-// synchronous commits in force before anybody can commit.
+// lead makes the node the primary of the order's epoch. The synchronous replication rule takes effect before any client
+// can commit.
 func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 	epoch := o.Stamp.Epoch
-	defer l.rules.keepFresh(ctx, nil)
+	defer l.rules.reserveFresh(ctx, nil)
 	if err := l.conf.files.TakeKeyAway(); err != nil {
 		return err
 	}
@@ -72,30 +73,30 @@ func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 	case l.state.get().Led != epoch:
 		err = l.enterEpoch(epoch)
 	case l.state.get().Promoting:
-		_, err = l.state.save(func(s *saved) { s.Promoting = false })
+		_, err = l.state.save(func(s *savedState) { s.Promoting = false })
 	}
 	if err != nil {
 		return err
 	}
-	// Clients wait for this. What the barrier proved holds until the order's rule is in
-	// force, which may be another one by now; unless somebody overrode it, which keepSync
-	// takes back first.
+	// Open first, because clients are waiting. The rule that the barrier proved stays in effect until the order's rule,
+	// which may differ, replaces it. If the rule was overridden, enforceSyncRule must revert the override before the
+	// node opens.
 	if o.Open && o.Barrier && !overridden && l.state.get().Barrier == epoch {
-		if err := l.gate(ctx, epoch, true); err != nil {
+		if err := l.setWritable(ctx, epoch, true); err != nil {
 			return err
 		}
 	}
-	// Before the barrier: nobody acknowledges it on the orders of an epoch before.
-	if err := l.serve(ctx, epoch); err != nil {
+	// Set up the slots before the barrier, so that no standby acknowledges it under an order from an earlier epoch.
+	if err := l.allowStreaming(ctx, epoch); err != nil {
 		return err
 	}
-	if err := l.keepRoles(ctx); err != nil {
+	if err := l.ensureRoles(ctx); err != nil {
 		return err
 	}
-	if err := l.keepSync(ctx, o.Sync.Names(), o.SyncSeq); err != nil {
+	if err := l.enforceSyncRule(ctx, o.Sync.Names(), o.SyncSeq); err != nil {
 		return err
 	}
-	if err := l.beforeClients(ctx, o); err != nil {
+	if err := l.prepareGeneration(ctx, o); err != nil {
 		return err
 	}
 	if o.Barrier {
@@ -103,11 +104,11 @@ func (l *leader) lead(ctx context.Context, o pgcluster.Order) error {
 			return err
 		}
 	}
-	return l.gate(ctx, epoch, o.Open)
+	return l.setWritable(ctx, epoch, o.Open)
 }
 
-// leadFromStopped starts what is there: a former primary in place, closed; a
-// standby detached, to be promoted.
+// leadFromStopped starts a stopped node. A former primary starts in place, closed to clients. A standby starts
+// detached, ready for promotion.
 func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 	d, err := l.storage.inspect(ctx)
 	if err != nil {
@@ -118,15 +119,16 @@ func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 		if l.state.get().Led == o.Stamp.Epoch {
 			return errLedBefore
 		}
-		l.publisher.step("starting in place")
-		_, err = l.state.save(func(s *saved) {
+		l.publisher.setStep("starting in place")
+		_, err = l.state.save(func(s *savedState) {
 			s.Led, s.Recruited, s.Barrier, s.Open = o.Stamp.Epoch, 0, 0, 0
-			// Nobody may read what a crash made visible before a barrier has proved it.
+			// Clients must not read commits that a crash made visible until the barrier proves that they are
+			// replicated.
 			s.Settings = settings{Sync: o.Sync.Names(), Locked: true}
 		})
 	case pgcluster.RoleStandby:
-		l.publisher.step("starting the standby to be promoted")
-		if _, err = l.state.save(func(s *saved) { s.Settings = pgconf.Detached() }); err == nil {
+		l.publisher.setStep("starting the standby to be promoted")
+		if _, err = l.state.save(func(s *savedState) { s.Settings = pgconf.Detached() }); err == nil {
 			err = l.data.MarkStandby()
 		}
 	case pgcluster.RoleNone:
@@ -138,18 +140,18 @@ func (l *leader) leadFromStopped(ctx context.Context, o pgcluster.Order) error {
 	return l.server.start(ctx)
 }
 
-// enterEpoch closes a primary that goes on into another epoch.
+// enterEpoch moves a running primary into a new epoch, and records it as not yet open.
 func (l *leader) enterEpoch(epoch uint64) error {
-	_, err := l.state.save(func(s *saved) {
+	_, err := l.state.save(func(s *savedState) {
 		s.Led, s.Recruited, s.Barrier, s.Open, s.Promoting = epoch, 0, 0, 0, false
 	})
 	return err
 }
 
-// getReady does on a standby what would keep clients waiting during its promotion, now that
-// it has been told the rule names: the session that proves the rule is there already.
-func (sv *server) getReady(ctx context.Context, names string) error {
-	sv.publisher.step("getting ready to lead")
+// prepareForPromotion does work on a standby that would otherwise delay clients during its promotion. Once the standby
+// has loaded the rule names, it opens the session that proves the rule, and warms up the promotion's queries.
+func (sv *server) prepareForPromotion(ctx context.Context, names string) error {
+	sv.publisher.setStep("getting ready to lead")
 	if err := sv.work.awaitRule(ctx, names); err != nil {
 		return err
 	}
@@ -157,31 +159,31 @@ func (sv *server) getReady(ctx context.Context, names string) error {
 	if err != nil {
 		return err
 	}
-	sv.rules.keepFresh(ctx, f)
-	return sv.rehearse(ctx)
+	sv.rules.reserveFresh(ctx, f)
+	return sv.warmUp(ctx)
 }
 
-// isReady reports whether getReady was done for names, and nothing has changed since.
-func (l *leader) isReady(names string) bool {
+// isPrepared reports whether prepareForPromotion was run for the rule names, and nothing has changed since.
+func (l *leader) isPrepared(names string) bool {
 	s, f := l.state.get().Settings, l.rules.fresh
-	return s.Sync == names && s.Serving && !l.conf.owed.Load() &&
+	return s.Sync == names && s.Serving && !l.conf.dirty.Load() &&
 		f != nil && f.server == l.postmaster.Server() && f.names == names && f.undone == l.guard.Undone()
 }
 
 // promote turns a running standby into the primary. Its sessions survive.
 func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	names := o.Sync.Names()
-	l.publisher.step("making slots")
-	// Not after the promotion: a checkpoint could recycle what a standby still needs.
+	l.publisher.setStep("making slots")
+	// Create the slots before the promotion, whose checkpoint could recycle WAL that a standby still needs.
 	if err := l.prepareSlots(ctx, o.Stamp.Epoch); err != nil {
 		return err
 	}
-	if err := l.keepGoodCopies(ctx); err != nil {
+	if err := l.dropInvalidCopies(ctx); err != nil {
 		return err
 	}
-	ready := l.isReady(names)
+	ready := l.isPrepared(names)
 	if !ready {
-		l.publisher.step("presetting synchronous_standby_names")
+		l.publisher.setStep("presetting synchronous_standby_names")
 		err := l.conf.apply(func(s *settings) {
 			s.Sync, s.Upstream, s.Writable, s.Locked, s.Serving = names, "", false, false, true
 		})
@@ -195,41 +197,40 @@ func (l *leader) promote(ctx context.Context, o pgcluster.Order) error {
 	if err := l.work.awaitRule(ctx, names); err != nil {
 		return err
 	}
-	_, err := l.state.save(func(s *saved) {
+	_, err := l.state.save(func(s *savedState) {
 		s.Led, s.Recruited, s.Barrier, s.Open, s.Promoting = o.Stamp.Epoch, 0, 0, 0, true
 		s.Settings.Upstream = ""
 	})
 	if err != nil {
 		return err
 	}
-	l.publisher.step("promoting")
+	l.publisher.setStep("promoting")
 	if ready {
-		l.conf.owed.Store(true) // the files name the upstream until it opens
+		l.conf.dirty.Store(true) // the files still name the upstream until the node opens
 	} else {
-		opened := l.rules.openAhead(ctx, names)
-		defer func() { l.rules.keepFresh(ctx, <-opened) }()
+		opened := l.rules.openInBackground(ctx, names)
+		defer func() { l.rules.reserveFresh(ctx, <-opened) }()
 	}
 	if err := l.endRecovery(ctx); err != nil {
 		return fmt.Errorf("promote: %w", err)
 	}
 	l.log.InfoContext(ctx, "promoted", "epoch", o.Stamp.Epoch, "sync", names)
-	if l.choices.Need(nil) { // it has more than others until its next start, and says so
-		l.conf.renew()
+	if l.choices.Need(nil) { // raised settings stay in effect until the next start, which the report must show
+		l.conf.requestRewrite()
 	}
-	if _, err := l.state.save(func(s *saved) { s.Promoting = false }); err != nil {
+	if _, err := l.state.save(func(s *savedState) { s.Promoting = false }); err != nil {
 		return err
 	}
 	l.publisher.probeNow()
 	return nil
 }
 
-// endRecovery makes a standby the primary. One that has just lost its upstream goes to sleep
-// for wal_retrieve_retry_interval even if it knows of the promotion: only another request
-// wakes it.
+// endRecovery promotes a standby and waits until recovery has ended. It repeats the request, because a standby that has
+// just lost its upstream sleeps for wal_retrieve_retry_interval even if it has seen the first request.
 func (l *leader) endRecovery(ctx context.Context) error {
 	var asked time.Time
-	return until(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
-		recovering, err := l.work.recovering(ctx)
+	return pollUntil(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
+		recovering, err := l.work.isInRecovery(ctx)
 		if err != nil || !recovering || time.Since(asked) < 10*time.Millisecond {
 			return !recovering, err
 		}
@@ -237,7 +238,7 @@ func (l *leader) endRecovery(ctx context.Context) error {
 		var ok bool
 		err = l.work.queryRow(ctx, "SELECT pg_promote(false)", &ok)
 		if pgErr, is := errors.AsType[*pgconn.PgError](err); is && pgErr.Code == pgerrcode.ObjectNotInPrerequisiteState {
-			return true, nil // it has just ended
+			return true, nil // recovery has just ended
 		}
 		if err == nil && !ok {
 			err = errors.New("PostgreSQL refused")
@@ -246,11 +247,11 @@ func (l *leader) endRecovery(ctx context.Context) error {
 	})
 }
 
-// keepSync brings the rule into force, as far as the postmaster is concerned: each
-// walsender loads it in its own time.
-func (l *leader) keepSync(ctx context.Context, names string, seq uint64) error {
+// enforceSyncRule sets synchronous_standby_names to names, and waits until the postmaster has loaded the value. Each
+// walsender may load the value later.
+func (l *leader) enforceSyncRule(ctx context.Context, names string, seq uint64) error {
 	if l.state.get().Settings.Sync != names {
-		l.publisher.step("changing synchronous_standby_names")
+		l.publisher.setStep("changing synchronous_standby_names")
 		err := l.conf.apply(func(s *settings) {
 			s.Arming = names != "" && (s.Arming || s.Sync == "")
 			s.Sync = names
@@ -268,37 +269,35 @@ func (l *leader) keepSync(ctx context.Context, names string, seq uint64) error {
 	if err := l.confirmSync(ctx, names); err != nil {
 		return err
 	}
-	err := until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
+	err := pollUntil(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		now, err := l.observer.observeNow(ctx)
 		return now.role == pgcluster.RolePrimary && now.syncNames == names, err
 	})
 	if err != nil {
 		return err
 	}
-	// What is reported now was seen after the order: the names and who counts.
+	// The reported rule and senders were observed after the order arrived, so they can be attributed to seq.
 	l.publisher.publish(func(r *pgcluster.Report) { r.Order.SyncSeq = seq })
 	return nil
 }
 
-// confirmSync returns once every process of the server has been told the rule. An
-// old session shows it as soon as it has itself reloaded, which says nothing of the
-// others; but the postmaster passes a reload on to all its children before it forks
-// again, so a new backend that shows the rule proves it.
+// confirmSync returns once every server process has been signaled to load the rule. An existing session that shows the
+// rule proves nothing about other processes. A new backend that shows the rule does, because the postmaster forwards a
+// reload to all of its children before it forks again.
 //
-// After an empty rule that is not enough, see the package comment on the flag: the
-// checkpointer has to act on it, which it does before a checkpoint that is asked for
-// after it was told.
+// If the previous rule was empty, the checkpointer must also update the flag in shared memory that the package comment
+// describes. The checkpointer does so before any checkpoint that is requested after the signal.
 func (l *leader) confirmSync(ctx context.Context, names string) error {
-	if l.rules.proves(names) && !l.state.get().Settings.Arming {
+	if l.rules.isProven(names) && !l.state.get().Settings.Arming {
 		return nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	f, err := l.rules.freshFor(bounded, names)
+	f, err := l.rules.takeFresh(bounded, names)
 	if err != nil {
 		return fmt.Errorf("confirm synchronous_standby_names: %w", err)
 	}
-	l.rules.keepFresh(ctx, f)
+	l.rules.reserveFresh(ctx, f)
 	var got string
 	if err := f.conn.QueryRow(bounded, "SHOW synchronous_standby_names").Scan(&got); err != nil {
 		return fmt.Errorf("confirm synchronous_standby_names: %w", err)
@@ -307,23 +306,23 @@ func (l *leader) confirmSync(ctx context.Context, names string) error {
 		return fmt.Errorf("confirm synchronous_standby_names: %q is in force instead of %q", got, names)
 	}
 	if !l.state.get().Settings.Arming {
-		l.rules.setProof(proof{f.server, names, f.undone})
+		l.rules.setProof(ruleProof{f.server, names, f.undone})
 		return nil
 	}
-	// Twice: the first may have been asked for after the checkpointer last looked at
-	// its settings and before it looked for requests.
+	// Request two checkpoints, because the first request may arrive after the checkpointer has checked for a reload and
+	// before it checks for requests.
 	for range 2 {
 		if _, err := f.conn.Exec(ctx, "CHECKPOINT"); err != nil {
 			return fmt.Errorf("arm synchronous commit: %w", err)
 		}
 	}
-	// Not if the rule was overridden, and that taken back, since then.
-	_, err = l.state.save(func(s *saved) { s.Settings.Arming = l.guard.Undone() != f.undone })
+	// The rule remains unconfirmed if an override was reverted since the session was opened.
+	_, err = l.state.save(func(s *savedState) { s.Settings.Arming = l.guard.Undone() != f.undone })
 	return err
 }
 
-// gate lets ordinary sessions write, or stops them.
-func (l *leader) gate(ctx context.Context, epoch uint64, open bool) error {
+// setWritable allows or forbids writes by ordinary sessions.
+func (l *leader) setWritable(ctx context.Context, epoch uint64, open bool) error {
 	if !open {
 		if l.state.get().Open == 0 && !l.state.get().Settings.Writable {
 			return nil
@@ -331,32 +330,32 @@ func (l *leader) gate(ctx context.Context, epoch uint64, open bool) error {
 		if err := l.conf.apply(func(s *settings) { s.Writable = false }); err != nil {
 			return err
 		}
-		_, err := l.state.save(func(s *saved) { s.Open = 0 })
+		_, err := l.state.save(func(s *savedState) { s.Open = 0 })
 		return err
 	}
 	if st := l.state.get(); st.Open == epoch && st.Settings.Writable {
 		return nil
 	}
-	l.publisher.step("opening to clients")
+	l.publisher.setStep("opening to clients")
 	if err := l.conf.apply(func(s *settings) { s.Writable, s.Locked = true, false }); err != nil {
 		return err
 	}
 	if err := l.work.awaitReload(ctx); err != nil {
 		return err
 	}
-	_, err := l.state.save(func(s *saved) { s.Open = epoch })
+	_, err := l.state.save(func(s *savedState) { s.Open = epoch })
 	return err
 }
 
-// barrier asks for a commit on s that proves that synchronous_standby_names is in force.
+// barrier is a request for a barrier commit, which proves that synchronous_standby_names is in effect on server.
 type barrier struct {
 	epoch   uint64
 	server  *postmaster.Server
-	session *freshSession // to commit it on; may be nil
+	session *freshSession // the session to commit on; may be nil
 }
 
-// awaitBarrier waits until the epoch's barrier is acknowledged. The commit itself
-// belongs to commitBarriers: an order that is replaced must not cancel it.
+// awaitBarrier waits until the epoch's barrier is acknowledged. The commit itself runs in commitBarriers, so that
+// replacing the order does not cancel it.
 func (l *leader) awaitBarrier(ctx context.Context, epoch uint64) error {
 	s := l.postmaster.Server()
 	if s == nil {
@@ -365,12 +364,12 @@ func (l *leader) awaitBarrier(ctx context.Context, epoch uint64) error {
 	if l.state.get().Barrier == epoch {
 		return nil
 	}
-	l.publisher.step("waiting for a standby to acknowledge the barrier")
+	l.publisher.setStep("waiting for a standby to acknowledge the barrier")
 	for {
 		select {
 		case l.barriers <- barrier{epoch: epoch, server: s, session: l.rules.fresh}:
 			l.rules.fresh = nil
-		default: // one is waiting already
+		default: // a request is already queued
 		}
 		bounded, cancel := context.WithTimeout(ctx, retryInterval)
 		err := l.publisher.await(bounded, func(r pgcluster.Report) (bool, error) {
@@ -386,7 +385,7 @@ func (l *leader) awaitBarrier(ctx context.Context, epoch uint64) error {
 	}
 }
 
-// commitBarriers runs one barrier commit after the other until ctx ends.
+// commitBarriers runs the requested barrier commits one at a time, until ctx ends.
 func (l *leader) commitBarriers(ctx context.Context) {
 	for {
 		select {
@@ -406,8 +405,8 @@ func (l *leader) commitBarriers(ctx context.Context) {
 	}
 }
 
-// commitBarrier commits with no time limit. Should the rule change meanwhile,
-// PostgreSQL releases the commit by the new one.
+// commitBarrier runs the barrier commit without a timeout. If the rule changes during the wait, PostgreSQL releases the
+// commit according to the new rule.
 func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	f := b.session
 	if f == nil {
@@ -418,7 +417,7 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	}
 	conn := f.conn
 	defer closeConn(ctx, conn)
-	if len(l.state.get().good()) > 0 {
+	if len(l.state.get().validCopies()) > 0 {
 		if err := slots.OutrunReaders(ctx, conn); err != nil {
 			return err
 		}
@@ -435,17 +434,17 @@ func (l *leader) commitBarrier(ctx context.Context, b barrier) error {
 	if f.warned.Load() {
 		return errors.New("commit the barrier: the wait was cancelled")
 	}
-	// First, so that the report that tells of the barrier also shows which standbys have
-	// flushed it: the controller waits for both.
+	// Probe first, so that the report that announces the barrier also shows which standbys have flushed it. The
+	// controller waits for both.
 	if err := l.observer.probeOnce(ctx, b.server); err != nil {
-		l.publisher.probeNow() // a moment later, then
+		l.publisher.probeNow() // fall back to the background probe
 	}
 	if l.postmaster.Server() != b.server || l.state.get().Led != b.epoch {
 		return errors.New("commit the barrier: the epoch has passed")
 	}
-	_, err = l.state.save(func(s *saved) {
+	_, err = l.state.save(func(s *savedState) {
 		s.Barrier, s.BarrierAt = b.epoch, at
-		s.Copies = nil // they are the originals now
+		s.Copies = nil // the copied slots are now the primary's own
 	})
 	return err
 }

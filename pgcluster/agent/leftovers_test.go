@@ -13,10 +13,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestAgent_halfARewind has a node die while pg_rewind works on what was the
+// TestAgent_partlyRewoundData has a node die while pg_rewind works on what was the
 // primary. What lies there is part old and part new: it must neither count as the
 // old primary's WAL nor start.
-func TestAgent_halfARewind(t *testing.T) {
+func TestAgent_partlyRewoundData(t *testing.T) {
 	t.Parallel()
 	nodes := initialized(t, 2, false)
 	n1 := nodes[0]

@@ -14,7 +14,7 @@ import (
 )
 
 // PostgreSQL's user may put a link in the place of anything in its folders.
-func TestAgent_asRootFollowsNoLinkToWhatIsRoots(t *testing.T) {
+func TestAgent_asRootFollowsNoLinkToRootOwnedFiles(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root has more rights than PostgreSQL's user")

@@ -9,11 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Reading pg_locks holds up everybody for a moment, so it is asked first whether anybody waits.
-const anybodyWaitsSQL = `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory')`
+// hasLockWaitersSQL is a cheap check that runs before lockQueuesSQL, because reading pg_locks briefly blocks all
+// sessions.
+const hasLockWaitersSQL = `SELECT EXISTS (SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND wait_event <> 'advisory')`
 
-// Programs wait for advisory locks on purpose, and for as long as they like. What the service
-// waits for while it works itself, as in an import, is no trouble that anybody could end.
+// lockQueuesSQL lists the sessions at the head of lock queues. It ignores advisory locks, for which programs wait
+// deliberately and indefinitely. A queue is not marked as blocking xpd if the holder is an active xpd session, such as
+// an import, because an operator has nothing to fix then.
 const lockQueuesSQL = `
 WITH RECURSIVE waits AS (
 	SELECT pid, locktype, usename, datname, clock_timestamp() - waitstart AS age, pg_blocking_pids(pid) AS blockers
@@ -30,8 +32,8 @@ WHERE holder NOT IN (SELECT pid FROM waits)
 GROUP BY holder, h.usename, h.backend_type, h.application_name, h.state, w.datname
 ORDER BY 8 DESC, 7 DESC, 1 LIMIT 5`
 
-// checkLocks reports at whom the queues of a primary begin.
-func (ct *caretaker) checkLocks(ctx context.Context, conn *pgx.Conn, role pgcluster.Role) error {
+// checkLocks publishes the lock queues of a primary, with the sessions that block them.
+func (mt *maintainer) checkLocks(ctx context.Context, conn *pgx.Conn, role pgcluster.Role) error {
 	var queues []pgcluster.LockQueue
 	if role == pgcluster.RolePrimary {
 		var err error
@@ -39,13 +41,13 @@ func (ct *caretaker) checkLocks(ctx context.Context, conn *pgx.Conn, role pgclus
 			return fmt.Errorf("look at who waits for locks: %w", err)
 		}
 	}
-	ct.publisher.publish(func(r *pgcluster.Report) { r.Locks = queues })
+	mt.publisher.publish(func(r *pgcluster.Report) { r.Locks = queues })
 	return nil
 }
 
 func lockQueues(ctx context.Context, conn *pgx.Conn) ([]pgcluster.LockQueue, error) {
 	var waits bool
-	if err := conn.QueryRow(ctx, anybodyWaitsSQL).Scan(&waits); err != nil || !waits {
+	if err := conn.QueryRow(ctx, hasLockWaitersSQL).Scan(&waits); err != nil || !waits {
 		return nil, err
 	}
 	rows, err := conn.Query(ctx, lockQueuesSQL, ServiceRole)

@@ -8,25 +8,25 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// maintenanceDBs returns the databases that a session of the agent's may be in: it needs none of
-// its own, and somebody may drop the first. template1 is not among them, because a session
-// in it keeps others from CREATE DATABASE.
+// maintenanceDBs returns the databases that the agent can connect to. Any database will do, and there is a fallback
+// because an operator may drop postgres. The list omits template1, because a session in it blocks CREATE DATABASE.
 func maintenanceDBs() []string { return []string{"postgres", Database} }
 
-// maintenanceDB returns the database that let the agent in last.
+// maintenanceDB returns the maintenance database that last accepted a connection.
 func (d *dialer) maintenanceDB() string {
 	all := maintenanceDBs()
 	return all[int(d.refused.Load())%len(all)]
 }
 
-// dial connects to the maintenance database, and to the next one if that is gone or closed.
+// dial connects to the maintenance database. If that database is missing or disallows connections, dial tries the next
+// one.
 func (d *dialer) dial(ctx context.Context, c *pgx.ConnConfig) (*pgx.Conn, error) {
 	for tries := 1; ; tries++ {
 		before := d.refused.Load()
 		c.Database = d.maintenanceDB()
 		conn, err := pgx.ConnectConfig(ctx, c)
 		answer, refused := errors.AsType[*pgconn.PgError](err)
-		if !refused || (answer.Code != "3D000" && answer.Code != "55000") { // no such database, or it takes no connections
+		if !refused || (answer.Code != "3D000" && answer.Code != "55000") { // the database does not exist, or does not accept connections
 			return conn, err
 		}
 		d.refused.CompareAndSwap(before, before+1)

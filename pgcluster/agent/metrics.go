@@ -16,7 +16,7 @@ type metrics struct {
 	archiving prometheus.Gauge
 	lag       prometheus.Gauge
 	free      *prometheus.GaugeVec   // use: data, wal, state
-	size      *prometheus.GaugeVec   // likewise
+	size      *prometheus.GaugeVec   // labeled like free
 	settings  *prometheus.GaugeVec   // state: refused, pending_restart, overridden, weak
 	exits     *prometheus.CounterVec // asked: yes, no
 	attempts  *prometheus.CounterVec // by kind and result: both are small, closed sets
@@ -69,8 +69,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 }
 
 func (m *metrics) observe(r pgcluster.Report) {
-	m.up.Set(gauge(r.Running()))
-	m.primary.Set(gauge(r.Running() && r.Role == pgcluster.RolePrimary))
+	m.up.Set(boolToFloat(r.Running()))
+	m.primary.Set(boolToFloat(r.Running() && r.Role == pgcluster.RolePrimary))
 	var lag time.Duration
 	for _, s := range r.Senders {
 		lag = max(lag, s.ReplayLag)
@@ -92,7 +92,7 @@ func (m *metrics) observe(r pgcluster.Report) {
 	}
 }
 
-func (m *metrics) exit(asked bool) {
+func (m *metrics) countExit(asked bool) {
 	label := "no"
 	if asked {
 		label = "yes"
@@ -100,7 +100,7 @@ func (m *metrics) exit(asked bool) {
 	m.exits.WithLabelValues(label).Inc()
 }
 
-func (m *metrics) attempt(kind pgcluster.OrderKind, err error) {
+func (m *metrics) countAttempt(kind pgcluster.OrderKind, err error) {
 	result := "ok"
 	if err != nil {
 		result = "error"
@@ -108,7 +108,7 @@ func (m *metrics) attempt(kind pgcluster.OrderKind, err error) {
 	m.attempts.WithLabelValues(string(kind), result).Inc()
 }
 
-func gauge(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}

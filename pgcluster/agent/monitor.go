@@ -14,8 +14,8 @@ import (
 
 const heartbeatInterval = 500 * time.Millisecond
 
-// monitor finds out, in loops of its own, how well a server that runs does its work: whether it
-// lets anybody in, takes writes, and gets them to its disk.
+// monitor runs background health checks on a running server: whether it accepts connections, accepts writes, and
+// flushes WAL to disk.
 type monitor struct {
 	dialer     *dialer
 	publisher  *publisher
@@ -23,14 +23,12 @@ type monitor struct {
 	log        *slog.Logger
 }
 
-// heartbeat writes a little WAL on a primary, so that its standbys hear from it
-// even when it is idle. The message is outside any transaction: it takes no
-// transaction id and waits neither for the disk nor for a standby; the WAL writer
-// flushes it a moment later. It has its own connection, so that should it hang all
-// the same, probes go on.
+// heartbeat periodically writes a little WAL on a primary, so that standbys hear from an idle primary. The message is
+// non-transactional: it uses no transaction ID and waits for neither the disk nor a standby, and the WAL writer flushes
+// it shortly afterwards. The loop has its own connection, so that probes continue if a heartbeat hangs.
 func (m *monitor) heartbeat(ctx context.Context) {
 	var conn *pgx.Conn
-	var of *postmaster.Server
+	var connServer *postmaster.Server
 	defer func() {
 		if conn != nil {
 			closeConn(ctx, conn)
@@ -43,43 +41,42 @@ func (m *monitor) heartbeat(ctx context.Context) {
 		case <-poll.Tick(heartbeatInterval):
 		}
 		s := m.postmaster.Server()
-		if conn != nil && (s != of || conn.IsClosed()) {
+		if conn != nil && (s != connServer || conn.IsClosed()) {
 			closeConn(ctx, conn)
 			conn = nil
 		}
 		r := m.publisher.Report()
 		if s == nil || !r.Running() || s.Stopping() {
-			m.publisher.vitals.beats.idle()
+			m.publisher.health.heartbeats.stopTracking()
 			continue
 		}
-		if conn == nil { // also to a standby: once it is promoted, others need its time
-			of = s
+		if conn == nil { // connect to a standby too, because a new connection right after a promotion would delay clients
+			connServer = s
 			conn, _ = m.dialer.connect(ctx)
 		}
 		if conn == nil || r.Role != pgcluster.RolePrimary {
-			m.publisher.vitals.beats.idle()
+			m.publisher.health.heartbeats.stopTracking()
 			continue
 		}
-		conn = m.beat(ctx, conn)
+		conn = m.writeHeartbeat(ctx, conn)
 	}
 }
 
-// beat returns the connection to use next time, or nil. It is not bounded: a session that
-// hangs would be left behind, and the next one too. Failure is left to the probe to
-// report.
-func (m *monitor) beat(ctx context.Context, conn *pgx.Conn) *pgx.Conn {
-	m.publisher.vitals.beats.try()
+// writeHeartbeat writes one heartbeat and returns the connection to use next time, or nil after an error. It has no
+// timeout, because each timeout would leave another hanging session behind. Reporting failures is left to the probe.
+func (m *monitor) writeHeartbeat(ctx context.Context, conn *pgx.Conn) *pgx.Conn {
+	m.publisher.health.heartbeats.begin()
 	var flushed, end string
 	err := conn.QueryRow(ctx, "SELECT pg_current_wal_flush_lsn()::text, pg_logical_emit_message(false, 'xpd.heartbeat', '')::text").
 		Scan(&flushed, &end)
 	if err != nil {
-		m.publisher.vitals.beats.idle()
+		m.publisher.health.heartbeats.stopTracking()
 		closeConn(ctx, conn)
 		return nil
 	}
-	// What PostgreSQL writes as text is an LSN.
+	// PostgreSQL always returns valid LSNs here.
 	onDisk, _ := pgcluster.ParseLSN(flushed)
 	written, _ := pgcluster.ParseLSN(end)
-	m.publisher.vitals.beats.beaten(written, onDisk)
+	m.publisher.health.heartbeats.recordHeartbeat(written, onDisk)
 	return conn
 }

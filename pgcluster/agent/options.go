@@ -34,48 +34,48 @@ type Secrets struct {
 	Service     string
 }
 
-// Options configures an Agent. BinDir, Settings, DataDir, Adopt, StopOnExit, TLS and all from Initial on are optional;
-// OSUser is required only when running as root.
+// Options configures an Agent. BinDir, Settings, DataDir, Adopt, StopOnExit, TLS, Initial and the fields after Initial
+// are optional. OSUser is required only when running as root.
 type Options struct {
 	Node       pgcluster.NodeID
 	Members    []pgcluster.Member
-	Dir        string            // this node's folder
-	BinDir     string            // PostgreSQL's programs; empty: they are looked for
-	OSUser     string            // run PostgreSQL as this user when we are root
+	Dir        string            // this node's directory
+	BinDir     string            // the directory of PostgreSQL's binaries; empty to search for them
+	OSUser     string            // the user that runs PostgreSQL if xpd runs as root
 	Secrets    Secrets           // set by init, and by the primary when they have changed; a clone inherits them
 	Settings   map[string]string // extra postgresql.conf settings
-	DataDir    string            // PGDATA, if it is not in Dir
-	Adopt      bool              // take DataDir over from others who have set it up
-	StopOnExit bool              // stop PostgreSQL when Run ends, rather than leave it to be adopted
-	TLS        *certs.Store      // nil: PostgreSQL speaks plain TCP; else no role of the agent's is let in so
+	DataDir    string            // PGDATA, if it is outside Dir
+	Adopt      bool              // adopt an existing DataDir that xpd did not create
+	StopOnExit bool              // stop PostgreSQL when Run returns, instead of leaving it running for the next agent
+	TLS        *certs.Store      // nil for plain TCP; if set, the agent's roles must use TLS
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer
 
-	// Initial returns what suits this host, given what people chose. It is asked once, when the
-	// node's first data directory is made, and counts where people choose nothing.
+	// Initial returns default settings that suit this host, given the operator's chosen settings, which take
+	// precedence. It is called once, when the node's first data directory is created.
 	Initial func(data string, chosen map[string]string) (map[string]string, error)
 
-	// ForbidPrograms leaves out the cluster's settings for which [pgcluster.RunsCode] is true. If it
-	// is nil, that depends on BeginForbidding of the node on which the cluster began.
+	// ForbidPrograms omits the cluster-wide settings for which [pgcluster.RunsCode] is true. If it is nil,
+	// BeginForbidding of the node that created the cluster decides.
 	ForbidPrograms  *bool
 	BeginForbidding bool
 
-	// Major is the version to look for while there are no data; 0: the newest. See [VersionError].
+	// Major is the PostgreSQL version to use while the node has no data, or 0 for the newest. See [VersionError].
 	Major   int
-	Untried bool // also a version that xpd was never tried with
+	Untried bool // also allow a version that xpd has not been tested with
 
-	Backups Backups // nil: the cluster cannot have any
-	Peer    Peer    // nil: the cluster cannot be upgraded
+	Backups Backups // nil disables backups
+	Peer    Peer    // nil disables major upgrades
 
-	wish    installed.Wish // that BinDir was found by
-	version pgcluster.Version
+	binarySearch installed.Wish // the search criteria that found BinDir
+	version      pgcluster.Version
 
-	limits limits // zero: the usual ones
-	lookup lookup // nil: the host's resolver
+	limits limits     // zero for the defaults
+	lookup lookupFunc // nil for the host's resolver
 }
 
-// node returns what the files in p say beside what is ordered.
-func (o Options) node(p paths) pgconf.Node {
+// nodeConfig returns the part of the PostgreSQL configuration that does not depend on orders.
+func (o Options) nodeConfig(p paths) pgconf.Node {
 	return pgconf.Node{
 		ID: o.Node, Version: o.version, Members: o.Members, Settings: o.Settings, Defaults: walSettings(nil), TLS: o.TLS != nil, Dir: p.conf, Run: p.run,
 	}
@@ -116,11 +116,11 @@ func (o Options) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 }
 
 func (o Options) self() pgcluster.Member {
-	m, _ := o.member(o.Node) // validate made sure that it is there
+	m, _ := o.member(o.Node) // validate has checked that the member exists
 	return m
 }
 
-// paths are the files of a node. See the package comment.
+// paths holds the locations of a node's files. See the package comment.
 type paths struct {
 	state    string
 	pg       string
@@ -131,8 +131,8 @@ type paths struct {
 	diverged string
 }
 
-// newPaths resolves symbolic links, because /proc shows the folders of processes
-// that way.
+// newPaths returns the paths under dir. It resolves symbolic links, because /proc shows the resolved working
+// directories of processes.
 func newPaths(dir string) (paths, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -158,44 +158,45 @@ func newPaths(dir string) (paths, error) {
 	return p, nil
 }
 
-// place returns where the server of these paths is.
-func (p paths) place(o Options, cred *syscall.Credential) postmaster.Place {
+// postmasterPlace returns the locations that the postmaster package needs to run the server.
+func (p paths) postmasterPlace(o Options, cred *syscall.Credential) postmaster.Place {
 	return postmaster.Place{
 		BinDir: o.BinDir, Folder: p.pg, Data: p.data, Config: p.conf.Config(), Sockets: p.run, Port: o.self().PGPort,
 		Log: p.serverLog(), Credential: cred,
 	}
 }
 
-// dataDir returns PGDATA: what was adopted stays where it is, named again or not.
-func (o Options) dataDir(usual string, st saved) (string, error) {
+// dataDir returns PGDATA. An adopted directory keeps its location even if the DataDir option is later omitted.
+func (o Options) dataDir(usual string, st savedState) (string, error) {
 	if o.DataDir == "" {
 		if st.Adopted != nil {
 			return st.Adopted.DataDir, nil
 		}
 		return usual, nil
 	}
-	dir, err := resolve(o.DataDir)
+	dir, err := resolvePath(o.DataDir)
 	if err != nil {
 		return "", err
 	}
 	if st.Adopted != nil && st.Adopted.DataDir != dir {
 		return "", fmt.Errorf("agent: this node's data is in %s, not in %s", st.Adopted.DataDir, dir)
 	}
-	if named, _ := filepath.Abs(o.DataDir); named != dir && rootsDisk(dir) { // PostgreSQL's user may have made the link
+	if named, _ := filepath.Abs(o.DataDir); named != dir && isRootOwnedMount(dir) { // the PostgreSQL user may have created the link
 		return "", fmt.Errorf("agent: %s leads by a link to the disk %s: name that itself, or give it to PostgreSQL's user", o.DataDir, dir)
 	}
 	return dir, nil
 }
 
-// rootsDisk reports whether dir is the top of a disk that would have to be handed over.
-func rootsDisk(dir string) bool {
+// isRootOwnedMount reports whether dir is a mount point that root owns, and that the agent would therefore chown to the
+// PostgreSQL user.
+func isRootOwnedMount(dir string) bool {
 	var is syscall.Stat_t
 	mounted, err := disk.Mounted(dir)
 	return err == nil && mounted && syscall.Stat(dir, &is) == nil && is.Uid == 0
 }
 
-// resolve returns where a folder is, or would be.
-func resolve(dir string) (string, error) {
+// resolvePath returns the absolute path of dir with symbolic links resolved. Only the parent of dir must exist.
+func resolvePath(dir string) (string, error) {
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return "", fmt.Errorf("agent: folder %q: %w", dir, err)
@@ -211,5 +212,5 @@ func resolve(dir string) (string, error) {
 }
 
 func (p paths) standbySignal() string { return filepath.Join(p.data, "standby.signal") }
-func (p paths) trial() string         { return filepath.Join(p.pg, "try") } // no longer than run, for its socket
+func (p paths) trial() string         { return filepath.Join(p.pg, "try") } // as short as "run", because it holds a socket
 func (p paths) serverLog() string     { return filepath.Join(p.log, "postgres.log") }

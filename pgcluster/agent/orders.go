@@ -10,24 +10,24 @@ import (
 type orders struct {
 	state     *stateFile
 	publisher *publisher
-	wake      chan struct{} // an order was accepted
+	wake      chan struct{} // wakes the reconcile loop
 
-	// Guarded by publisher.mu, so that the order and the report on it change together.
-	order     pgcluster.Order
-	accepted  uint64             // counts orders, so that a result is not given to another
-	interrupt context.CancelFunc // ends the attempt under way
-	held      bool               // the server died after the order was done: wait for the next
+	// The following fields are guarded by publisher.mu, so that the order and its status change together.
+	order          pgcluster.Order
+	accepted       uint64             // counts accepted orders, so that a result is not attributed to a later order
+	interrupt      context.CancelFunc // cancels the current attempt
+	holdAfterCrash bool               // the server crashed after the order was done, so the agent waits for another order
 }
 
 func (q *orders) wakeUp() {
 	select {
 	case q.wake <- struct{}{}:
-	default: // it is awake already
+	default: // a wake-up is already pending
 	}
 }
 
-// leadsByOrder reports whether the node is the primary that it was last ordered to be.
-func (q *orders) leadsByOrder() bool {
+// isOrderedPrimary reports whether the node is the primary under its current lead order.
+func (q *orders) isOrderedPrimary() bool {
 	q.publisher.mu.Lock()
 	o, role := q.order, q.publisher.report.Role
 	q.publisher.mu.Unlock()
@@ -35,9 +35,9 @@ func (q *orders) leadsByOrder() bool {
 	return role == pgcluster.RolePrimary && o.Kind == pgcluster.OrderLead && st.Led == o.Stamp.Epoch && (st.Adopted == nil || st.Adopted.Roles)
 }
 
-// retains reports whether the node is a standby that was ordered to be one, or left alone
-// as one: while people work on its host it must not fill the disk.
-func (q *orders) retains() bool {
+// isOrderedStandby reports whether the node is a streaming standby under a follow, restart or rest order. Rest orders
+// count, because the slots must keep advancing during host maintenance, or WAL would fill the disk.
+func (q *orders) isOrderedStandby() bool {
 	q.publisher.mu.Lock()
 	defer q.publisher.mu.Unlock()
 	kind := q.order.Kind

@@ -11,7 +11,7 @@ import (
 
 // What somebody did by ALTER SYSTEM since the barrier does not come into force with the
 // reload that opens the primary.
-func TestAgent_looksBeforeItOpens(t *testing.T) {
+func TestAgent_checksOverridesBeforeOpening(t *testing.T) {
 	t.Parallel()
 	n1 := initialized(t, 2, true)[0]
 	lead := pgcluster.Order{Kind: pgcluster.OrderLead, Stamp: stamp(1, 20), Sync: anyOf(1, "n2"), Barrier: true}

@@ -20,7 +20,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// ownRole is a role of the agent's.
+// ownRole is a PostgreSQL role that the agent manages.
 type ownRole struct{ name, options, secret string }
 
 func (o Options) ownRoles() []ownRole {
@@ -31,34 +31,34 @@ func (o Options) ownRoles() []ownRole {
 	}
 }
 
-// roles are the agent's own in PostgreSQL, and what is known of them.
+// roles verifies and repairs the PostgreSQL roles that the agent manages.
 type roles struct {
 	all     []ownRole
 	changes *pgconf.Changes
 	log     *slog.Logger
 
-	mu       sync.Mutex         // one session looks or sets right at a time
-	verified map[ownRole]string // as PostgreSQL keeps the passwords that were found to be ours
+	mu       sync.Mutex         // serializes checks and repairs
+	verified map[ownRole]string // the stored SCRAM verifiers that are known to match the roles' passwords
 }
 
 func newRoles(o Options, changes *pgconf.Changes) *roles {
 	return &roles{all: o.ownRoles(), changes: changes, log: o.Logger, verified: map[ownRole]string{}}
 }
 
-// keepRoles makes the rest of the roles of an adopted primary, and sees that members and the
-// service can log in.
-func (l *leader) keepRoles(ctx context.Context) error {
+// ensureRoles creates the remaining roles on an adopted primary, and makes sure that the members and the service can
+// log in.
+func (l *leader) ensureRoles(ctx context.Context) error {
 	if err := l.adoptRoles(ctx); err != nil {
 		return err
 	}
-	conn, err := l.work.admin(ctx)
+	conn, err := l.work.connection(ctx)
 	if err != nil {
 		return err
 	}
-	return l.roles.mend(ctx, conn)
+	return l.roles.repair(ctx, conn)
 }
 
-// roleRepairError says that roles of the agent's cannot log in, and why they still cannot.
+// roleRepairError lists agent-managed roles that cannot log in, with the reason why the repair failed.
 type roleRepairError struct {
 	roles []string
 	cause error
@@ -70,16 +70,16 @@ func (e *roleRepairError) Error() string {
 
 func (e *roleRepairError) Unwrap() error { return e.cause }
 
-// mend gives the roles of a primary back what they log in with: somebody may have
-// changed it by hand, or this node may have another secret than the primary before it. It
-// does so in a session that is there, for the superuser may be among them.
-func (r *roles) mend(ctx context.Context, conn *pgx.Conn) error {
+// repair restores the passwords and attributes of the roles on a primary. They may have been changed manually, or this
+// node may have a different secret than the previous primary. It uses an existing session, because the superuser itself
+// may be unable to log in.
+func (r *roles) repair(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known := len(r.verified) > 0
-	changed, err := r.changed(ctx, conn)
+	changed, err := r.findBroken(ctx, conn)
 	if err != nil || len(changed) == 0 {
 		return err
 	}
@@ -100,10 +100,10 @@ func (r *roles) mend(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// foundRole is a role as PostgreSQL has it.
+// foundRole is a role as stored in pg_authid.
 type foundRole struct {
 	Name, Verifier string
-	Able           bool // to log in, and to do what it is for
+	Able           bool // the role can log in and has the privileges that it needs
 }
 
 const rolesSQL = `
@@ -112,9 +112,8 @@ SELECT rolname::text, coalesce(rolpassword, ''),
        (rolreplication OR rolname <> $3) AND (rolconnlimit < 0 OR rolsuper)
 FROM pg_authid WHERE rolname = ANY ($1)`
 
-// changed lists the roles that do not log in with the passwords that we know, or may
-// not do what they are for. The caller holds r.mu.
-func (r *roles) changed(ctx context.Context, conn *pgx.Conn) ([]string, error) {
+// findBroken lists the roles that are missing, have a wrong password or lack a privilege. The caller must hold r.mu.
+func (r *roles) findBroken(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	left, names := map[string]ownRole{}, []string{}
 	for _, role := range r.all {
 		left[role.name], names = role, append(names, role.name)
@@ -129,7 +128,7 @@ func (r *roles) changed(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	}
 	for _, f := range found {
 		role := left[f.Name]
-		if f.Able && (r.verified[role] == f.Verifier || verifies(f.Verifier, role.secret)) {
+		if f.Able && (r.verified[role] == f.Verifier || matchesVerifier(f.Verifier, role.secret)) {
 			r.verified[role] = f.Verifier
 			delete(left, f.Name)
 		}
@@ -137,9 +136,9 @@ func (r *roles) changed(ctx context.Context, conn *pgx.Conn) ([]string, error) {
 	return slices.Sorted(maps.Keys(left)), nil
 }
 
-// write makes the roles, or makes them again what they were.
+// write creates the roles, or resets their passwords and attributes.
 func (r *roles) write(ctx context.Context, conn *pgx.Conn) error {
-	// Nobody is to read a password in the log, whatever an adopted server logs.
+	// Keep the passwords out of the log, whatever logging an adopted server has configured.
 	statements := []string{
 		"SET log_min_error_statement = panic", "SET log_statement = none", "SET log_duration = off",
 		"SET log_min_duration_statement = -1", "SET log_min_duration_sample = -1", "SET log_transaction_sample_rate = 0",
@@ -165,17 +164,17 @@ func (r *roles) write(ctx context.Context, conn *pgx.Conn) error {
 	return nil
 }
 
-// verify has what is known of the roles up to date before a promotion asks.
+// verify fills the cache of verified passwords, so that a promotion need not compute the hashes.
 func (r *roles) verify(ctx context.Context, conn *pgx.Conn) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, err := r.changed(ctx, conn)
+	_, err := r.findBroken(ctx, conn)
 	return err
 }
 
-// verifies reports whether a verifier of PostgreSQL's is that of an ASCII password
-// (RFC 5803): SCRAM-SHA-256$ITERATIONS:SALT$STORED:SERVER.
-func verifies(verifier, password string) bool {
+// matchesVerifier reports whether an ASCII password matches a SCRAM verifier in the format of RFC 5803:
+// SCRAM-SHA-256$ITERATIONS:SALT$STORED:SERVER.
+func matchesVerifier(verifier, password string) bool {
 	rest, ok := strings.CutPrefix(verifier, "SCRAM-SHA-256$")
 	how, keys, found := strings.Cut(rest, "$")
 	rounds, salt64, _ := strings.Cut(how, ":")

@@ -34,7 +34,7 @@ func (j *journal) says(text string) bool {
 }
 
 // What people do to a server that is not theirs alone, and what they are told.
-func TestAgent_tellsPeopleWhatTheyDid(t *testing.T) {
+func TestAgent_reportsManualChanges(t *testing.T) {
 	t.Parallel()
 	var log journal
 	n := newNodesWith(t, 1, func(o *agent.Options) {

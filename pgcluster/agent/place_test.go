@@ -13,7 +13,7 @@ import (
 
 // A standby gets its data into an empty folder, and again into the top folder of a disk,
 // tablespaces and all; what it had before goes.
-func TestAgent_copiesIntoWhatIsThere(t *testing.T) {
+func TestAgent_clonesIntoExistingDirectories(t *testing.T) {
 	t.Parallel()
 	mount := map[pgcluster.NodeID]bool{"n2": true}
 	nodes := newNodesWith(t, 3, func(o *agent.Options) {

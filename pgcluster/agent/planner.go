@@ -7,9 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// ReadAs opens a session in a database of the local server that cannot write, as any role: the
-// socket is for root and PostgreSQL's own user only, who could do all of it anyway. The role's
-// own settings count, such as where it looks for tables. The caller closes the session.
+// ReadAs opens a read-only session as any role in a database of the local server. This grants no new access, because
+// only root and the PostgreSQL user can reach the socket. The role's own settings apply, such as search_path. The
+// caller must close the session.
 func (a *Agent) ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error) {
 	c, err := a.dialer.localConfig()
 	if err != nil {

@@ -15,11 +15,11 @@ import (
 
 const (
 	probeInterval    = 100 * time.Millisecond
-	askedInterval    = 20 * time.Millisecond // at most that often when somebody waits for news
+	minProbeInterval = 20 * time.Millisecond // the minimum interval between probes that waiting callers trigger
 	startingInterval = 10 * time.Millisecond
 )
 
-// observation is what a server says about itself.
+// observation is the result of one probe of the server.
 type observation struct {
 	role      pgcluster.Role
 	position  pgcluster.Position
@@ -31,28 +31,28 @@ type observation struct {
 	syncNames string
 	delaying  bool
 
-	written, flushed pgcluster.LSN // by the walreceiver
+	written, flushed pgcluster.LSN // the walreceiver's positions
 }
 
-// observer asks the server what it is and how far it got.
+// observer probes the server for its role and WAL positions.
 type observer struct {
 	wal        wal.Dir
 	state      *stateFile
 	publisher  *publisher
 	orders     *orders
-	roster     *roster
+	members    *memberList
 	dialer     *dialer
-	work       *work
+	work       *workSession
 	rules      *ruleSessions
 	postmaster *postmaster.Postmaster
 
-	prober    prober
-	confirmed confirmations // the publisher's lock guards it
+	prober       prober
+	flushLatency flushLatency // guarded by publisher.mu
 }
 
-// probe keeps the report fresh until ctx ends.
+// probe keeps the report up to date until ctx ends.
 func (ob *observer) probe(ctx context.Context) {
-	defer ob.prober.drop(ctx)
+	defer ob.prober.disconnect(ctx)
 	interval := probeInterval
 	for {
 		select {
@@ -63,27 +63,27 @@ func (ob *observer) probe(ctx context.Context) {
 		}
 		s := ob.postmaster.Server()
 		interval = probeInterval
-		// One that is to end answers nobody, and each try costs it a process.
+		// A stopping server rejects connections, and each attempt costs it a process.
 		if s == nil || s.Foreign || s.Stopping() {
 			continue
 		}
 		ob.publisher.mu.Lock()
-		ob.publisher.tried = time.Now()
+		ob.publisher.lastProbe = time.Now()
 		ob.publisher.mu.Unlock()
 		if err := ob.probeOnce(ctx, s); err != nil && ctx.Err() == nil {
-			interval = ob.probeFailed(s, err)
+			interval = ob.handleProbeError(s, err)
 		}
 	}
 }
 
-// prober is the session that probes use, one at a time.
+// prober holds the connection that probes share, one probe at a time.
 type prober struct {
-	mu   sync.Mutex
-	conn *pgx.Conn
-	of   *postmaster.Server
+	mu         sync.Mutex
+	conn       *pgx.Conn
+	connServer *postmaster.Server
 }
 
-func (p *prober) drop(ctx context.Context) {
+func (p *prober) disconnect(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.conn != nil {
@@ -92,7 +92,7 @@ func (p *prober) drop(ctx context.Context) {
 	}
 }
 
-// probeOnce observes s and publishes.
+// probeOnce observes s and publishes the result.
 func (ob *observer) probeOnce(ctx context.Context, s *postmaster.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (ob *observer) probeOnce(ctx context.Context, s *postmaster.Server) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	generation := ob.postmaster.Generation()
-	if p.conn != nil && (p.of != s || p.conn.IsClosed()) {
+	if p.conn != nil && (p.connServer != s || p.conn.IsClosed()) {
 		closeConn(ctx, p.conn)
 		p.conn = nil
 	}
@@ -109,7 +109,7 @@ func (ob *observer) probeOnce(ctx context.Context, s *postmaster.Server) error {
 		if p.conn, err = ob.dialer.connect(ctx); err != nil {
 			return err
 		}
-		p.of = s
+		p.connServer = s
 	}
 	o, err := ob.observe(ctx, p.conn)
 	if err == nil {
@@ -118,35 +118,35 @@ func (ob *observer) probeOnce(ctx context.Context, s *postmaster.Server) error {
 	return err
 }
 
-// probeFailed notes that the server did not answer and returns when to ask again.
-// The rest of the report stays as it was: a server that hangs is not down.
-func (ob *observer) probeFailed(s *postmaster.Server, err error) time.Duration {
+// handleProbeError publishes a probe's error and returns the delay until the next probe. The rest of the report is
+// unchanged, because a hanging server is not down.
+func (ob *observer) handleProbeError(s *postmaster.Server, err error) time.Duration {
 	ob.publisher.mu.Lock()
 	defer ob.publisher.mu.Unlock()
 	if ob.postmaster.Server() != s {
 		return startingInterval
 	}
 	if ob.publisher.report.Process == pgcluster.ProcessStarting {
-		return startingInterval // not accepting connections yet is no news
+		return startingInterval // a starting server is expected to reject connections
 	}
 	ob.publisher.publishLocked(func(r *pgcluster.Report) { r.LastError = err.Error() })
 	return probeInterval
 }
 
-// publishObservation reports o unless something newer is known: the generation
-// has moved on since the observation began.
+// publishObservation publishes o unless it is stale, that is, unless the postmaster's generation counter has changed
+// since the probe began.
 func (ob *observer) publishObservation(o observation, generation uint64) {
 	ob.publisher.mu.Lock()
 	defer ob.publisher.mu.Unlock()
 	if !ob.postmaster.Holds(generation) {
 		return
 	}
-	ob.publisher.probed = time.Now()
-	if o.position.LSN > ob.publisher.report.Position.LSN+ownWAL {
-		ob.publisher.stirred = ob.publisher.probed
+	ob.publisher.lastResponse = time.Now()
+	if o.position.LSN > ob.publisher.report.Position.LSN+idleWALBytes {
+		ob.publisher.lastActivity = ob.publisher.lastResponse
 	}
-	ob.confirmed.note(ob.publisher.probed, o.position.LSN, o.senders)
-	ob.publisher.vitals.streamed.received(o.receiver.Streaming, o.written, o.flushed)
+	ob.flushLatency.record(ob.publisher.lastResponse, o.position.LSN, o.senders)
+	ob.publisher.health.streamed.recordReceived(o.receiver.Streaming, o.written, o.flushed)
 	ob.publisher.publishLocked(func(r *pgcluster.Report) {
 		if !r.Running() {
 			r.RunsSince = time.Now().UTC()
@@ -160,17 +160,17 @@ func (ob *observer) publishObservation(o observation, generation uint64) {
 		r.Senders = o.senders
 		r.SyncNames = o.syncNames
 		if ob.state.get().Settings.Arming {
-			r.SyncNames = "" // not in force for every backend
+			r.SyncNames = "" // the rule is not yet in effect for every backend
 		}
 		if ob.orders.order.Kind == pgcluster.OrderLead && r.SyncNames != ob.orders.order.Sync.Names() {
-			r.Order.SyncSeq = 0 // until it is confirmed again
-			ob.rules.setProof(proof{})
+			r.Order.SyncSeq = 0 // until the rule is confirmed again
+			ob.rules.setProof(ruleProof{})
 		}
 		r.LastError = ""
 	})
-	// Commits may not wait for whom they should, or somebody has promoted a standby.
+	// Reconcile immediately if commits may be waiting for the wrong standbys, or if a standby was promoted manually.
 	urgent := ob.orders.order.Kind == pgcluster.OrderLead || o.role == pgcluster.RolePrimary
-	if urgent && ob.publisher.report.Order.Done && !satisfied(ob.orders.order, ob.publisher.report) {
+	if urgent && ob.publisher.report.Order.Done && !isSatisfied(ob.orders.order, ob.publisher.report) {
 		ob.orders.wakeUp()
 	}
 }
@@ -188,7 +188,7 @@ SELECT pg_is_in_recovery(),
        coalesce((SELECT written_lsn::text FROM pg_stat_wal_receiver), '0/0'),
        CASE WHEN $1 THEN EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'RecoveryApplyDelay') ELSE false END`
 
-// observe asks the server for all that a report needs.
+// observe queries the server for all fields of an observation.
 func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, error) {
 	var (
 		o                                   observation
@@ -197,15 +197,15 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 		written                             string
 		heard                               float64
 	)
-	// Senders first: one that does not count any more has acknowledged nothing past
-	// the position that is read after. The rule for shrinking rests on that.
+	// Read the senders first. A sender that is no longer synchronous has then acknowledged nothing beyond the position
+	// that is read afterwards. Shrinking the sync set relies on this.
 	var b pgx.Batch
 	b.Queue(sendersSQL).Query(func(rows pgx.Rows) error {
 		var err error
-		o.senders, err = ob.senders(rows)
+		o.senders, err = ob.scanSenders(rows)
 		return err
 	})
-	self, _ := ob.roster.member(ob.roster.self)
+	self, _ := ob.members.member(ob.members.self)
 	b.Queue(observeSQL, self.Delay > 0).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&recovering, &flushed, &timeline, &received, &replay,
 			&o.syncNames, &o.receiver.Streaming, &heard, &written, &o.delaying)
@@ -217,7 +217,7 @@ func (ob *observer) observe(ctx context.Context, conn *pgx.Conn) (observation, e
 	o.known = true
 	if recovering {
 		o.role = pgcluster.RoleStandby
-		o.syncNames = "" // in force only on a primary
+		o.syncNames = "" // the rule applies only on a primary
 		o.receiver.HeardAgo = max(0, time.Duration(heard*float64(time.Second)))
 		if o.written, err = pgcluster.ParseLSN(written); err == nil {
 			err = ob.locateStandby(&o, received, replay)
@@ -253,16 +253,16 @@ func (ob *observer) locateStandby(o *observation, received, replay string) error
 	o.flushed = r
 	// A receiver that has just started reports the start of a segment.
 	o.position.LSN = max(r, o.replayed)
-	// Without a timeline, as when the file is just being replaced, the position is
-	// not known this time.
+	// If the timeline cannot be read, for example while the WAL file is being replaced, this probe reports the position
+	// as unknown.
 	if o.position.Timeline, err = ob.wal.TimelineAt(o.position.LSN); err != nil {
 		o.known = false
 	}
 	return nil
 }
 
-// lineageOf reads the lineage of a timeline, with a memory: a history file never changes, but it
-// may not be there yet.
+// lineageOf returns the lineage of timeline t. A history file never changes, so it reuses the last reported lineage. An
+// empty lineage is not reused, because the file may not have existed yet.
 func (ob *observer) lineageOf(t pgcluster.Timeline) (pgcluster.Lineage, error) {
 	ob.publisher.mu.Lock()
 	last := ob.publisher.report.Lineage
@@ -294,10 +294,10 @@ type senderRow struct {
 	Slot      string  `db:"slot"`
 }
 
-// senders lists the members that stream from here; clones under way are left out.
-// One that does not hold its slot of the epoch is not said to have anything: it is about
-// to be ended.
-func (ob *observer) senders(rows pgx.Rows) ([]pgcluster.Sender, error) {
+// scanSenders returns the members that stream from this node, excluding running clones. A member that does not hold its
+// slot of the current epoch is reported as not streaming and without flushed WAL, because its walsender is about to be
+// terminated.
+func (ob *observer) scanSenders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 	found, err := pgx.CollectRows(rows, pgx.RowToStructByName[senderRow])
 	if err != nil {
 		return nil, fmt.Errorf("list senders: %w", err)
@@ -311,11 +311,11 @@ func (ob *observer) senders(rows pgx.Rows) ([]pgcluster.Sender, error) {
 			SyncPriority: row.Priority,
 			ReplayLag:    time.Duration(row.Lag * float64(time.Second)),
 		}
-		m, ok := ob.roster.member(s.Node)
+		m, ok := ob.members.member(s.Node)
 		if !ok {
 			continue
 		}
-		s.ReplayLag = max(0, s.ReplayLag-m.Delay) // what is meant so is no lag
+		s.ReplayLag = max(0, s.ReplayLag-m.Delay) // an intentional delay is not lag
 		if s.Flushed, err = pgcluster.ParseLSN(row.Flushed); err != nil {
 			return nil, fmt.Errorf("list senders: %w", err)
 		}

@@ -17,38 +17,38 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// server starts PostgreSQL with what is saved, learns of its end, and stops it.
+// server starts PostgreSQL with the saved settings, handles its exit, and stops it.
 type server struct {
-	binDir     func() string
-	limits     limits
-	paths      paths
-	owner      userfs.Owner
-	state      *stateFile
-	publisher  *publisher
-	orders     *orders
-	work       *work
-	rules      *ruleSessions
-	choices    *pgconf.Choices
-	guard      *pgconf.Guard
-	conf       *configuration
-	roles      *roles
-	postmaster *postmaster.Postmaster // its server changes only while publisher.mu is held
-	storage    *storage
-	slotKeeper *slotKeeper
-	observer   *observer
-	log        *slog.Logger
+	binDir      func() string
+	limits      limits
+	paths       paths
+	owner       userfs.Owner
+	state       *stateFile
+	publisher   *publisher
+	orders      *orders
+	work        *workSession
+	rules       *ruleSessions
+	choices     *pgconf.Choices
+	guard       *pgconf.Guard
+	conf        *configuration
+	roles       *roles
+	postmaster  *postmaster.Postmaster // its current server changes only while publisher.mu is held
+	storage     *storage
+	slotManager *slotManager
+	observer    *observer
+	log         *slog.Logger
 
-	finding    sync.Mutex // held while a server that runs already is looked for
+	finding    sync.Mutex // serializes findServer
 	handedOver atomic.Pointer[handover]
-	rehearsed  *pgx.Conn // the session of work that knows what a promotion asks; of the reconcile loop alone
+	warmedUp   *pgx.Conn // the work session on which warmUp has run; used only by the reconcile loop
 }
 
-// watch takes s as the node's server and reports its end.
+// watch registers s as the node's server, and arranges for its exit to be reported.
 func (sv *server) watch(ctx context.Context, s *postmaster.Server) {
 	sv.publisher.mu.Lock()
 	defer sv.publisher.mu.Unlock()
-	sv.publisher.probed = time.Now()
-	sv.orders.held = false // what was under way when a server died has started another
+	sv.publisher.lastResponse = time.Now()
+	sv.orders.holdAfterCrash = false // the attempt that was running during a crash has started a new server
 	sv.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Process, r.PositionKnown = pgcluster.ProcessStarting, false
 		if s.Foreign {
@@ -56,23 +56,23 @@ func (sv *server) watch(ctx context.Context, s *postmaster.Server) {
 		}
 		r.LastError, r.ByOthers = "", false
 	})
-	sv.postmaster.Watch(s, func() { sv.ended(context.WithoutCancel(ctx), s) })
+	sv.postmaster.Watch(s, func() { sv.handleExit(context.WithoutCancel(ctx), s) })
 }
 
-// ended cleans up after a server that has ended and tells what happened.
-func (sv *server) ended(ctx context.Context, s *postmaster.Server) {
+// handleExit cleans up after a server that has exited, and reports the exit.
+func (sv *server) handleExit(ctx context.Context, s *postmaster.Server) {
 	asked := s.Stopping()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if s.Foreign && !asked {
-		sv.foreignEnded(ctx)
+		sv.handleForeignExit(ctx)
 		return
 	}
 	if !asked {
 		if sv.publisher.Report().Process == pgcluster.ProcessStarting {
 			sv.choices.StartFailed()
 		}
-		sv.publishEnding(s) // clients wait for another primary already
+		sv.publishCrash(s) // report before the cleanup, because clients are waiting for a failover
 	}
 	if err := sv.postmaster.KillOrphans(ctx); err != nil {
 		sv.log.ErrorContext(ctx, "orphaned backends remain", "error", err)
@@ -85,25 +85,25 @@ func (sv *server) ended(ctx context.Context, s *postmaster.Server) {
 		}
 		sv.log.WarnContext(ctx, "PostgreSQL died", "pid", s.PID, "last_error", lastError)
 	}
-	sv.publisher.metrics.exit(asked)
+	sv.publisher.metrics.countExit(asked)
 
 	sv.refreshStopped(ctx, !asked, lastError)
 }
 
-// publishEnding reports that s has died, before its backends have.
-func (sv *server) publishEnding(s *postmaster.Server) {
+// publishCrash reports that the postmaster of s has died, while its backends may still be running.
+func (sv *server) publishCrash(s *postmaster.Server) {
 	byOthers := s.ToldToEnd()
 	sv.publisher.mu.Lock()
 	defer sv.publisher.mu.Unlock()
 	if sv.postmaster.Server() != s {
 		return
 	}
-	sv.postmaster.Outdate() // a probe that is under way saw the living
-	sv.orders.held = sv.orders.held || sv.publisher.report.Order.Done
+	sv.postmaster.Outdate() // discard running probes, which saw a live server
+	sv.orders.holdAfterCrash = sv.orders.holdAfterCrash || sv.publisher.report.Order.Done
 	sv.publisher.publishLocked(func(r *pgcluster.Report) { r.Process, r.Ending, r.ByOthers = pgcluster.ProcessCrashed, true, byOthers })
 }
 
-// findServer looks for a server that runs on our data directory already, and watches it.
+// findServer looks for a server that is already running on the data directory, and watches it.
 func (sv *server) findServer(ctx context.Context) (bool, error) {
 	sv.finding.Lock()
 	defer sv.finding.Unlock()
@@ -118,8 +118,8 @@ func (sv *server) findServer(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// start runs PostgreSQL with the saved settings and returns once it answers. The
-// caller has decided what it starts as, by standby.signal.
+// start starts PostgreSQL with the saved settings and returns once it responds. The caller selects the role by creating
+// or omitting standby.signal.
 func (sv *server) start(ctx context.Context) error {
 	for {
 		lastGood := sv.choices.LastGood()
@@ -136,7 +136,7 @@ func (sv *server) start(ctx context.Context) error {
 func (sv *server) launch(ctx context.Context) error {
 	if found, err := sv.findServer(ctx); found || err != nil {
 		if found && sv.isForeign() {
-			return sv.expel(ctx)
+			return sv.stopForeign(ctx)
 		}
 		return err
 	}
@@ -144,7 +144,7 @@ func (sv *server) launch(ctx context.Context) error {
 		return err
 	}
 	if d, ok := dataDisk(sv.storage.disks()); ok && d.Scarce() {
-		sv.storage.freeReserve(ctx) // recovery takes room, too, and may make some
+		sv.storage.freeReserve(ctx) // recovery needs disk space, and may then free some
 	}
 	if err := sv.postmaster.RemoveLocks(); err != nil {
 		return err
@@ -152,13 +152,13 @@ func (sv *server) launch(ctx context.Context) error {
 	if err := sv.prepareSettings(ctx); err != nil {
 		return err
 	}
-	sv.slotKeeper.fetchCopies(ctx)
-	// Whatever slots it starts with, nobody streams before they are in order.
-	if _, err := sv.state.save(func(s *saved) { s.Settings.Serving = false }); err != nil {
+	sv.slotManager.fetchCopies(ctx)
+	// Block replication logins until the slots are set up, because the server may start with outdated slots.
+	if _, err := sv.state.save(func(s *savedState) { s.Settings.Serving = false }); err != nil {
 		return err
 	}
-	// First: should newer settings come in between, what was never served with must not
-	// count as proven.
+	// Record the settings before writing them. If newer settings arrive in between, they must not be marked as known to
+	// work.
 	sv.choices.Launching()
 	if err := sv.conf.write(); err != nil {
 		return err
@@ -182,14 +182,14 @@ func (sv *server) awaitRunning(ctx context.Context) error {
 	return err
 }
 
-// fastStop is how long a fast shutdown may take.
-const fastStop = 10 * time.Second
+// fastStopTimeout is how long a fast shutdown may take.
+const fastStopTimeout = 10 * time.Second
 
-// stop ends the server within bounds, and returns once nothing of it is left.
+// stop shuts the server down within a time limit, and returns once all of its processes have exited.
 //
-// One that was to be promoted gets little time. It has acknowledged nothing since, and if
-// the promotion hangs, it obeys neither a fast shutdown nor an immediate one; the next primary
-// may have nobody else to wait for.
+// A server in the middle of a promotion gets very little time. It has not acknowledged anything since the promotion
+// began, and a hanging promotion ignores both fast and immediate shutdowns. The next primary may need this node as its
+// only standby.
 func (sv *server) stop(ctx context.Context, fast time.Duration) error {
 	if sv.state.get().Promoting {
 		return sv.postmaster.Abandon(ctx)
@@ -197,26 +197,28 @@ func (sv *server) stop(ctx context.Context, fast time.Duration) error {
 	return sv.postmaster.Stop(ctx, fast)
 }
 
-func (sv *server) beginStopped(ctx context.Context) {
+func (sv *server) inspectStopped(ctx context.Context) {
 	d, err := sv.storage.inspect(ctx)
-	// Broken data is reported, not a reason to leave the cluster.
+	// Damaged data is reported, but is no reason to leave the cluster.
 	sv.refreshStopped(ctx, err != nil || (d.role != pgcluster.RoleNone && !d.control.Clean()), "")
 }
 
-// settle waits for a server that somebody has asked to end, and looks again at data that could
-// not be read, or whose rewind was broken off.
-func (sv *server) settle(ctx context.Context) error {
+// resolveTransientState completes a shutdown that is in progress. It also inspects the data again if the data was
+// unreadable or a rewind was interrupted.
+func (sv *server) resolveTransientState(ctx context.Context) error {
 	if s := sv.postmaster.Server(); s != nil && s.Stopping() {
-		return sv.stop(ctx, fastStop)
+		return sv.stop(ctx, fastStopTimeout)
 	}
-	if r := sv.publisher.Report(); r.Down() && r.Role != pgcluster.RoleNone && (r.SystemID == "" || r.Torn) && sv.postmaster.Server() == nil && sv.storage.damage() == "" {
-		sv.beginStopped(ctx)
+	r := sv.publisher.Report()
+	wasUnusable := r.Role != pgcluster.RoleNone && (r.SystemID == "" || r.Torn)
+	if r.Down() && wasUnusable && sv.postmaster.Server() == nil && sv.storage.damage() == "" {
+		sv.inspectStopped(ctx)
 	}
 	return nil
 }
 
-// refreshStopped reports the data directory of a server that is not running any
-// more: only now may another be started.
+// refreshStopped publishes the state of the data directory after the server has exited. A new server may be started
+// only after this call.
 func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError string) {
 	d, err := sv.storage.inspect(ctx)
 	if err != nil {
@@ -224,9 +226,9 @@ func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError st
 		lastError, d.role = err.Error(), sv.storage.lastRole()
 	}
 	sv.storage.reportDamage()
-	// A server that is gone lets nobody write, and a new one starts closed. If this
-	// cannot be saved, the next start does it.
-	_, unsaved := sv.state.save(func(s *saved) {
+	// A stopped server is not open, and the next server starts closed. If saving fails, the next start saves this
+	// state.
+	_, unsaved := sv.state.save(func(s *savedState) {
 		s.Barrier, s.Open, s.Promoting = 0, 0, false
 		s.Settings.Writable, s.Settings.Arming, s.Settings.Serving = false, false, false
 	})
@@ -236,12 +238,12 @@ func (sv *server) refreshStopped(ctx context.Context, crashed bool, lastError st
 	sv.publisher.mu.Lock()
 	defer sv.publisher.mu.Unlock()
 	if h := sv.handedOver.Load(); h != nil && h.server == sv.postmaster.Server() {
-		d.position, d.known = h.end, true // the control file does not say
+		d.position, d.known = h.end, true // the control file does not have this position
 	}
-	sv.postmaster.Forget() // a probe that is under way saw the living
-	sv.publisher.vitals.streamed.idle()
-	// Only a node that reports a crash is told again.
-	sv.orders.held = crashed && (sv.orders.held || sv.publisher.report.Order.Done)
+	sv.postmaster.Forget() // discard running probes, which saw a live server
+	sv.publisher.health.streamed.stopTracking()
+	// Wait for another order only after a crash, because only then does the controller repeat its order.
+	sv.orders.holdAfterCrash = crashed && (sv.orders.holdAfterCrash || sv.publisher.report.Order.Done)
 	sv.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Order.Done = r.Order.Done && !crashed
 		r.Process, r.Ending = pgcluster.ProcessStopped, false

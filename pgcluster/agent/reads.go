@@ -18,15 +18,14 @@ import (
 
 const readInterval = 500 * time.Millisecond
 
-// diskReads is for how long the disk of the data has been dead. The zero value is ready.
-type diskReads struct{ dead atomic.Int64 }
+// diskReads tracks how long the data disk has been unresponsive. The zero value is ready to use.
+type diskReads struct{ stalled atomic.Int64 }
 
-// watch measures for how long the disk of the data has been dead, until ctx ends. It
-// asks for a block now and then, past the page cache and without touching the journal. If
-// the answer takes long, and the disk has answered nobody else either, it is dead; if it
-// has, it is busy, as it is at a checkpoint.
+// watch measures how long the data disk has been unresponsive, until ctx ends. It periodically reads a block, bypassing
+// the page cache and the journal. A slow read counts only if the disk has completed no other requests either. Otherwise
+// the disk is just busy, for example during a checkpoint.
 //
-// Time is counted in looks: what the node sleeps through is none.
+// The time is counted in polling intervals, so time during which the host was suspended does not count.
 func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) {
 	answers := make(chan uint64, 1)
 	asked := false
@@ -35,7 +34,7 @@ func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) 
 		select {
 		case <-ctx.Done():
 			if asked {
-				select { // nothing ends a read from a dead disk, not even our end
+				select { // a read from a dead disk cannot be interrupted, so wait only briefly
 				case <-answers:
 				case <-time.After(readInterval):
 				}
@@ -43,51 +42,51 @@ func (r *diskReads) watch(ctx context.Context, owner userfs.Owner, data string) 
 			return
 		case disk = <-answers:
 			asked = false
-			r.dead.Store(0)
+			r.stalled.Store(0)
 			continue
 		case <-poll.Tick(readInterval):
 		}
-		now, counts := answered(disk)
+		now, counts := completedRequests(disk)
 		switch {
 		case !asked:
 			asked = true
 			go func() { answers <- readBlock(owner, filepath.Join(data, "PG_VERSION")) }()
 		case !counts || now != before:
-			r.dead.Store(0)
+			r.stalled.Store(0)
 		default:
-			r.dead.Add(int64(readInterval))
+			r.stalled.Add(int64(readInterval))
 		}
 		before = now
 	}
 }
 
-// deadFor returns for how long the disk of the data has been dead.
-func (r *diskReads) deadFor() time.Duration {
-	if d := time.Duration(r.dead.Load()); d > stallAfter {
+// stalledFor returns how long the data disk has been unresponsive, or 0 up to stallAfter.
+func (r *diskReads) stalledFor() time.Duration {
+	if d := time.Duration(r.stalled.Load()); d > stallAfter {
 		return d
 	}
 	return 0
 }
 
-// readBlock reads the beginning of a file from its disk, and returns which that is. An
-// error is an answer, too.
+// readBlock reads the first block of a file with direct I/O, and returns the file's device ID. Errors are ignored,
+// because an error is also a response from the disk.
 func readBlock(owner userfs.Owner, path string) uint64 {
 	f, err := owner.OpenFile(path, unix.O_RDONLY|unix.O_DIRECT|unix.O_NOATIME, 0)
 	if err != nil {
-		return device(path)
+		return deviceOf(path)
 	}
 	defer f.Close()
 	block, err := unix.Mmap(-1, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err == nil { // and aligned, as the disk wants it
+	if err == nil { // mmap provides the alignment that direct I/O needs
 		_, _ = unix.Pread(int(f.Fd()), block, 0)
 		_ = unix.Munmap(block)
 	}
-	return device(path)
+	return deviceOf(path)
 }
 
-// answered returns how many requests a disk has answered since it is there. A filesystem
-// that is on none, such as one in the network, counts nothing.
-func answered(disk uint64) (uint64, bool) {
+// completedRequests returns the total number of requests that a block device has completed. It returns false for a
+// filesystem without a block device, such as a network filesystem.
+func completedRequests(disk uint64) (uint64, bool) {
 	b, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(disk), unix.Minor(disk)))
 	if err != nil {
 		return 0, false
@@ -96,7 +95,7 @@ func answered(disk uint64) (uint64, bool) {
 	fields := strings.Fields(string(b))
 	for _, i := range []int{0, 4, 11, 15} { // reads, writes, discards, flushes
 		if i < len(fields) {
-			n, _ := strconv.ParseUint(fields[i], 10, 64) // the kernel writes numbers
+			n, _ := strconv.ParseUint(fields[i], 10, 64) // the kernel writes valid numbers
 			sum += n
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // Before a switchover, one standby gets ready to lead and passes on what it receives. The
 // stream to the other goes on over the promotion, so that commits need not wait for a new one.
-func TestAgent_getsReadyToLead(t *testing.T) {
+func TestAgent_preparesForPromotion(t *testing.T) {
 	t.Parallel()
 	nodes := initialized(t, 3, true)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]

@@ -19,7 +19,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// recruiter takes the node out of an epoch: what it acknowledged by then is all.
+// recruiter executes recruit and stop orders, after which the node acknowledges nothing more in the old epoch.
 type recruiter struct {
 	limits     limits
 	paths      paths
@@ -27,7 +27,7 @@ type recruiter struct {
 	wal        wal.Dir
 	state      *stateFile
 	publisher  *publisher
-	work       *work
+	work       *workSession
 	conf       *configuration
 	postmaster *postmaster.Postmaster
 	storage    *storage
@@ -35,17 +35,16 @@ type recruiter struct {
 	server     *server
 	log        *slog.Logger
 
-	tampered atomic.Pointer[postmaster.Server] // the upstream of this one was changed by hand at some time
+	tampered atomic.Pointer[postmaster.Server] // a server whose upstream was changed manually at some point
 }
 
-// recruit takes the node out of the epoch before: when it returns, the node
-// acknowledges nothing to an old primary and is none itself. See the package
-// comment for why that holds.
+// recruit takes the node out of the previous epoch. When it returns, the node is not a primary and acknowledges nothing
+// to an old primary. The package comment explains why.
 func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
 	if err := rc.conf.files.TakeKeyAway(); err != nil {
 		return err
 	}
-	rc.publisher.step("detaching")
+	rc.publisher.setStep("detaching")
 	if err := rc.server.fence(ctx); err != nil {
 		return err
 	}
@@ -61,11 +60,11 @@ func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
 	if err := rc.server.awaitRunning(ctx); err != nil {
 		return err
 	}
-	if err := rc.endReceivers(ctx); err != nil {
+	if err := rc.terminateReceivers(ctx); err != nil {
 		return err
 	}
-	if stopped, err := rc.server.stopLacking(ctx); err != nil || stopped {
-		return cmp.Or(err, errRaising)
+	if stopped, err := rc.server.stopIfSettingsTooLow(ctx); err != nil || stopped {
+		return cmp.Or(err, errSettingsTooLow)
 	}
 	if err := rc.awaitEndOfWAL(ctx); err != nil {
 		return err
@@ -73,37 +72,35 @@ func (rc *recruiter) recruit(ctx context.Context, o pgcluster.Order) error {
 	if err := rc.publishFinalPosition(ctx); err != nil {
 		return err
 	}
-	if _, err := rc.state.save(func(s *saved) { s.Recruited, s.Barrier, s.Open = o.Stamp.Epoch, 0, 0 }); err != nil {
+	if _, err := rc.state.save(func(s *savedState) { s.Recruited, s.Barrier, s.Open = o.Stamp.Epoch, 0, 0 }); err != nil {
 		return err
 	}
-	// Nothing depends on this any more; it stops the attempts to log in.
+	// The pledge does not depend on this step, which only stops the walreceiver's login attempts.
 	return rc.conf.apply(func(s *settings) { *s = pgconf.Detached() })
 }
 
-// fence stops a server that is a primary, or that was told to become one and may
-// do so at any moment.
+// fence stops the server if it is a primary or if a promotion has been requested.
 func (sv *server) fence(ctx context.Context) error {
 	if sv.postmaster.Server() == nil {
 		return nil
 	}
-	leads, err := sv.mayLead(ctx)
+	leads, err := sv.mayBePrimary(ctx)
 	if err != nil || !leads {
 		return err
 	}
 	if sv.state.get().Promoting {
-		sv.publisher.step("calling the promotion off")
-		return sv.stop(ctx, fastStop)
+		sv.publisher.setStep("calling the promotion off")
+		return sv.stop(ctx, fastStopTimeout)
 	}
-	sv.publisher.step("stopping the primary")
-	if err := sv.endDecoding(ctx); err != nil { // it may hang, and has to end all the same
+	sv.publisher.setStep("stopping the primary")
+	if err := sv.terminateLogicalConsumers(ctx); err != nil { // the server may be hanging, and must be stopped anyway
 		sv.log.WarnContext(ctx, "the stop may not be a clean one", "error", err)
 	}
-	return sv.stop(ctx, fastStop)
+	return sv.stop(ctx, fastStopTimeout)
 }
 
-// stopTampered stops a standby whose upstream somebody has set by hand: it may log in
-// with a password of its own for as long as its startup process has not noticed that
-// this was taken back.
+// stopTampered stops a standby whose upstream was set manually. Such a standby may log in with its own password until
+// its startup process notices that the change was reverted.
 func (rc *recruiter) stopTampered(ctx context.Context) error {
 	if rc.postmaster.Server() == nil || !rc.publisher.Report().Running() {
 		return nil
@@ -115,29 +112,29 @@ func (rc *recruiter) stopTampered(ctx context.Context) error {
 	if s == nil || rc.tampered.Load() != s {
 		return nil
 	}
-	rc.publisher.step("stopping a standby whose upstream was changed by hand")
-	return rc.server.stop(ctx, fastStop)
+	rc.publisher.setStep("stopping a standby whose upstream was changed by hand")
+	return rc.server.stop(ctx, fastStopTimeout)
 }
 
-func (sv *server) mayLead(ctx context.Context) (bool, error) {
+func (sv *server) mayBePrimary(ctx context.Context) (bool, error) {
 	if sv.state.get().Promoting {
 		return true, nil
 	}
 	if sv.publisher.Report().Running() {
-		if recovering, err := sv.work.recovering(ctx); err == nil {
+		if recovering, err := sv.work.isInRecovery(ctx); err == nil {
 			return !recovering, nil
 		}
 	}
-	// It starts, or it hangs: its files tell.
+	// The server is starting or hanging, so read its role from the files.
 	d, err := sv.storage.inspect(ctx)
 	if err != nil && sv.storage.damage() != "" {
-		return true, nil // nothing tells, and it is of no use as it is
+		return true, nil // the role is unknown, and a damaged server is useless anyway
 	}
 	return d.role == pgcluster.RolePrimary, err
 }
 
-// recruitStopped recruits a former primary as it lies, or starts a standby, so
-// that it finds the end of its WAL; it reports whether it did the latter.
+// recruitStopped recruits a stopped node. A former primary is recruited without a start. A standby is started detached,
+// so that it finds the end of its WAL. The result reports whether a standby was started.
 func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, error) {
 	if err := rc.postmaster.KillOrphans(ctx); err != nil {
 		return false, err
@@ -148,11 +145,11 @@ func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, er
 	}
 	switch d.role {
 	case pgcluster.RolePrimary:
-		_, err = rc.state.save(func(s *saved) { s.Recruited = epoch })
+		_, err = rc.state.save(func(s *savedState) { s.Recruited = epoch })
 		return false, err
 	case pgcluster.RoleStandby:
-		rc.publisher.step("starting detached")
-		if _, err := rc.state.save(func(s *saved) { s.Settings = pgconf.Detached() }); err != nil {
+		rc.publisher.setStep("starting detached")
+		if _, err := rc.state.save(func(s *savedState) { s.Settings = pgconf.Detached() }); err != nil {
 			return false, err
 		}
 		if err := rc.data.MarkStandby(); err != nil {
@@ -164,11 +161,11 @@ func (rc *recruiter) recruitStopped(ctx context.Context, epoch uint64) (bool, er
 	return false, errNoData
 }
 
-// endReceivers returns once no walreceiver is left. No function ends one, because it is not a
-// client's backend; a signal does. The process that synchronises slots goes too: a promotion waits
-// for it, and it may wait for a primary that hangs.
-func (rc *recruiter) endReceivers(ctx context.Context) error {
-	return until(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
+// terminateReceivers returns once no walreceiver is left. It uses a signal, because no SQL function can terminate a
+// process that is not a client backend. It also terminates the slot synchronization worker, which may be waiting for a
+// hanging primary and would block a promotion.
+func (rc *recruiter) terminateReceivers(ctx context.Context) error {
+	return pollUntil(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var pid int
 		err := rc.work.queryRow(ctx, "SELECT coalesce(max(pid), 0) FROM pg_stat_activity WHERE backend_type IN ('walreceiver', 'slotsync worker')", &pid)
 		if err != nil {
@@ -178,7 +175,7 @@ func (rc *recruiter) endReceivers(ctx context.Context) error {
 			return true, nil
 		}
 		if !rc.postmaster.Owns(pid) {
-			return false, nil // it is ending
+			return false, nil // the process is exiting
 		}
 		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return false, fmt.Errorf("end walreceiver: %w", err)
@@ -187,15 +184,15 @@ func (rc *recruiter) endReceivers(ctx context.Context) error {
 	})
 }
 
-// errRaising is a standby that needs a start with more of some settings first.
-var errRaising = errors.New("stopped to raise settings, starting again")
+// errSettingsTooLow means that a standby was stopped, and must restart with higher settings.
+var errSettingsTooLow = errors.New("stopped to raise settings, starting again")
 
 const stepEndOfWAL = "looking for the end of its WAL"
 
-// awaitEndOfWAL waits until a standby that has not streamed since its start has
-// replayed all that it has. One that has streamed knows how much it received.
+// awaitEndOfWAL waits until a standby that has not streamed since its start has replayed all of its local WAL. A
+// standby that has streamed already knows its receive position.
 func (rc *recruiter) awaitEndOfWAL(ctx context.Context) error {
-	return until(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
+	return pollUntil(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var atEnd bool
 		err := rc.work.queryRow(ctx, `
 SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
@@ -207,10 +204,10 @@ SELECT pg_last_wal_receive_lsn() IS NOT NULL OR EXISTS (
 		if atEnd {
 			return true, nil
 		}
-		rc.publisher.step(stepEndOfWAL)
-		stopped, err := rc.server.stopLacking(ctx)
+		rc.publisher.setStep(stepEndOfWAL)
+		stopped, err := rc.server.stopIfSettingsTooLow(ctx)
 		if err == nil && stopped {
-			err = errRaising
+			err = errSettingsTooLow
 		}
 		return false, err
 	})
@@ -225,17 +222,17 @@ func (rc *recruiter) publishFinalPosition(ctx context.Context) error {
 	return err
 }
 
-// observeNow observes and reports what it saw. Probes that began earlier may have
-// seen less and are void.
+// observeNow probes the server and publishes the result. It invalidates probes that began earlier, which may have seen
+// older positions.
 func (ob *observer) observeNow(ctx context.Context) (observation, error) {
-	conn, err := ob.work.admin(ctx)
+	conn, err := ob.work.connection(ctx)
 	if err != nil {
 		return observation{}, err
 	}
 	ob.publisher.mu.Lock()
 	generation := ob.postmaster.Outdate()
 	ob.publisher.mu.Unlock()
-	o, err := ob.observeWithin(ctx, conn)
+	o, err := ob.observePosition(ctx, conn)
 	if err != nil {
 		return o, err
 	}
@@ -243,9 +240,9 @@ func (ob *observer) observeNow(ctx context.Context) (observation, error) {
 	return o, nil
 }
 
-// observeWithin observes for a decision: with a bound on its time, and only if the
-// position is known.
-func (ob *observer) observeWithin(ctx context.Context, conn *pgx.Conn) (observation, error) {
+// observePosition is like observe, but has a timeout and fails if the WAL position is unknown. Use it when a decision
+// depends on the position.
+func (ob *observer) observePosition(ctx context.Context, conn *pgx.Conn) (observation, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	o, err := ob.observe(ctx, conn)

@@ -17,30 +17,30 @@ import (
 )
 
 const (
-	tryInterval = 500 * time.Millisecond
-	// A temporary table keeps VACUUM from letting go of old transactions.
-	trySession = 10 * time.Minute
+	testWriteInterval = 500 * time.Millisecond
+	// testWriteSessionAge limits the age of the test session, because its temporary table keeps VACUUM from advancing
+	// the oldest transaction ID.
+	testWriteSessionAge = 10 * time.Minute
 )
 
-// Nothing but a file that grows shows that a disk is full: what else a server writes has
-// its place already. The table is empty again after each commit, which waits for this
-// node's disk alone.
+// The test write extends a file, because other writes reuse allocated space and would not reveal a full disk. Each
+// commit empties the table, and waits only for the local disk.
 const (
-	tryTableSQL = "CREATE TEMP TABLE xpd_try (n int) ON COMMIT DELETE ROWS TABLESPACE pg_default"
-	trySQL      = `BEGIN;
+	testTableSQL = "CREATE TEMP TABLE xpd_try (n int) ON COMMIT DELETE ROWS TABLESPACE pg_default"
+	testWriteSQL = `BEGIN;
 INSERT INTO pg_temp.xpd_try SELECT generate_series(1, 400);
 SELECT pg_logical_emit_message(true, 'xpd.try', '');
 COMMIT`
 )
 
-// refusals remembers why a primary takes no writes. The zero value is ready.
-type refusals struct {
+// refusalTracker records why and since when a primary rejects writes. The zero value is ready to use.
+type refusalTracker struct {
 	mu    sync.Mutex
-	since time.Time // zero while writes go through
+	since time.Time // zero while writes succeed
 	last  pgcluster.Refusal
 }
 
-func (f *refusals) note(r pgcluster.Refusal) {
+func (f *refusalTracker) record(r pgcluster.Refusal) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.since.IsZero() {
@@ -49,14 +49,14 @@ func (f *refusals) note(r pgcluster.Refusal) {
 	f.last = r
 }
 
-func (f *refusals) end() {
+func (f *refusalTracker) reset() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.since = time.Time{}
 }
 
-// now returns the refusal that stands, or nil.
-func (f *refusals) now() *pgcluster.Refusal {
+// current returns the ongoing refusal, or nil.
+func (f *refusalTracker) current() *pgcluster.Refusal {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.since.IsZero() {
@@ -67,11 +67,10 @@ func (f *refusals) now() *pgcluster.Refusal {
 	return &r
 }
 
-// tryWrites finds out, until ctx ends, whether a primary that is open to clients takes
-// writes: by writing.
-func (m *monitor) tryWrites(ctx context.Context) {
+// checkWrites runs periodic test writes on a primary that is open to clients, until ctx ends.
+func (m *monitor) checkWrites(ctx context.Context) {
 	var conn *pgx.Conn
-	var of *postmaster.Server
+	var connServer *postmaster.Server
 	var opened time.Time
 	drop := func() {
 		if conn != nil {
@@ -84,11 +83,11 @@ func (m *monitor) tryWrites(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(tryInterval):
+		case <-poll.Tick(testWriteInterval):
 		}
 		s, r := m.postmaster.Server(), m.publisher.Report()
 		open := s != nil && !s.Stopping() && r.Running() && r.Role == pgcluster.RolePrimary && r.Open != 0
-		if !open || s != of || time.Since(opened) > trySession {
+		if !open || s != connServer || time.Since(opened) > testWriteSessionAge {
 			drop()
 		}
 		if !open {
@@ -96,54 +95,53 @@ func (m *monitor) tryWrites(ctx context.Context) {
 		}
 		var err error
 		if conn == nil {
-			of, opened = s, time.Now()
-			conn, err = m.openTry(ctx)
+			connServer, opened = s, time.Now()
+			conn, err = m.openTestSession(ctx)
 		}
 		if err == nil {
-			_, err = conn.PgConn().Exec(ctx, trySQL).ReadAll()
+			_, err = conn.PgConn().Exec(ctx, testWriteSQL).ReadAll()
 		}
-		m.noteTry(ctx, err)
+		m.recordTestWrite(ctx, err)
 		if err != nil {
 			drop()
 		}
 	}
 }
 
-func (m *monitor) openTry(ctx context.Context) (*pgx.Conn, error) {
+func (m *monitor) openTestSession(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := m.dialer.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	_, err = conn.Exec(ctx, tryTableSQL)
+	_, err = conn.Exec(ctx, testTableSQL)
 	return conn, err
 }
 
-// noteTry notes how a write ended. That nobody could be asked is for others to find.
-func (m *monitor) noteTry(ctx context.Context, err error) {
-	before := m.publisher.vitals.refusals.now()
+// recordTestWrite records the result of a test write. It ignores connection errors, which other checks detect.
+func (m *monitor) recordTestWrite(ctx context.Context, err error) {
+	before := m.publisher.health.refusals.current()
 	refusal, refused := refusalOf(err)
 	switch {
 	case refused:
-		m.publisher.vitals.refusals.note(refusal)
+		m.publisher.health.refusals.record(refusal)
 		if before == nil {
 			m.log.WarnContext(ctx, "PostgreSQL refuses writes", "error", err)
 		}
 	case err == nil && before != nil:
-		m.publisher.vitals.refusals.end()
+		m.publisher.health.refusals.reset()
 		m.log.InfoContext(ctx, "PostgreSQL takes writes again", "refused_for", before.For)
 	}
-	m.publisher.metrics.refused.Set(gauge(m.publisher.vitals.refusals.now() != nil))
+	m.publisher.metrics.refused.Set(boolToFloat(m.publisher.health.refusals.current() != nil))
 }
 
-// refusalOf returns what err says that PostgreSQL would say to every write.
+// refusalOf converts err to a Refusal, and reports whether the error is of a kind that would affect every write.
 func refusalOf(err error) (pgcluster.Refusal, bool) {
 	answer, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		return pgcluster.Refusal{}, false
 	}
 	r := pgcluster.Refusal{Error: answer.Message}
-	// A read-only filesystem counts as a lack of privilege, and an exceeded quota as an
-	// internal error.
+	// PostgreSQL reports a read-only filesystem as insufficient privilege, and an exceeded quota as an internal error.
 	r.Disk = answer.Code == pgerrcode.DiskFull || pgerrcode.IsSystemError(answer.Code) ||
 		answer.Code == pgerrcode.InsufficientPrivilege || strings.HasPrefix(answer.Message, "could not extend file")
 	return r, r.Disk || pgerrcode.IsInternalError(answer.Code) || pgerrcode.IsProgramLimitExceeded(answer.Code)

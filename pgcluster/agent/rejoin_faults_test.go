@@ -186,9 +186,9 @@ func TestAgent_F28_WALMissingForARewind(t *testing.T) {
 	}
 }
 
-// TestAgent_tellsWhereTheWALOfACrashEnds has an old primary that was killed, so that its
+// TestAgent_findsEndOfWALAfterCrash has an old primary that was killed, so that its
 // control file does not say where its WAL ends.
-func TestAgent_tellsWhereTheWALOfACrashEnds(t *testing.T) {
+func TestAgent_findsEndOfWALAfterCrash(t *testing.T) {
 	t.Parallel()
 	nodes := newNodesWith(t, 2, func(o *agent.Options) { o.Settings["wal_keep_size"] = "128MB" })
 	initialize(nodes, false)

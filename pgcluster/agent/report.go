@@ -10,32 +10,32 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// vitals are what the loops of monitor have found out.
-type vitals struct {
-	connects stall     // of new connections
-	beats    flushes   // of a primary's heartbeats to its disk
-	streamed flushes   // of what a standby receives to its disk
-	reads    diskReads // of the disk of the data
-	refusals refusals  // of writes
+// health holds the results of the background health checks.
+type health struct {
+	connects   stallTimer     // new connections
+	heartbeats flushTracker   // flushes of a primary's heartbeats
+	streamed   flushTracker   // flushes of the WAL that a standby receives
+	reads      diskReads      // reads from the data disk
+	refusals   refusalTracker // rejected writes
 }
 
-// publisher keeps the node's report, and tells of each change.
+// publisher holds the node's report, and notifies waiters of each change.
 type publisher struct {
-	vitals  vitals
+	health  health
 	metrics *metrics
-	kick    chan struct{} // probe now
+	kick    chan struct{} // requests an immediate probe
 
-	mu      sync.Mutex // before that of postmaster
-	report  pgcluster.Report
-	probed  time.Time     // when the server last answered; before that, when it came
-	tried   time.Time     // when probe last asked it
-	stirred time.Time     // when there last was news, or a reason to expect some
-	changed chan struct{} // closed when report.Seq grows
+	mu           sync.Mutex // acquired before the postmaster's mutex
+	report       pgcluster.Report
+	lastResponse time.Time     // when the server last responded or, before its first response, was started or found
+	lastProbe    time.Time     // when the last probe began
+	lastActivity time.Time     // when the report last changed, or a change was last expected
+	changed      chan struct{} // closed when report.Seq grows
 }
 
 func newPublisher(node pgcluster.NodeID, m *metrics) *publisher {
 	return &publisher{
-		metrics: m, kick: make(chan struct{}, 1), changed: make(chan struct{}), probed: time.Now(),
+		metrics: m, kick: make(chan struct{}, 1), changed: make(chan struct{}), lastResponse: time.Now(),
 		report: pgcluster.Report{Node: node, Process: pgcluster.ProcessStarting, Role: pgcluster.RoleNone},
 	}
 }
@@ -50,37 +50,37 @@ func (p *publisher) Report() pgcluster.Report {
 	return p.snapshot()
 }
 
-// snapshot returns the report with its ages brought up to now. p.mu is held.
+// snapshot returns the report with its durations updated to the current time. The caller must hold p.mu.
 func (p *publisher) snapshot() pgcluster.Report {
 	r := p.report
 	r.Wall = time.Now()
 	if r.Receiver.Streaming {
-		r.Receiver.HeardAgo += time.Since(p.probed)
+		r.Receiver.HeardAgo += time.Since(p.lastResponse)
 	}
 	if !r.Down() {
-		r.AnsweredAgo = time.Since(p.probed)
-		r.ConnectStalled = p.vitals.connects.lasts()
-		r.WriteStalled = max(p.vitals.beats.lasts(), p.vitals.streamed.lasts())
-		r.DataStalled = p.vitals.reads.deadFor()
+		r.AnsweredAgo = time.Since(p.lastResponse)
+		r.ConnectStalled = p.health.connects.stalledFor()
+		r.WriteStalled = max(p.health.heartbeats.stalledFor(), p.health.streamed.stalledFor())
+		r.DataStalled = p.health.reads.stalledFor()
 	}
-	r.WriteRefused = p.vitals.refusals.now()
+	r.WriteRefused = p.health.refusals.current()
 	return r
 }
 
-// Changed returns a report whose Seq is above after, as soon as there is one, or
-// the latest report when ctx ends. The caller waits for news: the server is looked
-// at at once unless that was done a moment ago, or it rests and the caller has time.
+// Changed waits for a report whose Seq is above after, and returns it. When ctx ends, it returns the latest report.
+// Changed also triggers an immediate probe, unless a probe has just run, or the server is idle and the deadline of ctx
+// leaves time for the next regular probe.
 func (a *Agent) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	return a.publisher.Changed(ctx, after)
 }
 
 func (p *publisher) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	until, bounded := ctx.Deadline()
-	patient := bounded && time.Until(until) > restingInterval
+	canWait := bounded && time.Until(until) > idleProbeInterval
 	for {
 		p.mu.Lock()
 		r, changed := p.snapshot(), p.changed
-		if time.Since(p.tried) >= askedInterval && (!patient || !p.resting()) {
+		if time.Since(p.lastProbe) >= minProbeInterval && (!canWait || !p.isIdle()) {
 			p.probeNow()
 		}
 		p.mu.Unlock()
@@ -95,7 +95,7 @@ func (p *publisher) Changed(ctx context.Context, after uint64) pgcluster.Report 
 	}
 }
 
-// await waits for a report that check accepts or fails.
+// await waits until check returns true or an error for the current report.
 func (p *publisher) await(ctx context.Context, check func(pgcluster.Report) (bool, error)) error {
 	r := p.Report()
 	for {
@@ -104,7 +104,7 @@ func (p *publisher) await(ctx context.Context, check func(pgcluster.Report) (boo
 			return err
 		}
 		p.mu.Lock()
-		p.stirred = time.Now()
+		p.lastActivity = time.Now()
 		p.mu.Unlock()
 		r = p.Changed(ctx, r.Seq)
 		if ctx.Err() != nil {
@@ -113,7 +113,7 @@ func (p *publisher) await(ctx context.Context, check func(pgcluster.Report) (boo
 	}
 }
 
-// publish changes the report and wakes those that wait for a change.
+// publish modifies the report and wakes the callers that wait for a change.
 func (p *publisher) publish(change func(*pgcluster.Report)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,9 +123,9 @@ func (p *publisher) publish(change func(*pgcluster.Report)) {
 func (p *publisher) publishLocked(change func(*pgcluster.Report)) {
 	next := p.report
 	change(&next)
-	if !reflect.DeepEqual(steady(p.report), steady(next)) {
+	if !reflect.DeepEqual(withoutVolatile(p.report), withoutVolatile(next)) {
 		next.Seq++
-		p.stirred = time.Now()
+		p.lastActivity = time.Now()
 		close(p.changed)
 		p.changed = make(chan struct{})
 	}
@@ -133,8 +133,8 @@ func (p *publisher) publishLocked(change func(*pgcluster.Report)) {
 	p.metrics.observe(next)
 }
 
-// steady returns r without what changes all the time: positions, lags and ages.
-func steady(r pgcluster.Report) pgcluster.Report {
+// withoutVolatile returns r without the fields that change constantly, such as positions, lags and ages.
+func withoutVolatile(r pgcluster.Report) pgcluster.Report {
 	r.Position.LSN = 0
 	r.Replayed = 0
 	r.Receiver.HeardAgo = 0
@@ -147,8 +147,8 @@ func steady(r pgcluster.Report) pgcluster.Report {
 	return r
 }
 
-// step tells people what the agent is doing.
-func (p *publisher) step(what string) {
+// setStep publishes a description of the current step of the order, for operators.
+func (p *publisher) setStep(what string) {
 	p.publish(func(r *pgcluster.Report) {
 		r.Order.Step = what
 		r.Order.Done = false
@@ -162,9 +162,8 @@ func (p *publisher) probeNow() {
 	}
 }
 
-// report copies what the state says into r. Barrier and Open are claims about a
-// living server.
-func (s saved) report(r *pgcluster.Report) {
+// fillReport copies the saved state into r. Barrier and Open are meaningful only while the server runs.
+func (s savedState) fillReport(r *pgcluster.Report) {
 	r.Pledged = s.Pledged
 	r.Led = s.Led
 	r.Followed = s.Followed
@@ -174,8 +173,8 @@ func (s saved) report(r *pgcluster.Report) {
 	r.Restarted, r.Cloned = s.Restarted, s.Cloned
 	r.Upgrade.Last = max(s.Generation.ID, s.Prepared)
 	r.Receiver.Upstream = s.Settings.Upstream
-	r.CopiedSlots = slices.Concat(s.good(), s.feeds().Synced)
-	r.FailoverSlots, r.OwnSlots = s.feeds().Failover, s.feeds().Own
+	r.CopiedSlots = slices.Concat(s.validCopies(), s.logicalSlotState().Synced)
+	r.FailoverSlots, r.OwnSlots = s.logicalSlotState().Failover, s.logicalSlotState().Own
 	if s.Settings.Upstream == "" {
 		r.CopiedSlots, r.UncopiedSlots = nil, nil
 	}

@@ -14,70 +14,73 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// mostReserve is what a server needs that is stopped and started again as a standby: a few
-// files of WAL.
-const mostReserve = 64 << 20
+// maxReserve is the largest size of the reserve file. It covers the few WAL files that a server needs to stop and
+// restart as a standby.
+const maxReserve = 64 << 20
 
 const reserveName = "pgsql_tmp.reserve"
 
-// reserve is a file that takes room on the disk of the data until PostgreSQL has none. Where
-// the data is on a filesystem of its own, it is in there, by a name that copies leave out:
-// pg_rewind does so only below the top.
-func (sg *storage) reserve() string {
-	if device(sg.paths.data) != device(sg.paths.pg) {
+// reservePath returns the path of the reserve file, which holds space on the data disk until PostgreSQL runs out. If
+// the data directory is on a separate filesystem, the file is inside that directory, with a name that backups and
+// clones skip. It is in base/, because pg_rewind skips such names only in subdirectories.
+func (sg *storage) reservePath() string {
+	if deviceOf(sg.paths.data) != deviceOf(sg.paths.pg) {
 		return filepath.Join(sg.paths.data, "base", reserveName)
 	}
 	return filepath.Join(sg.paths.pg, "reserve")
 }
 
-// lowerReserve moves a reserve to its place from the top of the data, where earlier versions had it.
-func (sg *storage) lowerReserve() {
+// migrateReserve moves the reserve file from the top of the data directory, where earlier releases kept it.
+func (sg *storage) migrateReserve() {
 	if top := filepath.Join(sg.paths.data, reserveName); exists(top) {
-		_ = sg.owner.Rename(top, sg.reserve()) // else at the next look
+		_ = sg.owner.Rename(top, sg.reservePath()) // retried at the next check
 	}
 }
 
-// freeReserve gives the room of the reserve to PostgreSQL.
+// freeReserve deletes the reserve file, so that PostgreSQL can use its space.
 func (sg *storage) freeReserve(ctx context.Context) {
-	err := sg.owner.Remove(sg.reserve())
+	err := sg.owner.Remove(sg.reservePath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		sg.log.WarnContext(ctx, "reserve not removed", "error", err)
 	default:
-		sg.log.InfoContext(ctx, "removed the reserve: the disk is full", "file", sg.reserve())
+		sg.log.InfoContext(ctx, "removed the reserve: the disk is full", "file", sg.reservePath())
 	}
 }
 
-// makeRoomFor sees that o can be carried out where writes are refused: it takes room to stop
-// in order, and to follow.
-func (sg *storage) makeRoomFor(ctx context.Context, o pgcluster.Order) {
-	if no := sg.publisher.vitals.refusals.now(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
+// freeReserveFor frees the reserve before a stop or recruit order if the disk rejects writes. A clean shutdown and
+// rejoining as a standby both need disk space.
+func (sg *storage) freeReserveFor(ctx context.Context, o pgcluster.Order) {
+	if no := sg.publisher.health.refusals.current(); no != nil && no.Disk && (o.Kind == pgcluster.OrderStop || o.Kind == pgcluster.OrderRecruit) {
 		sg.freeReserve(ctx)
 	}
 }
 
-// keepReserve makes the reserve once there is room, and anew after writes were refused: that
-// it can be made shows that the node could take them. A primary that is open finds that out
-// by itself.
-func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) error {
-	sg.lowerReserve()
-	r, refused := sg.publisher.Report(), sg.publisher.vitals.refusals.now() != nil
+// ensureReserve creates the reserve file once there is enough space. After rejected writes it recreates the file, and
+// success shows that the disk accepts writes again. A primary detects that with its test writes instead.
+func (sg *storage) ensureReserve(ctx context.Context, disks []pgcluster.Disk) error {
+	sg.migrateReserve()
+	r, refused := sg.publisher.Report(), sg.publisher.health.refusals.current() != nil
 	disk, ok := dataDisk(disks)
-	if !ok || !r.Running() || refused && r.Role == pgcluster.RolePrimary || !refused && exists(sg.reserve()) {
+	if !ok || !r.Running() {
 		return nil
 	}
-	size := min(mostReserve, disk.Total/16)
+	refusingPrimary := refused && r.Role == pgcluster.RolePrimary
+	if refusingPrimary || !refused && exists(sg.reservePath()) {
+		return nil
+	}
+	size := min(maxReserve, disk.Total/16)
 	after := disk
 	after.Free -= min(size, after.Free)
 	if after.Scarce() {
 		return nil
 	}
 	if err := sg.makeReserve(int64(size)); err != nil {
-		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, sg.owner.Remove(sg.reserve())))
+		return fmt.Errorf("make a reserve on the disk: %w", errors.Join(err, sg.owner.Remove(sg.reservePath())))
 	}
 	if refused {
-		sg.publisher.vitals.refusals.end()
+		sg.publisher.health.refusals.reset()
 		sg.publisher.metrics.refused.Set(0)
 		sg.log.InfoContext(ctx, "the disk takes writes again")
 	}
@@ -85,17 +88,17 @@ func (sg *storage) keepReserve(ctx context.Context, disks []pgcluster.Disk) erro
 }
 
 func (sg *storage) makeReserve(size int64) error {
-	err := sg.owner.Create(sg.reserve(), []byte("Made by xpd: it removes this file when the disk is full.\n"))
+	err := sg.owner.Create(sg.reservePath(), []byte("Made by xpd: it removes this file when the disk is full.\n"))
 	if err != nil {
 		return err
 	}
-	f, err := sg.owner.OpenFile(sg.reserve(), os.O_WRONLY|syscall.O_NOFOLLOW, 0)
+	f, err := sg.owner.OpenFile(sg.reservePath(), os.O_WRONLY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}
 	err = unix.Fallocate(int(f.Fd()), 0, 0, size)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		err = nil // such a filesystem promises room to no file
+		err = nil // this filesystem cannot preallocate space
 	}
 	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -10,10 +10,10 @@ import (
 
 var errRestartPrimary = errors.New("this node is no standby: a primary is restarted by a change of primary only")
 
-// restart stops a standby and starts it as it was, once for each restart's number. It
-// returns once the standby streams again.
+// restart restarts a standby with the same upstream, once for each restart number. It returns once the standby streams
+// again.
 func (j *joiner) restart(ctx context.Context, o pgcluster.Order) error {
-	leads, err := j.leads(ctx)
+	leads, err := j.isOrMayBePrimary(ctx)
 	if err != nil {
 		return err
 	}
@@ -21,30 +21,29 @@ func (j *joiner) restart(ctx context.Context, o pgcluster.Order) error {
 		return errRestartPrimary
 	}
 	if j.postmaster.Server() != nil && j.state.get().Restarted != o.Restart {
-		j.publisher.step("stopping to restart")
-		if err := j.server.stop(ctx, fastStop); err != nil {
+		j.publisher.setStep("stopping to restart")
+		if err := j.server.stop(ctx, fastStopTimeout); err != nil {
 			return err
 		}
 	}
-	j.publisher.step("starting again")
+	j.publisher.setStep("starting again")
 	if err := j.server.start(ctx); err != nil {
 		return err
 	}
-	s, err := j.state.save(func(s *saved) { s.Restarted = o.Restart })
+	s, err := j.state.save(func(s *savedState) { s.Restarted = o.Restart })
 	if err != nil || s.Settings.Upstream == "" {
 		return err
 	}
-	j.publisher.step("waiting to stream from " + string(s.Settings.Upstream))
+	j.publisher.setStep("waiting to stream from " + string(s.Settings.Upstream))
 	bounded, cancel := context.WithTimeout(ctx, slots.Timeout)
 	defer cancel()
 	return j.awaitStreaming(bounded, s.Settings.Upstream, s.Settings.Stream)
 }
 
-// leads reports whether the node is a primary, may become one at any moment, or would
-// start as one.
-func (j *joiner) leads(ctx context.Context) (bool, error) {
+// isOrMayBePrimary reports whether the node is a primary, is being promoted, or would start as a primary.
+func (j *joiner) isOrMayBePrimary(ctx context.Context) (bool, error) {
 	if j.postmaster.Server() != nil {
-		return j.server.mayLead(ctx)
+		return j.server.mayBePrimary(ctx)
 	}
 	d, err := j.storage.inspect(ctx)
 	if err == nil && d.role == pgcluster.RoleNone {

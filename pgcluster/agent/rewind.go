@@ -11,23 +11,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// rewind makes a data directory that went its own way a beginning of the
-// upstream's, after saving the WAL that this drops. If that cannot be done, it
-// clones.
+// rewind saves the diverged WAL, and runs pg_rewind so that the data directory can follow the upstream. If the rewind
+// fails, it clones instead.
 //
-// While pg_rewind works, the data directory is neither what it was nor what it will
-// be, and pg_rewind cannot go on with what it has begun; the marker says so.
+// The data directory is inconsistent while pg_rewind runs, and an interrupted rewind cannot be resumed. A marker file
+// records that state.
 func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
-	j.publisher.step("rewinding to " + string(o.Upstream))
+	j.publisher.setStep("rewinding to " + string(o.Upstream))
 	if err := j.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	if err := j.postmaster.RemoveLocks(); err != nil { // pg_rewind lets PostgreSQL recover first
+	if err := j.postmaster.RemoveLocks(); err != nil { // pg_rewind first runs crash recovery
 		return fmt.Errorf("begin rewind: %w", err)
 	}
 	standby := exists(j.paths.standbySignal())
-	// pg_rewind believes the control file, which names the new timeline only after
-	// a checkpoint.
+	// pg_rewind reads the upstream's control file, which shows the new timeline only after a checkpoint.
 	if err := j.checkpointOn(ctx, o.Upstream); err != nil {
 		return err
 	}
@@ -41,15 +39,15 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	if err := j.conf.write(); err != nil {
 		return err
 	}
-	m, _ := j.roster.member(o.Upstream) // checkOrder made sure
+	m, _ := j.members.member(o.Upstream) // checkOrder has verified the member
 	source := j.choices.Node().ToolSource(m, "xpd-rewind", AdminRole)
-	source["dbname"] = j.dialer.maintenanceDB() // where the checkpoint was
+	source["dbname"] = j.dialer.maintenanceDB() // the database that accepted the checkpoint's connection
 	err := j.tools.runTool(ctx, j.secrets.Admin, "pg_rewind", "--target-pgdata="+j.paths.data,
 		"--source-server="+pgconf.Conninfo(source), "--config-file="+j.paths.conf.Config())
 	if ctx.Err() != nil {
 		return err
 	}
-	if err != nil && untouched(err) {
+	if err != nil && isRewindConnectError(err) {
 		return errors.Join(err, j.data.Mend())
 	}
 	if err != nil {
@@ -57,7 +55,7 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 		return j.clone(ctx, o)
 	}
 	if err := j.awaitEpoch(ctx, o); err != nil {
-		return err // the marker stays: what was copied is good for nothing
+		return err // the marker stays, because the copied data is unusable
 	}
 	if standby {
 		if err := j.wal.DropTorn(o.Lineage); err != nil {
@@ -74,18 +72,18 @@ func (j *joiner) rewind(ctx context.Context, o pgcluster.Order) error {
 	return j.startAttached(ctx, o)
 }
 
-// errPassed is the end of the epoch that was read in.
-var errPassed = errors.New("not the primary of its epoch any more")
+// errEpochPassed means that the upstream is no longer the primary of the order's epoch.
+var errEpochPassed = errors.New("not the primary of its epoch any more")
 
-// awaitEpoch is checkEpoch, repeated while the upstream does not say: a rewind that is
-// complete is not thrown away because one connection fails.
+// awaitEpoch retries checkEpoch until the upstream gives a definite result, so that one failed connection does not
+// waste a completed rewind.
 func (j *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
 	for {
 		err := j.checkEpoch(ctx, o)
-		if err == nil || errors.Is(err, errPassed) {
+		if err == nil || errors.Is(err, errEpochPassed) {
 			return err
 		}
-		j.publisher.step("rewound, waiting to hear that this is still the primary's epoch: " + err.Error())
+		j.publisher.setStep("rewound, waiting to hear that this is still the primary's epoch: " + err.Error())
 		select {
 		case <-ctx.Done():
 			return err
@@ -94,10 +92,9 @@ func (j *joiner) awaitEpoch(ctx context.Context, o pgcluster.Order) error {
 	}
 }
 
-// checkEpoch makes sure that all that was read from the upstream so far was written
-// in the order's epoch, or before. Its primary may have lost the role and have got it
-// back in a later epoch, which need never open: the timeline of that one may have the
-// number of another. Only an epoch's own primary has its slots.
+// checkEpoch verifies that everything read from the upstream so far was written in the order's epoch or earlier. The
+// upstream may have lost the primary role and regained it in a later epoch. That epoch may never open, and its timeline
+// number may collide with another. The check relies on the fact that only an epoch's primary has that epoch's slots.
 func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
@@ -113,14 +110,14 @@ func (j *joiner) checkEpoch(ctx context.Context, o pgcluster.Order) error {
 		return fmt.Errorf("look at the slots of %s: %w", o.Upstream, err)
 	}
 	if !has || recovering {
-		return fmt.Errorf("%s, epoch %d: %w", o.Upstream, o.Stamp.Epoch, errPassed)
+		return fmt.Errorf("%s, epoch %d: %w", o.Upstream, o.Stamp.Epoch, errEpochPassed)
 	}
 	return nil
 }
 
-// untouched reports whether pg_rewind failed before it changed anything: libpq begins
-// a message in these ways only if it could not connect, which is the first thing to do.
-func untouched(err error) bool {
+// isRewindConnectError reports whether pg_rewind failed to connect, which happens before it modifies any data. libpq
+// uses these message prefixes only for connection failures.
+func isRewindConnectError(err error) bool {
 	text := err.Error()
 	return strings.Contains(text, "error: connection to server ") || strings.Contains(text, "error: could not translate host name ")
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // What the real program says when it gets no connection is no reason for a clone.
-func TestUntouched(t *testing.T) {
+func TestIsRewindConnectError(t *testing.T) {
 	t.Parallel()
 	cred, err := pgtest.Credential()
 	if err != nil {
@@ -25,7 +25,7 @@ func TestUntouched(t *testing.T) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pg_rewind"), "--target-pgdata=/usr", source)
 		cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"LC_ALL=C"}, &syscall.SysProcAttr{Credential: cred}
 		out, _ := cmd.CombinedOutput()
-		if got := untouched(errors.New(lastLines(string(out)))); got != want {
+		if got := isRewindConnectError(errors.New(lastLines(string(out)))); got != want {
 			t.Errorf("untouched(%q) = %v, want %v", out, got, want)
 		}
 	}

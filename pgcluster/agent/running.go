@@ -9,9 +9,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// What a server runs with that is not its default, less what only the agent may set: that
-// differs from node to node, and nobody is to change it. pg_settings leaves out those that no
-// library has defined.
+// runningSQL lists the server's non-default settings. It excludes agent-owned settings, which differ between nodes and
+// which operators cannot change. The UNION adds custom settings that no library defines, which pg_settings omits.
 const runningSQL = `
 WITH written AS (
 	SELECT DISTINCT ON (lower(name)) lower(name) AS name, setting, sourcefile FROM pg_file_settings ORDER BY lower(name), seqno DESC
@@ -24,8 +23,8 @@ UNION ALL SELECT name, coalesce(current_setting(name, true), ''), setting, sourc
 WHERE name LIKE '%.%' AND name NOT IN (SELECT lower(name) FROM pg_settings)
 ORDER BY name`
 
-// RunningSettings returns the settings that this node's PostgreSQL does not have by
-// default, sorted by their names, but for those that only the agent changes.
+// RunningSettings returns the non-default settings of this node's PostgreSQL server, sorted by name. It excludes
+// agent-owned settings.
 func (a *Agent) RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting, error) {
 	conn, err := a.dialer.connect(ctx)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// slotKeeper keeps a standby's replication slots up to date, and its copies of the primary's logical slots.
-type slotKeeper struct {
+// slotManager maintains a standby's physical replication slots, and its copies of the primary's logical slots.
+type slotManager struct {
 	paths     paths
 	state     *stateFile
 	publisher *publisher
@@ -26,14 +26,13 @@ type slotKeeper struct {
 	slots     *slots.Slots
 	log       *slog.Logger
 
-	local, upstream lastingSession // of retain
+	local, upstream persistentSession // used only by run
 }
 
-// serve lets standbys stream from this node on the orders of epoch, and of no
-// other: it makes the epoch's slots, ends every other one and what streams
-// through it, and only then lets replication log in. It may be repeated, and
-// mends what has changed since.
-func (l *leader) serve(ctx context.Context, epoch uint64) error {
+// allowStreaming lets standbys stream from this node under orders of the given epoch only. It creates the epoch's
+// slots, drops the slots of other epochs and terminates their walsenders, and only then allows replication logins. It
+// is idempotent, and repairs later changes.
+func (l *leader) allowStreaming(ctx context.Context, epoch uint64) error {
 	if err := l.prepareSlots(ctx, epoch); err != nil {
 		return err
 	}
@@ -44,7 +43,7 @@ func (l *leader) serve(ctx context.Context, epoch uint64) error {
 }
 
 func (l *leader) prepareSlots(ctx context.Context, epoch uint64) error {
-	conn, err := l.work.admin(ctx)
+	conn, err := l.work.connection(ctx)
 	if err != nil {
 		return err
 	}
@@ -53,12 +52,13 @@ func (l *leader) prepareSlots(ctx context.Context, epoch uint64) error {
 
 const retainInterval = 3 * time.Second
 
-// retain keeps on a standby, until ctx ends, the WAL that other members have not
-// got yet by what the primary knows of them, and copies of the primary's logical slots.
-// PostgreSQL bounds the WAL by max_slot_wal_keep_size. The slots that keep it are those of
-// the epoch after the standby's: should it be promoted, they are there, and clients wait for
-// none to be made. Until then nobody streams through them: nobody may replicate from a standby.
-func (k *slotKeeper) retain(ctx context.Context) {
+// run maintains the slots until ctx ends. On a standby, it retains the WAL that other members still lack according to
+// the primary, up to max_slot_wal_keep_size, and it updates the copies of the primary's logical slots.
+//
+// The slots that retain the WAL are named for the next epoch. If the standby is promoted, they already exist, so
+// clients do not wait for their creation. Until then they have no consumers, because replication from a standby is not
+// allowed.
+func (k *slotManager) run(ctx context.Context) {
 	defer k.local.close(ctx)
 	defer k.upstream.close(ctx)
 	last := ""
@@ -68,7 +68,7 @@ func (k *slotKeeper) retain(ctx context.Context) {
 			return
 		case <-time.After(retainInterval):
 		}
-		err := k.keepUp(ctx)
+		err := k.syncSlots(ctx)
 		text := ""
 		if err != nil && ctx.Err() == nil {
 			text = err.Error()
@@ -80,17 +80,17 @@ func (k *slotKeeper) retain(ctx context.Context) {
 	}
 }
 
-func (k *slotKeeper) keepUp(ctx context.Context) error {
-	if !k.orders.retains() {
+func (k *slotManager) syncSlots(ctx context.Context) error {
+	if !k.orders.isOrderedStandby() {
 		k.upstream.close(ctx)
 	}
-	if k.orders.leadsByOrder() && k.publisher.Report().Running() {
-		return k.serveFeeds(ctx)
+	if k.orders.isOrderedPrimary() && k.publisher.Report().Running() {
+		return k.configureForLogicalSlots(ctx)
 	}
-	if !k.orders.retains() {
+	if !k.orders.isOrderedStandby() {
 		return nil
 	}
-	for _, step := range []func(context.Context) error{k.retainOnce, k.recycleWAL, k.copyOnce, k.serveFeeds} {
+	for _, step := range []func(context.Context) error{k.retainWAL, k.recycleWAL, k.syncCopies, k.configureForLogicalSlots} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -98,11 +98,11 @@ func (k *slotKeeper) keepUp(ctx context.Context) error {
 	return nil
 }
 
-func (k *slotKeeper) retainOnce(ctx context.Context) error {
+func (k *slotManager) retainWAL(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*slots.Timeout)
 	defer cancel()
 	s := k.state.get().Settings
-	err := k.local.ask(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
+	err := k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
 		if err := k.slots.Retain(ctx, conn, s.Stream+1); err != nil || k.choices.Node().CopiesSlots() {
 			return err
 		}
@@ -112,20 +112,20 @@ func (k *slotKeeper) retainOnce(ctx context.Context) error {
 		return err
 	}
 	var on slots.Progress
-	err = k.upstream.ask(ctx, k.dialer, s.Upstream, func(ctx context.Context, primary *pgx.Conn) (err error) {
+	err = k.upstream.run(ctx, k.dialer, s.Upstream, func(ctx context.Context, primary *pgx.Conn) (err error) {
 		on, err = slots.ReadProgress(ctx, primary, s.Stream)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return k.local.ask(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
+	return k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error {
 		return k.slots.Release(ctx, conn, s.Stream+1, on, k.publisher.Report().Replayed)
 	})
 }
 
-// askMember runs a question on a connection to another member.
-func (d *dialer) askMember(ctx context.Context, id pgcluster.NodeID, question func(context.Context, *pgx.Conn) error) error {
+// withMember calls fn with a new connection to another member.
+func (d *dialer) withMember(ctx context.Context, id pgcluster.NodeID, fn func(context.Context, *pgx.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 	defer cancel()
 	conn, err := d.connectTo(ctx, id)
@@ -133,25 +133,25 @@ func (d *dialer) askMember(ctx context.Context, id pgcluster.NodeID, question fu
 		return err
 	}
 	defer closeConn(ctx, conn)
-	if err := question(ctx, conn); err != nil {
+	if err := fn(ctx, conn); err != nil {
 		return fmt.Errorf("on %s: %w", id, err)
 	}
 	return nil
 }
 
-// askLocal runs a question on a connection of its own to the local server.
-func (d *dialer) askLocal(ctx context.Context, question func(context.Context, *pgx.Conn) error) error {
+// withLocal calls fn with a new connection to the local server.
+func (d *dialer) withLocal(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
 	conn, err := d.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer closeConn(ctx, conn)
-	return question(ctx, conn)
+	return fn(ctx, conn)
 }
 
-// within runs do on a connection of its own to a database of the local server.
-func (d *dialer) within(ctx context.Context, database string, do func(*pgx.Conn) error) error {
-	conn, err := d.in("")(ctx, database)
+// withDatabase calls do with a new connection to a database of the local server.
+func (d *dialer) withDatabase(ctx context.Context, database string, do func(*pgx.Conn) error) error {
+	conn, err := d.connector("")(ctx, database)
 	if err != nil {
 		return fmt.Errorf("connect to the local PostgreSQL: %w", err)
 	}
@@ -159,10 +159,11 @@ func (d *dialer) within(ctx context.Context, database string, do func(*pgx.Conn)
 	return do(conn)
 }
 
-// askPrimary runs a question on the primary that this node follows, or that it is.
-func (k *slotKeeper) askPrimary(ctx context.Context, question func(context.Context, *pgx.Conn) error) error {
+// withPrimary calls fn with a new connection to this node's upstream, or to the local server if the node has no
+// upstream.
+func (k *slotManager) withPrimary(ctx context.Context, fn func(context.Context, *pgx.Conn) error) error {
 	if up := k.state.get().Settings.Upstream; up != "" {
-		return k.dialer.askMember(ctx, up, question)
+		return k.dialer.withMember(ctx, up, fn)
 	}
-	return k.dialer.askLocal(ctx, question)
+	return k.dialer.withLocal(ctx, fn)
 }

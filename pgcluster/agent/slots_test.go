@@ -178,9 +178,9 @@ func TestAgent_F41_aStandbyAwayThroughAFailover(t *testing.T) {
 	}
 }
 
-// TestAgent_restingReleasesWAL has a standby on a host that people work on, and that
+// TestAgent_releasesWALUnderRestOrder has a standby on a host that people work on, and that
 // streams on: its slots let go of what the others have.
-func TestAgent_restingReleasesWAL(t *testing.T) {
+func TestAgent_releasesWALUnderRestOrder(t *testing.T) {
 	t.Parallel()
 	nodes := initialized(t, 3, false)
 	n1, n2 := nodes[0], nodes[1]

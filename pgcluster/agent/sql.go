@@ -27,30 +27,31 @@ const (
 // dialer opens the agent's own connections, to its server and to those of other members. It is
 // safe for concurrent use.
 type dialer struct {
-	sockets  string // folder of the server's socket
-	port     int    // that the socket is named after
-	password string // of AdminRole
-	tls      *certs.Store
-	known    func(pgcluster.NodeID) (pgcluster.Member, bool)
-	version  func() pgcluster.Version // of the local server
-	refused  atomic.Uint32            // maintenance databases that did not let the agent in
+	sockets    string // the directory of the server's socket
+	port       int    // the port number in the socket's name
+	password   string // the password of AdminRole
+	tls        *certs.Store
+	findMember func(pgcluster.NodeID) (pgcluster.Member, bool)
+	version    func() pgcluster.Version // returns the local server's version
+	refused    atomic.Uint32            // counts rejections by maintenance databases, to select the next database
 }
 
-// config ignores the environment: PGHOST and its like are meant for people.
+// config returns the base connection configuration. It ignores PGHOST and similar environment variables, which are
+// meant for interactive use.
 func (d *dialer) config(host string, port int) (*pgx.ConnConfig, error) {
 	c, err := pgx.ParseConfig("sslmode=disable target_session_attrs=any")
 	if err != nil {
 		return nil, err
 	}
-	c.Host, c.Port, c.Fallbacks = host, uint16(port), nil //nolint:gosec // a port
+	c.Host, c.Port, c.Fallbacks = host, uint16(port), nil //nolint:gosec // a port number fits in uint16
 	c.User, c.Password, c.Database = AdminRole, "", d.maintenanceDB()
 	c.ConnectTimeout = connectTimeout
 	c.RuntimeParams = pgcluster.AdminSessionSettings("xpd_agent")
 	return c, nil
 }
 
-// localConfig is for the superuser over the local socket. Its commits wait for
-// the local disk only: nothing that the agent does may hang on a standby.
+// localConfig returns the configuration for a superuser connection over the local socket. Its commits wait only for the
+// local disk, because the agent must never block on a standby.
 func (d *dialer) localConfig() (*pgx.ConnConfig, error) {
 	c, err := d.config(d.sockets, d.port)
 	if err != nil {
@@ -74,9 +75,9 @@ func (d *dialer) connect(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-// memberConfig is for the superuser on a member's port.
+// memberConfig returns the configuration for a superuser connection to a member over TCP.
 func (d *dialer) memberConfig(id pgcluster.NodeID) (*pgx.ConnConfig, error) {
-	m, ok := d.known(id)
+	m, ok := d.findMember(id)
 	if !ok {
 		return nil, fmt.Errorf("node %q is not among the members", id)
 	}
@@ -93,9 +94,9 @@ func (d *dialer) memberConfig(id pgcluster.NodeID) (*pgx.ConnConfig, error) {
 	return c, nil
 }
 
-// in returns what opens the superuser's connections to databases of a member, or of the local
-// server if there is no id.
-func (d *dialer) in(id pgcluster.NodeID) func(ctx context.Context, database string) (*pgx.Conn, error) {
+// connector returns a function that opens superuser connections to the databases of member id, or of the local server
+// if id is empty.
+func (d *dialer) connector(id pgcluster.NodeID) func(ctx context.Context, database string) (*pgx.Conn, error) {
 	return func(ctx context.Context, database string) (*pgx.Conn, error) {
 		c, err := d.localConfig()
 		if id != "" {
@@ -116,7 +117,7 @@ func (d *dialer) connectTo(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn,
 		return nil, err
 	}
 	conn, err := d.dial(ctx, c)
-	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == pgerrcode.UndefinedObject { // an older version, which is to be found out
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == pgerrcode.UndefinedObject { // an older version rejects newer settings, and callers need a connection to detect that version
 		c.RuntimeParams = pgcluster.AdminSessionSettings("xpd_agent")
 		conn, err = d.dial(ctx, c)
 	}
@@ -126,11 +127,11 @@ func (d *dialer) connectTo(ctx context.Context, id pgcluster.NodeID) (*pgx.Conn,
 	return conn, nil
 }
 
-// closeConn closes without letting a hung server hold us up.
+// closeConn closes conn with a short timeout, so that a hanging server cannot block the caller.
 func closeConn(ctx context.Context, conn *pgx.Conn) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 100*time.Millisecond)
 	defer cancel()
-	_ = conn.Close(ctx) // the server drops it sooner or later
+	_ = conn.Close(ctx) // the server drops the connection eventually
 }
 
 func quoteLiteral(s string) string {
@@ -141,9 +142,8 @@ func quoteLiteral(s string) string {
 	return q
 }
 
-// onceDialer lets a connection be opened but no second one. The driver opens a
-// second one to cancel what it stops waiting for, and cancelling a commit that
-// waits for its standby would acknowledge it.
+// onceDialer returns a dial function that allows only one connection. The driver opens a second connection to cancel a
+// query, and cancelling a commit that waits for a standby would make the commit return as if it were acknowledged.
 func onceDialer() pgconn.DialFunc {
 	used := false
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -155,8 +155,8 @@ func onceDialer() pgconn.DialFunc {
 	}
 }
 
-// until calls check at once and then every interval until it returns true or an
+// pollUntil calls check at once and then every interval until it returns true or an
 // error, or ctx ends.
-func until(ctx context.Context, interval time.Duration, check func(context.Context) (bool, error)) error {
+func pollUntil(ctx context.Context, interval time.Duration, check func(context.Context) (bool, error)) error {
 	return poll.Until(ctx, interval, check)
 }

@@ -14,113 +14,113 @@ import (
 )
 
 const (
-	lookInterval    = 250 * time.Millisecond
-	connectInterval = 2 * time.Second // at least so often, whatever a look shows
-	knockTimeout    = 2 * time.Second
-	// What takes less long is no stall but a busy machine.
+	connectPollInterval = 250 * time.Millisecond
+	connectInterval     = 2 * time.Second // the longest interval between connection attempts, even if the postmaster looks healthy
+	connectCheckTimeout = 2 * time.Second
+	// stallAfter is the threshold for a stall. Shorter delays are normal on a busy machine.
 	stallAfter = time.Second
 )
 
-// stall measures for how long something that is tried again and again has not
-// succeeded. The zero value is ready. It is safe for concurrent use, so that a
-// report never waits for what is tried.
-type stall struct {
-	mu     sync.Mutex
-	good   time.Time // of the last success, or when there was nothing to wait for
-	since  time.Time // of the attempt under way; zero if there is none
-	failed bool      // the last attempt to end did not succeed
+// stallTimer measures how long a repeated operation has not succeeded. The zero value is ready to use. It is safe for
+// concurrent use, so that a report never waits for the operation.
+type stallTimer struct {
+	mu          sync.Mutex
+	lastSuccess time.Time // the time of the last success, or of the first attempt after a reset
+	since       time.Time // the start of the current attempt; zero if there is none
+	failed      bool      // the last completed attempt failed
 }
 
-// try notes that an attempt begins, unless one is under way.
-func (s *stall) try() {
+// begin records the start of an attempt, unless an attempt is already running.
+func (s *stallTimer) begin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.since.IsZero() {
 		s.since = time.Now()
 	}
-	if s.good.IsZero() {
-		s.good = s.since
+	if s.lastSuccess.IsZero() {
+		s.lastSuccess = s.since
 	}
 }
 
-// end notes that what was tried has succeeded or failed.
-func (s *stall) end(ok bool) {
+// end records the result of the current attempt.
+func (s *stallTimer) end(ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ok {
-		s.good = time.Now()
+		s.lastSuccess = time.Now()
 	}
 	s.since, s.failed = time.Time{}, !ok
 }
 
-// reset notes that there is nothing to try.
-func (s *stall) reset() {
+// reset clears the timer when there is no operation to measure.
+func (s *stallTimer) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.good, s.since, s.failed = time.Time{}, time.Time{}, false
+	s.lastSuccess, s.since, s.failed = time.Time{}, time.Time{}, false
 }
 
-// lasts returns the time since the last success if the attempt after it failed or
-// takes too long, and zero otherwise.
-func (s *stall) lasts() time.Duration {
+// stalledFor returns the time since the last success if the following attempt failed or is taking too long, and zero
+// otherwise.
+func (s *stallTimer) stalledFor() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	slow := !s.since.IsZero() && time.Since(s.since) > stallAfter
-	lasts := time.Since(s.good)
+	lasts := time.Since(s.lastSuccess)
 	if !slow && (!s.failed || lasts <= stallAfter) {
 		return 0
 	}
 	return lasts
 }
 
-// tryConnections finds out, until ctx ends, whether new connections are possible. Sessions
-// that are there say nothing about it: they live on while the postmaster is stopped.
-// Each attempt costs the server a process, so a postmaster that runs, or waits for
-// connections, is asked seldom, and one that is stopped or stuck in the kernel at once.
-func (m *monitor) tryConnections(ctx context.Context) {
-	var of *postmaster.Server
-	var let time.Time // when it last let us in
+// checkConnects checks periodically whether the server accepts new connections, until ctx ends. Existing sessions prove
+// nothing, because they keep working while the postmaster is stopped by a signal. Each attempt costs the server a
+// process, so a postmaster that looks healthy is tested rarely. A postmaster that is stopped or stuck in the kernel is
+// tested immediately.
+func (m *monitor) checkConnects(ctx context.Context) {
+	var lastServer *postmaster.Server
+	var connectedAt time.Time // the time of the last successful connection
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(lookInterval):
+		case <-poll.Tick(connectPollInterval):
 		}
 		s := m.postmaster.Server()
-		if s != of {
-			m.publisher.vitals.connects.reset()
-			of, let = s, time.Time{}
+		if s != lastServer {
+			m.publisher.health.connects.reset()
+			lastServer, connectedAt = s, time.Time{}
 		}
 		if s == nil || s.Foreign || s.Stopping() {
 			continue
 		}
-		responsive := !let.IsZero() && s.Responsive()
-		ok := responsive && time.Since(let) < connectInterval-lookInterval
+		responsive := !connectedAt.IsZero() && s.Responsive()
+		ok := responsive && time.Since(connectedAt) < connectInterval-connectPollInterval
 		if !ok {
-			let = m.knock(ctx, responsive)
-			ok = !let.IsZero()
+			connectedAt = m.timeConnect(ctx, responsive)
+			ok = !connectedAt.IsZero()
 		}
 		if ctx.Err() == nil && m.postmaster.Server() == s {
-			m.publisher.vitals.connects.end(ok)
+			m.publisher.health.connects.end(ok)
 		}
 	}
 }
 
-// knock returns when the server has let us in, and the zero time if it has not.
-func (m *monitor) knock(ctx context.Context, wasWell bool) time.Time {
-	if wasWell {
-		m.publisher.vitals.connects.end(true)
+// timeConnect makes a connection attempt under the stall timer. It returns the time of success, or the zero time after
+// a failure.
+func (m *monitor) timeConnect(ctx context.Context, wasResponsive bool) time.Time {
+	if wasResponsive {
+		m.publisher.health.connects.end(true)
 	}
-	if m.publisher.vitals.connects.try(); m.tryConnection(ctx) {
+	if m.publisher.health.connects.begin(); m.tryConnection(ctx) {
 		return time.Now()
 	}
 	return time.Time{}
 }
 
-// tryConnection reports whether the server has let us in or said why not: one that is
-// full or still starting does its work.
+// tryConnection reports whether the server responded to a connection attempt. A rejection counts as a response, because
+// a server that is full or still starting is not stalled.
 func (m *monitor) tryConnection(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
+	ctx, cancel := context.WithTimeout(ctx, connectCheckTimeout)
 	defer cancel()
 	conn, err := m.dialer.connect(ctx)
 	if err != nil {
@@ -131,43 +131,41 @@ func (m *monitor) tryConnection(ctx context.Context) bool {
 	return true
 }
 
-// flushes watches the WAL of a primary get to its own disk: each heartbeat has to be
-// there before the next, whatever the standbys do.
-type flushes struct {
-	stall
+// flushTracker detects stalled WAL flushes on the node's own disk, independently of the standbys. On a primary, each
+// heartbeat should be flushed before the next one is written.
+type flushTracker struct {
+	stallTimer
 
-	written pgcluster.LSN // of the oldest heartbeat that has not been seen on disk
+	written pgcluster.LSN // the oldest written position that has not been seen flushed
 }
 
-// beaten notes a heartbeat that ends at written, when the WAL before flushed was on
-// disk.
-func (f *flushes) beaten(written, flushed pgcluster.LSN) {
+// recordHeartbeat records a heartbeat that ends at written, at a time when the flush position was flushed.
+func (f *flushTracker) recordHeartbeat(written, flushed pgcluster.LSN) {
 	if f.written != 0 && flushed < f.written {
-		return // the one that is waited for comes first
+		return // keep waiting for the earlier heartbeat
 	}
 	if f.written != 0 {
 		f.end(true)
 	}
 	f.written = written
-	f.try()
+	f.begin()
 }
 
-// idle notes that there is no primary to watch.
-func (f *flushes) idle() {
+// stopTracking resets the tracker when there is no WAL to wait for.
+func (f *flushTracker) stopTracking() {
 	f.written = 0
 	f.reset()
 }
 
-// received watches the WAL of a standby get to its disk: what was written has to be
-// flushed. Only PostgreSQL's walreceiver knows; a standby that has none waits for
-// nothing.
-func (f *flushes) received(streaming bool, written, flushed pgcluster.LSN) {
+// recordReceived records the written and flushed positions of a standby's walreceiver. A standby without a walreceiver
+// has no WAL to flush.
+func (f *flushTracker) recordReceived(streaming bool, written, flushed pgcluster.LSN) {
 	switch {
 	case !streaming || written <= flushed:
-		f.idle()
+		f.stopTracking()
 	case f.written == 0 || flushed >= f.written:
 		f.written = written
 		f.reset()
-		f.try()
+		f.begin()
 	}
 }

@@ -17,9 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
 )
 
-// saved is what the agent must not forget. Every change is durable before the
-// agent acts on it or tells anybody.
-type saved struct {
+// savedState is the agent's durable state. Every change is on disk before the agent acts on it or reports it.
+type savedState struct {
 	Pledged   pgcluster.Stamp `json:"pledged"`
 	Led       uint64          `json:"led"`
 	Followed  uint64          `json:"followed"`
@@ -27,37 +26,37 @@ type saved struct {
 	Barrier   uint64          `json:"barrier"`
 	BarrierAt pgcluster.LSN   `json:"barrier_at"`
 	Open      uint64          `json:"open"`
-	Restarted uint64          `json:"restarted"` // last restart order that was carried out
-	Cloned    uint64          `json:"cloned"`    // last clone that was asked for, and made or taken back
-	Promoting bool            `json:"promoting"` // pg_promote was asked for and has not been seen to end
+	Restarted uint64          `json:"restarted"` // the number of the last completed restart order
+	Cloned    uint64          `json:"cloned"`    // the number of the last requested clone that was completed or cancelled
+	Promoting bool            `json:"promoting"` // pg_promote was called, and the promotion has not been seen to finish
 
-	Generation pgcluster.Generation `json:"generation,omitzero"` // of the data; see changeOver
-	Changing   changeStep           `json:"changing,omitempty"`  // how far the change to them is
-	Prepared   uint64               `json:"prepared,omitempty"`  // the last upgrade or undoing that the node has worked for
-	Ready      uint64               `json:"ready,omitempty"`     // the one for which it has whole data
+	Generation pgcluster.Generation `json:"generation,omitzero"` // the generation of the data; see switchGeneration
+	Changing   switchStep           `json:"changing,omitempty"`  // the next step of an unfinished switch to Generation
+	Prepared   uint64               `json:"prepared,omitempty"`  // the last upgrade or rollback for which the node ran a step
+	Ready      uint64               `json:"ready,omitempty"`     // the upgrade or rollback for which the node has built complete data
 
 	pgconf.Saved
 
-	// What it points to never changes; it is replaced.
-	Copies *slots.Copies `json:"copies,omitempty"` // of the primary's logical slots
+	// The value that Copies points to is replaced, never modified.
+	Copies *slots.Copies `json:"copies,omitempty"` // the copies of the primary's logical slots
 }
 
-// stateFile keeps saved in agent.json, where each change adds a line of JSON and the last
-// one counts: a new file for each would have every order wait for the disk several times
-// as long. It is safe for concurrent use.
+// stateFile stores a savedState in agent.json. Each change appends a line of JSON, and the last line is the current
+// state. Replacing the file on each change would make every order wait several times longer for the disk. A stateFile
+// is safe for concurrent use.
 type stateFile struct {
 	path   string
 	onSave func() // called after each save
 
-	writing sync.Mutex // one update at a time; a slow disk must not hold up get
-	lines   *os.File   // to append to; nil until the file was written anew
-	size    int        // of lines
+	writing sync.Mutex // serializes updates; separate from mu, so that a slow disk does not block get
+	file    *os.File   // open for appending; nil until the file has been rewritten once
+	size    int        // the file's size in bytes
 	mu      sync.Mutex
-	cur     saved
+	cur     savedState
 }
 
-// maxState bounds the file: past it, it begins anew.
-const maxState = 1 << 20
+// maxStateBytes is the size above which the state file is rewritten with a single line.
+const maxStateBytes = 1 << 20
 
 func loadState(path string) (*stateFile, error) {
 	f := &stateFile{path: path}
@@ -75,36 +74,35 @@ func loadState(path string) (*stateFile, error) {
 	return f, nil
 }
 
-// parseState returns what the last line says. Only that one may be torn, by the end of
-// the process or the power while it was written: then the one before it counts.
-func parseState(b []byte) (saved, error) {
-	var last saved
+// parseState returns the state in the last line. Only the last line may be torn, by a crash or a power failure during
+// the write. In that case, the previous line applies.
+func parseState(b []byte) (savedState, error) {
+	var last savedState
 	if json.Unmarshal(b, &last) == nil {
-		return last, nil // one change, or the file of an xpd that wrote it anew each time
+		return last, nil // a single line, or a file from an older release that rewrote it on every change
 	}
 	lines := bytes.Split(bytes.TrimRight(b, "\n"), []byte("\n"))
 	for i, line := range lines {
-		var s saved
+		var s savedState
 		if err := json.Unmarshal(line, &s); err == nil {
 			last = s
 		} else if i == 0 || i < len(lines)-1 {
-			return saved{}, fmt.Errorf("line %d: %w", i+1, err)
+			return savedState{}, fmt.Errorf("line %d: %w", i+1, err)
 		}
 	}
 	return last, nil
 }
 
-func (f *stateFile) get() saved {
+func (f *stateFile) get() savedState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.cur
 }
 
-// update makes a change durable and returns the new state. The change may be
-// refused by returning an error, which update returns as it is. Even a change of
-// nothing but the index of a stamp is written: a stamp that was acted on and then
-// forgotten would let an older order of the same leader in after a power cut.
-func (f *stateFile) update(change func(*saved) error) (saved, error) {
+// update makes a change durable and returns the new state. If change returns an error, update saves nothing and returns
+// that error. Even a change to only a stamp's index is written: if the agent acted on a stamp and forgot it in a power
+// failure, it would accept an older order from the same leader.
+func (f *stateFile) update(change func(*savedState) error) (savedState, error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	old := f.get()
@@ -128,13 +126,13 @@ func (f *stateFile) update(change func(*saved) error) (saved, error) {
 	return next, nil
 }
 
-// write makes line the last one, durably. After a failure, or when the file has grown
-// long, line begins a new file, without what may be torn.
+// write appends line durably. After a failed append, or when the file is too large, it replaces the file with one that
+// contains only line, which also discards a torn line.
 func (f *stateFile) write(line []byte) error {
-	if f.lines != nil && f.size+len(line) <= maxState {
-		_, err := f.lines.Write(line)
+	if f.file != nil && f.size+len(line) <= maxStateBytes {
+		_, err := f.file.Write(line)
 		if err == nil {
-			err = unix.Fdatasync(int(f.lines.Fd()))
+			err = unix.Fdatasync(int(f.file.Fd()))
 		}
 		if err == nil {
 			f.size += len(line)
@@ -146,22 +144,22 @@ func (f *stateFile) write(line []byte) error {
 		return err
 	}
 	var err error
-	f.lines, err = os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND, 0)
+	f.file, err = os.OpenFile(f.path, os.O_WRONLY|os.O_APPEND, 0)
 	f.size = len(line)
 	return err
 }
 
-// close frees the file, which the next update opens anew.
+// close closes the file. The next update reopens it.
 func (f *stateFile) close() {
-	if f.lines != nil {
-		f.lines.Close() //nolint:gosec // what counts was synced
-		f.lines = nil
+	if f.file != nil {
+		f.file.Close() //nolint:gosec // all writes have been synced
+		f.file = nil
 	}
 }
 
-// save makes a change durable, then has it reported.
-func (f *stateFile) save(change func(*saved)) (saved, error) {
-	st, err := f.update(func(s *saved) error {
+// save makes a change durable, and then publishes it through onSave.
+func (f *stateFile) save(change func(*savedState)) (savedState, error) {
+	st, err := f.update(func(s *savedState) error {
 		change(s)
 		return nil
 	})

@@ -9,14 +9,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TestStateFile_everyTear cuts the file at every byte of its last line, as the end of the
+// TestStateFile_survivesEveryTornWrite cuts the file at every byte of its last line, as the end of the
 // power does: the agent goes on with what it had saved before, and then saves as ever.
-func TestStateFile_everyTear(t *testing.T) {
+func TestStateFile_survivesEveryTornWrite(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "agent.json")
 	pledge := func(f *stateFile, epoch uint64) {
 		t.Helper()
-		if _, err := f.update(func(s *saved) error { s.Pledged.Epoch = epoch; return nil }); err != nil {
+		if _, err := f.update(func(s *savedState) error { s.Pledged.Epoch = epoch; return nil }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -72,9 +72,9 @@ func TestStateFile_everyTear(t *testing.T) {
 	}
 }
 
-// TestStateFile_beginsAnew has so many changes that one file would grow too long, and one
+// TestStateFile_rewritesLargeFile has so many changes that one file would grow too long, and one
 // that fails.
-func TestStateFile_beginsAnew(t *testing.T) {
+func TestStateFile_rewritesLargeFile(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "agent.json")
 	f, err := loadState(path)
@@ -84,9 +84,9 @@ func TestStateFile_beginsAnew(t *testing.T) {
 	defer f.close()
 	for i := range uint64(3000) {
 		if i == 2000 {
-			f.lines.Close() // the next write fails
+			f.file.Close() // the next write fails
 		}
-		if _, err := f.update(func(s *saved) error { s.Led = i; return nil }); err != nil {
+		if _, err := f.update(func(s *savedState) error { s.Led = i; return nil }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -94,8 +94,8 @@ func TestStateFile_beginsAnew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if info.Size() > maxState {
-		t.Errorf("the file has %d bytes, want %d at most", info.Size(), maxState)
+	if info.Size() > maxStateBytes {
+		t.Errorf("the file has %d bytes, want %d at most", info.Size(), maxStateBytes)
 	}
 	if g, err := loadState(path); err != nil || g.get().Led != 2999 {
 		t.Errorf("read back: %+v, %v", g, err)

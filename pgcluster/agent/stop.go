@@ -12,18 +12,18 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Bounds of a stop by order, which a switchover waits for.
+// The timeouts of a stop order, for which a switchover waits.
 const (
-	shortDrain  = 50 * time.Millisecond
-	orderedStop = 5 * time.Second
+	shortDrain       = 50 * time.Millisecond
+	stopOrderTimeout = 5 * time.Second
 )
 
-// stopInOrder ends the server so that the standbys, or at least the one that takes over,
-// have every byte. A former primary that ended this way counts as recruited.
-func (rc *recruiter) stopInOrder(ctx context.Context, o pgcluster.Order) error {
+// stopGracefully stops the server so that the standbys, or at least the successor, have all of its WAL. A former
+// primary that stopped this way counts as recruited.
+func (rc *recruiter) stopGracefully(ctx context.Context, o pgcluster.Order) error {
 	leads := false
 	if rc.postmaster.Server() != nil && rc.publisher.Report().Running() {
-		recovering, err := rc.work.recovering(ctx)
+		recovering, err := rc.work.isInRecovery(ctx)
 		if err != nil {
 			return err
 		}
@@ -37,41 +37,40 @@ func (rc *recruiter) stopInOrder(ctx context.Context, o pgcluster.Order) error {
 	if err := rc.conf.files.TakeKeyAway(); err != nil {
 		return err
 	}
-	if leads { // last, so that few come back in between
-		if err := rc.server.endDecoding(ctx); err != nil {
+	if leads { // as late as possible, so that few consumers reconnect before the shutdown
+		if err := rc.server.terminateLogicalConsumers(ctx); err != nil {
 			return err
 		}
 	}
-	rc.publisher.step("stopping")
-	deadline := time.Now().Add(orderedStop)
+	rc.publisher.setStep("stopping")
+	deadline := time.Now().Add(stopOrderTimeout)
 	if leads {
-		if err := rc.shut(ctx, o); err != nil {
+		if err := rc.shutDownPrimary(ctx, o); err != nil {
 			return err
 		}
 	}
 	if err := rc.server.stop(ctx, time.Until(deadline)); err != nil {
 		return err
 	}
-	// Before the pledge: nobody may be left who could acknowledge anything.
+	// Kill the remaining processes before pledging, because they could still acknowledge commits.
 	if err := rc.postmaster.KillOrphans(ctx); err != nil {
 		return err
 	}
-	role, err := rc.roleStopped(ctx)
+	role, err := rc.stoppedRole(ctx)
 	if err != nil {
 		return err
 	}
 	if role == pgcluster.RolePrimary && rc.state.get().Recruited != o.Stamp.Epoch {
-		_, err = rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch })
+		_, err = rc.state.save(func(s *savedState) { s.Recruited = o.Stamp.Epoch })
 	}
 	return err
 }
 
-// shut hands a primary's role over or, if that cannot be, asks it for a fast shutdown and pledges as soon
-// as the last checkpoint is written: all sessions have ended by then. The walsenders and the
-// postmaster take a while longer, and so do clients that are refused a connection meanwhile, which
-// need not delay a switchover. Whatever keeps this from succeeding is left to the caller, which
-// waits for the end.
-func (rc *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
+// shutDownPrimary tries a handover. If that fails, it requests a fast shutdown and pledges as soon as the shutdown
+// checkpoint is written, by which time all sessions have ended. The walsenders, the postmaster and the backends that
+// reject new clients take longer to exit, but need not delay a switchover. If this shortcut fails too, the caller waits
+// for the server to exit.
+func (rc *recruiter) shutDownPrimary(ctx context.Context, o pgcluster.Order) error {
 	s := rc.postmaster.Server()
 	if s == nil {
 		return nil
@@ -80,16 +79,16 @@ func (rc *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
 		return err
 	}
 	down, err := wal.IsShutDown(rc.data.Owner, rc.paths.data)
-	if err != nil || down { // it has not written yet that it is in production
+	if err != nil || down { // the control file does not show "in production" yet, so it cannot signal the shutdown
 		return err
 	}
 	s.WillEnd()
 	if err := s.Signal(syscall.SIGINT); err != nil {
-		return nil // it ends already
+		return nil // the server is already exiting
 	}
-	bounded, cancel := context.WithTimeout(ctx, orderedStop)
+	bounded, cancel := context.WithTimeout(ctx, stopOrderTimeout)
 	defer cancel()
-	err = until(bounded, 2*time.Millisecond, func(context.Context) (bool, error) {
+	err = pollUntil(bounded, 2*time.Millisecond, func(context.Context) (bool, error) {
 		select {
 		case <-s.Gone():
 			return false, postmaster.ErrGone
@@ -104,30 +103,30 @@ func (rc *recruiter) shut(ctx context.Context, o pgcluster.Order) error {
 	if err != nil || d.role != pgcluster.RolePrimary || !d.known {
 		return ctx.Err()
 	}
-	if _, err := rc.state.save(func(s *saved) { s.Recruited = o.Stamp.Epoch }); err != nil {
+	if _, err := rc.state.save(func(s *savedState) { s.Recruited = o.Stamp.Epoch }); err != nil {
 		return err
 	}
-	rc.publishShut(s, d.position)
+	rc.publishShutdown(s, d.position)
 	return nil
 }
 
-// publishShut reports that s has written its last, at end, before its processes are gone.
-func (rc *recruiter) publishShut(s *postmaster.Server, end pgcluster.Position) {
+// publishShutdown reports that s has written its last WAL, ending at end, although its processes may still be running.
+func (rc *recruiter) publishShutdown(s *postmaster.Server, end pgcluster.Position) {
 	rc.publisher.mu.Lock()
 	defer rc.publisher.mu.Unlock()
 	if rc.postmaster.Server() != s {
 		return
 	}
-	rc.postmaster.Outdate() // a probe that is under way saw the living
+	rc.postmaster.Outdate() // discard running probes, which saw a live server
 	rc.publisher.publishLocked(func(r *pgcluster.Report) {
 		r.Process, r.Ending = pgcluster.ProcessStopped, true
 		r.Position, r.PositionKnown = end, true
 	})
 }
 
-// roleStopped returns what the data would start as. An agent that has just seen the server's clean
-// end need not read it all again: a switchover waits for this.
-func (rc *recruiter) roleStopped(ctx context.Context) (pgcluster.Role, error) {
+// stoppedRole returns the role in which the stopped data would start. After a clean shutdown it uses the report instead
+// of reading the files again, because a switchover is waiting.
+func (rc *recruiter) stoppedRole(ctx context.Context) (pgcluster.Role, error) {
 	if r := rc.publisher.Report(); r.Process == pgcluster.ProcessStopped && r.PositionKnown {
 		return r.Role, nil
 	}
@@ -135,26 +134,26 @@ func (rc *recruiter) roleStopped(ctx context.Context) (pgcluster.Role, error) {
 	return d.role, err
 }
 
-// drain gives transactions that have written a moment to end. It closes the gate to others
-// only if that takes longer than most do: every session has to hear of that.
+// drain gives writing transactions a moment to finish. It forbids new writes only if the transactions take unusually
+// long, because that requires a reload in every session.
 func (rc *recruiter) drain(ctx context.Context) error {
-	rc.publisher.step("letting transactions end")
-	if ended, err := rc.writersEnd(ctx, shortDrain); err != nil || ended {
+	rc.publisher.setStep("letting transactions end")
+	if ended, err := rc.awaitNoWriters(ctx, shortDrain); err != nil || ended {
 		return err
 	}
 	if err := rc.conf.apply(func(s *settings) { s.Writable = false }); err != nil {
 		return err
 	}
-	_, err := rc.writersEnd(ctx, rc.limits.drain)
+	_, err := rc.awaitNoWriters(ctx, rc.limits.drain)
 	return err
 }
 
-// writersEnd waits, but no longer than d, until there is a moment without a transaction that
-// has written.
-func (rc *recruiter) writersEnd(ctx context.Context, d time.Duration) (bool, error) {
+// awaitNoWriters waits up to d for a moment without any open transaction that has written, and reports whether that
+// moment came.
+func (rc *recruiter) awaitNoWriters(ctx context.Context, d time.Duration) (bool, error) {
 	bounded, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
-	err := until(bounded, 5*time.Millisecond, func(context.Context) (bool, error) {
+	err := pollUntil(bounded, 5*time.Millisecond, func(context.Context) (bool, error) {
 		var writers int
 		err := rc.work.queryRow(ctx, `
 SELECT count(*) FROM pg_stat_activity
@@ -168,14 +167,13 @@ WHERE backend_type = 'client backend' AND backend_xid IS NOT NULL AND pid <> pg_
 	return err == nil, ctx.Err()
 }
 
-// endDecoding ends readers of logical slots. The server would not end before they have
-// confirmed all of its WAL, which some do seconds later or never, and a stop that takes too
-// long is no clean one. What they have not confirmed is kept, and their slot does
-// not outlive a change of primary anyway.
-func (sv *server) endDecoding(ctx context.Context) error {
+// terminateLogicalConsumers terminates the consumers of logical slots. A shutdown would wait until they have confirmed
+// all WAL, which some do late or never, and a shutdown that times out is not clean. The slots retain the unconfirmed
+// WAL. A slot without a copy on a standby does not survive a change of primary anyway.
+func (sv *server) terminateLogicalConsumers(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, sv.limits.drain)
 	defer cancel()
-	err := until(bounded, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
+	err := pollUntil(bounded, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var readers int
 		err := sv.work.queryRow(ctx, `
 SELECT count(pg_terminate_backend(active_pid)) FROM pg_replication_slots

@@ -15,7 +15,7 @@ import (
 
 // Somebody changes their mind while a primary that is to stop lets transactions end: it
 // stays open, so it must take writes again.
-func TestAgent_opensAgainAfterAStopThatWasTakenBack(t *testing.T) {
+func TestAgent_reopensAfterCancelledStop(t *testing.T) {
 	t.Parallel()
 	nodes := newNodesWith(t, 1, agent.WaitPatiently)
 	initialize(nodes, false)

@@ -10,16 +10,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// stopped is a data directory that no server uses.
-type stopped struct {
+// stoppedData describes a data directory on which no server runs.
+type stoppedData struct {
 	role     pgcluster.Role
 	control  wal.Control
-	position pgcluster.Position // only if known
+	position pgcluster.Position // valid only if known is true
 	known    bool
 	lineage  pgcluster.Lineage
 }
 
-// damage says why data that are there cannot be read, or returns "".
+// damage returns the reason why an existing data directory is unreadable, or "".
 func (sg *storage) damage() string {
 	if err := wal.CheckControl(sg.owner, sg.paths.data); err != nil && sg.data.Whole() {
 		return err.Error()
@@ -27,14 +27,14 @@ func (sg *storage) damage() string {
 	return ""
 }
 
-// reportDamage tells whether a server could start with the data.
+// reportDamage publishes whether the data is damaged or partly rewound.
 func (sg *storage) reportDamage() {
 	torn, damage := sg.data.Torn(), sg.damage()
 	sg.publisher.publish(func(r *pgcluster.Report) { r.Torn, r.Damaged = torn, damage })
 }
 
-// lastRole returns what data that cannot be read were last. To call them none would tell the
-// cluster that what they hold is gone for good.
+// lastRole returns the last known role of unreadable data. Reporting RoleNone instead would tell the cluster that the
+// data is permanently lost.
 func (sg *storage) lastRole() pgcluster.Role {
 	switch st := sg.state.get(); {
 	case exists(sg.paths.standbySignal()) || st.Followed > st.Led:
@@ -45,29 +45,28 @@ func (sg *storage) lastRole() pgcluster.Role {
 	return pgcluster.RoleNone
 }
 
-// inspect reads the data directory. Without one, the role is RoleNone; so it is
-// with half a rewind, which is neither what it was nor what it would become.
-func (sg *storage) inspect(ctx context.Context) (stopped, error) {
+// inspect reads the data directory. The role is RoleNone if the directory is missing or a rewind was interrupted.
+func (sg *storage) inspect(ctx context.Context) (stoppedData, error) {
 	if !sg.data.Whole() {
-		return stopped{role: pgcluster.RoleNone}, nil
+		return stoppedData{role: pgcluster.RoleNone}, nil
 	}
 	c, err := wal.ReadControl(ctx, sg.owner, sg.binDir(), sg.paths.data)
 	if err != nil {
-		return stopped{}, err
+		return stoppedData{}, err
 	}
-	d := stopped{role: sg.roleOf(c), control: c}
+	d := stoppedData{role: sg.roleOf(c), control: c}
 	if d.lineage, err = sg.wal.Lineage(c.Newest()); err != nil {
-		return stopped{}, err
+		return stoppedData{}, err
 	}
 	if d.position, d.known, err = sg.wal.End(c); err != nil {
-		return stopped{}, err
+		return stoppedData{}, err
 	}
 	return d, nil
 }
 
-// roleOf returns what the data would start as. A promotion removes standby.signal
-// before it records the new timeline; what dies in between must go on as the
-// standby it was, or it would be a primary on the old timeline.
+// roleOf returns the role in which the data would start. A promotion removes standby.signal before it records the new
+// timeline. A server that crashes in between must restart as a standby, or it would become a primary on the old
+// timeline.
 func (sg *storage) roleOf(c wal.Control) pgcluster.Role {
 	if exists(sg.paths.standbySignal()) || c.Recovering() {
 		return pgcluster.RoleStandby
@@ -75,14 +74,14 @@ func (sg *storage) roleOf(c wal.Control) pgcluster.Role {
 	return pgcluster.RolePrimary
 }
 
-// saveDiverged keeps the WAL that only this node has.
+// saveDiverged saves the WAL that only this node has.
 func (sg *storage) saveDiverged(ctx context.Context, o pgcluster.Order) error {
 	if o.Superseded {
 		return nil
 	}
 	d, err := sg.inspect(ctx)
 	if err != nil && sg.damage() != "" {
-		d, err = sg.salvage()
+		d, err = sg.inspectDamaged()
 		if err != nil {
 			sg.log.WarnContext(ctx, "nothing is kept of the WAL of damaged data", "error", err)
 			return nil
@@ -91,30 +90,30 @@ func (sg *storage) saveDiverged(ctx context.Context, o pgcluster.Order) error {
 	if err != nil {
 		return err
 	}
-	// All that a standby of this epoch's primary has came from there.
+	// A standby that already follows this epoch's primary received all of its WAL from there.
 	if st := sg.state.get(); d.role == pgcluster.RoleStandby && !o.Reclone && st.Followed == o.Stamp.Epoch && slices.Equal(d.lineage, o.Lineage) {
 		return nil
 	}
 	if err := sg.diverged.Save(ctx, sg.wal, d.control, o.Lineage); err != nil {
 		return err
 	}
-	sg.reportSetAside()
+	sg.reportDiverged()
 	return nil
 }
 
-// salvage returns what the WAL alone tells of damaged data.
-func (sg *storage) salvage() (stopped, error) {
+// inspectDamaged derives the timeline and lineage of damaged data from its WAL files.
+func (sg *storage) inspectDamaged() (stoppedData, error) {
 	all, err := sg.wal.Segments()
 	if err != nil || len(all) == 0 {
-		return stopped{}, cmp.Or(err, errors.New("there is no WAL"))
+		return stoppedData{}, cmp.Or(err, errors.New("there is no WAL"))
 	}
 	newest := slices.MaxFunc(all, func(a, b wal.Segment) int { return cmp.Compare(a.Timeline, b.Timeline) }).Timeline
-	d := stopped{role: sg.lastRole(), control: wal.Control{Timeline: newest}}
+	d := stoppedData{role: sg.lastRole(), control: wal.Control{Timeline: newest}}
 	d.lineage, err = sg.wal.Lineage(newest)
 	return d, err
 }
 
-func (sg *storage) reportSetAside() {
+func (sg *storage) reportDiverged() {
 	kept := sg.diverged.Kept()
 	sg.publisher.publish(func(r *pgcluster.Report) { r.SetAside = kept })
 }

@@ -32,9 +32,9 @@ func subscribe(t *testing.T, nodes []*node) *pgtest.Cluster {
 	return reader
 }
 
-// TestAgent_subscriptionGoesOn loses a primary that has sent its subscriber more than any
+// TestAgent_subscriptionContinues loses a primary that has sent its subscriber more than any
 // standby has: the subscriber goes on from there, and gets all that is written from then on.
-func TestAgent_subscriptionGoesOn(t *testing.T) {
+func TestAgent_subscriptionContinues(t *testing.T) {
 	t.Parallel()
 	needs(t, !version(t).DecodesOnStandby)
 	nodes := newNodesWith(t, 3, func(o *agent.Options) {

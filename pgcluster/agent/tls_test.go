@@ -232,8 +232,8 @@ func TestAgent_TLS(t *testing.T) { //nolint:tparallel // the steps build on each
 	})
 }
 
-// TestAgent_TLS_refusesAStranger has an upstream show a certificate of another CA.
-func TestAgent_TLS_refusesAStranger(t *testing.T) {
+// TestAgent_TLS_refusesUnknownPeer has an upstream show a certificate of another CA.
+func TestAgent_TLS_refusesUnknownPeer(t *testing.T) {
 	t.Parallel()
 	b, foreign := newBureau(t), newBureau(t)
 	b.make(nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// tools runs PostgreSQL's programs as its user.
+// tools runs PostgreSQL's binaries as the PostgreSQL user.
 type tools struct {
 	binDir  func() string
 	paths   paths
@@ -20,9 +20,8 @@ type tools struct {
 	choices *pgconf.Choices
 }
 
-// runTool runs one of PostgreSQL's programs to its end, as PostgreSQL's user, in
-// our folder, where killOrphans finds it if we die. If ctx ends, the program and
-// what it has started are ended too.
+// runTool runs a PostgreSQL binary to completion as the PostgreSQL user. It runs in the node's pg directory, where
+// KillOrphans finds the process if xpd dies. When ctx ends, the process and its children are killed.
 func (t *tools) runTool(ctx context.Context, password, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, filepath.Join(t.binDir(), name), args...)
 	cmd.Dir = t.paths.pg

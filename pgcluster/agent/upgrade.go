@@ -21,68 +21,71 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Peer joins in and out with [Agent.AnswerPeer] of another node, until either side ends.
+// Peer connects in and out to [Agent.AnswerPeer] on another node, and copies data until either side closes. The
+// parameter what names the requested resource.
 type Peer func(ctx context.Context, node pgcluster.NodeID, what string, in io.Reader, out io.Writer) error
 
-// places are where an upgrade has its files.
-type places struct {
+// upgradePaths holds the locations of the files of a major upgrade.
+type upgradePaths struct {
 	data datadir.Dir
 	pg   string
 }
 
-func (p places) twin() string     { return p.data.Beside("twin") }
-func (p places) fresh() string    { return p.data.Beside("new") }
-func (p places) left() string     { return p.data.Beside("left") } // old data whose tables the new ones have taken
-func (p places) back() string     { return p.data.Beside("back") }
-func (p places) backCopy() string { return p.data.Beside("back-copy") }
+func (p upgradePaths) twinData() string     { return p.data.Beside("twin") }
+func (p upgradePaths) newData() string      { return p.data.Beside("new") }
+func (p upgradePaths) oldData() string      { return p.data.Beside("left") } // old data whose table files now belong to the new data
+func (p upgradePaths) rollbackData() string { return p.data.Beside("back") }
+func (p upgradePaths) rollbackTemp() string { return p.data.Beside("back-copy") }
 
-func (p places) unarchived() string { return filepath.Join(p.pg, "unarchived") }
+func (p upgradePaths) unarchived() string { return filepath.Join(p.pg, "unarchived") }
 
-// aside is for data that a generation has no use for. They go like those that make way for a clone.
-func (p places) aside(generation uint64) string {
+// replaced returns the directory for data that a generation no longer needs. It is deleted like the data that a clone
+// replaces.
+func (p upgradePaths) replaced(generation uint64) string {
 	return p.data.Beside(fmt.Sprint("old-before-", generation))
 }
 
-// Folders for sockets, whose names are no longer than that of the node's own.
-func (p places) shop() string   { return filepath.Join(p.pg, "upg") }
-func (p places) side() string   { return filepath.Join(p.pg, "bak") }
-func (p places) tunnel() string { return filepath.Join(p.pg, "tun") }
+// The following directories hold sockets, so their names are no longer than "run".
+func (p upgradePaths) upgradeSockets() string  { return filepath.Join(p.pg, "upg") }
+func (p upgradePaths) rollbackSockets() string { return filepath.Join(p.pg, "bak") }
+func (p upgradePaths) tunnelSockets() string   { return filepath.Join(p.pg, "tun") }
 
-// upgrader carries out the steps of an upgrade and of its undoing. They leave the node's data as
-// they are: what they make counts only once changer has put it in their place.
+// upgrader executes the steps of a major upgrade or a rollback. The steps do not modify the node's data directory.
+// Their results take effect only when generationSwitcher moves them into place.
 type upgrader struct {
-	self      pgcluster.NodeID
-	wish      installed.Wish
-	programs  *programs
-	at        places
-	state     *stateFile
-	publisher *publisher
-	dialer    *dialer
-	work      *work
-	choices   *pgconf.Choices
-	conf      *configuration
-	server    *server
-	recruiter *recruiter
-	peer      Peer
-	back      *wayBack
-	changer   *changer
+	self         pgcluster.NodeID
+	binarySearch installed.Wish
+	binaries     *binaries
+	dirs         upgradePaths
+	state        *stateFile
+	publisher    *publisher
+	dialer       *dialer
+	work         *workSession
+	choices      *pgconf.Choices
+	conf         *configuration
+	server       *server
+	recruiter    *recruiter
+	peer         Peer
+	rollback     *rollbackManager
+	switcher     *generationSwitcher
 
-	// Of the reconcile loop alone:
-	conversion *major.Conversion // that is prepared
+	// The following fields are used only by the reconcile loop.
+	conversion *major.Conversion // set by the prepare step
 	failed     pgcluster.UpgradeOrder
 	failure    error
 }
 
-// carryOut tries a step once: the cluster goes back after a failure, and is to hear of the first.
-func (u *upgrader) carryOut(ctx context.Context, o pgcluster.UpgradeOrder) error {
+// executeOrder runs a step only once. After a failure it keeps returning the first error, because the cluster aborts
+// the operation and should report the original cause.
+func (u *upgrader) executeOrder(ctx context.Context, o pgcluster.UpgradeOrder) error {
 	if o == u.failed {
 		return u.failure
 	}
-	u.back.mu.Lock()
-	defer u.back.mu.Unlock()
-	_, err := u.state.save(func(s *saved) { s.Prepared = o.ID })
+	u.rollback.mu.Lock()
+	defer u.rollback.mu.Unlock()
+	_, err := u.state.save(func(s *savedState) { s.Prepared = o.ID })
 	if err == nil {
-		err = u.take(ctx, o)
+		err = u.runStep(ctx, o)
 	}
 	if err != nil && ctx.Err() == nil {
 		u.failed, u.failure = o, err
@@ -90,7 +93,7 @@ func (u *upgrader) carryOut(ctx context.Context, o pgcluster.UpgradeOrder) error
 	return err
 }
 
-func (u *upgrader) take(ctx context.Context, o pgcluster.UpgradeOrder) error {
+func (u *upgrader) runStep(ctx context.Context, o pgcluster.UpgradeOrder) error {
 	switch o.Step {
 	case pgcluster.StepPrepare:
 		return u.prepare(ctx, o)
@@ -101,37 +104,38 @@ func (u *upgrader) take(ctx context.Context, o pgcluster.UpgradeOrder) error {
 	case pgcluster.StepSeal:
 		return u.seal(ctx)
 	case pgcluster.StepDrain:
-		if err := u.back.drain(ctx, o); err != nil {
+		if err := u.rollback.drain(ctx, o); err != nil {
 			return err
 		}
-		return u.offer(ctx, o, u.at.back())
+		return u.publishBuiltData(ctx, o, u.dirs.rollbackData())
 	case pgcluster.StepHalt:
-		if err := u.back.halt(ctx, o); err != nil {
+		if err := u.rollback.halt(ctx, o); err != nil {
 			return err
 		}
-		return u.ready(o)
+		return u.markReady(o)
 	}
 	return fmt.Errorf("step %q of an upgrade is unknown", o.Step)
 }
 
 func (u *upgrader) prepare(ctx context.Context, o pgcluster.UpgradeOrder) error {
-	next, err := findMajor(u.wish, o.Major)
+	next, err := findMajor(u.binarySearch, o.Major)
 	if err != nil || o.Source != u.self {
 		return err
 	}
-	u.publisher.step(fmt.Sprint("making empty data of PostgreSQL ", o.Major))
+	u.publisher.setStep(fmt.Sprint("making empty data of PostgreSQL ", o.Major))
 	u.conversion = &major.Conversion{
-		Shop: major.Shop{Owner: u.at.data.Owner, Dir: u.at.shop(), Env: u.choices.Adopted().Variables()},
-		Old:  *u.programs.Load(), New: next, Data: u.at.data.Path, Twin: u.at.twin(), Fresh: u.at.fresh(),
+		Shop: major.Shop{Owner: u.dirs.data.Owner, Dir: u.dirs.upgradeSockets(), Env: u.choices.Adopted().Variables()},
+		Old:  *u.binaries.Load(), New: next, Data: u.dirs.data.Path, Twin: u.dirs.twinData(), Fresh: u.dirs.newData(),
 	}
-	return u.conversion.Prepare(ctx, u.dialer.within, Database)
+	return u.conversion.Prepare(ctx, u.dialer.withDatabase, Database)
 }
 
-// convert stops the standby where its primary has ended, and on the source makes the new data.
+// convert stops the standby at the primary's shutdown position. On the source node, it then builds the new data with
+// pg_upgrade.
 func (u *upgrader) convert(ctx context.Context, o pgcluster.UpgradeOrder) error {
-	u.publisher.step("replaying the last WAL")
+	u.publisher.setStep("replaying the last WAL")
 	if u.server.postmaster.Server() != nil {
-		conn, err := u.work.admin(ctx)
+		conn, err := u.work.connection(ctx)
 		if err == nil {
 			err = awaitReplay(ctx, conn, o.End.LSN)
 		}
@@ -139,10 +143,10 @@ func (u *upgrader) convert(ctx context.Context, o pgcluster.UpgradeOrder) error 
 			return err
 		}
 	}
-	if err := errors.Join(u.conf.files.TakeKeyAway(), u.server.stop(ctx, fastStop)); err != nil {
+	if err := errors.Join(u.conf.files.TakeKeyAway(), u.server.stop(ctx, fastStopTimeout)); err != nil {
 		return err
 	}
-	control, err := stoppedAt(ctx, u.at.data, u.programs.dir(), u.at.data.Path, o.End)
+	control, err := checkStoppedAt(ctx, u.dirs.data, u.binaries.dir(), u.dirs.data.Path, o.End)
 	if err != nil || o.Source != u.self {
 		return err
 	}
@@ -150,18 +154,18 @@ func (u *upgrader) convert(ctx context.Context, o pgcluster.UpgradeOrder) error 
 	if u.conversion = nil; c == nil {
 		return errors.New("its xpd was restarted")
 	}
-	u.publisher.step("making a twin of the data")
-	if err := c.Convert(ctx, control, o.End.LSN, u.publisher.step); err != nil {
+	u.publisher.setStep("making a twin of the data")
+	if err := c.Convert(ctx, control, o.End.LSN, u.publisher.setStep); err != nil {
 		return err
 	}
-	return u.offer(ctx, o, u.at.fresh())
+	return u.publishBuiltData(ctx, o, u.dirs.newData())
 }
 
 // awaitReplay waits until a standby has replayed the WAL of a primary that was shut down at end.
 func awaitReplay(ctx context.Context, conn *pgx.Conn, end pgcluster.LSN) error {
 	const sql = `SELECT pg_last_wal_replay_lsn() >= $1::text::pg_lsn,
 	EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming') OR coalesce(pg_last_wal_receive_lsn() >= $1::text::pg_lsn, false)`
-	return until(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
+	return pollUntil(ctx, 2*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var replayed, comes bool
 		err := conn.QueryRow(ctx, sql, end.String()).Scan(&replayed, &comes)
 		if err == nil && !replayed && !comes {
@@ -171,8 +175,9 @@ func awaitReplay(ctx context.Context, conn *pgx.Conn, end pgcluster.LSN) error {
 	})
 }
 
-// stoppedAt makes sure that the files of a standby in dir are those of a primary that was shut down at end.
-func stoppedAt(ctx context.Context, data datadir.Dir, binDir, dir string, end pgcluster.Position) (wal.Control, error) {
+// checkStoppedAt verifies that the standby's files in dir match a primary that shut down cleanly at end, and returns
+// their control data.
+func checkStoppedAt(ctx context.Context, data datadir.Dir, binDir, dir string, end pgcluster.Position) (wal.Control, error) {
 	c, err := wal.ReadControl(ctx, data.Owner, binDir, dir)
 	if err == nil && !wal.In(dir, data.Owner).StoppedAt(c, end) {
 		err = fmt.Errorf("its PostgreSQL was not shut down in order at %v", end)
@@ -180,17 +185,17 @@ func stoppedAt(ctx context.Context, data datadir.Dir, binDir, dir string, end pg
 	return c, err
 }
 
-// offer reports the data in dir as those of the next generation.
-func (u *upgrader) offer(ctx context.Context, o pgcluster.UpgradeOrder, dir string) error {
-	pg, err := findMajor(u.wish, o.Major)
+// publishBuiltData reports the data in dir as the data of the next generation.
+func (u *upgrader) publishBuiltData(ctx context.Context, o pgcluster.UpgradeOrder, dir string) error {
+	pg, err := findMajor(u.binarySearch, o.Major)
 	if err != nil {
 		return err
 	}
-	c, err := wal.ReadControl(ctx, u.at.data.Owner, pg.Dir, dir)
+	c, err := wal.ReadControl(ctx, u.dirs.data.Owner, pg.Dir, dir)
 	if err != nil {
 		return err
 	}
-	log, made := wal.In(dir, u.at.data.Owner), pgcluster.MadeData{ID: o.ID, SystemID: c.SystemID}
+	log, made := wal.In(dir, u.dirs.data.Owner), pgcluster.MadeData{ID: o.ID, SystemID: c.SystemID}
 	var known bool
 	if made.End, known, err = log.End(c); err == nil && !known {
 		err = fmt.Errorf("PostgreSQL %d was not shut down in order", o.Major)
@@ -199,7 +204,7 @@ func (u *upgrader) offer(ctx context.Context, o pgcluster.UpgradeOrder, dir stri
 		made.Lineage, err = log.Lineage(c.Timeline)
 	}
 	if err == nil {
-		err = u.ready(o)
+		err = u.markReady(o)
 	}
 	if err == nil {
 		u.publisher.publish(func(r *pgcluster.Report) { r.Upgrade.Made = &made })
@@ -207,19 +212,19 @@ func (u *upgrader) offer(ctx context.Context, o pgcluster.UpgradeOrder, dir stri
 	return err
 }
 
-func (u *upgrader) ready(o pgcluster.UpgradeOrder) error {
-	_, err := u.state.save(func(s *saved) { s.Ready = o.ID })
+func (u *upgrader) markReady(o pgcluster.UpgradeOrder) error {
+	_, err := u.state.save(func(s *savedState) { s.Ready = o.ID })
 	return err
 }
 
-// link makes the same data as the source has, of its catalogs and this node's tables.
+// link builds the same data as the source node has, from the source's new catalogs and this node's table files.
 func (u *upgrader) link(ctx context.Context, o pgcluster.UpgradeOrder) error {
-	u.publisher.step("fetching the new catalogs from " + string(o.Source))
-	owner := u.at.data.Owner
-	if _, err := stoppedAt(ctx, u.at.data, u.programs.dir(), u.at.data.Path, o.End); err != nil {
+	u.publisher.setStep("fetching the new catalogs from " + string(o.Source))
+	owner := u.dirs.data.Owner
+	if _, err := checkStoppedAt(ctx, u.dirs.data, u.binaries.dir(), u.dirs.data.Path, o.End); err != nil {
 		return err
 	}
-	if err := major.Remove(ctx, owner, u.at.fresh()); err != nil {
+	if err := major.Remove(ctx, owner, u.dirs.newData()); err != nil {
 		return err
 	}
 	r, w := io.Pipe()
@@ -228,38 +233,40 @@ func (u *upgrader) link(ctx context.Context, o pgcluster.UpgradeOrder) error {
 		defer close(fetched)
 		w.CloseWithError(u.peer(ctx, o.Source, strconv.FormatUint(o.ID, 10), strings.NewReader(""), w))
 	}()
-	err := major.Unpack(owner, u.at.data.Path, u.at.fresh(), r)
+	err := major.Unpack(owner, u.dirs.data.Path, u.dirs.newData(), r)
 	_ = r.Close() // never fails
 	<-fetched
 	if err != nil {
 		return err
 	}
-	return u.ready(o)
+	return u.markReady(o)
 }
 
-// wayBackServer is what a peer asks for to talk to the keeper's old PostgreSQL.
-const wayBackServer = "way-back"
+// rollbackResource is the resource that a peer requests to connect to the rollback server.
+const rollbackResource = "way-back"
 
-// AnswerPeer serves another node's [Peer]: with the catalogs of the upgrade whose number is what,
-// or with a connection to the way back.
+// AnswerPeer serves a [Peer] call from another node. If what is the ID of an upgrade, it sends that upgrade's new
+// catalogs. If what names the rollback server, it connects the peer to that server.
 func (a *Agent) AnswerPeer(ctx context.Context, what string, in io.Reader, out io.Writer) error {
-	at, st := a.upgrader.at, a.state.get()
+	at, st := a.upgrader.dirs, a.state.get()
 	switch {
-	case what == wayBackServer:
-		return joinSocket(ctx, major.Socket(at.side()), in, out)
+	case what == rollbackResource:
+		return proxySocket(ctx, major.Socket(at.rollbackSockets()), in, out)
 	case what == strconv.FormatUint(st.Ready, 10) && st.Ready > st.Generation.ID:
-		return major.Pack(a.owner, at.data.Path, at.fresh(), out)
+		return major.Pack(a.owner, at.data.Path, at.newData(), out)
 	}
 	return fmt.Errorf("this node has nothing called %q", what)
 }
 
-// seal has a primary run on for the agents alone. Whoever slips in gets no commit acknowledged.
+// seal keeps a primary running for the agents only. It sets a rule that cannot be met, so that a client that still gets
+// in has no commit acknowledged.
 func (u *upgrader) seal(ctx context.Context) error {
 	if err := u.recruiter.drain(ctx); err != nil {
 		return err
 	}
-	u.publisher.step("ending the sessions of clients")
-	// The same standbys: the way back is sent only what they have, in case this is given up.
+	u.publisher.setStep("ending the sessions of clients")
+	// Keep the same standbys, so that the rollback server receives only WAL that they have, in case the rollback is
+	// aborted.
 	unmet, ok := pgcluster.ParseSyncSet(u.state.get().Settings.Sync)
 	if !ok || len(unmet.Members) == 0 {
 		return errors.New("commits wait for no standby")
@@ -268,13 +275,13 @@ func (u *upgrader) seal(ctx context.Context) error {
 	if err := u.conf.apply(func(s *settings) { s.Writable, s.Locked, s.Sync = false, true, unmet.Names() }); err != nil {
 		return err
 	}
-	if _, err := u.state.save(func(s *saved) { s.Open = 0 }); err != nil {
+	if _, err := u.state.save(func(s *savedState) { s.Open = 0 }); err != nil {
 		return err
 	}
 	if err := u.work.awaitRule(ctx, unmet.Names()); err != nil {
 		return err
 	}
-	return until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
+	return pollUntil(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		var clients int
 		err := u.work.queryRow(ctx, `
 SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
@@ -283,40 +290,41 @@ WHERE backend_type = 'client backend' AND usename <> '`+AdminRole+`'`, &clients)
 	})
 }
 
-// beforeClients does on the first primary of a generation what must come before any write, or any
-// query. What fails does not keep the cluster closed: without it there is no way back, which is
-// reported, or plans are poor for some seconds.
-func (l *leader) beforeClients(order context.Context, o pgcluster.Order) error {
+// prepareGeneration runs the tasks that the first primary of a generation must finish before clients connect. A failure
+// does not keep the cluster closed. It only makes a rollback impossible, which is reported, or causes poor query plans
+// for a few seconds.
+func (l *leader) prepareGeneration(orderCtx context.Context, o pgcluster.Order) error {
 	g := o.Generation
 	if !g.Fresh || l.state.get().Barrier == o.Stamp.Epoch {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(order, 30*time.Second)
+	ctx, cancel := context.WithTimeout(orderCtx, 30*time.Second)
 	defer cancel()
-	stream := logical.Stream{Name: wayBackName, From: l.dialer.in(""), To: l.dialer.in(""), Failover: true}
+	stream := logical.Stream{Name: rollbackStreamName, From: l.dialer.connector(""), To: l.dialer.connector(""), Failover: true}
 	var err error
 	if g.Undoes {
-		l.publisher.step("ending the subscriptions of the way back")
+		l.publisher.setStep("ending the subscriptions of the way back")
 		err = stream.Unsubscribe(ctx)
 	} else {
-		l.publisher.step("publishing for the way back")
-		err = errors.Join(l.updateStatements(ctx), publishAnew(ctx, stream))
-		// From the first write on the way back must get only what a standby has.
-		_, unsaved := l.state.save(func(s *saved) { s.Feeds = &pgconf.Feeds{Failover: true} })
+		l.publisher.setStep("publishing for the way back")
+		err = errors.Join(l.updateStatStatements(ctx), publishForRollback(ctx, stream))
+		// From the first write on, the rollback server must receive only WAL that a standby has.
+		_, unsaved := l.state.save(func(s *savedState) { s.Feeds = &pgconf.Feeds{Failover: true} })
 		err = errors.Join(err, unsaved)
 		if !l.dialer.version().KeepsStatistics {
-			l.publisher.step("making statistics for the planner")
-			err = errors.Join(err, major.Analyze(ctx, l.dialer.within, Database, true))
+			l.publisher.setStep("making statistics for the planner")
+			err = errors.Join(err, major.Analyze(ctx, l.dialer.withDatabase, Database, true))
 		}
 	}
-	if err != nil && order.Err() == nil {
+	if err != nil && orderCtx.Err() == nil {
 		l.log.WarnContext(ctx, "not all is ready for clients of this version, opening all the same", "error", err)
 	}
-	return order.Err()
+	return orderCtx.Err()
 }
 
-// publishAnew also follows a primary that had published and did not live to open.
-func publishAnew(ctx context.Context, stream logical.Stream) error {
+// publishForRollback sets up the publications for rollback replication. It replaces broken publications that an earlier
+// primary left when it failed before opening.
+func publishForRollback(ctx context.Context, stream logical.Stream) error {
 	_, err := stream.Publish(ctx)
 	if errors.Is(err, logical.ErrBroken) {
 		if err = stream.Unpublish(ctx); err == nil {
@@ -326,9 +334,9 @@ func publishAnew(ctx context.Context, stream logical.Stream) error {
 	return err
 }
 
-// updateStatements brings the extension that createStatements has made to this version.
-func (l *leader) updateStatements(ctx context.Context) error {
-	return l.dialer.within(ctx, Database, func(conn *pgx.Conn) error {
+// updateStatStatements updates the pg_stat_statements extension to the running PostgreSQL version.
+func (l *leader) updateStatStatements(ctx context.Context) error {
+	return l.dialer.withDatabase(ctx, Database, func(conn *pgx.Conn) error {
 		there, err := queryBool(ctx, conn, "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = $1)", pgconf.StatementsLibrary)
 		if err == nil && there {
 			_, err = conn.Exec(ctx, "ALTER EXTENSION "+pgconf.StatementsLibrary+" UPDATE")

@@ -14,27 +14,29 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// VersionError ends an agent without data that has learnt that its cluster runs another PostgreSQL
-// of this host than it has guessed. One with that [Options.Major] can go on.
+// VersionError is returned by Run if a node without data finds that the cluster runs a different installed PostgreSQL
+// version than the agent selected. The caller should create a new agent with [Options.Major] set to Major.
 type VersionError struct{ Major int }
 
 func (e *VersionError) Error() string {
 	return fmt.Sprintf("the cluster runs PostgreSQL %d: beginning again with that", e.Major)
 }
 
-// Wish finds the PostgreSQL of this host as an agent does, for those who start agents.
+// Wish holds the search criteria for an installed PostgreSQL version. It lets callers find the binaries in the same way
+// as an agent.
 type Wish = installed.Wish
 
-// programs are the PostgreSQL that fits the node's data. They change with a [pgcluster.Generation],
-// while no server runs.
-type programs struct {
+// binaries is the PostgreSQL installation that matches the node's data. It changes with a [pgcluster.Generation], while
+// no server runs.
+type binaries struct {
 	atomic.Pointer[installed.PostgreSQL]
 }
 
-func (p *programs) dir() string                { return p.Load().Dir }
-func (p *programs) version() pgcluster.Version { return p.Load().Version }
+func (p *binaries) dir() string                { return p.Load().Dir }
+func (p *binaries) version() pgcluster.Version { return p.Load().Version }
 
-// findMajor returns the programs of a version that the cluster has chosen, whichever people have named.
+// findMajor returns the installation of the given major version. It searches beyond the configured directory if that
+// directory has a different version.
 func findMajor(w installed.Wish, major int) (installed.PostgreSQL, error) {
 	w.Major = major
 	if found, err := w.Find(); err == nil || w.Dir == "" {
@@ -44,11 +46,11 @@ func findMajor(w installed.Wish, major int) (installed.PostgreSQL, error) {
 	return w.Find()
 }
 
-// withPrograms returns o with the PostgreSQL that fits its data.
-func (o Options) withPrograms(owner userfs.Owner, data string, st saved) (Options, error) {
-	o.wish = installed.Wish{Dir: o.BinDir, Major: o.Major, Whose: "the cluster", Untried: o.Untried, User: owner.Credential}
-	version, _ := owner.ReadFile(filepath.Join(data, "PG_VERSION")) // what cannot be read is no data, or found wanting later
-	wish, err := o.wish.ForData(data, version)
+// withBinaries returns o with the PostgreSQL installation that matches the data directory.
+func (o Options) withBinaries(owner userfs.Owner, data string, st savedState) (Options, error) {
+	o.binarySearch = installed.Wish{Dir: o.BinDir, Major: o.Major, Whose: "the cluster", Untried: o.Untried, User: owner.Credential}
+	version, _ := owner.ReadFile(filepath.Join(data, "PG_VERSION")) // if the file is unreadable, there is no data or a later check reports the problem
+	wish, err := o.binarySearch.ForData(data, version)
 	if err != nil {
 		return o, err
 	}
@@ -61,10 +63,10 @@ func (o Options) withPrograms(owner userfs.Owner, data string, st saved) (Option
 	return o, err
 }
 
-// checkVersion returns nil if a copy of the upstream could be started here.
+// checkVersion returns an error unless the upstream runs the same major version as this node.
 func (j *joiner) checkVersion(ctx context.Context, upstream pgcluster.NodeID) error {
 	var theirs pgcluster.Version
-	err := j.dialer.askMember(ctx, upstream, func(_ context.Context, conn *pgx.Conn) (err error) {
+	err := j.dialer.withMember(ctx, upstream, func(_ context.Context, conn *pgx.Conn) (err error) {
 		theirs, err = pgcluster.ParseVersion(conn.PgConn().ParameterStatus("server_version"))
 		return err
 	})
@@ -74,7 +76,7 @@ func (j *joiner) checkVersion(ctx context.Context, upstream pgcluster.NodeID) er
 	if j.data.Exists() {
 		return fmt.Errorf("the cluster is of PostgreSQL %d, and %s of %d: stop xpd, move that away and start it again", theirs.Major, j.paths.data, j.dialer.version().Major)
 	}
-	wish := j.wish
+	wish := j.binarySearch
 	wish.Major = theirs.Major
 	if _, err := wish.Find(); err != nil {
 		return err
@@ -82,7 +84,7 @@ func (j *joiner) checkVersion(ctx context.Context, upstream pgcluster.NodeID) er
 	other := &VersionError{theirs.Major}
 	select {
 	case j.otherVersion <- other:
-	default: // it was told before
+	default: // Run has already been notified
 	}
 	return other
 }

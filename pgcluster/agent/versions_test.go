@@ -25,7 +25,7 @@ func version(t *testing.T) pgcluster.Version {
 func needs(t *testing.T, has bool) {
 	t.Helper()
 	if !has {
-		t.Skipf("not with PostgreSQL %s: make test PG=… runs other versions", pgtest.Major(t))
+		t.Skipf("this test needs another PostgreSQL version: make test PG=17 or PG=18 runs it, not PostgreSQL %s", pgtest.Major(t))
 	}
 }
 
@@ -117,7 +117,7 @@ func TestAgent_keepsFailoverSlots(t *testing.T) {
 	})
 }
 
-func TestAgent_leavesAFeedOnAStandby(t *testing.T) {
+func TestAgent_keepsClientLogicalSlotOnStandby(t *testing.T) {
 	t.Parallel()
 	needs(t, version(t).DecodesOnStandby)
 	nodes := newNodesWith(t, 3, logical)

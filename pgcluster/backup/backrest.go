@@ -1,35 +1,37 @@
 package backup
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// backrest is pgBackRest with a configuration.
+// backrest implements tool by running a configured pgBackRest.
 type backrest struct {
-	setup
+	toolConfig
 
 	program string
 }
 
 var _ tool = (*backrest)(nil)
 
-// impatient is for questions: somebody waits for the answer.
-const impatient = "--io-timeout=10"
+// shortIOTimeout is the option for calls whose result a caller is waiting for.
+const shortIOTimeout = "--io-timeout=10"
 
 // Exit codes of pgBackRest.
 const (
@@ -37,71 +39,36 @@ const (
 	exitDuplicate = 45
 )
 
-func repo(n int) string { return "--repo=" + strconv.Itoa(n) }
-
-// command returns pgBackRest as PostgreSQL's user, with sessions that no setting ends.
-func (b *backrest) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := command(ctx, b.owner, b.dir, b.program, append([]string{b.config(), "--stanza=" + stanza}, args...)...)
-	pinned := pgcluster.AdminSessionSettings("")
-	maps.Copy(pinned, b.version.SessionSettings(true))
-	cmd.Env = []string{"PATH=/usr/bin:/bin", "PGOPTIONS=" + pgcluster.StartOptions(pinned)}
-	return cmd
-}
-
-var share = regexp.MustCompile(` file .* \(.*, (\d+)(?:\.\d+)?%\)`)
-
-// run returns what pgBackRest printed. If tell is there, it hears the share of the files that is done instead.
-func (b *backrest) run(cmd *exec.Cmd, tell func(percent string)) (string, error) {
-	pipe, err := cmd.StdoutPipe()
-	if err != nil {
-		return "", err
-	}
-	cmd.Stderr = cmd.Stdout
-	var said strings.Builder
-	err = runTied(cmd, func() {
-		lines := bufio.NewScanner(pipe)
-		lines.Buffer(nil, 64<<20) // the list of backups is one line
-		for lines.Scan() {
-			if m := share.FindStringSubmatch(lines.Text()); tell != nil && m != nil {
-				tell(m[1])
-			} else if tell == nil || !strings.Contains(lines.Text(), "DETAIL:") {
-				said.WriteString(lines.Text() + "\n")
-			}
-		}
-	})
-	if err != nil {
-		return "", &toolError{err, said.String()}
-	}
-	return said.String(), nil
-}
+func repoOption(n int) string { return "--repo=" + strconv.Itoa(n) }
 
 type toolError struct {
-	err  error
-	said string
+	err    error
+	output string
 }
 
 func (e *toolError) Unwrap() error { return e.err }
 
 func (e *toolError) Error() string {
-	_, why, found := strings.Cut(e.said, "ERROR: ")
+	_, why, found := strings.Cut(e.output, "ERROR: ")
 	if !found {
-		return fmt.Sprintf("pgBackRest: %v %s", e.err, brief(e.said[max(0, len(e.said)-briefly):]))
+		return fmt.Sprintf("pgBackRest: %v %s", e.err, summarize(e.output[max(0, len(e.output)-maxSummaryBytes):]))
 	}
 	why, _, _ = strings.Cut(why, "\nP00 ")
-	return "pgBackRest: " + brief(why)
+	return "pgBackRest: " + summarize(why)
 }
 
-const briefly = 400 // bytes
+const maxSummaryBytes = 400 // bytes
 
 var (
 	httpDump = regexp.MustCompile(`(?s)\*\*\* Path/Query \*\*\*.*?(<Code>(\w+)</Code>.*|$)`)
 	retries  = regexp.MustCompile(`(?s)\[(RETRY DETAIL|\w+Error\] on ).*`)
 )
 
-// brief makes a line of an error, without the request that S3 refused.
-func brief(text string) string {
+// summarize shortens an error text to one line, and removes pgBackRest's retry details and its dump of a rejected S3
+// request.
+func summarize(text string) string {
 	text = strings.Join(strings.Fields(retries.ReplaceAllString(httpDump.ReplaceAllString(text, "$2"), "")), " ")
-	return strings.ToValidUTF8(text[:min(len(text), briefly)], "")
+	return strings.ToValidUTF8(text[:min(len(text), maxSummaryBytes)], "")
 }
 
 func exitCode(err error) int {
@@ -111,29 +78,87 @@ func exitCode(err error) int {
 	return 0
 }
 
-// prepare makes the repositories the local server's, unless they are.
-func (b *backrest) prepare(ctx context.Context) error {
-	_, err := b.run(b.command(ctx, impatient, "--no-online", "stanza-create"), nil)
+// createStanza initializes the repositories for the local server. It is idempotent.
+func (b *backrest) createStanza(ctx context.Context) error {
+	_, err := b.query(ctx, "--no-online", "stanza-create")
 	return err
 }
 
-// follow has the repositories take WAL and backups of the local data from now on, which are of
-// another version. What they have stays until it is past its days.
-func (b *backrest) follow(ctx context.Context) error {
-	_, err := b.run(b.command(ctx, impatient, "--no-online", "stanza-upgrade"), nil)
+// runOn runs a command that has no --repo option, with a configuration that has only one repository.
+func (b *backrest) runOn(ctx context.Context, repository int, timeout time.Duration, args ...string) error {
+	_, err := b.run(ctx, call{args: args, config: repositoryDir(b.dir, b.plan.Repositories[repository-1]), timeout: timeout})
 	return err
 }
 
-// Keep implements tool. The asynchronous way knows only files in pg_wal that wait for the archiver.
-func (b *backrest) Keep(ctx context.Context, path string) error {
+// upgradeStanza makes a repository accept WAL and backups of the local data after a change of the major version.
+// Existing backups stay until they expire.
+func (b *backrest) upgradeStanza(ctx context.Context, repository int) error {
+	return b.runOn(ctx, repository, callTimeout, shortIOTimeout, "--no-online", "stanza-upgrade")
+}
+
+// Keep implements tool. It pushes synchronously, because asynchronous archiving handles only files in pg_wal that are
+// marked as ready.
+func (b *backrest) Keep(ctx context.Context, repository int, path string) error {
 	if strings.HasSuffix(path, ".partial") {
 		return nil
 	}
-	_, err := b.run(b.command(ctx, "--no-archive-async", "archive-push", path), nil)
+	err := b.runOn(ctx, repository, transferTimeout, "--no-archive-async", "archive-push", path)
 	if exitCode(err) == exitDuplicate {
-		return nil // a standby's copy of the same WAL came first
+		return nil // a standby's copy of the same WAL was archived first
 	}
 	return err
+}
+
+// readArchive runs repo-ls or repo-get, whose output must not be mixed with messages.
+func (b *backrest) readArchive(ctx context.Context, repository int, timeout time.Duration, path string, args ...string) ([]byte, error) {
+	args = append([]string{repoOption(repository), shortIOTimeout, "--log-level-console=off", "--log-level-stderr=error"}, args...)
+	out, err := b.run(ctx, call{args: append(args, "archive/"+stanza+"/"+path), timeout: timeout})
+	if exitCode(err) == exitMissing {
+		return nil, errNotArchived
+	}
+	return out, err
+}
+
+// ListWAL implements tool.
+func (b *backrest) ListWAL(ctx context.Context, repository int, path string) ([]string, error) {
+	out, err := b.readArchive(ctx, repository, callTimeout, path, "repo-ls")
+	return strings.Fields(string(out)), err
+}
+
+// ReadWAL implements tool.
+func (b *backrest) ReadWAL(ctx context.Context, repository int, path string) ([]byte, error) {
+	content, err := b.readArchive(ctx, repository, transferTimeout, path, "--ignore-missing", "repo-get")
+	if err != nil || filepath.Ext(path) == "" {
+		return content, err
+	}
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentSize))
+	if err != nil {
+		return nil, err
+	}
+	defer decoder.Close()
+	if content, err = decoder.DecodeAll(content, nil); err != nil {
+		return nil, fmt.Errorf("decompress WAL file %s: %w", path, err)
+	}
+	return content, nil
+}
+
+// The range of PostgreSQL's wal_segment_size.
+const (
+	minSegmentSize = 1 << 20
+	maxSegmentSize = 1 << 30
+)
+
+// inferSegmentSize returns the only size with which a position lies in the named segment, or 0 if several sizes fit.
+func inferSegmentSize(name string, position pgcluster.LSN) uint64 {
+	if strings.HasSuffix(name, "00000000") {
+		return 0
+	}
+	for size := uint64(minSegmentSize); size <= maxSegmentSize; size *= 2 {
+		if s, ok := wal.ParseSegment(name, size); ok && s.Number == uint64(position)/size {
+			return size
+		}
+	}
+	return 0
 }
 
 // Fetch implements tool.
@@ -141,40 +166,37 @@ func (b *backrest) Fetch(ctx context.Context, repository int, name, to string) (
 	if strings.HasSuffix(name, ".history") {
 		err = b.fetchHistory(ctx, repository, name, to)
 	} else {
-		_, err = b.run(b.command(ctx, repo(repository), impatient, "archive-get", name, to), nil)
+		_, err = b.run(ctx, call{args: []string{repoOption(repository), shortIOTimeout, "archive-get", name, to}, timeout: transferTimeout})
 	}
 	if exitCode(err) == exitMissing {
-		return errNotKept
+		return errNotArchived
 	}
 	return err
 }
 
-// fetchHistory needs no data, as archive-get does: which ones to restore depends on it.
+// fetchHistory fetches a timeline history file of the newest series. Unlike archive-get, it needs no data directory,
+// which matters because the history determines which backup to restore.
 func (b *backrest) fetchHistory(ctx context.Context, repository int, name, to string) error {
-	in, err := b.info(ctx, repo(repository))
+	in, err := b.readInfo(ctx, repoOption(repository))
 	if err != nil || len(in.Archive) == 0 {
-		return cmp.Or(err, errNotKept)
+		return cmp.Or(err, errNotArchived)
 	}
 	return b.History(ctx, repository, in.Archive[len(in.Archive)-1].ID, name, to)
 }
 
 // History implements tool.
 func (b *backrest) History(ctx context.Context, repository int, archive, name, to string) error {
-	path := "archive/" + stanza + "/" + archive + "/" + name
-	text, err := b.run(b.command(ctx, repo(repository), impatient, "--log-level-console=error", "--ignore-missing", "repo-get", path), nil)
-	if exitCode(err) == exitMissing {
-		return errNotKept
-	}
+	text, err := b.readArchive(ctx, repository, callTimeout, archive+"/"+name, "--ignore-missing", "repo-get")
 	if err != nil {
 		return err
 	}
-	return b.owner.ReplaceUnsynced(to, []byte(text))
+	return b.owner.ReplaceUnsynced(to, text)
 }
 
 const annotation = "xpd"
 
-// Backup implements tool. What is past its days goes afterwards.
-func (b *backrest) Backup(ctx context.Context, o taking) error {
+// Backup implements tool. After the backup, pgBackRest deletes expired backups.
+func (b *backrest) Backup(ctx context.Context, o backupOptions) error {
 	heritage, err := json.Marshal(o.heritage)
 	if err != nil {
 		return err
@@ -183,23 +205,27 @@ func (b *backrest) Backup(ctx context.Context, o taking) error {
 	if o.full {
 		kind = "--type=full"
 	}
-	cmd := b.command(ctx, repo(o.repository), kind, "--log-level-console=detail",
-		"--annotation="+annotation+"="+base64.RawURLEncoding.EncodeToString(heritage), "backup")
+	c := call{timeout: stallTimeout, progress: func(percent string) { o.progress("copying files: " + percent + " %") }}
+	// A node that hung in an earlier backup may still write to that backup's directory, so it must not be resumed.
+	c.args = []string{
+		repoOption(o.repository), kind, "--no-resume", "--log-level-console=detail",
+		"--annotation=" + annotation + "=" + base64.RawURLEncoding.EncodeToString(heritage), "backup",
+	}
 	if o.primary != nil {
 		script, end, err := o.primary.serve(ctx, b.dir, b.owner)
 		if err != nil {
 			return err
 		}
 		defer end()
-		cmd.Env = append(cmd.Env, "PGBACKREST_BACKUP_STANDBY=y", "PGBACKREST_CMD_SSH="+script,
+		c.env = append(c.env, "PGBACKREST_BACKUP_STANDBY=y", "PGBACKREST_CMD_SSH="+script,
 			"PGBACKREST_PG2_HOST="+string(o.primary.id), "PGBACKREST_PG2_PATH="+o.primary.data)
 	}
-	_, err = b.run(cmd, func(percent string) { o.progress("copying files: " + percent + " %") })
+	_, err = b.run(ctx, c)
 	return err
 }
 
-// info is what pgBackRest tells of a repository.
-type info struct {
+// repoInfo is the JSON output of pgbackrest info for one repository.
+type repoInfo struct {
 	Status struct {
 		Code    int    `json:"code"`
 		Message string `json:"message"`
@@ -218,19 +244,21 @@ type info struct {
 		ID  string `json:"id"`
 		Max string `json:"max"`
 	} `json:"archive"`
-	Backup []listed `json:"backup"`
+	Backup []backupInfo `json:"backup"`
 }
 
-type listed struct {
+type backupInfo struct {
 	Label      string            `json:"label"`
 	Type       string            `json:"type"`
 	Error      bool              `json:"error"`
 	Annotation map[string]string `json:"annotation"`
 	Archive    struct {
-		Stop string `json:"stop"`
+		Start string `json:"start"`
+		Stop  string `json:"stop"`
 	} `json:"archive"`
 	LSN struct {
-		Stop pgcluster.LSN `json:"stop"`
+		Start pgcluster.LSN `json:"start"`
+		Stop  pgcluster.LSN `json:"stop"`
 	} `json:"lsn"`
 	Timestamp struct {
 		Start int64 `json:"start"`
@@ -247,36 +275,36 @@ type listed struct {
 	} `json:"info"`
 }
 
-func (b *backrest) info(ctx context.Context, args ...string) (info, error) {
+func (b *backrest) readInfo(ctx context.Context, args ...string) (repoInfo, error) {
 	const ok, noPath, noBackup, noData = 0, 1, 2, 3
-	out, err := b.run(b.command(ctx, append(args, impatient, "--output=json", "--log-level-console=error", "info")...), nil)
+	out, err := b.query(ctx, append(args, "--output=json", "--log-level-console=error", "info")...)
 	if err != nil {
-		return info{}, err
+		return repoInfo{}, err
 	}
-	out = strings.Map(func(r rune) rune { return max(r, ' ') }, out) // it quotes what a wrong passphrase has made of a file
-	var all []info
+	out = strings.Map(func(r rune) rune { return max(r, ' ') }, out) // with a wrong passphrase, the output quotes garbage that contains control characters
+	var all []repoInfo
 	if err := json.Unmarshal([]byte(out), &all); err != nil || len(all) != 1 || len(all[0].Repo) == 0 {
-		return info{}, fmt.Errorf("pgBackRest's list is not understood: %s", brief(out))
+		return repoInfo{}, fmt.Errorf("pgBackRest's list is not understood: %s", summarize(out))
 	}
 	switch why := all[0].Repo[0].Status.Message; all[0].Status.Code {
 	case ok, noBackup:
 		return all[0], nil
 	case noPath, noData:
-		return info{}, errEmpty
+		return repoInfo{}, errEmpty
 	default:
 		if strings.Contains(why, "certificate") {
-			return info{}, fmt.Errorf("%s; --repository-ca names who has signed it", brief(why))
+			return repoInfo{}, fmt.Errorf("%s; --repository-ca names who has signed it", summarize(why))
 		}
 		if strings.Contains(why, "CryptoError") || strings.Contains(why, "FormatError") {
-			return info{}, fmt.Errorf("it cannot be read: it was made with another %s, or one of both is not encrypted", pgcluster.Passphrase)
+			return repoInfo{}, fmt.Errorf("it cannot be read: it was made with another %s, or one of both is not encrypted", pgcluster.Passphrase)
 		}
-		return info{}, errors.New(brief(why))
+		return repoInfo{}, errors.New(summarize(why))
 	}
 }
 
 // List implements tool.
 func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
-	in, err := b.info(ctx, repo(repository))
+	in, err := b.readInfo(ctx, repoOption(repository))
 	if err != nil {
 		return contents{}, err
 	}
@@ -284,8 +312,8 @@ func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
 	majors, all := map[int]int{}, map[int]*series{}
 	for _, db := range in.DB {
 		out.system = strconv.FormatUint(db.System, 10)
-		majors[db.ID], _ = strconv.Atoi(db.Version) // a number from PostgreSQL 10 on
-		all[db.ID] = &series{archive: fmt.Sprintf("%s-%d", db.Version, db.ID)}
+		majors[db.ID], _ = strconv.Atoi(db.Version) // the major version is an integer since PostgreSQL 10
+		all[db.ID] = &series{archive: fmt.Sprintf("%s-%d", db.Version, db.ID), starts: map[string]pgcluster.LSN{}}
 		for _, a := range in.Archive {
 			if a.ID == all[db.ID].archive {
 				all[db.ID].lastWAL = a.Max
@@ -297,7 +325,7 @@ func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
 		timeline, err := wal.ParseTimeline(l.Archive.Stop[:min(8, len(l.Archive.Stop))], 16)
 		of := all[l.Database.ID]
 		if err != nil || of == nil {
-			continue // somebody took it by hand of a server that was down
+			continue // a manual offline backup
 		}
 		kind := pgcluster.JobIncremental
 		if l.Type == "full" {
@@ -305,20 +333,22 @@ func (b *backrest) List(ctx context.Context, repository int) (contents, error) {
 		}
 		out.backups = append(out.backups, pgcluster.Backup{
 			Name: l.Label, Kind: kind, Repository: repository, Major: majors[l.Database.ID], Damaged: l.Error,
-			Began: time.Unix(l.Timestamp.Start, 0).UTC(), Ended: time.Unix(l.Timestamp.Stop+1, 0).UTC(), // it leaves out fractions
+			Began: time.Unix(l.Timestamp.Start, 0).UTC(), Ended: time.Unix(l.Timestamp.Stop+1, 0).UTC(), // pgBackRest truncates to whole seconds
 			End: pgcluster.Position{Timeline: timeline, LSN: l.LSN.Stop}, Bytes: l.Info.Size, Stored: l.Info.Repository.Delta,
 		})
 		of.backups = append(of.backups, out.backups[len(out.backups)-1])
+		of.starts[l.Label], of.segmentSize = l.LSN.Start, cmp.Or(of.segmentSize, inferSegmentSize(l.Archive.Start, l.LSN.Start))
 	}
 	return out, nil
 }
 
-// Restore implements tool. Without a folder for the data it only reads what the backup carries.
-func (b *backrest) Restore(ctx context.Context, o restoring) (restored, error) {
-	from, set := repo(o.backup.Repository), "--set="+o.backup.Name
-	// PostgreSQL takes any exit code below 126 for the end of the WAL, that of a network which is down too.
-	out := restored{fetch: forPostgres(b.shell()+" "+from+" "+quote("--pg1-path="+o.data)) + " archive-get %f %p || exit $(($? == 1 ? 1 : 200))"}
-	in, err := b.info(ctx, from, set)
+// Restore implements tool. If o.data is empty, it only reads the cluster configuration that is stored with the backup.
+func (b *backrest) Restore(ctx context.Context, o restoreOptions) (restoreResult, error) {
+	from, set := repoOption(o.backup.Repository), "--set="+o.backup.Name
+	// PostgreSQL treats every exit code below 126 as the end of the WAL, even after a network failure. The command
+	// therefore exits with 200 unless the file is really missing.
+	out := restoreResult{restoreCommand: escapePercent(b.shellPrefix()+" "+from+" "+shellQuote("--pg1-path="+o.data)) + " archive-get %f %p || exit $(($? == 1 ? 1 : 200))"}
+	in, err := b.readInfo(ctx, from, set)
 	if err != nil {
 		return out, err
 	}
@@ -332,10 +362,29 @@ func (b *backrest) Restore(ctx context.Context, o restoring) (restored, error) {
 	if o.data == "" {
 		return out, nil
 	}
-	args := []string{from, set, "--pg1-path=" + o.data, "--type=none", "--log-level-console=detail", "restore"}
-	if o.spaces != "" {
-		args = append(args, "--tablespace-map-all="+o.spaces)
+	// From 2.55 on, pgBackRest refuses a backup that does not lead to the target timeline, which is
+	// the newest one by default. --type=none accepts no other timeline.
+	args := []string{from, set, "--pg1-path=" + o.data, "--type=default", "--target-timeline=current", "--log-level-console=detail", "restore"}
+	if o.tablespaceDir != "" {
+		args = append(args, "--tablespace-map-all="+o.tablespaceDir)
 	}
-	_, err = b.run(b.command(ctx, args...), func(percent string) { o.progress("restoring " + o.backup.Name + ": " + percent + " %") })
-	return out, err
+	report := func(percent string) { o.progress("restoring " + o.backup.Name + ": " + percent + " %") }
+	if _, err := b.run(ctx, call{args: args, timeout: stallTimeout, progress: report}); err != nil {
+		return out, err
+	}
+	return out, b.removeRecoverySettings(o.data)
+}
+
+var recoverySetting = regexp.MustCompile(`^(# Recovery settings generated by |(restore_command|recovery_target_timeline) *=)`)
+
+// removeRecoverySettings removes what pgBackRest has added to postgresql.auto.conf. xpd passes its
+// own recovery settings as arguments, and a standby must not have a restore_command.
+func (b *backrest) removeRecoverySettings(data string) error {
+	path := filepath.Join(data, "postgresql.auto.conf")
+	content, err := b.owner.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("read the restored settings: %w", err)
+	}
+	lines := slices.DeleteFunc(strings.Split(string(content), "\n"), recoverySetting.MatchString)
+	return b.owner.Replace(path, []byte(strings.TrimSpace(strings.Join(lines, "\n"))+"\n"))
 }

@@ -16,33 +16,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// stanza is what pgBackRest calls the cluster. Each has a folder of its own in a bucket.
+// stanza is pgBackRest's name for the cluster. The name can be fixed, because each cluster has its own path in a
+// bucket.
 const stanza = "xpd"
 
-// Files in pgBackRest's folder.
-const (
-	keepScript  = "keep-by-pgbackrest" // it wants its name in archive_command
-	keptMark    = "kept"               // as old as the last WAL that the repositories took
-	droppedMark = "dropped"            // holds the time of keptMark when WAL was dropped last
-)
-
-// setup is what pgBackRest's configuration is made of.
-type setup struct {
+// toolConfig holds the inputs for pgBackRest's configuration files.
+type toolConfig struct {
 	plan  pgcluster.BackupPlan
 	keys  keys.File
-	dir   string // for its files
+	dir   string // the directory for pgBackRest's files
 	owner userfs.Owner
 
-	// Of the local server, if there is one:
+	// The following fields describe the local server, if there is one.
 	data, sockets string
 	port          int
 	version       pgcluster.Version
-	bound         uint64
 }
 
 var errNoTool = errors.New("pgBackRest is not installed: apt-get install pgbackrest")
 
-// findTool returns the program and its version.
+// findTool returns the path and the version of pgBackRest.
 func findTool(ctx context.Context) (path, version string, err error) {
 	if path, err = exec.LookPath("pgbackrest"); err != nil {
 		return "", "", errNoTool
@@ -54,34 +47,43 @@ func findTool(ctx context.Context) (path, version string, err error) {
 	return path, strings.TrimSpace(strings.TrimPrefix(string(out), "pgBackRest")), nil
 }
 
-// open writes the configuration, where it has changed.
-func (s setup) open(program, version string) (*backrest, error) {
+// open writes the configuration files that have changed, and returns a pgBackRest that uses them.
+func (s toolConfig) open(program, version string) (*backrest, error) {
 	secrets, err := s.keys.Get(s.plan.Keys()...)
 	if err != nil {
 		return nil, err
 	}
-	b := &backrest{program: program, setup: s}
-	files := map[string]string{"pgbackrest.conf": s.conf(secrets, version), keepScript: b.keepScript()}
-	for i, r := range s.plan.Repositories {
-		files[caFile(i+1)] = r.CA
-	}
-	if err := s.owner.Mkdir(s.dir); err != nil {
-		return nil, err
-	}
-	for name, content := range files {
-		if err := s.owner.ReplaceUnsynced(filepath.Join(s.dir, name), []byte(content)); err != nil {
-			return nil, fmt.Errorf("configure pgBackRest: %w", err)
+	for _, r := range s.plan.Repositories {
+		if err := r.CheckTool(version); err != nil {
+			return nil, err
 		}
 	}
-	return b, nil
+	err = s.writeConfig(secrets, version)
+	for _, r := range s.plan.Repositories { // archive-push writes to every repository of its configuration.
+		single := s
+		single.dir, single.plan.Repositories = repositoryDir(s.dir, r), []pgcluster.Repository{r}
+		err = cmp.Or(err, single.writeConfig(secrets, version))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("configure pgBackRest: %w", err)
+	}
+	return &backrest{program: program, toolConfig: s}, nil
+}
+
+func (s toolConfig) writeConfig(secrets map[string]string, version string) error {
+	err := s.owner.Mkdir(s.dir)
+	for i, r := range s.plan.Repositories {
+		err = cmp.Or(err, s.owner.ReplaceUnsynced(filepath.Join(s.dir, caFile(i+1)), []byte(r.CA)))
+	}
+	return cmp.Or(err, s.owner.ReplaceUnsynced(filepath.Join(s.dir, configFile), []byte(s.render(secrets, version))))
 }
 
 func caFile(repository int) string { return fmt.Sprintf("ca-%d.crt", repository) }
 
-func (s setup) conf(secrets map[string]string, version string) string {
+func (s toolConfig) render(secrets map[string]string, version string) string {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	half := max(1, runtime.NumCPU()/2) // the other half serves
+	half := max(1, runtime.NumCPU()/2) // leave half of the CPUs for serving requests
 	line("# Written by xpd. Changes are overwritten.\n[global]")
 	line("lock-path=%s\nspool-path=%s", filepath.Join(s.dir, "lock"), filepath.Join(s.dir, "spool"))
 	line("log-level-file=off\nlog-level-stderr=off\nlog-timestamp=n\ncompress-type=zst\ncompress-level=1\nstart-fast=y\narchive-timeout=180")
@@ -123,7 +125,7 @@ func bucketOptions(repo func(option string, value any), r pgcluster.Repository, 
 		repo("s3-key", secrets[r.Key+".id"])
 		repo("s3-key-secret", secrets[r.Key+".secret"])
 	}
-	if r.Endpoint != "" || strings.Contains(r.Bucket, ".") { // no certificate is valid for such a name as a host
+	if r.Endpoint != "" || strings.Contains(r.Bucket, ".") { // the server's certificate would not match the bucket as part of a host name
 		repo("s3-uri-style", "path")
 	}
 	if r.CA != "" {
@@ -131,40 +133,17 @@ func bucketOptions(repo func(option string, value any), r pgcluster.Repository, 
 	}
 }
 
-// shell returns the beginning of a command line that runs pgBackRest, whatever its variables say.
-func (b *backrest) shell() string {
-	return "env -i " + quote(b.program) + " " + quote(b.config()) + " --stanza=" + stanza
+// shellPrefix returns the start of a shell command that transfers one WAL file. The command has a timeout and ignores
+// the environment.
+func (b *backrest) shellPrefix() string {
+	return fmt.Sprintf("timeout --foreground -s KILL %.0f env -i %s %s --stanza=%s", transferTimeout.Seconds(), shellQuote(b.program), shellQuote(configOption(b.dir)), stanza)
 }
 
-func (b *backrest) config() string { return "--config=" + filepath.Join(b.dir, "pgbackrest.conf") }
+const configFile = "pgbackrest.conf"
 
-// keepScript is run by PostgreSQL's archiver, also while no xpd does. Asynchronously, so that
-// one repository goes on while the other is down.
-func (b *backrest) keepScript() string {
-	return fmt.Sprintf(`# Written by xpd. Changes are overwritten.
-case $1 in *.partial) exit 0 ;; esac # never read, and a second one of its name would be refused
-said=$(%s --archive-async --archive-push-queue-max=%d archive-push "$1" 2>&1)
-code=$?
-[ -z "$said" ] || echo "$said" >&2
-case $code$said in
-*"dropped WAL file"*) %s ;;
-0*) touch -r "$1" %s ;;
-esac
-exit $code
-`, b.shell(), b.bound, drop(b.dir), quote(filepath.Join(b.dir, keptMark)))
-}
+func configOption(dir string) string { return "--config=" + filepath.Join(dir, configFile) }
 
-// drop returns the commands that note a file of WAL which no repository gets.
-func drop(dir string) string {
-	return fmt.Sprintf("stat -c %%Y %s >%[2]s.new; mv %[2]s.new %[2]s", quote(filepath.Join(dir, keptMark)), quote(filepath.Join(dir, droppedMark)))
-}
+// escapePercent escapes the percent signs that PostgreSQL would expand in archive_command or restore_command.
+func escapePercent(command string) string { return strings.ReplaceAll(command, "%", "%%") }
 
-// ArchiveCommand returns what the archiver of a node runs whose PostgreSQL has that folder.
-func ArchiveCommand(folder string) string {
-	return forPostgres("sh "+quote(filepath.Join(folder, ownFolder, keepScript))) + " %p"
-}
-
-// forPostgres keeps PostgreSQL from replacing anything in a command.
-func forPostgres(command string) string { return strings.ReplaceAll(command, "%", "%%") }
-
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

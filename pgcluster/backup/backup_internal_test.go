@@ -15,7 +15,7 @@ import (
 )
 
 // The test of a restore notices a row that is missing or another, and nothing of before its day.
-func TestCount(t *testing.T) {
+func TestSummarizeTables(t *testing.T) {
 	t.Parallel()
 	conn, err := pgtest.New(t).Acquire(t.Context())
 	if err != nil {
@@ -23,29 +23,29 @@ func TestCount(t *testing.T) {
 	}
 	defer conn.Release()
 	tables, since := []Table{{"event", "at"}}, time.Now().Add(-24*time.Hour)
-	after := func(sql string) []tally {
+	after := func(sql string) []tableSummary {
 		t.Helper()
 		if _, err := conn.Exec(t.Context(), sql); err != nil {
 			t.Fatal(err)
 		}
-		got, err := count(t.Context(), conn.Conn(), tables, since)
+		got, err := summarizeTables(t.Context(), conn.Conn(), tables, since)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return got
 	}
 	want := after("CREATE TABLE event AS SELECT i, now() - i * interval '10 hours' AS at FROM generate_series(1, 3) i")
-	if found, err := alike(tables, after("DELETE FROM event WHERE i = 3"), want); found != "2 events" {
+	if found, err := compareSummaries(tables, after("DELETE FROM event WHERE i = 3"), want); found != "2 events" {
 		t.Errorf("without an old row: %q, %v", found, err)
 	}
 	for _, sql := range []string{"UPDATE event SET i = 7 WHERE i = 1", "DELETE FROM event WHERE i = 7"} {
-		if _, err := alike(tables, after(sql), want); err == nil {
+		if _, err := compareSummaries(tables, after(sql), want); err == nil {
 			t.Errorf("%s is not noticed", sql)
 		}
 	}
 }
 
-func TestConf(t *testing.T) {
+func TestToolConfig(t *testing.T) {
 	t.Parallel()
 	plan := pgcluster.UsualBackupPlan()
 	for _, text := range []string{"s3://shop/a?region=eu-central-1&key=instance-role", "s3://shop/b?endpoint=minio:9000"} {
@@ -55,7 +55,7 @@ func TestConf(t *testing.T) {
 		}
 		plan.Repositories = append(plan.Repositories, r)
 	}
-	conf := setup{plan: plan, dir: "/d"}.conf(map[string]string{pgcluster.Passphrase: "p", "s3.id": "i", "s3.secret": "s"}, "2.45")
+	conf := toolConfig{plan: plan, dir: "/d"}.render(map[string]string{pgcluster.Passphrase: "p", "s3.id": "i", "s3.secret": "s"}, "2.45")
 	for line, want := range map[string]bool{
 		"repo1-s3-endpoint=s3.eu-central-1.amazonaws.com\n": true, "repo1-s3-key-type=auto\n": true, "repo1-s3-key=": false, "repo1-s3-uri-style": false,
 		"repo2-storage-port=9000\n": true, "repo2-s3-key-secret=s\n": true, "repo2-cipher-pass=p\n": true, "repo2-retention-full=30\n": true, "-block": false,

@@ -1,13 +1,18 @@
-// Package backup takes and restores backups. pgBackRest moves the files (backrest.go); which node
-// does what and when is agreed on in package failover; docs/decisions/backups.md says why.
+// Package backup takes and restores backups with pgBackRest (backrest.go). Package failover decides which node runs
+// which job, and when. docs/internals/decisions/backups.md explains the design.
 //
-//	runner.go    what a node does for the cluster: it tries plans and carries out jobs
-//	wal.go       WAL that the archiver of a dead primary left out, or that was dropped
-//	remote.go    how pgBackRest on a standby reaches the primary's files, through xpd
-//	source.go    from a target to restored files
-//	server.go    the PostgreSQL that replays WAL into them
-//	selftest.go  the restore that is compared with a standby
-//	rescue.go    restores that need no cluster, and kit.go what they need instead
+//	runner.go    a node's background loops, which test proposed plans and run jobs
+//	archive.sh   archive_command: feeds each repository separately, and limits the WAL queue
+//	verify.go    the check that a repository's WAL archive is continuous
+//	target.go    restore points, and where recovery to a time has to stop
+//	wal.go       WAL that a failed primary did not archive, or that was discarded
+//	remote.go    the tunnel through which pgBackRest on a standby reaches the primary's files
+//	source.go    choosing a backup for a target, and restoring its files
+//	server.go    the temporary PostgreSQL server that replays WAL into the restored files
+//	selftest.go  the restore test, which compares restored data with a standby
+//	rescue.go    restores without a running cluster
+//	kit.go       the recovery bundle that those restores need
 //
-// A node keeps pgBackRest's configuration, with the keys, in pg/backup. Only PostgreSQL's user enters it.
+// A node keeps pgBackRest's configuration, including the credentials, in pg/backup. Only the PostgreSQL user can enter
+// that directory.
 package backup

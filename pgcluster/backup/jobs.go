@@ -1,11 +1,14 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -15,46 +18,51 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// work carries out the job if it is this node's, for as long as it is. One that was broken off by
-// the end of xpd begins again.
-func (r *Runner) work(ctx context.Context, g Goal) {
+// runAssignedJob runs the cluster's current job if it is assigned to this node, and stops when the assignment ends. A
+// job that was interrupted by a restart of xpd starts over.
+func (r *Runner) runAssignedJob(ctx context.Context, g Goal) {
 	job := g.Job
 	if job == nil || job.Node != r.Node || r.Status().Job == job.ID {
-		r.tidy(g)
+		r.removeUnusedCopies(g)
 		return
 	}
-	if r.opened() == nil && r.Status().Problem == "" {
-		return // the keeper is about to open it
+	if r.currentTool() == nil && r.Status().Problem == "" {
+		return // the configurer has not configured pgBackRest yet
 	}
-	r.tell(func(s *pgcluster.BackupReport) { s.Job, s.Step, s.Result = job.ID, "beginning", nil })
+	r.updateReport(func(s *pgcluster.BackupReport) { s.Job, s.Step, s.Result = job.ID, "beginning", nil })
+	ctx, stop := r.whileJobRuns(ctx, job.ID)
+	result, err := r.runWithWatchdog(ctx, g)
+	interrupted := ctx.Err() != nil
+	stop()
+	if interrupted {
+		return
+	}
+	result.Error = errorText(err)
+	r.Logger.InfoContext(ctx, "backup job ended", "kind", job.Kind, "backup", result.Backup, "error", result.Error)
+	r.updateReport(func(s *pgcluster.BackupReport) { s.Step, s.Result = "", &result })
+}
+
+// whileJobRuns returns a context that ends when the cluster ends the job. The caller must call stop.
+func (r *Runner) whileJobRuns(ctx context.Context, id uint64) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		defer cancel()
-		_ = poll.Until(ctx, tick, func(context.Context) (bool, error) { // or the job has ended
+		_ = poll.Until(ctx, tick, func(context.Context) (bool, error) { // fails only when ctx ends
 			now := r.Goal().Job
-			return now == nil || now.ID != job.ID, nil
+			return now == nil || now.ID != id, nil
 		})
 	}()
-	result, err := r.carryOut(ctx, g)
-	broken := ctx.Err() != nil
-	cancel()
-	<-ended
-	if broken {
-		return
-	}
-	result.Error = text(err)
-	r.Logger.InfoContext(ctx, "backup job ended", "kind", job.Kind, "backup", result.Backup, "error", result.Error)
-	r.tell(func(s *pgcluster.BackupReport) { s.Step, s.Result = "", &result })
+	return ctx, func() { cancel(); <-ended }
 }
 
-// tidy deletes copies that nobody waits for.
-func (r *Runner) tidy(g Goal) {
+// removeUnusedCopies deletes the restored copies that the cluster no longer needs.
+func (r *Runner) removeUnusedCopies(g Goal) {
 	if g.Primary == "" || g.Job != nil {
-		return // the state may be one of long ago, which Raft replays
+		return // the goal may be stale, because Raft may still be replaying its log
 	}
-	left, _ := r.owner.Glob(r.Beside(pgcluster.RestoredCopy(0) + "*")) // the next look finds them
+	left, _ := r.owner.Glob(r.Beside(pgcluster.RestoredCopy(0) + "*")) // after an error, the next call retries
 	for _, dir := range slices.DeleteFunc(left, func(dir string) bool { return dir == r.Beside(pgcluster.RestoredCopy(g.Wanted)) }) {
 		if r.Report().Running() {
 			_ = r.owner.RemoveAll(dir)
@@ -62,18 +70,42 @@ func (r *Runner) tidy(g Goal) {
 	}
 }
 
-func (r *Runner) carryOut(ctx context.Context, g Goal) (pgcluster.JobResult, error) {
-	s, err := r.source(r.opened(), g.Job.Repository, "job", func(step string) {
-		r.tell(func(s *pgcluster.BackupReport) { s.Step = step })
+// runWithWatchdog runs the job. It ends the job early if the repository hangs, because the job would otherwise delay
+// backups to the other repository until stallTimeout.
+func (r *Runner) runWithWatchdog(ctx context.Context, g Goal) (pgcluster.JobResult, error) {
+	var steps atomic.Uint64
+	s, err := r.source(r.currentTool(), g.Job.Repository, "job", func(step string) {
+		steps.Add(1)
+		r.updateReport(func(s *pgcluster.BackupReport) { s.Step = step })
 	})
 	if err != nil {
-		return pgcluster.JobResult{}, errors.Join(problem(r.Status().Problem), err)
+		return pgcluster.JobResult{}, errors.Join(errorFromText(r.Status().Problem), err)
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watchdog sync.WaitGroup
+	defer watchdog.Wait()
+	defer cancel(nil)
+	watchdog.Go(func() {
+		poll.Every(ctx, callTimeout, 0, func(ctx context.Context) {
+			before := steps.Load()
+			if _, err := s.tool.List(ctx, s.repository); errors.Is(err, errTimeout) && steps.Load() == before {
+				cancel(errTimeout)
+			}
+		})
+	})
+	result, err := r.runJob(ctx, s, g)
+	if err != nil && errors.Is(context.Cause(ctx), errTimeout) {
+		err = errTimeout
+	}
+	return result, err
+}
+
+func (r *Runner) runJob(ctx context.Context, s source, g Goal) (pgcluster.JobResult, error) {
 	switch g.Job.Kind {
 	case pgcluster.JobFull, pgcluster.JobIncremental:
 		return r.backUp(ctx, s, g)
 	case pgcluster.JobTest:
-		return r.test(ctx, s, g)
+		return r.testRestore(ctx, s, g)
 	case pgcluster.JobRestore:
 		return r.restore(ctx, s, g)
 	}
@@ -81,20 +113,24 @@ func (r *Runner) carryOut(ctx context.Context, g Goal) (pgcluster.JobResult, err
 }
 
 func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobResult, error) {
-	o := taking{repository: s.repository, full: g.Job.Kind == pgcluster.JobFull, heritage: g.Heritage, progress: s.progress}
+	o := backupOptions{repository: s.repository, full: g.Job.Kind == pgcluster.JobFull, heritage: g.Heritage, progress: s.progress}
 	if g.Primary != r.Node {
 		o.primary = &remotePrimary{id: g.Primary, data: g.PrimaryData, remote: r.Remote, log: r.Logger}
 	}
+	s.progress("reading the repository")
+	if _, err := s.tool.List(ctx, s.repository); err != nil { // This call has a much shorter timeout than the backup.
+		return pgcluster.JobResult{}, err
+	}
 	s.progress("waiting for a checkpoint")
-	err := r.ask(ctx, g.Primary, func(conn *pgx.Conn) error { // pgBackRest refuses a primary that has had none on its timeline
+	err := r.withNode(ctx, g.Primary, func(conn *pgx.Conn) error { // pgBackRest rejects a primary without a checkpoint on its current timeline
 		_, err := conn.Exec(ctx, "CHECKPOINT")
 		return err
 	})
 	if err != nil {
 		return pgcluster.JobResult{}, err
 	}
-	if t := g.Lineage.Current(); t > 1 { // a repository that is younger than the timeline lacks its history
-		if err := s.tool.Keep(ctx, filepath.Join(wal.In(r.Data, r.owner).Path, historyFile(t))); err != nil {
+	if t := g.Lineage.Current(); t > 1 { // a repository that is newer than the timeline lacks its history file
+		if err := s.tool.Keep(ctx, s.repository, filepath.Join(wal.In(r.Data, r.owner).Path, historyFile(t))); err != nil {
 			return pgcluster.JobResult{}, err
 		}
 	}
@@ -113,38 +149,54 @@ func (r *Runner) backUp(ctx context.Context, s source, g Goal) (pgcluster.JobRes
 	return result, nil
 }
 
-func (r *Runner) server(data string, w way, from restored, p progress) server {
-	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: toward(w, from), progress: p}
+func (r *Runner) newServer(data string, w restorePlan, from restoreResult, p progress) server {
+	return server{owner: r.owner, binDir: r.BinDir(), data: data, dir: filepath.Join(r.Folder, "cpy"), settings: recoverySettings(w, from), progress: p}
 }
 
-// restore makes the copy that is to become the cluster's data: a primary on a timeline of its own
-// that was shut down cleanly.
+// clearRestoredCopy removes the directory of a restore job, but only while the node's PostgreSQL runs.
+// A restarted xpd with stale Raft state can repeat a finished job. If PostgreSQL is stopped, the
+// cluster may be about to install that job's copy.
+func (r *Runner) clearRestoredCopy(dir string) error {
+	if !r.Report().Running() {
+		return fmt.Errorf("PostgreSQL is not running on %s: wait until pgctl status shows the node as healthy, then restore again", r.Node)
+	}
+	return r.owner.RemoveAll(dir)
+}
+
+// restore creates the copy that will replace the cluster's data: a cleanly stopped primary on a new timeline.
 func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobResult, error) {
 	var result pgcluster.JobResult
 	target := g.Job.Target.On(g.Abandoned)
 	if target.Timeline == 0 {
 		target.Timeline = g.Lineage.Current()
 	}
-	_ = r.flush(ctx, s, g.Primary) // a target that is not reached for that says so
-	w, err := s.find(ctx, target, g.Gaps)
+	_ = r.flushWAL(ctx, s, g.Primary) // if this failure makes the target unreachable, the restore reports that
+	w, err := s.planRestore(ctx, target, g.Gaps)
 	if err != nil {
 		return result, err
 	}
+	if w.endsEarly() != "" {
+		return result, fmt.Errorf("%s. To restore the cluster to that time, use --at", w.endsEarly())
+	}
 	data := r.Beside(pgcluster.RestoredCopy(g.Job.ID))
-	if err := r.owner.RemoveAll(data); err != nil {
+	if err := r.clearRestoredCopy(data); err != nil {
 		return result, err
 	}
-	spaces := filepath.Join(data, "pgsql_tmp.tablespaces") // so that none that is in use is written to
+	spaces := filepath.Join(data, "pgsql_tmp.tablespaces") // so that no live tablespace is overwritten
 	from, err := s.restore(ctx, w, data, spaces)
 	if err != nil {
 		return result, err
 	}
-	if len(tablespaces(r.owner, data))+len(tablespaces(r.owner, r.Data)) > 0 {
+	if len(listTablespaces(r.owner, data))+len(listTablespaces(r.owner, r.Data)) > 0 {
 		return result, errors.New("data with tablespaces are not restored in place: restore them on empty hosts, by xpd restore")
 	}
-	srv := r.server(data, w, from, s.progress)
-	srv.settings["archive_mode"] = "on" // what it writes then waits for the cluster's archiver
-	if err := srv.with(ctx, func(context.Context) error { return problem(srv.short(w)) }); err != nil {
+	srv := r.newServer(data, w, from, s.progress)
+	srv.settings["archive_mode"] = "on" // keeps the WAL that the copy writes for the cluster's archiver
+	err = srv.recoverAndRun(ctx, func(ctx context.Context) error {
+		result.Warning = srv.invalidDatabasesWarning(ctx)
+		return errorFromText(srv.incompleteWarning(w))
+	})
+	if err != nil {
 		return result, err
 	}
 	result.Backup, result.Bytes = w.backup.Name, w.backup.Bytes
@@ -155,28 +207,29 @@ func (r *Runner) restore(ctx context.Context, s source, g Goal) (pgcluster.JobRe
 	return result, err
 }
 
-// Clone makes data a standby's that has all but the last segment which a repository has of a
-// lineage. It streams the rest: with a command to fetch WAL, a standby could not pledge to get no more.
+// Clone restores a backup into data for a new standby, and replays the first repository's WAL of lineage l up to the
+// last segment. The standby streams the rest, because a standby with a restore_command could not pledge to stop
+// receiving WAL.
 func (r *Runner) Clone(ctx context.Context, data string, l pgcluster.Lineage, p func(step string)) error {
 	if r.Goal().Plan == nil {
 		return errors.ErrUnsupported
 	}
-	opening, cancel := context.WithTimeout(ctx, 5*time.Second) // a new node has only just heard of the plan
+	opening, cancel := context.WithTimeout(ctx, 5*time.Second) // a new node has only just received the plan
 	defer cancel()
-	_ = poll.Until(opening, tick, func(context.Context) (bool, error) { return r.opened() != nil || r.Status().Problem != "", nil })
-	s, err := r.source(r.opened(), 1, "clone", p)
+	_ = poll.Until(opening, tick, func(context.Context) (bool, error) { return r.currentTool() != nil || r.Status().Problem != "", nil })
+	s, err := r.source(r.currentTool(), 1, "clone", p)
 	if err != nil {
 		return err
 	}
-	w, err := s.find(ctx, pgcluster.RestoreTarget{Timeline: l.Current()}, nil)
-	if err != nil {
+	w, err := s.planRestore(ctx, pgcluster.RestoreTarget{Timeline: l.Current()}, nil)
+	if err := cmp.Or(err, errorFromText(w.endsEarly())); err != nil {
 		return err
 	}
 	from, err := s.restore(ctx, w, data, filepath.Join(data, "pgsql_tmp.tablespaces"))
 	if err != nil {
 		return err
 	}
-	if len(tablespaces(r.owner, data)) > 0 {
+	if len(listTablespaces(r.owner, data)) > 0 {
 		return errors.New("the backup has tablespaces")
 	}
 	control, err := wal.ControlData(ctx, r.owner, r.BinDir(), data)
@@ -184,15 +237,15 @@ func (r *Runner) Clone(ctx context.Context, data string, l pgcluster.Lineage, p 
 		return err
 	}
 	var size uint64
-	_, _ = fmt.Sscan(control["Bytes per WAL segment"], &size) // without it no name is understood
+	_, _ = fmt.Sscan(control["Bytes per WAL segment"], &size) // after an error, size is 0, which is checked below
 	last, ok := wal.ParseSegment(w.lastWAL, max(size, 1))
-	if !ok || size == 0 || last.Timeline != l.Current() { // it might follow an older one too far
+	if !ok || size == 0 || last.Timeline != l.Current() { // recovery could follow an older timeline past the switch point
 		return fmt.Errorf("the repository has no WAL of timeline %d yet", l.Current())
 	}
 	w.target.Before = max(last.End()-pgcluster.LSN(size), w.backup.End.LSN)
-	srv := r.server(data, w, from, p)
+	srv := r.newServer(data, w, from, p)
 	srv.settings["recovery_target_action"] = "shutdown"
-	if err := srv.with(ctx, nil); err != nil {
+	if err := srv.recoverAndRun(ctx, nil); err != nil {
 		return err
 	}
 	return r.owner.Remove(filepath.Join(data, "recovery.signal"))

@@ -20,26 +20,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Files of a kit that are read again. The others are for people.
+// The files of a recovery bundle (kit) that xpd reads. The bundle's other files are for operators.
 const (
 	KitKeys   = "keys"
 	KitSecret = "secret"
 	kitPlan   = "backups.json"
 
-	maxKit = 16 << 20
+	maxKitBytes = 16 << 20
 )
 
-// digest changes with what a kit needs to open the repositories. It tells nothing of the keys to
-// who lacks the cluster's secret.
-func digest(plan pgcluster.BackupPlan, k keys.File, secret pgcluster.Secret) string {
-	values, _ := k.Get(plan.Keys()...) // some are missing then, which is another digest
+// kitDigest returns a digest of the repositories and credentials that a recovery bundle needs. It reveals nothing about
+// the credentials without the cluster's secret.
+func kitDigest(plan pgcluster.BackupPlan, k keys.File, secret pgcluster.Secret) string {
+	values, _ := k.Get(plan.Keys()...) // missing credentials just produce a different digest
 	mac := hmac.New(sha256.New, secret)
 	fmt.Fprintf(mac, "backup kit %#v %q", plan.Repositories, values)
 	return hex.EncodeToString(mac.Sum(nil)[:12])
 }
 
-// PackKit returns a tar archive of a plan and files, among them KitKeys and KitSecret, and the digest
-// that nodes report if they have the same.
+// PackKit builds a recovery bundle: a tar archive of plan and files, which must include KitKeys and KitSecret. It also
+// returns the digest that nodes report if they have the same repositories and credentials.
 func PackKit(plan pgcluster.BackupPlan, files map[string][]byte, now time.Time) (kit []byte, sum string, err error) {
 	k, err := keys.Parse("the file of keys", files[KitKeys])
 	if err == nil {
@@ -67,10 +67,10 @@ func PackKit(plan pgcluster.BackupPlan, files map[string][]byte, now time.Time) 
 		}
 	}
 	err = w.Close()
-	return b.Bytes(), digest(plan, k, secret), err
+	return b.Bytes(), kitDigest(plan, k, secret), err
 }
 
-// ReadKit returns what opens the repositories.
+// ReadKit returns the backup plan and the credentials from a recovery bundle.
 func ReadKit(path string) (plan pgcluster.BackupPlan, k keys.File, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -78,7 +78,7 @@ func ReadKit(path string) (plan pgcluster.BackupPlan, k keys.File, err error) {
 	}
 	defer f.Close()
 	files := map[string][]byte{}
-	for r := tar.NewReader(io.LimitReader(f, maxKit)); err == nil; {
+	for r := tar.NewReader(io.LimitReader(f, maxKitBytes)); err == nil; {
 		var h *tar.Header
 		if h, err = r.Next(); err == nil {
 			files[strings.TrimPrefix(h.Name, "./")], err = io.ReadAll(r)

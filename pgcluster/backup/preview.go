@@ -1,8 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -10,12 +13,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Preview says how a target would be reached, and what has happened since. The primary archives
-// its latest WAL for that. Without a primary the way is all that is told.
+// previewSearchTime is how long one preview searches for a restore point.
+const previewSearchTime = 10 * time.Second
+
+// Preview reports which backup a restore to t would use, and which data it would discard. It first makes the primary
+// archive its latest WAL, if a primary is open. If the result's target has Searched set, the caller must repeat the
+// call with that target.
 func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	g := r.Goal()
 	out := pgcluster.RestorePreview{Primary: g.Primary, Target: t.On(g.Abandoned)}
-	s, err := r.source(r.opened(), repository, "asked", nil)
+	s, err := r.source(r.currentTool(), repository, "preview-"+strconv.Itoa(repository), nil)
 	if err != nil {
 		return out, err
 	}
@@ -24,26 +31,31 @@ func (r *Runner) Preview(ctx context.Context, repository int, t pgcluster.Restor
 	}
 	flushing, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := r.flush(flushing, s, g.Primary); err != nil {
-		out.Warning = text(err)
+	if t.Searched == 0 {
+		out.Warning = errorText(r.flushWAL(flushing, s, g.Primary))
 	}
-	s.anyVersion = true
-	w, err := s.find(ctx, out.Target, g.Gaps)
+	s.anyVersion, s.searchDeadline = true, time.Now().Add(previewSearchTime)
+	w, err := s.planRestore(ctx, out.Target, g.Gaps)
+	if errors.Is(err, errSearchPaused) {
+		out.Target = w.target
+		return out, nil
+	}
 	if err != nil {
 		return out, err
 	}
 	out.Target, out.Backup = w.target, w.backup
-	if w.former != nil {
-		out.Warning = w.former.Error()
+	out.Warning = cmp.Or(w.endsEarly(), out.Warning)
+	if w.versionErr != nil {
+		out.Warning = w.versionErr.Error()
 	}
-	err = r.ask(ctx, r.Node, func(conn *pgx.Conn) error { return r.since(ctx, conn, &out) })
+	err = r.withNode(ctx, r.Node, func(conn *pgx.Conn) error { return r.collectLaterData(ctx, conn, &out) })
 	if err != nil && out.Warning == "" {
-		out.Warning = "what has happened since is not known: " + text(err)
+		out.Warning = "what has happened since is not known: " + errorText(err)
 	}
 	return out, nil
 }
 
-func (r *Runner) since(ctx context.Context, conn *pgx.Conn, out *pgcluster.RestorePreview) error {
+func (r *Runner) collectLaterData(ctx context.Context, conn *pgx.Conn, out *pgcluster.RestorePreview) error {
 	err := conn.QueryRow(ctx, `SELECT (SELECT array_agg(datname::text ORDER BY datname) FROM pg_database WHERE NOT datistemplate),
 		(SELECT jsonb_object_agg(oid::text, pg_tablespace_location(oid)) FROM pg_tablespace WHERE pg_tablespace_location(oid) <> '')`).
 		Scan(&out.Databases, &out.Tablespaces)

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// command returns a program that runs in dir as owner, and ends with ctx with all that it has started.
+// command returns a command that runs in dir as owner. When ctx ends, its whole process group receives endSignal.
 func command(ctx context.Context, owner userfs.Owner, dir, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = dir, []string{"PATH=/usr/bin:/bin"}
@@ -20,10 +20,10 @@ func command(ctx context.Context, owner userfs.Owner, dir, program string, args 
 	return cmd
 }
 
-// runTied runs a program that ends with this process, also after kill -9, and calls meanwhile
-// once it has started.
+// runTied runs cmd so that it terminates when this process exits, even after kill -9. It calls meanwhile after the
+// start, and then waits for cmd.
 func runTied(cmd *exec.Cmd, meanwhile func()) error {
-	runtime.LockOSThread() // the signal comes when the thread ends that has started it
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr.Pdeathsig = endSignal
 	if err := cmd.Start(); err != nil {
@@ -33,5 +33,5 @@ func runTied(cmd *exec.Cmd, meanwhile func()) error {
 	return cmd.Wait()
 }
 
-// endSignal has PostgreSQL end its sessions and itself, and pgBackRest let go of its locks.
+// endSignal makes PostgreSQL do a fast shutdown, and makes pgBackRest release its locks.
 const endSignal = syscall.SIGINT

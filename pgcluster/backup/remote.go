@@ -12,17 +12,19 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Remote runs [Runner.Answer] on another node, until that ends or in does.
+// Remote calls [Runner.Answer] on another node. It returns when that call ends or in is closed.
 type Remote func(ctx context.Context, node pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error
 
-// remotePrimary is the primary as pgBackRest on a standby needs it: it begins and ends the backup
-// there, and takes the files that are not replicated. It would go there by ssh. In place of that it
-// gets a script, which hands its input and output to xpd by named pipes.
+// remotePrimary connects pgBackRest on a standby to the primary, where pgBackRest starts and stops the backup and
+// copies the files that are not replicated. pgBackRest would normally use ssh. It gets a replacement script instead,
+// which passes its input and output to xpd through named pipes.
 type remotePrimary struct {
 	id     pgcluster.NodeID
 	data   string
@@ -39,20 +41,20 @@ exec cat >$$.in
 `
 
 var (
-	callLine  = regexp.MustCompile(`^(\d+) .*--exec-id=(\S+) .*--process=(\d+) `)
-	plainCall = regexp.MustCompile(`^\d{1,4} [0-9a-f-]{1,40}$`)
+	callLine     = regexp.MustCompile(`^(\d+) .*--exec-id=(\S+) .*--process=(\d+) `)
+	validCallIDs = regexp.MustCompile(`^\d{1,4} [0-9a-f-]{1,40}$`)
 )
 
-// serve answers the calls of the script that it returns, until end is called.
+// serve creates the ssh replacement script, returns its path, and serves its calls until end is called.
 func (p *remotePrimary) serve(ctx context.Context, in string, owner userfs.Owner) (script string, end func(), err error) {
 	dir := filepath.Join(in, "pipes")
 	script, pipe := filepath.Join(dir, "ssh"), filepath.Join(dir, "calls")
-	err = errors.Join(owner.RemoveAll(dir), owner.Mkdir(dir), owner.Create(script, fmt.Appendf(nil, sshScript, quote(dir))),
+	err = errors.Join(owner.RemoveAll(dir), owner.Mkdir(dir), owner.Create(script, fmt.Appendf(nil, sshScript, shellQuote(dir))),
 		owner.Chmod(script, 0o700), command(ctx, owner, dir, "mkfifo", pipe).Run())
 	if err != nil {
 		return "", nil, fmt.Errorf("make the way to the primary: %w", err)
 	}
-	calls, err := owner.OpenFile(pipe, os.O_RDWR, 0) // so it does not end with the first caller
+	calls, err := owner.OpenFile(pipe, os.O_RDWR, 0) // opened read-write, so that there is no EOF after the first caller
 	if err != nil {
 		return "", nil, fmt.Errorf("make the way to the primary: %w", err)
 	}
@@ -75,9 +77,10 @@ func (p *remotePrimary) serve(ctx context.Context, in string, owner userfs.Owner
 	return script, func() { cancel(); _ = calls.Close(); all.Wait() }, nil
 }
 
-// connect joins the pipes of one call with the primary.
+// connect connects the named pipes of one call to the primary.
 func (p *remotePrimary) connect(ctx context.Context, pipes string, owner userfs.Owner, process, run string) error {
-	// To open a pipe waits for its other end. If the script was killed first, this stands in.
+	// Opening a named pipe blocks until its other end is opened. If the script was killed first, this function unblocks
+	// the open.
 	defer context.AfterFunc(ctx, func() {
 		for _, name := range []string{".in", ".out"} {
 			if f, err := owner.OpenFile(pipes+name, os.O_RDWR, 0); err == nil {
@@ -102,31 +105,55 @@ func (p *remotePrimary) connect(ctx context.Context, pipes string, owner userfs.
 	return p.remote(ctx, p.id, process, run, in, out)
 }
 
-// Answer is pgBackRest on the primary, for that of a standby. The caller chooses nothing but the
-// numbers by which the two know each other.
-func (r *Runner) Answer(ctx context.Context, process, run string, in io.Reader, out io.Writer) error {
-	b := r.opened()
-	if b == nil {
-		return errOff
+// awaitBackupJob returns the ID of the running backup. The standby may have learned of the job before this node.
+func (r *Runner) awaitBackupJob(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var job *pgcluster.BackupJob
+	err := poll.Until(ctx, tick, func(context.Context) (bool, error) {
+		job = r.Goal().Job
+		return job != nil && job.Kind.BacksUp(), nil
+	})
+	if err != nil {
+		return 0, errors.New("a standby asked for the primary's files, but no backup is running")
 	}
-	if !plainCall.MatchString(process + " " + run) {
+	return job.ID, nil
+}
+
+// Answer runs pgBackRest's remote process on the primary, for a backup that runs on a standby. The caller controls only
+// the process number and the run ID, with which the two processes identify each other.
+func (r *Runner) Answer(ctx context.Context, process, run string, in io.Reader, out io.Writer) error {
+	b := r.currentTool()
+	if b == nil {
+		return errNoRepository
+	}
+	if !validCallIDs.MatchString(process + " " + run) {
 		return errors.New("want the numbers of a process and a run of pgBackRest")
 	}
-	cmd := b.command(ctx, "--remote-type=pg", "--process="+process, "--exec-id="+run, "--log-level-console=off", "--log-level-stderr=error", "backup:remote")
-	var said strings.Builder
-	cmd.Stdout, cmd.Stderr = out, &said
+	job, err := r.awaitBackupJob(ctx)
+	if err != nil {
+		return err
+	}
+	// The request of a standby that hangs never ends, and this process holds the backup lock.
+	ctx, stop := r.whileJobRuns(ctx, job)
+	defer stop()
+	cmd := b.command(ctx, call{args: []string{
+		"--remote-type=pg", "--process=" + process, "--exec-id=" + run, "--log-level-console=off", "--log-level-stderr=error", "backup:remote",
+	}})
+	var stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = out, &stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
 	err = runTied(cmd, func() {
-		go func() { // it ends with the request; the program may end first
+		go func() { // exits when the request ends, which may be after the process has exited
 			_, _ = io.Copy(stdin, in)
 			_ = stdin.Close()
 		}()
 	})
 	if err != nil {
-		return &toolError{err, said.String()}
+		return &toolError{err, stderr.String()}
 	}
 	return nil
 }

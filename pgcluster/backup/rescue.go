@@ -18,30 +18,30 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Rescue is a restore on this host that needs no cluster. It writes nothing to the repository.
+// Rescue is a restore on this host that needs no running cluster. It never writes to the repository.
 type Rescue struct {
 	Plan       pgcluster.BackupPlan
 	Keys       keys.File
 	Repository int
 	Target     pgcluster.RestoreTarget
-	OSUser     string // runs PostgreSQL if this process is root
-	BinDir     string // empty: those of the backup's version
+	OSUser     string // the user that runs PostgreSQL if this process is root
+	BinDir     string // empty to search for the binaries of the backup's version
 	Progress   func(step string)
 }
 
-// Rescued is what came of it.
+// Rescued is the result of a Rescue.
 type Rescued struct {
 	Backup   pgcluster.Backup        `json:"backup"`
 	Target   pgcluster.RestoreTarget `json:"target"`
-	Heritage pgcluster.Heritage      `json:"cluster"` // as the backup carries it
+	Heritage pgcluster.Heritage      `json:"cluster"` // the cluster configuration stored with the backup
 	BinDir   string                  `json:"pg_bin"`
 	Data     string                  `json:"data"`
 
-	LastCommit string `json:"last_commit,omitempty"` // that was replayed, as PostgreSQL tells its time
+	LastCommit string `json:"last_commit,omitempty"` // the time of the last replayed commit, as PostgreSQL logs it
 	Warning    string `json:"warning,omitempty"`
 }
 
-// Reached tells people how far it got.
+// Reached returns a message for operators that says which point the restore reached.
 func (r Rescued) Reached() string {
 	text := fmt.Sprintf("Restored %s, from backup %s.\n", r.Target, r.Backup.Name)
 	if r.LastCommit != "" {
@@ -53,17 +53,18 @@ func (r Rescued) Reached() string {
 	return text
 }
 
-// rescuing is a Rescue under way.
-type rescuing struct {
+// rescueRun is the state of a running Rescue.
+type rescueRun struct {
 	Rescued
 
 	source source
-	way    way
-	dir    string // for pgBackRest's configuration, and the server's
+	plan   restorePlan
+	dir    string // the directory for the configuration of pgBackRest and of the server
 }
 
-// begin finds the way, and the programs for it. pgBackRest gets a folder in dir.
-func (r Rescue) begin(ctx context.Context, owner userfs.Owner, dir string) (*rescuing, error) {
+// prepare configures pgBackRest in a subdirectory of dir, chooses the backup to restore, and finds the matching
+// PostgreSQL binaries.
+func (r Rescue) prepare(ctx context.Context, owner userfs.Owner, dir string) (*rescueRun, error) {
 	if r.Repository < 1 || r.Repository > len(r.Plan.Repositories) {
 		return nil, fmt.Errorf("there is no repository %d", r.Repository)
 	}
@@ -71,42 +72,42 @@ func (r Rescue) begin(ctx context.Context, owner userfs.Owner, dir string) (*res
 	if err != nil {
 		return nil, err
 	}
-	b, err := setup{plan: r.Plan, keys: r.Keys, dir: filepath.Join(dir, ownFolder), owner: owner}.open(program, version)
+	b, err := toolConfig{plan: r.Plan, keys: r.Keys, dir: filepath.Join(dir, backupDir), owner: owner}.open(program, version)
 	if err != nil {
 		return nil, err
 	}
 	where := r.Plan.Repositories[r.Repository-1]
-	x := &rescuing{source: source{tool: b, repository: r.Repository, where: where, owner: owner, scratch: b.dir, progress: r.Progress, anyVersion: true}, dir: dir}
+	x := &rescueRun{source: source{tool: b, repository: r.Repository, where: where, owner: owner, scratch: b.dir, progress: r.Progress, anyVersion: true}, dir: dir}
 	r.Progress("reading " + where.String())
 	c, err := b.List(ctx, r.Repository)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", where, err)
 	}
-	if len(c.backups) > 0 { // the newest knows most of what happened to the cluster
-		newest, err := b.Restore(ctx, restoring{backup: c.backups[len(c.backups)-1]})
+	if len(c.backups) > 0 { // the newest backup has the most complete list of gaps and abandoned timelines
+		newest, err := b.Restore(ctx, restoreOptions{backup: c.backups[len(c.backups)-1]})
 		if err != nil {
 			return nil, err
 		}
 		x.Heritage = newest.heritage
 	}
-	if x.way, err = x.source.find(ctx, r.Target.On(x.Heritage.Abandoned), x.Heritage.Gaps); err != nil {
+	if x.plan, err = x.source.planRestore(ctx, r.Target.On(x.Heritage.Abandoned), x.Heritage.Gaps); err != nil {
 		return nil, err
 	}
-	pg, err := installed.Wish{Dir: r.BinDir, Major: x.way.backup.Major, Whose: "the backup", Untried: true, User: owner.Credential}.Find()
-	x.Backup, x.Target, x.BinDir = x.way.backup, x.way.target, pg.Dir
+	pg, err := installed.Wish{Dir: r.BinDir, Major: x.plan.backup.Major, Whose: "the backup", Untried: true, User: owner.Credential}.Find()
+	x.Backup, x.Target, x.BinDir = x.plan.backup, x.plan.target, pg.Dir
 	return x, err
 }
 
-func (x *rescuing) server(from restored) server {
-	return server{owner: x.source.owner, binDir: x.BinDir, data: x.Data, dir: x.dir, settings: toward(x.way, from), progress: x.source.progress}
+func (x *rescueRun) newServer(from restoreResult) server {
+	return server{owner: x.source.owner, binDir: x.BinDir, data: x.Data, dir: x.dir, settings: recoverySettings(x.plan, from), progress: x.source.progress}
 }
 
-// provide makes an empty folder that is owner's.
-func provide(owner userfs.Owner, dir string) error {
+// createEmptyDir makes sure that dir exists, is empty and belongs to owner.
+func createEmptyDir(owner userfs.Owner, dir string) error {
 	if entries, _ := os.ReadDir(dir); slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
 		return fmt.Errorf("%s is not empty: choose another folder", dir)
 	}
-	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), owner.Provide(dir)); err != nil { //nolint:gosec // PostgreSQL's user passes through
+	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), owner.Provide(dir)); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the parents
 		return err
 	}
 	if err := owner.Chmod(dir, 0o700); err != nil {
@@ -115,31 +116,31 @@ func provide(owner userfs.Owner, dir string) error {
 	return nil
 }
 
-// Look restores into an empty folder, and leaves a PostgreSQL running with its socket there.
-// Live are the folders of the cluster's tablespaces, by their numbers.
+// Look restores into an empty directory for inspection, and leaves PostgreSQL running with its socket in that
+// directory. The map live holds the directories of the cluster's tablespaces by OID.
 func (r Rescue) Look(ctx context.Context, dir string, live map[string]string) (_ Rescued, err error) {
 	cred, err := osuser.Credential(r.OSUser)
 	if err != nil {
 		return Rescued{}, err
 	}
 	owner := userfs.Owner{Credential: cred}
-	if err := provide(owner, dir); err != nil {
+	if err := createEmptyDir(owner, dir); err != nil {
 		return Rescued{}, err
 	}
 	defer func() {
-		_ = owner.RemoveAll(filepath.Join(dir, ownFolder)) // with the keys
+		_ = owner.RemoveAll(filepath.Join(dir, backupDir)) // it contains the credentials
 		if err != nil {
 			for _, name := range []string{"data", "tablespaces", "postgresql.conf", "pg_hba.conf", "postgres.log"} {
 				_ = owner.RemoveAll(filepath.Join(dir, name)) // so that the same command can be tried again
 			}
 		}
 	}()
-	x, err := r.begin(ctx, owner, dir)
+	x, err := r.prepare(ctx, owner, dir)
 	if err != nil {
 		return Rescued{}, err
 	}
 	x.Data = filepath.Join(dir, "data")
-	from, err := x.source.restore(ctx, x.way, x.Data, filepath.Join(dir, "tablespaces"))
+	from, err := x.source.restore(ctx, x.plan, x.Data, filepath.Join(dir, "tablespaces"))
 	if err != nil {
 		return Rescued{}, err
 	}
@@ -149,16 +150,19 @@ func (r Rescue) Look(ctx context.Context, dir string, live map[string]string) (_
 			here = append(here, oid)
 		}
 	}
-	if err := spare(owner, x.Data, here); err != nil {
+	if err := checkLiveTablespaces(owner, x.Data, here); err != nil {
 		return Rescued{}, err
 	}
-	srv := x.server(from)
-	err = srv.leave(ctx)
-	x.LastCommit, x.Warning = srv.said(lastCommit), srv.short(x.way)
-	return x.Rescued, err
+	srv := x.newServer(from)
+	if err := srv.recoverAndDetach(ctx); err != nil {
+		return x.Rescued, err
+	}
+	x.LastCommit, x.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, x.plan)
+	return x.Rescued, nil
 }
 
-// heritageFile is in restored data until their new cluster has agreed on what it says.
+// heritageFile holds the backup's cluster configuration in a restored data directory, until the new cluster has adopted
+// that configuration.
 const heritageFile = "xpd.heritage.json"
 
 func readHeritage(owner userfs.Owner, data string) *pgcluster.Heritage {
@@ -169,9 +173,9 @@ func readHeritage(owner userfs.Owner, data string) *pgcluster.Heritage {
 	return &h
 }
 
-// Found restores the data with which a new cluster begins, into the folder of its first node, or
-// into data if that is named. Only a successor goes on with the repositories: two clusters that
-// archive to one would number their timelines alike.
+// Found restores the data from which a new cluster is founded. It restores into the directory of the first node, or
+// into data if data is not empty. The new cluster keeps using the repositories only if successor is true, because two
+// clusters that archive to one repository would use the same timeline numbers.
 func (r Rescue) Found(ctx context.Context, node, data string, successor bool) (_ Rescued, err error) {
 	cred, err := osuser.Credential(r.OSUser)
 	if err != nil {
@@ -185,7 +189,7 @@ func (r Rescue) Found(ctx context.Context, node, data string, successor bool) (_
 	if _, err := os.Stat(filepath.Join(node, "raft")); err == nil || place.Exists() {
 		return Rescued{}, fmt.Errorf("%s has been a node's: stop xpd on every host, and move what is in its folder away on each", node)
 	}
-	if err := errors.Join(os.MkdirAll(node, 0o755), owner.Provide(folder), place.OwnMount()); err != nil { //nolint:gosec // PostgreSQL's user passes through
+	if err := errors.Join(os.MkdirAll(node, 0o755), owner.Provide(folder), place.OwnMount()); err != nil { //nolint:gosec // the PostgreSQL user must be able to traverse the directory
 		return Rescued{}, err
 	}
 	dir, temp := filepath.Join(folder, "cpy"), place.Beside("rescue")
@@ -193,39 +197,39 @@ func (r Rescue) Found(ctx context.Context, node, data string, successor bool) (_
 	if err := errors.Join(owner.RemoveAll(temp), owner.Mkdir(dir)); err != nil {
 		return Rescued{}, err
 	}
-	x, err := r.begin(ctx, owner, dir)
+	x, err := r.prepare(ctx, owner, dir)
 	if err != nil {
 		return Rescued{}, err
 	}
 	x.Data = temp
-	if err := x.recover(ctx, r.Plan, successor); err != nil {
+	if err := x.restoreForNewCluster(ctx, r.Plan, successor); err != nil {
 		return Rescued{}, err
 	}
 	x.Data = data
 	return x.Rescued, errors.Join(place.Install(temp, place.Half()), owner.RemoveAll(place.Half()))
 }
 
-func (x *rescuing) recover(ctx context.Context, plan pgcluster.BackupPlan, successor bool) error {
-	from, err := x.source.restore(ctx, x.way, x.Data, "")
+func (x *rescueRun) restoreForNewCluster(ctx context.Context, plan pgcluster.BackupPlan, successor bool) error {
+	from, err := x.source.restore(ctx, x.plan, x.Data, "")
 	if err != nil {
 		return err
 	}
-	srv, h := x.server(from), x.Heritage
-	h.Settings = from.heritage.Settings // those that the data had
+	srv, h := x.newServer(from), x.Heritage
+	h.Settings = from.heritage.Settings // the settings at the time of the restored backup
 	if successor {
-		srv.settings["archive_mode"] = "on" // what it writes then waits for the cluster's archiver
+		srv.settings["archive_mode"] = "on" // keeps the WAL that the server writes for the cluster's archiver
 		if h.Plan != nil {
 			repositories, unencrypted := plan.Repositories, plan.Unencrypted
-			plan = *h.Plan // the schedule may be newer than the kit
+			plan = *h.Plan // the backup's schedule may be newer than the recovery bundle's
 			plan.Repositories, plan.Unencrypted = repositories, unencrypted
 		}
 		h.Plan = &plan
-		h.Abandoned = append(h.Abandoned, pgcluster.Abandoned{At: time.Now().UTC(), Timeline: x.way.newest()})
+		h.Abandoned = append(h.Abandoned, pgcluster.Abandoned{At: time.Now().UTC(), Timeline: x.plan.newestTimeline()})
 	} else {
 		h.Plan, h.Gaps, h.Abandoned = nil, nil, nil
 	}
-	err = srv.with(ctx, func(context.Context) error {
-		x.LastCommit, x.Warning = srv.said(lastCommit), srv.short(x.way)
+	err = srv.recoverAndRun(ctx, func(ctx context.Context) error {
+		x.LastCommit, x.Warning = srv.lastLogMatch(lastCommit), srv.collectWarnings(ctx, x.plan)
 		return nil
 	})
 	if err != nil {

@@ -20,46 +20,46 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Site is a node's PostgreSQL.
+// Site describes where a node's PostgreSQL server is and how to connect to it.
 type Site struct {
-	Folder  string // with everything of PostgreSQL's user
+	Folder  string // the directory with all files of the PostgreSQL user
 	Data    string
 	Sockets string
 	Port    int
-	BinDir  func() string // an upgrade changes both
+	BinDir  func() string // BinDir and Version change with a major upgrade
 	Version func() pgcluster.Version
-	User    *syscall.Credential // nil: this process's
-	// Beside returns a place on the disk of the data.
+	User    *syscall.Credential // nil for the user of this process
+	// Beside returns the path for a named directory on the same disk as the data directory.
 	Beside func(name string) string
-	// Connect opens a superuser's session on a node. Only on this one can the database be chosen.
+	// Connect opens a superuser session on a node. The database parameter applies only to the local node.
 	Connect func(ctx context.Context, node pgcluster.NodeID, database string) (*pgx.Conn, error)
 	Report  func() pgcluster.Report
 }
 
-// Goal is what the cluster has agreed on. What it points to never changes.
+// Goal is the part of the cluster state that concerns backups. The values that it points to are never modified.
 type Goal struct {
-	pgcluster.Heritage // without a Plan there are no backups
+	pgcluster.Heritage // backups are disabled if its Plan is nil
 
 	System      string
-	Former      []string         // system ids of before upgrades
-	Primary     pgcluster.NodeID // empty while none is open
+	Former      []string         // the system identifiers from before major upgrades
+	Primary     pgcluster.NodeID // empty while no primary is open
 	PrimaryData string
 	Lineage     pgcluster.Lineage
-	Proposed    *pgcluster.BackupPlan // for this node to try
+	Proposed    *pgcluster.BackupPlan // a plan that this node must test
 	Proposal    uint64
 	Job         *pgcluster.BackupJob
 	Wanted      uint64 // the job whose copy is about to become the cluster's data
 }
 
-// Table is one whose latest rows a test compares.
+// Table names a table and its timestamp column. A restore test compares the table's latest rows.
 type Table struct{ Name, Time string }
 
-// Options is what a Runner is made of. All fields are required.
+// Options configures a Runner. All fields are required.
 type Options struct {
 	Site
 
 	Node   pgcluster.NodeID
-	Keys   string // the file
+	Keys   string // the path of the credentials file
 	Secret pgcluster.Secret
 	Goal   func() Goal
 	Remote Remote
@@ -67,7 +67,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Runner is one node's part in backups. Its methods may be called from any goroutine.
+// Runner does one node's share of the backup work. Its methods are safe for concurrent use.
 type Runner struct {
 	Options
 
@@ -75,50 +75,49 @@ type Runner struct {
 	dir   string
 
 	mu     sync.Mutex
-	tool   *backrest // nil without a plan, or what it needs
-	report pgcluster.BackupReport
+	tool   *backrest              // nil without a plan, or if pgBackRest or a credential is missing
+	report pgcluster.BackupReport // Status adds the state of the repositories
+
+	repositories [pgcluster.MaxRepositories]repositoryState
 }
 
 const (
-	ownFolder = "backup"
+	backupDir = "backup"
 
-	tick       = 250 * time.Millisecond
-	lookWell   = 5 * time.Minute // between two looks at repositories that answer
-	lookUnwell = 5 * time.Second
+	tick                 = 250 * time.Millisecond
+	healthyCheckInterval = 5 * time.Minute // between two checks of a working repository
+	failedCheckInterval  = 5 * time.Second
 )
 
-var errOff = errors.New("this node has no repository: see pgctl backup list")
+var errNoRepository = errors.New("this node has no repository: see pgctl backup list")
 
 // New returns a Runner that does nothing until Run.
 func New(o Options) *Runner {
-	r := &Runner{Options: o, owner: userfs.Owner{Credential: o.User}, dir: filepath.Join(o.Folder, ownFolder)}
+	r := &Runner{Options: o, owner: userfs.Owner{Credential: o.User}, dir: filepath.Join(o.Folder, backupDir)}
 	r.report.Heritage = readHeritage(r.owner, o.Data)
 	return r
 }
 
-// Status returns what the cluster is told.
-func (r *Runner) Status() pgcluster.BackupReport {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.report
-}
-
-func (r *Runner) tell(change func(*pgcluster.BackupReport)) {
+func (r *Runner) updateReport(change func(*pgcluster.BackupReport)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(&r.report)
 }
 
-func (r *Runner) opened() *backrest {
+func (r *Runner) currentTool() *backrest {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.tool
 }
 
-// Run follows the goal until ctx ends.
+// Run runs the background loops that act on the current Goal, until ctx ends.
 func (r *Runner) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
-	for _, step := range []func(context.Context, Goal){(&keeper{r: r}).step, (&watcher{r: r}).step, r.try, r.work} {
+	steps := []func(context.Context, Goal){(&configurer{r: r}).step, r.testProposedPlan, r.runAssignedJob}
+	for i := range pgcluster.MaxRepositories {
+		steps = append(steps, (&watcher{r: r, repository: i + 1}).step)
+	}
+	for _, step := range steps {
 		loops.Go(func() {
 			for ctx.Err() == nil {
 				step(ctx, r.Goal())
@@ -133,25 +132,25 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// setup returns what pgBackRest is told of this node, with its files in dir.
-func (r *Runner) setup(plan pgcluster.BackupPlan, dir string) (setup, error) {
+// toolConfig returns this node's pgBackRest configuration for a plan, with its files in dir.
+func (r *Runner) toolConfig(plan pgcluster.BackupPlan, dir string) (toolConfig, error) {
 	k, err := keys.Read(r.Keys)
-	return setup{plan: plan, keys: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version()}, err
+	return toolConfig{plan: plan, keys: k, dir: dir, owner: r.owner, data: r.Data, sockets: r.Sockets, port: r.Port, version: r.Version()}, err
 }
 
-// source returns a repository. Who uses it beside others names a folder of their own.
-func (r *Runner) source(b *backrest, repository int, user string, p progress) (source, error) {
+// source returns a handle for reading a repository. Concurrent users must pass different scratch directory names.
+func (r *Runner) source(b *backrest, repository int, scratchName string, p progress) (source, error) {
 	if b == nil {
-		return source{}, errOff
+		return source{}, errNoRepository
 	}
 	if repository < 1 || repository > len(b.plan.Repositories) {
 		return source{}, fmt.Errorf("there is no repository %d", repository)
 	}
-	s := source{tool: b, repository: repository, where: b.plan.Repositories[repository-1], owner: r.owner, scratch: filepath.Join(r.dir, user), progress: p}
+	s := source{tool: b, repository: repository, where: b.plan.Repositories[repository-1], owner: r.owner, scratch: filepath.Join(r.dir, scratchName), progress: p}
 	return s, r.owner.Mkdir(s.scratch)
 }
 
-func (r *Runner) ask(ctx context.Context, node pgcluster.NodeID, do func(*pgx.Conn) error) error {
+func (r *Runner) withNode(ctx context.Context, node pgcluster.NodeID, do func(*pgx.Conn) error) error {
 	if node == "" {
 		return errors.New("no primary is open")
 	}
@@ -163,41 +162,31 @@ func (r *Runner) ask(ctx context.Context, node pgcluster.NodeID, do func(*pgx.Co
 	return do(conn)
 }
 
-// List returns what a repository holds.
-func (r *Runner) List(ctx context.Context, repository int) (pgcluster.Catalog, error) {
-	s, err := r.source(r.opened(), repository, "asked", nil)
-	if err != nil {
-		return nil, errors.Join(err, problem(r.Status().Problem))
-	}
-	c, err := s.tool.List(ctx, repository)
-	return c.backups, err
-}
-
-func problem(text string) error {
+func errorFromText(text string) error {
 	if text == "" {
 		return nil
 	}
 	return errors.New(text)
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return brief(err.Error())
+	return summarize(err.Error())
 }
 
-// try finds out whether a proposed plan works here. The primary comes first, and makes the
-// repositories the cluster's.
-func (r *Runner) try(ctx context.Context, g Goal) {
+// testProposedPlan tests whether a proposed plan works on this node. The primary tests first, and initializes the
+// repositories for the cluster.
+func (r *Runner) testProposedPlan(ctx context.Context, g Goal) {
 	if g.Proposed == nil || r.Status().Tried == g.Proposal {
 		return
 	}
 	dir := r.dir + ".try"
-	defer r.owner.RemoveAll(dir) //nolint:errcheck // the next try writes over it
+	defer r.owner.RemoveAll(dir) //nolint:errcheck // the next test overwrites leftovers
 	var version string
 	err := func() error {
-		s, err := r.setup(*g.Proposed, dir)
+		s, err := r.toolConfig(*g.Proposed, dir)
 		if err != nil {
 			return err
 		}
@@ -210,47 +199,54 @@ func (r *Runner) try(ctx context.Context, g Goal) {
 			return err
 		}
 		if g.Primary != r.Node {
-			return reach(ctx, b, g, false, false)
+			return checkRepositories(ctx, b, g, false, false)
 		}
-		if err := reach(ctx, b, g, true, true); err != nil {
+		if err := checkRepositories(ctx, b, g, true, true); err != nil {
 			return err
 		}
-		return b.prepare(ctx)
+		return b.createStanza(ctx)
 	}()
 	if ctx.Err() == nil {
-		r.tell(func(s *pgcluster.BackupReport) { s.Tried, s.Refusal, s.Tool = g.Proposal, text(err), version })
+		r.updateReport(func(s *pgcluster.BackupReport) { s.Tried, s.Refusal, s.Tool = g.Proposal, errorText(err), version })
 	}
 }
 
-// errFormer is a repository that the primary has yet to tell of an upgrade.
-var errFormer = errors.New("it is of the data before the upgrade yet")
+// errNotUpgraded means that the primary has not yet switched the repository to the upgraded data.
+var errNotUpgraded = errors.New("it is of the data before the upgrade yet")
 
-// reach says why a repository is not this cluster's, or cannot be read. The primary, which leads,
-// has one of former data follow.
-func reach(ctx context.Context, b *backrest, g Goal, leads, mayBeEmpty bool) error {
-	for i, where := range b.plan.Repositories {
-		c, err := b.List(ctx, i+1)
-		if err == nil && c.system != g.System && slices.Contains(g.Former, c.system) {
-			if err = errFormer; leads {
-				if err = b.follow(ctx); err == nil {
-					c, err = b.List(ctx, i+1)
-				}
-			}
-		}
-		switch {
-		case errors.Is(err, errEmpty) && mayBeEmpty:
-		case errors.Is(err, errEmpty) && where.Bucket == "":
-			return fmt.Errorf("%s: %w; all hosts must share that folder, as by NFS", where, err)
-		case err != nil:
-			return fmt.Errorf("%s: %w", where, err)
-		case c.system != g.System:
-			return fmt.Errorf("%s holds the backups of another cluster: choose another folder in it", where)
+// checkRepositories returns an error if a repository of the plan is unreadable or belongs to another cluster.
+func checkRepositories(ctx context.Context, b *backrest, g Goal, isPrimary, mayBeEmpty bool) error {
+	for i := range b.plan.Repositories {
+		if err := checkRepository(ctx, b, i+1, g, isPrimary); err != nil && (!mayBeEmpty || !errors.Is(err, errEmpty)) {
+			return err
 		}
 	}
 	return nil
 }
 
-// walDisk returns the disk that WAL is on.
+// checkRepository returns an error if a repository is unreadable or belongs to another cluster. On the primary, it also
+// switches a repository from the data before an upgrade to the current data.
+func checkRepository(ctx context.Context, b *backrest, repository int, g Goal, isPrimary bool) error {
+	c, err := b.List(ctx, repository)
+	if err == nil && c.system != g.System && slices.Contains(g.Former, c.system) {
+		if err = errNotUpgraded; isPrimary {
+			if err = b.upgradeStanza(ctx, repository); err == nil {
+				c, err = b.List(ctx, repository)
+			}
+		}
+	}
+	switch where := b.plan.Repositories[repository-1]; {
+	case errors.Is(err, errEmpty) && where.Bucket == "":
+		return fmt.Errorf("%s: %w; all hosts must share that folder, as by NFS", where, err)
+	case err != nil:
+		return fmt.Errorf("%s: %w", where, err)
+	case c.system != g.System:
+		return fmt.Errorf("%s holds the backups of another cluster: choose another folder in it", where)
+	}
+	return nil
+}
+
+// walDisk returns the disk that holds the WAL.
 func walDisk(r pgcluster.Report) pgcluster.Disk {
 	for _, use := range []string{"wal", "data"} {
 		if i := slices.IndexFunc(r.Disks, func(d pgcluster.Disk) bool { return d.Use == use }); i >= 0 {

@@ -16,31 +16,32 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// tally is what a table holds of the last day.
-type tally struct {
+// tableSummary is the row count and checksum of a table's rows from the last day.
+type tableSummary struct {
 	rows int64
 	sum  string
 }
 
-// test restores to a position at which this standby has counted, and counts again.
-func (r *Runner) test(ctx context.Context, s source, g Goal) (result pgcluster.JobResult, err error) {
+// testRestore runs a restore test. It summarizes the tables on this standby at a known WAL position, restores a backup
+// to that position, and compares the tables.
+func (r *Runner) testRestore(ctx context.Context, s source, g Goal) (result pgcluster.JobResult, err error) {
 	since := time.Now().Add(-24 * time.Hour)
 	var at pgcluster.LSN
-	var want []tally
+	var want []tableSummary
 	s.progress("counting on " + string(r.Node))
-	err = r.ask(ctx, r.Node, func(conn *pgx.Conn) (err error) {
-		if at, err = holdReplay(ctx, conn); err == nil {
-			want, err = count(ctx, conn, r.Tables, since)
+	err = r.withNode(ctx, r.Node, func(conn *pgx.Conn) (err error) {
+		if at, err = beginSnapshot(ctx, conn); err == nil {
+			want, err = summarizeTables(ctx, conn, r.Tables, since)
 		}
 		return err
 	})
 	if err == nil {
-		err = r.flush(ctx, s, g.Primary)
+		err = r.flushWAL(ctx, s, g.Primary)
 	}
 	if err != nil {
 		return result, err
 	}
-	w, err := s.find(ctx, pgcluster.RestoreTarget{Before: at, Timeline: g.Lineage.Current()}, nil)
+	w, err := s.planRestore(ctx, pgcluster.RestoreTarget{Before: at, Timeline: g.Lineage.Current()}, nil)
 	if err != nil {
 		return result, err
 	}
@@ -53,15 +54,15 @@ func (r *Runner) test(ctx context.Context, s source, g Goal) (result pgcluster.J
 	data := filepath.Join(dir, "data")
 	from, err := s.restore(ctx, w, data, filepath.Join(dir, "tablespaces"))
 	if err == nil {
-		err = spare(r.owner, data, tablespaces(r.owner, r.Data))
+		err = checkLiveTablespaces(r.owner, data, listTablespaces(r.owner, r.Data))
 	}
 	if err != nil {
 		return result, err
 	}
-	srv := r.server(data, w, from, s.progress)
+	srv := r.newServer(data, w, from, s.progress)
 	srv.settings["fsync"] = "off"
-	err = srv.with(ctx, func(ctx context.Context) (err error) {
-		if result.Found, err = compare(ctx, srv, r.Tables, since, want); err != nil {
+	err = srv.recoverAndRun(ctx, func(ctx context.Context) (err error) {
+		if result.Found, err = compareCopy(ctx, srv, r.Tables, since, want); err != nil {
 			return fmt.Errorf("at %s: %w", at, err)
 		}
 		return amcheck(ctx, srv)
@@ -69,8 +70,9 @@ func (r *Runner) test(ctx context.Context, s source, g Goal) (result pgcluster.J
 	return result, err
 }
 
-// holdSQL is one message, so that replay goes on even if xpd ends in the middle of it.
-const holdSQL = `
+// snapshotSQL pauses replay, takes a snapshot and resumes replay. It is sent as one message, so that replay resumes
+// even if xpd exits in the middle.
+const snapshotSQL = `
 SELECT pg_wal_replay_pause();
 DO $$ BEGIN
 	FOR i IN 1..200 LOOP
@@ -83,8 +85,8 @@ BEGIN ISOLATION LEVEL REPEATABLE READ;
 SELECT pg_get_wal_replay_pause_state(), pg_last_wal_replay_lsn();
 SELECT pg_wal_replay_resume()`
 
-// holdReplay begins a transaction that sees exactly what was written before the position which it returns.
-func holdReplay(ctx context.Context, conn *pgx.Conn) (pgcluster.LSN, error) {
+// beginSnapshot begins a transaction that sees exactly the commits before the returned WAL position.
+func beginSnapshot(ctx context.Context, conn *pgx.Conn) (pgcluster.LSN, error) {
 	var paused bool
 	if err := conn.QueryRow(ctx, "SELECT pg_is_wal_replay_paused()").Scan(&paused); err != nil {
 		return 0, fmt.Errorf("hold replay: %w", err)
@@ -94,9 +96,9 @@ func holdReplay(ctx context.Context, conn *pgx.Conn) (pgcluster.LSN, error) {
 	}
 	whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
-	results, err := conn.PgConn().Exec(whole, "BEGIN;"+holdSQL).ReadAll()
+	results, err := conn.PgConn().Exec(whole, "BEGIN;"+snapshotSQL).ReadAll()
 	if err != nil {
-		_, _ = conn.Exec(whole, "ROLLBACK; SELECT pg_wal_replay_resume()") // unless the server is gone
+		_, _ = conn.Exec(whole, "ROLLBACK; SELECT pg_wal_replay_resume()") // fails only if the server is gone
 		return 0, fmt.Errorf("hold replay: %w", err)
 	}
 	row := results[len(results)-2].Rows[0]
@@ -106,8 +108,8 @@ func holdReplay(ctx context.Context, conn *pgx.Conn) (pgcluster.LSN, error) {
 	return pgcluster.ParseLSN(string(row[1]))
 }
 
-func count(ctx context.Context, conn *pgx.Conn, tables []Table, since time.Time) ([]tally, error) {
-	out := make([]tally, len(tables))
+func summarizeTables(ctx context.Context, conn *pgx.Conn, tables []Table, since time.Time) ([]tableSummary, error) {
+	out := make([]tableSummary, len(tables))
 	for i, t := range tables {
 		sql := fmt.Sprintf("SELECT count(*), coalesce(sum(hashtextextended(t::text, 0)), 0)::text FROM %s t WHERE %s >= $1",
 			pgx.Identifier{"public", t.Name}.Sanitize(), pgx.Identifier{t.Time}.Sanitize())
@@ -118,22 +120,23 @@ func count(ctx context.Context, conn *pgx.Conn, tables []Table, since time.Time)
 	return out, nil
 }
 
-// compare returns what is alike in the copy, or what is not.
-func compare(ctx context.Context, srv server, tables []Table, since time.Time, want []tally) (string, error) {
+// compareCopy summarizes the tables in the restored copy and compares them with want. It returns a description of the
+// matching data, or an error that describes a difference.
+func compareCopy(ctx context.Context, srv server, tables []Table, since time.Time, want []tableSummary) (string, error) {
 	srv.progress("counting in the copy")
 	conn, err := srv.connect(ctx, pgconf.Database)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close(ctx)
-	got, err := count(ctx, conn, tables, since)
+	got, err := summarizeTables(ctx, conn, tables, since)
 	if err != nil {
 		return "", err
 	}
-	return alike(tables, got, want)
+	return compareSummaries(tables, got, want)
 }
 
-func alike(tables []Table, got, want []tally) (string, error) {
+func compareSummaries(tables []Table, got, want []tableSummary) (string, error) {
 	var found []string
 	for i, t := range tables {
 		if got[i] != want[i] {
@@ -152,7 +155,7 @@ func amcheck(ctx context.Context, srv server) error {
 		"-h", srv.dir, "-p", strconv.Itoa(serverPort), "-U", pgconf.AdminRole, "--maintenance-db", pgconf.Database, "--all", "--install-missing")
 	cmd.Env = append(cmd.Env, "PGOPTIONS="+pgcluster.StartOptions(pgcluster.AdminSessionSettings("")))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("pg_amcheck: %w: %s", err, brief(string(out)))
+		return fmt.Errorf("pg_amcheck: %w: %s", err, summarize(string(out)))
 	}
 	return nil
 }

@@ -26,29 +26,31 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// server is a PostgreSQL on restored files. It listens on a socket in a folder that only its user
-// enters, archives nothing and calls nobody: no job runs in it, and no subscription takes what is
-// meant for the cluster.
+// server is a temporary PostgreSQL server on restored files. It listens only on a socket in a directory that only its
+// user can enter. It archives nothing and opens no connections: no scheduled job runs, and no subscription consumes
+// changes that are meant for the cluster.
 type server struct {
 	owner    userfs.Owner
 	binDir   string
 	data     string
-	dir      string // for its socket, configuration and log
+	dir      string // the directory for the socket, configuration and log
 	settings map[string]string
 	progress progress
 }
 
-// serverPort only names the socket.
+// serverPort is used only in the socket's name.
 const serverPort = 5432
 
 func (s server) file(name string) string { return filepath.Join(s.dir, name) }
 
-// toward returns the settings that replay WAL to the end of a way.
-func toward(w way, r restored) map[string]string {
+// recoverySettings returns the settings that replay WAL up to the target of a restore plan.
+func recoverySettings(w restorePlan, r restoreResult) map[string]string {
 	all := map[string]string{
-		"restore_command": r.fetch, "recovery_target_timeline": strconv.Itoa(int(w.target.Timeline)), "recovery_target_action": "promote",
+		"restore_command": r.restoreCommand, "recovery_target_timeline": strconv.Itoa(int(w.target.Timeline)), "recovery_target_action": "promote",
 	}
 	switch t := w.target; {
+	case r.stop != 0:
+		all["recovery_target_lsn"], all["recovery_target_inclusive"] = r.stop.String(), "off"
 	case !t.At.IsZero():
 		all["recovery_target_time"] = t.At.UTC().Format("2006-01-02 15:04:05.999999+00")
 	case t.Before != 0:
@@ -57,7 +59,8 @@ func toward(w way, r restored) map[string]string {
 	return all
 }
 
-// arguments outrank what ALTER SYSTEM has left in the data.
+// arguments returns the server's command line. Settings are passed as arguments, because those override ALTER SYSTEM
+// settings in the restored data.
 func (s server) arguments(ctx context.Context) ([]string, error) {
 	control, err := wal.ControlData(ctx, s.owner, s.binDir, s.data)
 	if err != nil {
@@ -77,7 +80,7 @@ func (s server) arguments(ctx context.Context) ([]string, error) {
 			all[setting.Name] = control[setting.StandbyNeeds]
 		}
 	}
-	// The control file knows the time of the backup alone, and later WAL may need more of these.
+	// The control file has the value from the time of the backup, and later WAL may need a higher one.
 	prepared, _ := strconv.Atoi(all["max_prepared_transactions"])
 	all["max_prepared_transactions"] = strconv.Itoa(max(prepared, 2000))
 	maps.Copy(all, s.settings)
@@ -88,7 +91,8 @@ func (s server) arguments(ctx context.Context) ([]string, error) {
 	return args, nil
 }
 
-// command returns the server, about to recover. The caller closes its Stderr.
+// command prepares the data for recovery, and returns the server's command and its log file. The caller must close the
+// file.
 func (s server) command(ctx context.Context) (*exec.Cmd, *os.File, error) {
 	if len(s.dir) > 90 || strings.Contains(s.dir, ",") {
 		return nil, nil, fmt.Errorf("no socket can be in %s: choose a folder with a shorter name, and without a comma", s.dir)
@@ -112,9 +116,9 @@ func (s server) command(ctx context.Context) (*exec.Cmd, *os.File, error) {
 	return cmd, log, nil
 }
 
-// with recovers, calls do once the server is a primary, and shuts it down cleanly. Without do it
-// waits for a server that ends by itself at its target.
-func (s server) with(ctx context.Context, do func(context.Context) error) error {
+// recoverAndRun runs recovery, calls do once the server is a primary, and shuts the server down cleanly. If do is nil,
+// it waits for a server that shuts down by itself at its target.
+func (s server) recoverAndRun(ctx context.Context, do func(context.Context) error) error {
 	cmd, log, err := s.command(ctx)
 	if err != nil {
 		return err
@@ -132,57 +136,57 @@ func (s server) with(ctx context.Context, do func(context.Context) error) error 
 	case err := <-exit:
 		return fmt.Errorf("start PostgreSQL: %w", err)
 	}
-	if err := s.await(running); err != nil {
+	if err := s.awaitRecovery(running); err != nil {
 		if err := <-exit; ctx.Err() != nil || (err == nil && do == nil) {
 			return ctx.Err()
 		}
-		return s.failure()
+		return s.explainFailure()
 	}
 	if do != nil {
 		err = do(running)
 	}
-	_ = cmd.Process.Signal(syscall.SIGINT) // it may have ended, which is told next
+	_ = cmd.Process.Signal(syscall.SIGINT) // if the server has already exited, its exit status reports that
 	if <-exit != nil && err == nil {
-		return errors.Join(ctx.Err(), s.failure())
+		return errors.Join(ctx.Err(), s.explainFailure())
 	}
 	return err
 }
 
-// leave recovers, and leaves the server running.
-func (s server) leave(ctx context.Context) error {
+// recoverAndDetach runs recovery and leaves the server running.
+func (s server) recoverAndDetach(ctx context.Context) error {
 	cmd, log, err := s.command(context.WithoutCancel(ctx))
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Setsid = false, true // it outlives the terminal
+	cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Setsid = false, true // so that the server outlives the terminal
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start PostgreSQL: %w", err)
 	}
 	running, ended := context.WithCancel(ctx)
 	defer ended()
 	gone := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(gone); ended() }() // its log says why
-	if s.await(running) == nil {
+	go func() { _ = cmd.Wait(); close(gone); ended() }() // the server's log explains a failure
+	if s.awaitRecovery(running) == nil {
 		return nil
 	}
-	_ = cmd.Process.Signal(syscall.SIGQUIT) // it may have ended
+	_ = cmd.Process.Signal(syscall.SIGQUIT) // the server may have exited
 	if <-gone; ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return s.failure()
+	return s.explainFailure()
 }
 
 var (
-	replays    = regexp.MustCompile(`restored log file "([0-9A-F]{24})"`)
-	lastCommit = regexp.MustCompile(`last completed transaction was at log time (.*)`)
-	redoDone   = regexp.MustCompile(`redo done at (\S+)`)
-	toolFailed = regexp.MustCompile(`ERROR: (\[\d+\].*)`)
-	fatal      = regexp.MustCompile(`(?:FATAL|PANIC): +(.*)`)
+	restoredSegment = regexp.MustCompile(`restored log file "([0-9A-F]{24})"`)
+	lastCommit      = regexp.MustCompile(`last completed transaction was at log time (.*)`)
+	redoDone        = regexp.MustCompile(`redo done at (\S+)`)
+	toolFailed      = regexp.MustCompile(`ERROR: (\[\d+\].*)`)
+	fatal           = regexp.MustCompile(`(?:FATAL|PANIC): +(.*)`)
 )
 
-// said returns the last thing of a kind in the end of the log.
-func (s server) said(kind *regexp.Regexp) string {
+// lastLogMatch returns the first group of the last match of pattern in the tail of the server's log, or "".
+func (s server) lastLogMatch(pattern *regexp.Regexp) string {
 	f, err := s.owner.Open(s.file("postgres.log"))
 	if err != nil {
 		return ""
@@ -190,31 +194,34 @@ func (s server) said(kind *regexp.Regexp) string {
 	defer f.Close()
 	tail := make([]byte, 16<<10)
 	size, _ := f.Seek(0, io.SeekEnd)
-	n, _ := f.ReadAt(tail, max(0, size-int64(len(tail)))) // less than all is no error here
-	if all := kind.FindAllSubmatch(tail[:n], -1); len(all) > 0 {
+	n, _ := f.ReadAt(tail, max(0, size-int64(len(tail)))) // a short read is expected
+	if all := pattern.FindAllSubmatch(tail[:n], -1); len(all) > 0 {
 		return string(all[len(all)-1][1])
 	}
 	return ""
 }
 
-// await returns once recovery is over, or ctx is. It reads the server's own word, since each
-// login that is refused would be in the log.
-func (s server) await(ctx context.Context) error {
+// awaitRecovery returns once recovery has finished or ctx ends. It reads the status in postmaster.pid, because each
+// rejected login would add a line to the log.
+func (s server) awaitRecovery(ctx context.Context) error {
 	return poll.Until(ctx, 100*time.Millisecond, func(context.Context) (bool, error) {
-		if name := s.said(replays); name != "" {
+		if name := s.lastLogMatch(restoredSegment); name != "" {
 			s.progress("replaying WAL: " + name)
 		}
-		pid, _ := s.owner.ReadFile(filepath.Join(s.data, "postmaster.pid")) // it is about to be made
+		pid, _ := s.owner.ReadFile(filepath.Join(s.data, "postmaster.pid")) // the file may not exist yet
 		return strings.Contains(string(pid), "\nready"), nil
 	})
 }
 
-// short says so if a restore of all that there is has ended before the repository's last segment.
-func (s server) short(w way) string {
-	last := s.said(redoDone)
+// incompleteWarning returns a warning if a restore of the latest state ended before the repository's last segment.
+func (s server) incompleteWarning(w restorePlan) string {
+	if warning := w.endsEarly(); warning != "" {
+		return warning
+	}
+	last := s.lastLogMatch(redoDone)
 	lsn, err := pgcluster.ParseLSN(last)
-	all, _ := wal.In(s.data, s.owner).Segments() // without any there is no size to go by
-	if !w.target.At.IsZero() || w.target.Timeline != w.newest() || err != nil || len(all) == 0 {
+	all, _ := wal.In(s.data, s.owner).Segments() // without segments, the check is skipped
+	if !w.target.IsLatest() || w.target.Timeline != w.newestTimeline() || err != nil || len(all) == 0 {
 		return ""
 	}
 	if end, ok := wal.ParseSegment(w.lastWAL, all[0].Size); ok && lsn+2*pgcluster.LSN(end.Size) < end.End() {
@@ -223,15 +230,15 @@ func (s server) short(w way) string {
 	return ""
 }
 
-func (s server) failure() error {
-	why := s.said(fatal)
+func (s server) explainFailure() error {
+	why := s.lastLogMatch(fatal)
 	if strings.Contains(why, "could not restore file") {
-		return fmt.Errorf("the repository did not give its WAL: %s", brief(cmp.Or(s.said(toolFailed), why)))
+		return fmt.Errorf("the repository did not give its WAL: %s", summarize(cmp.Or(s.lastLogMatch(toolFailed), why)))
 	}
 	if !strings.Contains(why, "recovery ended before") {
-		return fmt.Errorf("PostgreSQL failed on the restored data: %s", brief(why))
+		return fmt.Errorf("PostgreSQL failed on the restored data: %s", summarize(why))
 	}
-	if at := s.said(lastCommit); at != "" {
+	if at := s.lastLogMatch(lastCommit); at != "" {
 		return fmt.Errorf("the repository's WAL ends before the target: its last commit is of %s; restore to a moment before that, or to the latest", at)
 	}
 	return errors.New("the repository's WAL ends before the target, with no commit after the backup: restore to the latest moment")

@@ -8,50 +8,57 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// tool is all that is asked of the program that keeps backups. Repositories count from 1.
-type tool interface { //nolint:interfacebloat // one program does it all
-	// Keep puts a file of WAL into every repository, and returns once they have it.
-	Keep(ctx context.Context, path string) error
-	// Fetch returns errNotKept for a file of WAL that the repository lacks.
+// tool is the interface to the backup program. Repositories are numbered from 1.
+type tool interface { //nolint:interfacebloat // one program implements all methods
+	// Keep puts a WAL file into a repository, and returns once the repository has the file.
+	Keep(ctx context.Context, repository int, path string) error
+	// ListWAL returns the names in a directory of the WAL archive. Paths start with the name of a series.
+	ListWAL(ctx context.Context, repository int, path string) ([]string, error)
+	// ReadWAL returns the decrypted and decompressed content of a segment, or errNotArchived.
+	ReadWAL(ctx context.Context, repository int, path string) ([]byte, error)
+	// Fetch copies a WAL file to the path to, or returns errNotArchived.
 	Fetch(ctx context.Context, repository int, name, to string) error
-	// History fetches that of a timeline in a series.
+	// History copies a timeline history file of the series archive to the path to.
 	History(ctx context.Context, repository int, archive, name, to string) error
-	Backup(ctx context.Context, o taking) error
-	// List returns errEmpty for a repository that no cluster has used.
+	Backup(ctx context.Context, o backupOptions) error
+	// List returns the contents of a repository, or errEmpty if no cluster has used the repository.
 	List(ctx context.Context, repository int) (contents, error)
-	Restore(ctx context.Context, o restoring) (restored, error)
+	Restore(ctx context.Context, o restoreOptions) (restoreResult, error)
 }
 
 var (
-	errNotKept = errors.New("the repository lacks that file of WAL")
-	errEmpty   = errors.New("nothing of a cluster is there")
+	errNotArchived = errors.New("the repository lacks that file of WAL")
+	errEmpty       = errors.New("nothing of a cluster is there")
 )
 
-// progress hears what long work is at.
+// progress receives the current step of a long operation.
 type progress func(step string)
 
-type taking struct {
+type backupOptions struct {
 	repository int
 	full       bool
 	heritage   pgcluster.Heritage
-	primary    *remotePrimary // nil: this node is it
+	primary    *remotePrimary // nil if this node is the primary
 	progress   progress
 }
 
 type contents struct {
-	system  string // PostgreSQL's identifier of whose they are
+	system  string // the system identifier of the cluster that owns the backups
 	backups pgcluster.Catalog
-	series  []*series // oldest first: an upgrade begins another, and so does its undoing
+	series  []*series // oldest first; each major upgrade and each rollback starts a new series
 }
 
-// series is backups and WAL that belong together.
+// series is the backups and WAL of one PostgreSQL system identifier and major version.
 type series struct {
-	archive string // what the tool calls it
+	archive string // pgBackRest's archive ID
 	backups pgcluster.Catalog
 	lastWAL string // the name of the last segment of the newest timeline
+
+	starts      map[string]pgcluster.LSN // where the WAL of each backup starts
+	segmentSize uint64                   // 0 if the backups do not reveal it
 }
 
-// current returns the series that the repository adds to.
+// current returns the series to which new backups and WAL are added.
 func (c contents) current() *series {
 	if len(c.series) == 0 {
 		return &series{}
@@ -59,8 +66,8 @@ func (c contents) current() *series {
 	return c.series[len(c.series)-1]
 }
 
-// at returns the series of the last backup before a target.
-func (c contents) at(t pgcluster.RestoreTarget) *series {
+// seriesFor returns the series of the last backup before a target.
+func (c contents) seriesFor(t pgcluster.RestoreTarget) *series {
 	for _, s := range slices.Backward(c.series) {
 		if len(s.backups) > 0 && (t.At.IsZero() || !s.backups[0].Ended.After(t.At)) && (t.Before == 0 || s.backups[0].End.LSN <= t.Before) {
 			return s
@@ -69,14 +76,15 @@ func (c contents) at(t pgcluster.RestoreTarget) *series {
 	return c.current()
 }
 
-type restoring struct {
-	backup   pgcluster.Backup
-	data     string
-	spaces   string // the folder for tablespaces; empty: where they were
-	progress progress
+type restoreOptions struct {
+	backup        pgcluster.Backup
+	data          string
+	tablespaceDir string // the directory for tablespaces; empty for their original locations
+	progress      progress
 }
 
-type restored struct {
-	fetch    string // as restore_command
-	heritage pgcluster.Heritage
+type restoreResult struct {
+	restoreCommand string // the restore_command that fetches WAL
+	heritage       pgcluster.Heritage
+	stop           pgcluster.LSN // if set, recovery stops here instead of at the target time
 }

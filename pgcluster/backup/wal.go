@@ -2,11 +2,12 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,18 +17,24 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Keep is for what a former primary had not archived.
+// Keep archives a WAL file to all repositories. The agent calls it for WAL that a former primary did not archive.
 func (r *Runner) Keep(ctx context.Context, path string) error {
-	b := r.opened()
+	b := r.currentTool()
 	if b == nil {
-		return errOff
+		return errNoRepository
 	}
-	return b.Keep(ctx, path)
+	errs := make([]error, len(b.plan.Repositories))
+	var all sync.WaitGroup
+	for i := range errs {
+		all.Go(func() { errs[i] = b.Keep(ctx, i+1, path) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
 }
 
-// waiting returns how many bytes wait for the archiver.
-func (r *Runner) waiting() uint64 {
-	ready, _ := r.owner.Glob(filepath.Join(r.Data, "pg_wal", "archive_status", "*.ready")) // there may be no data
+// queuedWALBytes returns the size of the WAL that is waiting to be archived.
+func (r *Runner) queuedWALBytes() uint64 {
+	ready, _ := r.owner.Glob(filepath.Join(r.Data, "pg_wal", "archive_status", "*.ready")) // the data directory may not exist
 	if len(ready) == 0 {
 		return 0
 	}
@@ -38,33 +45,13 @@ func (r *Runner) waiting() uint64 {
 	return uint64(len(ready)) * all[0].Size
 }
 
-// dropped returns the last gap that the archiver has made, if any.
-func (r *Runner) dropped() pgcluster.Gap {
-	path := filepath.Join(r.dir, droppedMark)
-	f, err := r.owner.Open(path)
-	if err != nil {
-		return pgcluster.Gap{}
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return pgcluster.Gap{}
-	}
-	gap := pgcluster.Gap{To: info.ModTime().UTC()}
-	text, _ := r.owner.ReadFile(path) // without it nothing is known of the beginning
-	if seconds, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-		gap.From = time.Unix(seconds, 0).UTC()
-	}
-	return gap
-}
+// consecutiveSegments is how many consecutive segments a repository must have before the earlier segments are assumed
+// to be archived too. One is not enough, because the archiver briefly continues past a failed segment.
+const consecutiveSegments = 3
 
-// sure is how many segments in a row a repository has before those before them count as there:
-// the archiver goes on for a moment past one that fails.
-const sure = 3
-
-// mend gives a repository what former primaries had not archived when they ended, and this one
-// has received: their hosts may never return. It reports whether something is missing for good.
-func (r *Runner) mend(ctx context.Context, s source, l pgcluster.Lineage) (gap bool, err error) {
+// backfillWAL archives the WAL that former primaries failed to archive and that this node has received, because their
+// hosts may never return. It reports whether some WAL is permanently missing.
+func (r *Runner) backfillWAL(ctx context.Context, s source, l pgcluster.Lineage) (gap bool, err error) {
 	c, err := s.tool.List(ctx, s.repository)
 	if err != nil {
 		return false, err
@@ -78,9 +65,9 @@ func (r *Runner) mend(ctx context.Context, s source, l pgcluster.Lineage) (gap b
 	for t := pgcluster.Timeline(2); t <= l.Current(); t++ {
 		names = append(names, historyFile(t))
 	}
-	if b, err := c.current().backups.For(pgcluster.RestoreTarget{}, l, nil); err == nil { // else there is nothing to roll forward
+	if b, err := c.current().backups.For(pgcluster.RestoreTarget{}, l, nil); err == nil { // without a backup, no segments are needed
 		var lacking []string
-		if lacking, gap, err = lacks(ctx, s, l, b.End.LSN, local); err != nil {
+		if lacking, gap, err = findUnarchived(ctx, s, l, b.End.LSN, local); err != nil {
 			return false, err
 		}
 		names = append(names, lacking...)
@@ -89,26 +76,26 @@ func (r *Runner) mend(ctx context.Context, s source, l pgcluster.Lineage) (gap b
 		path := filepath.Join(dir.Path, name)
 		f, err := r.owner.Open(path)
 		if err != nil {
-			gap = gap || !strings.HasSuffix(name, ".history") // it was recycled just now
+			gap = gap || !strings.HasSuffix(name, ".history") // the segment was just recycled
 			continue
 		}
 		_ = f.Close()
-		if err := s.tool.Keep(ctx, path); err != nil {
+		if err := s.tool.Keep(ctx, s.repository, path); err != nil {
 			return false, err
 		}
 	}
 	return gap, nil
 }
 
-// lacks returns the local segments after from, and before a change of timeline, that a repository
-// does not have, oldest first; and whether it lacks others.
-func lacks(ctx context.Context, s source, l pgcluster.Lineage, from pgcluster.LSN, local []wal.Segment) (names []string, gap bool, err error) {
+// findUnarchived checks the segments after from that precede a timeline switch. It returns the names of the local
+// segments that the repository lacks, oldest first, and whether the repository also lacks segments that are not local.
+func findUnarchived(ctx context.Context, s source, l pgcluster.Lineage, from pgcluster.LSN, local []wal.Segment) (names []string, gap bool, err error) {
 	size := local[0].Size
 	for _, change := range l {
 		found := 0
-		for n := uint64(change.At) / size; found < sure && n*size > uint64(from); n-- {
+		for n := uint64(change.At) / size; found < consecutiveSegments && n*size > uint64(from); n-- {
 			segment := wal.Segment{Timeline: timelineAt(l, pgcluster.LSN(n*size-1)), Number: n - 1, Size: size}
-			has, err := s.has(ctx, segment.Name())
+			has, err := s.hasWAL(ctx, segment.Name())
 			switch {
 			case err != nil:
 				return nil, false, err
@@ -117,7 +104,7 @@ func lacks(ctx context.Context, s source, l pgcluster.Lineage, from pgcluster.LS
 			case slices.Contains(local, segment):
 				found, names = 0, append(names, segment.Name())
 			default:
-				found, gap = sure, true
+				found, gap = consecutiveSegments, true
 			}
 		}
 	}
@@ -136,20 +123,20 @@ func timelineAt(l pgcluster.Lineage, at pgcluster.LSN) pgcluster.Timeline {
 
 const flushTimeout = time.Minute
 
-// flush returns once a repository has a commit of this moment. Only at one that is later than its
-// target does a restore know that it has arrived.
-func (r *Runner) flush(ctx context.Context, s source, primary pgcluster.NodeID) error {
+// flushWAL writes a commit on the primary and waits until the repository has it. Recovery recognizes that it has
+// reached a target time only when it sees a later commit.
+func (r *Runner) flushWAL(ctx context.Context, s source, primary pgcluster.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	var name string
-	err := r.ask(ctx, primary, func(conn *pgx.Conn) error {
+	err := r.withNode(ctx, primary, func(conn *pgx.Conn) error {
 		if _, err := conn.Exec(ctx, "SELECT pg_logical_emit_message(true, 'xpd.backup', '')"); err != nil {
 			return err
 		}
 		return conn.QueryRow(ctx, "SELECT pg_walfile_name(pg_switch_wal() - 1)").Scan(&name)
 	})
 	if err == nil {
-		err = poll.Until(ctx, 250*time.Millisecond, func(ctx context.Context) (bool, error) { return s.has(ctx, name) })
+		err = poll.Until(ctx, 250*time.Millisecond, func(ctx context.Context) (bool, error) { return s.hasWAL(ctx, name) })
 	}
 	if err != nil {
 		return fmt.Errorf("the primary's latest WAL does not reach repository %d: %w", s.repository, err)

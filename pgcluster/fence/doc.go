@@ -1,16 +1,13 @@
-// Package fence closes PostgreSQL when the xpd that looks after it can not do so any
-// more: a helper process, started by xpd in a session of its own, outlives a kill -9
-// of xpd and notices one that hangs.
+// Package fence stops PostgreSQL when the xpd that manages it has died or hangs. xpd starts a helper process in a
+// separate session, so the helper survives a kill -9 of xpd.
 //
-// xpd tells its helper several times a second, over a pipe, until when its lease lasts
-// and whether PostgreSQL must not outlive it (Beat). The helper closes PostgreSQL once
-// that time is up and xpd has been silent for a while (Due). It decides nothing else:
-// an xpd that speaks is in charge, whatever its lease. docs/decisions/fence.md says
-// when PostgreSQL must be closed at all.
+// Several times a second, xpd sends the helper a heartbeat ([Beat]) over a pipe. The heartbeat says when xpd's node
+// lease expires, and whether PostgreSQL must be stopped at that point. The helper stops PostgreSQL once the lease has
+// expired and the heartbeats have stopped ([Beat.Due]). As long as heartbeats arrive, xpd stays in charge, even without
+// a lease. docs/internals/decisions/fence.md explains when PostgreSQL must be stopped.
 //
-// A file with the helper's process id, which it holds locked, keeps a second one away.
-// A new xpd replaces the helper that it finds, which closes nothing. The helper ends
-// by itself when neither its xpd nor PostgreSQL is there.
+// The helper holds a lock on its PID file, which excludes a second helper. A new xpd replaces the existing helper,
+// which exits without stopping PostgreSQL. The helper also exits when both xpd and PostgreSQL are gone.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is for xpd's own use and may change: see docs/reference/compatibility.md.
 package fence

@@ -2,24 +2,24 @@ package fence
 
 import "time"
 
-// Every is how often xpd speaks, and hang for how long it is silent at least before
-// its helper acts.
+// Every is the interval between xpd's heartbeats. minSilence is how long the heartbeats must be missing before the
+// helper acts.
 const (
-	Every = 250 * time.Millisecond
-	hang  = time.Second
+	Every      = 250 * time.Millisecond
+	minSilence = time.Second
 )
 
-// Beat is what xpd tells its helper. Times are by lease.Boottime.
+// Beat is a heartbeat from xpd to its helper. Times are readings of lease.Boottime.
 type Beat struct {
-	Until   time.Duration `json:"until"`   // end of xpd's lease
+	Until   time.Duration `json:"until"`   // when xpd's lease expires
 	Primary bool          `json:"primary"` // PostgreSQL runs as a primary, or may become one
-	Fenced  bool          `json:"fenced"`  // PostgreSQL must not outlive the lease
+	Fenced  bool          `json:"fenced"`  // PostgreSQL must be stopped when the lease expires
 	Data    string        `json:"data"`    // PGDATA; empty if there is none
 }
 
-// Due reports whether PostgreSQL is to be closed at a moment: b, the last beat, came
-// at heard, and the helper has been running without a break since awake. After a break
-// xpd, which may have had it too, gets the chance to speak first.
+// Due reports whether PostgreSQL must be stopped at time now. The last heartbeat, b, arrived at heard, and the helper
+// has been running without a pause since awake. After a pause, such as a suspend of the host, xpd gets time to send a
+// heartbeat first, because xpd may have been paused too.
 func (b Beat) Due(now, heard, awake time.Duration) bool {
-	return b.Fenced && now >= b.Until && now-max(heard, awake) >= hang
+	return b.Fenced && now >= b.Until && now-max(heard, awake) >= minSilence
 }

@@ -11,50 +11,50 @@ import (
 	"time"
 )
 
-// Options is what a helper is made of. All fields but Watchdog are required.
+// Options configures a helper. All fields except Watchdog are required.
 type Options struct {
-	Beats    io.Reader // what xpd says; its end is the end of xpd
+	Beats    io.Reader // the heartbeats from xpd; EOF means that xpd has exited
 	PIDFile  string
-	Watchdog string               // device that resets the host unless it is written to
-	Now      func() time.Duration // by CLOCK_BOOTTIME
+	Watchdog string               // the path of a watchdog device, which resets the host unless it is written to
+	Now      func() time.Duration // reads CLOCK_BOOTTIME
 	Logger   *slog.Logger
 }
 
 const (
-	tick  = 100 * time.Millisecond
-	slept = 500 * time.Millisecond // a tick that late means that this process did not run
+	tick       = 100 * time.Millisecond
+	maxTickGap = 500 * time.Millisecond // a longer gap between ticks means that this process was paused
 )
 
 // helper is the state of the loop of Run.
 type helper struct {
-	o        Options
-	beat     Beat
-	heard    time.Duration
-	awake    time.Duration
-	last     time.Duration // when the loop ran last
-	gone     bool          // xpd has ended
-	closed   bool          // PostgreSQL was closed, and nobody has spoken since
-	stuck    bool          // PostgreSQL cannot be closed
-	watchdog watchdog
-	runs     func(data string) bool  // running
-	shutDown func(data string) error // of that name
+	o         Options
+	beat      Beat
+	heard     time.Duration
+	awake     time.Duration
+	last      time.Duration // when the loop last ran
+	xpdExited bool          // xpd has exited
+	stopped   bool          // PostgreSQL was stopped, and no heartbeat has arrived since
+	stuck     bool          // the last attempt to stop PostgreSQL failed
+	watchdog  watchdog
+	isRunning func(data string) bool  // the function isRunning, except in tests
+	shutDown  func(data string) error // the function shutDown, except in tests
 }
 
-// Run guards until ctx ends, or neither xpd nor PostgreSQL is left. It closes nothing
-// when ctx ends: the xpd that ends the helper takes over.
+// Run runs the helper until ctx ends, or until both xpd and PostgreSQL are gone. It does not stop PostgreSQL when ctx
+// ends, because the xpd that ends the helper takes over.
 func Run(ctx context.Context, o Options) error {
-	unlock, err := lock(o.PIDFile)
+	unlock, err := lockPIDFile(o.PIDFile)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	spareFromOOM()
+	protectFromOOM()
 	beats := make(chan Beat, 16)
-	go read(o.Beats, beats) // ends with its reader, or with this process
+	go readBeats(o.Beats, beats) // exits at EOF, or with this process
 	now := o.Now()
 	h := &helper{
 		o: o, heard: now, awake: now, last: now, watchdog: watchdog{path: o.Watchdog, logger: o.Logger},
-		runs: running, shutDown: shutDown,
+		isRunning: isRunning, shutDown: shutDown,
 	}
 	defer h.watchdog.disarm()
 	o.Logger.InfoContext(ctx, "guarding")
@@ -65,20 +65,21 @@ func Run(ctx context.Context, o Options) error {
 		case <-ctx.Done():
 			o.Logger.InfoContext(ctx, "replaced or asked to end: closing nothing")
 			return nil
-		case b, speaks := <-beats:
-			if !speaks {
+		case b, ok := <-beats:
+			if !ok {
 				beats = nil
-				h.gone = true
+				h.xpdExited = true
 				o.Logger.InfoContext(ctx, "xpd has ended", "fenced", h.beat.Fenced, "lease_left", h.beat.Until-o.Now())
 				continue
 			}
-			h.beat, h.heard, h.closed, h.stuck = b, o.Now(), false, false
-			// Nothing is due so soon after a beat: while they come, they are all that wakes this process.
+			h.beat, h.heard, h.stopped, h.stuck = b, o.Now(), false, false
+			// Fencing cannot be due this soon after a heartbeat, so delay the ticker. While heartbeats arrive, nothing
+			// else wakes this process.
 			h.step(ctx)
 			ticker.Reset(Every + tick)
 		case <-ticker.C:
 			ticker.Reset(tick)
-			// What is there to be read is read first.
+			// Handle queued heartbeats first.
 			if len(beats) > 0 {
 				continue
 			}
@@ -89,57 +90,57 @@ func Run(ctx context.Context, o Options) error {
 	}
 }
 
-// read passes beats on until their end.
-func read(r io.Reader, to chan<- Beat) {
+// readBeats decodes heartbeats from r and sends them to the channel, which it closes at EOF.
+func readBeats(r io.Reader, to chan<- Beat) {
 	defer close(to)
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
 		var b Beat
 		if err := json.Unmarshal(lines.Bytes(), &b); err != nil {
-			return // another version of xpd: it replaces this helper
+			return // a different xpd release, which will replace this helper
 		}
 		to <- b
 	}
 }
 
-// step looks and acts, and reports whether nothing is left to guard.
+// step stops PostgreSQL if that is due, and updates the watchdog. It reports whether both xpd and PostgreSQL are gone.
 func (h *helper) step(ctx context.Context) (done bool) {
 	now := h.o.Now()
-	if h.due(now) {
-		if h.runs(h.beat.Data) {
-			h.shut(ctx)
+	if h.isDue(now) {
+		if h.isRunning(h.beat.Data) {
+			h.stopPostgres(ctx)
 			h.last = h.o.Now()
 		} else if h.stuck {
-			h.closed, h.stuck = true, false // it has died after all, between two tries
+			h.stopped, h.stuck = true, false // PostgreSQL exited between two attempts
 		}
 	}
 	switch {
 	case h.stuck:
-		// The watchdog, if there is one, is what remains.
-	case h.beat.Primary && !h.closed:
+		// Stop feeding the watchdog, if there is one, so that it resets the host.
+	case h.beat.Primary && !h.stopped:
 		h.watchdog.pet(now)
 	default:
 		h.watchdog.disarm()
 	}
-	return h.gone && !h.runs(h.beat.Data)
+	return h.xpdExited && !h.isRunning(h.beat.Data)
 }
 
-// due reports whether PostgreSQL is to be closed now, if it runs. A tick that comes late
-// shows that this process did not run, and nor may xpd have.
-func (h *helper) due(now time.Duration) bool {
-	if now-h.last > slept {
+// isDue reports whether PostgreSQL must be stopped now, if it is running. A late tick shows that this process was
+// paused, in which case xpd may have been paused too.
+func (h *helper) isDue(now time.Duration) bool {
+	if now-h.last > maxTickGap {
 		h.awake = now
 	}
 	h.last = now
-	return !h.closed && h.beat.Due(now, h.heard, h.awake)
+	return !h.stopped && h.beat.Due(now, h.heard, h.awake)
 }
 
-// shut closes PostgreSQL. The watchdog waits for the first try only: what a try cannot
-// close, a reset of the host must.
-func (h *helper) shut(ctx context.Context) {
+// stopPostgres tries to stop PostgreSQL. It feeds the watchdog only before the first attempt, so that the host is reset
+// if PostgreSQL cannot be stopped.
+func (h *helper) stopPostgres(ctx context.Context) {
 	if !h.stuck {
 		h.o.Logger.WarnContext(ctx, "xpd is dead or hangs and its lease is over: closing PostgreSQL",
-			"dead", h.gone, "silent_for", h.o.Now()-h.heard, "data", h.beat.Data)
+			"dead", h.xpdExited, "silent_for", h.o.Now()-h.heard, "data", h.beat.Data)
 		h.watchdog.pet(h.o.Now())
 	}
 	if err := h.shutDown(h.beat.Data); err != nil {
@@ -149,16 +150,16 @@ func (h *helper) shut(ctx context.Context) {
 		h.stuck = true
 		return
 	}
-	h.closed, h.stuck = true, false
+	h.stopped, h.stuck = true, false
 	h.o.Logger.WarnContext(ctx, "PostgreSQL is closed")
 }
 
-// spareFromOOM makes the kernel prefer others when memory runs out, if it may.
-func spareFromOOM() {
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-900"), 0) // only root may
+// protectFromOOM makes the OOM killer prefer other processes, if this process has the permission.
+func protectFromOOM() {
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-900"), 0) // only root has the permission
 }
 
-// encode makes a line of a beat.
+// encode returns the heartbeat as a line of JSON.
 func (b Beat) encode() ([]byte, error) {
 	line, err := json.Marshal(b)
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// retirement is how long a helper may take to end when it is replaced.
-const retirement = 2 * time.Second
+// retireTimeout is how long a replaced helper may take to exit after each signal.
+const retireTimeout = 2 * time.Second
 
-// lock takes the file of the helper's process id. It is a lock of the kernel, which
-// ends with the process, however that ends.
-func lock(path string) (unlock func(), err error) {
+// lockPIDFile locks the helper's PID file and writes the process ID to it. The kernel releases the lock when the
+// process exits for any reason.
+func lockPIDFile(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("fence: %w", err)
@@ -29,7 +29,7 @@ func lock(path string) (unlock func(), err error) {
 	if err := errors.Join(f.Truncate(0), writePID(f)); err != nil {
 		return nil, errors.Join(fmt.Errorf("fence: write %s: %w", path, err), f.Close())
 	}
-	return func() { _ = f.Close() }, nil // which gives the lock back
+	return func() { _ = f.Close() }, nil // closing the file releases the lock
 }
 
 func writePID(f *os.File) error {
@@ -37,8 +37,8 @@ func writePID(f *os.File) error {
 	return err
 }
 
-// holder returns the process that holds the lock of f, or 0.
-func holder(f *os.File) (int, error) {
+// lockHolder returns the ID of the process that holds the lock on f, or 0.
+func lockHolder(f *os.File) (int, error) {
 	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &whole); err != nil {
 		return 0, err
@@ -49,8 +49,8 @@ func holder(f *os.File) (int, error) {
 	return int(whole.Pid), nil
 }
 
-// Retire ends the helper that holds the file, if there is one, and returns once it is
-// gone. One that does not listen is killed: it closes nothing either way.
+// Retire terminates the helper that has locked the PID file at path, if there is one, and waits until it has exited. A
+// helper that ignores SIGTERM is killed. In both cases, the helper leaves PostgreSQL running.
 func Retire(ctx context.Context, path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -61,7 +61,7 @@ func Retire(ctx context.Context, path string) error {
 	}
 	defer f.Close()
 	for _, sig := range []os.Signal{unix.SIGTERM, unix.SIGKILL} {
-		pid, err := holder(f)
+		pid, err := lockHolder(f)
 		if err != nil || pid == 0 {
 			return err
 		}
@@ -69,31 +69,31 @@ func Retire(ctx context.Context, path string) error {
 		if err != nil {
 			return err
 		}
-		// With the handle taken, a lock that is still the same process's shows whose it is.
-		if again, err := holder(f); err != nil || again != pid {
-			_ = p.Release() // frees a handle
+		// Check the lock again after taking the process handle, in case the PID was reused.
+		if again, err := lockHolder(f); err != nil || again != pid {
+			_ = p.Release() // only frees the handle
 			return err
 		}
 		err = p.Signal(sig)
-		_ = p.Release() // frees a handle
+		_ = p.Release() // only frees the handle
 		if err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return fmt.Errorf("fence: end the former helper: %w", err)
 		}
-		if free, err := awaitFree(ctx, f); free || err != nil {
+		if free, err := awaitUnlock(ctx, f); free || err != nil {
 			return err
 		}
 	}
 	return fmt.Errorf("fence: the former helper, which holds %s, survives SIGKILL", path)
 }
 
-// awaitFree waits until nobody holds the lock and reports whether that was in time.
-func awaitFree(ctx context.Context, f *os.File) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, retirement)
+// awaitUnlock waits until the lock on f is released, and reports whether that happened within retireTimeout.
+func awaitUnlock(ctx context.Context, f *os.File) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
-	ticker := time.NewTicker(lookAgain)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
-		pid, err := holder(f)
+		pid, err := lockHolder(f)
 		if err != nil || pid == 0 {
 			return pid == 0, err
 		}

@@ -11,50 +11,49 @@ import (
 	"time"
 )
 
-// Bounds of each way to close PostgreSQL.
+// The timeouts of the shutdown methods, and the interval at which their progress is checked.
 const (
-	fastStop      = 5 * time.Second
-	immediateStop = 3 * time.Second
-	kill          = 2 * time.Second
-	lookAgain     = 10 * time.Millisecond
+	fastStopTimeout      = 5 * time.Second
+	immediateStopTimeout = 3 * time.Second
+	killTimeout          = 2 * time.Second
+	pollInterval         = 10 * time.Millisecond
 )
 
-// shutDown ends the PostgreSQL of a data directory within bounds: it asks the
-// postmaster for a fast shutdown, then for an immediate one, and then kills all its
-// processes. It returns once none is left.
+// shutDown stops the PostgreSQL server of a data directory within a time limit. It requests a fast shutdown, then an
+// immediate shutdown, and finally kills all of the server's processes. It returns nil once no process is left.
 func shutDown(data string) error {
 	for _, try := range []struct {
 		sig  syscall.Signal
 		wait time.Duration
-	}{{syscall.SIGINT, fastStop}, {syscall.SIGQUIT, immediateStop}} {
-		p, err := postmaster(data)
+	}{{syscall.SIGINT, fastStopTimeout}, {syscall.SIGQUIT, immediateStopTimeout}} {
+		p, err := findPostmaster(data)
 		if err != nil {
-			break // only orphans are left
+			break // only orphaned backends are left
 		}
 		err = p.Signal(try.sig)
-		_ = p.Release() // frees a handle
+		_ = p.Release() // only frees the handle
 		if err != nil {
 			break
 		}
-		if gone(data, try.wait, 0) {
+		if awaitExit(data, try.wait, 0) {
 			return nil
 		}
 	}
-	if gone(data, kill, syscall.SIGKILL) {
+	if awaitExit(data, killTimeout, syscall.SIGKILL) {
 		return nil
 	}
 	return fmt.Errorf("PostgreSQL in %s survives SIGKILL", data)
 }
 
-// gone waits until no process of the data directory is left, sending them sig, if it
-// is one, again and again, and reports whether that was in time.
-func gone(data string, wait time.Duration, sig syscall.Signal) bool {
+// awaitExit waits until the data directory has no PostgreSQL processes, and reports whether that happened within wait.
+// If sig is not 0, it repeatedly sends sig to the remaining processes.
+func awaitExit(data string, wait time.Duration, sig syscall.Signal) bool {
 	deadline := time.NewTimer(wait)
 	defer deadline.Stop()
-	ticker := time.NewTicker(lookAgain)
+	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for {
-		pids, err := processesIn(data)
+		pids, err := listProcesses(data)
 		if err == nil && len(pids) == 0 {
 			return true
 		}
@@ -62,9 +61,9 @@ func gone(data string, wait time.Duration, sig syscall.Signal) bool {
 			if sig == 0 {
 				break
 			}
-			if p, err := processIn(pid, data); err == nil {
-				_ = p.Signal(sig) // gone in the meantime is what is wanted
-				_ = p.Release()   // frees a handle
+			if p, err := openProcess(pid, data); err == nil {
+				_ = p.Signal(sig) // the process may have exited already
+				_ = p.Release()   // only frees the handle
 			}
 		}
 		select {
@@ -77,8 +76,8 @@ func gone(data string, wait time.Duration, sig syscall.Signal) bool {
 
 var errNoServer = errors.New("no PostgreSQL")
 
-// postmaster returns the server of a data directory.
-func postmaster(data string) (*os.Process, error) {
+// findPostmaster returns the postmaster process of a data directory.
+func findPostmaster(data string) (*os.Process, error) {
 	text, err := os.ReadFile(filepath.Join(data, "postmaster.pid"))
 	if err != nil {
 		return nil, err
@@ -88,55 +87,55 @@ func postmaster(data string) (*os.Process, error) {
 	if err != nil {
 		return nil, errNoServer
 	}
-	return processIn(pid, data)
+	return openProcess(pid, data)
 }
 
-// processIn returns a process that works in the data directory. The handle is taken
-// before the process is looked at, so that it is never another one's.
-func processIn(pid int, data string) (*os.Process, error) {
+// openProcess returns a handle for pid if pid is a PostgreSQL process of the data directory. It takes the handle before
+// the check, so that a reused PID cannot lead to the wrong process.
+func openProcess(pid int, data string) (*os.Process, error) {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return nil, err
 	}
-	if !worksIn(pid, data) {
-		_ = p.Release() // frees a handle
+	if !isPostgresIn(pid, data) {
+		_ = p.Release() // only frees the handle
 		return nil, errNoServer
 	}
 	return p, nil
 }
 
-// running reports whether a server or an orphan of one is in the data directory. What cannot
-// be seen counts as running.
-func running(data string) bool {
+// isRunning reports whether the data directory has a postmaster or orphaned backends. It returns true if the processes
+// cannot be listed.
+func isRunning(data string) bool {
 	if data == "" {
 		return false
 	}
-	if p, err := postmaster(data); err == nil {
-		_ = p.Release() // frees a handle
+	if p, err := findPostmaster(data); err == nil {
+		_ = p.Release() // only frees the handle
 		return true
 	}
-	pids, err := processesIn(data)
+	pids, err := listProcesses(data)
 	return err != nil || len(pids) > 0
 }
 
-// processesIn returns the processes of PostgreSQL that work in the data directory.
-func processesIn(data string) ([]int, error) {
+// listProcesses returns the IDs of the PostgreSQL processes of the data directory.
+func listProcesses(data string) ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	var pids []int
 	for _, e := range entries {
-		if pid, err := strconv.Atoi(e.Name()); err == nil && worksIn(pid, data) {
+		if pid, err := strconv.Atoi(e.Name()); err == nil && isPostgresIn(pid, data) {
 			pids = append(pids, pid)
 		}
 	}
 	return pids, nil
 }
 
-// worksIn reports whether pid is a living PostgreSQL in the data directory. A zombie
-// works nowhere.
-func worksIn(pid int, data string) bool {
+// isPostgresIn reports whether pid is a PostgreSQL process whose working directory is data. It is false for a zombie,
+// which has no working directory.
+func isPostgresIn(pid int, data string) bool {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	cwd, err := os.Readlink(filepath.Join(proc, "cwd"))
 	if err != nil || cwd != data {

@@ -31,11 +31,11 @@ func newBench(t *testing.T) *bench {
 	b.helper = &helper{
 		o:    Options{Now: func() time.Duration { return b.now }, Logger: logger},
 		beat: Beat{Primary: true, Fenced: true, Until: b.now}, heard: b.now, awake: b.now, last: b.now,
-		watchdog: watchdog{path: b.device, logger: logger},
-		runs:     func(string) bool { return b.runs },
+		watchdog:  watchdog{path: b.device, logger: logger},
+		isRunning: func(string) bool { return b.runs },
 		shutDown: func(string) error {
 			b.tries++
-			b.now += fastStop + immediateStop + kill
+			b.now += fastStopTimeout + immediateStopTimeout + killTimeout
 			b.runs = b.outcome != nil
 			return b.outcome
 		},
@@ -88,7 +88,7 @@ func TestHelper_starvesTheWatchdogOfAStuckServer(t *testing.T) {
 	}
 
 	// xpd speaks again, and has another primary.
-	b.runs, b.beat.Until, b.closed = true, b.now+time.Hour, false
+	b.runs, b.beat.Until, b.stopped = true, b.now+time.Hour, false
 	b.step(t.Context())
 	if b.watchdog.f == nil {
 		t.Error("the watchdog is not armed for the next primary")

@@ -16,46 +16,45 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BeatsFD is the descriptor on which a helper finds its pipe.
+// BeatsFD is the file descriptor from which a helper reads heartbeats.
 const BeatsFD = 3
 
-// Supervisor is xpd's side: it keeps a helper and speaks to it. All fields are
-// required.
+// Supervisor runs in xpd. It keeps a helper process running and sends it heartbeats. All fields are required.
 type Supervisor struct {
-	Command []string // runs a helper
-	Dir     string   // in which it works
-	PIDFile string   // that it holds
-	LogFile string   // that it logs to
+	Command []string // the command line that starts a helper
+	Dir     string   // the helper's working directory
+	PIDFile string   // the helper's PID file
+	LogFile string   // the helper's log file
 	Beat    func() Beat
 	Logger  *slog.Logger
 }
 
 const (
-	again  = time.Second // between two starts of a helper
-	maxLog = 1 << 20     // bytes; a longer log is begun anew
+	restartDelay = time.Second // between two starts of a helper
+	maxLog       = 1 << 20     // in bytes; a longer log is truncated when a helper starts
 )
 
-// Run keeps a helper and speaks to it until ctx ends. The helper stays, while there is
-// a PostgreSQL; it takes the end of the pipe for the death of xpd.
+// Run keeps a helper running and sends it heartbeats until ctx ends. The helper then treats the closed pipe as the
+// death of xpd, and keeps running as long as PostgreSQL does.
 func (s Supervisor) Run(ctx context.Context) error {
-	var children []int // that may have ended
+	var children []int // helpers that have not been reaped yet
 	for ctx.Err() == nil {
-		pid, err := s.keep(ctx)
+		pid, err := s.runHelper(ctx)
 		children = append(children, pid)
 		if err != nil && ctx.Err() == nil {
 			s.Logger.ErrorContext(ctx, "no fence: PostgreSQL would outlive this process and its lease", "error", err)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(again):
+		case <-time.After(restartDelay):
 		}
-		children = slices.DeleteFunc(children, reaped)
+		children = slices.DeleteFunc(children, tryReap)
 	}
 	return nil
 }
 
-// reaped reports whether pid is no child of ours, or is none any more.
-func reaped(pid int) bool {
+// tryReap reaps the child pid if it has exited. It reports whether pid is no longer a child of this process.
+func tryReap(pid int) bool {
 	if pid == 0 {
 		return true
 	}
@@ -63,9 +62,9 @@ func reaped(pid int) bool {
 	return got == pid || err != nil
 }
 
-// keep replaces a former helper and speaks to the new one, whose process id it
-// returns, until that ends or ctx does.
-func (s Supervisor) keep(ctx context.Context) (pid int, err error) {
+// runHelper replaces any existing helper with a new one, and sends heartbeats until the helper fails or ctx ends. It
+// returns the new helper's process ID.
+func (s Supervisor) runHelper(ctx context.Context) (pid int, err error) {
 	if err := Retire(ctx, s.PIDFile); err != nil {
 		return 0, err
 	}
@@ -74,7 +73,7 @@ func (s Supervisor) keep(ctx context.Context) (pid int, err error) {
 		return 0, fmt.Errorf("fence: %w", err)
 	}
 	defer ours.Close()
-	pid, err = s.start(theirs)
+	pid, err = s.startHelper(theirs)
 	err = errors.Join(err, theirs.Close())
 	if err != nil {
 		return pid, err
@@ -99,14 +98,14 @@ func (s Supervisor) keep(ctx context.Context) (pid int, err error) {
 	}
 }
 
-// start runs a helper that reads from beats.
-func (s Supervisor) start(beats *os.File) (pid int, err error) {
+// startHelper starts a helper process that reads heartbeats from beats.
+func (s Supervisor) startHelper(beats *os.File) (pid int, err error) {
 	log, err := openLog(s.LogFile)
 	if err != nil {
 		return 0, fmt.Errorf("fence: %w", err)
 	}
 	defer log.Close()
-	cmd := exec.Command(s.Command[0], s.Command[1:]...) //nolint:noctx // our own program, which lives on
+	cmd := exec.Command(s.Command[0], s.Command[1:]...) //nolint:noctx // the helper is xpd's own binary, and must outlive any context
 	cmd.Dir = s.Dir
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.ExtraFiles = []*os.File{beats} // becomes BeatsFD

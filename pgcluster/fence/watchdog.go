@@ -8,24 +8,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A watchdog is armed by opening it. It resets the host unless something is written to
-// it within its timeout; a V right before it is closed disarms it.
+// Opening a watchdog device arms it. The device resets the host unless it is written to within its timeout. Writing "V"
+// just before closing the device disarms it.
 const (
 	petEvery        = time.Second
-	watchdogTimeout = 30 // seconds; more than closing PostgreSQL takes
+	watchdogTimeout = 30 // in seconds; longer than stopping PostgreSQL takes
 )
 
-// watchdog is armed while there is something to guard. The zero value, without a path,
-// does nothing.
+// watchdog controls a watchdog device, which is armed while PostgreSQL may be a primary. Without a path, it does
+// nothing.
 type watchdog struct {
 	path   string
 	logger *slog.Logger
 	f      *os.File
 	petted time.Duration
-	broken bool // the failure was told
+	broken bool // the current failure has been logged
 }
 
-// pet arms the watchdog, or keeps it from biting.
+// pet arms the watchdog, or restarts its timeout.
 func (w *watchdog) pet(now time.Duration) {
 	if w.path == "" || w.f != nil && now-w.petted < petEvery {
 		return
@@ -47,7 +47,7 @@ func (w *watchdog) write() error {
 			return err
 		}
 		w.f = f
-		// A device that cannot keeps its own timeout.
+		// A device that does not support this request keeps its default timeout.
 		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.WDIOC_SETTIMEOUT, watchdogTimeout)
 		w.logger.Info("watchdog armed", "path", w.path)
 	}
@@ -55,7 +55,7 @@ func (w *watchdog) write() error {
 	return err
 }
 
-// disarm closes the watchdog so that it does not bite.
+// disarm closes the watchdog device so that it does not reset the host.
 func (w *watchdog) disarm() {
 	if w.f == nil {
 		return

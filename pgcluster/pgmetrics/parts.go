@@ -8,55 +8,57 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
 )
 
-// maxValues bounds the values of a label.
+// maxValues limits the number of distinct values of a label.
 const maxValues = 200
 
-// part is one statement. Its columns of text are labels. Each of the others is a metric, called
-// prefix and the column's name, that a row lacks where it is NULL.
+// part is one query for a group of metrics. Its text columns become labels. Each other column becomes a metric named
+// prefix plus the column's name. A NULL value produces no sample.
 type part struct {
 	name     string
 	prefix   string
 	sql      string
-	counters string        // a pattern of the columns that are; those that end in _total are anyway
-	server   bool          // the exporter gives these metrics the label server
-	every    time.Duration // for what costs more than a look at shared memory
+	counters string        // a pattern for the columns that are counters, in addition to those ending in _total
+	server   bool          // postgres_exporter gives these metrics the label "server"
+	every    time.Duration // the minimum interval for a query that does more than read shared memory
 }
 
-// How often what is costly is read at most.
+// The minimum intervals for expensive queries.
 const (
-	seldom = 15 * time.Second
-	rarely = time.Minute // it looks at every file
+	expensiveInterval = 15 * time.Second
+	sizeInterval      = time.Minute // for queries that stat every file
 )
 
-// parts returns all that is read of a version, the cheap first.
-func parts(v pgcluster.Version) []part {
-	all := append(ofServer(v), ofReplication()...)
-	return append(append(all, ofDatabases(v)...), costly()...)
+// allParts returns all queries for a PostgreSQL version, the cheap ones first.
+func allParts(v pgcluster.Version) []part {
+	all := append(serverParts(v), replicationParts()...)
+	return append(append(all, databaseParts(v)...), expensiveParts()...)
 }
 
-func limit() string { return " LIMIT " + strconv.Itoa(maxValues) }
+func limitSQL() string { return " LIMIT " + strconv.Itoa(maxValues) }
 
-// databases are those that get labels: always the same, and xpd's own among them.
-func databases() string {
-	return `(SELECT * FROM pg_database ORDER BY datname <> current_database(), oid` + limit() + `) d`
+// databasesSQL returns a subquery for the databases that get labels. The selection is stable and includes xpd's
+// database.
+func databasesSQL() string {
+	return `(SELECT * FROM pg_database ORDER BY datname <> current_database(), oid` + limitSQL() + `) d`
 }
 
-// tables are those of xpd's database that get labels: the largest, as vacuum last saw them.
-func tables() string {
+// tablesSQL returns a join clause for the tables of xpd's database that get labels: the largest tables as of the last
+// vacuum.
+func tablesSQL() string {
 	return `(SELECT c.oid AS relid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 		WHERE relkind IN ('r', 'm', 'p') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')
-		ORDER BY relpages DESC, c.oid` + limit() + `) largest USING (relid)`
+		ORDER BY relpages DESC, c.oid` + limitSQL() + `) largest USING (relid)`
 }
 
 const (
-	reset    = `coalesce(floor(extract(epoch FROM stats_reset)), 0)`
-	position = `(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END)`
-	table    = `current_database() AS datname, schemaname, relname`
+	statsResetSQL  = `coalesce(floor(extract(epoch FROM stats_reset)), 0)`
+	walPositionSQL = `(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END)`
+	tableLabelsSQL = `current_database() AS datname, schemaname, relname`
 )
 
-func ofServer(v pgcluster.Version) []part {
+func serverParts(v pgcluster.Version) []part {
 	const written = `buffers_clean AS buffers_clean_total, maxwritten_clean AS maxwritten_clean_total, buffers_alloc AS buffers_alloc_total, ` +
-		reset + ` AS stats_reset_total`
+		statsResetSQL + ` AS stats_reset_total`
 	all := []part{
 		{name: "version", prefix: "pg_", server: true, sql: `
 			SELECT version(), split_part(current_setting('server_version'), ' ', 1) || '.0' AS short_version, 1 AS static`},
@@ -80,12 +82,12 @@ func ofServer(v pgcluster.Version) []part {
 		part{name: "checkpointer", prefix: "pg_stat_checkpointer_", sql: `
 			SELECT num_timed AS num_timed_total, num_requested AS num_requested_total, restartpoints_timed AS restartpoints_timed_total,
 				restartpoints_req AS restartpoints_req_total, restartpoints_done AS restartpoints_done_total, write_time AS write_time_total,
-				sync_time AS sync_time_total, buffers_written AS buffers_written_total, ` + reset + ` AS stats_reset_total
+				sync_time AS sync_time_total, buffers_written AS buffers_written_total, ` + statsResetSQL + ` AS stats_reset_total
 			FROM pg_stat_checkpointer`})
 }
 
-func ofReplication() []part {
-	slots := `(SELECT * FROM pg_replication_slots ORDER BY slot_type DESC, slot_name` + limit() + `) s`
+func replicationParts() []part {
+	slots := `(SELECT * FROM pg_replication_slots ORDER BY slot_type DESC, slot_name` + limitSQL() + `) s`
 	return []part{
 		{name: "replay", prefix: "pg_replication_", sql: `
 			SELECT standby AS is_replica, age AS last_replay_seconds,
@@ -93,18 +95,18 @@ func ofReplication() []part {
 			FROM pg_is_in_recovery() standby, greatest(0, extract(epoch FROM now() - pg_last_xact_replay_timestamp())) age`},
 		{name: "senders", prefix: "pg_stat_replication_", server: true, sql: `
 			SELECT application_name, host(client_addr) AS client_addr, state, '' AS slot_name, floor(extract(epoch FROM reply_time)) AS reply_time,
-				` + position + ` - '0/0' AS pg_current_wal_lsn_bytes, ` + position + ` - replay_lsn AS pg_wal_lsn_diff
-			FROM pg_stat_replication ORDER BY backend_start` + limit()},
-		// The exporter has none that tells how long commits wait.
+				` + walPositionSQL + ` - '0/0' AS pg_current_wal_lsn_bytes, ` + walPositionSQL + ` - replay_lsn AS pg_wal_lsn_diff
+			FROM pg_stat_replication ORDER BY backend_start` + limitSQL()},
+		// postgres_exporter has no metric for how long commits wait for a standby.
 		{name: "standbys", prefix: "xpd_postgres_standby_", sql: `
 			SELECT application_name AS node, stage, coalesce(extract(epoch FROM lag), 0) AS lag_seconds
 			FROM pg_stat_replication, LATERAL (VALUES ('write', write_lag), ('flush', flush_lag), ('replay', replay_lag)) l (stage, lag)
 			WHERE usename = '` + pgconf.ReplicationRole + `' AND state = 'streaming' AND flush_lsn IS NOT NULL`},
 		{name: "slots", prefix: "pg_replication_slots_", server: true, sql: `
-			SELECT slot_name, database, active, coalesce(` + position + ` - restart_lsn, 'NaN') AS pg_wal_lsn_diff FROM ` + slots},
+			SELECT slot_name, database, active, coalesce(` + walPositionSQL + ` - restart_lsn, 'NaN') AS pg_wal_lsn_diff FROM ` + slots},
 		{name: "slot_positions", prefix: "pg_replication_slot_", sql: `
 			SELECT slot_name, slot_type, active AS slot_is_active, safe_wal_size AS safe_wal_size_bytes,
-				coalesce(` + position + ` - '0/0', 0) AS slot_current_wal_lsn,
+				coalesce(` + walPositionSQL + ` - '0/0', 0) AS slot_current_wal_lsn,
 				CASE WHEN active THEN coalesce(confirmed_flush_lsn - '0/0', 0) END AS slot_confirmed_flush_lsn
 			FROM ` + slots},
 		{name: "slot_states", prefix: "pg_replication_slot_", sql: `
@@ -112,7 +114,7 @@ func ofReplication() []part {
 	}
 }
 
-func ofDatabases(v pgcluster.Version) []part {
+func databaseParts(v pgcluster.Version) []part {
 	logical := ""
 	if v.DecodesOnStandby {
 		logical = ", confl_active_logicalslot"
@@ -121,69 +123,69 @@ func ofDatabases(v pgcluster.Version) []part {
 		{name: "databases", prefix: "pg_stat_database_", counters: `^(xact|blks?|tup|temp)_|^(conflicts|deadlocks|stats_reset)$`, sql: `
 			SELECT datid::text, s.datname, numbackends, xact_commit, xact_rollback, blks_read, blks_hit, tup_returned, tup_fetched,
 				tup_inserted, tup_updated, tup_deleted, conflicts, temp_files, temp_bytes, deadlocks, blk_read_time, blk_write_time,
-				active_time / 1000 AS active_time_seconds_total, ` + reset + ` AS stats_reset
-			FROM pg_stat_database s JOIN ` + databases() + ` ON d.oid = datid`},
+				active_time / 1000 AS active_time_seconds_total, ` + statsResetSQL + ` AS stats_reset
+			FROM pg_stat_database s JOIN ` + databasesSQL() + ` ON d.oid = datid`},
 		{name: "conflicts", prefix: "pg_stat_database_conflicts_", server: true, counters: `.`, sql: `
 			SELECT datid::text, s.datname, confl_tablespace, confl_lock, confl_snapshot, confl_bufferpin, confl_deadlock` + logical + `
-			FROM pg_stat_database_conflicts s JOIN ` + databases() + ` ON d.oid = datid`},
+			FROM pg_stat_database_conflicts s JOIN ` + databasesSQL() + ` ON d.oid = datid`},
 		{name: "limits", prefix: "pg_database_", sql: `
 			SELECT datname, datconnlimit AS connection_limit,
 				CASE WHEN datallowconn THEN age(datfrozenxid) END AS wraparound_age_datfrozenxid_seconds,
 				CASE WHEN datallowconn THEN mxid_age(datminmxid) END AS wraparound_age_datminmxid_seconds
-			FROM ` + databases()},
-		// Programs choose their own names, some one for each process: the rare ones are put together.
+			FROM ` + databasesSQL()},
+		// Clients choose their own application names, some one per process, so rare names are grouped as "(other)".
 		{name: "activity", prefix: "pg_stat_activity_", server: true, sql: `
 			WITH a AS (
 				SELECT datid, state, usename, application_name, backend_type, wait_event_type, wait_event, xact_start FROM pg_stat_activity
 			), users AS (
-				SELECT usename FROM a GROUP BY 1 ORDER BY count(*) DESC, 1 ` + limit() + ` - 1
+				SELECT usename FROM a GROUP BY 1 ORDER BY count(*) DESC, 1 ` + limitSQL() + ` - 1
 			), programs AS (
-				SELECT application_name FROM a GROUP BY 1 ORDER BY count(*) DESC, 1 ` + limit() + ` - 1
+				SELECT application_name FROM a GROUP BY 1 ORDER BY count(*) DESC, 1 ` + limitSQL() + ` - 1
 			)
 			SELECT datname, s.state, backend_type, wait_event_type, wait_event,
 				CASE WHEN usename IS NULL OR usename IN (TABLE users) THEN usename ELSE '(other)' END AS usename,
 				CASE WHEN application_name IS NULL OR application_name IN (TABLE programs) THEN application_name ELSE '(other)' END AS application_name,
 				count(a.datid) AS count, coalesce(extract(epoch FROM now() - min(xact_start)), 0) AS max_tx_duration
-			FROM ` + databases() + `
+			FROM ` + databasesSQL() + `
 			CROSS JOIN unnest('{active, idle, idle in transaction, idle in transaction (aborted), fastpath function call, disabled}'::text[]) s (state)
 			LEFT JOIN a ON a.datid = d.oid AND a.state = s.state
 			GROUP BY 1, 2, 3, 4, 5, 6, 7`},
 	}
 }
 
-func costly() []part {
+func expensiveParts() []part {
 	last := func(what string) string {
 		return `coalesce(floor(extract(epoch FROM last_` + what + `)), 0) AS last_` + what + `, ` + what + `_count`
 	}
 	return []part{
-		// To read pg_locks holds up everybody for a moment.
-		{name: "locks", prefix: "pg_locks_", every: seldom, sql: `
+		// Reading pg_locks briefly blocks all sessions.
+		{name: "locks", prefix: "pg_locks_", every: expensiveInterval, sql: `
 			SELECT datname, m.mode, count(l.database) AS count
-			FROM ` + databases() + `
+			FROM ` + databasesSQL() + `
 			CROSS JOIN (SELECT kind || 'lock' FROM unnest('{accessshare, rowshare, rowexclusive, shareupdateexclusive, share,
 				sharerowexclusive, exclusive, accessexclusive, siread}'::text[]) kind) m (mode)
 			LEFT JOIN pg_locks l ON l.database = d.oid AND lower(l.mode) = m.mode
 			GROUP BY 1, 2`},
-		// What this session has set for itself is not what the server runs with.
-		{name: settingsPart, prefix: "pg_settings_", server: true, every: seldom, sql: `
+		// Exclude the settings that this session has overridden, because they differ from the server's values.
+		{name: settingsPart, prefix: "pg_settings_", server: true, every: expensiveInterval, sql: `
 			SELECT name, unit, CASE setting WHEN 'on' THEN 1 WHEN 'off' THEN 0 ELSE setting::float8 END AS value FROM pg_settings
 			WHERE vartype IN ('bool', 'integer', 'real') AND source NOT IN ('client', 'session') AND name <> 'transaction_read_only'`},
-		{name: "wal", prefix: "pg_wal_", every: seldom, sql: `
+		{name: "wal", prefix: "pg_wal_", every: expensiveInterval, sql: `
 			SELECT count(*) AS segments, sum(size) AS size_bytes FROM pg_ls_waldir() WHERE length(name) = 24 AND name !~ '[^0-9A-F]'`},
-		{name: "tables", prefix: "pg_stat_user_tables_", every: seldom, counters: `^(seq|idx|n_tup)_|_count$`, sql: `
-			SELECT ` + table + `, seq_scan, seq_tup_read, coalesce(idx_scan, 0) AS idx_scan, coalesce(idx_tup_fetch, 0) AS idx_tup_fetch,
+		{name: "tables", prefix: "pg_stat_user_tables_", every: expensiveInterval, counters: `^(seq|idx|n_tup)_|_count$`, sql: `
+			SELECT ` + tableLabelsSQL + `, seq_scan, seq_tup_read, coalesce(idx_scan, 0) AS idx_scan, coalesce(idx_tup_fetch, 0) AS idx_tup_fetch,
 				n_tup_ins, n_tup_upd, n_tup_del, n_tup_hot_upd, n_live_tup, n_dead_tup, n_mod_since_analyze,
 				` + last("vacuum") + `, ` + last("autovacuum") + `, ` + last("analyze") + `, ` + last("autoanalyze") + `
-			FROM pg_stat_user_tables JOIN ` + tables()},
-		{name: "table_blocks", prefix: "pg_statio_user_tables_", every: seldom, counters: `.`, sql: `
-			SELECT ` + table + `, heap_blks_read AS heap_blocks_read, heap_blks_hit AS heap_blocks_hit,
+			FROM pg_stat_user_tables JOIN ` + tablesSQL()},
+		{name: "table_blocks", prefix: "pg_statio_user_tables_", every: expensiveInterval, counters: `.`, sql: `
+			SELECT ` + tableLabelsSQL + `, heap_blks_read AS heap_blocks_read, heap_blks_hit AS heap_blocks_hit,
 				coalesce(idx_blks_read, 0) AS idx_blocks_read, coalesce(idx_blks_hit, 0) AS idx_blocks_hit,
 				coalesce(toast_blks_read, 0) AS toast_blocks_read, coalesce(toast_blks_hit, 0) AS toast_blocks_hit,
 				coalesce(tidx_blks_read, 0) AS tidx_blocks_read, coalesce(tidx_blks_hit, 0) AS tidx_blocks_hit
-			FROM pg_statio_user_tables JOIN ` + tables()},
-		{name: "database_sizes", prefix: "pg_database_", every: rarely, sql: `SELECT datname, pg_database_size(oid) AS size_bytes FROM ` + databases()},
-		// Apart from the others, for it alone needs locks on the tables.
-		{name: "table_sizes", prefix: "pg_stat_user_tables_", every: rarely, sql: `
-			SELECT ` + table + `, pg_total_relation_size(relid) AS size_bytes FROM pg_stat_user_tables JOIN ` + tables()},
+			FROM pg_statio_user_tables JOIN ` + tablesSQL()},
+		{name: "database_sizes", prefix: "pg_database_", every: sizeInterval, sql: `SELECT datname, pg_database_size(oid) AS size_bytes FROM ` + databasesSQL()},
+		// This query is separate, because it is the only one that needs locks on the tables.
+		{name: "table_sizes", prefix: "pg_stat_user_tables_", every: sizeInterval, sql: `
+			SELECT ` + tableLabelsSQL + `, pg_total_relation_size(relid) AS size_bytes FROM pg_stat_user_tables JOIN ` + tablesSQL()},
 	}
 }

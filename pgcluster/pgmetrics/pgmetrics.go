@@ -1,11 +1,10 @@
-// Package pgmetrics serves the figures of one PostgreSQL under the names that postgres_exporter
-// 0.17 gives them, so that dashboards and rules made for that work.
+// Package pgmetrics exports the Prometheus metrics of one PostgreSQL server under the names that postgres_exporter 0.17
+// uses, so that dashboards and alert rules for that exporter work.
 //
-// However many scrape, and however the server fares, there is one session at most, and no scrape
-// waits for it longer than a moment: it then gets what was read before. Nothing is read while
-// nobody scrapes.
+// The collector uses at most one session, regardless of the number of scrapers and the server's health. A scrape waits
+// only briefly for new values, and otherwise gets the previous ones. Queries run only in response to scrapes.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is for xpd's own use and may change: see docs/reference/compatibility.md.
 package pgmetrics
 
 import (
@@ -19,64 +18,65 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 const (
-	scrapeWaits = 250 * time.Millisecond
-	pause       = 750 * time.Millisecond // between two rounds: at the open port anybody may scrape
-	// patience is with a server that answers nothing. A statement ends before, by its own limit,
-	// which the server keeps also when this side is gone.
-	patience   = 4 * time.Second
-	sessionSQL = `SET statement_timeout = '3s'; SET lock_timeout = '50ms'; SET jit = off`
+	scrapeWait       = 250 * time.Millisecond
+	minRoundInterval = 750 * time.Millisecond // limits the load, because anyone can scrape the unauthenticated port
+	// queryTimeout applies to a server that does not respond at all. The statement_timeout is shorter, and the server
+	// enforces it even if the client is gone.
+	queryTimeout = 4 * time.Second
+	sessionSQL   = `SET statement_timeout = '3s'; SET lock_timeout = '50ms'; SET jit = off`
 
-	rest     = 100 // times as long as a costly part took
-	maxRest  = 5 * time.Minute
-	outdated = 2 * time.Minute // after it should have been read again: a gap is better than such a value
-	idle     = 5 * time.Minute // without a scrape, until the session is closed
+	pauseFactor = 100 // an expensive query pauses for this many times its duration
+	maxPause    = 5 * time.Minute
+	staleAfter  = 2 * time.Minute // a value that is overdue by this long is omitted, because a gap is better than a stale value
+	idleTimeout = 5 * time.Minute // the session is closed after this long without a scrape
 )
 
-// Options is what a Collector is made of. All are required.
+// Options configures a Collector. All fields are required.
 type Options struct {
-	Connect func(ctx context.Context) (*pgx.Conn, error) // as a superuser
-	Server  string                                       // the value of that label
+	Connect func(ctx context.Context) (*pgx.Conn, error) // opens a superuser session
+	Server  string                                       // the value of the label "server"
 	Logger  *slog.Logger
 }
 
-// Collector is a prometheus.Collector. It has figures while Run runs.
+// Collector is a prometheus.Collector for PostgreSQL metrics. It collects only while Run is running.
 type Collector struct {
 	o    Options
 	wake chan struct{}
-	conn *pgx.Conn // Run's
+	conn *pgx.Conn // used only by Run
 
 	mu       sync.Mutex
-	round    chan struct{} // closed when the round that was asked for has ended; nil: none was
-	next     time.Time     // before which none is asked for
-	reached  *bool         // nil: not tried yet
+	round    chan struct{} // closed when the requested round has finished; nil if no round is requested
+	next     time.Time     // the earliest time for the next round
+	reached  *bool         // whether the server responded; nil before the first round
 	readings map[string]reading
 }
 
-// reading is what came of a part.
+// reading is the latest result of one part.
 type reading struct {
 	metrics []prometheus.Metric
 	failed  bool
 	due     time.Time
 }
 
-// New returns a Collector without touching the server.
+// New returns a Collector. It does not connect to the server.
 func New(o Options) *Collector {
 	return &Collector{o: o, wake: make(chan struct{}, 1), readings: map[string]reading{}}
 }
 
-// Describe describes nothing: which metrics there are depends on the server.
+// Describe sends no descriptors, because the set of metrics depends on the server.
 func (*Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c *Collector) Collect(ch chan<- prometheus.Metric) {
-	if round := c.ask(); round != nil {
+	if round := c.requestRound(); round != nil {
 		select {
 		case <-round:
-		case <-time.After(scrapeWaits):
+		case <-time.After(scrapeWait):
 		}
 	}
 	c.mu.Lock()
@@ -86,20 +86,20 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	failed := !*c.reached
 	for name, r := range c.readings {
-		if time.Since(r.due) > outdated {
+		if time.Since(r.due) > staleAfter {
 			continue
 		}
 		for _, m := range r.metrics {
 			ch <- m
 		}
 		failed = failed || r.failed
-		ch <- flag("xpd_postgres_reading_failed", "1 if a part of PostgreSQL's figures could not be read.", prometheus.Labels{"part": name}, r.failed)
+		ch <- boolGauge("xpd_postgres_reading_failed", "1 if a part of PostgreSQL's figures could not be read.", prometheus.Labels{"part": name}, r.failed)
 	}
-	ch <- flag("pg_up", "1 if PostgreSQL answered when it was last asked for its figures.", nil, *c.reached)
-	ch <- flag("pg_exporter_last_scrape_error", "1 if some of PostgreSQL's figures could not be read.", nil, failed)
+	ch <- boolGauge("pg_up", "1 if PostgreSQL answered when it was last asked for its figures.", nil, *c.reached)
+	ch <- boolGauge("pg_exporter_last_scrape_error", "1 if some of PostgreSQL's figures could not be read.", nil, failed)
 }
 
-func flag(name, help string, labels prometheus.Labels, set bool) prometheus.Metric {
+func boolGauge(name, help string, labels prometheus.Labels, set bool) prometheus.Metric {
 	value := 0.0
 	if set {
 		value = 1
@@ -107,42 +107,44 @@ func flag(name, help string, labels prometheus.Labels, set bool) prometheus.Metr
 	return prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, labels), prometheus.GaugeValue, value)
 }
 
-// ask returns what is closed when there are new figures, or nil if those that are there will do.
-func (c *Collector) ask() <-chan struct{} {
+// requestRound requests a round of queries, and returns a channel that is closed when the round has finished. It
+// returns nil if it is too early for another round.
+func (c *Collector) requestRound() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.round == nil && !time.Now().Before(c.next) {
 		c.round = make(chan struct{})
-		c.wake <- struct{}{} // it has room for the one round that there can be
+		c.wake <- struct{}{} // never blocks, because at most one round is pending
 	}
 	return c.round
 }
 
-// Run reads when it is asked to, until ctx ends.
+// Run runs a round of queries whenever a scrape requests one, until ctx ends.
 func (c *Collector) Run(ctx context.Context) error {
-	defer c.hangUp(ctx)
-	for wait := pause; ; {
+	defer c.disconnect(ctx)
+	for wait := minRoundInterval; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(idle):
-			c.hangUp(ctx)
+		case <-time.After(idleTimeout):
+			c.disconnect(ctx)
 		case <-c.wake:
 			old := c.conn != nil
 			err := c.readAll(ctx)
 			if err != nil && old && !errors.Is(err, context.DeadlineExceeded) { // the server may have been restarted since
 				err = c.readAll(ctx)
 			}
-			// A session that was given up may live on in a server whose disk hangs: do not add one with each scrape.
-			if wait = min(2*wait, rarely); !errors.Is(err, context.DeadlineExceeded) {
-				wait = pause
+			// Back off after a timeout. An abandoned session may live on in a server whose disk hangs, and each scrape
+			// would add another.
+			if wait = backoff.Next(wait, minRoundInterval, sizeInterval); !errors.Is(err, context.DeadlineExceeded) {
+				wait = minRoundInterval
 			}
-			c.ended(err == nil, wait)
+			c.finishRound(err == nil, wait)
 		}
 	}
 }
 
-func (c *Collector) ended(reached bool, wait time.Duration) {
+func (c *Collector) finishRound(reached bool, wait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !reached {
@@ -152,14 +154,14 @@ func (c *Collector) ended(reached bool, wait time.Duration) {
 	c.round, c.reached, c.next = nil, &reached, time.Now().Add(wait)
 }
 
-// readAll reads the parts that are due. It fails if the server cannot be talked to.
+// readAll reads the parts that are due. It returns an error only if the connection fails.
 func (c *Collector) readAll(ctx context.Context) error {
 	if err := c.connect(ctx); err != nil {
-		c.hangUp(ctx)
+		c.disconnect(ctx)
 		return err
 	}
-	version, _ := pgcluster.ParseVersion(c.conn.PgConn().ParameterStatus("server_version")) // the agent runs no other
-	for _, p := range parts(version) {
+	version, _ := pgcluster.ParseVersion(c.conn.PgConn().ParameterStatus("server_version")) // the agent runs only versions that parse
+	for _, p := range allParts(version) {
 		c.mu.Lock()
 		before := c.readings[p.name]
 		c.mu.Unlock()
@@ -168,7 +170,7 @@ func (c *Collector) readAll(ctx context.Context) error {
 		}
 		r, err := c.read(ctx, p)
 		if err != nil && c.conn.IsClosed() {
-			c.hangUp(ctx)
+			c.disconnect(ctx)
 			return err
 		}
 		if err != nil && !before.failed {
@@ -182,16 +184,16 @@ func (c *Collector) readAll(ctx context.Context) error {
 }
 
 func (c *Collector) read(ctx context.Context, p part) (reading, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	began := time.Now()
 	metrics, err := p.read(ctx, c.conn, c.o.Server)
 	r := reading{metrics: metrics, failed: err != nil, due: time.Now()}
 	switch {
 	case p.every > 0:
-		r.due = r.due.Add(min(max(p.every, rest*time.Since(began)), maxRest))
-	case err != nil: // each try is a line in PostgreSQL's log
-		r.due = r.due.Add(seldom)
+		r.due = r.due.Add(min(max(p.every, pauseFactor*time.Since(began)), maxPause))
+	case err != nil: // each failed attempt adds a line to PostgreSQL's log
+		r.due = r.due.Add(expensiveInterval)
 	}
 	return r, err
 }
@@ -200,7 +202,7 @@ func (c *Collector) connect(ctx context.Context) (err error) {
 	if c.conn != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if c.conn, err = c.o.Connect(ctx); err != nil {
 		return err
@@ -211,12 +213,12 @@ func (c *Collector) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-func (c *Collector) hangUp(ctx context.Context) {
+func (c *Collector) disconnect(ctx context.Context) {
 	if c.conn == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = c.conn.Close(ctx) // it is closed all the same
+	_ = c.conn.Close(ctx) // the connection is closed even after an error
 	c.conn = nil
 }

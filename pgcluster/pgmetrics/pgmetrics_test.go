@@ -80,7 +80,7 @@ func connect(t *testing.T, dsn string) *pgx.Conn {
 	return conn
 }
 
-func TestCollector_serverInTrouble(t *testing.T) {
+func TestCollector_unhealthyServer(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	c.Exec(0, `CREATE TABLE held (id int)`)

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// settingsPart has a metric in each row, and not in each column.
+// settingsPart is the name of the only part that returns one metric per row instead of one per column.
 const settingsPart = "settings"
 
 // sample is one value of one series.
@@ -23,38 +23,38 @@ type sample struct {
 	value  float64
 }
 
-// read returns the metrics of p.
+// read runs the query of p and returns its metrics.
 func (p part) read(ctx context.Context, c *pgx.Conn, server string) ([]prometheus.Metric, error) {
-	rows, _ := c.Query(ctx, p.sql, pgx.QueryResultFormats{pgx.TextFormatCode}) // rows have the error
+	rows, _ := c.Query(ctx, p.sql, pgx.QueryResultFormats{pgx.TextFormatCode}) // CollectRows returns the error
 	counter := regexp.MustCompile(strings.TrimSuffix(`_total$|`+p.counters, "|"))
-	byRow, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]sample, error) { return p.samples(row, counter) })
+	byRow, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) ([]sample, error) { return p.parseRow(row, counter) })
 	if err != nil {
 		return nil, err
 	}
-	// One series twice would fail the whole scrape, and two senders may be alike in all labels.
+	// Merge duplicate series, which would fail the whole scrape. Two walsenders can have identical labels.
 	var all []sample
-	places := map[string]int{}
+	indexByKey := map[string]int{}
 	for _, row := range byRow {
 		for _, s := range row {
 			if p.name == settingsPart {
-				s = setting(p.prefix, s)
+				s = settingSample(p.prefix, s)
 			}
 			key := fmt.Sprintf("%s%q", s.name, s.labels)
-			if i, twice := places[key]; twice {
+			if i, twice := indexByKey[key]; twice {
 				all[i].value = max(all[i].value, s.value)
 				continue
 			}
-			places[key], all = len(all), append(all, s)
+			indexByKey[key], all = len(all), append(all, s)
 		}
 	}
 	var fixed prometheus.Labels
 	if p.server {
 		fixed = prometheus.Labels{"server": server}
 	}
-	return metrics(all, fixed)
+	return toMetrics(all, fixed)
 }
 
-func (p part) samples(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample, error) {
+func (p part) parseRow(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample, error) {
 	var all []sample
 	labels := prometheus.Labels{}
 	for i, text := range row.RawValues() {
@@ -62,7 +62,7 @@ func (p part) samples(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample,
 		s := sample{name: p.prefix + column.Name, kind: prometheus.GaugeValue, labels: labels}
 		switch {
 		case column.DataTypeOID == pgtype.TextOID, column.DataTypeOID == pgtype.NameOID:
-			labels[column.Name] = strings.ToValidUTF8(string(text), "\uFFFD") // names are in the encoding of whoever gave them
+			labels[column.Name] = strings.ToValidUTF8(string(text), "\uFFFD") // names use the encoding of the client that chose them
 			continue
 		case text == nil:
 			continue
@@ -82,13 +82,14 @@ func (p part) samples(row pgx.CollectableRow, counter *regexp.Regexp) ([]sample,
 	return all, nil
 }
 
-var notInName = regexp.MustCompile(`\W`)
+var invalidNameChars = regexp.MustCompile(`\W`)
 
-// setting names a row of pg_settings, and has it in seconds or bytes. -1 is no amount, and stays.
-func setting(prefix string, row sample) sample {
-	s := sample{name: prefix + notInName.ReplaceAllString(row.labels["name"], "_"), kind: prometheus.GaugeValue, value: row.value}
+// settingSample converts a row of pg_settings to a sample that is named after the setting and scaled to seconds or
+// bytes. The special value -1 is not scaled.
+func settingSample(prefix string, row sample) sample {
+	s := sample{name: prefix + invalidNameChars.ReplaceAllString(row.labels["name"], "_"), kind: prometheus.GaugeValue, value: row.value}
 	unit := strings.TrimLeft(row.labels["unit"], "0123456789")
-	times, _ := strconv.ParseFloat(strings.TrimSuffix(row.labels["unit"], unit), 64) // of 8kB; most have no number
+	times, _ := strconv.ParseFloat(strings.TrimSuffix(row.labels["unit"], unit), 64) // the multiplier in a unit such as 8kB; most units have none
 	amount := row.value * max(1, times)
 	if ms, is := map[string]float64{"ms": 1, "s": 1e3, "min": 60e3, "h": 3600e3, "d": 86400e3}[unit]; is {
 		s.name, amount = s.name+"_seconds", amount*ms/1e3
@@ -101,7 +102,7 @@ func setting(prefix string, row sample) sample {
 	return s
 }
 
-func metrics(all []sample, fixed prometheus.Labels) ([]prometheus.Metric, error) {
+func toMetrics(all []sample, fixed prometheus.Labels) ([]prometheus.Metric, error) {
 	out := make([]prometheus.Metric, len(all))
 	for i, s := range all {
 		var names, values []string

@@ -61,7 +61,7 @@ func (g *gate) pass(c net.Conn) {
 }
 
 // A crowd does not wait for sessions of its own while others can serve it.
-func TestDo_servesACrowdByTheSessionsThatAreThere(t *testing.T) {
+func TestDo_servesManyCallersWithExistingSessions(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	m := membersOf(c)[0]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/errand"
 )
 
@@ -16,40 +17,37 @@ const (
 	maxBackoff   = 200 * time.Millisecond
 )
 
-// Func is work on a connection to the open primary. It may run several times,
-// so it must be idempotent, and each run starts afresh. It must not keep the
-// connection, and leaves no transaction open.
+// Func is a function that runs on a connection to the open primary. It may run several times, so it must be idempotent
+// and must not rely on state from an earlier run. It must not retain the connection or leave a transaction open.
 type Func = func(ctx context.Context, c *pgx.Conn) error
 
-// Do runs fn on the open primary, again and again after a change of primary, a
-// lost connection, an unconfirmed commit or a conflict, until its answer is
-// certain. It returns nil, the error of fn or of connecting that another try would
-// not mend, ErrOverloaded, ErrClosed, or, when ctx ends, an error that wraps
-// ctx.Err(). The error wraps ErrUnknown too if fn may have written something.
+// Do runs fn on the open primary until the outcome is certain. It retries after a change of primary, a lost connection,
+// an unconfirmed commit or a conflict. It returns nil, a non-retryable error from fn or from connecting, ErrOverloaded,
+// ErrClosed, or an error that wraps ctx.Err(). If ctx ends or the pools close after fn may have written something, the
+// error also wraps ErrUnknown.
 //
-// The context of fn does not end with ctx, for no statement may be cancelled that
-// could be a commit. After ErrUnknown fn may still be running: the caller must not
-// touch what fn writes to.
+// The context passed to fn does not end with ctx, because a statement that could be a commit must never be cancelled.
+// After ErrUnknown, fn may still be running, so the caller must not access variables that fn writes.
 func (p *Pools) Do(ctx context.Context, fn Func) error {
-	return p.repeat(ctx, true, func(w work) outcome {
+	return p.runWithRetries(ctx, true, func(w attempt) outcome {
 		done := make(chan outcome, 1)
-		p.active.Go(func() { done <- w.try(context.WithoutCancel(ctx), fn) })
+		p.active.Go(func() { done <- w.run(context.WithoutCancel(ctx), fn) })
 		select {
 		case o := <-done:
 			return o
 		case <-ctx.Done():
-			return outcome{err: ctx.Err(), unsure: true}
+			return outcome{err: ctx.Err(), ambiguous: true}
 		}
 	})
 }
 
-// Read is Do for work that only reads: it runs in the caller's goroutine, with a
-// context that ends with ctx, and has ended when Read returns. A statement that ctx
-// ends is given up with its connection, and never cancelled on the server. Without a
-// lease of the epoch it waits: the primary may have been replaced unnoticed.
+// Read is like Do for a function that only reads. The function runs in the caller's goroutine with a context that ends
+// with ctx, and has finished when Read returns. When ctx ends during a statement, Read closes the connection instead of
+// cancelling the statement on the server. Read waits while this node has no lease for the epoch, because the primary
+// may have been replaced unnoticed.
 func (p *Pools) Read(ctx context.Context, fn Func) error {
-	return p.repeat(ctx, false, func(w work) outcome {
-		o := w.try(ctx, fn)
+	return p.runWithRetries(ctx, false, func(w attempt) outcome {
+		o := w.run(ctx, fn)
 		if o.err != nil && ctx.Err() != nil {
 			return outcome{err: ctx.Err()}
 		}
@@ -57,60 +55,60 @@ func (p *Pools) Read(ctx context.Context, fn Func) error {
 	})
 }
 
-// outcome is what one try came to.
+// outcome is the result of one attempt.
 type outcome struct {
-	err    error
-	retry  reason // set if another try may mend err
-	unsure bool   // something may have been written
+	err       error
+	retry     reason // set if err is retryable
+	ambiguous bool   // the attempt may have written something
 }
 
-// repeat runs try until its outcome is final.
-func (p *Pools) repeat(ctx context.Context, writes bool, try func(work) outcome) error {
-	if !p.begin() {
+// runWithRetries calls try until its outcome is final.
+func (p *Pools) runWithRetries(ctx context.Context, writes bool, try func(attempt) outcome) error {
+	if !p.registerCaller() {
 		return ErrClosed
 	}
 	defer p.active.Done()
 	e := errand.Of(ctx)
 	defer e.Reach(errand.Here)
 	var last outcome
-	for backoff := firstBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		w, err := p.enter(ctx, e, writes, last.retry != reasonNone)
+	for tries := 1; ; tries++ {
+		w, err := p.acquire(ctx, e, writes, last.retry != reasonNone)
 		if err != nil {
-			return last.end(err)
+			return last.finalError(err)
 		}
-		o := p.run(ctx, w, try)
+		o := p.runAttempt(ctx, w, try)
 		if o.err == nil {
 			return nil
 		}
-		o.unsure = o.unsure || last.unsure
+		o.ambiguous = o.ambiguous || last.ambiguous
 		switch {
 		case errors.Is(o.err, ErrClosed), ctx.Err() != nil && errors.Is(o.err, ctx.Err()):
-			return outcome{err: last.err, unsure: o.unsure}.end(o.err)
+			return outcome{err: last.err, ambiguous: o.ambiguous}.finalError(o.err)
 		case o.retry == reasonNone:
 			return o.err
 		}
 		p.metrics.retries.WithLabelValues(string(o.retry)).Inc()
 		last = o
-		e.Reach(o.retry.step())
-		if err := p.pause(ctx, w.state, backoff); err != nil {
-			return last.end(err)
+		e.Reach(o.retry.waitStep())
+		if err := p.awaitRetry(ctx, w.state, backoff.Delay(tries, firstBackoff, maxBackoff)); err != nil {
+			return last.finalError(err)
 		}
 	}
 }
 
-// end returns the error of a caller that gives up with err after the outcome.
-func (o outcome) end(err error) error {
+// finalError returns the error for a caller that gives up with err, where o is the outcome of the last attempt.
+func (o outcome) finalError(err error) error {
 	if o.err != nil {
 		err = fmt.Errorf("%w: last try: %w", err, o.err)
 	}
-	if o.unsure {
+	if o.ambiguous {
 		err = fmt.Errorf("%w: %w", ErrUnknown, err)
 	}
 	return err
 }
 
-// work is a session on the node of a state, with the slot that goes with it.
-type work struct {
+// attempt holds the resources for one run of a Func: a target, its node, a slot and a session.
+type attempt struct {
 	pools   *Pools
 	state   *state
 	node    *node
@@ -119,27 +117,26 @@ type work struct {
 	errand  *errand.Errand
 }
 
-// enter waits for an open target, and a lease where that is needed, and takes a slot of the
-// target's node. Newcomers are refused while too many callers wait; work that has run
-// already is not.
-func (p *Pools) enter(ctx context.Context, e *errand.Errand, writes, again bool) (work, error) {
+// acquire waits for an open target and, if required, a lease, and then takes a slot on the target's node. While too
+// many callers are waiting, it rejects first attempts but not retries.
+func (p *Pools) acquire(ctx context.Context, e *errand.Errand, writes, isRetry bool) (attempt, error) {
 	if err := ctx.Err(); err != nil {
-		return work{}, err
+		return attempt{}, err
 	}
 	st := p.state.Load()
-	n, leased := p.openNode(st), p.awaits(st, writes) == nil
-	if n != nil && leased && (again || p.waiting.Load() <= p.maxWaiting) && n.tryTake() {
-		return work{pools: p, state: st, node: n, writes: writes, errand: e}, nil
+	n, leased := p.openNode(st), p.leaseWait(st, writes) == nil
+	if n != nil && leased && (isRetry || p.waiting.Load() <= p.maxWaiting) && n.tryAcquireSlot() {
+		return attempt{pools: p, state: st, node: n, writes: writes, errand: e}, nil
 	}
-	if waiting := p.waiting.Add(1); waiting > p.maxWaiting && !again {
+	if waiting := p.waiting.Add(1); waiting > p.maxWaiting && !isRetry {
 		p.waiting.Add(-1)
-		return work{}, ErrOverloaded
+		return attempt{}, ErrOverloaded
 	}
 	defer p.waiting.Add(-1)
 	for {
 		st := p.state.Load()
-		n, renewed := p.openNode(st), p.awaits(st, writes)
-		var slots chan<- struct{} // nil: blocks
+		n, renewed := p.openNode(st), p.leaseWait(st, writes)
+		var slots chan<- struct{} // a nil channel blocks
 		if n != nil && renewed == nil {
 			slots = n.slots
 			e.Reach(errand.Connection)
@@ -148,27 +145,27 @@ func (p *Pools) enter(ctx context.Context, e *errand.Errand, writes, again bool)
 		}
 		select {
 		case slots <- struct{}{}:
-			return work{pools: p, state: st, node: n, writes: writes, errand: e}, nil
+			return attempt{pools: p, state: st, node: n, writes: writes, errand: e}, nil
 		case <-st.changed:
 		case <-renewed:
 		case <-p.closed:
-			return work{}, ErrClosed
+			return attempt{}, ErrClosed
 		case <-ctx.Done():
-			return work{}, ctx.Err()
+			return attempt{}, ctx.Err()
 		}
 	}
 }
 
-// awaits returns nil if work in st may begin or be answered as far as the lease goes,
-// or a channel that is closed when it is time to look again.
-func (p *Pools) awaits(st *state, writes bool) <-chan struct{} {
+// leaseWait returns nil if the lease allows work on st to start or to return its result. Otherwise it returns a channel
+// that is closed when the lease should be checked again.
+func (p *Pools) leaseWait(st *state, writes bool) <-chan struct{} {
 	if p.o.Lease == nil {
 		return nil
 	}
 	return p.o.Lease.Awaits(st.Epoch, writes)
 }
 
-// openNode returns the node that takes work, or nil.
+// openNode returns the target's node, or nil if the target is not open or not a member.
 func (p *Pools) openNode(st *state) *node {
 	if !st.Open {
 		return nil
@@ -176,30 +173,30 @@ func (p *Pools) openNode(st *state) *node {
 	return p.node(st.Node)
 }
 
-// run gets a session for a slot and tries.
-func (p *Pools) run(ctx context.Context, w work, try func(work) outcome) outcome {
+// runAttempt gets a session for the attempt's slot, and calls try.
+func (p *Pools) runAttempt(ctx context.Context, w attempt, try func(attempt) outcome) outcome {
 	w.errand.Reach(errand.Connection)
-	s, err := w.node.session(ctx, w.state.changed)
+	s, err := w.node.acquireSession(ctx, w.state.changed)
 	if err != nil {
-		w.node.give()
+		w.node.releaseSlot()
 		if ctx.Err() != nil {
 			return outcome{err: ctx.Err()}
 		}
 		return outcome{err: err, retry: retryReason(err, !errors.Is(err, ErrClosed))}
 	}
-	if err := w.check(ctx, s); err != nil {
-		w.node.put(s)
-		w.node.give()
+	if err := w.checkSession(ctx, s); err != nil {
+		w.node.releaseSession(s)
+		w.node.releaseSlot()
 		if ctx.Err() != nil {
 			return outcome{err: ctx.Err()}
 		}
 		return outcome{err: err, retry: retryReason(err, s.lost())}
 	}
-	// Only now that the session is known to its node does a later change of target
-	// end it: an earlier one may have missed it.
-	if !p.state.Load().same(w.state) {
-		w.node.put(s)
-		w.node.give()
+	// Retarget closes only the sessions that the node already knows. Check the target again, because a change may have
+	// happened while this session was being opened.
+	if !p.state.Load().samePrimary(w.state) {
+		w.node.releaseSession(s)
+		w.node.releaseSlot()
 		return outcome{err: errRetargeted, retry: reasonRetargeted}
 	}
 	w.session = s
@@ -207,58 +204,58 @@ func (p *Pools) run(ctx context.Context, w work, try func(work) outcome) outcome
 	return try(w)
 }
 
-// check returns nil if s is a session on the primary of the work's epoch.
-func (w work) check(ctx context.Context, s *session) error {
-	serves, err := s.serves(ctx, w.state.Target)
+// checkSession returns an error unless s is connected to the primary of the attempt's epoch.
+func (a attempt) checkSession(ctx context.Context, s *session) error {
+	serves, err := s.servesTarget(ctx, a.state.Target)
 	if err == nil && !serves {
 		err = errOtherEpoch
 	}
 	return err
 }
 
-// try runs fn once and frees the session and its slot.
-func (w work) try(ctx context.Context, fn Func) outcome {
-	defer w.node.give()
-	defer w.node.put(w.session)
-	w.session.holding.Store(&holding{w.errand, time.Now()})
-	defer w.session.holding.Store(nil)
-	err := w.answer(ctx, fn)
+// run runs fn once, and releases the session and its slot.
+func (a attempt) run(ctx context.Context, fn Func) outcome {
+	defer a.node.releaseSlot()
+	defer a.node.releaseSession(a.session)
+	a.session.holding.Store(&holding{a.errand, time.Now()})
+	defer a.session.holding.Store(nil)
+	err := a.callAndConfirm(ctx, fn)
 	if err == nil {
 		return outcome{}
 	}
-	o := outcome{err: err, retry: retryReason(err, w.session.lost())}
-	if w.writes && !o.retry.certain() {
-		o.unsure = true
-		w.node.doubt()
+	o := outcome{err: err, retry: retryReason(err, a.session.lost())}
+	if a.writes && !o.retry.wroteNothing() {
+		o.ambiguous = true
+		a.node.markAmbiguous()
 	}
 	return o
 }
 
-// answer returns nil if fn succeeded and everything that it wrote or saw is safe.
-func (w work) answer(ctx context.Context, fn Func) error {
-	w.session.unconfirmed.Store(false)
-	err := fn(ctx, w.session.conn)
+// callAndConfirm calls fn. It returns nil only if fn succeeded and everything that fn wrote or read will survive a
+// failover.
+func (a attempt) callAndConfirm(ctx context.Context, fn Func) error {
+	a.session.unconfirmed.Store(false)
+	err := fn(ctx, a.session.conn)
 	switch {
-	case w.session.unconfirmed.Load():
+	case a.session.unconfirmed.Load():
 		return errUnconfirmed
 	case err != nil:
 		return err
 	}
-	if err := w.node.settle(ctx, w.session); err != nil {
+	if err := a.node.confirmReplicated(ctx, a.session); err != nil {
 		return err
 	}
-	if !w.pools.state.Load().same(w.state) {
+	if !a.pools.state.Load().samePrimary(a.state) {
 		return errRetargeted
 	}
-	if w.pools.awaits(w.state, w.writes) != nil {
-		return errNoLease // this process or its host may have slept since it looked
+	if a.pools.leaseWait(a.state, a.writes) != nil {
+		return errNoLease // this process or its host may have been paused since the lease was checked
 	}
 	return nil
 }
 
-// pause waits for another target, but no longer than d. A caller that pauses counts
-// as waiting.
-func (p *Pools) pause(ctx context.Context, st *state, d time.Duration) error {
+// awaitRetry waits for d or until the target changes. The caller counts as waiting during that time.
+func (p *Pools) awaitRetry(ctx context.Context, st *state, d time.Duration) error {
 	p.waiting.Add(1)
 	defer p.waiting.Add(-1)
 	timer := time.NewTimer(d)

@@ -1,27 +1,24 @@
-// Package pool keeps warm connections to every PostgreSQL of the cluster, with
-// their statements prepared, and runs work on whichever is the open primary.
+// Package pool keeps warm connections with prepared statements to every PostgreSQL server of the cluster, and runs
+// functions on the open primary.
 //
-// A change of primary is one atomic swap (Retarget), without a reconnect, a new
-// prepare or a name lookup: sessions on a hot standby survive its promotion and
-// turn writable, and what was prepared on them runs. The connections to the old
-// primary are closed at once, so that nothing goes on waiting for it.
+// A change of primary is one atomic swap ([Pools.Retarget]) that needs no reconnect, no new prepared statements and no
+// DNS lookup. Sessions on a hot standby survive its promotion and become writable, and their prepared statements keep
+// working. Connections to the old primary are closed immediately, so that no caller keeps waiting for it.
 //
-// Do returns nil only if what its function wrote is certain: the commit was
-// acknowledged by the synchronous standbys, in the epoch that is still current.
-// Everything else is unknown and run again:
+// [Pools.Do] returns nil only if the function's writes are certain: the synchronous standbys acknowledged the commit,
+// and the epoch is still current. In the following cases the outcome is unknown, and the function runs again:
 //
-//   - A connection lost while a statement ran, which may have been the commit.
-//   - A commit that returned with the warning that its wait for replication was
-//     cancelled. Its rows are now visible though no standby may have them, and
-//     a second try that only reads them back would not wait for anything. So
-//     after such a doubt, an answer counts only once a small commit that came
-//     after it was acknowledged: standbys flush WAL in order.
-//   - An answer from an epoch that has passed.
+//   - The connection was lost during a statement, which may have been the commit.
+//   - The commit returned with a warning that its wait for replication was cancelled. Its
+//     rows are visible although no standby may have them, and a retry that only reads them
+//     would not wait for replication. After such an ambiguous commit, a result is therefore
+//     returned only once a later barrier commit is acknowledged. That is sufficient, because
+//     standbys flush WAL in order.
+//   - The result comes from a past epoch.
 //
-// For the same reason no statement is ever cancelled on the server: a cancel
-// request, which pgx sends when it gives up a connection, could hit a commit that
-// waits for its standby, and is refused when it wants to dial.
+// For the same reason, the pool never cancels a statement on the server. pgx sends a cancel request when it abandons a
+// connection, and that request could hit a commit that is waiting for a standby. The pool therefore refuses to dial for
+// cancel requests.
 //
-// The package does not decide which node is primary; package failover does. It does no
-// pooling for other programs.
+// Package failover decides which node is primary. This package is not a connection pooler for other programs.
 package pool

@@ -7,18 +7,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Errors that callers match.
+// Errors that callers can test with errors.Is.
 var (
-	// ErrOverloaded: too many callers wait. Nothing was run.
+	// ErrOverloaded means that too many callers are waiting. The function did not run.
 	ErrOverloaded = errors.New("too many callers wait for the database")
-	// ErrUnknown: the caller's context ended while the outcome was open. What the
-	// function writes may be there, or come to be there.
+	// ErrUnknown means that the caller's context ended while the outcome was unknown. The function's writes may have
+	// been committed, or may still be committed.
 	ErrUnknown = errors.New("outcome is unknown")
-	// ErrClosed: the pools are closed.
+	// ErrClosed means that the pools are closed.
 	ErrClosed = errors.New("database pools are closed")
 )
 
-// Answers that are not certain, so the function runs again.
+// Errors for ambiguous results, after which the function runs again.
 var (
 	errUnconfirmed = errors.New("commit was not confirmed by a standby")
 	errRetargeted  = errors.New("the primary changed")
@@ -26,26 +26,26 @@ var (
 	errNoLease     = errors.New("the lease ended before the answer")
 )
 
-// reason says why a try is repeated.
+// reason is the reason for a retry.
 type reason string
 
 const (
-	reasonNone           reason = "" // the error is the answer
+	reasonNone           reason = "" // the error is not retryable
 	reasonConnection     reason = "connection"
 	reasonShutdown       reason = "shutdown"
 	reasonReadOnly       reason = "read_only" // not promoted yet, or no longer a primary
 	reasonConflict       reason = "conflict"
-	reasonTooManyClients reason = "crowded"   // the server has no connection left
-	reasonFull           reason = "disk_full" // until somebody makes room, or the server dies of it and another takes over
-	reasonClosed         reason = "closed"    // a primary that restarted in place lets nobody in until its agent has heard of the opening
-	reasonSecret         reason = "secret"    // it was replaced, and PostgreSQL has not heard of it yet
+	reasonTooManyClients reason = "crowded"   // the server has no free connection
+	reasonFull           reason = "disk_full" // lasts until space is freed, or the server crashes and another node takes over
+	reasonClosed         reason = "closed"    // a primary that restarted in place rejects logins until its agent is ordered to open
+	reasonSecret         reason = "secret"    // the cluster's secret was rotated, and PostgreSQL still has the old password
 	reasonUnconfirmed    reason = "unconfirmed"
 	reasonRetargeted     reason = "retargeted"
-	reasonLease          reason = "lease" // it ended before the answer
+	reasonLease          reason = "lease" // the lease expired before the result was returned
 )
 
-// certain reports whether a try that failed for this reason has written nothing.
-func (r reason) certain() bool {
+// wroteNothing reports whether an attempt that failed for this reason certainly wrote nothing.
+func (r reason) wroteNothing() bool {
 	switch r {
 	case reasonReadOnly, reasonConflict, reasonTooManyClients, reasonFull, reasonClosed, reasonSecret, reasonNone:
 		return true
@@ -55,13 +55,12 @@ func (r reason) certain() bool {
 	return false
 }
 
-// transactionTimeout, which pgerrcode lacks, ends a login that takes longer than what people have
-// set for everybody. Once logged in, the pools' sessions have none.
+// transactionTimeout is the SQLSTATE for transaction_timeout, which pgerrcode lacks. A server-wide timeout can abort a
+// slow login. After the login, the pool's sessions disable the timeout.
 const transactionTimeout = "25P04"
 
-// retryReason is the table of the errors that are worth another try. lost says
-// that the connection is gone: what the client library or the function make of
-// that, unlike an error from the server, has no code to look at.
+// retryReason classifies err, and returns reasonNone if err is not retryable. The parameter lost says that the
+// connection is gone. It is needed because errors from the driver or from the function have no SQLSTATE.
 func retryReason(err error, lost bool) reason {
 	switch {
 	case errors.Is(err, errUnconfirmed):

@@ -12,7 +12,7 @@ import (
 // Some errors are no answer to the caller, since they end by themselves: somebody makes
 // room on the disk, or another primary takes over; PostgreSQL hears of the new secret; the next
 // login is quicker than a transaction_timeout.
-func TestDo_outlives(t *testing.T) {
+func TestDo_retriesTransientServerErrors(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	p := start(t, c)

@@ -14,24 +14,22 @@ import (
 )
 
 const (
-	maxBehind  = time.Second     // a standby that needs longer to catch up is not used
-	maxConfirm = 5 * time.Second // then the answer of a standby is given up
+	catchUpTimeout = time.Second     // a standby that takes longer to catch up is skipped
+	confirmTimeout = 5 * time.Second // the timeout of the barrier commit that confirms a standby's result
 )
 
-// flushSQL flushes all WAL up to now, which is worth no wait for a standby.
+// flushSQL flushes all WAL written so far to the local disk, without waiting for a standby.
 const flushSQL = `BEGIN; SET LOCAL synchronous_commit = local; ` + barrierSQL + `; COMMIT`
 
-// ReadLong is Read for work that would keep the primary busy: it runs on a standby that has
-// all that was committed when ReadLong was called. Where there is none, or one is lost or gives
-// up on the way, it runs on another one and at last on the primary. Its answer counts once
-// everything that it may have seen is safe from a failover. So none is ever older than one that
-// was given before.
+// ReadLong is like Read for expensive queries. It runs fn on a standby that has replayed everything that was committed
+// when ReadLong was called. If that standby is unavailable or fails, it tries the other standbys and finally the
+// primary. It returns a standby's result only once everything that fn may have seen will survive a failover. Reads are
+// therefore monotonic.
 //
-// Meanwhile a transaction on the primary keeps what fn reads, old rows and the tables as they
-// are, just as if fn ran there. So the standby never has to choose between its replay, which
-// commits and failovers may wait for, and fn.
+// While fn runs, a transaction on the primary holds a snapshot and locks the tables, as if fn ran there. Replay on the
+// standby, for which commits and failovers may wait, thus does not conflict with fn.
 //
-// tables are those that fn reads, as LOCK TABLE takes them.
+// The parameter tables lists the tables that fn reads, in the syntax of LOCK TABLE.
 func (p *Pools) ReadLong(ctx context.Context, tables string, fn Func) error {
 	l := longRead{pools: p, tables: tables, fn: fn, failed: map[pgcluster.NodeID]bool{}}
 	return p.Read(ctx, l.run)
@@ -42,7 +40,7 @@ type longRead struct {
 	pools  *Pools
 	tables string
 	fn     Func
-	failed map[pgcluster.NodeID]bool // standbys that are not tried again
+	failed map[pgcluster.NodeID]bool // standbys that have failed and are not tried again
 }
 
 func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
@@ -54,7 +52,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 		}
 		keeping := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 		err := pgx.BeginTxFunc(ctx, primary, keeping, func(tx pgx.Tx) (err error) {
-			done, err = l.elsewhere(ctx, tx, st, standbys)
+			done, err = l.tryStandbys(ctx, tx, st, standbys)
 			return err
 		})
 		if err != nil {
@@ -66,7 +64,7 @@ func (l longRead) run(ctx context.Context, primary *pgx.Conn) error {
 		return l.fn(ctx, primary)
 	}
 	l.pools.metrics.longReads.WithLabelValues("standby").Inc()
-	ctx, cancel := context.WithTimeout(ctx, maxConfirm)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	if _, err := primary.Exec(ctx, barrierSQL); err != nil {
 		return fmt.Errorf("confirm what a standby has shown: %w", err)
@@ -87,8 +85,8 @@ func (l longRead) standbys(ctx context.Context, st *state) []*node {
 	return out
 }
 
-// elsewhere runs fn on the first standby that gives an answer, and reports whether one did.
-func (l longRead) elsewhere(ctx context.Context, tx pgx.Tx, st *state, standbys []*node) (done bool, err error) {
+// tryStandbys runs fn on each standby in turn until one returns a final result, and reports whether one did.
+func (l longRead) tryStandbys(ctx context.Context, tx pgx.Tx, st *state, standbys []*node) (done bool, err error) {
 	if _, err := tx.Exec(ctx, `LOCK TABLE `+l.tables+` IN ACCESS SHARE MODE`); err != nil {
 		return false, fmt.Errorf("keep the tables as they are: %w", err)
 	}
@@ -96,16 +94,16 @@ func (l longRead) elsewhere(ctx context.Context, tx pgx.Tx, st *state, standbys 
 	if err := tx.QueryRow(ctx, `SELECT pg_current_wal_flush_lsn()::text`).Scan(&committed); err != nil {
 		return false, fmt.Errorf("ask how far the primary is: %w", err)
 	}
-	during, end := l.pools.during(ctx, st)
+	epochCtx, end := l.pools.whileCurrent(ctx, st)
 	defer end()
 	for _, n := range standbys {
-		err := l.on(during, n, committed)
+		err := l.runOnStandby(epochCtx, n, committed)
 		switch {
 		case ctx.Err() != nil:
 			return false, ctx.Err()
-		case during.Err() != nil:
+		case epochCtx.Err() != nil:
 			return false, errRetargeted
-		case !errors.Is(err, errElsewhere):
+		case !errors.Is(err, errStandbyFailed):
 			return true, err
 		}
 		n.logger.InfoContext(ctx, "a long read goes on elsewhere", "error", err)
@@ -114,37 +112,37 @@ func (l longRead) elsewhere(ctx context.Context, tx pgx.Tx, st *state, standbys 
 	return false, nil
 }
 
-// errElsewhere says that another node may have an answer.
-var errElsewhere = errors.New("no answer from this standby")
+// errStandbyFailed means that the read failed on this standby but may succeed on another node.
+var errStandbyFailed = errors.New("no answer from this standby")
 
-// on runs fn on a standby once it has replayed what was committed.
-func (l longRead) on(ctx context.Context, n *node, committed string) error {
-	if !n.tryTake() {
-		return fmt.Errorf("%w: all connections are in use", errElsewhere)
+// runOnStandby runs fn on a standby once the standby has replayed up to the position committed.
+func (l longRead) runOnStandby(ctx context.Context, n *node, committed string) error {
+	if !n.tryAcquireSlot() {
+		return fmt.Errorf("%w: all connections are in use", errStandbyFailed)
 	}
-	defer n.give()
-	ready, cancel := context.WithTimeout(ctx, 2*maxBehind) // one that hangs says nothing at all
+	defer n.releaseSlot()
+	ready, cancel := context.WithTimeout(ctx, 2*catchUpTimeout) // a hanging standby does not respond at all
 	defer cancel()
-	s, err := n.session(ready, nil)
+	s, err := n.acquireSession(ready, nil)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errElsewhere, err)
+		return fmt.Errorf("%w: %w", errStandbyFailed, err)
 	}
-	defer n.put(s)
-	if err := catchUp(ready, s.conn, committed); err != nil {
-		return fmt.Errorf("%w: %w", errElsewhere, err)
+	defer n.releaseSession(s)
+	if err := awaitReplay(ready, s.conn, committed); err != nil {
+		return fmt.Errorf("%w: %w", errStandbyFailed, err)
 	}
-	if err = l.fn(ctx, s.conn); err != nil && (s.lost() || onlyHere(err)) {
-		return fmt.Errorf("%w: %w", errElsewhere, err)
+	if err = l.fn(ctx, s.conn); err != nil && (s.lost() || isNodeSpecificError(err)) {
+		return fmt.Errorf("%w: %w", errStandbyFailed, err)
 	}
 	return err
 }
 
-// catchUp returns nil once a standby has replayed its WAL up to a position.
-func catchUp(ctx context.Context, c *pgx.Conn, position string) error {
+// awaitReplay returns nil once a standby has replayed its WAL up to position.
+func awaitReplay(ctx context.Context, c *pgx.Conn, position string) error {
 	const sql = `SELECT pg_is_in_recovery(), coalesce(pg_last_wal_replay_lsn() >= $1::text::pg_lsn, false)`
-	tick := time.NewTicker(maxBehind / 100)
+	tick := time.NewTicker(catchUpTimeout / 100)
 	defer tick.Stop()
-	for deadline := time.Now().Add(maxBehind); ; {
+	for deadline := time.Now().Add(catchUpTimeout); ; {
 		var standby, there bool
 		if err := c.QueryRow(ctx, sql, position).Scan(&standby, &there); err != nil {
 			return fmt.Errorf("ask how far the standby is: %w", err)
@@ -165,20 +163,19 @@ func catchUp(ctx context.Context, c *pgx.Conn, position string) error {
 	}
 }
 
-// onlyHere reports whether a server's error may be of its own making: a conflict with its replay,
-// its end, a full disk. What it says about the data is the same everywhere, and
-// an end that was set to a statement is one for all.
-func onlyHere(err error) bool {
+// isNodeSpecificError reports whether a server error may not occur on another node, as with a recovery conflict, a
+// shutdown or a full disk. Data exceptions and statement timeouts apply to all nodes.
+func isNodeSpecificError(err error) bool {
 	pgErr, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && !pgerrcode.IsDataException(pgErr.Code) && pgErr.Code != pgerrcode.QueryCanceled
 }
 
-// during returns a context that ends with ctx, and as soon as the answers of st count no more.
-func (p *Pools) during(ctx context.Context, st *state) (context.Context, context.CancelFunc) {
+// whileCurrent returns a context that ends with ctx, or as soon as the target's node or epoch differs from st.
+func (p *Pools) whileCurrent(ctx context.Context, st *state) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	p.active.Go(func() {
 		defer cancel()
-		for now := st; now.same(st); now = p.state.Load() {
+		for now := st; now.samePrimary(st); now = p.state.Load() {
 			select {
 			case <-now.changed:
 			case <-ctx.Done():

@@ -7,10 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// SetMembers keeps connections to members from now on, and to nobody else: those to
-// a node that is none any more, or has moved, are closed. Witnesses have no
-// PostgreSQL and are passed over. A member whose address cannot be used is logged
-// and left out.
+// SetMembers replaces the set of nodes to which the pools connect. It closes the connections to nodes that were removed
+// or have a new address. It skips witnesses, which run no PostgreSQL, and logs and skips members with an invalid
+// address.
 func (p *Pools) SetMembers(members []pgcluster.Member) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -18,7 +17,7 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 		return
 	}
 	old := *p.nodes.Load()
-	next, err := p.nodesOf(members, old)
+	next, err := p.buildNodes(members, old)
 	if err != nil {
 		p.logger.Error("a member is not connected to", "error", err)
 	}
@@ -27,8 +26,8 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 	}
 	p.nodes.Store(&next)
 	for id, n := range next {
-		if old[id] != n && p.keep != nil {
-			p.keep(n)
+		if old[id] != n && p.startNode != nil {
+			p.startNode(n)
 		}
 	}
 	for id, n := range old {
@@ -43,7 +42,7 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 			p.metrics.connections.DeleteLabelValues(string(id))
 		}
 	}
-	// Callers that wait for the target look again whether there is such a node.
+	// Wake the waiting callers, because the target's node may have been added.
 	was := p.state.Load()
 	p.state.Store(&state{Target: was.Target, changed: make(chan struct{})})
 	close(was.changed)
@@ -52,9 +51,9 @@ func (p *Pools) SetMembers(members []pgcluster.Member) {
 // node returns the node called id, or nil.
 func (p *Pools) node(id pgcluster.NodeID) *node { return (*p.nodes.Load())[id] }
 
-// nodesOf returns the nodes of members, taking from old those that are the same.
-// With an error it returns those that it could make.
-func (p *Pools) nodesOf(members []pgcluster.Member, old map[pgcluster.NodeID]*node) (map[pgcluster.NodeID]*node, error) {
+// buildNodes returns a node for each data member, and reuses the unchanged nodes from old. After an error, it still
+// returns the nodes that it could create.
+func (p *Pools) buildNodes(members []pgcluster.Member, old map[pgcluster.NodeID]*node) (map[pgcluster.NodeID]*node, error) {
 	nodes := make(map[pgcluster.NodeID]*node, len(members))
 	var failed error
 	for _, m := range members {

@@ -6,10 +6,10 @@ import (
 )
 
 type metrics struct {
-	connections *prometheus.GaugeVec // by node: the members
+	connections *prometheus.GaugeVec // by node
 	swaps       prometheus.Counter
-	retries     *prometheus.CounterVec // by reason: see the constants of that type
-	longReads   *prometheus.CounterVec // by where they ran
+	retries     *prometheus.CounterVec // by reason; see the reason constants
+	longReads   *prometheus.CounterVec // by the role of the node that ran the read
 }
 
 func newMetrics(reg prometheus.Registerer, waiting func() float64) *metrics {

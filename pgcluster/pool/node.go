@@ -11,25 +11,26 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 const (
-	tendInterval    = 250 * time.Millisecond
-	maxTendInterval = time.Second
+	maintainInterval    = 250 * time.Millisecond
+	maxMaintainInterval = time.Second
 
-	// maxOpening bounds the sessions that callers open to a node at a time. The crowd
-	// that waits for a new primary is served sooner by the few sessions that are there
-	// than by as many new ones as it may have, each of which costs the server a process.
+	// maxOpening limits how many sessions callers may be opening to one node at a time. After a failover, the existing
+	// sessions serve the waiting callers faster than many new sessions would, because each new session costs the server
+	// a process.
 	maxOpening = 2
 )
 
-// A commit that writes, so that it waits for the standbys: an assigned
-// transaction id alone would not.
+// barrierSQL is a commit that writes WAL, so that it waits for the standbys. Only assigning a transaction ID would not
+// make a commit wait.
 const barrierSQL = "SELECT pg_logical_emit_message(true, 'xpd', '')"
 
-// node is the connections to one PostgreSQL: at most one for each slot.
+// node is the connection pool for one PostgreSQL server. It has at most one session per slot.
 type node struct {
 	id      pgcluster.NodeID
 	addr    string
@@ -38,24 +39,24 @@ type node struct {
 	prepare func(ctx context.Context, c *pgx.Conn) error
 	min     int
 	slots   chan struct{} // holds one element for each session that is in use or being opened
-	opening chan struct{} // holds one element for each session that a caller opens
-	idled   chan struct{} // tells callers that wait for a session that one may have become idle
+	opening chan struct{} // holds one element for each session that a caller is opening
+	idled   chan struct{} // wakes waiting callers when a session may have become idle
 	gauge   prometheus.Gauge
 	logger  *slog.Logger
-	stop    context.CancelFunc // ends tend; nil while it does not run
-	reach   reach
+	stop    context.CancelFunc // stops maintain; nil until maintain is started
+	reach   reachability
 
-	mu      sync.Mutex
-	idle    []*session // last used at the end
-	open    map[*session]struct{}
-	closed  bool
-	gone    bool   // closed because the node is no member any more
-	doubts  uint64 // tries that may have left rows which no standby has
-	settled uint64 // doubts that a barrier has ended
+	mu        sync.Mutex
+	idle      []*session // most recently used last
+	open      map[*session]struct{}
+	closed    bool
+	removed   bool   // closed because the node was removed from the members
+	ambiguous uint64 // counts attempts that may have left rows that no standby has
+	confirmed uint64 // the value of ambiguous that the last acknowledged barrier covers
 }
 
-// tryTake takes a slot if one is free.
-func (n *node) tryTake() bool {
+// tryAcquireSlot takes a slot if one is free.
+func (n *node) tryAcquireSlot() bool {
 	select {
 	case n.slots <- struct{}{}:
 		return true
@@ -64,14 +65,14 @@ func (n *node) tryTake() bool {
 	}
 }
 
-// give returns a slot.
-func (n *node) give() { <-n.slots }
+// releaseSlot releases a slot.
+func (n *node) releaseSlot() { <-n.slots }
 
-// session returns a live session for a slot that the caller holds: an idle one,
-// or a new one. The caller puts it back with put. It gives up once the target changes.
-func (n *node) session(ctx context.Context, changed <-chan struct{}) (*session, error) {
+// acquireSession returns an idle or new session for a slot that the caller holds. The caller must return the session
+// with releaseSession. It stops waiting when the target changes.
+func (n *node) acquireSession(ctx context.Context, changed <-chan struct{}) (*session, error) {
 	for {
-		s := n.pop()
+		s := n.popIdle()
 		if s == nil {
 			select {
 			case <-n.idled:
@@ -86,13 +87,13 @@ func (n *node) session(ctx context.Context, changed <-chan struct{}) (*session, 
 			<-n.opening
 			return s, err
 		}
-		if s.dead() {
-			n.drop(s)
+		if s.isDead() {
+			n.discard(s)
 			continue
 		}
 		if !s.prepared {
-			if err := n.warm(ctx, s); err != nil {
-				n.drop(s)
+			if err := n.warmUp(ctx, s); err != nil {
+				n.discard(s)
 				return nil, err
 			}
 		}
@@ -100,7 +101,7 @@ func (n *node) session(ctx context.Context, changed <-chan struct{}) (*session, 
 	}
 }
 
-func (n *node) pop() *session {
+func (n *node) popIdle() *session {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	last := len(n.idle) - 1
@@ -113,8 +114,8 @@ func (n *node) pop() *session {
 	return s
 }
 
-// put ends the use of a session.
-func (n *node) put(s *session) {
+// releaseSession returns s to the idle list, or closes s if it is not reusable.
+func (n *node) releaseSession(s *session) {
 	if s.reusable() {
 		n.mu.Lock()
 		if !n.closed {
@@ -122,17 +123,17 @@ func (n *node) put(s *session) {
 			n.mu.Unlock()
 			select {
 			case n.idled <- struct{}{}:
-			default: // as many as may wait have been told
+			default: // all possible waiters have already been notified
 			}
 			return
 		}
 		n.mu.Unlock()
 	}
-	n.drop(s)
+	n.discard(s)
 }
 
-// drop closes a session that nobody uses.
-func (n *node) drop(s *session) {
+// discard closes a session that is not in use, and removes it from the pool.
+func (n *node) discard(s *session) {
 	s.close()
 	n.mu.Lock()
 	delete(n.open, s)
@@ -147,30 +148,30 @@ func (n *node) connect(ctx context.Context) (*session, error) {
 		return nil, err
 	}
 	n.mu.Lock()
-	closed, gone := n.closed, n.gone
+	closed, gone := n.closed, n.removed
 	n.open[s] = struct{}{}
 	n.gauge.Set(float64(len(n.open)))
 	n.mu.Unlock()
 	if closed {
-		n.drop(s)
+		n.discard(s)
 		if gone {
 			return nil, errRetargeted
 		}
 		return nil, ErrClosed
 	}
-	if err := n.warm(ctx, s); err != nil {
-		n.drop(s)
+	if err := n.warmUp(ctx, s); err != nil {
+		n.discard(s)
 		return nil, err
 	}
 	return s, nil
 }
 
-// warm prepares the statements, and asks for the timeline before work has to wait for the
-// answer. It fails only if that cost the connection.
-func (n *node) warm(ctx context.Context, s *session) error {
+// warmUp prepares the statements and queries the timeline, so that later work need not wait for either. It returns an
+// error only if the session has become unusable.
+func (n *node) warmUp(ctx context.Context, s *session) error {
 	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 	defer cancel()
-	err := s.see(ctx)
+	err := s.loadTimeline(ctx)
 	if err == nil && n.prepare != nil {
 		err = n.prepare(ctx, s.conn)
 	}
@@ -185,52 +186,51 @@ func (n *node) warm(ctx context.Context, s *session) error {
 	return nil
 }
 
-// cut closes every connection, in use or not.
-func (n *node) cut() {
+// closeSockets closes every connection immediately, including those in use.
+func (n *node) closeSockets() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for s := range n.open {
-		s.cutSocket()
+		s.closeSocket()
 	}
 }
 
-// close ends the node: idle sessions with a word to the server, others at once.
-// If only this node is gone, work that meets its end is tried elsewhere.
-func (n *node) close(gone bool) {
+// close closes idle sessions gracefully, and sessions in use immediately. If removed is true, only this node is
+// closing, and interrupted work is retried instead of failing with ErrClosed.
+func (n *node) close(removed bool) {
 	n.mu.Lock()
-	n.closed, n.gone = true, gone
+	n.closed, n.removed = true, removed
 	idle := n.idle
 	n.idle = nil
 	n.mu.Unlock()
 	for _, s := range idle {
-		n.drop(s)
+		n.discard(s)
 	}
-	n.cut()
+	n.closeSockets()
 }
 
-// tend keeps the minimum of live, prepared sessions until ctx ends. It takes its time:
-// a server that ends all its sessions is about to end, and each request for another then
-// costs it a process.
-func (n *node) tend(ctx context.Context) {
-	wait, reachable := tendInterval, true
+// maintain keeps the minimum number of live, prepared sessions until ctx ends. It reconnects slowly, because a server
+// that has closed all sessions is probably shutting down, and each connection attempt costs it a process.
+func (n *node) maintain(ctx context.Context) {
+	wait, reachable := maintainInterval, true
 	for {
 		err := n.refresh(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		n.reach.note(err == nil)
+		n.reach.record(err == nil)
 		if (err == nil) != reachable {
 			reachable = err == nil
 			n.logger.InfoContext(ctx, "reachability of PostgreSQL changed", "reachable", reachable, "error", err)
 		}
 		if err == nil {
-			wait = tendInterval
+			wait = maintainInterval
 		} else {
-			wait = min(2*wait, maxTendInterval)
+			wait = backoff.Next(wait, maintainInterval, maxMaintainInterval)
 		}
 		next := time.After(wait)
 		if err == nil && n.size() >= n.min {
-			next = poll.Tick(tendInterval)
+			next = poll.Tick(maintainInterval)
 		}
 		select {
 		case <-ctx.Done():
@@ -239,28 +239,28 @@ func (n *node) tend(ctx context.Context) {
 	}
 }
 
-// refresh looks at every idle session once, then opens what is missing; next time, if the
-// server has just ended some.
+// refresh repairs or discards the dead and unprepared idle sessions, and then opens the missing sessions. If it has
+// just found dead sessions, it leaves the opening to the next call.
 func (n *node) refresh(ctx context.Context) error {
 	ended := false
-	for _, s := range n.takeUnfit() {
-		if !s.dead() && n.warm(ctx, s) == nil {
-			n.put(s)
+	for _, s := range n.takeUnready() {
+		if !s.isDead() && n.warmUp(ctx, s) == nil {
+			n.releaseSession(s)
 		} else {
 			ended = true
-			n.drop(s)
+			n.discard(s)
 		}
-		n.give()
+		n.releaseSlot()
 	}
 	if ended {
 		return nil
 	}
-	for n.size() < n.min && n.tryTake() {
+	for n.size() < n.min && n.tryAcquireSlot() {
 		s, err := n.connect(ctx)
 		if err == nil {
-			n.put(s)
+			n.releaseSession(s)
 		}
-		n.give()
+		n.releaseSlot()
 		if err != nil {
 			return err
 		}
@@ -268,23 +268,22 @@ func (n *node) refresh(ctx context.Context) error {
 	return nil
 }
 
-// takeUnfit takes the idle sessions that are dead or not prepared, with a slot for
-// each.
-func (n *node) takeUnfit() []*session {
+// takeUnready removes the dead and unprepared sessions from the idle list, and takes a slot for each.
+func (n *node) takeUnready() []*session {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	var unfit []*session
-	fit := n.idle[:0]
+	var unready []*session
+	ready := n.idle[:0]
 	for _, s := range n.idle {
-		if (s.dead() || !s.prepared) && n.tryTake() {
-			unfit = append(unfit, s)
+		if (s.isDead() || !s.prepared) && n.tryAcquireSlot() {
+			unready = append(unready, s)
 		} else {
-			fit = append(fit, s)
+			ready = append(ready, s)
 		}
 	}
-	clear(n.idle[len(fit):])
-	n.idle = fit
-	return unfit
+	clear(n.idle[len(ready):])
+	n.idle = ready
+	return unready
 }
 
 func (n *node) size() int {
@@ -293,20 +292,20 @@ func (n *node) size() int {
 	return len(n.open)
 }
 
-// doubt records that rows may be visible here which no standby has.
-func (n *node) doubt() {
+// markAmbiguous records that this node may have visible rows that no standby has.
+func (n *node) markAmbiguous() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.doubts++
+	n.ambiguous++
 }
 
-// settle returns nil once everything that was visible on s is known to be on the
-// standbys. That costs a round trip only after a doubt.
-func (n *node) settle(ctx context.Context, s *session) error {
+// confirmReplicated returns nil once everything that was visible on s is known to be on the standbys. It runs a barrier
+// commit only after an ambiguous attempt.
+func (n *node) confirmReplicated(ctx context.Context, s *session) error {
 	n.mu.Lock()
-	doubts, settled := n.doubts, n.settled
+	ambiguous, confirmed := n.ambiguous, n.confirmed
 	n.mu.Unlock()
-	if doubts == settled {
+	if ambiguous == confirmed {
 		return nil
 	}
 	if _, err := s.conn.Exec(ctx, barrierSQL); err != nil {
@@ -317,6 +316,6 @@ func (n *node) settle(ctx context.Context, s *session) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.settled = max(n.settled, doubts)
+	n.confirmed = max(n.confirmed, ambiguous)
 	return nil
 }

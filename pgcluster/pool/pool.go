@@ -15,13 +15,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Target is where writes go. While it is not open, work waits.
+// Target identifies the primary that receives all work. While the target is not open, callers wait.
 type Target struct {
 	Node  pgcluster.NodeID
 	Epoch uint64
 	Open  bool
-	// Timeline is the primary's in that epoch; 0 if unknown. Work runs only on
-	// sessions that are of this timeline, or that turned writable with it.
+	// Timeline is the primary's timeline in that epoch, or 0 if unknown. Work runs only on sessions whose server is a
+	// primary on this timeline.
 	Timeline pgcluster.Timeline
 }
 
@@ -32,34 +32,33 @@ type Options struct {
 	User     string
 	Password string
 
-	// TLS makes the configuration of one connection, but for the name of its server.
-	// Nil: connections are not encrypted.
+	// TLS returns the TLS configuration for one connection. The pool sets ServerName. If TLS is nil, connections are
+	// not encrypted.
 	TLS func() *tls.Config
 
-	// Prepare prepares statements on a new connection, to a primary or to a hot
-	// standby. While it fails with an error from the server, as it does before the
-	// schema exists, the connection is used without, and Prepare is called again
-	// before the next use. It must not write. May be nil.
+	// Prepare prepares statements on a new connection to a primary or a hot standby. It must not write. If it fails
+	// with a server error, for example before the schema exists, the connection is used anyway, and Prepare is called
+	// again before the next use. Prepare may be nil.
 	Prepare func(ctx context.Context, c *pgx.Conn) error
 
-	MaxConns   int32 // to each node, which bounds the functions that run at a time
-	MinConns   int32 // to each node, kept open and prepared
-	MaxWaiting int   // callers that wait for an open primary or for a connection
+	MaxConns   int32 // per node; limits the number of functions that run concurrently
+	MinConns   int32 // per node; kept open and prepared
+	MaxWaiting int   // the limit for callers that wait for an open primary or a connection
 
-	Lease Lease // nil: nothing waits for one
+	Lease Lease // nil disables the lease check
 
-	// Standbys returns those that stream from the primary of a target, the best to read from
-	// first. Nil: all reads run on the primary.
+	// Standbys returns the standbys that stream from the target's primary, in order of preference for reads. If
+	// Standbys is nil, all reads run on the primary.
 	Standbys func(context.Context, Target) []pgcluster.NodeID
 
 	Logger   *slog.Logger
 	Registry prometheus.Registerer
 }
 
-// Lease tells for how long this node may trust what it knows of the primary.
+// Lease is the node lease, which limits how long this node may trust its view of the primary.
 type Lease interface {
-	// Awaits returns nil if work on the primary of epoch may be answered now, or else
-	// a channel that is closed when it is time to ask again.
+	// Awaits returns nil if results from the primary of epoch may be returned now. Otherwise it returns a channel that
+	// is closed when the caller should check again.
 	Awaits(epoch uint64, writes bool) <-chan struct{}
 }
 
@@ -92,27 +91,26 @@ type Pools struct {
 	waiting atomic.Int64
 	closed  chan struct{}
 
-	exhausted atomic.Uint64 // a bit for each of the last looks: see watchUse
+	exhausted atomic.Uint64 // one bit for each recent sample; see sampleUsage
 
-	mu     sync.Mutex  // orders Retarget and SetMembers calls, and the end against new callers
-	keep   func(*node) // starts to tend a node; set while Run runs
-	ended  bool
-	active sync.WaitGroup // callers, and functions whose caller has gone
+	mu        sync.Mutex  // serializes Retarget, SetMembers, shutdown and the registration of callers
+	startNode func(*node) // starts a node's maintain loop; set while Run is running
+	ended     bool
+	active    sync.WaitGroup // running callers, and functions whose caller has given up
 }
 
-// state is a target with the sign that it is no longer current.
+// state is a target together with a notification of its replacement.
 type state struct {
 	Target
 
 	changed chan struct{} // closed when another state replaces this one
 }
 
-// same reports whether work that ran under o would run in the same place now. A
-// target that closes lets what runs finish, and its answers count.
-func (s *state) same(o *state) bool { return s.Node == o.Node && s.Epoch == o.Epoch }
+// samePrimary reports whether s and o have the same node and epoch. It ignores Open, because work that is running when
+// a target closes may finish, and its result is valid.
+func (s *state) samePrimary(o *state) bool { return s.Node == o.Node && s.Epoch == o.Epoch }
 
-// New returns pools that hold all work until Retarget. It connects to nobody:
-// Run does.
+// New returns pools that block all work until the first Retarget. New opens no connections; Run does.
 func New(o Options) (*Pools, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -124,7 +122,7 @@ func New(o Options) (*Pools, error) {
 		closed:     make(chan struct{}),
 	}
 	p.metrics = newMetrics(o.Registry, func() float64 { return float64(p.waiting.Load()) })
-	nodes, err := p.nodesOf(o.Members, nil)
+	nodes, err := p.buildNodes(o.Members, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -133,25 +131,24 @@ func New(o Options) (*Pools, error) {
 	return p, nil
 }
 
-// Run keeps connections to every member, also to one that is down and comes back,
-// until ctx ends. Then it closes all of them, those in use too, and returns when
-// no function runs any more. Callers in Do get ErrClosed.
+// Run maintains connections to every member until ctx ends, and reconnects to members that come back. It then closes
+// all connections, including those in use, and returns when all functions have finished. Callers of Do get ErrClosed.
 func (p *Pools) Run(ctx context.Context) error {
 	var keepers sync.WaitGroup
 	p.mu.Lock()
-	p.keep = func(n *node) {
+	p.startNode = func(n *node) {
 		keeperCtx, stop := context.WithCancel(ctx)
 		n.stop = stop
-		keepers.Go(func() { n.tend(keeperCtx) })
+		keepers.Go(func() { n.maintain(keeperCtx) })
 	}
 	for _, n := range *p.nodes.Load() {
-		p.keep(n)
+		p.startNode(n)
 	}
 	p.mu.Unlock()
-	p.watchUse(ctx)
+	p.sampleUsage(ctx)
 
 	p.mu.Lock()
-	p.ended, p.keep = true, nil
+	p.ended, p.startNode = true, nil
 	p.mu.Unlock()
 	keepers.Wait()
 	close(p.closed)
@@ -162,10 +159,9 @@ func (p *Pools) Run(ctx context.Context) error {
 	return nil
 }
 
-// Retarget points the pools to t at once. It is idempotent and ignores an epoch
-// below the current one. If the node or the epoch changes, the connections to
-// the node that was the target are closed, and what ran there runs again. If only
-// Open becomes false, what runs goes on to its end and the rest waits.
+// Retarget points the pools at t immediately. It is idempotent, and ignores an epoch below the current one. If the node
+// or the epoch changes, it closes the connections to the previous target, and the functions that were running there are
+// retried. If only Open becomes false, running functions finish and new callers wait.
 func (p *Pools) Retarget(t Target) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,8 +171,8 @@ func (p *Pools) Retarget(t Target) {
 	}
 	next := &state{Target: t, changed: make(chan struct{})}
 	p.state.Store(next)
-	if n := p.node(old.Node); n != nil && !next.same(old) {
-		n.cut()
+	if n := p.node(old.Node); n != nil && !next.samePrimary(old) {
+		n.closeSockets()
 	}
 	close(old.changed)
 	if t.Open {
@@ -185,11 +181,11 @@ func (p *Pools) Retarget(t Target) {
 	p.logger.Info("pools point to another target", "node", string(t.Node), "epoch", t.Epoch, "open", t.Open)
 }
 
-// Target returns where writes go now.
+// Target returns the current target.
 func (p *Pools) Target() Target { return p.state.Load().Target }
 
-// begin registers work that Run waits for, or reports that it is over.
-func (p *Pools) begin() bool {
+// registerCaller registers a caller for which Run must wait. It returns false if the pools are closed.
+func (p *Pools) registerCaller() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.ended {

@@ -177,7 +177,7 @@ func TestDo_doesNotTrustACancelledWait(t *testing.T) {
 }
 
 // The end of the caller's context neither waits for the commit nor cancels it.
-func TestDo_leavesTheCommitAloneWhenTheCallerGoes(t *testing.T) {
+func TestDo_doesNotCancelCommitWhenCallerGivesUp(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 2)
 	p := start(t, c)
@@ -264,7 +264,7 @@ func TestDo_doesNotUseADeadSession(t *testing.T) {
 	}
 }
 
-func TestDo_boundsWhoWaits(t *testing.T) {
+func TestDo_limitsWaitingCallers(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	p := start(t, c)
@@ -320,7 +320,7 @@ func TestDo_returnsOtherErrorsAtOnce(t *testing.T) {
 
 // A primary that was restarted in place refuses the service until its agent has
 // heard that the epoch is open, which the pools may hear first.
-func TestDo_knocksUntilThePrimaryLetsItIn(t *testing.T) {
+func TestDo_retriesUntilThePrimaryAcceptsLogins(t *testing.T) {
 	t.Parallel()
 	c := pgtest.NewCluster(t, 1)
 	p := start(t, c)

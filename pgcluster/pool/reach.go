@@ -7,14 +7,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reach is since when a PostgreSQL cannot be connected to.
-type reach struct {
+// reachability tracks how long a PostgreSQL server has been unreachable.
+type reachability struct {
 	mu    sync.Mutex
 	tried bool
-	since time.Time // zero while connections stand
+	since time.Time // zero while the server is reachable
 }
 
-func (r *reach) note(ok bool) {
+func (r *reachability) record(ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tried = true
@@ -26,9 +26,8 @@ func (r *reach) note(ok bool) {
 	}
 }
 
-// lost returns for how long there has been no connection, or false before the first
-// attempt.
-func (r *reach) lost() (time.Duration, bool) {
+// downtime returns how long the server has been unreachable, or false before the first attempt.
+func (r *reachability) downtime() (time.Duration, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.since.IsZero() {
@@ -37,12 +36,12 @@ func (r *reach) lost() (time.Duration, bool) {
 	return time.Since(r.since), true
 }
 
-// Lost returns for how long each node's PostgreSQL could not be connected to: 0 while
-// connections stand. A node that was not tried yet is left out.
+// Lost returns how long each node's PostgreSQL server has been unreachable, or 0 for a reachable server. It omits nodes
+// that have not been tried yet.
 func (p *Pools) Lost() map[pgcluster.NodeID]time.Duration {
 	out := map[pgcluster.NodeID]time.Duration{}
 	for id, n := range *p.nodes.Load() {
-		if d, tried := n.reach.lost(); tried {
+		if d, tried := n.reach.downtime(); tried {
 			out[id] = d
 		}
 	}

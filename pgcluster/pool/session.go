@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	connectTimeout = time.Second
-	prepareTimeout = 2 * time.Second
-	closeTimeout   = 500 * time.Millisecond
-	deadPeer       = 3 * time.Second // unacknowledged data or keepalives end a connection
+	connectTimeout  = time.Second
+	prepareTimeout  = 2 * time.Second
+	closeTimeout    = 500 * time.Millisecond
+	deadPeerTimeout = 3 * time.Second // a connection is closed if data or keepalives go unacknowledged for this long
 )
 
 var errNoCancel = errors.New("this connection is dialled once only, so that no cancel request goes out")
@@ -42,12 +42,12 @@ func connConfig(m pgcluster.Member, o Options) (*pgx.ConnConfig, error) {
 		return nil, err
 	}
 	config.ConnectTimeout = connectTimeout
-	config.RuntimeParams = pgcluster.SessionSettings("xpd-pool") // and nothing from the environment
+	config.RuntimeParams = pgcluster.SessionSettings("xpd-pool") // replaces any parameters from the environment
 	config.AfterConnect = PinSettings
 	return config, nil
 }
 
-// PinSettings gives a new session those of xpd's settings that only some versions of PostgreSQL have.
+// PinSettings applies xpd's version-specific session settings to a new connection.
 func PinSettings(ctx context.Context, c *pgconn.PgConn) error {
 	sql := pgcluster.SessionSQL(c.ParameterStatus("server_version"))
 	if sql == "" {
@@ -57,27 +57,27 @@ func PinSettings(ctx context.Context, c *pgconn.PgConn) error {
 	return err
 }
 
-// session is one connection. The caller that took it from its node owns all of it but the
-// socket, which is closed under the owner when the epoch ends.
+// session is one connection. The caller that acquired the session has exclusive use of it, except that the pool closes
+// the socket when the epoch ends.
 type session struct {
-	conn        *pgx.Conn
-	socket      net.Conn // TCP, also below TLS
-	encrypted   bool
-	raw         syscall.RawConn
-	timeline    pgcluster.Timeline // of its server as a primary; 0 before it is seen to be one
-	prepared    bool
-	unconfirmed atomic.Bool // a commit said that its wait for replication was cancelled
-	cut         atomic.Bool // the socket was closed on purpose
+	conn         *pgx.Conn
+	socket       net.Conn // the TCP connection, even with TLS
+	encrypted    bool
+	raw          syscall.RawConn
+	timeline     pgcluster.Timeline // the server's timeline; 0 until the server is seen to be a primary
+	prepared     bool
+	unconfirmed  atomic.Bool // a commit warned that its wait for replication was cancelled
+	socketClosed atomic.Bool // the pool closed the socket deliberately
 
-	holding atomic.Pointer[holding] // nil while no work runs
+	holding atomic.Pointer[holding] // nil while the session is not running a Func
 }
 
-// openSession connects, encrypted unless secure is nil. Its errors are pgx's.
+// openSession opens a connection, with TLS unless secure is nil. It returns pgx's errors unwrapped.
 func openSession(ctx context.Context, template *pgx.ConnConfig, secure func() *tls.Config) (*session, error) {
 	s := &session{encrypted: secure != nil}
 	config := template.Copy()
 	if s.encrypted {
-		config.TLSConfig = secure() // anew each time: it holds the certificates of now
+		config.TLSConfig = secure() // called for each connection, to get the current certificates
 		config.TLSConfig.ServerName = config.Host
 	}
 	config.DialFunc = s.dial
@@ -96,8 +96,8 @@ func openSession(ctx context.Context, template *pgx.ConnConfig, secure func() *t
 
 // primaryTimeline returns the timeline of a primary, or 0 for a standby.
 func primaryTimeline(ctx context.Context, c *pgx.Conn) (pgcluster.Timeline, error) {
-	// The name of a WAL file begins with its timeline. A promotion between the two
-	// functions would make an error of this, and the next try right.
+	// A WAL file's name begins with its timeline. The CASE avoids calling pg_walfile_name on a standby, where it fails.
+	// If the query races with a promotion, the next attempt gets the right result.
 	const sql = "SELECT CASE WHEN pg_is_in_recovery() THEN '0' ELSE left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) END"
 	var name string
 	if err := c.QueryRow(ctx, sql, pgx.QueryExecModeSimpleProtocol).Scan(&name); err != nil {
@@ -110,22 +110,22 @@ func primaryTimeline(ctx context.Context, c *pgx.Conn) (pgcluster.Timeline, erro
 	return pgcluster.Timeline(t), nil
 }
 
-// serves reports whether the session's server is the primary of the target rather
-// than what its node became since. A server is asked once: a promotion changes its
-// timeline and a demotion ends its sessions, so a primary's never changes.
-func (s *session) serves(ctx context.Context, t Target) (bool, error) {
+// servesTarget reports whether the session's server is the primary of target t, and not a later incarnation of the same
+// node. A primary's timeline is cached, because it cannot change during a session: only a promotion changes the
+// timeline, and a demotion closes all sessions.
+func (s *session) servesTarget(ctx context.Context, t Target) (bool, error) {
 	if t.Timeline == 0 {
 		return true, nil
 	}
-	if err := s.see(ctx); err != nil {
+	if err := s.loadTimeline(ctx); err != nil {
 		return false, err
 	}
 	return s.timeline == t.Timeline, nil
 }
 
-// see asks for the timeline unless it is known. On a standby it is not, yet; the first
-// question in a session takes longest.
-func (s *session) see(ctx context.Context) error {
+// loadTimeline queries the timeline unless it is cached. On a standby the timeline stays unknown, but the call still
+// warms up the query, which is slowest on its first run.
+func (s *session) loadTimeline(ctx context.Context) error {
 	if s.timeline != 0 {
 		return nil
 	}
@@ -134,8 +134,8 @@ func (s *session) see(ctx context.Context) error {
 	return err
 }
 
-// dial succeeds once in the life of a session. pgx dials again only to send a
-// cancel request when it gives up a connection.
+// dial succeeds only once per session. pgx dials a second time only to send a cancel request when it abandons a
+// connection.
 func (s *session) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if s.socket != nil {
 		return nil, errNoCancel
@@ -146,7 +146,7 @@ func (s *session) dial(ctx context.Context, network, addr string) (net.Conn, err
 		Control: func(_, _ string, c syscall.RawConn) error {
 			var err error
 			ctrlErr := c.Control(func(fd uintptr) {
-				err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadPeer.Milliseconds()))
+				err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadPeerTimeout.Milliseconds()))
 			})
 			return errors.Join(err, ctrlErr)
 		},
@@ -164,15 +164,14 @@ func (s *session) dial(ctx context.Context, network, addr string) (net.Conn, err
 	return c, nil
 }
 
-// dead reports whether the server has ended an idle session, without a round
-// trip: the socket is at its end, or holds an error message, which a server sends
-// unasked only as its last. Encrypted, a message does not show what it is; there the
-// end of the stream counts, which may lie behind what was not read.
+// isDead reports, without a round trip, whether the server has closed an idle session. That is the case if the socket
+// is at EOF or holds an error message, which a server sends unprompted only before it disconnects. With TLS, the
+// message type is not visible, so isDead checks for a hangup, even behind unread data.
 //
-// It peeks beside any reader: after a slow write pgx leaves a reader behind that
-// waits for the next message, and to wait for its turn would be to wait for ever.
-func (s *session) dead() bool {
-	if s.cut.Load() || s.conn.IsClosed() {
+// isDead peeks at the socket without taking the read lock. After a slow write, pgx leaves a background reader waiting
+// for the next message, so waiting for the lock could block forever.
+func (s *session) isDead() bool {
+	if s.socketClosed.Load() || s.conn.IsClosed() {
 		return true
 	}
 	if s.raw == nil {
@@ -198,7 +197,7 @@ func (s *session) dead() bool {
 	return err != nil || n == 0 || first[0] == 'E'
 }
 
-// hungUp reports whether the server has closed its side, read or not.
+// hungUp reports whether the server has closed its side of the connection, even if unread data remains.
 func (s *session) hungUp() bool {
 	var (
 		n   int
@@ -208,33 +207,33 @@ func (s *session) hungUp() bool {
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}} //nolint:gosec // a file descriptor is an int32
 		n, err = unix.Poll(fds, 0)
 	})
-	return rawErr != nil || (err == nil && n > 0) // an interrupted call says nothing
+	return rawErr != nil || (err == nil && n > 0) // an interrupted poll is inconclusive
 }
 
-// reusable reports whether the next function may have the session.
+// reusable reports whether the session is connected and idle, so that another function may use it.
 func (s *session) reusable() bool {
 	return !s.lost() && !s.conn.PgConn().IsBusy() && s.conn.PgConn().TxStatus() == 'I'
 }
 
-// lost reports whether the connection is gone, from either side.
-func (s *session) lost() bool { return s.cut.Load() || s.conn.IsClosed() }
+// lost reports whether either side has closed the connection.
+func (s *session) lost() bool { return s.socketClosed.Load() || s.conn.IsClosed() }
 
-// cutSocket ends the session at once, in use or not.
-func (s *session) cutSocket() {
-	s.cut.Store(true)
-	s.socket.Close() //nolint:gosec // it may be closed already
+// closeSocket closes the connection immediately, even if the session is in use.
+func (s *session) closeSocket() {
+	s.socketClosed.Store(true)
+	s.socket.Close() //nolint:gosec // the socket may already be closed
 }
 
-// close frees the session, which nobody uses. If it is healthy the server is told,
-// whether or not the context of its last user has ended.
+// close closes a session that is not in use. A healthy session is closed gracefully, even if its last user's context
+// has ended.
 //
 //nolint:contextcheck,nolintlint // contextcheck takes the hint itself, so it looks unused
 func (s *session) close() {
 	if !s.reusable() {
-		s.cutSocket()
+		s.closeSocket()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	s.conn.Close(ctx) //nolint:gosec // whatever it says, the session is over
+	s.conn.Close(ctx) //nolint:gosec // the session is closed even after an error
 	<-s.conn.PgConn().CleanupDone()
 }

@@ -30,7 +30,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 		_, _ = s.socket.Read(make([]byte, 1024)) // what comes is not the point
 	}()
 	defer func() {
-		s.cutSocket()
+		s.closeSocket()
 		<-read
 		s.close()
 	}()
@@ -38,7 +38,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 	// No event tells when the reader has begun to wait, so ask for some time.
 	for began := time.Now(); time.Since(began) < 100*time.Millisecond; {
 		answer := make(chan bool, 1)
-		go func() { answer <- s.dead() }()
+		go func() { answer <- s.isDead() }()
 		select {
 		case dead := <-answer:
 			if dead {
@@ -51,7 +51,7 @@ func TestSession_deadDoesNotWaitForAReader(t *testing.T) {
 	c.Exec(0, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = $1", s.conn.PgConn().PID())
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for !s.dead() {
+	for !s.isDead() {
 		select {
 		case <-ctx.Done():
 			t.Fatal("a terminated session counts as alive")

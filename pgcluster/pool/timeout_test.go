@@ -13,7 +13,7 @@ import (
 func TestDo_hasNoTransactionTimeout(t *testing.T) {
 	t.Parallel()
 	if v, err := pgcluster.ParseVersion(pgtest.Major(t)); err != nil || !v.Has(pgcluster.SettingNamed("transaction_timeout")) {
-		t.Skip("this PostgreSQL has none: make test PG=17")
+		t.Skip("this test needs another PostgreSQL version: transaction_timeout came with 17")
 	}
 	c := pgtest.NewCluster(t, 1)
 	c.Exec(0, "ALTER ROLE ALL SET transaction_timeout = '1h'")

@@ -12,30 +12,30 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// The pools are exhausted if more than half of the last looks have found them so.
+// The pools count as exhausted if more than half of the last usageSamples samples found no free connection.
 const (
-	lookInterval = 250 * time.Millisecond
-	looks        = 40
+	usageSampleInterval = 250 * time.Millisecond
+	usageSamples        = 40
 )
 
-// unnamed is what holds a connection without saying what for.
-const unnamed = "xpd's own chores"
+// unnamedHolder is the name reported for a connection whose user has no errand in its context.
+const unnamedHolder = "xpd's own chores"
 
-// holding is the use that somebody makes of a session.
+// holding records which operation is using a session, and since when.
 type holding struct {
 	errand *errand.Errand
 	since  time.Time
 }
 
-// watchUse notes how often callers find no connection free, until ctx ends.
-func (p *Pools) watchUse(ctx context.Context) {
+// sampleUsage samples whether callers are waiting for a free connection, until ctx ends.
+func (p *Pools) sampleUsage(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-poll.Tick(lookInterval):
+		case <-poll.Tick(usageSampleInterval):
 		}
-		seen := p.exhausted.Load() << 1 & (1<<looks - 1)
+		seen := p.exhausted.Load() << 1 & (1<<usageSamples - 1)
 		if n := p.openNode(p.state.Load()); n != nil && len(n.slots) == cap(n.slots) && p.waiting.Load() > 0 {
 			seen |= 1
 		}
@@ -44,9 +44,9 @@ func (p *Pools) watchUse(ctx context.Context) {
 }
 
 // Exhausted reports whether callers have found no connection free for most of the last ten seconds.
-func (p *Pools) Exhausted() bool { return bits.OnesCount64(p.exhausted.Load()) > looks/2 }
+func (p *Pools) Exhausted() bool { return bits.OnesCount64(p.exhausted.Load()) > usageSamples/2 }
 
-// Use returns who has the connections to the primary now. It needs none itself.
+// Use returns the current users of the connections to the primary. It does not need a connection itself.
 func (p *Pools) Use() pgcluster.PoolUse {
 	u := pgcluster.PoolUse{Size: int(p.o.MaxConns), Waiting: int(p.waiting.Load()), Exhausted: p.Exhausted()}
 	n := p.node(p.Target().Node)
@@ -54,7 +54,7 @@ func (p *Pools) Use() pgcluster.PoolUse {
 		return u
 	}
 	for _, h := range n.holdings() {
-		name := unnamed
+		name := unnamedHolder
 		if h.errand != nil {
 			name = h.errand.Name
 		}
@@ -84,9 +84,9 @@ func (n *node) holdings() []*holding {
 	return all
 }
 
-// step returns what a caller waits for that tries again for this reason.
-func (r reason) step() errand.Step {
-	switch r { //nolint:exhaustive // all others say that no primary takes it
+// waitStep returns the resource that a caller is waiting for when it retries for reason r.
+func (r reason) waitStep() errand.Step {
+	switch r { //nolint:exhaustive // all other reasons mean that no primary accepts the work
 	case reasonTooManyClients:
 		return errand.Connection
 	case reasonConflict:

@@ -1,7 +1,6 @@
-// Package archive keeps an archive of WAL complete over a change of primary. PostgreSQL archives
-// on a primary only. What one has not archived when it becomes a standby would be missing
-// between a backup and now, so this node does that: it copies those files aside, because the
-// standby removes its own, and runs archive_command on the copies.
+// Package archive keeps the WAL archive complete across a change of primary. PostgreSQL archives only on a primary, so
+// segments that a former primary had not archived would leave a gap in point-in-time recovery. The package copies these
+// segments to a spool directory, because the standby removes its own files, and runs archive_command on the copies.
 package archive
 
 import (
@@ -23,75 +22,74 @@ import (
 )
 
 const (
-	interval = 2 * time.Second
-	timeout  = 10 * time.Minute // of archive_command
-	// So often archive_command has to fail for a file while it takes others, before the file
-	// counts as archived: many commands refuse one that is there already.
+	interval       = 2 * time.Second
+	commandTimeout = 10 * time.Minute // for one run of archive_command
+	// maxTries is how often archive_command must fail for a file, while it accepts other files, before the file counts
+	// as archived. Many commands reject a file that is already in the archive.
 	maxTries = 3
 )
 
-// Query asks something on a connection that is there for as long as do runs.
+// Query runs do with a database connection that is valid until do returns.
 type Query func(ctx context.Context, do func(context.Context, *pgx.Conn) error) error
 
-// Archive is that of one node's PostgreSQL.
+// Archive manages the WAL archiving of one node's PostgreSQL.
 type Archive struct {
 	Data    string // the data directory
-	Left    string // the folder of what a former primary has not archived, made when it is needed
+	Left    string // spool directory for a former primary's unarchived WAL; created on demand
 	Owner   userfs.Owner
-	Environ func() []string // for archive_command
-	Running func() bool     // the local server answers
-	Local   Query           // of the local server
-	Primary Query           // of the primary, which may be the local server
+	Environ func() []string // returns the environment for archive_command
+	Running func() bool     // reports whether the local server responds
+	Local   Query           // queries the local server
+	Primary Query           // queries the primary, which may be the local server
 	Log     *slog.Logger
-	// Keep returns what is run in place of archive_command, or nil.
+	// Keep returns the function that archives a file in place of archive_command, or nil.
 	Keep func() func(ctx context.Context, path string) error
 }
 
-// Behind reports whether files wait for the archiver of a primary.
-func (a *Archive) Behind() bool { return len(a.waiting()) > 0 }
+// Behind reports whether any files are waiting for PostgreSQL's archiver.
+func (a *Archive) Behind() bool { return len(a.listReady()) > 0 }
 
-// Await lets the archiver of a primary that is about to be stopped catch up, but no longer than
-// until deadline.
+// Await waits, at most until deadline, for the archiver to catch up before a primary is stopped.
 func (a *Archive) Await(ctx context.Context, deadline time.Time) error {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	err := poll.Until(ctx, 50*time.Millisecond, func(context.Context) (bool, error) { return !a.Behind(), nil })
 	if errors.Is(err, context.DeadlineExceeded) {
-		a.Log.WarnContext(ctx, "the archiver is behind; what it leaves is archived later", "files", len(a.waiting()))
+		a.Log.WarnContext(ctx, "the archiver is behind; what it leaves is archived later", "files", len(a.listReady()))
 		return nil
 	}
 	return err
 }
 
-// Run archives what was saved, until ctx ends.
+// Run archives the files that Save has spooled, until ctx ends.
 func (a *Archive) Run(ctx context.Context) {
-	var l leftovers
+	retries := retryState{refusals: map[string]refusal{}}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-poll.Tick(interval):
 		}
-		names := a.left()
+		names := a.listSpooled()
 		if len(names) == 0 || !a.Running() {
 			continue
 		}
 		var err error
 		if keep := a.Keep(); keep != nil {
-			err = a.keepAll(ctx, keep, names)
+			err = a.archiveWithFunc(ctx, keep, names)
 		} else {
-			err = a.Local(ctx, func(_ context.Context, conn *pgx.Conn) error { return a.archiveAll(ctx, conn, &l, names) })
+			err = a.Local(ctx, func(_ context.Context, conn *pgx.Conn) error { return a.archiveWithCommand(ctx, conn, &retries, names) })
 		}
-		if err != nil && ctx.Err() == nil && err.Error() != l.said {
-			l.said = err.Error()
+		if err != nil && ctx.Err() == nil && err.Error() != retries.lastError {
+			retries.lastError = err.Error()
 			a.Log.WarnContext(ctx, "WAL of a former primary not archived, will retry", "error", err)
 		}
 	}
 }
 
-// keepAll deletes no copy that the repositories lack, and goes in order: whoever finds a file
-// there takes those before it to be there, too.
-func (a *Archive) keepAll(ctx context.Context, keep func(context.Context, string) error, names []string) error {
+// archiveWithFunc archives the spooled files with keep, and deletes each file only after the repositories have it. It
+// stops at the first error, because readers of the archive assume that a file's predecessors are archived too.
+func (a *Archive) archiveWithFunc(ctx context.Context, keep func(context.Context, string) error, names []string) error {
 	for _, name := range names {
 		path := filepath.Join(a.Left, name)
 		if err := keep(ctx, path); err != nil {
@@ -104,14 +102,19 @@ func (a *Archive) keepAll(ctx context.Context, keep func(context.Context, string
 	return nil
 }
 
-// leftovers is what Run remembers.
-type leftovers struct {
-	tries map[string]int
-	taken int    // by the archive, of the files that came after the first failure
-	said  string // last error
+// retryState is the state that Run keeps between attempts.
+type retryState struct {
+	refusals  map[string]refusal // by file name
+	lastError string             // the last logged error
 }
 
-func (a *Archive) archiveAll(ctx context.Context, conn *pgx.Conn, l *leftovers, names []string) error {
+// refusal describes the failures of archive_command for one file.
+type refusal struct {
+	tries          int
+	othersAccepted bool // The command has accepted another file since the first failure.
+}
+
+func (a *Archive) archiveWithCommand(ctx context.Context, conn *pgx.Conn, retries *retryState, names []string) error {
 	var command string
 	if err := conn.QueryRow(ctx, "SHOW archive_command").Scan(&command); err != nil {
 		return fmt.Errorf("look for archive_command: %w", err)
@@ -119,26 +122,30 @@ func (a *Archive) archiveAll(ctx context.Context, conn *pgx.Conn, l *leftovers, 
 	if command == "" || command == "(disabled)" {
 		return errors.New("there is no archive_command")
 	}
+	return a.archiveFiles(ctx, command, retries, names)
+}
+
+// archiveFiles runs command for each spooled file, and deletes the files that count as archived.
+func (a *Archive) archiveFiles(ctx context.Context, command string, retries *retryState, names []string) error {
 	var errs []error
 	for _, name := range names {
 		path := filepath.Join(a.Left, name)
 		err := a.archiveFile(ctx, command, path)
-		switch {
+		switch previous := retries.refusals[name]; {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err == nil:
-			l.taken++
-		case l.tries[name] >= maxTries && (l.taken > 0 || a.works(ctx)):
+			for other, r := range retries.refusals {
+				retries.refusals[other] = refusal{r.tries, true}
+			}
+		case previous.tries >= maxTries && (previous.othersAccepted || a.isArchiverHealthy(ctx)):
 			a.Log.WarnContext(ctx, "archive_command refuses a file and takes others: it counts as archived", "file", name, "error", err)
 		default:
-			if l.tries == nil {
-				l.tries = map[string]int{}
-			}
-			l.tries[name]++
+			retries.refusals[name] = refusal{previous.tries + 1, previous.othersAccepted}
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 			continue
 		}
-		delete(l.tries, name)
+		delete(retries.refusals, name)
 		if err := a.Owner.Remove(path); err != nil {
 			return err
 		}
@@ -146,19 +153,19 @@ func (a *Archive) archiveAll(ctx context.Context, conn *pgx.Conn, l *leftovers, 
 	return errors.Join(errs...)
 }
 
-// works reports whether the primary's archiver has taken its last file, so that the archive
-// is there.
-func (a *Archive) works(ctx context.Context) bool {
-	var well bool
+// isArchiverHealthy reports whether the last attempt of the primary's archiver succeeded, which shows that the archive
+// is reachable.
+func (a *Archive) isArchiverHealthy(ctx context.Context) bool {
+	var healthy bool
 	err := a.Primary(ctx, func(ctx context.Context, conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, "SELECT last_archived_time > coalesce(last_failed_time, '-infinity') FROM pg_stat_archiver").Scan(&well)
+		return conn.QueryRow(ctx, "SELECT last_archived_time > coalesce(last_failed_time, '-infinity') FROM pg_stat_archiver").Scan(&healthy)
 	})
-	return err == nil && well
+	return err == nil && healthy
 }
 
 // archiveFile runs archive_command as PostgreSQL does.
 func (a *Archive) archiveFile(ctx context.Context, command, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	relative, err := filepath.Rel(a.Data, path)
 	if err != nil {
@@ -180,11 +187,11 @@ SELECT coalesce(last_failed_wal, ''), extract(epoch FROM now() - coalesce(last_a
 FROM pg_stat_archiver
 WHERE last_failed_time > coalesce(last_archived_time, '-infinity') AND NOT pg_is_in_recovery()`
 
-// Look returns how far the archive is behind, or nil if it is not.
+// Look returns the archive's backlog and last failure, or nil if there is neither.
 func (a *Archive) Look(ctx context.Context, conn *pgx.Conn) (*pgcluster.Archive, error) {
-	out := pgcluster.Archive{Waiting: len(a.left())}
-	if !a.standby() {
-		out.Waiting += len(a.waiting())
+	out := pgcluster.Archive{Waiting: len(a.listSpooled())}
+	if !a.isStandby() {
+		out.Waiting += len(a.listReady())
 	}
 	var since float64
 	err := conn.QueryRow(ctx, archiverSQL).Scan(&out.Failed, &since)
@@ -193,7 +200,7 @@ func (a *Archive) Look(ctx context.Context, conn *pgx.Conn) (*pgcluster.Archive,
 	}
 	out.For = time.Duration(since * float64(time.Second)).Round(time.Second)
 	if out.Waiting == 0 && out.Failed == "" {
-		return nil, nil //nolint:nilnil // nothing to tell
+		return nil, nil //nolint:nilnil // nil means that archiving is up to date
 	}
 	return &out, nil
 }

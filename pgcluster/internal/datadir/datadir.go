@@ -1,5 +1,5 @@
-// Package datadir changes which data directory a node has: a copy is made beside the one that is
-// there, and takes its place once it is complete.
+// Package datadir replaces a node's data directory safely. The new copy is built next to the current directory, and
+// moved into place once it is complete.
 package datadir
 
 import (
@@ -17,67 +17,65 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Dir is where a node has its data.
+// Dir is a node's PostgreSQL data directory.
 type Dir struct {
 	Path string
-	// Mark is a file that is there while Path holds half of one thing and half of another.
+	// Mark is the path of a marker file that exists while Path is inconsistent (torn).
 	Mark  string
 	Node  pgcluster.NodeID
 	Owner userfs.Owner
 }
 
-// kept begins the names of what the agent keeps in the data directory itself, where a disk
-// is mounted there. PostgreSQL's programs leave it out of copies.
-const kept = "pgsql_tmp."
+// stagingPrefix is the name prefix of the directories that the agent keeps inside the data directory when that is a
+// mount point. PostgreSQL's tools exclude this prefix from copies.
+const stagingPrefix = "pgsql_tmp."
 
-// fixed reports whether nothing can be renamed into the place of the data directory, since
-// a disk is mounted there.
-func (d Dir) fixed() bool {
+// isMountPoint reports whether the data directory is a mount point, and so cannot be replaced by a rename.
+func (d Dir) isMountPoint() bool {
 	m, err := disk.Mounted(d.Path)
 	return err == nil && m
 }
 
-// Beside returns where a data directory is until it gets the place of the data, or once it
-// has lost it. It is on the same disk.
+// Beside returns a path on the same file system for a data directory that is waiting to be installed or has been
+// replaced.
 func (d Dir) Beside(name string) string {
-	if d.fixed() {
-		return filepath.Join(d.Path, kept+name)
+	if d.isMountPoint() {
+		return filepath.Join(d.Path, stagingPrefix+name)
 	}
 	return d.Path + "." + name
 }
 
-// Above returns the folder in which there must be room for a copy.
+// Above returns the directory that needs free space for a copy.
 func (d Dir) Above() string {
-	if d.fixed() {
+	if d.isMountPoint() {
 		return d.Path
 	}
 	return filepath.Dir(d.Path)
 }
 
-// Exists reports whether there is data: an empty folder has none, nor has a disk that was just
-// made.
+// Exists reports whether the directory contains data. An empty directory and a newly formatted disk contain none.
 func (d Dir) Exists() bool {
-	entries, err := os.ReadDir(d.Path) // as root: a new disk is not the owner's yet
+	entries, err := os.ReadDir(d.Path) // as root: the owner cannot access a new disk yet
 	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist) // what cannot be read is not replaced
+		return !errors.Is(err, fs.ErrNotExist) // An unreadable directory must not be replaced.
 	}
 	return slices.ContainsFunc(entries, isData)
 }
 
 func isData(e fs.DirEntry) bool {
-	return e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), kept)
+	return e.Name() != "lost+found" && !strings.HasPrefix(e.Name(), stagingPrefix)
 }
 
-// Torn reports whether the data is half of one thing and half of another, as during a rewind.
+// Torn reports whether the data is marked as inconsistent, for example during a rewind.
 func (d Dir) Torn() bool { return exists(d.Mark) }
 
-// Whole reports whether there is data that a server could use.
+// Whole reports whether the data exists and is not marked as inconsistent.
 func (d Dir) Whole() bool { return d.Exists() && !d.Torn() }
 
-// Tear notes that the data is about to become half of something else.
+// Tear marks the data as inconsistent, before an operation that rewrites the data in place.
 func (d Dir) Tear() error { return d.Owner.Replace(d.Mark, nil) }
 
-// Mend notes that the data is whole.
+// Mend removes the mark that Tear has set.
 func (d Dir) Mend() error {
 	if err := d.Owner.RemoveDurably(d.Mark); err != nil {
 		return fmt.Errorf("end rewind: %w", err)
@@ -88,7 +86,7 @@ func (d Dir) Mend() error {
 // StandbySignal is the file that makes a server start as a standby.
 func (d Dir) StandbySignal() string { return filepath.Join(d.Path, "standby.signal") }
 
-// MarkStandby makes the next start a standby's.
+// MarkStandby makes the server start as a standby next time.
 func (d Dir) MarkStandby() error {
 	if exists(d.StandbySignal()) {
 		return nil
@@ -99,9 +97,9 @@ func (d Dir) MarkStandby() error {
 	return nil
 }
 
-// Install makes fresh the data directory, and moves what was there to old.
+// Install moves the current data directory to old, and moves fresh into its place.
 func (d Dir) Install(fresh, old string) error {
-	if !d.fixed() {
+	if !d.isMountPoint() {
 		if exists(d.Path) {
 			if err := d.Owner.RenameDurably(d.Path, old); err != nil {
 				return fmt.Errorf("move old data directory aside: %w", err)
@@ -112,7 +110,7 @@ func (d Dir) Install(fresh, old string) error {
 		}
 		return d.Mend()
 	}
-	// The files move one by one, and half of them are no data directory.
+	// The files move one by one, so the directory is inconsistent until all have moved.
 	if err := d.Tear(); err != nil {
 		return fmt.Errorf("install data directory: %w", err)
 	}
@@ -126,10 +124,10 @@ func (d Dir) Install(fresh, old string) error {
 	return d.Mend()
 }
 
-// TakeAway moves the data directory to a place from which it is deleted.
+// TakeAway moves the data directory to the given path, for later deletion.
 func (d Dir) TakeAway(to string) error {
 	var err error
-	if d.fixed() {
+	if d.isMountPoint() {
 		err = errors.Join(d.Owner.Mkdir(to), d.moveData(d.Path, to))
 	} else {
 		err = d.Owner.RenameDurably(d.Path, to)
@@ -140,13 +138,12 @@ func (d Dir) TakeAway(to string) error {
 	return nil
 }
 
-// MoveIn makes fresh the data directory, after TakeAway. Unlike Install, it goes on where it was
-// broken off.
+// MoveIn makes fresh the data directory, after TakeAway. Unlike Install, it can resume after an interruption.
 func (d Dir) MoveIn(fresh string) error {
 	var err error
 	switch {
 	case !exists(fresh):
-	case d.fixed():
+	case d.isMountPoint():
 		if err = d.moveData(fresh, d.Path); err == nil {
 			err = d.Owner.RemoveAll(fresh)
 		}
@@ -159,7 +156,7 @@ func (d Dir) MoveIn(fresh string) error {
 	return nil
 }
 
-// moveData moves the files of a data directory into another folder of the same disk.
+// moveData moves the contents of a data directory into another directory on the same file system.
 func (d Dir) moveData(from, to string) error {
 	entries, err := d.Owner.ReadDir(from)
 	if err != nil {
@@ -176,10 +173,10 @@ func (d Dir) moveData(from, to string) error {
 	return errors.Join(d.Owner.SyncDir(from), d.Owner.SyncDir(to))
 }
 
-// OwnMount lets PostgreSQL use the top folder of a disk that is mounted in the place of the
-// data: it wants that for itself, and copies read everything in it.
+// OwnMount gives the mount point and its lost+found to PostgreSQL's user if the data directory is a mount point.
+// PostgreSQL requires exclusive ownership, and base backups read every entry.
 func (d Dir) OwnMount() error {
-	if d.Owner.Credential == nil || !d.fixed() {
+	if d.Owner.Credential == nil || !d.isMountPoint() {
 		return nil
 	}
 	err := errors.Join(d.Owner.Provide(d.Path), d.Owner.Chmod(d.Path, 0o700))
@@ -189,22 +186,23 @@ func (d Dir) OwnMount() error {
 	return err
 }
 
-// Old returns a new place for data that has to make way.
+// Old returns a new path for a data directory that is being replaced.
 func (d Dir) Old() string { return d.Beside(fmt.Sprintf("old-%d", time.Now().UnixNano())) }
 
-// Half is where data is that has to be deleted, so that no part of it passes for data.
+// Half returns the path to which a data directory is moved for deletion, so that a partly deleted directory is never
+// mistaken for data.
 func (d Dir) Half() string { return d.Beside("half") }
 
-// listOld returns the data directories that were moved aside, the oldest first.
+// listOld returns the replaced data directories, oldest first.
 func (d Dir) listOld() ([]string, error) {
-	old, err := d.Owner.Glob(d.Beside("old-*")) // sorted
+	old, err := d.Owner.Glob(d.Beside("old-*")) // Glob sorts the names.
 	if err != nil {
 		return nil, fmt.Errorf("find old data: %w", err)
 	}
 	return old, nil
 }
 
-// RemoveOld deletes the data that had to make way, but for the oldest.
+// RemoveOld deletes the replaced data directories, except for the oldest keep of them.
 func (d Dir) RemoveOld(keep int) error {
 	old, err := d.listOld()
 	if err != nil {

@@ -13,20 +13,19 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Tablespace is a folder outside of the data directory, which has a link to it. Each copy
-// gets a folder of its own below the path that people chose, so that it changes places with
-// the old one when the data directories do.
+// Tablespace is a directory outside the data directory, which links to it. Each copy gets its own subdirectory below
+// the location that the user chose, so that swapping data directories also swaps their tablespaces.
 type Tablespace struct {
-	From  string // on its server
-	To    string // where a copy of it goes
+	From  string // path on the source server
+	To    string // path of the local copy
 	Bytes uint64
 }
 
-const spacesSQL = `SELECT pg_tablespace_location(oid), pg_tablespace_size(oid) FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'`
+const tablespacesSQL = `SELECT pg_tablespace_location(oid), pg_tablespace_size(oid) FROM pg_tablespace WHERE pg_tablespace_location(oid) LIKE '/%'`
 
-// Tablespaces returns those of a server that have a place of their own.
+// Tablespaces returns the tablespaces of a server that are located outside its data directory.
 func Tablespaces(ctx context.Context, conn *pgx.Conn) ([]Tablespace, error) {
-	rows, err := conn.Query(ctx, spacesSQL)
+	rows, err := conn.Query(ctx, tablespacesSQL)
 	if err != nil {
 		return nil, err
 	}
@@ -35,51 +34,50 @@ func Tablespaces(ctx context.Context, conn *pgx.Conn) ([]Tablespace, error) {
 	})
 }
 
-// PlaceCopies chooses where copies of tablespaces go.
+// PlaceCopies sets To for each tablespace.
 func (d Dir) PlaceCopies(all []Tablespace) {
-	name := fmt.Sprintf("%s%d", d.ownSpaces(), time.Now().UnixNano())
+	name := fmt.Sprintf("%s%d", d.copyPrefix(), time.Now().UnixNano())
 	for i := range all {
-		all[i].To = filepath.Join(chosen(all[i].From), name)
+		all[i].To = filepath.Join(baseLocation(all[i].From), name)
 	}
 }
 
-const copiedSpace = "xpd-"
+const tablespaceCopyPrefix = "xpd-"
 
-// ownSpaces begins the names of this node's folders.
-func (d Dir) ownSpaces() string { return copiedSpace + string(d.Node) + "-" }
+// copyPrefix returns the name prefix of this node's tablespace copies.
+func (d Dir) copyPrefix() string { return tablespaceCopyPrefix + string(d.Node) + "-" }
 
-// chosen returns the path of a tablespace that people chose.
-func chosen(location string) string {
-	if strings.HasPrefix(filepath.Base(location), copiedSpace) {
+// baseLocation returns the location that the user chose for a tablespace, without the subdirectory of a copy.
+func baseLocation(location string) string {
+	if strings.HasPrefix(filepath.Base(location), tablespaceCopyPrefix) {
 		return filepath.Dir(location)
 	}
 	return location
 }
 
-// Mapping tells pg_basebackup where a tablespace goes.
+// Mapping returns the --tablespace-mapping argument for pg_basebackup.
 func (t Tablespace) Mapping() string {
 	escape := func(path string) string { return strings.ReplaceAll(path, "=", `\=`) }
 	return "--tablespace-mapping=" + escape(t.From) + "=" + escape(t.To)
 }
 
-// MakeCopies makes the folders of a copy, and deletes those of copies that were
-// interrupted.
+// MakeCopies creates the directories for tablespace copies, and deletes the directories of interrupted copies.
 func (d Dir) MakeCopies(spaces []Tablespace) error {
-	used, err := d.usedSpaces()
+	used, err := d.usedTablespaces()
 	if err != nil {
 		return err
 	}
 	for _, t := range spaces {
-		above := filepath.Dir(t.To)
-		if err := d.prepare(above); err != nil {
+		parent := filepath.Dir(t.To)
+		if err := d.prepareLocation(parent); err != nil {
 			return err
 		}
-		before, err := d.Owner.ReadDir(above)
+		before, err := d.Owner.ReadDir(parent)
 		if err != nil {
-			return spaceError(above, err)
+			return wrapTablespaceError(parent, err)
 		}
 		for _, e := range before {
-			if path := filepath.Join(above, e.Name()); d.ownSpace(path) && !used[path] {
+			if path := filepath.Join(parent, e.Name()); d.isOwnCopy(path) && !used[path] {
 				if err := d.removeAll(path); err != nil {
 					return err
 				}
@@ -88,28 +86,28 @@ func (d Dir) MakeCopies(spaces []Tablespace) error {
 	}
 	for _, t := range spaces {
 		if err := d.Owner.Mkdir(t.To); err != nil {
-			return spaceError(filepath.Dir(t.To), err)
+			return wrapTablespaceError(filepath.Dir(t.To), err)
 		}
 	}
 	return nil
 }
 
-// prepare sees that the owner can make copies in the path of a tablespace. Root does not make it:
-// a superuser of PostgreSQL chose the path, and it may be anywhere. But an older xpd made it as
-// root, so one that holds nothing but this node's copies is handed over.
-func (d Dir) prepare(path string) error {
+// prepareLocation ensures that the owner can create copies in a tablespace's location. The location is not created as
+// root, because a PostgreSQL superuser chose the path and it can point anywhere. Older releases did create it as root,
+// so a location that contains only this node's copies is given to the owner.
+func (d Dir) prepareLocation(path string) error {
 	err := d.Owner.MkdirAll(path)
 	if err == nil && !d.Owner.MayWrite(path) {
 		entries, _ := d.Owner.ReadDir(path)
 		entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !isData(e) })
-		if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !d.ownSpace(e.Name()) }) {
+		if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return !d.isOwnCopy(e.Name()) }) {
 			err = d.Owner.Provide(path)
 		}
 	}
-	return spaceError(path, err)
+	return wrapTablespaceError(path, err)
 }
 
-func spaceError(path string, err error) error {
+func wrapTablespaceError(path string, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -119,13 +117,13 @@ func spaceError(path string, err error) error {
 	return fmt.Errorf("make a folder for a tablespace: %w", err)
 }
 
-// ownSpace reports whether a folder was made for a copy on this node.
-func (d Dir) ownSpace(path string) bool {
-	number, own := strings.CutPrefix(filepath.Base(path), d.ownSpaces())
+// isOwnCopy reports whether path is the directory of a tablespace copy of this node.
+func (d Dir) isOwnCopy(path string) bool {
+	number, own := strings.CutPrefix(filepath.Base(path), d.copyPrefix())
 	return own && strings.Trim(number, "0123456789") == ""
 }
 
-// DropCopies deletes the folders of a copy that failed.
+// DropCopies deletes the tablespace directories of a failed copy.
 func (d Dir) DropCopies(spaces []Tablespace) error {
 	var errs []error
 	for _, t := range spaces {
@@ -134,27 +132,26 @@ func (d Dir) DropCopies(spaces []Tablespace) error {
 	return errors.Join(errs...)
 }
 
-// usedSpaces returns the folders to which the data that is there has links, and what
-// was moved aside.
-func (d Dir) usedSpaces() (map[string]bool, error) {
+// usedTablespaces returns the directories to which the current and the replaced data directories link.
+func (d Dir) usedTablespaces() (map[string]bool, error) {
 	dirs, err := d.listOld()
 	if err != nil {
 		return nil, err
 	}
 	used := map[string]bool{}
 	for _, dir := range append(dirs, d.Path) {
-		for _, path := range d.spacesIn(dir) {
+		for _, path := range d.tablespacesIn(dir) {
 			used[path] = true
 		}
 	}
 	return used, nil
 }
 
-// spacesIn returns where the tablespaces of a data directory are.
-func (d Dir) spacesIn(dir string) []string {
+// tablespacesIn returns the tablespace paths of a data directory.
+func (d Dir) tablespacesIn(dir string) []string {
 	links, err := d.Owner.ReadDir(filepath.Join(dir, "pg_tblspc"))
 	if err != nil {
-		return nil // half a data directory
+		return nil // The data directory is incomplete.
 	}
 	var all []string
 	for _, l := range links {
@@ -165,20 +162,20 @@ func (d Dir) spacesIn(dir string) []string {
 	return all
 }
 
-// Remove deletes a data directory that is not in place, with its tablespaces.
+// Remove deletes a data directory other than the current one, and the tablespaces that only that directory uses.
 func (d Dir) Remove(dir string) error {
-	inPlace := d.spacesIn(d.Path)
-	for _, space := range d.spacesIn(dir) {
+	inPlace := d.tablespacesIn(d.Path)
+	for _, space := range d.tablespacesIn(dir) {
 		if slices.Contains(inPlace, space) {
 			continue
 		}
-		if d.ownSpace(space) {
+		if d.isOwnCopy(space) {
 			if err := d.removeAll(space); err != nil {
 				return err
 			}
 			continue
 		}
-		// People's folder stays, and what is not of this version of PostgreSQL.
+		// Keep the user's directory, and the files of other PostgreSQL versions in it.
 		parts, err := d.Owner.Glob(filepath.Join(space, "PG_15_*"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("find old tablespaces: %w", err)
@@ -192,7 +189,7 @@ func (d Dir) Remove(dir string) error {
 	return d.removeAll(dir)
 }
 
-// removeAll deletes a folder that a former attempt left behind.
+// removeAll deletes a directory that an earlier attempt left behind.
 func (d Dir) removeAll(path string) error {
 	if err := d.Owner.RemoveAll(path); err != nil {
 		return fmt.Errorf("remove leftovers: %w", err)

@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-func TestMakeCopies_inRootsFolders(t *testing.T) {
+func TestMakeCopies_inDirectoriesOwnedByRoot(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		t.Skip("only root has more rights than PostgreSQL's user")

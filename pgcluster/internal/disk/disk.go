@@ -1,4 +1,4 @@
-// Package disk tells about the filesystems that a node's PostgreSQL depends on.
+// Package disk inspects the file systems that a node's PostgreSQL uses.
 package disk
 
 import (
@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Free returns how many bytes are free on a folder's filesystem.
+// Free returns the number of available bytes on the file system that contains dir.
 func Free(dir string) (uint64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
@@ -17,15 +17,14 @@ func Free(dir string) (uint64, error) {
 	return fs.Bavail * uint64(fs.Bsize), nil //nolint:gosec // a block's size is positive
 }
 
-// Mounted reports whether a folder is where a disk, or another folder, is mounted: nothing
-// can be renamed into its place.
+// Mounted reports whether dir is a mount point, including a bind mount. A rename cannot replace a mount point.
 func Mounted(dir string) (bool, error) {
-	var here, above unix.Statx_t
-	for path, to := range map[string]*unix.Statx_t{dir: &here, filepath.Dir(dir): &above} {
+	var self, parent unix.Statx_t
+	for path, to := range map[string]*unix.Statx_t{dir: &self, filepath.Dir(dir): &parent} {
 		if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BASIC_STATS, to); err != nil {
 			return false, fmt.Errorf("look at %s: %w", path, err)
 		}
 	}
-	otherDisk := here.Dev_major != above.Dev_major || here.Dev_minor != above.Dev_minor
-	return otherDisk || here.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0, nil
+	otherDisk := self.Dev_major != parent.Dev_major || self.Dev_minor != parent.Dev_minor
+	return otherDisk || self.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0, nil
 }

@@ -1,4 +1,5 @@
-// Package installed finds the PostgreSQL of a host that fits a node's data, or says what to install.
+// Package installed finds the PostgreSQL installation that matches a node's data. If there is none, the error names the
+// package to install.
 package installed
 
 import (
@@ -17,25 +18,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// PostgreSQL is one that is installed.
+// PostgreSQL is an installed version of PostgreSQL.
 type PostgreSQL struct {
 	pgcluster.Version
 
-	Dir string // of its programs
+	Dir string // directory of the binaries
 }
 
-// Wish is which one is wanted. The zero value takes the newest that was tried.
+// Wish specifies which installation to find. The zero value selects the newest version that xpd was tested with.
 type Wish struct {
-	Dir     string // these programs, and no others
-	Major   int    // 0: any
-	Whose   string // has that version, for people: such as the folder of the data
-	Untried bool   // also a version that was never tried
+	Dir     string // if set, use only the binaries in this directory
+	Major   int    // required major version; 0 accepts any
+	Whose   string // what requires that version, such as the data directory; used in errors
+	Untried bool   // also accept versions that xpd was not tested with
 
-	User *syscall.Credential // who asks the programs; nil: this process
-	Root string              // of the host's files; empty: /
+	User *syscall.Credential // user that runs the binaries; nil for the user of this process
+	Root string              // root of the host's file system; empty for /
 }
 
-// ForData returns w for the data whose file PG_VERSION says that. Without text there are none.
+// ForData returns w restricted to the major version of the data directory dir. The argument version is the content of
+// PG_VERSION, and is empty if there is no data.
 func (w Wish) ForData(dir string, version []byte) (Wish, error) {
 	if len(version) == 0 {
 		return w, nil
@@ -48,10 +50,10 @@ func (w Wish) ForData(dir string, version []byte) (Wish, error) {
 	return w, nil
 }
 
-// Find returns what w asks for.
+// Find returns the installation that matches w.
 func (w Wish) Find() (PostgreSQL, error) {
 	if w.Dir != "" {
-		return w.check(w.Dir)
+		return w.checkDir(w.Dir)
 	}
 	majors := []int{w.Major}
 	if w.Major == 0 {
@@ -60,22 +62,22 @@ func (w Wish) Find() (PostgreSQL, error) {
 	for _, major := range majors {
 		for _, place := range []string{"/usr/lib/postgresql/%d/bin", "/usr/pgsql-%d/bin"} {
 			dir := w.Root + fmt.Sprintf(place, major)
-			if _, err := os.Stat(filepath.Join(dir, "postgres")); err == nil { // a client's package has the folder too
-				return w.check(dir)
+			if _, err := os.Stat(filepath.Join(dir, "postgres")); err == nil { // The client package creates the directory too.
+				return w.checkDir(dir)
 			}
 		}
 	}
-	return PostgreSQL{}, w.lacks()
+	return PostgreSQL{}, w.notInstalledError()
 }
 
-// candidates returns the versions that will do for a new cluster, the best first. Untried ones come
-// last, so that the refusal names them.
+// candidates returns the major versions for a new cluster in order of preference. Untested versions come last, so that
+// the error can name such a version if no other is installed.
 func (w Wish) candidates() []int {
 	const future = 10
 	var tried, others []int
 	known := pgcluster.Versions()
 	for major := known[len(known)-1].Major + future; major >= known[0].Major; major-- {
-		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.Untried { // none of these is too old
+		if v, _ := pgcluster.ParseVersion(strconv.Itoa(major)); v.Untried && !w.Untried { // ParseVersion fails only for older versions.
 			others = append(others, major)
 		} else {
 			tried = append(tried, major)
@@ -84,7 +86,7 @@ func (w Wish) candidates() []int {
 	return append(tried, others...)
 }
 
-func (w Wish) check(dir string) (PostgreSQL, error) {
+func (w Wish) checkDir(dir string) (PostgreSQL, error) {
 	text, err := Ask(dir, w.User)
 	if err != nil {
 		return PostgreSQL{}, fmt.Errorf("no PostgreSQL in %q: %w", dir, err)
@@ -103,15 +105,15 @@ func (w Wish) check(dir string) (PostgreSQL, error) {
 	return PostgreSQL{v, dir}, nil
 }
 
-const patience = 30 * time.Second
+const versionTimeout = 30 * time.Second
 
-// Ask returns the version of the programs in a folder as they tell it, with the minor one.
+// Ask runs "postgres --version" in dir and returns the full version, including the minor version.
 func Ask(dir string, user *syscall.Credential) (string, error) {
 	program, err := filepath.Abs(filepath.Join(dir, "postgres"))
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.Command(program, "--version") //nolint:noctx // it answers at once, or is ended below
+	cmd := exec.Command(program, "--version") //nolint:noctx // the timer below kills a process that hangs
 	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Credential: user}
 	cmd.Env = []string{"LC_ALL=C", "LD_LIBRARY_PATH=" + os.Getenv("LD_LIBRARY_PATH")}
 	var out strings.Builder
@@ -119,16 +121,16 @@ func Ask(dir string, user *syscall.Credential) (string, error) {
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
-	hung := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() }) // Wait tells of it
+	hung := time.AfterFunc(versionTimeout, func() { _ = cmd.Process.Kill() }) // Wait reports the kill.
 	defer hung.Stop()
 	err = cmd.Wait()
 	_, version, _ := strings.Cut(strings.TrimSpace(out.String()), "(PostgreSQL) ")
 	return version, err
 }
 
-// lacks says which package to install, and where it comes from.
-func (w Wish) lacks() error {
-	debian, known := w.debian(), pgcluster.Versions()
+// notInstalledError returns an error that says which package to install and from where.
+func (w Wish) notInstalledError() error {
+	debian, known := w.debianRelease(), pgcluster.Versions()
 	own := slices.IndexFunc(known, func(v pgcluster.Version) bool { return v.Debian == debian && debian != "" })
 	if w.Major == 0 {
 		name := "postgresql"
@@ -138,23 +140,23 @@ func (w Wish) lacks() error {
 		return fmt.Errorf("no PostgreSQL is installed, of which xpd runs %s: apt-get install %s, or name its programs by --pg-bin", pgcluster.TriedVersions(), name)
 	}
 	text := fmt.Sprintf("%s is of PostgreSQL %d, which this host lacks: apt-get install postgresql-%d", w.Whose, w.Major, w.Major)
-	switch wanted, _ := pgcluster.ParseVersion(strconv.Itoa(w.Major)); { // one that is too old has no Debian either
+	switch wanted, _ := pgcluster.ParseVersion(strconv.Itoa(w.Major)); { // A version that is too old to parse has no Debian release either.
 	case own < 0:
 		text += ", or name its programs by --pg-bin"
 	case wanted.Debian == debian:
 	case wanted.Debian != "" && w.Major < known[own].Major:
-		text += fmt.Sprintf(", from the packages of Debian %s, as Debian %s has none (docs/install.md, Versions of PostgreSQL)", wanted.Debian, debian)
+		text += fmt.Sprintf(", from the packages of Debian %s, as Debian %s has none (docs/operations/install.md, Versions of PostgreSQL)", wanted.Debian, debian)
 	default:
 		text += fmt.Sprintf(", from the PostgreSQL project's own packages, as Debian %s has none", debian)
 	}
 	return errors.New(text)
 }
 
-// debian returns the number of the host's release, "" if it is none.
-func (w Wish) debian() string {
-	text, _ := userfs.Owner{Credential: w.User}.ReadFile(w.Root + "/etc/debian_version") // without it the host is no Debian
+// debianRelease returns the host's Debian release number, or "" on other systems.
+func (w Wish) debianRelease() string {
+	text, _ := userfs.Owner{Credential: w.User}.ReadFile(w.Root + "/etc/debian_version") // A host without this file is not Debian.
 	release, _, _ := strings.Cut(strings.TrimSpace(string(text)), ".")
-	if release == "forky/sid" { // which has no number until it is released
+	if release == "forky/sid" { // This release has no number in the file until it is published.
 		return "14"
 	}
 	return release

@@ -28,7 +28,8 @@ func start(t *testing.T) server {
 	t.Helper()
 	s := server{t, pgtest.FreePorts(t, 1)[0]}
 	pg, err := pgtemp.NewServer(pgtest.Dir(t), "data", s.source("postgres"), "listen_addresses = '127.0.0.1'", fmt.Sprint("port = ", s.port),
-		"unix_socket_directories = ''", "wal_level = logical", "wal_retrieve_retry_interval = 100ms", "max_prepared_transactions = 1")
+		"unix_socket_directories = ''", "wal_level = logical", "wal_retrieve_retry_interval = 100ms", "max_prepared_transactions = 1",
+		"max_logical_replication_workers = 6")
 	if err == nil {
 		err = pg.Start(t.Context())
 	}
@@ -42,12 +43,11 @@ func start(t *testing.T) server {
 
 const shop = `SET ROLE clerk;
 CREATE TABLE item (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text NOT NULL, loud text GENERATED ALWAYS AS (upper(name)) STORED);
-ALTER TABLE item REPLICA IDENTITY FULL;
 CREATE TABLE "it's ""odd""" (id serial PRIMARY KEY, item int REFERENCES item);
 CREATE TABLE keyless (n int, more json);
 CREATE UNLOGGED TABLE scratch (n int PRIMARY KEY);
 CREATE TABLE sale (day int, n int, PRIMARY KEY (day, n)) PARTITION BY RANGE (day);
-CREATE TABLE sale_1 PARTITION OF sale FOR VALUES FROM (0) TO (10);
+CREATE TABLE sale_1 PARTITION OF sale FOR VALUES FROM (0) TO (10); ALTER TABLE sale_1 REPLICA IDENTITY FULL;
 CREATE TABLE grows (n int PRIMARY KEY, old text, small smallint);
 CREATE TABLE rewritten (n int PRIMARY KEY, m int);
 CREATE TABLE loses_key (n int PRIMARY KEY);
@@ -73,6 +73,10 @@ func (s server) source(database string) string {
 
 func (s server) connect(ctx context.Context, database string) (*pgx.Conn, error) {
 	return pgx.Connect(ctx, s.source(database))
+}
+
+func (s server) connectAsAgent(ctx context.Context, database string) (*pgx.Conn, error) {
+	return pgx.Connect(ctx, s.source(database)+" application_name=agent")
 }
 
 // must runs statements, each in a transaction of its own, and returns the first column of all their rows.
@@ -135,7 +139,7 @@ func subscribe(s logical.Stream, after pgcluster.LSN) func(context.Context) erro
 	return func(ctx context.Context) error { return s.Subscribe(ctx, after) }
 }
 
-func TestStream_carriesAll(t *testing.T) {
+func TestStream_replicatesAllChanges(t *testing.T) {
 	t.Parallel()
 	from, to, s := streaming(t)
 	const early = `INSERT INTO item (name) VALUES ('in the copy')`
@@ -188,12 +192,12 @@ func TestStream_carriesAll(t *testing.T) {
 	}
 }
 
-func TestStream_noticesWhatItCannotCarry(t *testing.T) {
+func TestStream_reportsGaps(t *testing.T) {
 	t.Parallel()
 	from, to, s := streaming(t)
 	must(t, subscribe(s, 0))
-	const addValue = `ALTER TYPE mood ADD VALUE 'bad'`
-	from.must("shop", addValue, `SELECT lo_from_bytea(4711, 'x')`, `CREATE DATABASE other`, `BEGIN; INSERT INTO scratch VALUES (1); PREPARE TRANSACTION 'p'`)
+	const renameValue = `ALTER TYPE mood RENAME VALUE 'good' TO 'fine'`
+	from.must("shop", renameValue, `SELECT lo_from_bytea(4711, 'x')`, `CREATE DATABASE other`, `BEGIN; INSERT INTO scratch VALUES (1); PREPARE TRANSACTION 'p'`)
 	want := []string{
 		"database other is new",
 		"in database shop, large objects have changed",
@@ -212,7 +216,7 @@ func TestStream_noticesWhatItCannotCarry(t *testing.T) {
 	}
 	refused(want...)
 
-	to.must("shop", addValue)
+	to.must("shop", renameValue)
 	from.must("shop", `SELECT lo_unlink(4711)`, `DROP DATABASE other`, `ROLLBACK PREPARED 'p'`, `ALTER TABLE grows RENAME old TO new`)
 	const order = "in database shop, the order of the columns of public.grows has changed"
 	if st, err := s.Check(t.Context()); err != nil || !slices.Equal(st.Gaps, []string{order}) {
@@ -246,9 +250,9 @@ func TestStream_noticesWhatItCannotCarry(t *testing.T) {
 	}
 }
 
-func pgDump(t *testing.T, source string) string {
+func pgDump(t *testing.T, source string, options ...string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pg_dump"), source).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), filepath.Join(pgtest.BinDir(t), "pg_dump"), append(options, source)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("pg_dump: %v: %s", err, out)
 	}

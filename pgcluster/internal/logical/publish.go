@@ -3,6 +3,8 @@ package logical
 import (
 	"context"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,18 +13,29 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// tablesSQL is the tables that have rows of people's, as c.
+// tablesSQL is a FROM and WHERE fragment that selects the user tables under the alias c.
 const tablesSQL = `pg_class c WHERE c.relkind = 'r' AND c.relpersistence <> 't' AND c.oid >= 16384
 	AND c.relnamespace::regnamespace::text !~ '^(` + SlotPrefix + `|information_schema$)'`
 
-// streamsSQL is true of a table c whose changes PostgreSQL can look up by a key.
-const streamsSQL = `(c.relpersistence = 'p' AND (pg_get_replica_identity_index(c.oid) IS NOT NULL
-	OR c.relreplident = 'f' AND EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate)))`
+// streamableSQL is true of a table c whose changes PostgreSQL can look up by a key. Generated columns are
+// not published, so a key cannot contain one. From version 18, a published table also rejects UPDATE
+// and DELETE if it has a generated column and REPLICA IDENTITY FULL.
+const streamableSQL = `(c.relpersistence = 'p' AND EXISTS (
+	SELECT FROM pg_index WHERE indrelid = c.oid
+		AND (indexrelid = pg_get_replica_identity_index(c.oid) OR c.relreplident = 'f' AND indisprimary AND indimmediate)
+		AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped
+			AND (attnum = ANY (indkey) OR c.relreplident = 'f' AND ` + majorSQL + ` >= 18))))`
 
-// UnstreamedSQL lists the tables of a database that would be copied while writes wait, with their bytes.
-const UnstreamedSQL = `SELECT c.oid::regclass::text, pg_total_relation_size(c.oid) FROM ` + tablesSQL + ` AND NOT ` + streamsSQL + ` ORDER BY 2 DESC, 1`
+const majorSQL = `current_setting('server_version_num')::int / 10000`
 
-// commonSQL is what both ends have.
+// UnstreamedSQL returns a query for the names and sizes of the tables that a server of that major
+// version could not stream. [Stream.Settle] copies these tables while writes are paused.
+func UnstreamedSQL(major int) string {
+	return `SELECT c.oid::regclass::text, pg_total_relation_size(c.oid) FROM ` + tablesSQL +
+		` AND NOT ` + strings.ReplaceAll(streamableSQL, majorSQL, strconv.Itoa(major)) + ` ORDER BY 2 DESC, 1`
+}
+
+// commonSQL creates the bookkeeping objects that both servers need.
 const commonSQL = `
 CREATE SCHEMA @@;
 CREATE TABLE @@.mark (one boolean PRIMARY KEY DEFAULT true, n bigint NOT NULL);
@@ -30,9 +43,10 @@ INSERT INTO @@.mark VALUES (true, 0);
 CREATE TABLE @@.muted (head text NOT NULL, mode text NOT NULL, tail text NOT NULL);
 CREATE TABLE @@.baseline (name text NOT NULL, hash bytea NOT NULL);`
 
-// publishSQL runs in one transaction. ALTER PUBLICATION's locks keep DDL on the tables out until the triggers watch.
+// publishSQL runs in one transaction. The locks of ALTER PUBLICATION block DDL on the tables until the event triggers
+// exist.
 const publishSQL = commonSQL + `
-CREATE TABLE @@.origin AS SELECT pg_snapshot_xmin(pg_current_snapshot()) AS since, false AS has_slot, ` + largeObjectsSQL + ` AS large_objects;
+CREATE TABLE @@.origin AS SELECT pg_snapshot_xmin(pg_current_snapshot()) AS since, false AS has_slot, ` + largeObjectsAtStartSQL + ` AS large_objects;
 CREATE TABLE @@.streamed (rel oid PRIMARY KEY, shape text);
 CREATE TABLE @@.refreshed (rel oid NOT NULL, at timestamptz NOT NULL DEFAULT clock_timestamp());
 CREATE PUBLICATION @@ FOR TABLE @@.mark;
@@ -76,7 +90,7 @@ DO $$
 DECLARE
 	rel regclass;
 BEGIN
-	FOR rel IN SELECT c.oid FROM ` + tablesSQL + ` AND ` + streamsSQL + ` LOOP
+	FOR rel IN SELECT c.oid FROM ` + tablesSQL + ` AND ` + streamableSQL + ` LOOP
 		EXECUTE format('ALTER PUBLICATION @@ ADD TABLE ONLY %s', rel);
 		INSERT INTO @@.streamed VALUES (rel, @@.shape(rel));
 	END LOOP;
@@ -87,47 +101,83 @@ CREATE EVENT TRIGGER @@_rewrite ON table_rewrite EXECUTE FUNCTION @@.watch();
 ALTER EVENT TRIGGER @@_ddl ENABLE ALWAYS;
 ALTER EVENT TRIGGER @@_rewrite ENABLE ALWAYS`
 
+// objectsSQL lists the stream's objects in a database, except the publication.
+const objectsSQL = `(
+	SELECT tableoid, oid FROM pg_namespace WHERE nspname = '@@'
+	UNION ALL SELECT tableoid, oid FROM pg_class WHERE relnamespace = to_regnamespace('@@') AND relkind = 'r'
+	UNION ALL SELECT tableoid, oid FROM pg_proc WHERE pronamespace = to_regnamespace('@@')
+	UNION ALL SELECT tableoid, oid FROM pg_event_trigger WHERE starts_with(evtname, '@@_')
+) objects (catalog, id), pg_identify_object(catalog, id, 0)`
+
+// pg_dump neither locks nor dumps the members of a built-in extension, so the stream's objects join
+// plpgsql. An extension cannot contain a publication. The schema must be a member too: otherwise
+// DROP SCHEMA … CASCADE would drop the extension, and every PL/pgSQL function with it.
 const (
-	publishedSQL = `SELECT to_regclass('@@.origin') IS NOT NULL`
-	forgetSQL    = `DROP EVENT TRIGGER IF EXISTS @@_ddl; DROP EVENT TRIGGER IF EXISTS @@_rewrite; DROP PUBLICATION IF EXISTS @@; DROP SCHEMA IF EXISTS @@ CASCADE`
+	hideSQL   = `SELECT format('ALTER EXTENSION plpgsql ADD %s %s', type, identity) FROM ` + objectsSQL
+	unhideSQL = `SELECT format('ALTER EXTENSION plpgsql DROP %s %s', type, identity) FROM ` + objectsSQL + `
+WHERE EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (catalog, id, 'e'))`
 )
 
-// Publish has From keep its changes from now on. The data that To begins with must have all up to
-// the position that it returns. It waits for transactions that write.
+const (
+	publishedSQL   = `SELECT to_regclass('@@.origin') IS NOT NULL`
+	hasObjectsSQL  = `SELECT to_regnamespace('@@') IS NOT NULL OR EXISTS (SELECT FROM pg_publication WHERE pubname = '@@')`
+	dropObjectsSQL = `DROP EVENT TRIGGER IF EXISTS @@_ddl; DROP EVENT TRIGGER IF EXISTS @@_rewrite; DROP PUBLICATION IF EXISTS @@; DROP SCHEMA IF EXISTS @@ CASCADE`
+)
+
+// dropObjects removes the stream's objects from a database. It writes nothing if there are none.
+func (s Stream) dropObjects(ctx context.Context, conn *pgx.Conn) error {
+	if found, err := queryValue[bool](ctx, conn, s.sql(hasObjectsSQL)); err != nil || !found {
+		return err
+	}
+	statements, err := queryStrings(ctx, conn, s.sql(unhideSQL))
+	if err == nil { // One query string is one transaction.
+		_, err = conn.Exec(ctx, strings.Join(append(statements, s.sql(dropObjectsSQL)), ";"))
+	}
+	return err
+}
+
+// Publish makes From retain its changes from now on. To's initial data must contain everything up to the returned LSN.
+// Publish waits for running write transactions.
 func (s Stream) Publish(ctx context.Context) (pgcluster.LSN, error) {
-	var least pgcluster.LSN
-	err := s.From.each(ctx, func(_ string, conn *pgx.Conn) error {
+	var minLSN pgcluster.LSN
+	err := s.From.forEachDatabase(ctx, database.isReplicated, func(conn *pgx.Conn) error {
 		if err := s.publish(ctx, conn); err != nil {
 			return err
 		}
-		slot, err := s.slot(ctx, conn)
-		least = max(least, slot.confirmed)
+		slot, err := s.readSlot(ctx, conn)
+		minLSN = max(minLSN, slot.confirmed)
 		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("publish changes: %w", err)
 	}
-	return least, nil
+	return minLSN, nil
 }
 
 func (s Stream) publish(ctx context.Context, conn *pgx.Conn) error {
-	published, err := ask[bool](ctx, conn, s.sql(publishedSQL))
+	published, err := queryValue[bool](ctx, conn, s.sql(publishedSQL))
 	if err == nil && !published {
 		err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
-			if _, err := tx.Exec(ctx, s.sql(forgetSQL+";"+publishSQL)); err != nil {
+			if err := s.dropObjects(ctx, conn); err != nil {
 				return err
 			}
-			return s.keepBaseline(ctx, tx)
+			if _, err := tx.Exec(ctx, s.sql(publishSQL)); err != nil {
+				return err
+			}
+			if err := execGenerated(ctx, conn, s.sql(hideSQL)); err != nil {
+				return err
+			}
+			return s.saveBaseline(ctx, tx)
 		})
 	}
 	if err != nil {
 		return err
 	}
-	// A slot that was there and is gone is not made again: nobody would notice what is missing.
-	if made, err := ask[bool](ctx, conn, s.sql(`SELECT has_slot FROM @@.origin`)); err != nil || made {
+	// A lost slot is not created again, because the missed changes would go unnoticed.
+	if made, err := queryValue[bool](ctx, conn, s.sql(`SELECT has_slot FROM @@.origin`)); err != nil || made {
 		return err
 	}
-	if err := s.dropSlot(ctx, conn); err != nil {
+	if err := s.dropSlots(ctx, conn, `slot_name = `+slotSQL); err != nil {
 		return err
 	}
 	options := ""
@@ -144,16 +194,17 @@ func (s Stream) publish(ctx context.Context, conn *pgx.Conn) error {
 type slot struct {
 	name      string
 	confirmed pgcluster.LSN
-	behind    int64 // bytes of WAL
+	lag       int64 // replication lag, in bytes of WAL
 }
 
-// slot returns that of a database of From, or ErrBroken.
-func (s Stream) slot(ctx context.Context, conn *pgx.Conn) (slot, error) {
+// readSlot returns the replication slot of conn's database on From, or ErrBroken if the slot is missing or has lost its
+// WAL.
+func (s Stream) readSlot(ctx context.Context, conn *pgx.Conn) (slot, error) {
 	var found slot
 	var confirmed string
 	err := conn.QueryRow(ctx, s.sql(`
 SELECT `+slotSQL+`, coalesce(max(confirmed_flush_lsn)::text, ''), coalesce(max(pg_current_wal_lsn() - confirmed_flush_lsn), 0)::bigint
-FROM pg_replication_slots WHERE slot_name = `+slotSQL+` AND wal_status <> 'lost' AND NOT temporary`)).Scan(&found.name, &confirmed, &found.behind)
+FROM pg_replication_slots WHERE slot_name = `+slotSQL+` AND wal_status <> 'lost' AND NOT temporary`)).Scan(&found.name, &confirmed, &found.lag)
 	if err != nil {
 		return found, err
 	}
@@ -164,27 +215,27 @@ FROM pg_replication_slots WHERE slot_name = `+slotSQL+` AND wal_status <> 'lost'
 	return found, err
 }
 
-// dropSlot ends who reads the slot, again if they are quick to come back.
-func (s Stream) dropSlot(ctx context.Context, conn *pgx.Conn) error {
+// dropSlots drops the slots that meet an SQL condition. It terminates their consumers, repeatedly if they reconnect.
+func (s Stream) dropSlots(ctx context.Context, conn *pgx.Conn, condition string) error {
 	return poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
 		tag, err := conn.Exec(ctx, s.sql(`
 SELECT CASE WHEN active THEN pg_terminate_backend(active_pid)::text ELSE pg_drop_replication_slot(slot_name)::text END
-FROM pg_replication_slots WHERE slot_name = `+slotSQL))
-		if inUse(err) {
+FROM pg_replication_slots WHERE `+condition))
+		if isObjectInUse(err) {
 			return false, nil
 		}
 		return tag.RowsAffected() == 0, err
 	})
 }
 
-// Unpublish removes all of the stream from From.
+// Unpublish removes all of the stream from From, including the copies of its objects in databases
+// that were created from a template. A database that allows no connections loses only its slot.
 func (s Stream) Unpublish(ctx context.Context) error {
-	err := s.From.each(ctx, func(_ string, conn *pgx.Conn) error {
-		if err := s.dropSlot(ctx, conn); err != nil {
+	err := s.From.forEachDatabase(ctx, database.allowsConnections, func(conn *pgx.Conn) error {
+		if err := s.dropSlots(ctx, conn, `starts_with(slot_name, '@@_')`); err != nil {
 			return err
 		}
-		_, err := conn.Exec(ctx, s.sql(forgetSQL))
-		return err
+		return s.dropObjects(ctx, conn)
 	})
 	if err != nil {
 		return fmt.Errorf("end the publication of changes: %w", err)
@@ -192,25 +243,24 @@ func (s Stream) Unpublish(ctx context.Context) error {
 	return nil
 }
 
-// Written counts the rows that were stored or changed on From since Publish, and are still
-// there. It reads all tables.
+// Written counts the existing rows on From that were inserted or updated since Publish. It scans all tables.
 func (s Stream) Written(ctx context.Context) (int64, error) {
 	var all int64
-	err := s.From.each(ctx, func(_ string, conn *pgx.Conn) error {
-		published, err := ask[bool](ctx, conn, s.sql(publishedSQL))
+	err := s.From.forEachDatabase(ctx, database.isReplicated, func(conn *pgx.Conn) error {
+		published, err := queryValue[bool](ctx, conn, s.sql(publishedSQL))
 		if err != nil {
 			return err
 		}
-		later := "" // all of a database that was made since
+		filter := "" // In a database that was created after Publish, all rows count.
 		if published {
-			later = s.sql(` WHERE age(xmin) BETWEEN 0 AND (SELECT age(since::xid) FROM @@.origin)`)
+			filter = s.sql(` WHERE age(xmin) BETWEEN 0 AND (SELECT age(since::xid) FROM @@.origin)`)
 		}
-		tables, err := texts(ctx, conn, `SELECT c.oid::regclass::text FROM `+tablesSQL)
+		tables, err := queryStrings(ctx, conn, `SELECT c.oid::regclass::text FROM `+tablesSQL)
 		if err != nil {
 			return err
 		}
 		for _, table := range append(tables, "pg_largeobject") {
-			n, err := ask[int64](ctx, conn, `SELECT count(*) FROM ONLY `+table+later)
+			n, err := queryValue[int64](ctx, conn, `SELECT count(*) FROM ONLY `+table+filter)
 			if err != nil {
 				return err
 			}

@@ -15,17 +15,17 @@ import (
 //go:embed schema.sql
 var schemaSQL string
 
-// object is a part of a database's schema. See schema.sql.
+// object is a schema object, such as a table or an index. See schema.sql.
 type object struct {
 	Stage      int
 	Name       string
-	Table      string // that it goes with, if any
+	Table      string // the table that owns the object, if any
 	Definition string
-	Makes      bool   // Definition is a statement that makes it
-	Drop       string // empty if it cannot be
+	Makes      bool   // Definition is a statement that creates the object
+	Drop       string // the statement that drops the object; empty if there is none
 }
 
-// Stages of objects that are treated in a way of their own.
+// A stage is an object's position in the creation order. These stages need special handling.
 const (
 	rolesStage     = 0
 	functionsStage = 15
@@ -36,8 +36,9 @@ const (
 	rowsStage      = 50
 )
 
-// replaces reports whether the definition also changes one that is there, on which others may depend.
-func (o object) replaces() bool {
+// replacesInPlace reports whether Definition also updates an existing object. Such an object is not dropped first,
+// because other objects may depend on it.
+func (o object) replacesInPlace() bool {
 	return o.Stage == functionsStage || o.Stage == sequencesStage || o.Stage == columnsStage || o.Drop == ""
 }
 
@@ -46,7 +47,7 @@ func (o object) hash() []byte {
 	return sum[:]
 }
 
-func objects(ctx context.Context, q querier) ([]object, error) {
+func listObjects(ctx context.Context, q querier) ([]object, error) {
 	rows, err := q.Query(ctx, schemaSQL)
 	if err != nil {
 		return nil, fmt.Errorf("read the schema: %w", err)
@@ -54,10 +55,10 @@ func objects(ctx context.Context, q querier) ([]object, error) {
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[object])
 }
 
-// keepBaseline notes the schema as it is. Two versions do not write the same for all that is the same, so
-// each is held against its own past first.
-func (s Stream) keepBaseline(ctx context.Context, tx pgx.Tx) error {
-	all, err := objects(ctx, tx)
+// saveBaseline stores a hash of each schema object. Two major versions may print the same object differently, so each
+// server's schema is first compared with its own baseline.
+func (s Stream) saveBaseline(ctx context.Context, tx pgx.Tx) error {
+	all, err := listObjects(ctx, tx)
 	if err != nil {
 		return err
 	}
@@ -66,16 +67,16 @@ func (s Stream) keepBaseline(ctx context.Context, tx pgx.Tx) error {
 	return err
 }
 
-// schema is that of one end.
+// schema is the current schema and the baseline of one database on one server.
 type schema struct {
-	all      []object // in the order in which they can be made
-	now      map[string]object
+	all      []object // in creation order
+	current  map[string]object
 	baseline map[string][]byte
 }
 
-func (s Stream) schema(ctx context.Context, conn *pgx.Conn) (schema, error) {
-	sc := schema{now: map[string]object{}, baseline: map[string][]byte{}}
-	rows, err := conn.Query(ctx, s.sql(`SELECT name, hash FROM @@.baseline`)) //nolint:rowserrcheck // ForEachRow does
+func (s Stream) readSchema(ctx context.Context, conn *pgx.Conn) (schema, error) {
+	sc := schema{current: map[string]object{}, baseline: map[string][]byte{}}
+	rows, err := conn.Query(ctx, s.sql(`SELECT name, hash FROM @@.baseline`)) //nolint:rowserrcheck // ForEachRow checks rows.Err
 	if err != nil {
 		return sc, err
 	}
@@ -84,70 +85,71 @@ func (s Stream) schema(ctx context.Context, conn *pgx.Conn) (schema, error) {
 	if _, err := pgx.ForEachRow(rows, []any{&name, &hash}, func() error { sc.baseline[name] = hash; return nil }); err != nil {
 		return sc, err
 	}
-	sc.all, err = objects(ctx, conn)
+	sc.all, err = listObjects(ctx, conn)
 	for _, o := range sc.all {
-		sc.now[o.Name] = o
+		sc.current[o.Name] = o
 	}
 	return sc, err
 }
 
-// kept reports whether an object is, or is missing, as it was when the stream began.
-func (sc schema) kept(name string) bool {
-	o, is := sc.now[name]
+// isUnchanged reports whether an object matches the baseline. An object that is absent from both is unchanged.
+func (sc schema) isUnchanged(name string) bool {
+	o, is := sc.current[name]
 	hash, was := sc.baseline[name]
 	return is == was && (!is || bytes.Equal(hash, o.hash()))
 }
 
-// step is a statement for an object.
+// step is a statement that creates, alters or drops an object.
 type step struct {
 	object
 
 	sql string
 }
 
-// changes make To's schema like From's.
+// changes are the statements that make To's schema match From's.
 type changes struct {
-	roles         []step   // are those of all databases
-	before, after []step   // tables are filled
-	added         []string // tables that To lacks
+	roles         []step   // shared by all databases
+	before, after []step   // run before and after the tables are copied
+	added         []string // tables that are missing on To
 	gaps          []string
 }
 
-// compare holds To's schema as it is now against From's.
-func (p pair) compare(ctx context.Context, from schema) (changes, error) {
-	to, err := p.schema(ctx, p.to)
+// diffSchema compares To's current schema with from, the schema of From.
+func (p pair) diffSchema(ctx context.Context, from schema) (changes, error) {
+	to, err := p.readSchema(ctx, p.to)
 	if err != nil {
 		return changes{}, err
 	}
-	d := difference{database: p.database, from: from, to: to}
+	d := schemaDiff{database: p.database, from: from, to: to}
 	for _, o := range slices.Backward(to.all) {
 		if d.differs(o) {
-			d.remove(o)
+			d.planDrop(o)
 		}
 	}
 	for _, o := range from.all {
 		if d.differs(o) {
-			d.add(o)
+			d.planCreate(o)
 		}
 	}
 	return d.changes, nil
 }
 
-type difference struct {
+type schemaDiff struct {
 	changes
 
 	database string
 	from, to schema
 }
 
-// differs is false for what neither end has changed.
-func (d *difference) differs(o object) bool {
-	want, wanted := d.from.now[o.Name]
-	have, there := d.to.now[o.Name]
-	return (wanted != there || want.Definition != have.Definition) && (!d.from.kept(o.Name) || !d.to.kept(o.Name))
+// differs reports whether an object differs between the servers. It returns false if neither server has changed the
+// object since the baseline.
+func (d *schemaDiff) differs(o object) bool {
+	want, wanted := d.from.current[o.Name]
+	have, there := d.to.current[o.Name]
+	return (wanted != there || want.Definition != have.Definition) && (!d.from.isUnchanged(o.Name) || !d.to.isUnchanged(o.Name))
 }
 
-func (d *difference) gap(o object, what string) {
+func (d *schemaDiff) addGap(o object, what string) {
 	where := "in database " + d.database + ", "
 	if o.Stage == rolesStage {
 		where = ""
@@ -155,15 +157,16 @@ func (d *difference) gap(o object, what string) {
 	d.gaps = append(d.gaps, where+o.Name+" "+what)
 }
 
-// remove takes from To what From has no more, or has otherwise. A column may go: its table is copied.
-func (d *difference) remove(o object) {
-	_, wanted := d.from.now[o.Name]
-	_, tableStays := d.from.now["table "+o.Table]
+// planDrop plans to drop from To an object that From has dropped or redefined. Dropping a column is safe, because its
+// table is copied in full.
+func (d *schemaDiff) planDrop(o object) {
+	_, wanted := d.from.current[o.Name]
+	_, tableStays := d.from.current["table "+o.Table]
 	switch {
-	case wanted && (o.replaces() || o.Stage == tablesStage):
-	case o.Table != "" && !tableStays && o.Stage != tablesStage && (o.Stage < rowsStage || o.Drop == ""): // it goes with its table
+	case wanted && (o.replacesInPlace() || o.Stage == tablesStage):
+	case o.Table != "" && !tableStays && o.Stage != tablesStage && (o.Stage < rowsStage || o.Drop == ""): // The object is dropped with its table.
 	case o.Drop == "":
-		d.gap(o, "was dropped")
+		d.addGap(o, "was dropped")
 	case o.Stage == rolesStage:
 		d.roles = append(d.roles, step{o, o.Drop})
 	default:
@@ -171,8 +174,8 @@ func (d *difference) remove(o object) {
 	}
 }
 
-// follows reports whether columns come to the wanted order by dropping some, and adding others at the end.
-func follows(want, have object) bool {
+// canReachColumnOrder reports whether dropping columns and appending others can turn the column order have into want.
+func canReachColumnOrder(want, have object) bool {
 	columns := func(o object) []string {
 		_, list, _ := strings.Cut(strings.TrimSuffix(o.Definition, "'"), "'")
 		return strings.Split(list, ",")
@@ -182,17 +185,17 @@ func follows(want, have object) bool {
 	return len(staying) <= len(wanted) && slices.Equal(staying, wanted[:len(staying)])
 }
 
-// add gives To what it lacks.
-func (d *difference) add(o object) {
-	have, there := d.to.now[o.Name]
+// planCreate plans to create or update an object on To.
+func (d *schemaDiff) planCreate(o object) {
+	have, there := d.to.current[o.Name]
 	if !there && o.Stage == tablesStage {
 		d.added = append(d.added, o.Table)
 	}
 	switch {
-	case there && (!o.Makes || o.Stage == tablesStage || o.Stage == orderStage && !follows(o, have)):
-		d.gap(o, "has changed")
+	case there && (!o.Makes || o.Stage == tablesStage || o.Stage == orderStage && !canReachColumnOrder(o, have)):
+		d.addGap(o, "has changed")
 	case !o.Makes:
-		d.gap(o, "is new")
+		d.addGap(o, "is new")
 	case o.Stage == rolesStage:
 		d.roles = append(d.roles, step{o, o.Definition})
 	case o.Stage < rowsStage:

@@ -1,11 +1,9 @@
 package logical
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgerrcode"
@@ -17,10 +15,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// subscriptionSQL is that of the current database, on To.
+// subscriptionSQL is a FROM and WHERE fragment that selects the current database's subscription on To.
 const subscriptionSQL = `pg_subscription WHERE subname = '@@' AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
-// pair is one database on both servers.
+// pair holds connections to the same database on both servers.
 type pair struct {
 	Stream
 
@@ -28,34 +26,21 @@ type pair struct {
 	from, to *pgx.Conn
 }
 
-// pairsAtOnce bounds the sessions that a step takes of each server.
-const pairsAtOnce = 4
+// maxConcurrentPairs limits the sessions that a step opens on each server.
+const maxConcurrentPairs = 4
 
-// eachPair runs do for the databases that both servers have, and returns what is to be said of the others.
-func (s Stream) eachPair(ctx context.Context, do func(context.Context, pair) error) (gaps []string, err error) {
-	there, err := s.From.databases(ctx)
+// forEachPair runs do for each database that both servers have, and returns a gap for each other database.
+func (s Stream) forEachPair(ctx context.Context, do func(context.Context, pair) error) (gaps []string, err error) {
+	names, gaps, err := s.matchDatabases(ctx)
 	if err != nil {
 		return nil, err
-	}
-	here, err := s.To.databases(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range here {
-		if !slices.Contains(there, name) {
-			gaps = append(gaps, "database "+name+" was dropped")
-		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(pairsAtOnce)
-	for _, name := range there {
-		if !slices.Contains(here, name) {
-			gaps = append(gaps, "database "+name+" is new")
-			continue
-		}
+	g.SetLimit(maxConcurrentPairs)
+	for _, name := range names {
 		g.Go(func() error {
-			err := s.From.within(ctx, name, func(from *pgx.Conn) error {
-				return s.To.within(ctx, name, func(to *pgx.Conn) error { return do(ctx, pair{s, name, from, to}) })
+			err := s.From.withConn(ctx, name, func(from *pgx.Conn) error {
+				return s.To.withConn(ctx, name, func(to *pgx.Conn) error { return do(ctx, pair{s, name, from, to}) })
 			})
 			if err != nil {
 				return fmt.Errorf("database %s: %w", name, err)
@@ -66,49 +51,49 @@ func (s Stream) eachPair(ctx context.Context, do func(context.Context, pair) err
 	return gaps, g.Wait()
 }
 
-// Subscribe has To apply what From commits after a position, which is where To's data end. It is
-// 0 if nothing was written between then and Publish. Of a stream that runs it only renews Source.
+// Subscribe makes To apply the commits of From that follow after, the LSN at which To's data ends. Pass 0 if nothing
+// was written between that point and Publish. If the stream already runs, Subscribe only updates the connection string
+// from Source.
 func (s Stream) Subscribe(ctx context.Context, after pgcluster.LSN) error {
-	if _, err := s.eachPair(ctx, func(ctx context.Context, p pair) error { return p.subscribe(ctx, after) }); err != nil {
+	if _, err := s.forEachPair(ctx, func(ctx context.Context, p pair) error { return p.subscribe(ctx, after) }); err != nil {
 		return fmt.Errorf("subscribe to changes: %w", err)
 	}
 	return nil
 }
 
 func (p pair) subscribe(ctx context.Context, after pgcluster.LSN) error {
-	slot, err := p.slot(ctx, p.from)
+	slot, err := p.readSlot(ctx, p.from)
 	if err != nil {
 		return err
 	}
-	source := p.Source(p.database)
-	// It is enabled last, so one that is disabled has applied nothing.
-	runs, err := ask[bool](ctx, p.to, p.sql(`SELECT EXISTS (SELECT FROM `+subscriptionSQL+` AND subenabled)`))
+	// Enabling is the last step, so a disabled subscription has applied nothing.
+	enabled, err := queryValue[bool](ctx, p.to, p.sql(`SELECT EXISTS (SELECT FROM `+subscriptionSQL+` AND subenabled)`))
 	if err != nil {
 		return err
 	}
-	if runs {
-		return run(ctx, p.to, p.sql(`SELECT format('ALTER SUBSCRIPTION @@ CONNECTION %L', $1::text) FROM `+subscriptionSQL+` AND subconninfo <> $1`), source)
+	if enabled {
+		return p.renewSource(ctx)
 	}
 	if after != 0 && after < slot.confirmed {
 		return fmt.Errorf("%w: the copy ends at %s, and changes are kept from %s on", ErrBroken, after, slot.confirmed)
 	}
-	if err := p.unsubscribe(ctx, p.to); err != nil { // also what a copy of From has of the publication
+	if err := p.unsubscribe(ctx, p.to); err != nil { // This also removes the publication objects that To inherited as a copy of From.
 		return err
 	}
 	err = pgx.BeginFunc(ctx, p.to, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, p.sql(commonSQL)); err != nil {
 			return err
 		}
-		if err := run(ctx, p.to, muteSQL); err != nil {
+		if err := execGenerated(ctx, p.to, muteSQL); err != nil {
 			return err
 		}
-		return p.keepBaseline(ctx, tx)
+		return p.saveBaseline(ctx, tx)
 	})
 	if err != nil {
 		return err
 	}
-	err = run(ctx, p.to, p.sql(`SELECT format('CREATE SUBSCRIPTION @@ CONNECTION %L PUBLICATION @@
-WITH (enabled = false, create_slot = false, copy_data = false, streaming = off, slot_name = %L)', $1::text, $2::text)`), source, slot.name)
+	err = execGenerated(ctx, p.to, p.sql(`SELECT format('CREATE SUBSCRIPTION @@ CONNECTION %L PUBLICATION @@
+WITH (enabled = false, create_slot = false, copy_data = false, streaming = off, slot_name = %L)', $1::text, $2::text)`), p.Source(p.database), slot.name)
 	if err == nil && after != 0 {
 		_, err = p.to.Exec(ctx, p.sql(`SELECT pg_replication_origin_advance('pg_' || oid, $1::text::pg_lsn) FROM `+subscriptionSQL), after.String())
 	}
@@ -118,9 +103,14 @@ WITH (enabled = false, create_slot = false, copy_data = false, streaming = off, 
 	return err
 }
 
-// run carries out the statements that a query returns.
-func run(ctx context.Context, conn *pgx.Conn, query string, args ...any) error {
-	statements, err := texts(ctx, conn, query, args...)
+// renewSource updates the subscription's connection string after a change of primary or of the database's name.
+func (p pair) renewSource(ctx context.Context) error {
+	return execGenerated(ctx, p.to, p.sql(`SELECT format('ALTER SUBSCRIPTION @@ CONNECTION %L', $1::text) FROM `+subscriptionSQL+` AND subconninfo <> $1`), p.Source(p.database))
+}
+
+// execGenerated runs a query and then executes each statement that the query returns.
+func execGenerated(ctx context.Context, conn *pgx.Conn, query string, args ...any) error {
+	statements, err := queryStrings(ctx, conn, query, args...)
 	for _, sql := range statements {
 		if err == nil {
 			_, err = conn.Exec(ctx, sql)
@@ -129,38 +119,38 @@ func run(ctx context.Context, conn *pgx.Conn, query string, args ...any) error {
 	return err
 }
 
-// Unsubscribe removes all of the stream from To. From is not needed.
+// Unsubscribe removes the stream's objects from To. It does not connect to From.
 func (s Stream) Unsubscribe(ctx context.Context) error {
-	if err := s.To.each(ctx, func(_ string, conn *pgx.Conn) error { return s.unsubscribe(ctx, conn) }); err != nil {
+	if err := s.To.forEachDatabase(ctx, database.isReplicated, func(conn *pgx.Conn) error { return s.unsubscribe(ctx, conn) }); err != nil {
 		return fmt.Errorf("end the subscription to changes: %w", err)
 	}
 	return nil
 }
 
 func (s Stream) unsubscribe(ctx context.Context, conn *pgx.Conn) error {
-	err := run(ctx, conn, s.sql(`
+	err := execGenerated(ctx, conn, s.sql(`
 SELECT unnest(ARRAY['ALTER SUBSCRIPTION @@ DISABLE', 'ALTER SUBSCRIPTION @@ SET (slot_name = NONE)', 'DROP SUBSCRIPTION @@']) FROM `+subscriptionSQL))
 	if err == nil {
 		err = s.unmute(ctx, conn)
 	}
 	if err == nil {
-		_, err = conn.Exec(ctx, s.sql(forgetSQL))
+		err = s.dropObjects(ctx, conn)
 	}
 	return err
 }
 
-func inUse(err error) bool {
+func isObjectInUse(err error) bool {
 	refusal, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && refusal.Code == pgerrcode.ObjectInUse
 }
 
-// CatchUp returns once To has all that From had committed when it was called.
+// CatchUp waits until To has applied everything that From had committed at the time of the call.
 func (s Stream) CatchUp(ctx context.Context) error {
-	_, err := s.eachPair(ctx, func(ctx context.Context, p pair) error {
+	_, err := s.forEachPair(ctx, func(ctx context.Context, p pair) error {
 		if err := p.catchUp(ctx); err != nil {
 			return err
 		}
-		return p.passTransactions(ctx) // so that few are left for Settle
+		return p.advanceTransactionID(ctx) // This leaves Settle few transaction IDs to consume.
 	})
 	if err != nil {
 		return fmt.Errorf("catch up: %w", err)
@@ -168,50 +158,85 @@ func (s Stream) CatchUp(ctx context.Context) error {
 	return nil
 }
 
-// ErrStuck says that a change has failed on To again and again. Only its log says why.
+// ErrStuck means that a change has failed repeatedly on To. Only To's server log has the reason.
 var ErrStuck = errors.New("a change cannot be applied")
 
-// catchUp sends a mark after the changes: commits are applied in their order.
+// catchUp increments a marker row on From and waits for the new value on To. Commits are applied in order, so all
+// earlier changes have then arrived.
 func (p pair) catchUp(ctx context.Context) error {
-	if _, err := p.whole(ctx); err != nil {
+	if _, err := p.checkIntact(ctx); err != nil {
 		return err
 	}
-	if err := run(ctx, p.to, pathsSQL); err != nil {
+	if err := execGenerated(ctx, p.to, setSearchPathsSQL); err != nil {
 		return err
 	}
-	mark, err := ask[int64](ctx, p.from, p.sql(`UPDATE @@.mark SET n = n + 1 RETURNING n`))
+	mark, err := queryValue[int64](ctx, p.from, p.sql(`UPDATE @@.mark SET n = n + 1 RETURNING n`))
 	if err != nil {
 		return err
 	}
-	const looksPerCheck, tries = 100, 5
-	failuresSQL := p.sql(`SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subid = (SELECT oid FROM ` + subscriptionSQL + `)`)
-	failed, err := ask[int64](ctx, p.to, failuresSQL)
+	if err := p.addEnumValues(ctx); err != nil {
+		return err
+	}
+	failed, err := queryValue[int64](ctx, p.to, p.sql(failuresSQL))
 	if err != nil {
 		return err
 	}
-	looks := 0
+	const pollsPerCheck = 100
+	polls := 0
 	return poll.Until(ctx, 3*time.Millisecond, func(ctx context.Context) (bool, error) {
-		if looks++; looks%looksPerCheck == 0 {
-			if _, err := p.whole(ctx); err != nil {
+		if polls++; polls%pollsPerCheck == 0 {
+			if failed, err = p.checkFailures(ctx, failed); err != nil {
 				return false, err
 			}
-			if now, err := ask[int64](ctx, p.to, failuresSQL); err != nil || now >= failed+tries {
-				return false, cmp.Or(err, ErrStuck)
-			}
 		}
-		return ask[bool](ctx, p.to, p.sql(`SELECT n >= $1 FROM @@.mark`), mark)
+		return queryValue[bool](ctx, p.to, p.sql(`SELECT n >= $1 FROM @@.mark`), mark)
 	})
 }
 
-// whole returns the slot if both ends are there, or else ErrBroken.
-func (p pair) whole(ctx context.Context) (slot, error) {
-	slot, err := p.slot(ctx, p.from)
+const failuresSQL = `SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subid = (SELECT oid FROM ` + subscriptionSQL + `)`
+
+// checkFailures looks at the apply errors on To beyond a known count. It removes the cause where it
+// can, and returns ErrStuck if the errors continue. It returns the known count for the next call.
+func (p pair) checkFailures(ctx context.Context, known int64) (int64, error) {
+	const repeated, stuck = 2, 5 // A lost connection causes one error.
+	if _, err := p.checkIntact(ctx); err != nil {
+		return known, err
+	}
+	now, err := queryValue[int64](ctx, p.to, p.sql(failuresSQL))
+	if err != nil || now < known+repeated {
+		return known, err
+	}
+	if dropped, err := p.dropBlockingForeignKeys(ctx); err != nil || dropped {
+		return now, err
+	}
+	if now >= known+stuck {
+		return known, ErrStuck
+	}
+	return known, nil
+}
+
+// checkIntact returns the slot, or ErrBroken if the slot, the subscription or the publication is missing. It also
+// updates the subscription's connection string.
+func (p pair) checkIntact(ctx context.Context) (slot, error) {
+	slot, err := p.readSlot(ctx, p.from)
 	if err != nil {
 		return slot, err
 	}
-	runs, err := ask[bool](ctx, p.to, p.sql(`SELECT EXISTS (SELECT FROM `+subscriptionSQL+` AND subenabled)`))
-	if err == nil && !runs {
+	enabled, err := queryValue[bool](ctx, p.to, p.sql(`SELECT EXISTS (SELECT FROM `+subscriptionSQL+` AND subenabled)`))
+	if err == nil && !enabled {
 		err = fmt.Errorf("%w: the subscription %s is gone or disabled", ErrBroken, p.name())
 	}
-	return slot, err
+	if err != nil {
+		return slot, err
+	}
+	// A superuser's pg_restore --clean replaces the publication with one that lacks the mark.
+	const intactSQL = `SELECT EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = '@@' AND prrelid = to_regclass('@@.mark'))`
+	intact, err := queryValue[bool](ctx, p.from, p.sql(intactSQL))
+	if err == nil && !intact {
+		err = fmt.Errorf("%w: the publication %s was dropped or replaced", ErrBroken, p.name())
+	}
+	if err != nil {
+		return slot, err
+	}
+	return slot, p.renewSource(ctx)
 }

@@ -25,20 +25,21 @@ import (
 // Within runs do on a superuser's connection to a database of a server.
 type Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
-// Conversion is pg_upgrade on a standby's data. Prepare comes first.
+// Conversion runs pg_upgrade on a standby's data. Data is the current data directory, Twin is a disposable hard-linked
+// copy, and Fresh is the result. Call Prepare before Convert.
 type Conversion struct {
 	Shop
 
 	Old, New          installed.PostgreSQL
 	Data, Twin, Fresh string
 
-	superuser string          // that initdb has made: pg_upgrade works as no other
-	settings  string          // that both servers need to read the schema
-	tables    map[string]bool // files of people's tables and indexes, without fork and segment
+	superuser string          // the bootstrap superuser, which pg_upgrade must connect as
+	settings  string          // the settings that both servers need to load the schema
+	tables    map[string]bool // file paths of user tables and indexes, without fork and segment suffixes
 }
 
 const (
-	originSQL = `
+	initParamsSQL = `
 SELECT (SELECT rolname::text FROM pg_authid WHERE oid = 10), pg_encoding_to_char(encoding)::text, datcollate, datctype,
 	(SELECT string_agg(format(E'%s = %L\n', name, setting), '') FROM pg_settings
 	 WHERE name IN ('shared_preload_libraries', 'max_locks_per_transaction', 'max_prepared_transactions')),
@@ -46,10 +47,15 @@ SELECT (SELECT rolname::text FROM pg_authid WHERE oid = 10), pg_encoding_to_char
 	current_setting('data_checksums')::bool, (SELECT setting::int >> 20 FROM pg_settings WHERE name = 'wal_segment_size')
 FROM pg_database WHERE datname = 'template0'`
 
-	tablesSQL = `SELECT pg_relation_filepath(oid) FROM pg_class WHERE oid >= 16384 AND relkind IN ('r', 'i', 't', 'm') AND relpersistence = 'p'`
+	// pg_upgrade moves the files of pg_largeobject like those of a user's table.
+	tablesSQL = `
+SELECT pg_relation_filepath(oid) FROM pg_class
+WHERE (oid >= 16384 OR oid IN ('pg_catalog.pg_largeobject'::regclass, 'pg_catalog.pg_largeobject_loid_pn_index'::regclass))
+	AND relkind IN ('r', 'i', 't', 'm') AND relpersistence = 'p'`
 )
 
-// Prepare does all that can be done while the standby runs, in whose database home it may ask.
+// Prepare does the work that is possible while the standby still runs. It sends cluster-wide queries to the database
+// home.
 func (c *Conversion) Prepare(ctx context.Context, within Within, home string) error {
 	if err := errors.Join(Remove(ctx, c.Owner, c.Twin, c.Fresh), c.Owner.Mkdir(c.Dir)); err != nil {
 		return err
@@ -58,7 +64,7 @@ func (c *Conversion) Prepare(ctx context.Context, within Within, home string) er
 	var spaces, segment int
 	var checksums bool
 	err := within(ctx, home, func(conn *pgx.Conn) error {
-		return conn.QueryRow(ctx, originSQL).Scan(&c.superuser, &encoding, &collate, &ctype, &c.settings, &spaces, &checksums, &segment)
+		return conn.QueryRow(ctx, initParamsSQL).Scan(&c.superuser, &encoding, &collate, &ctype, &c.settings, &spaces, &checksums, &segment)
 	})
 	if err != nil {
 		return fmt.Errorf("ask how the data were made: %w", err)
@@ -68,7 +74,7 @@ func (c *Conversion) Prepare(ctx context.Context, within Within, home string) er
 	}
 	c.tables = map[string]bool{}
 	err = EachDatabase(ctx, within, home, func(conn *pgx.Conn) error {
-		paths, err := texts(ctx, conn, tablesSQL)
+		paths, err := queryStrings(ctx, conn, tablesSQL)
 		for _, path := range paths {
 			c.tables[path] = true
 		}
@@ -86,16 +92,17 @@ func (c *Conversion) Prepare(ctx context.Context, within Within, home string) er
 	} else if c.New.Checksums {
 		args = append(args, "--no-data-checksums")
 	}
-	if err := c.run(ctx, filepath.Join(c.New.Dir, "initdb"), args...); err != nil {
+	if err := c.runProgram(ctx, filepath.Join(c.New.Dir, "initdb"), args...); err != nil {
 		return err
 	}
-	return errors.Join(c.trySettings(ctx), syncAll(c.Owner, c.Fresh))
+	return errors.Join(c.checkSettings(ctx), syncFileSystem(c.Owner, c.Fresh))
 }
 
 const autoConf = "postgresql.auto.conf"
 
-// trySettings finds out now what would keep the new version from starting after the point of no return.
-func (c *Conversion) trySettings(ctx context.Context) error {
+// checkSettings verifies that the new version accepts the ALTER SYSTEM settings. A rejected setting would otherwise
+// prevent the start after the point of no return.
+func (c *Conversion) checkSettings(ctx context.Context) error {
 	chosen, err := c.Owner.ReadFile(filepath.Join(c.Data, autoConf))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -103,14 +110,14 @@ func (c *Conversion) trySettings(ctx context.Context) error {
 	if err := c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), chosen); err != nil {
 		return err
 	}
-	if err := c.run(ctx, filepath.Join(c.New.Dir, "postgres"), "-D", c.Fresh, "-C", "port"); err != nil {
+	if err := c.runProgram(ctx, filepath.Join(c.New.Dir, "postgres"), "-D", c.Fresh, "-C", "port"); err != nil {
 		return fmt.Errorf("PostgreSQL %d does not take what ALTER SYSTEM has set, which ALTER SYSTEM RESET takes back: %w", c.New.Major, err)
 	}
 	return c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), []byte(c.settings))
 }
 
-// Convert makes Fresh of the data, whose standby has stopped with the last checkpoint of its
-// primary. When it returns they are durable.
+// Convert builds Fresh from Data and syncs it to disk. The standby must have stopped at its primary's shutdown
+// checkpoint.
 func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgcluster.LSN, step func(string)) error {
 	segments, err := wal.In(c.Data, c.Owner).Holding(control, end)
 	if err == nil {
@@ -122,24 +129,25 @@ func (c *Conversion) Convert(ctx context.Context, control wal.Control, end pgclu
 	if err != nil {
 		return fmt.Errorf("make a twin of the data: %w", err)
 	}
-	// pg_upgrade takes no standby. There is nothing left to replay, so this writes to no table.
-	if err := c.run(ctx, filepath.Join(c.Old.Dir, "postgres"), "--single", "-F", "-D", c.Twin, "template1"); err != nil {
+	// pg_upgrade rejects a standby, so end recovery in single-user mode. No WAL is left to replay, so no table is
+	// written.
+	if err := c.runProgram(ctx, filepath.Join(c.Old.Dir, "postgres"), "--single", "-F", "-D", c.Twin, "template1"); err != nil {
 		return err
 	}
 	step("running pg_upgrade")
 	const quick = "-c fsync=off -c jit=off"
-	err = c.run(ctx, filepath.Join(c.New.Dir, "pg_upgrade"), "--link", "--no-sync", "--jobs="+strconv.Itoa(runtime.NumCPU()),
+	err = c.runProgram(ctx, filepath.Join(c.New.Dir, "pg_upgrade"), "--link", "--no-sync", "--jobs="+strconv.Itoa(runtime.NumCPU()),
 		"-b", c.Old.Dir, "-B", c.New.Dir, "-d", c.Twin, "-D", c.Fresh, "-U", c.superuser, "-s", c.Dir, "-p", port, "-P", port, "-o", quick, "-O", quick)
 	if err != nil {
-		return fmt.Errorf("%w%s", err, c.causes())
+		return fmt.Errorf("%w%s", err, c.readFailureDetails())
 	}
-	if err := fs.WalkDir(c.Owner.DirFS(c.Data), ".", c.carry); err != nil {
+	if err := fs.WalkDir(c.Owner.DirFS(c.Data), ".", c.copyExtraFile); err != nil {
 		return err
 	}
-	return syncAll(c.Owner, c.Fresh)
+	return syncFileSystem(c.Owner, c.Fresh)
 }
 
-// makeTwin copies all that a server on the twin may write to, and links the rest.
+// makeTwin builds Twin. It copies every file that a server on Twin may write to, and hard-links the rest.
 func (c *Conversion) makeTwin(segments []string) error {
 	needed := []string{"PG_VERSION", "base", "global", "pg_commit_ts", "pg_logical", "pg_multixact", "pg_subtrans", "pg_twophase", "pg_xact"}
 	empty := []string{"", "pg_dynshmem", "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_tblspc", "pg_wal"}
@@ -148,12 +156,12 @@ func (c *Conversion) makeTwin(segments []string) error {
 			return err
 		}
 	}
-	histories, _ := fs.Glob(c.Owner.DirFS(c.Data), "pg_wal/*.history") // the pattern is good
+	histories, _ := fs.Glob(c.Owner.DirFS(c.Data), "pg_wal/*.history") // Glob fails only for an invalid pattern.
 	for _, name := range segments {
 		needed = append(needed, "pg_wal/"+name)
 	}
 	for _, top := range slices.Concat(needed, histories) {
-		if err := fs.WalkDir(c.Owner.DirFS(c.Data), top, c.twinOf); err != nil {
+		if err := fs.WalkDir(c.Owner.DirFS(c.Data), top, c.addToTwin); err != nil {
 			return err
 		}
 	}
@@ -163,7 +171,7 @@ func (c *Conversion) makeTwin(segments []string) error {
 		c.Owner.ReplaceUnsynced(filepath.Join(c.Twin, "pg_ident.conf"), nil))
 }
 
-func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
+func (c *Conversion) addToTwin(path string, e fs.DirEntry, err error) error {
 	from, to := filepath.Join(c.Data, path), filepath.Join(c.Twin, path)
 	switch {
 	case err != nil:
@@ -172,26 +180,27 @@ func (c *Conversion) twinOf(path string, e fs.DirEntry, err error) error {
 		return c.Owner.Mkdir(to)
 	case strings.Contains(path, "pgsql_tmp"):
 		return nil
-	case c.tables[relation(path)]:
+	case c.tables[relationPath(path)]:
 		return c.Owner.Link(from, to)
 	}
 	return copyFile(c.Owner, from, to)
 }
 
-// relation returns the first file of what a file is a fork or a segment of.
-func relation(path string) string {
+// relationPath strips the fork and segment suffixes from the path of a relation file.
+func relationPath(path string) string {
 	if i := strings.IndexAny(path, "_."); i >= 0 {
 		return path[:i]
 	}
 	return path
 }
 
-// notCarried are names in a data directory that are PostgreSQL's own, or that the new data have themselves.
-var notCarried = regexp.MustCompile(`^(base|global|log|lost\+found|PG_VERSION|current_logfiles|postgresql\.conf|.*\.signal|(pg_|pgsql_tmp|postmaster\.|backup_|tablespace_map).*)$`)
+// managedFiles matches the entries of a data directory that belong to PostgreSQL, or that the new data directory
+// already has.
+var managedFiles = regexp.MustCompile(`^(base|global|log|lost\+found|PG_VERSION|current_logfiles|postgresql\.conf|.*\.signal|(pg_|pgsql_tmp|postmaster\.|backup_|tablespace_map).*)$`)
 
-// carry brings along what pg_upgrade knows nothing of, and a server may not start without: ALTER
-// SYSTEM, the marks of xpd, and small files of people's, such as certificates.
-func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
+// copyExtraFile is a [fs.WalkDirFunc] that copies files which pg_upgrade ignores but a server may need to start:
+// postgresql.auto.conf, xpd's marker files, and small user files such as certificates.
+func (c *Conversion) copyExtraFile(path string, e fs.DirEntry, err error) error {
 	const small = 1 << 20
 	from, to := filepath.Join(c.Data, path), filepath.Join(c.Fresh, path)
 	switch {
@@ -199,9 +208,9 @@ func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
 		return err
 	case path == ".":
 		return c.Owner.ReplaceUnsynced(filepath.Join(c.Fresh, autoConf), nil)
-	case notCarried.MatchString(path) && e.IsDir():
+	case managedFiles.MatchString(path) && e.IsDir():
 		return fs.SkipDir
-	case notCarried.MatchString(path):
+	case managedFiles.MatchString(path):
 		return nil
 	case e.IsDir():
 		return c.Owner.Mkdir(to)
@@ -212,10 +221,10 @@ func (c *Conversion) carry(path string, e fs.DirEntry, err error) error {
 	return nil
 }
 
-// causes returns what pg_upgrade has written to files of why it failed. They go with the data.
-func (c *Conversion) causes() (found string) {
-	lists, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "*.txt"))       // there may be none
-	logs, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "log", "*.log")) // likewise
+// readFailureDetails returns the errors in pg_upgrade's output files, which are deleted with Fresh.
+func (c *Conversion) readFailureDetails() (found string) {
+	lists, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "*.txt")) // There may be no such files.
+	logs, _ := c.Owner.Glob(filepath.Join(c.Fresh, "pg_upgrade_output.d", "*", "log", "*.log"))
 	for _, path := range slices.Concat(lists, logs) {
 		text, _ := c.Owner.ReadFile(path)
 		for line := range strings.Lines(string(text)) {

@@ -1,14 +1,14 @@
-// Package major makes data for another major version of PostgreSQL beside those of a node, and
-// runs a second server for the way back. Nothing here writes to the data that count.
+// Package major builds a data directory for another major version of PostgreSQL next to a node's live data, and runs a
+// second server for rollback. The package never writes to the live data.
 //
-// The files of tables and indexes are the same in both versions, and nearly all of the data. So
-// they are never copied, but get a second name (a hard link):
+// Table and index files are the same in both versions and make up nearly all of the data. They are therefore
+// hard-linked instead of copied:
 //
-//	source:  data ──links, and copies of the catalogs──► twin ──pg_upgrade --link──► fresh
-//	others:  data ──links, and the source's new catalogs (Pack, Unpack)────────────► fresh
+//	source: data ──links, and copies of the catalogs──► twin ──pg_upgrade --link──► fresh
+//	others: data ──links, and the source's new catalogs (Pack, Unpack)────────────► fresh
 //
-// Until a server starts on fresh, it can be deleted and data is what it was. From then on it is
-// data that no server may ever start on. docs/decisions/major-upgrade.md has the whole way.
+// Until a server starts on fresh, fresh can be deleted and data is unchanged. After that, no server may ever start on
+// data again. docs/internals/decisions/major-upgrade.md describes the whole procedure.
 package major
 
 import (
@@ -29,37 +29,37 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// port only names sockets, each in a folder of its own.
+// port is used only in the names of Unix sockets, each of which is in a private directory.
 const port = "5432"
 
-// Shop is where programs work.
+// Shop is the workspace in which PostgreSQL's binaries run: user, working directory and environment.
 type Shop struct {
 	Owner userfs.Owner
-	Dir   string // for sockets and logs; no longer than the name of the node's own folder of sockets
+	Dir   string // for sockets and logs; the path must be no longer than that of the node's socket directory
 	Env   []string
 }
 
-// run runs a program to its end, or to that of ctx or of this process.
-func (s Shop) run(ctx context.Context, program string, args ...string) error {
+// runProgram runs a program to completion. The program is killed if ctx ends or this process exits.
+func (s Shop) runProgram(ctx context.Context, program string, args ...string) error {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = s.Dir, s.Env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: s.Owner.Credential, Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 2 * time.Second
-	runtime.LockOSThread() // the signal comes when the thread ends that has started it
+	runtime.LockOSThread() // Pdeathsig fires when the thread that started the process exits.
 	defer runtime.UnlockOSThread()
 	out, err := cmd.CombinedOutput()
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return fmt.Errorf("%s: %w: %s", program[strings.LastIndex(program, "/")+1:], err, complaint(string(out)))
+		return fmt.Errorf("%s: %w: %s", program[strings.LastIndex(program, "/")+1:], err, summarizeOutput(string(out)))
 	}
 	return nil
 }
 
-// complaint shortens what a program has printed to its end, without the checks that went well.
-func complaint(out string) string {
+// summarizeOutput returns the last lines of a program's output, without the checks that passed.
+func summarizeOutput(out string) string {
 	var lines []string
 	for line := range strings.Lines(out) {
 		if line = strings.Join(strings.Fields(line), " "); line != "" && !strings.HasSuffix(line, " ok") && !strings.HasPrefix(line, "---") {
@@ -69,7 +69,7 @@ func complaint(out string) string {
 	return strings.Join(lines[max(0, len(lines)-10):], " ")
 }
 
-// Remove deletes data directories, after the servers that were left running in them.
+// Remove kills any servers that still run in the given data directories, and deletes the directories.
 func Remove(ctx context.Context, owner userfs.Owner, dirs ...string) error {
 	for _, dir := range dirs {
 		if _, err := os.Lstat(dir); err != nil {
@@ -85,13 +85,14 @@ func Remove(ctx context.Context, owner userfs.Owner, dirs ...string) error {
 	return nil
 }
 
-// KillIn ends the servers that were left running in a data directory.
+// KillIn kills any PostgreSQL processes that still run in a data directory.
 func KillIn(ctx context.Context, dir string) error {
 	return postmaster.New(postmaster.Place{Folder: dir, Data: dir}, slog.New(slog.DiscardHandler)).KillOrphans(ctx)
 }
 
-// syncAll makes a folder durable. To ask for each of its thousand files would take seconds of the pause.
-func syncAll(owner userfs.Owner, dir string) error {
+// syncFileSystem syncs the file system that contains dir. An fsync for each of a thousand files would add seconds to
+// the downtime.
+func syncFileSystem(owner userfs.Owner, dir string) error {
 	f, err := owner.Open(dir)
 	if err != nil {
 		return err

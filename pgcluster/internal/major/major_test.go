@@ -173,16 +173,26 @@ func TestConversion(t *testing.T) {
 	b.must(major.Analyze(ctx, fresh.within, "postgres", true))
 	fresh.exec("INSERT INTO u VALUES (1)", "INSERT INTO t (m) VALUES ('new')")
 	linked.await("SELECT count(*) = 1 FROM t WHERE m = 'new'")
-	var got, path string
+	var got string
+	var paths []string
 	b.must(linked.within(ctx, "postgres", func(c *pgx.Conn) error {
 		return c.QueryRow(ctx, `SELECT concat_ws(' ', count(*), max(n) > 5000, (SELECT n FROM later), lo_get(4711), current_setting('work_mem'), pg_read_file('server.crt'),
-			(SELECT count(*) FROM pg_stats WHERE tablename = 't')), pg_relation_filepath('t') FROM t`).Scan(&got, &path)
+			(SELECT count(*) FROM pg_stats WHERE tablename = 't')),
+			ARRAY[pg_relation_filepath('t'), pg_relation_filepath('pg_largeobject'), pg_relation_filepath('pg_largeobject_loid_pn_index')] FROM t`).Scan(&got, &paths)
 	}))
 	if want := `4001 t 1 \x78 7MB mine 2`; got != want {
 		t.Errorf("the standby has %q, want %q", got, want)
 	}
-	was, _ := os.Stat(filepath.Join(other.Data, path))
-	if is, err := os.Stat(filepath.Join(linked.Data, path)); err != nil || !os.SameFile(was, is) {
-		t.Errorf("the table was copied, and not linked: %v", err)
+	for _, path := range paths {
+		b.expectLinked(filepath.Join(source.Data, path), filepath.Join(fresh.Data, path))
+		b.expectLinked(filepath.Join(other.Data, path), filepath.Join(linked.Data, path))
+	}
+}
+
+func (b bench) expectLinked(old, upgraded string) {
+	b.t.Helper()
+	was, _ := os.Stat(old)
+	if is, err := os.Stat(upgraded); err != nil || !os.SameFile(was, is) {
+		b.t.Errorf("%s is a copy of %s, not a link: %v", upgraded, old, err)
 	}
 }

@@ -15,15 +15,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// controlFile comes last in a pack, so that one which was cut off makes no data.
+// controlFile is the last entry of the archive, so that a truncated archive yields no usable data directory.
 const controlFile = "global/pg_control"
 
-// Pack writes fresh for another standby. Of the files that it shares with data there is only the
-// name: pg_upgrade keeps the names.
+// Pack writes fresh to w as a compressed tar archive for another standby. For files that are hard links into data, the
+// archive contains only the name, which pg_upgrade preserves.
 func Pack(owner userfs.Owner, data, fresh string, w io.Writer) error {
-	squeezed := s2.NewWriter(w)
-	p := packer{owner, data, fresh, tar.NewWriter(squeezed)}
-	return errors.Join(p.addAll(), squeezed.Close())
+	compressed := s2.NewWriter(w)
+	p := packer{owner, data, fresh, tar.NewWriter(compressed)}
+	return errors.Join(p.addAll(), compressed.Close())
 }
 
 type packer struct {
@@ -68,13 +68,13 @@ func (p packer) add(path string) error {
 	return err
 }
 
-// Unpack makes fresh, the data of a standby, of a pack and of data that have stopped where those
-// of the pack's source have. When it returns they are durable.
+// Unpack builds the standby data directory fresh from the output of Pack and from the local data, and syncs it to disk.
+// The local server must have stopped at the same LSN as the server that ran Pack.
 func Unpack(owner userfs.Owner, data, fresh string, r io.Reader) error {
 	if err := unpackAll(owner, tar.NewReader(s2.NewReader(r)), data, fresh); err != nil {
 		return fmt.Errorf("join the new catalogs to this node's tables: %w", err)
 	}
-	return syncAll(owner, fresh)
+	return syncFileSystem(owner, fresh)
 }
 
 func unpackAll(owner userfs.Owner, in *tar.Reader, data, fresh string) error {
@@ -106,11 +106,11 @@ func unpackOne(owner userfs.Owner, kind byte, name string, content io.Reader, da
 	case tar.TypeLink:
 		err := owner.Link(filepath.Join(data, name), to)
 		if errors.Is(err, fs.ErrNotExist) && (strings.Contains(name, "_fsm") || strings.Contains(name, "_vm")) {
-			return nil // each server makes these maps when it needs them
+			return nil // Each server creates free space maps and visibility maps on demand.
 		}
 		return err
 	}
-	if _, err := os.Lstat(to); err == nil { // it may be a link to the data that count
+	if _, err := os.Lstat(to); err == nil { // The existing file may be a hard link into the live data.
 		return fmt.Errorf("%s comes twice", name)
 	}
 	return writeFile(owner, to, content)

@@ -20,8 +20,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Side is a second server on a node, of the old version. It has a socket and no port, archives
-// nothing, and ends with this process. It is not safe for concurrent use.
+// Side is the rollback server: a second server on the node, which runs the old version. It listens only on a Unix
+// socket, archives nothing, and exits with this process. Side is not safe for concurrent use.
 type Side struct {
 	Shop
 
@@ -31,13 +31,13 @@ type Side struct {
 	ended   chan struct{}
 }
 
-// Port is what the sockets of a Side and of its upstream are named after.
+// Port is the port number in the socket names of a Side and of its upstream.
 const Port = 5432
 
-// Socket returns the one in a folder.
+// Socket returns the path of the PostgreSQL socket in dir.
 func Socket(dir string) string { return filepath.Join(dir, ".s.PGSQL."+port) }
 
-// Runs reports whether it was started and has not ended since.
+// Runs reports whether the server was started and has not exited.
 func (s *Side) Runs() bool {
 	select {
 	case <-s.ended:
@@ -47,32 +47,33 @@ func (s *Side) Runs() bool {
 	}
 }
 
-// Start starts it with more settings than those that it always has, and does not wait for it.
+// Start starts the server with the settings in more on top of its fixed settings. It does not wait until the server is
+// ready.
 func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, more map[string]string) error {
-	args, err := s.arguments(ctx, pg, more)
+	args, err := s.prepareArguments(ctx, pg, more)
 	if err == nil {
-		err = s.clear(ctx)
+		err = s.cleanUp(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	log, err := s.Owner.OpenFile(s.log(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)
+	log, err := s.Owner.OpenFile(s.logPath(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(pg.Dir, "postgres"), args...) //nolint:noctx // Stop ends it
+	cmd := exec.Command(filepath.Join(pg.Dir, "postgres"), args...) //nolint:noctx // Stop ends the process
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.Data, s.Env, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: s.Owner.Credential, Pdeathsig: syscall.SIGINT}
 	started, ended := make(chan error), make(chan struct{})
 	go func() {
-		runtime.LockOSThread() // the signal comes when the thread ends that has started it
+		runtime.LockOSThread() // Pdeathsig fires when the thread that started the process exits.
 		defer runtime.UnlockOSThread()
 		defer close(ended)
 		err := cmd.Start()
 		started <- err
 		if err == nil {
-			_ = cmd.Wait() // its log says why
+			_ = cmd.Wait() // The server log has the reason for the exit.
 		}
 	}()
 	if err := <-started; err != nil {
@@ -82,29 +83,30 @@ func (s *Side) Start(ctx context.Context, pg installed.PostgreSQL, more map[stri
 	return nil
 }
 
-func (s *Side) log() string { return filepath.Join(s.Dir, "postgres.log") }
+func (s *Side) logPath() string { return filepath.Join(s.Dir, "postgres.log") }
 
-// LastWords returns the end of its log.
+// LastWords returns the last two lines of the server log.
 func (s *Side) LastWords() string {
-	text, _ := s.Owner.ReadFile(s.log()) // then there are none
+	text, _ := s.Owner.ReadFile(s.logPath()) // An unreadable log counts as empty.
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return strings.Join(lines[max(0, len(lines)-2):], "; ")
 }
 
-// LastError returns the latest in its log, and where that is.
+// LastError returns the last ERROR message in the server log, followed by the log's path.
 func (s *Side) LastError() string {
 	const mark = "ERROR:  "
-	text, _ := s.Owner.ReadFile(s.log()) // then there is none
+	text, _ := s.Owner.ReadFile(s.logPath()) // An unreadable log counts as empty.
 	at := bytes.LastIndex(text, []byte(mark))
 	if at < 0 {
-		return "see " + s.log()
+		return "see " + s.logPath()
 	}
 	line, _, _ := bytes.Cut(text[at+len(mark):], []byte("\n"))
-	return fmt.Sprintf("%.200s; see %s", line, s.log())
+	return fmt.Sprintf("%.200s; see %s", line, s.logPath())
 }
 
-// arguments outrank what ALTER SYSTEM has left in the data.
-func (s *Side) arguments(ctx context.Context, pg installed.PostgreSQL, more map[string]string) ([]string, error) {
+// prepareArguments writes minimal configuration files and returns the server's command line. Settings go on the command
+// line, because that overrides ALTER SYSTEM.
+func (s *Side) prepareArguments(ctx context.Context, pg installed.PostgreSQL, more map[string]string) ([]string, error) {
 	conf, hba := filepath.Join(s.Dir, "postgresql.conf"), filepath.Join(s.Dir, "pg_hba.conf")
 	err := errors.Join(s.Owner.Mkdir(s.Dir), s.Owner.ReplaceUnsynced(conf, []byte("\n")),
 		s.Owner.ReplaceUnsynced(hba, []byte("local all all trust\nlocal replication all trust\n")))
@@ -137,8 +139,8 @@ func (s *Side) arguments(ctx context.Context, pg installed.PostgreSQL, more map[
 	return args, nil
 }
 
-// clear removes what is left of a server before.
-func (s *Side) clear(ctx context.Context) error {
+// cleanUp removes the processes and lock files of a previous server.
+func (s *Side) cleanUp(ctx context.Context) error {
 	if err := KillIn(ctx, s.Data); err != nil {
 		return err
 	}
@@ -150,14 +152,14 @@ func (s *Side) clear(ctx context.Context) error {
 	return nil
 }
 
-// Stop shuts it down in order, or by force after a while. Nothing of it is left then.
-func (s *Side) Stop(ctx context.Context, patience time.Duration) error {
+// Stop requests a fast shutdown, and kills the server after timeout. No process of the server remains afterwards.
+func (s *Side) Stop(ctx context.Context, timeout time.Duration) error {
 	if s.Runs() {
-		_ = s.process.Signal(syscall.SIGINT) // or it has just ended
+		_ = s.process.Signal(syscall.SIGINT) // An error means that the server has just exited.
 		select {
 		case <-s.ended:
-		case <-time.After(patience):
-			_ = s.process.Kill() // likewise
+		case <-time.After(timeout):
+			_ = s.process.Kill()
 			<-s.ended
 		case <-ctx.Done():
 			return ctx.Err()
@@ -166,13 +168,13 @@ func (s *Side) Stop(ctx context.Context, patience time.Duration) error {
 	return KillIn(ctx, s.Data)
 }
 
-// Copy makes its data those of a standby of the server that a connection string leads to. Half a
-// copy is in temp, and never in their place.
+// Copy creates the server's data directory as a standby of the server with the conninfo source. The base backup is
+// written to temp and renamed when complete.
 func (s *Side) Copy(ctx context.Context, pg installed.PostgreSQL, source, temp string) error {
 	if err := errors.Join(Remove(ctx, s.Owner, temp), s.Owner.Mkdir(s.Dir)); err != nil {
 		return err
 	}
-	err := s.run(ctx, filepath.Join(pg.Dir, "pg_basebackup"), "-D", temp, "-d", source, "-X", "stream", "--checkpoint=fast", "--no-password")
+	err := s.runProgram(ctx, filepath.Join(pg.Dir, "pg_basebackup"), "-D", temp, "-d", source, "-X", "stream", "--checkpoint=fast", "--no-password")
 	if err == nil {
 		err = s.Owner.Replace(filepath.Join(temp, "standby.signal"), nil)
 	}

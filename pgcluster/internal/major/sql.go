@@ -22,7 +22,7 @@ SELECT oid::regclass::text FROM pg_class
 WHERE oid >= 16384 AND relkind IN ('r', 'm', 'p') AND NOT relispartition AND relpersistence <> 't' ORDER BY pg_relation_size(oid) DESC`
 )
 
-func texts(ctx context.Context, conn *pgx.Conn, sql string) ([]string, error) {
+func queryStrings(ctx context.Context, conn *pgx.Conn, sql string) ([]string, error) {
 	rows, err := conn.Query(ctx, sql)
 	if err != nil {
 		return nil, err
@@ -30,17 +30,17 @@ func texts(ctx context.Context, conn *pgx.Conn, sql string) ([]string, error) {
 	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
-func databases(ctx context.Context, within Within, home string) (names []string, err error) {
+func listDatabases(ctx context.Context, within Within, home string) (names []string, err error) {
 	err = within(ctx, home, func(conn *pgx.Conn) error {
-		names, err = texts(ctx, conn, databasesSQL)
+		names, err = queryStrings(ctx, conn, databasesSQL)
 		return err
 	})
 	return names, err
 }
 
-// EachDatabase runs do in all that people work in. They are listed in home.
+// EachDatabase runs do in every user database. It reads the list of databases through the database home.
 func EachDatabase(ctx context.Context, within Within, home string, do func(*pgx.Conn) error) error {
-	names, err := databases(ctx, within, home)
+	names, err := listDatabases(ctx, within, home)
 	if err != nil {
 		return err
 	}
@@ -52,23 +52,23 @@ func EachDatabase(ctx context.Context, within Within, home string, do func(*pgx.
 	return nil
 }
 
-// ErrTables says that all tables were analysed but some, for which another try would fail as well.
+// ErrTables means that ANALYZE failed for some tables and that a retry would fail too. All other tables were analyzed.
 var ErrTables = errors.New("ANALYZE fails")
 
-// Analyze gives the planner statistics of people's tables. Rough ones come from a tenth of the
-// usual sample, on all processors: clients wait for them.
+// Analyze collects planner statistics for all user tables. With rough, it takes a tenth of the default sample and works
+// in parallel, because clients are waiting.
 func Analyze(ctx context.Context, within Within, home string, rough bool) error {
-	names, err := databases(ctx, within, home)
+	names, err := listDatabases(ctx, within, home)
 	if err != nil {
 		return err
 	}
-	jobs, first := 1, ""
+	jobs, setupSQL := 1, ""
 	if rough {
-		jobs, first = min(runtime.NumCPU(), 8), "SET default_statistics_target = 10; SET vacuum_cost_delay = 0"
+		jobs, setupSQL = min(runtime.NumCPU(), 8), "SET default_statistics_target = 10; SET vacuum_cost_delay = 0"
 	}
 	var refusals []error
 	for _, name := range names {
-		refused, err := analyzeIn(ctx, within, name, jobs, first)
+		refused, err := analyzeDatabase(ctx, within, name, jobs, setupSQL)
 		if err != nil {
 			return fmt.Errorf("analyse database %s: %w", name, err)
 		}
@@ -77,10 +77,10 @@ func Analyze(ctx context.Context, within Within, home string, rough bool) error 
 	return errors.Join(refusals...)
 }
 
-func analyzeIn(ctx context.Context, within Within, database string, jobs int, first string) (refused []error, err error) {
+func analyzeDatabase(ctx context.Context, within Within, database string, jobs int, setupSQL string) (refused []error, err error) {
 	var tables []string
 	err = within(ctx, database, func(conn *pgx.Conn) (err error) {
-		tables, err = texts(ctx, conn, analysedSQL)
+		tables, err = queryStrings(ctx, conn, analysedSQL)
 		return err
 	})
 	if err != nil {
@@ -93,15 +93,15 @@ func analyzeIn(ctx context.Context, within Within, database string, jobs int, fi
 	close(todo)
 	var mu sync.Mutex
 	work := func(conn *pgx.Conn) error {
-		_, err := conn.Exec(ctx, first)
+		_, err := conn.Exec(ctx, setupSQL)
 		for table := range todo {
 			if err == nil {
 				_, err = conn.Exec(ctx, "ANALYZE (SKIP_LOCKED) "+table)
 			}
-			// Such as for the function of an index, which has no search path here.
-			if no, ok := errors.AsType[*pgconn.PgError](err); ok && no.Severity == "ERROR" && no.Code != pgerrcode.QueryCanceled {
+			// For example, the function of an expression index can fail because it has no search path here.
+			if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Severity == "ERROR" && pgErr.Code != pgerrcode.QueryCanceled {
 				mu.Lock()
-				refused, err = append(refused, fmt.Errorf("%w for %s in database %s: %s", ErrTables, table, database, no.Message)), nil
+				refused, err = append(refused, fmt.Errorf("%w for %s in database %s: %s", ErrTables, table, database, pgErr.Message)), nil
 				mu.Unlock()
 			}
 		}

@@ -12,23 +12,23 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Adopted is what the agent keeps of a server that others had set up before.
+// Adopted is the configuration that the agent keeps from an existing server that xpd has adopted.
 type Adopted struct {
 	DataDir  string            `json:"data_dir"`
 	Settings map[string]string `json:"settings,omitempty"`
-	HBA      []string          `json:"hba,omitempty"` // rules for roles that are not the agent's
+	HBA      []string          `json:"hba,omitempty"` // pg_hba.conf rules for roles other than the agent's
 	Ident    []string          `json:"ident,omitempty"`
-	Roles    bool              `json:"roles"` // the agent's roles and database are there
+	Roles    bool              `json:"roles"` // the agent's roles and database have been created
 
-	Environment map[string]string `json:"environment,omitempty"` // of the server, for what it runs
+	Environment map[string]string `json:"environment,omitempty"` // the server's environment, for commands such as archive_command
 }
 
-// adoptedFile is in PGDATA, so that a clone has it, too: after a failover to one, the
-// applications of the adopted server find the same settings, and may log in.
+// adoptedFile is in PGDATA so that clones inherit it. After a failover to a clone, the adopted server's applications
+// find the same settings and can still log in.
 const adoptedFile = "xpd.adopted.json"
 
-// LeaveForClones writes ad into the data directory, without the environment: it may hold keys,
-// and every base backup would have them.
+// LeaveForClones writes ad into the data directory. It omits the environment, which may contain secrets that would end
+// up in every base backup.
 func (ad *Adopted) LeaveForClones(files userfs.Owner) error {
 	public := *ad
 	public.Environment = nil
@@ -39,8 +39,8 @@ func (ad *Adopted) LeaveForClones(files userfs.Owner) error {
 	return files.Replace(filepath.Join(ad.DataDir, adoptedFile), append(b, '\n'))
 }
 
-// readAdopted returns what came with a clone into a data directory, or nil if that is
-// nothing. Rules that cannot be read let nobody in.
+// readAdopted returns the adopted configuration in a data directory, or nil if there is none. An unreadable file yields
+// an empty configuration, which admits no application roles.
 func readAdopted(files userfs.Owner, data string) *Adopted {
 	b, err := files.ReadFile(filepath.Join(data, adoptedFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,12 +50,12 @@ func readAdopted(files userfs.Owner, data string) *Adopted {
 	if err != nil || json.Unmarshal(b, &ad) != nil {
 		return &Adopted{}
 	}
-	// PostgreSQL's user may have written to it.
+	// Validate the content again, because PostgreSQL's user can write to the file.
 	ad.HBA = slices.DeleteFunc(ad.HBA, func(line string) bool {
-		return strings.ContainsAny(line, "\r\n") || !adoptableRule(line)
+		return strings.ContainsAny(line, "\r\n") || !isAdoptableRule(line)
 	})
 	ad.Ident = slices.DeleteFunc(ad.Ident, func(line string) bool { return strings.ContainsAny(line, "\r\n") })
-	maps.DeleteFunc(ad.Settings, func(name, value string) bool { return !adoptable(name, value) })
-	maps.DeleteFunc(ad.Environment, func(name, _ string) bool { return !adoptableVariable(name) })
+	maps.DeleteFunc(ad.Settings, func(name, value string) bool { return !isAdoptableSetting(name, value) })
+	maps.DeleteFunc(ad.Environment, func(name, _ string) bool { return !isAdoptableVariable(name) })
 	return &ad
 }

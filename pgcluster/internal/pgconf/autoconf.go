@@ -8,7 +8,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// autoConf is the file that ALTER SYSTEM writes. It is changed here only while no server runs.
+// autoConf is postgresql.auto.conf, which ALTER SYSTEM writes. This type changes the file only while the server is
+// stopped.
 type autoConf struct {
 	path  string
 	files userfs.Owner
@@ -18,8 +19,8 @@ func newAutoConf(data string, files userfs.Owner) autoConf {
 	return autoConf{filepath.Join(data, "postgresql.auto.conf"), files}
 }
 
-// read returns what ALTER SYSTEM has set. A file that cannot be read keeps
-// PostgreSQL from starting, too.
+// read returns the settings in the file. It ignores read errors, because PostgreSQL would not start with an unreadable
+// file either.
 func (f autoConf) read() []Assignment {
 	text, _ := f.files.ReadFile(f.path)
 	var all []Assignment
@@ -31,7 +32,7 @@ func (f autoConf) read() []Assignment {
 	return all
 }
 
-// reset is ALTER SYSTEM RESET for what drop names, which it returns.
+// reset removes the settings for which drop returns true, like ALTER SYSTEM RESET, and returns them.
 func (f autoConf) reset(drop func(Assignment) bool) ([]Assignment, error) {
 	var dropped []Assignment
 	var b strings.Builder
@@ -48,8 +49,8 @@ func (f autoConf) reset(drop func(Assignment) bool) ([]Assignment, error) {
 	return dropped, f.files.Replace(f.path, []byte(b.String()))
 }
 
-// keepCopy leaves the file as it is beside it.
-func (f autoConf) keepCopy() error {
+// backUp saves a copy of the file in the same directory.
+func (f autoConf) backUp() error {
 	before, err := f.files.ReadFile(f.path)
 	if err != nil {
 		return err

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// What is reported of changes: for how long, and how many.
+// Limits on the age and the number of reported changes.
 const (
-	rememberChanges = time.Hour
+	changeRetention = time.Hour
 	maxChanges      = 20
 )
 
-// Changes are what somebody else has changed of the agent's, reported for a while.
+// Changes tracks recent outside changes to settings that the agent owns.
 type Changes struct {
 	report func([]string)
 
@@ -25,10 +25,10 @@ type change struct {
 	at   time.Time
 }
 
-// NewChanges hands each new list to report.
+// NewChanges returns a Changes that calls report with each updated list.
 func NewChanges(report func([]string)) *Changes { return &Changes{report: report} }
 
-// Note adds to them.
+// Note records changes and reports the updated list.
 func (c *Changes) Note(now time.Time, texts ...string) {
 	c.mu.Lock()
 	for _, text := range texts {
@@ -40,10 +40,10 @@ func (c *Changes) Note(now time.Time, texts ...string) {
 	c.Forget(now)
 }
 
-// Forget drops what is too old.
+// Forget drops expired and excess changes, and reports the remaining list.
 func (c *Changes) Forget(now time.Time) {
 	c.mu.Lock()
-	recent := slices.DeleteFunc(c.recent, func(o change) bool { return now.Sub(o.at) > rememberChanges })
+	recent := slices.DeleteFunc(c.recent, func(o change) bool { return now.Sub(o.at) > changeRetention })
 	recent = recent[max(0, len(recent)-maxChanges):]
 	c.recent = recent
 	var list []string

@@ -18,7 +18,7 @@ import (
 // Assignment is a setting and its value.
 type Assignment struct{ Name, Value string }
 
-// String hides where there may be a password.
+// String returns name=value. It hides the value of primary_conninfo, which may contain a password.
 func (s Assignment) String() string {
 	if s.Name == "primary_conninfo" {
 		return s.Name + "=(hidden)"
@@ -26,59 +26,60 @@ func (s Assignment) String() string {
 	return s.Name + "=" + s.Value
 }
 
-// Saved is what must outlive the agent. What it points to never changes; it is replaced.
+// Saved is the configuration state that persists across restarts of the agent. The values behind its pointers are
+// replaced, never modified.
 type Saved struct {
 	Settings Ordered            `json:"settings"`
-	Config   *pgcluster.Config  `json:"config,omitempty"`  // the newest that the cluster agreed on
-	Proven   *map[string]string `json:"proven,omitempty"`  // chosen settings with which a server has served
-	Adopted  *Adopted           `json:"adopted,omitempty"` // what was taken over from a server that others had set up
-	Initial  *map[string]string `json:"initial,omitempty"` // what the node's data began with, where people choose nothing
+	Config   *pgcluster.Config  `json:"config,omitempty"`  // the newest cluster configuration
+	Proven   *map[string]string `json:"proven,omitempty"`  // last known good user settings, with which a server has served
+	Adopted  *Adopted           `json:"adopted,omitempty"` // the configuration of the adopted server
+	Initial  *map[string]string `json:"initial,omitempty"` // defaults that were chosen when the node's data was created
 	Feeds    *Feeds             `json:"feeds,omitempty"`
 
-	Environment *map[string]string `json:"environment,omitempty"` // of the adopted server, on a clone of it
+	Environment *map[string]string `json:"environment,omitempty"` // the adopted server's environment, if this node is a clone of that server
 }
 
-// Options are where Choices come from.
+// Options configures [Choices].
 type Options struct {
-	Node   Node   // as it was started: its settings are this host's own
+	Node   Node   // the node's startup configuration, with the settings of this host
 	Data   string // PGDATA
-	BinDir string // PostgreSQL's programs
-	Trial  string // a folder for starts without data, its name no longer than that of Node.Run
+	BinDir string // directory of PostgreSQL's binaries
+	Trial  string // directory for trial starts; the path must be no longer than Node.Run
 	Saved  func() Saved
-	// Program runs one of PostgreSQL's to its end. Its error tells what it said last.
+	// Program runs a PostgreSQL binary to completion. The error includes the program's last output.
 	Program func(ctx context.Context, name string, args ...string) error
 	Files   userfs.Owner
 	Log     *slog.Logger
 
-	ForbidPrograms  *bool // among the cluster's settings; nil: as the cluster began
-	BeginForbidding bool  // a cluster that begins on this host forbids them
+	ForbidPrograms  *bool // whether to ignore cluster settings that run code; nil uses the choice made at bootstrap
+	BeginForbidding bool  // a cluster that is bootstrapped on this host forbids settings that run code
 }
 
-// Choices are the settings that people chose for a node, and what PostgreSQL makes of them.
-// Its methods may be called from any goroutine.
+// Choices merges the user-chosen settings of a node, and tracks which of them PostgreSQL accepts. It is safe for
+// concurrent use.
 type Choices struct {
-	o      Options
-	system autoConf
-	trials *trials
+	opts     Options
+	autoConf autoConf
+	trials   *trialRunner
 
-	mu       sync.Mutex
-	version  pgcluster.Version // with binDir: those of Options, until UsePrograms
-	binDir   string
-	agreed   pgcluster.Config      // newest that is known; its maps and slices never change
-	answers  map[Assignment]string // what PostgreSQL has said about each; empty is yes
-	refused  map[Assignment]string // what PostgreSQL does not take, and why
-	rejected map[Assignment]string // what a start has failed with, and why
-	lastGood bool                  // a start failed, and it is not known why: the next is without what never served
-	launched map[string]string     // with which the last server was started
-	needs    Needs                 // of a standby
+	mu            sync.Mutex
+	version       pgcluster.Version // version and binDir come from Options until UsePrograms is called
+	binDir        string
+	agreed        pgcluster.Config      // the newest known cluster configuration; its maps and slices are immutable
+	validated     map[Assignment]string // cached validation results: the rejection reason, or "" if valid
+	invalid       map[Assignment]string // current settings that failed validation, with the reason
+	failedAtStart map[Assignment]string // settings that made a start fail, with the reason
+	lastGood      bool                  // a start failed for an unknown reason, so the next start uses the last known good settings
+	launched      map[string]string     // the settings of the last start
+	needs         Needs                 // minimum settings, on a standby
 }
 
-// New returns the choices for a node, with what was agreed on before.
+// New returns the Choices for a node, starting from the saved cluster configuration.
 func New(o Options) *Choices {
 	c := &Choices{
-		o: o, version: o.Node.Version, binDir: o.BinDir, answers: map[Assignment]string{}, rejected: map[Assignment]string{},
-		system: newAutoConf(o.Data, o.Files),
-		trials: &trials{dir: o.Trial, data: o.Data, files: o.Files, program: o.Program},
+		opts: o, version: o.Node.Version, binDir: o.BinDir, validated: map[Assignment]string{}, failedAtStart: map[Assignment]string{},
+		autoConf: newAutoConf(o.Data, o.Files),
+		trials:   &trialRunner{dir: o.Trial, data: o.Data, files: o.Files, program: o.Program},
 	}
 	if saved := o.Saved().Config; saved != nil {
 		c.agreed = *saved
@@ -86,16 +87,16 @@ func New(o Options) *Choices {
 	return c
 }
 
-// UsePrograms has another version of PostgreSQL judge all settings anew.
+// UsePrograms switches to another PostgreSQL version and discards all validation results.
 func (c *Choices) UsePrograms(dir string, v pgcluster.Version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.binDir, c.version = dir, v
-	c.answers, c.rejected, c.lastGood = map[Assignment]string{}, map[Assignment]string{}, false
+	c.validated, c.failedAtStart, c.lastGood = map[Assignment]string{}, map[Assignment]string{}, false
 }
 
-// Agree takes a newer configuration of the cluster, and reports whether it is one. One without
-// members is none: nobody has agreed on it yet.
+// Agree stores next as the cluster configuration and reports whether anything changed. It ignores an older
+// configuration, and a configuration without members, which the cluster has not committed yet.
 func (c *Choices) Agree(next pgcluster.Config) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,8 +105,8 @@ func (c *Choices) Agree(next pgcluster.Config) bool {
 		return false
 	}
 	c.agreed = next
-	if !maps.Equal(next.Settings, known.Settings) { // all get another try
-		c.lastGood, c.rejected = false, map[Assignment]string{}
+	if !maps.Equal(next.Settings, known.Settings) { // Changed settings give all failed settings another try.
+		c.lastGood, c.failedAtStart = false, map[Assignment]string{}
 	}
 	return true
 }
@@ -122,23 +123,22 @@ func (c *Choices) Members() []pgcluster.Member {
 	if agreed := c.Agreed().Members; len(agreed) > 0 {
 		return agreed
 	}
-	return c.o.Node.Members
+	return c.opts.Node.Members
 }
 
-// Adopted returns what was taken over on this node or came with a clone, or nil if
-// nothing was.
+// Adopted returns the configuration that this node adopted or inherited through a clone, or nil.
 func (c *Choices) Adopted() *Adopted {
-	if ad := c.o.Saved().Adopted; ad != nil {
+	if ad := c.opts.Saved().Adopted; ad != nil {
 		return ad
 	}
-	ad := readAdopted(c.o.Files, c.o.Data)
-	if kept := c.o.Saved().Environment; ad != nil && len(ad.Environment) == 0 && kept != nil {
+	ad := readAdopted(c.opts.Files, c.opts.Data)
+	if kept := c.opts.Saved().Environment; ad != nil && len(ad.Environment) == 0 && kept != nil {
 		ad.Environment = *kept
 	}
 	return ad
 }
 
-// Rules returns Adopted without the rules that PostgreSQL does not take.
+// Rules is like Adopted, but omits the pg_hba.conf rules that PostgreSQL rejects.
 func (c *Choices) Rules() *Adopted {
 	ad := c.Adopted()
 	if ad == nil {
@@ -147,48 +147,48 @@ func (c *Choices) Rules() *Adopted {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := *ad
-	out.HBA = slices.DeleteFunc(slices.Clone(ad.HBA), func(rule string) bool { return c.refused[Assignment{hbaRule, rule}] != "" })
+	out.HBA = slices.DeleteFunc(slices.Clone(ad.HBA), func(rule string) bool { return c.invalid[Assignment{hbaRule, rule}] != "" })
 	return &out
 }
 
-// Node returns the node as the next start is to find it.
+// Node returns the node's configuration for the next start.
 func (c *Choices) Node() Node {
-	n, chosen := c.o.Node, c.forStart()
+	n, chosen := c.opts.Node, c.nextStartSettings()
 	n.Members = c.Members()
-	if own, known := c.o.Node.Member(n.ID); known {
+	if own, known := c.opts.Node.Member(n.ID); known {
 		n.Listen = own
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n.Version, n.Settings = c.version, c.needs.raise(chosen)
+	n.Version, n.Settings = c.version, c.needs.raiseToMinimum(chosen)
 	return n
 }
 
-// layers returns the settings that people chose, of which a later layer wins: what
-// an adopted server had, this host's own, the cluster's. Below them is what a cluster that
-// began with xpd has: its libraries, and what suits the host.
-func (c *Choices) layers() []map[string]string {
-	all := []map[string]string{c.libraries(), c.o.Saved().initial(), c.o.Node.Settings, c.allowed(c.Agreed().Settings)}
+// settingLayers returns the sources of settings from lowest to highest precedence: the adopted server, the default
+// libraries, the initial defaults for the host, this host's own settings, and the cluster's settings. Only clusters
+// that xpd initialized have the libraries and the initial defaults.
+func (c *Choices) settingLayers() []map[string]string {
+	all := []map[string]string{c.defaultLibraries(), c.opts.Saved().initialSettings(), c.opts.Node.Settings, c.filterForbidden(c.Agreed().Settings)}
 	if ad := c.Adopted(); ad != nil {
 		settings := maps.Clone(ad.Settings)
-		for name := range c.o.Node.tlsSettings() {
-			delete(settings, name) // it had certificates of its own
+		for name := range c.opts.Node.tlsSettings() {
+			delete(settings, name) // The adopted server's certificates do not apply.
 		}
 		all = append([]map[string]string{settings}, all...)
 	}
 	return all
 }
 
-// Wanted returns the settings that people chose and PostgreSQL takes.
+// Wanted returns the user-chosen settings that PostgreSQL accepts.
 func (c *Choices) Wanted() map[string]string {
-	layers := c.layers()
+	layers := c.settingLayers()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := map[string]string{}
 	for _, layer := range layers {
 		for name, value := range layer {
 			s := Assignment{name, value}
-			if c.refused[s] == "" && c.rejected[s] == "" {
+			if c.invalid[s] == "" && c.failedAtStart[s] == "" {
 				all[name] = value
 			}
 		}
@@ -196,43 +196,43 @@ func (c *Choices) Wanted() map[string]string {
 	return all
 }
 
-// forStart returns the settings for the next start: those that are wanted, unless one of them
-// may be why the last one failed.
-func (c *Choices) forStart() map[string]string {
+// nextStartSettings returns the wanted settings, or the last known good settings if a wanted setting may have caused
+// the last start to fail.
+func (c *Choices) nextStartSettings() map[string]string {
 	if c.LastGood() {
-		return c.allowed(c.proven())
+		return c.filterForbidden(c.lastGoodSettings())
 	}
 	return c.Wanted()
 }
 
-// effective returns written settings as they count: ALTER SYSTEM outranks them.
-func (c *Choices) effective(written map[string]string) map[string]string {
+// applyAlterSystem returns the effective settings: written, overridden by the ALTER SYSTEM settings.
+func (c *Choices) applyAlterSystem(written map[string]string) map[string]string {
 	all := maps.Clone(written)
-	for _, s := range c.system.read() {
+	for _, s := range c.autoConf.read() {
 		all[s.Name] = s.Value
 	}
 	return all
 }
 
-func (c *Choices) proven() map[string]string {
-	if p := c.o.Saved().Proven; p != nil {
+func (c *Choices) lastGoodSettings() map[string]string {
+	if p := c.opts.Saved().Proven; p != nil {
 		return *p
 	}
 	return map[string]string{}
 }
 
-// Complaints tells people which settings are left out, and why.
+// Complaints returns a warning for each ignored setting, with the reason.
 func (c *Choices) Complaints() []string {
-	all := c.forbidden()
+	all := c.forbiddenWarnings()
 	if c.LastGood() {
-		_, unproven := c.candidates()
+		_, unproven := c.partitionSettings()
 		for _, s := range unproven {
 			all = append(all, s.String()+": "+didNotStart)
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, out := range []map[Assignment]string{c.refused, c.rejected} {
+	for _, out := range []map[Assignment]string{c.invalid, c.failedAtStart} {
 		for s, reason := range out {
 			all = append(all, s.String()+": "+reason)
 		}
@@ -241,36 +241,35 @@ func (c *Choices) Complaints() []string {
 	return slices.Compact(all)
 }
 
-// Launching notes with what a server is about to be started.
+// Launching records the settings with which the server is about to start.
 func (c *Choices) Launching() {
-	all := c.effective(c.forStart())
+	all := c.applyAlterSystem(c.nextStartSettings())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.launched = all
 }
 
-const systemServedSQL = `
+const appliedAlterSystemSQL = `
 SELECT lower(name), coalesce(setting, '') FROM pg_file_settings
 WHERE applied AND sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'`
 
-// Prove returns the settings with which a server answers, to be saved: those that it was
-// started with, and what ALTER SYSTEM has set since and does not wait for a restart. It
-// returns nil if they are saved already.
+// Prove returns the settings of a responding server, for the caller to save as last known good. These are the startup
+// settings plus later ALTER SYSTEM changes that need no restart. Prove returns nil if the settings are already saved.
 func (c *Choices) Prove(ctx context.Context, conn *pgx.Conn) (*map[string]string, error) {
 	c.mu.Lock()
 	served := maps.Clone(c.launched)
 	c.mu.Unlock()
-	if served == nil { // somebody before us has started it
-		served = maps.Clone(c.proven())
+	if served == nil { // An earlier process started the server.
+		served = maps.Clone(c.lastGoodSettings())
 	}
-	bySystem, err := querySettings(ctx, conn, systemServedSQL)
+	bySystem, err := querySettings(ctx, conn, appliedAlterSystemSQL)
 	if err != nil {
 		return nil, fmt.Errorf("look at what ALTER SYSTEM has set: %w", err)
 	}
 	for _, s := range bySystem {
 		served[s.Name] = s.Value
 	}
-	if maps.Equal(c.proven(), served) {
+	if maps.Equal(c.lastGoodSettings(), served) {
 		return nil, nil
 	}
 	return &served, nil
@@ -284,31 +283,30 @@ func querySettings(ctx context.Context, conn *pgx.Conn, sql string, args ...any)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[Assignment])
 }
 
-// Need sets what the next start needs at least; nil: nothing, for it is no standby. It reports
-// whether that changes the settings.
+// Need sets the minimum settings for the next start. Pass nil if the server is not a standby. Need reports whether the
+// resulting settings change.
 func (c *Choices) Need(next Needs) bool {
-	chosen := c.forStart()
+	chosen := c.nextStartSettings()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.needs
 	c.needs = next
-	return !maps.Equal(before.raise(chosen), next.raise(chosen))
+	return !maps.Equal(before.raiseToMinimum(chosen), next.raiseToMinimum(chosen))
 }
 
-// Needs returns what the next start needs at least.
+// Needs returns the minimum settings for the next start.
 func (c *Choices) Needs() Needs {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.needs
 }
 
-// ResetSystem takes back, before a start, what ALTER SYSTEM has set and PostgreSQL might not
-// start with, or do what it must not: what is the agent's, and what is lower than a standby
-// needs. It returns what that was.
+// ResetSystem removes unsafe ALTER SYSTEM settings before a start, and returns them. A setting is unsafe if the agent
+// guards it, if its value is out of bounds, or if it is below the minimum for a standby.
 func (c *Choices) ResetSystem() ([]string, error) {
-	guarded, needs := c.o.Node.Guarded(), c.Needs()
-	found, err := c.system.reset(func(s Assignment) bool {
-		return slices.Contains(guarded, s.Name) || pgcluster.OutOfBounds(s.Name, s.Value) != "" || needs.moreThan(s)
+	guarded, needs := c.opts.Node.Guarded(), c.Needs()
+	found, err := c.autoConf.reset(func(s Assignment) bool {
+		return slices.Contains(guarded, s.Name) || pgcluster.OutOfBounds(s.Name, s.Value) != "" || needs.isBelowMinimum(s)
 	})
 	var texts []string
 	for _, s := range found {
@@ -317,22 +315,22 @@ func (c *Choices) ResetSystem() ([]string, error) {
 	return texts, err
 }
 
-// CleanSystem takes the agent's settings out of postgresql.auto.conf, such as the
-// primary_conninfo of a standby; the file as it was stays beside it.
+// CleanSystem removes agent-owned settings, such as a standby's primary_conninfo, from postgresql.auto.conf. It keeps a
+// backup of the file.
 func (c *Choices) CleanSystem() error {
-	ours := func(s Assignment) bool { return slices.Contains(c.o.Node.Owned(), s.Name) || s.Name == "wal_level" }
-	if !slices.ContainsFunc(c.system.read(), ours) {
+	ours := func(s Assignment) bool { return slices.Contains(c.opts.Node.Owned(), s.Name) || s.Name == "wal_level" }
+	if !slices.ContainsFunc(c.autoConf.read(), ours) {
 		return nil
 	}
-	if err := c.system.keepCopy(); err != nil {
+	if err := c.autoConf.backUp(); err != nil {
 		return err
 	}
-	_, err := c.system.reset(ours)
+	_, err := c.autoConf.reset(ours)
 	return err
 }
 
-// join renders assignments for a log.
-func join(all []Assignment) string {
+// formatAssignments formats assignments for a log message.
+func formatAssignments(all []Assignment) string {
 	var texts []string
 	for _, s := range all {
 		texts = append(texts, s.String())

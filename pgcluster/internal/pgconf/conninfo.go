@@ -11,15 +11,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// senderTimeout is for sessions that stream WAL to a standby. If its host falls silent, it
-// counts as streaming until then, and writes may wait for it.
+// senderTimeout returns wal_sender_timeout for sessions that stream to a standby. An unreachable standby counts as
+// streaming until the timeout, and writes may wait for it.
 func (n Node) senderTimeout() string {
 	const name = "wal_sender_timeout"
 	return cmp.Or(n.Settings[name], pgcluster.ReceiverSessionSettings()[name])
 }
 
-// primaryConninfo names no password: libpq reads it from the passfile at every
-// attempt, so removing that file keeps the node from streaming.
+// primaryConninfo returns primary_conninfo for upstream. It contains no password. libpq reads the passfile on every
+// attempt, so removing that file keeps the node from reconnecting.
 func (n Node) primaryConninfo(upstream pgcluster.NodeID) string {
 	m, ok := n.Member(upstream)
 	if !ok {
@@ -42,15 +42,15 @@ func (n Node) primaryConninfo(upstream pgcluster.NodeID) string {
 		"tcp_user_timeout":    "3000",
 		"user":                ReplicationRole,
 	}
-	if n.Version.SyncsSlots { // always: a change of it would interrupt the stream
+	if n.Version.SyncsSlots { // Set dbname even without failover slots, because a later change would interrupt streaming.
 		params["dbname"] = syncDatabase
 	}
-	maps.Copy(params, n.tlsSource())
+	maps.Copy(params, n.tlsParams())
 	return Conninfo(params)
 }
 
-// ToolSource is how PostgreSQL's programs connect to a member. One that only reads would wait
-// for hours on a host that is gone.
+// ToolSource returns the connection parameters with which PostgreSQL's tools connect to a member. Without the
+// keepalives, a tool that only reads would wait for hours on a dead host.
 func (n Node) ToolSource(m pgcluster.Member, name, user string) map[string]string {
 	session := pgcluster.SessionSettings(name)
 	if user == AdminRole {
@@ -71,12 +71,13 @@ func (n Node) ToolSource(m pgcluster.Member, name, user string) map[string]strin
 		"tcp_user_timeout":    "25000",
 		"user":                user,
 	}
-	maps.Copy(params, n.tlsSource())
+	maps.Copy(params, n.tlsParams())
 	return params
 }
 
-// SubscriberSource is how a subscription reaches a database of a member, as the superuser whose
-// password is in passfile. It may be silent for long, while it applies a large transaction.
+// SubscriberSource returns the conninfo with which a subscription connects to a member's database, as the superuser
+// whose password is in passfile. It uses the default wal_sender_timeout, because a subscriber can be silent for a long
+// time while it applies a large transaction.
 func (n Node) SubscriberSource(m pgcluster.Member, database, passfile string) string {
 	n.Settings = map[string]string{"wal_sender_timeout": pgcluster.SettingNamed("wal_sender_timeout").Default}
 	params := n.ToolSource(m, "xpd-way-back", AdminRole)
@@ -84,14 +85,14 @@ func (n Node) SubscriberSource(m pgcluster.Member, database, passfile string) st
 	return Conninfo(params)
 }
 
-// Passfile returns the content of one that has the password of a role.
+// Passfile returns the content of a libpq password file for one role.
 func Passfile(role, password string) []byte {
 	return fmt.Appendf(nil, "*:*:*:%s:%s\n", role, strings.NewReplacer(`\`, `\\`, `:`, `\:`).Replace(password))
 }
 
-// tlsSource is how libpq connects to another member. It shows the node's certificate:
-// members ask each other for one.
-func (n Node) tlsSource() map[string]string {
+// tlsParams returns libpq's TLS parameters for connections to another member. They include the node's certificate,
+// because members require client certificates.
+func (n Node) tlsParams() map[string]string {
 	if !n.TLS {
 		return nil
 	}

@@ -1,7 +1,7 @@
-// Package pgconf is the configuration of one node's PostgreSQL. It renders the files, finds out
-// which of the settings that people chose PostgreSQL does not take, takes over what a server
-// of others was set up with, and finds what somebody has changed of the agent's.
+// Package pgconf manages the configuration of one node's PostgreSQL. It renders the configuration files, validates
+// user-chosen settings, imports the configuration of an adopted server, and detects outside changes to settings that
+// the agent owns.
 //
-// What is known of each setting is in the table of [pgcluster.Settings]. The package starts no
-// server and carries out no orders: what those change of a configuration comes in as [Ordered].
+// [pgcluster.Settings] describes each setting. The package does not run the node's server or execute the controller's
+// orders. The settings that orders change are passed in as [Ordered].
 package pgconf

@@ -14,10 +14,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// environment returns the variables that an archive_command, say, may find its key in:
-// those of the server that runs on the data or, if none does, those that Debian's tools
-// would give it from the file beside its configuration.
-func (f Foreign) environment(config string) (map[string]string, error) {
+// readEnvironment returns the environment variables to adopt, such as credentials for archive_command. It reads them
+// from the running server or, if no server runs, from Debian's environment file next to the configuration file.
+func (f Foreign) readEnvironment(config string) (map[string]string, error) {
 	if f.PID != 0 {
 		b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(f.PID), "environ"))
 		if err != nil {
@@ -38,17 +37,17 @@ func (f Foreign) environment(config string) (map[string]string, error) {
 func parseEnvironment(lines func(func(string) bool), parse func(string) (name, value string, ok bool)) map[string]string {
 	all := map[string]string{}
 	for line := range lines {
-		if name, value, ok := parse(line); ok && adoptableVariable(name) {
+		if name, value, ok := parse(line); ok && isAdoptableVariable(name) {
 			all[name] = value
 		}
 	}
 	return all
 }
 
-// adoptableVariable reports whether a variable is taken over: not what PostgreSQL and libpq
-// read themselves, which would turn standbys away from their primary, nor what tells of a
-// shell or unit that is gone.
-func adoptableVariable(name string) bool {
+// isAdoptableVariable reports whether an environment variable is adopted. Variables that PostgreSQL and libpq read are
+// excluded, because they could redirect standbys away from their primary. So are variables that describe the former
+// shell or systemd unit.
+func isAdoptableVariable(name string) bool {
 	switch name {
 	case "", "_", "LANG", "LANGUAGE", "TZ", "PWD", "OLDPWD", "SHLVL", "TERM", "MAIL", "POSTGRES_PASSWORD",
 		"INVOCATION_ID", "JOURNAL_STREAM", "MAINPID", "NOTIFY_SOCKET", "SYSTEMD_EXEC_PID":
@@ -62,14 +61,14 @@ func adoptableVariable(name string) bool {
 	return !strings.HasPrefix(name, "PG") || strings.HasPrefix(name, "PGBACKREST_")
 }
 
-// Variables are what PostgreSQL and its programs are started with. ad may be nil.
+// Variables returns the environment for PostgreSQL and its tools. ad may be nil.
 func (ad *Adopted) Variables() []string {
 	all := map[string]string{"PATH": "/usr/bin:/bin"}
 	if ad != nil {
 		maps.Copy(all, ad.Environment)
 	}
 	all["LC_ALL"], all["PGTZ"] = "C", "UTC"
-	// Without these, sessions are as safe from the OOM killer as the systemd unit makes xpd.
+	// Without these variables, backends would inherit the OOM protection of xpd's systemd unit.
 	for _, name := range []string{"PG_OOM_ADJUST_FILE", "PG_OOM_ADJUST_VALUE"} {
 		if value, ok := os.LookupEnv(name); ok {
 			all[name] = value
@@ -82,8 +81,8 @@ func (ad *Adopted) Variables() []string {
 	return lines
 }
 
-// environmentFile is beside the configuration, outside of PGDATA. A node that is about to be cloned
-// reads it over its superuser's connection, which could see the server's environment anyway.
+// environmentFile is in the configuration directory, outside PGDATA. A node that clones this node reads the file over
+// its superuser connection, which could read the server's environment anyway.
 const environmentFile = "environment.json"
 
 // OfferEnvironment writes the adopted environment where FetchEnvironment finds it.
@@ -100,8 +99,8 @@ func (f *Files) OfferEnvironment(variables map[string]string) error {
 
 const environmentSQL = `SELECT pg_read_binary_file(regexp_replace(current_setting('config_file'), '[^/]+$', $1::text), 0, 16 << 20, true)`
 
-// FetchEnvironment returns the adopted environment of another node. None is offered where nothing
-// was adopted, or by an older xpd, which has it in the data directory.
+// FetchEnvironment returns the adopted environment of another node. The result offered is false if nothing was adopted,
+// or if the node runs an older xpd, which stores the environment in the data directory.
 func FetchEnvironment(ctx context.Context, conn *pgx.Conn) (variables map[string]string, offered bool, err error) {
 	var b []byte
 	if err = conn.QueryRow(ctx, environmentSQL, environmentFile).Scan(&b); err == nil && b != nil {
@@ -110,17 +109,17 @@ func FetchEnvironment(ctx context.Context, conn *pgx.Conn) (variables map[string
 	if err != nil {
 		return nil, false, fmt.Errorf("read the adopted environment: %w", err)
 	}
-	maps.DeleteFunc(variables, func(name, _ string) bool { return !adoptableVariable(name) })
+	maps.DeleteFunc(variables, func(name, _ string) bool { return !isAdoptableVariable(name) })
 	return variables, b != nil, nil
 }
 
-// EnvironmentInData returns what is adopted if an older xpd has left the environment with it in
-// the data directory, or else nil. LeaveForClones takes it out.
+// EnvironmentInData returns the adopted configuration if an older xpd has stored the environment in the data directory,
+// and nil otherwise. LeaveForClones removes the environment from there.
 func (c *Choices) EnvironmentInData() *Adopted {
-	ad := readAdopted(c.o.Files, c.o.Data)
+	ad := readAdopted(c.opts.Files, c.opts.Data)
 	if ad == nil || len(ad.Environment) == 0 {
 		return nil
 	}
-	ad.DataDir = c.o.Data
+	ad.DataDir = c.opts.Data
 	return ad
 }

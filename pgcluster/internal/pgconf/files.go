@@ -11,13 +11,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Files writes the files of a configuration. Only GiveKey and TakeKeyAway may be called beside
-// another method.
+// Files writes the configuration files. Only GiveKey and TakeKeyAway may be called concurrently with another method.
 type Files struct {
 	dir     Folder
 	owner   userfs.Owner
 	log     *slog.Logger
-	written map[string]string // by path
+	written map[string]string // the content last written, by path
 }
 
 // NewFiles returns the writer of the files in dir, which belong to owner.
@@ -32,7 +31,7 @@ func (f *Files) Write(n Node, s Ordered, ad *Adopted) error {
 		f.dir.hba():    n.HBAConf(s, ad),
 		f.dir.ident():  identConf(ad),
 	} {
-		f.noteEdit(path, content, path == f.dir.Config())
+		f.warnIfEdited(path, content, path == f.dir.Config())
 		if err := f.owner.ReplaceUnsynced(path, []byte(content)); err != nil {
 			return fmt.Errorf("write configuration: %w", err)
 		}
@@ -40,8 +39,8 @@ func (f *Files) Write(n Node, s Ordered, ad *Adopted) error {
 	return nil
 }
 
-// WriteCerts brings PostgreSQL's copies of the certificates up to date. They come before Write,
-// so that there is no file that names them without them.
+// WriteCerts updates PostgreSQL's copies of the certificates. Call it before Write, so that the configuration never
+// refers to missing certificates.
 func (f *Files) WriteCerts(ca, own []byte) error {
 	for path, content := range map[string][]byte{f.dir.caCert(): ca, f.dir.ownCert(): own} {
 		if err := f.owner.ReplaceUnsynced(path, content); err != nil {
@@ -51,7 +50,7 @@ func (f *Files) WriteCerts(ca, own []byte) error {
 	return nil
 }
 
-// Edited reports whether a file is not as it was written.
+// Edited reports whether a file has been changed since Write wrote it.
 func (f *Files) Edited() bool {
 	for path, before := range f.written {
 		if now, err := f.owner.ReadFile(path); err == nil && string(now) != before {
@@ -61,9 +60,9 @@ func (f *Files) Edited() bool {
 	return false
 }
 
-// noteEdit tells people who changed a file by hand what to use instead. The file is about to be
-// written anew.
-func (f *Files) noteEdit(path, next string, settings bool) {
+// warnIfEdited logs a warning if a file that is about to be overwritten was edited by hand, and names the supported
+// alternative. It records next as the file's content.
+func (f *Files) warnIfEdited(path, next string, settings bool) {
 	before, known := f.written[path]
 	f.written[path] = next
 	now, err := f.owner.ReadFile(path)
@@ -85,7 +84,7 @@ func (f *Files) noteEdit(path, next string, settings bool) {
 		"file", filepath.Base(path), "lines", lines[:min(len(lines), 10)], "instead", how)
 }
 
-// GiveKey lets the node log in to its upstream.
+// GiveKey writes the passfile with which the node logs in to its upstream.
 func (f *Files) GiveKey(password string) error {
 	if err := f.owner.ReplaceUnsynced(f.dir.passfile(), Passfile(ReplicationRole, password)); err != nil {
 		return fmt.Errorf("write upstream password: %w", err)
@@ -93,7 +92,7 @@ func (f *Files) GiveKey(password string) error {
 	return nil
 }
 
-// TakeKeyAway keeps it from logging in anew.
+// TakeKeyAway removes the passfile, so that the node cannot open new connections to its upstream.
 func (f *Files) TakeKeyAway() error {
 	if err := f.owner.Remove(f.dir.passfile()); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove upstream password: %w", err)

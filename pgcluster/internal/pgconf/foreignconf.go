@@ -13,21 +13,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Foreign is a PostgreSQL that others have set up, to be adopted.
+// Foreign is a PostgreSQL server that was set up outside xpd and is to be adopted.
 type Foreign struct {
 	Data    string // PGDATA
 	Version pgcluster.Version
 	Owner   userfs.Owner
-	PID     int      // of its server; 0: none runs
-	Command []string // with which that was started, if it is known
+	PID     int      // PID of the running server, or 0
+	Command []string // the server's command line, if known
 }
 
-// Read reads the configuration that the data directory was last used with,
-// which is in PGDATA or wherever its server was told. What cannot be read is left
-// out: the data matters more.
+// Read reads the configuration with which the data directory was last used, from PGDATA or from the paths on the
+// server's command line. Unreadable parts are logged and skipped, because adopting the data matters more.
 func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 	ad := &Adopted{DataDir: f.Data, Settings: map[string]string{}}
-	given := f.commandLine()
+	given := f.commandLineSettings()
 	file := given["config_file"]
 	if file == "" {
 		file = filepath.Join(cmp.Or(given["data_directory"], f.Data), "postgresql.conf")
@@ -38,11 +37,11 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 	}
 	maps.Copy(found, given)
 	var err error
-	if ad.Environment, err = f.environment(file); err != nil {
+	if ad.Environment, err = f.readEnvironment(file); err != nil {
 		log.WarnContext(ctx, "environment to adopt not read", "error", err)
 	}
 	for name, value := range found {
-		if adoptable(name, value) {
+		if isAdoptableSetting(name, value) {
 			ad.Settings[name] = value
 		}
 	}
@@ -51,7 +50,7 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 		to            *[]string
 		keep          func(string) bool
 	}{
-		{"hba_file", "pg_hba.conf", &ad.HBA, adoptableRule},
+		{"hba_file", "pg_hba.conf", &ad.HBA, isAdoptableRule},
 		{"ident_file", "pg_ident.conf", &ad.Ident, func(string) bool { return true }},
 	} {
 		path := found[rules.setting]
@@ -70,17 +69,17 @@ func (f Foreign) Read(ctx context.Context, log *slog.Logger) *Adopted {
 	return ad
 }
 
-// adoptable reports whether a setting is taken over.
-func adoptable(name, value string) bool {
+// isAdoptableSetting reports whether a setting of the foreign server is kept.
+func isAdoptableSetting(name, value string) bool {
 	s := pgcluster.SettingNamed(name)
 	return s.Owner != pgcluster.OwnedByAgent && pgcluster.ValidSettingName(name) && pgcluster.ValidSettingValue(value) &&
 		(s.AdoptIf == nil || s.AdoptIf(value))
 }
 
-// adoptableRule reports whether a rule of pg_hba.conf is kept. Nobody but xpd's own
-// standbys may stream: what else calls itself by a member's name would count as one.
-// Rules of the local socket are void, which is in a folder of xpd's.
-func adoptableRule(line string) bool {
+// isAdoptableRule reports whether a pg_hba.conf rule is kept. Replication rules are dropped, because any client that
+// streams under a member's name would count as that standby. Local rules are dropped, because the socket is now in
+// xpd's private directory. Rules that refer to @ files are dropped too.
+func isAdoptableRule(line string) bool {
 	fields := ruleFields(line)
 	if len(fields) < 4 || !strings.HasPrefix(fields[0][0], "host") {
 		return false
@@ -89,11 +88,11 @@ func adoptableRule(line string) bool {
 	return !slices.Contains(fields[1], "replication") && !files
 }
 
-// commandLine returns the settings on the command line of the server that runs on
-// the data, or ran on it last.
-func (f Foreign) commandLine() map[string]string {
+// commandLineSettings returns the settings on the command line of the server that runs, or last ran, on the data
+// directory.
+func (f Foreign) commandLineSettings() map[string]string {
 	if len(f.Command) > 0 {
-		return settingsOf(f.Command)
+		return parseCommandLine(f.Command)
 	}
 	var words []string
 	if b, err := f.Owner.ReadFile(filepath.Join(f.Data, "postmaster.opts")); err == nil {
@@ -105,11 +104,11 @@ func (f Foreign) commandLine() map[string]string {
 			words = append(words, strings.Trim(word, `"`))
 		}
 	}
-	return settingsOf(words)
+	return parseCommandLine(words)
 }
 
-// settingsOf returns the settings that the words of a command line set.
-func settingsOf(words []string) map[string]string {
+// parseCommandLine returns the settings in a postgres command line.
+func parseCommandLine(words []string) map[string]string {
 	found := map[string]string{}
 	for i, word := range words {
 		long, isLong := strings.CutPrefix(word, "--")
@@ -117,7 +116,7 @@ func settingsOf(words []string) map[string]string {
 		case isLong:
 			word = strings.ReplaceAll(long, "-", "_")
 		case i > 0 && words[i-1] == "-D":
-			word = "data_directory=" + word // or where the configuration is that names it
+			word = "data_directory=" + word // -D can also name a directory that holds only the configuration.
 		case i == 0 || words[i-1] != "-c":
 			continue
 		}

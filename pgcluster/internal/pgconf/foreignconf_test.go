@@ -79,7 +79,7 @@ func TestAdoptable(t *testing.T) {
 		{"superuser_reserved_connections", "3", false},
 		{"wal_receiver_timeout", "60s", false},
 	} {
-		if got := adoptable(tt.name, tt.value); got != tt.want {
+		if got := isAdoptableSetting(tt.name, tt.value); got != tt.want {
 			t.Errorf("adoptable(%s, %s) = %v", tt.name, tt.value, got)
 		}
 	}
@@ -101,7 +101,7 @@ nonsense
 `
 	ad := &Adopted{}
 	for _, line := range ruleLines(file) {
-		if adoptableRule(line) {
+		if isAdoptableRule(line) {
 			ad.HBA = append(ad.HBA, line)
 		}
 	}
@@ -110,18 +110,18 @@ host    shop    shop    10.0.0.0/8    scram-sha-256
 host "my shop", "replication" shop, all 127.0.0.1/32 md5
 host all all 127.0.0.1/32 md5
 `
-	if diff := cmp.Diff(want, Node{}.othersRules(Ordered{}, ad)); diff != "" {
+	if diff := cmp.Diff(want, Node{}.applicationRules(Ordered{}, ad)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if got := (Node{}).othersRules(Ordered{Locked: true}, ad); got != "" {
+	if got := (Node{}).applicationRules(Ordered{Locked: true}, ad); got != "" {
 		t.Errorf("a locked server lets in by %q", got)
 	}
 	const others = "host all xpd_admin,xpd_replication all reject\nhostssl all all all scram-sha-256\n"
 	ad = nil
-	if diff := cmp.Diff(others, Node{TLS: true}.othersRules(Ordered{}, ad)); diff != "" {
+	if diff := cmp.Diff(others, Node{TLS: true}.applicationRules(Ordered{}, ad)); diff != "" {
 		t.Errorf("nothing adopted (-want +got):\n%s", diff)
 	}
-	if got := (Node{}).othersRules(Ordered{Locked: true}, ad); got != "" {
+	if got := (Node{}).applicationRules(Ordered{Locked: true}, ad); got != "" {
 		t.Errorf("nothing adopted, locked: it lets in by %q", got)
 	}
 }

@@ -20,42 +20,43 @@ WHERE sourcefile = current_setting('data_directory') || '/postgresql.auto.conf'
 
 	overridesSQL = "SELECT DISTINCT ON (lower(name)) lower(name), coalesce(setting, '')" + overridesFrom + " ORDER BY lower(name), seqno DESC"
 
-	// One query, for clients wait for it; and the files are not read before a promotion.
+	// This is a single query because clients wait for it. The configuration files are not read before the promotion.
 	roleAndOverridesSQL = "SELECT pg_is_in_recovery(), NOT pg_is_in_recovery() AND EXISTS (SELECT" + overridesFrom + ")"
 )
 
 const undoTimeout = 2 * time.Second
 
-// Guard takes back what somebody sets in a running server although it is the agent's.
+// Guard reverts outside changes to agent-owned settings on a running server.
 type Guard struct {
-	Names   []string // of the settings, as Node.Guarded returns them
+	Names   []string // the guarded settings, from Node.Guarded
 	Changes *Changes
 	Log     *slog.Logger
 
-	// Reload has the server read its files again. Without synchronous_standby_names,
-	// nobody may wait by it until it was armed.
+	// Reload reloads the server's configuration. If withoutRule is true, synchronous_standby_names was overridden, and
+	// the caller must arm the synchronous replication rule again before relying on it.
 	Reload func(withoutRule bool) error
-	// Detour is told that a standby was given another upstream.
+	// Detour is called when ALTER SYSTEM has changed primary_conninfo.
 	Detour func()
 
 	undone  atomic.Uint64
 	undoing atomic.Bool
 }
 
-// Undone counts what was taken back: an order that is arming the rule meanwhile began too early.
+// Undone returns the number of reverts so far. If the number changes while an order arms the synchronous replication
+// rule, the arming started too early.
 func (g *Guard) Undone() uint64 { return g.undone.Load() }
 
-// Role reports whether a server is in recovery and, of a primary, whether somebody has changed
-// what is the agent's, and that has not been mended in full.
+// Role reports whether a server is in recovery and, for a primary, whether an agent-owned setting is overridden or not
+// yet fully reverted.
 func (g *Guard) Role(ctx context.Context, conn *pgx.Conn) (recovering, overridden bool, err error) {
 	if err := conn.QueryRow(ctx, roleAndOverridesSQL, g.Names).Scan(&recovering, &overridden); err != nil {
 		return false, false, fmt.Errorf("ask for the role: %w", err)
 	}
-	// The file may be in order because another session has just seen to it.
+	// Another session may have just fixed the file without having reloaded the server yet.
 	return recovering, overridden || g.undoing.Load(), nil
 }
 
-// Find returns what somebody has set with ALTER SYSTEM although it is the agent's.
+// Find returns the agent-owned settings that were overridden with ALTER SYSTEM.
 func (g *Guard) Find(ctx context.Context, conn *pgx.Conn) ([]Assignment, error) {
 	found, err := querySettings(ctx, conn, overridesSQL, g.Names)
 	if err != nil {
@@ -64,11 +65,11 @@ func (g *Guard) Find(ctx context.Context, conn *pgx.Conn) ([]Assignment, error) 
 	return found, nil
 }
 
-// Undo takes it back. With synchronous_standby_names overridden, PostgreSQL acknowledges
-// commits that no standby has; a clone inherits such settings, too.
+// Undo reverts the overrides that Find returns. With synchronous_standby_names overridden, PostgreSQL could acknowledge
+// commits that no standby has. Clones also inherit overrides.
 //
-// The end of ctx does not end it, such as an order that comes meanwhile: what is taken back in
-// the file alone would be in force on, and not be found again.
+// Undo ignores the cancellation of ctx, for example by a new order. An override that was removed from the file without
+// a reload would stay in effect and never be found again.
 func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 	defer cancel()
@@ -80,14 +81,14 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 		if !g.undoing.Load() {
 			return nil
 		}
-		return g.reload(true) // the answer to the statement that took it back was not heard
+		return g.applyRevert(true) // An earlier call reset the setting, but did not receive the response.
 	}
 	var names, texts []string
 	for _, f := range found {
 		names, texts = append(names, f.Name), append(texts, f.String())
 	}
 	g.Log.ErrorContext(ctx, "settings that xpd owns were changed by ALTER SYSTEM, taking them back; "+
-		"commits of the meantime may be on this node only", "settings", join(found))
+		"commits of the meantime may be on this node only", "settings", formatAssignments(found))
 	g.Changes.Note(time.Now(), texts...)
 	if slices.Contains(names, "primary_conninfo") {
 		g.Detour()
@@ -98,11 +99,11 @@ func (g *Guard) Undo(ctx context.Context, conn *pgx.Conn) error {
 			return fmt.Errorf("undo ALTER SYSTEM: %w", err)
 		}
 	}
-	return g.reload(slices.Contains(names, "synchronous_standby_names"))
+	return g.applyRevert(slices.Contains(names, "synchronous_standby_names"))
 }
 
-// reload brings into force what was taken back in the file.
-func (g *Guard) reload(withoutRule bool) error {
+// applyRevert reloads the server so that the reverted settings take effect.
+func (g *Guard) applyRevert(withoutRule bool) error {
 	g.undone.Add(1)
 	if err := g.Reload(withoutRule); err != nil {
 		return err

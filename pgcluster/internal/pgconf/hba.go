@@ -9,14 +9,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// HBAConf renders pg_hba.conf. The local socket is trusted because its folder
-// lets only root and PostgreSQL's own user in. With TLS the agent's roles are let in
-// over nothing else, and need a certificate beside the password.
+// HBAConf renders pg_hba.conf. The local socket uses trust authentication, because only root and PostgreSQL's user can
+// enter its directory. With TLS, the agent's roles must connect over TLS and need a client certificate in addition to
+// the password.
 func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 	var b strings.Builder
 	b.WriteString(header)
-	b.WriteString("local all all trust\nlocal replication all trust\n") // of this host's own backups
-	host, scram := n.hostRule(), "scram-sha-256"
+	b.WriteString("local all all trust\nlocal replication all trust\n") // Local backups use the replication rule.
+	host, scram := n.connectionType(), "scram-sha-256"
 	if n.TLS {
 		scram += " clientcert=verify-ca"
 	}
@@ -33,19 +33,18 @@ func (n Node) HBAConf(s Ordered, ad *Adopted) string {
 		scram = "reject"
 	}
 	fmt.Fprintf(&b, "%s all %s all %s\n", host, ServiceRole, scram)
-	if n.TLS { // an adopted rule must not let them in either
+	if n.TLS { // An adopted rule must not admit these roles without TLS either.
 		fmt.Fprintf(&b, "hostnossl all %s,%s,%s all reject\n", AdminRole, ReplicationRole, ServiceRole)
 	}
-	b.WriteString(n.othersRules(s, ad))
+	b.WriteString(n.applicationRules(s, ad))
 	return b.String()
 }
 
-// othersRules are for roles that are not the agent's: those of the former
-// pg_hba.conf or, if nothing was adopted, one for whatever role people give a password.
-// They come after the agent's own, which therefore win, and after one that keeps the
-// agent's roles out of theirs.
-func (n Node) othersRules(s Ordered, ad *Adopted) string {
-	rules := []string{n.hostRule() + " all all all scram-sha-256"}
+// applicationRules returns the rules for roles other than the agent's. These are the adopted rules or, without
+// adoption, one rule that admits any role with a password. They follow the agent's rules, which therefore take
+// precedence, and a rule that rejects the admin and replication roles.
+func (n Node) applicationRules(s Ordered, ad *Adopted) string {
+	rules := []string{n.connectionType() + " all all all scram-sha-256"}
 	if ad != nil {
 		rules = ad.HBA
 	}
@@ -55,15 +54,15 @@ func (n Node) othersRules(s Ordered, ad *Adopted) string {
 	return "host all " + AdminRole + "," + ReplicationRole + " all reject\n" + strings.Join(rules, "\n") + "\n"
 }
 
-// hostRule is what a rule for connections from elsewhere begins with.
-func (n Node) hostRule() string {
+// connectionType returns the pg_hba.conf connection type for TCP connections.
+func (n Node) connectionType() string {
 	if n.TLS {
 		return "hostssl"
 	}
 	return "host"
 }
 
-// HostNames returns the hosts of members that have to be looked up.
+// HostNames returns the members' host names that need DNS resolution.
 func HostNames(members []pgcluster.Member) []string {
 	var names []string
 	for _, m := range members {
@@ -74,9 +73,8 @@ func HostNames(members []pgcluster.Member) []string {
 	return names
 }
 
-// memberAddresses returns the members' hosts as pg_hba.conf writes them. A name stands there only
-// until its addresses are known: PostgreSQL lets in by it only whose address is looked up
-// backwards to just that name.
+// memberAddresses returns the members' addresses in pg_hba.conf syntax. A host name is used only until it is resolved,
+// because PostgreSQL matches a name only if the reverse lookup of the client's address returns exactly that name.
 func (n Node) memberAddresses() []string {
 	var addrs []string
 	for _, m := range n.Members {
@@ -91,7 +89,7 @@ func (n Node) memberAddresses() []string {
 				addrs = append(addrs, hbaAddress(ip.Unmap()))
 			}
 		case slices.Contains([]string{"all", "samehost", "samenet"}, m.Host):
-			addrs = append(addrs, `"`+m.Host+`"`) // or it would let in more than one host
+			addrs = append(addrs, `"`+m.Host+`"`) // Unquoted, these names are keywords that match many hosts.
 		default:
 			addrs = append(addrs, m.Host)
 		}
@@ -100,8 +98,8 @@ func (n Node) memberAddresses() []string {
 	return slices.Compact(addrs)
 }
 
-// hbaAddress writes one host. A connection between two loopback addresses comes from 127.0.0.1
-// whatever the addresses are, hence the network.
+// hbaAddress formats a single host for pg_hba.conf. An IPv4 loopback address becomes the whole loopback network,
+// because connections between loopback addresses always come from 127.0.0.1.
 func hbaAddress(ip netip.Addr) string {
 	if ip.Is4() && ip.IsLoopback() {
 		return "127.0.0.0/8"

@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Roles of the agent's, and its database.
+// The roles and the database that the agent manages.
 const (
 	AdminRole       = "xpd_admin"
 	ReplicationRole = "xpd_replication"
@@ -17,38 +17,38 @@ const (
 	Database        = "xpd"
 )
 
-// Nobody is synchronous_standby_names on a server that is not a primary: no commit can
-// meet it, for no node can be called so. The package comment of pgcluster/agent says why.
+// Nobody is the value of synchronous_standby_names on a server that is not a primary. No commit can satisfy it, because
+// no node can have this name. The package comment of pgcluster/agent gives the reason.
 const Nobody = "ANY 1 (_nobody)"
 
-// Ordered is the part of a configuration that orders change.
+// Ordered is the part of the configuration that the controller's orders change.
 type Ordered struct {
 	Sync     string           `json:"sync"`     // synchronous_standby_names
-	Upstream pgcluster.NodeID `json:"upstream"` // empty: detached
-	Stream   uint64           `json:"stream"`   // epoch whose slot on the upstream to stream through
-	Serving  bool             `json:"serving"`  // standbys may log in: only the slots of the epoch are there
-	Writable bool             `json:"writable"` // sessions may write unless they say otherwise
+	Upstream pgcluster.NodeID `json:"upstream"` // the node to stream from; empty if detached
+	Stream   uint64           `json:"stream"`   // epoch of the upstream's slot to stream through
+	Serving  bool             `json:"serving"`  // standbys may log in, because only the current epoch's slots exist
+	Writable bool             `json:"writable"` // sessions are read-write by default
 	Locked   bool             `json:"locked"`   // the service role cannot log in over TCP
-	Arming   bool             `json:"arming"`   // Sync was empty: not everybody waits yet
+	Arming   bool             `json:"arming"`   // Sync was empty before, and some sessions may not wait for standbys yet
 }
 
-// Detached is a standby that streams from nobody.
+// Detached returns the configuration of a standby without an upstream.
 func Detached() Ordered { return Ordered{Sync: Nobody} }
 
-// Node is what the files of a node say beside what is ordered.
+// Node is the part of a node's configuration that does not come from orders.
 type Node struct {
 	ID       pgcluster.NodeID
 	Version  pgcluster.Version
 	Members  []pgcluster.Member
-	Listen   pgcluster.Member        // this node as it was started, which the others may not know yet; zero: as in Members
-	Hosts    map[string][]netip.Addr // of the members that are known by name, as far as they were found
-	Settings map[string]string       // that people chose
-	Defaults map[string]string       // of this node, where people chose nothing
+	Listen   pgcluster.Member        // this node's address at startup, which Members may not have yet; if zero, Members applies
+	Hosts    map[string][]netip.Addr // resolved addresses of the members' host names
+	Settings map[string]string       // user-chosen settings
+	Defaults map[string]string       // this node's defaults, which Settings override
 	Feeds    Feeds
-	Led      uint64 // the last epoch in which it was primary
-	TLS      bool   // no role of the agent's connects without
+	Led      uint64 // the last epoch in which this node was primary
+	TLS      bool   // the agent's roles must connect over TLS
 	Dir      Folder
-	Run      string // with the local socket
+	Run      string // directory of the Unix socket
 }
 
 // Member returns the member called id.
@@ -60,12 +60,12 @@ func (n Node) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 	return n.Members[i], true
 }
 
-// maxConninfo is how long primary_conninfo may be: a walreceiver cuts off the rest without a
-// word, and connects without what stood there.
+// maxConninfo is the maximum length of primary_conninfo. The walreceiver silently truncates a longer value and connects
+// without the remaining parameters.
 const maxConninfo = 1023
 
-// Check refuses a folder whose name PostgreSQL would take for a list, or which leaves no room for
-// the rest of primary_conninfo.
+// Check returns an error if the path of Dir contains a comma, which PostgreSQL would read as a list, or makes
+// primary_conninfo too long.
 func (n Node) Check() error {
 	if strings.Contains(string(n.Dir), ",") {
 		return fmt.Errorf("the name of the folder %s has a comma, and PostgreSQL would take it for two: choose another --dir", n.Dir)

@@ -31,8 +31,8 @@ func (f Foreign) readConfFile(path string, found map[string]string, depth int) e
 	return nil
 }
 
-// readRules returns the lines of pg_hba.conf or pg_ident.conf, with those of the files that it includes in
-// their place. After an error it returns those before: a later rule may let in whom a missing one kept out.
+// readRules returns the lines of pg_hba.conf or pg_ident.conf, with includes expanded. After an error, it returns only
+// the preceding lines, because a later rule could admit a client that a missing rule would reject.
 func (f Foreign) readRules(path string, depth int) (all []string, err error) {
 	b, err := f.Owner.ReadFile(path)
 	for _, line := range ruleLines(string(b)) {
@@ -57,7 +57,7 @@ func isInclude(word string) bool {
 	return word == "include" || word == "include_if_exists" || word == "include_dir"
 }
 
-// readIncluded reads each file that a line of another one includes, unless that goes in circles.
+// readIncluded calls read for each file that an include directive names. The depth limit stops include cycles.
 func (f Foreign) readIncluded(from, directive, target string, depth int, read func(file string) error) error {
 	if !filepath.IsAbs(target) {
 		target = filepath.Join(filepath.Dir(from), target)
@@ -85,24 +85,24 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// parseSetting takes a line of a configuration file apart: a name, perhaps =, and a
-// value, quoted or not.
+// parseSetting parses a line of postgresql.conf: a name, an optional equals sign, and a quoted or unquoted value.
 func parseSetting(line string) (name, value string, ok bool) {
-	name, value, ok = parseLine(line, settingEscape)
+	name, value, ok = parseLine(line, unescapeSetting)
 	return strings.ToLower(name), value, ok
 }
 
-// parseAssignment is parseSetting for Debian's file of variables: case matters in names, and a
-// backslash stands before a character that is meant.
+// parseAssignment is like parseSetting for Debian's environment file. Names are case-sensitive, and a backslash makes
+// the next character literal.
 func parseAssignment(line string) (name, value string, ok bool) {
 	return parseLine(line, func(rest string) (byte, int) { return rest[0], 1 })
 }
 
-// escape returns the character that a backslash before rest stands for, and how much of rest that takes.
-type escape func(rest string) (c byte, length int)
+// unescapeFunc decodes the escape sequence in rest, the text after a backslash. It returns the character and the number
+// of bytes consumed.
+type unescapeFunc func(rest string) (c byte, length int)
 
-// settingEscape is PostgreSQL's: some letters as in C, and up to three octal digits.
-func settingEscape(rest string) (c byte, length int) {
+// unescapeSetting decodes PostgreSQL's escape sequences: some C-style letters, and up to three octal digits.
+func unescapeSetting(rest string) (c byte, length int) {
 	if i := strings.IndexByte("bfnrt", rest[0]); i >= 0 {
 		return "\b\f\n\r\t"[i], 1
 	}
@@ -115,7 +115,7 @@ func settingEscape(rest string) (c byte, length int) {
 	return c, length
 }
 
-func parseLine(line string, unescape escape) (name, value string, ok bool) {
+func parseLine(line string, unescape unescapeFunc) (name, value string, ok bool) {
 	line = strings.TrimSpace(line)
 	end := strings.IndexAny(line, " \t='#")
 	if end <= 0 {
@@ -136,7 +136,7 @@ func parseLine(line string, unescape escape) (name, value string, ok bool) {
 }
 
 // unquote reads up to the closing quote. Two quotes stand for one.
-func unquote(s string, unescape escape) (string, bool) {
+func unquote(s string, unescape unescapeFunc) (string, bool) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
 		c := s[i]
@@ -156,8 +156,8 @@ func unquote(s string, unescape escape) (string, bool) {
 	return "", false
 }
 
-// ruleLines returns the lines of pg_hba.conf or pg_ident.conf that say something. A
-// backslash at the end of a line continues it.
+// ruleLines returns the lines of pg_hba.conf or pg_ident.conf, without blank lines and comments. A trailing backslash
+// continues a line.
 func ruleLines(content string) []string {
 	var all []string
 	for line := range strings.Lines(strings.ReplaceAll(content, "\\\n", " ")) {
@@ -169,12 +169,11 @@ func ruleLines(content string) []string {
 	return all
 }
 
-// ruleFields takes a rule apart as PostgreSQL does: blanks end a field unless they are
-// in double quotes or follow a comma, which separates the values of one field. Quotes
-// are kept; they turn a keyword into a name.
+// ruleFields splits a rule into fields as PostgreSQL does. Whitespace ends a field unless it is quoted or follows a
+// comma, which separates the values within a field. Quotes are kept, because they turn a keyword into a name.
 func ruleFields(line string) [][]string {
 	var fields [][]string
-	more := false // the next value is of the same field
+	more := false // whether the next value belongs to the same field
 	for {
 		line = strings.TrimLeft(line, " \t,")
 		if line == "" || line[0] == '#' {

@@ -9,18 +9,18 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// What a server runs with, and what it would run with after a restart: what the files
-// say last, or what it has without them.
+// pendingSQL lists the settings that need a restart, with the current and the next value. The next value is the last
+// entry in the configuration files, or else the built-in default.
 const pendingSQL = `
 SELECT name, coalesce(setting, ''), coalesce(
 	(SELECT f.setting FROM pg_file_settings f WHERE lower(f.name) = s.name ORDER BY f.seqno DESC LIMIT 1), boot_val, '')
 FROM pg_settings s WHERE pending_restart ORDER BY name`
 
-// Pending are settings that wait for a restart. Of those of which a standby needs as much as
-// its primary it is known which way they go, for the order of restarts rests on it.
+// Pending lists the settings that are waiting for a restart. For settings that must be at least as high on a standby as
+// on the primary, it also records the direction of the change, which determines the restart order.
 type Pending struct{ all, higher, lower []string }
 
-// FindPending asks a server.
+// FindPending queries a server for the settings that are waiting for a restart.
 func FindPending(ctx context.Context, conn *pgx.Conn) (Pending, error) {
 	var p Pending
 	rows, err := conn.Query(ctx, pendingSQL)
@@ -36,10 +36,10 @@ func FindPending(ctx context.Context, conn *pgx.Conn) (Pending, error) {
 		if pgcluster.SettingNamed(s.Name).StandbyNeeds == "" {
 			continue
 		}
-		now, ok := wholeNumber(s.Now)
-		next, valid := wholeNumber(s.Next)
+		now, ok := parseInteger(s.Now)
+		next, valid := parseInteger(s.Next)
 		switch {
-		case !ok || !valid: // PostgreSQL does not take it either
+		case !ok || !valid: // PostgreSQL rejects such a value too.
 		case next < now:
 			p.lower = append(p.lower, s.Name)
 		case next > now:
@@ -49,8 +49,8 @@ func FindPending(ctx context.Context, conn *pgx.Conn) (Pending, error) {
 	return p, nil
 }
 
-// Report makes p what r says of settings that wait. A server that is down was asked when
-// it still ran: a start takes what is in the files.
+// Report copies the pending settings into r. If the server is down, it clears them, because the next start applies the
+// configuration files.
 func (p Pending) Report(r *pgcluster.Report) {
 	if r.Down() {
 		p = Pending{}

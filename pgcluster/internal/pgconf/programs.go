@@ -7,42 +7,42 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// noProgramsFile marks the data of a cluster that began without programs by the API. It is in
-// PGDATA, so that a host which joins later does as the others do: one that forbade the
-// archive_command of an older cluster would archive nothing after a failover.
+// noProgramsFile marks a cluster that was bootstrapped with a ban on API settings that run code. The file is in PGDATA,
+// so that hosts that join later follow the same policy. A host that ignored the archive_command of an older cluster
+// would archive nothing after a failover.
 const noProgramsFile = "xpd.no-programs"
 
-// MarkPrograms marks the data that a cluster begins with, if this host begins clusters so.
+// MarkPrograms creates noProgramsFile in a new cluster's data directory if Options.BeginForbidding is set.
 func (c *Choices) MarkPrograms(data string) error {
-	if !c.o.BeginForbidding {
+	if !c.opts.BeginForbidding {
 		return nil
 	}
-	return c.o.Files.Replace(filepath.Join(data, noProgramsFile), nil)
+	return c.opts.Files.Replace(filepath.Join(data, noProgramsFile), nil)
 }
 
-// ForbidsPrograms reports whether the cluster's settings are left out where they run code.
+// ForbidsPrograms reports whether this host ignores cluster settings that run code.
 func (c *Choices) ForbidsPrograms() bool {
-	if own := c.o.ForbidPrograms; own != nil {
+	if own := c.opts.ForbidPrograms; own != nil {
 		return *own
 	}
-	return exists(filepath.Join(c.o.Data, noProgramsFile))
+	return exists(filepath.Join(c.opts.Data, noProgramsFile))
 }
 
-// ClusterPrograms returns the cluster's settings that run code, unless this host has the same itself.
+// ClusterPrograms returns the cluster settings that run code, except those that this host also sets to the same value.
 func (c *Choices) ClusterPrograms() []Assignment { return c.programsIn(c.Agreed().Settings) }
 
 func (c *Choices) programsIn(settings map[string]string) []Assignment {
 	var all []Assignment
 	for name, value := range settings {
-		if pgcluster.RunsCode(name, value) && value != c.o.Node.Settings[name] {
+		if pgcluster.RunsCode(name, value) && value != c.opts.Node.Settings[name] {
 			all = append(all, Assignment{name, value})
 		}
 	}
 	return all
 }
 
-// allowed returns settings that may have come by the API without those that this host forbids.
-func (c *Choices) allowed(settings map[string]string) map[string]string {
+// filterForbidden removes the settings that this host forbids from settings that may have come through the API.
+func (c *Choices) filterForbidden(settings map[string]string) map[string]string {
 	programs := c.programsIn(settings)
 	if len(programs) == 0 || !c.ForbidsPrograms() {
 		return settings
@@ -57,10 +57,10 @@ func (c *Choices) allowed(settings map[string]string) map[string]string {
 	return settings
 }
 
-// forbidden tells people which of the cluster's settings this host leaves out.
-func (c *Choices) forbidden() []string {
+// forbiddenWarnings returns a warning for each cluster setting that this host forbids.
+func (c *Choices) forbiddenWarnings() []string {
 	agreed := c.Agreed().Settings
-	allowed := c.allowed(agreed)
+	allowed := c.filterForbidden(agreed)
 	var all []string
 	for name, value := range agreed {
 		if _, ok := allowed[name]; !ok {

@@ -8,74 +8,74 @@ import (
 
 const didNotStart = "PostgreSQL did not start with it"
 
-// StartFailed is told of a server that never answered: what people chose may be the reason,
-// and the next start is without that: see FindRejected. If that fails too, it was not.
+// StartFailed records that a server never became ready. A user-chosen setting may be the cause, so the next start falls
+// back to the last known good settings (see FindRejected). If that start fails too, the settings were not the cause and
+// the fallback ends.
 func (c *Choices) StartFailed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastGood = !c.lastGood
 }
 
-// LastGood reports whether the next start is with the settings with which a server has served.
+// LastGood reports whether the next start uses the last known good settings.
 func (c *Choices) LastGood() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.lastGood
 }
 
-// FindRejected finds out, before a start that follows one which failed, what PostgreSQL does
-// not start with whatever the data, and leaves out just that. If there is no such thing, the
-// start is with the settings with which a server has served.
+// FindRejected runs before the start that follows a failed start. It uses trial starts to find the settings with which
+// PostgreSQL cannot start on any data, and excludes only those. If there are none, the start uses the last known good
+// settings.
 func (c *Choices) FindRejected(ctx context.Context) error {
 	if !c.LastGood() {
 		return nil
 	}
 	for found := false; ; found = true {
-		proven, unproven := c.candidates()
-		s, reason, err := c.findCause(ctx, append(proven, unproven...))
+		proven, unproven := c.partitionSettings()
+		s, reason, err := c.bisectFailure(ctx, append(proven, unproven...))
 		if err != nil {
 			return err
 		}
 		if reason == "" {
-			return c.settle(ctx, found)
+			return c.resolveFallback(ctx, found)
 		}
-		c.o.Log.ErrorContext(ctx, "PostgreSQL does not start with this, leaving it out", "setting", s.String(), "error", reason)
-		if err := c.reject(reason, s); err != nil {
+		c.opts.Log.ErrorContext(ctx, "PostgreSQL does not start with this, leaving it out", "setting", s.String(), "error", reason)
+		if err := c.excludeSettings(reason, s); err != nil {
 			return err
 		}
 	}
 }
 
-// reject keeps settings from the next start, whoever chose them.
-func (c *Choices) reject(reason string, out ...Assignment) error {
+// excludeSettings excludes settings from the next start, whatever their source, including ALTER SYSTEM.
+func (c *Choices) excludeSettings(reason string, out ...Assignment) error {
 	c.mu.Lock()
 	for _, s := range out {
-		c.rejected[s] = reason
+		c.failedAtStart[s] = reason
 	}
 	c.mu.Unlock()
-	_, err := c.system.reset(func(s Assignment) bool { return slices.Contains(out, s) })
+	_, err := c.autoConf.reset(func(s Assignment) bool { return slices.Contains(out, s) })
 	return err
 }
 
-// settle goes back to what people chose if the reason of the failure was found, or if all of
-// that has served. Otherwise ALTER SYSTEM must not outrank what has.
-func (c *Choices) settle(ctx context.Context, found bool) error {
-	_, unproven := c.candidates()
+// resolveFallback ends the fallback to the last known good settings if the cause was found or no setting is new.
+// Otherwise it removes the new ALTER SYSTEM settings, which would override the fallback.
+func (c *Choices) resolveFallback(ctx context.Context, found bool) error {
+	_, unproven := c.partitionSettings()
 	if found || len(unproven) == 0 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.lastGood = false
 		return nil
 	}
-	c.o.Log.ErrorContext(ctx, "PostgreSQL did not start, trying without its new settings", "settings", join(unproven))
-	bySystem := c.system.read()
-	return c.reject(didNotStart, slices.DeleteFunc(unproven, func(s Assignment) bool { return !slices.Contains(bySystem, s) })...)
+	c.opts.Log.ErrorContext(ctx, "PostgreSQL did not start, trying without its new settings", "settings", formatAssignments(unproven))
+	bySystem := c.autoConf.read()
+	return c.excludeSettings(didNotStart, slices.DeleteFunc(unproven, func(s Assignment) bool { return !slices.Contains(bySystem, s) })...)
 }
 
-// candidates lists the settings of people that count, first those with which a server has
-// served.
-func (c *Choices) candidates() (proven, unproven []Assignment) {
-	served, all := c.proven(), c.effective(c.Wanted())
+// partitionSettings splits the effective user settings into last known good settings and new settings.
+func (c *Choices) partitionSettings() (proven, unproven []Assignment) {
+	served, all := c.lastGoodSettings(), c.applyAlterSystem(c.Wanted())
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		s := Assignment{name, all[name]}
 		if value, ok := served[name]; ok && value == s.Value {
@@ -87,10 +87,9 @@ func (c *Choices) candidates() (proven, unproven []Assignment) {
 	return proven, unproven
 }
 
-// findCause returns the first of all that PostgreSQL does not start with, given those
-// before it, and the reason. There is none if it starts with all of them, or does not
-// even without.
-func (c *Choices) findCause(ctx context.Context, all []Assignment) (Assignment, string, error) {
+// bisectFailure returns the first setting in all that, together with its predecessors, prevents a start, and the
+// reason. The reason is empty if PostgreSQL starts with all settings, or fails even without any.
+func (c *Choices) bisectFailure(ctx context.Context, all []Assignment) (Assignment, string, error) {
 	why, err := c.tryStart(ctx, all)
 	if err != nil || why == "" {
 		return Assignment{}, "", err
@@ -98,7 +97,7 @@ func (c *Choices) findCause(ctx context.Context, all []Assignment) (Assignment, 
 	if other, err := c.tryStart(ctx, nil); err != nil || other != "" {
 		return Assignment{}, "", err
 	}
-	good, bad := 0, len(all) // it starts with so many, and does not with so many
+	good, bad := 0, len(all) // PostgreSQL starts with all[:good] and fails with all[:bad].
 	for bad-good > 1 {
 		n := (good + bad) / 2
 		reason, err := c.tryStart(ctx, all[:n])
@@ -114,9 +113,9 @@ func (c *Choices) findCause(ctx context.Context, all []Assignment) (Assignment, 
 	return all[bad-1], why, nil
 }
 
-// tryStart starts PostgreSQL without data, with all beside xpd's own configuration.
+// tryStart does a trial start with xpd's own configuration plus all. It returns the reason for a failure, or "".
 func (c *Choices) tryStart(ctx context.Context, all []Assignment) (string, error) {
-	n, ad := c.o.Node, &Adopted{}
+	n, ad := c.opts.Node, &Adopted{}
 	n.Members = c.Members()
 	chosen := map[string]string{}
 	for _, s := range all {
@@ -126,6 +125,6 @@ func (c *Choices) tryStart(ctx context.Context, all []Assignment) (string, error
 			chosen[s.Name] = s.Value
 		}
 	}
-	n.Settings = c.Needs().raise(chosen)
-	return c.trials.start(ctx, n, ad)
+	n.Settings = c.Needs().raiseToMinimum(chosen)
+	return c.trials.tryStart(ctx, n, ad)
 }

@@ -13,15 +13,14 @@ import (
 
 const header = "# Written by xpd. Changes are overwritten.\n"
 
-// PostgreSQLConf renders postgresql.conf. It depends on nothing but its arguments, so
-// that writing it again changes nothing.
+// PostgreSQLConf renders postgresql.conf. The result depends only on n and s, so writing the file is idempotent.
 func (n Node) PostgreSQLConf(s Ordered) string {
 	agreed, _ := n.Member(n.ID)
 	self := cmp.Or(n.Listen, agreed)
-	all := fixed(pgcluster.OwnedByPeople)
+	all := staticDefaults(pgcluster.OwnedByPeople)
 	maps.Copy(all, n.Defaults)
 	maps.Copy(all, n.Settings)
-	maps.Copy(all, fixed(pgcluster.OwnedByAgent))
+	maps.Copy(all, staticDefaults(pgcluster.OwnedByAgent))
 	maps.Copy(all, map[string]string{
 		"default_transaction_read_only": onOff(!s.Writable),
 		"listen_addresses":              self.Host,
@@ -35,7 +34,7 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 	if agreed.Delay > 0 {
 		all["recovery_min_apply_delay"] = strconv.FormatInt(agreed.Delay.Milliseconds(), 10)
 	}
-	maps.Copy(all, n.feedSettings(s))
+	maps.Copy(all, n.logicalSlotSettings(s))
 	maps.Copy(all, n.tlsSettings())
 	var b strings.Builder
 	b.WriteString(header)
@@ -47,8 +46,8 @@ func (n Node) PostgreSQLConf(s Ordered) string {
 	return b.String()
 }
 
-// fixed returns the settings of an owner that are the same on every node.
-func fixed(owner pgcluster.Owner) map[string]string {
+// staticDefaults returns the defaults of an owner's settings, which are the same on every node.
+func staticDefaults(owner pgcluster.Owner) map[string]string {
 	all := map[string]string{}
 	for _, s := range pgcluster.Settings() {
 		if s.Owner == owner && s.Default != "" {
@@ -58,7 +57,7 @@ func fixed(owner pgcluster.Owner) map[string]string {
 	return all
 }
 
-// tlsSettings are the agent's own where it was given certificates.
+// tlsSettings returns the settings that the agent owns when TLS is enabled.
 func (n Node) tlsSettings() map[string]string {
 	if !n.TLS {
 		return nil
@@ -66,13 +65,13 @@ func (n Node) tlsSettings() map[string]string {
 	all := map[string]string{"ssl_ca_file": n.Dir.caCert(), "ssl_cert_file": n.Dir.ownCert(), "ssl_key_file": n.Dir.ownCert()}
 	for _, s := range pgcluster.Settings() {
 		if _, known := all[s.Name]; s.Owner == pgcluster.OwnedByAgentWithTLS && !known {
-			all[s.Name] = s.Default // also an empty one: no adopted list of revoked certificates counts
+			all[s.Name] = s.Default // Empty defaults count too, for example to disable an adopted certificate revocation list.
 		}
 	}
 	return all
 }
 
-// Owned returns the names of all settings that nobody but the agent changes, sorted.
+// Owned returns the sorted names of the settings that only the agent may change.
 func (n Node) Owned() []string {
 	var names []string
 	for _, s := range pgcluster.Settings() {
@@ -87,8 +86,8 @@ func (n Node) owns(s pgcluster.Setting) bool {
 	return s.Owner == pgcluster.OwnedByAgent || s.Owner == pgcluster.OwnedByAgentWithTLS && n.TLS
 }
 
-// Guarded returns the names of the settings that ALTER SYSTEM does not change, whatever the
-// value: what people may choose of them goes through the agent.
+// Guarded returns the names of the settings that ALTER SYSTEM must not change to any value. Users can change some of
+// them, but only through the agent.
 func (n Node) Guarded() []string {
 	var names []string
 	for _, s := range pgcluster.Settings() {
@@ -99,7 +98,7 @@ func (n Node) Guarded() []string {
 	return names
 }
 
-// primarySlot names the slot on the upstream.
+// primarySlot returns the name of this node's slot on the upstream.
 func (n Node) primarySlot(s Ordered) string {
 	if s.Upstream == "" {
 		return ""

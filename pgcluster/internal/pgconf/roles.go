@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// roleSetting is a setting that is given to the sessions of a role, of a database, or
-// of both; empty is all of them.
+// roleSetting is a session default from ALTER ROLE or ALTER DATABASE. An empty Role or Database means all roles or all
+// databases.
 type roleSetting struct {
 	Role, Database, Name, Value string
 }
@@ -25,10 +25,9 @@ LEFT JOIN pg_database d ON d.oid = s.setdatabase
 CROSS JOIN LATERAL unnest(s.setconfig) c
 ORDER BY 1, 2, 3`
 
-// UndoRoles undoes settings of the agent's own roles and database that are the agent's to
-// choose, if the node may write, and returns what else commits without waiting for a standby.
-// What a session sets for itself cannot be seen from outside: PostgreSQL shows no other
-// session's settings and does not mark such commits.
+// UndoRoles resets agent-owned settings that were set for the agent's roles or database, if mayWrite returns true. It
+// returns the other role and database settings that let commits skip waiting for a standby. Settings made within a
+// session cannot be detected, because PostgreSQL neither shows them to other sessions nor marks such commits.
 func (g *Guard) UndoRoles(ctx context.Context, conn *pgx.Conn, mayWrite func() bool) (weak []string, err error) {
 	rows, err := conn.Query(ctx, roleSettingsSQL)
 	if err != nil {
@@ -39,14 +38,14 @@ func (g *Guard) UndoRoles(ctx context.Context, conn *pgx.Conn, mayWrite func() b
 		return nil, fmt.Errorf("look at the settings of roles: %w", err)
 	}
 	for _, s := range all {
-		if s.touchesOurs() && pgcluster.OwnedSetting(s.Name) {
+		if s.affectsAgentRoles() && pgcluster.OwnedSetting(s.Name) {
 			if !mayWrite() {
 				continue
 			}
 			if err := g.resetRole(ctx, conn, s); err != nil {
 				return nil, err
 			}
-		} else if s.weak() {
+		} else if s.weakensCommits() {
 			weak = append(weak, s.String())
 		}
 	}
@@ -76,14 +75,14 @@ func (s roleSetting) resetSQL() string {
 	return "ALTER " + target + " RESET " + pgx.Identifier{s.Name}.Sanitize()
 }
 
-// touchesOurs reports whether sessions of the agent's roles may get the setting.
-func (s roleSetting) touchesOurs() bool {
+// affectsAgentRoles reports whether the setting can apply to sessions of the agent's roles.
+func (s roleSetting) affectsAgentRoles() bool {
 	ourRole := slices.Contains([]string{AdminRole, ReplicationRole, ServiceRole}, s.Role)
 	return ourRole || s.Role == "" && (s.Database == "" || s.Database == Database)
 }
 
-// weak reports whether commits under the setting wait for no standby's disk.
-func (s roleSetting) weak() bool {
+// weakensCommits reports whether the setting lets commits return before a standby has flushed them.
+func (s roleSetting) weakensCommits() bool {
 	return s.Name == "synchronous_commit" && pgcluster.WeakCommits(s.Value)
 }
 

@@ -7,32 +7,33 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// StatementsLibrary counts statements and their times, for pgctl tune.
+// StatementsLibrary is the library that collects query statistics for pgctl tune.
 const StatementsLibrary = "pg_stat_statements"
 
-// statementsFile marks data that are to be served with StatementsLibrary unless people choose
-// other libraries. It is in PGDATA, so that a clone has it, too; clusters that were there
-// before it, and adopted ones, lack it and load what their people say.
+// statementsFile marks a data directory whose server preloads StatementsLibrary, unless users choose other libraries.
+// The file is in PGDATA, so that clones inherit it. Older and adopted clusters lack the file and load only the
+// libraries that users configure.
 const statementsFile = "xpd.statements"
 
-// MarkStatements marks a new data directory.
+// MarkStatements creates statementsFile in a new data directory.
 func MarkStatements(files userfs.Owner, data string) error {
 	return files.Replace(filepath.Join(data, statementsFile), nil)
 }
 
-// libraries returns what data that are marked are served with. Some systems have PostgreSQL's
-// contributed libraries in a package of their own, without which it would not start.
-func (c *Choices) libraries() map[string]string {
+// defaultLibraries returns the default shared_preload_libraries for a data directory that has statementsFile. It
+// returns nil if the library is not installed, because PostgreSQL would not start. Some distributions package the
+// contrib libraries separately.
+func (c *Choices) defaultLibraries() map[string]string {
 	c.mu.Lock()
 	bin := c.binDir
 	c.mu.Unlock()
-	if !Began(c.o.Data) || !hasLibrary(bin, StatementsLibrary) {
+	if !Began(c.opts.Data) || !hasLibrary(bin, StatementsLibrary) {
 		return nil
 	}
 	return map[string]string{"shared_preload_libraries": StatementsLibrary}
 }
 
-// hasLibrary looks where packages put PostgreSQL's libraries, beside its programs.
+// hasLibrary reports whether a library exists in one of the usual directories relative to PostgreSQL's binaries.
 func hasLibrary(bin, name string) bool {
 	program, err := filepath.EvalSymlinks(filepath.Join(bin, "postgres"))
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // PostgreSQL does not start with a library that the host lacks.
-func TestChoices_loadOnlyWhatIsThere(t *testing.T) {
+func TestChoices_preloadsOnlyInstalledLibraries(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for _, sub := range []string{"data", "bin", "lib"} {

@@ -12,24 +12,24 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// trialTimeout is generous: it is a program that starts and ends.
+// trialTimeout is generous for a program that exits right after it starts.
 const trialTimeout = 10 * time.Second
 
-// trials ask PostgreSQL itself about a configuration, away from the data.
-type trials struct {
+// trialRunner validates a configuration by running postgres, without touching the real data.
+type trialRunner struct {
 	dir, data string
 	files     userfs.Owner
 	program   func(ctx context.Context, name string, args ...string) error
 
-	mu sync.Mutex // one start at a time
+	mu sync.Mutex // allows one trial start at a time
 }
 
-// parse returns why PostgreSQL does not understand the settings, or "".
-func (t *trials) parse(ctx context.Context, all ...Assignment) (string, error) {
+// checkSyntax returns why PostgreSQL rejects the settings, or "".
+func (t *trialRunner) checkSyntax(ctx context.Context, all ...Assignment) (string, error) {
 	if len(all) == 0 {
 		return "", nil
 	}
-	// Without the time and the process in front of each line, all nodes say the same.
+	// The empty log_line_prefix makes the message identical on all nodes.
 	args := []string{"-C", "port", "-D", filepath.Dir(t.dir), "--config-file=/dev/null", "-c", "log_line_prefix="}
 	for _, s := range all {
 		args = append(args, "-c", s.Name+"="+s.Value)
@@ -46,17 +46,17 @@ func (t *trials) parse(ctx context.Context, all ...Assignment) (string, error) {
 	return "", fmt.Errorf("check settings: %w", err)
 }
 
-// noWAL is how a trial ends that has come as far as the data.
-const noWAL = `required WAL directory "pg_wal" does not exist`
+// noWALMessage is the error that ends a successful trial start, at the point where PostgreSQL needs real data.
+const noWALMessage = `required WAL directory "pg_wal" does not exist`
 
-// start starts PostgreSQL as n, in a folder where there is no data: it loads its libraries,
-// certificates and rules, takes its memory, and ends. It returns why it did not come so far,
-// or "".
-func (t *trials) start(ctx context.Context, n Node, ad *Adopted) (string, error) {
+// tryStart starts PostgreSQL with the configuration of n in a directory without data. The server loads its libraries,
+// certificates and rules, allocates its memory, and exits. tryStart returns why the server failed before that point, or
+// "".
+func (t *trialRunner) tryStart(ctx context.Context, n Node, ad *Adopted) (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n.Run = t.dir
-	if err := t.prepare(map[string]string{
+	if err := t.prepareDir(map[string]string{
 		"postgresql.conf": n.PostgreSQLConf(Detached()),
 		"pg_hba.conf":     n.HBAConf(Ordered{}, ad),
 	}); err != nil {
@@ -65,12 +65,12 @@ func (t *trials) start(ctx context.Context, n Node, ad *Adopted) (string, error)
 	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
 	defer cancel()
 	err := t.program(ctx, "postgres", "-D", t.dir, "-c", "listen_addresses=", "-c", "log_min_messages=fatal", "-c", "log_line_prefix=")
-	left := t.files.RemoveAll(t.dir)
-	if err == nil || left != nil || ctx.Err() != nil {
-		return "", fmt.Errorf("try settings: %w", errors.Join(err, left, ctx.Err()))
+	cleanupErr := t.files.RemoveAll(t.dir)
+	if err == nil || cleanupErr != nil || ctx.Err() != nil {
+		return "", fmt.Errorf("try settings: %w", errors.Join(err, cleanupErr, ctx.Err()))
 	}
 	reason := err.Error()
-	if strings.Contains(reason, noWAL) {
+	if strings.Contains(reason, noWALMessage) {
 		return "", nil
 	}
 	for _, lead := range []string{"FATAL:  ", "exit status 1: postgres: "} {
@@ -81,8 +81,8 @@ func (t *trials) start(ctx context.Context, n Node, ad *Adopted) (string, error)
 	return reason, nil
 }
 
-// prepare makes the folder of a start: what PostgreSQL looks at before its WAL.
-func (t *trials) prepare(files map[string]string) error {
+// prepareDir creates the trial directory, with the files that PostgreSQL reads before it looks for the WAL.
+func (t *trialRunner) prepareDir(files map[string]string) error {
 	if err := t.files.RemoveAll(t.dir); err != nil {
 		return err
 	}

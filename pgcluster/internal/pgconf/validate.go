@@ -11,56 +11,54 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// hbaRule is the name that a rule of pg_hba.conf has among settings.
+// hbaRule is the pseudo setting name under which a pg_hba.conf rule is validated.
 const hbaRule = "pg_hba.conf"
 
-// maxAnswers bounds how many answers of PostgreSQL are kept.
-const maxAnswers = 1000
+// maxCachedResults limits the cache of validation results.
+const maxCachedResults = 1000
 
-// Validate finds out which of the chosen settings PostgreSQL does not take. One that it
-// does not take would keep it from starting, and some keep a reload from changing
-// anything, synchronous_standby_names included.
+// Validate determines which user-chosen settings PostgreSQL rejects. Such a setting would prevent a start, and some
+// would make a reload ignore all changes, including synchronous_standby_names.
 func (c *Choices) Validate(ctx context.Context) error {
-	all := c.assignments()
+	all := c.allAssignments()
 	c.mu.Lock()
-	answers, asked := maps.Clone(c.answers), c.binDir
+	results, binDir := maps.Clone(c.validated), c.binDir
 	c.mu.Unlock()
-	if len(answers) > maxAnswers {
-		clear(answers)
+	if len(results) > maxCachedResults {
+		clear(results)
 	}
-	more, err := c.ask(ctx, slices.DeleteFunc(slices.Clone(all), func(s Assignment) bool {
-		_, ok := answers[s]
+	more, err := c.checkAssignments(ctx, slices.DeleteFunc(slices.Clone(all), func(s Assignment) bool {
+		_, ok := results[s]
 		return ok
 	}))
 	if err != nil {
 		return err
 	}
-	maps.Copy(answers, more)
+	maps.Copy(results, more)
 	refused := map[Assignment]string{}
 	for _, s := range all {
-		if reason := answers[s]; reason != "" {
+		if reason := results[s]; reason != "" {
 			refused[s] = reason
 		}
 	}
 	c.mu.Lock()
-	if c.binDir != asked { // another version has come in between
+	if c.binDir != binDir { // UsePrograms has switched to another version meanwhile.
 		c.mu.Unlock()
 		return c.Validate(ctx)
 	}
-	news := !maps.Equal(c.refused, refused)
-	c.answers, c.refused = answers, refused
+	changed := !maps.Equal(c.invalid, refused)
+	c.validated, c.invalid = results, refused
 	c.mu.Unlock()
-	if news && len(refused) > 0 {
-		c.o.Log.ErrorContext(ctx, "settings that PostgreSQL does not take are left out", "settings", strings.Join(c.Complaints(), "; "))
+	if changed && len(refused) > 0 {
+		c.opts.Log.ErrorContext(ctx, "settings that PostgreSQL does not take are left out", "settings", strings.Join(c.Complaints(), "; "))
 	}
 	return nil
 }
 
-// assignments lists all settings that people chose, of whatever layer, and the adopted
-// rules of pg_hba.conf.
-func (c *Choices) assignments() []Assignment {
+// allAssignments lists the settings of all layers and the adopted pg_hba.conf rules.
+func (c *Choices) allAssignments() []Assignment {
 	var all []Assignment
-	for _, layer := range c.layers() {
+	for _, layer := range c.settingLayers() {
 		for name, value := range layer {
 			all = append(all, Assignment{name, value})
 		}
@@ -73,57 +71,57 @@ func (c *Choices) assignments() []Assignment {
 	return all
 }
 
-// ask returns for each setting why it cannot be had, or "".
-func (c *Choices) ask(ctx context.Context, all []Assignment) (map[Assignment]string, error) {
-	answers := map[Assignment]string{}
+// checkAssignments returns the rejection reason for each setting, or "" if the setting is valid.
+func (c *Choices) checkAssignments(ctx context.Context, all []Assignment) (map[Assignment]string, error) {
+	results := map[Assignment]string{}
 	var valid, rules []Assignment
 	for _, s := range all {
 		if s.Name == hbaRule {
 			rules = append(rules, s)
 			continue
 		}
-		answers[s] = s.objection(c.o.Node.TLS)
-		if answers[s] == "" {
+		results[s] = s.policyViolation(c.opts.Node.TLS)
+		if results[s] == "" {
 			valid = append(valid, s)
 		}
 	}
-	if err := c.askRules(ctx, rules, answers); err != nil {
+	if err := c.checkRules(ctx, rules, results); err != nil {
 		return nil, err
 	}
-	reason, err := c.trials.parse(ctx, valid...)
+	reason, err := c.trials.checkSyntax(ctx, valid...)
 	if err != nil || reason == "" {
-		return answers, err
+		return results, err
 	}
-	for _, s := range valid { // which one?
-		if answers[s], err = c.trials.parse(ctx, s); err != nil {
+	for _, s := range valid { // Check each setting alone to find the invalid ones.
+		if results[s], err = c.trials.checkSyntax(ctx, s); err != nil {
 			return nil, err
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
-// askRules answers for each rule of pg_hba.conf why PostgreSQL does not take it, or "".
-// With one that it does not take, it does not start, and a reload reads no rule at all.
-func (c *Choices) askRules(ctx context.Context, rules []Assignment, answers map[Assignment]string) error {
+// checkRules stores the rejection reason for each pg_hba.conf rule in results, or "" if the rule is valid. One invalid
+// rule prevents a start, and makes a reload ignore all rules.
+func (c *Choices) checkRules(ctx context.Context, rules []Assignment, results map[Assignment]string) error {
 	for len(rules) > 0 {
-		bad, reason, err := c.findCause(ctx, rules)
+		bad, reason, err := c.bisectFailure(ctx, rules)
 		if err != nil {
 			return err
 		}
 		if reason == "" {
 			break
 		}
-		answers[bad] = reason
+		results[bad] = reason
 		rules = slices.DeleteFunc(rules, func(s Assignment) bool { return s == bad })
 	}
 	for _, s := range rules {
-		answers[s] = ""
+		results[s] = ""
 	}
 	return nil
 }
 
-// objection returns what xpd itself has against a setting, or "".
-func (s Assignment) objection(tls bool) string {
+// policyViolation returns why xpd itself rejects the setting, or "".
+func (s Assignment) policyViolation(tls bool) string {
 	known := pgcluster.SettingNamed(s.Name)
 	if n, err := strconv.Atoi(s.Value); err == nil && known.Least > 0 && n < known.Least {
 		return fmt.Sprintf("a cluster needs at least %d", known.Least)

@@ -11,22 +11,22 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// Freeze stops every process of s where it is, the postmaster first, so that it makes no
-// others, and returns once all of them stand still.
+// Freeze suspends every process of s with SIGSTOP and returns once all are suspended. The postmaster is suspended
+// first, so that it cannot fork new processes.
 func (p *Postmaster) Freeze(ctx context.Context, s *Server) error {
 	if err := s.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
 	err := poll.Until(ctx, time.Millisecond, func(context.Context) (bool, error) {
-		if !frozen(s.PID) {
+		if !isFrozen(s.PID) {
 			return false, nil
 		}
-		moving, err := p.Processes()
+		running, err := p.Processes()
 		if err != nil {
 			return false, err
 		}
-		moving = slices.DeleteFunc(moving, frozen)
-		return len(moving) == 0, signalAll(moving, syscall.SIGSTOP)
+		running = slices.DeleteFunc(running, isFrozen)
+		return len(running) == 0, signalAll(running, syscall.SIGSTOP)
 	})
 	if err != nil {
 		return fmt.Errorf("stop every process: %w", err)
@@ -34,7 +34,7 @@ func (p *Postmaster) Freeze(ctx context.Context, s *Server) error {
 	return nil
 }
 
-// Unfreeze lets a server go on that Freeze has stopped, or a part of it.
+// Unfreeze resumes a server that Freeze has fully or partly suspended.
 func (p *Postmaster) Unfreeze() error {
 	pids, err := p.Processes()
 	return errors.Join(err, signalAll(pids, syscall.SIGCONT))

@@ -12,48 +12,47 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// maxLog is the size at which the server's log is set aside. There are two at most.
-const maxLog = 64 << 20
+// maxLogSize is the size at which the server log is rotated. Only one rotated log is kept.
+const maxLogSize = 64 << 20
 
 // logMode lets the group read logs.
 const logMode = 0o640
 
 func (p *Postmaster) openLog() (*os.File, error) {
-	path := p.at.Log
-	if info, err := os.Stat(path); err == nil && info.Size() > maxLog {
+	path := p.place.Log
+	if info, err := os.Stat(path); err == nil && info.Size() > maxLogSize {
 		if err := p.owner().Rename(path, path+".1"); err != nil {
 			return nil, err
 		}
 	}
 	const flags = os.O_WRONLY | os.O_CREATE | os.O_APPEND | unix.O_NOFOLLOW
 	f, err := p.owner().OpenFile(path, flags, logMode)
-	if errors.Is(err, os.ErrPermission) && p.owner().Rename(path, path+".1") == nil { // root has made it, as logrotate may
+	if errors.Is(err, os.ErrPermission) && p.owner().Rename(path, path+".1") == nil { // The file belongs to root, for example after logrotate.
 		return p.owner().OpenFile(path, flags, logMode)
 	}
 	return f, err
 }
 
-func (p *Postmaster) owner() userfs.Owner { return userfs.Owner{Credential: p.at.Credential} }
+func (p *Postmaster) owner() userfs.Owner { return userfs.Owner{Credential: p.place.Credential} }
 
-// TrimLog sets the log of a running server aside once it has grown long. The
-// server goes on with the file that it has, at its end, so that is copied and emptied;
-// what is written in between is lost. A standby that may not stream writes ten lines a
-// second, on both sides, for as long as that takes.
-func (p *Postmaster) TrimLog() error { return p.trimLog(maxLog) }
+// TrimLog rotates the log of a running server if the log exceeds maxLogSize. The server keeps appending to its open
+// file, so TrimLog copies and truncates the file. Lines written between these two steps are lost. Rotation matters
+// because a standby that is denied streaming causes ten log lines per second, on both servers.
+func (p *Postmaster) TrimLog() error { return p.trimLog(maxLogSize) }
 
-func (p *Postmaster) trimLog(most int64) error {
-	path := p.at.Log
+func (p *Postmaster) trimLog(limit int64) error {
+	path := p.place.Log
 	info, err := os.Stat(path)
-	if err != nil || info.Size() <= most {
-		return nil // or there is none yet
+	if err != nil || info.Size() <= limit {
+		return nil // The log is small or does not exist yet.
 	}
 	log, err := p.owner().OpenFile(path, os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return fmt.Errorf("set log aside: %w", err)
 	}
 	defer log.Close()
-	// If it cannot be kept, the disk is full, most likely. PostgreSQL needs the room more
-	// than anybody the log.
+	// Truncate even if the copy fails. The disk is then probably full, and PostgreSQL needs the space more than anybody
+	// needs the log.
 	return errors.Join(p.copyLog(log, path+".1"), log.Truncate(0))
 }
 
@@ -61,40 +60,40 @@ func (p *Postmaster) copyLog(log io.Reader, to string) error {
 	if err := p.owner().Remove(to); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("remove old log: %w", err)
 	}
-	aside, err := p.owner().OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, logMode)
+	rotated, err := p.owner().OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, logMode)
 	if err != nil {
 		return fmt.Errorf("set log aside: %w", err)
 	}
-	_, err = io.Copy(aside, log)
-	if err = errors.Join(err, aside.Close()); err != nil {
+	_, err = io.Copy(rotated, log)
+	if err = errors.Join(err, rotated.Close()); err != nil {
 		return errors.Join(fmt.Errorf("set log aside: %w", err), p.owner().Remove(to))
 	}
 	return nil
 }
 
-// Mark is a place in the server's log.
+// Mark is an offset in the server log.
 type Mark struct {
-	owner userfs.Owner
-	path  string
-	at    int64
+	owner  userfs.Owner
+	path   string
+	offset int64
 }
 
-// MarkLog returns the end of the log as it is now.
+// MarkLog returns the current end of the log.
 func (p *Postmaster) MarkLog() Mark {
-	m := Mark{owner: p.owner(), path: p.at.Log}
+	m := Mark{owner: p.owner(), path: p.place.Log}
 	if info, err := os.Stat(m.path); err == nil {
-		m.at = info.Size()
+		m.offset = info.Size()
 	}
 	return m
 }
 
-// Says reports whether the server has logged text since the mark. The language of
-// the log is fixed.
+// Says reports whether the server has logged text since the mark. The log's language is fixed, so matching text is
+// reliable.
 func (m Mark) Says(text string) bool { return bytes.Contains(m.read(), []byte(text)) }
 
-// toldToEnd reports whether the server with this process id has logged that it was told to
-// shut down. A line of another one does not count, nor what a session has logged.
-func (m Mark) toldToEnd(pid int) bool {
+// hasShutdownRequest reports whether the postmaster with this PID has logged a shutdown request. Lines from other
+// servers and from sessions are ignored.
+func (m Mark) hasShutdownRequest(pid int) bool {
 	from := fmt.Appendf(nil, "[%d] ", pid)
 	for line := range bytes.Lines(m.read()) {
 		if bytes.Contains(line, from) && bytes.HasSuffix(bytes.TrimSpace(line), []byte(" shutdown request")) {
@@ -104,8 +103,8 @@ func (m Mark) toldToEnd(pid int) bool {
 	return false
 }
 
-// lastError returns the last line since the mark that says why a server died. What
-// its children say when they lose their peer or their parent does not.
+// lastError returns the last FATAL or PANIC message since the mark. It ignores walreceivers and client backends, which
+// log such messages when they lose their peer or the postmaster.
 func (m Mark) lastError() string {
 	last := ""
 	for line := range bytes.Lines(m.read()) {
@@ -118,7 +117,7 @@ func (m Mark) lastError() string {
 	return last
 }
 
-// read returns what was logged since the mark, of a long log the newest part.
+// read returns the log since the mark, limited to the last megabyte.
 func (m Mark) read() []byte {
 	const most = 1 << 20
 	f, err := m.owner.Open(m.path)
@@ -130,10 +129,10 @@ func (m Mark) read() []byte {
 	if err != nil {
 		return nil
 	}
-	if info.Size() < m.at {
-		m.at = 0 // a new file
+	if info.Size() < m.offset {
+		m.offset = 0 // The log was rotated.
 	}
-	b, err := io.ReadAll(io.NewSectionReader(f, max(m.at, info.Size()-most), most))
+	b, err := io.ReadAll(io.NewSectionReader(f, max(m.offset, info.Size()-most), most))
 	if err != nil {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// openPID returns a handle of a process that never becomes another one's, or ErrGone
-// if there is no such process. Any other error says nothing about the process.
+// openPID returns a pidfd, a process handle that is immune to PID reuse. It returns ErrGone if the process does not
+// exist. After any other error, the state of the process is unknown.
 func openPID(pid int) (*os.File, error) {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -18,21 +18,21 @@ func openPID(pid int) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("watch process %d: %w", pid, err)
 	}
-	// Linux before 5.10 refuses PIDFD_NONBLOCK, which asks for the same.
+	// Linux before 5.10 rejects the equivalent flag PIDFD_NONBLOCK.
 	if err := unix.SetNonblock(fd, true); err != nil {
 		return nil, fmt.Errorf("watch process %d: %w", pid, errors.Join(err, unix.Close(fd)))
 	}
 	return os.NewFile(uintptr(fd), "pidfd"), nil
 }
 
-// CheckHost refuses a host where nobody could tell whether PostgreSQL runs, before a server
-// that lives is taken for a dead one.
+// CheckHost returns an error if xpd cannot observe PostgreSQL's processes on this host. On such a host, a running
+// server would be mistaken for a dead server.
 func (p *Postmaster) CheckHost() error {
 	self, err := openPID(os.Getpid())
 	if err != nil {
 		return fmt.Errorf("this host does not let xpd watch PostgreSQL, which takes Linux 5.3 and pidfd_open: %w", err)
 	}
-	if err := self.Close(); err != nil || p.at.Credential == nil {
+	if err := self.Close(); err != nil || p.place.Credential == nil {
 		return err
 	}
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}

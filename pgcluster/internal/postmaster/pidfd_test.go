@@ -13,7 +13,7 @@ import (
 
 // A process that cannot be watched, for whatever reason, is not a dead one: what follows
 // would kill it.
-func TestPostmaster_takesNoErrorForTheEndOfAServer(t *testing.T) {
+func TestPostmaster_doesNotMistakeErrorForExit(t *testing.T) {
 	t.Parallel()
 	p := New(Place{Data: t.TempDir()}, slog.New(slog.DiscardHandler))
 	name := func(pid int) {

@@ -1,9 +1,8 @@
-// Package postmaster looks after the server process of a node's PostgreSQL: it starts one, or
-// finds the one that runs, learns at once when and how it ends, stops it within bounds or
-// freezes it where it is, and kills what it leaves behind.
+// Package postmaster supervises the PostgreSQL server process of a node. It starts the server or finds a running
+// server, detects immediately when and how the server exits, stops or suspends the server, and kills orphaned
+// processes.
 //
-// It knows nothing of a cluster. What a server is started with, and when it has to end, is for
-// its caller to decide.
+// The package knows nothing about the cluster. The caller decides how to start the server and when to stop it.
 package postmaster
 
 import (
@@ -14,39 +13,38 @@ import (
 	"syscall"
 )
 
-// Place says where a node's PostgreSQL is, and which user it runs as.
+// Place holds the paths of a node's PostgreSQL and the user that it runs as.
 type Place struct {
-	BinDir     string              // PostgreSQL's programs
-	Folder     string              // where they work, but for the server
-	Data       string              // PGDATA, where the server and its backends work
-	Others     []string            // folders within those two where programs work that somebody else looks after
-	Config     string              // a server that was started with another file is foreign
-	Sockets    string              // folder of the socket
-	Port       int                 // that the socket is named after
-	Log        string              // file that the server writes to
+	BinDir     string              // directory of PostgreSQL's binaries
+	Folder     string              // working directory of PostgreSQL's tools
+	Data       string              // PGDATA, the working directory of the server and its backends
+	Others     []string            // subdirectories of Folder or Data whose processes are managed elsewhere
+	Config     string              // postgresql.conf; a server that was started with another file is foreign
+	Sockets    string              // directory of the Unix socket
+	Port       int                 // port number in the socket's name
+	Log        string              // path of the server log
 	Credential *syscall.Credential // nil: the user of this process
 }
 
-// Postmaster is a node's PostgreSQL server, of which there is one at most. It is safe for
-// concurrent use.
+// Postmaster supervises the single PostgreSQL server of a node. It is safe for concurrent use.
 type Postmaster struct {
-	at       Place
+	place    Place
 	logger   *slog.Logger
-	watchers sync.WaitGroup // one for the server
+	watchers sync.WaitGroup // the goroutine that Watch starts
 
-	mu         sync.Mutex // never held while another lock is waited for
-	server     *Server    // nil while there is none
+	mu         sync.Mutex // never held while waiting for another lock
+	server     *Server    // nil while no server runs
 	generation uint64     // see Outdate
 }
 
-// New returns the server of a place, of which nothing is known yet.
-func New(at Place, logger *slog.Logger) *Postmaster { return &Postmaster{at: at, logger: logger} }
+// New returns a Postmaster that does not watch any server yet.
+func New(at Place, logger *slog.Logger) *Postmaster { return &Postmaster{place: at, logger: logger} }
 
-// UsePrograms has the next server started with those in another folder.
+// UsePrograms sets the directory of the binaries for the next start.
 func (p *Postmaster) UsePrograms(dir string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.at.BinDir = dir
+	p.place.BinDir = dir
 }
 
 // Server returns the server that is watched, or nil.
@@ -56,8 +54,8 @@ func (p *Postmaster) Server() *Server {
 	return p.server
 }
 
-// Watch makes s the server, and has ended called once its process has ended. What waits for
-// the end of s goes on after that. The watcher ends with the server, or by Leave.
+// Watch makes s the current server and calls ended when its process exits. [Server.Gone] is closed after ended returns.
+// The watcher goroutine runs until the server exits or Leave is called.
 func (p *Postmaster) Watch(s *Server, ended func()) {
 	p.mu.Lock()
 	p.server = s
@@ -66,13 +64,13 @@ func (p *Postmaster) Watch(s *Server, ended func()) {
 		if err := s.awaitExit(); err != nil {
 			return
 		}
-		s.bury()
+		s.reap()
 		ended()
 		close(s.gone)
 	})
 }
 
-// Leave stops watching, and leaves a running server to the next Find.
+// Leave stops watching without stopping the server. A later Find can attach to the server again.
 func (p *Postmaster) Leave() {
 	if s := p.Server(); s != nil {
 		_ = s.pidfd.Close()
@@ -80,7 +78,7 @@ func (p *Postmaster) Leave() {
 	p.watchers.Wait()
 }
 
-// Forget notes that there is no server any more.
+// Forget records that no server is running, and invalidates observations in progress.
 func (p *Postmaster) Forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,8 +86,8 @@ func (p *Postmaster) Forget() {
 	p.generation++
 }
 
-// Outdate makes void what is being observed of the server at this moment: something newer is
-// known. It returns the generation of observations that begin from now on.
+// Outdate invalidates the observations of the server that are in progress, because the caller has newer information. It
+// returns the generation for observations that start from now on.
 func (p *Postmaster) Outdate() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,23 +95,22 @@ func (p *Postmaster) Outdate() uint64 {
 	return p.generation
 }
 
-// Generation returns the one of observations that begin now.
+// Generation returns the generation for an observation that starts now.
 func (p *Postmaster) Generation() uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.generation
 }
 
-// Holds reports whether an observation of this generation says something of the server as it
-// is now.
+// Holds reports whether an observation of the given generation is still valid and the server is still running.
 func (p *Postmaster) Holds(generation uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.generation == generation && p.server != nil
 }
 
-func (p *Postmaster) pidFile() string { return filepath.Join(p.at.Data, "postmaster.pid") }
+func (p *Postmaster) pidFile() string { return filepath.Join(p.place.Data, "postmaster.pid") }
 
 func (p *Postmaster) socket() string {
-	return filepath.Join(p.at.Sockets, ".s.PGSQL."+strconv.Itoa(p.at.Port))
+	return filepath.Join(p.place.Sockets, ".s.PGSQL."+strconv.Itoa(p.place.Port))
 }

@@ -16,13 +16,12 @@ import (
 	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// programs may be found running in our folder after a crash of PostgreSQL or of
-// xpd. Anything else there, such as an administrator's shell, is left alone.
-var programs = []string{"postgres", "pg_basebackup", "pg_rewind", "initdb"} //nolint:gochecknoglobals // a constant list
+// postgresPrograms are the binaries that may be left running in the node's directories after a crash of PostgreSQL or
+// xpd. Other processes there, such as an administrator's shell, are never touched.
+var postgresPrograms = []string{"postgres", "pg_basebackup", "pg_rewind", "initdb"} //nolint:gochecknoglobals // a constant list
 
-// Processes returns the PostgreSQL programs that work in our folders: the server
-// and its backends, which stay in PGDATA, and the tools, which are started in
-// the other one.
+// Processes returns the PIDs of the node's PostgreSQL processes, identified by their working directory: Place.Data for
+// the server and its backends, and Place.Folder for tools.
 func (p *Postmaster) Processes() ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
@@ -39,33 +38,33 @@ func (p *Postmaster) Processes() ([]int, error) {
 }
 
 // Owns reports whether pid is alive and one of Processes.
-func (p *Postmaster) Owns(pid int) bool { return p.worksIn(pid, p.at.Folder) || p.UsesData(pid) }
+func (p *Postmaster) Owns(pid int) bool { return p.runsIn(pid, p.place.Folder) || p.UsesData(pid) }
 
-// UsesData reports whether pid is alive and one of Processes that works in PGDATA.
-func (p *Postmaster) UsesData(pid int) bool { return p.worksIn(pid, p.at.Data) }
+// UsesData reports whether pid is a live PostgreSQL process whose working directory is in PGDATA.
+func (p *Postmaster) UsesData(pid int) bool { return p.runsIn(pid, p.place.Data) }
 
-// worksIn reports whether pid is one of the programs and works in folder. A zombie has no
-// working folder any more.
-func (p *Postmaster) worksIn(pid int, folder string) bool {
+// runsIn reports whether pid runs one of postgresPrograms with a working directory in folder. It is false for a zombie,
+// which has no working directory.
+func (p *Postmaster) runsIn(pid int, folder string) bool {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	cwd, err := os.Readlink(filepath.Join(proc, "cwd"))
-	if err != nil || !within(cwd, folder) || slices.ContainsFunc(p.at.Others, func(other string) bool { return within(cwd, other) }) {
+	if err != nil || !isWithin(cwd, folder) || slices.ContainsFunc(p.place.Others, func(other string) bool { return isWithin(cwd, other) }) {
 		return false
 	}
 	exe, err := os.Readlink(filepath.Join(proc, "exe"))
 	if err != nil {
 		return false
 	}
-	return slices.Contains(programs, filepath.Base(strings.TrimSuffix(exe, " (deleted)")))
+	return slices.Contains(postgresPrograms, filepath.Base(strings.TrimSuffix(exe, " (deleted)")))
 }
 
-// frozen reports whether a signal has stopped pid where it was.
-func frozen(pid int) bool { return processState(pid) == "T" }
+// isFrozen reports whether a signal has suspended the process.
+func isFrozen(pid int) bool { return processState(pid) == "T" }
 
-// processState returns the letter that proc(5) has for what pid does; or a dash if it is gone.
+// processState returns the state letter of a process as defined in proc(5), or a dash if the process does not exist.
 func processState(pid int) string {
 	stat, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
-	// The state follows the name of the program, which may hold anything.
+	// The state follows the program name, which may contain any character.
 	name := bytes.LastIndex(stat, []byte(") "))
 	if err != nil || name < 0 || len(stat) <= name+2 {
 		return "-"
@@ -73,12 +72,12 @@ func processState(pid int) string {
 	return string(stat[name+2])
 }
 
-func within(path, folder string) bool {
+func isWithin(path, folder string) bool {
 	return path == folder || strings.HasPrefix(path, folder+"/")
 }
 
-// KillOrphans ends all Processes and returns once they are gone. There must be
-// no server that is meant to live.
+// KillOrphans kills all [Postmaster.Processes] and waits until they have exited. Call it only when no server should be
+// running.
 func (p *Postmaster) KillOrphans(ctx context.Context) error {
 	return poll.Until(ctx, 5*time.Millisecond, func(context.Context) (bool, error) {
 		pids, err := p.Processes()
@@ -89,7 +88,7 @@ func (p *Postmaster) KillOrphans(ctx context.Context) error {
 	})
 }
 
-// signalAll takes no notice of processes that have ended in the meantime.
+// signalAll sends sig to each process, and ignores processes that have already exited.
 func signalAll(pids []int, sig syscall.Signal) error {
 	for _, pid := range pids {
 		if err := syscall.Kill(pid, sig); err != nil && !errors.Is(err, syscall.ESRCH) {

@@ -14,24 +14,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrGone is the end of whatever waited for a server that died.
+// ErrGone means that the server exited before or during an operation.
 var ErrGone = errors.New("PostgreSQL ended")
 
-// Server is one postmaster, from the moment when it is started or found until nothing is left
-// of it.
+// Server is one postmaster process, from the time when it is started or found until its exit has been handled.
 type Server struct {
 	PID     int
-	Foreign bool // others have started it, with a configuration of theirs
+	Foreign bool // the server was started outside xpd, with another configuration file
 
 	pidfd    *os.File
-	log      Mark          // where its own lines begin
-	stopping atomic.Bool   // this process wants it to end
-	gone     chan struct{} // closed once its end has been dealt with
+	log      Mark          // where this server's log lines begin
+	stopping atomic.Bool   // xpd has requested the shutdown
+	gone     chan struct{} // closed once the exit has been handled
 
-	status *unix.WaitStatus // how it ended; nil until then, or if it was not ours to wait for
+	status *unix.WaitStatus // exit status; nil while running, or if the server is not a child of this process
 }
 
-// newServer returns what is to be watched of pid. It returns ErrGone if there is no such process.
+// newServer returns a Server for pid, or ErrGone if the process does not exist.
 func newServer(pid int, log Mark) (*Server, error) {
 	fd, err := openPID(pid)
 	if err != nil {
@@ -40,8 +39,7 @@ func newServer(pid int, log Mark) (*Server, error) {
 	return &Server{PID: pid, log: log, pidfd: fd, gone: make(chan struct{})}, nil
 }
 
-// awaitExit returns nil once the process has ended, and an error if nobody
-// watches any more before that.
+// awaitExit blocks until the process exits. It returns an error if the pidfd is closed first.
 func (s *Server) awaitExit() error {
 	raw, err := s.pidfd.SyscallConn()
 	if err != nil {
@@ -54,9 +52,9 @@ func (s *Server) awaitExit() error {
 	})
 }
 
-// bury reaps a server that has ended, and remembers how that was.
-func (s *Server) bury() {
-	// Only our own child can be waited for; one that was found has another parent.
+// reap collects the exit status of a server that has exited, and closes the pidfd.
+func (s *Server) reap() {
+	// Wait4 works only for a child process. A server that Find returned has another parent.
 	var status unix.WaitStatus
 	if pid, err := unix.Wait4(s.PID, &status, unix.WNOHANG, nil); err == nil && pid == s.PID {
 		s.status = &status
@@ -64,11 +62,11 @@ func (s *Server) bury() {
 	_ = s.pidfd.Close()
 }
 
-// Gone is closed once the server has ended, and whoever watches it knows that.
+// Gone returns a channel that is closed once the server has exited and the callback of Watch has returned.
 func (s *Server) Gone() <-chan struct{} { return s.gone }
 
-// Signal never reaches another process that got the same number. It returns
-// ErrGone if the server has ended.
+// Signal sends sig through the pidfd, so it never reaches another process that reuses the PID. It returns ErrGone if
+// the server has exited.
 func (s *Server) Signal(sig syscall.Signal) error {
 	raw, err := s.pidfd.SyscallConn()
 	if err != nil {
@@ -76,7 +74,7 @@ func (s *Server) Signal(sig syscall.Signal) error {
 	}
 	var sent error
 	if err := raw.Control(func(fd uintptr) { sent = unix.PidfdSendSignal(int(fd), sig, nil, 0) }); err != nil {
-		return fmt.Errorf("%w: %w", ErrGone, err) // bury has closed it
+		return fmt.Errorf("%w: %w", ErrGone, err) // reap has closed the pidfd.
 	}
 	if errors.Is(sent, unix.ESRCH) {
 		return ErrGone
@@ -92,14 +90,14 @@ func (s *Server) Reload() error {
 	return nil
 }
 
-// WillEnd notes that the server is about to end because this process wants it to.
+// WillEnd records that xpd is about to stop the server on purpose.
 func (s *Server) WillEnd() { s.stopping.Store(true) }
 
-// Stopping reports whether this process wants the server to end.
+// Stopping reports whether xpd has requested the server's shutdown.
 func (s *Server) Stopping() bool { return s.stopping.Load() }
 
-// Responsive reports whether the postmaster runs, or waits for something that a signal would
-// interrupt: it is neither stopped nor stuck in the kernel.
+// Responsive reports whether the postmaster is running or in interruptible sleep, and so neither suspended nor stuck in
+// the kernel.
 func (s *Server) Responsive() bool { return strings.Contains("RS", processState(s.PID)) }
 
 // CommandLine returns the program and the arguments that the server was started with.
@@ -111,14 +109,14 @@ func (s *Server) CommandLine() ([]string, error) {
 	return strings.Split(strings.TrimRight(string(b), "\x00"), "\x00"), nil
 }
 
-// startedWith reports whether the server has this configuration.
-func (s *Server) startedWith(config string) (bool, error) {
+// wasStartedWith reports whether the server's command line names this configuration file.
+func (s *Server) wasStartedWith(config string) (bool, error) {
 	words, err := s.CommandLine()
 	return slices.Contains(words, "config_file="+config), err
 }
 
-// Unit names the systemd unit that started the server, or "".
-// That of this process is none: an xpd before it has started the server.
+// Unit returns the systemd unit that started the server, or "". It also returns "" for xpd's own unit, because an
+// earlier xpd process has then started the server.
 func (s *Server) Unit() string {
 	if unit := unitOf(s.PID); unit != unitOf(os.Getpid()) {
 		return unit
@@ -139,17 +137,16 @@ func unitOf(pid int) string {
 	return ""
 }
 
-// ToldToEnd reports whether a server that has ended was told to, as by pg_ctl, and neither
-// crashed nor was killed. What its process returned says so; the log counts where nothing
-// else does.
+// ToldToEnd reports whether an exited server was shut down on request, for example by pg_ctl, as opposed to crashing or
+// being killed. The exit status decides. If the status is unknown or a nonzero exit code, the log decides.
 func (s *Server) ToldToEnd() bool {
 	switch {
 	case s.status == nil, s.status.Exited() && s.status.ExitStatus() != 0:
-		return s.log.toldToEnd(s.PID)
+		return s.log.hasShutdownRequest(s.PID)
 	default:
 		return s.status.Exited()
 	}
 }
 
-// LastError returns what the server has logged last that says why it died, or "".
+// LastError returns the last FATAL or PANIC message that can explain the server's exit, or "".
 func (s *Server) LastError() string { return s.log.lastError() }

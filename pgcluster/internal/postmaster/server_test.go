@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestServer_signalsNoneThatIsBuried has an order that would stop a server whose end is being
+// TestServer_doesNotSignalReapedProcess has an order that would stop a server whose end is being
 // noted at that moment. It must go on, and not fail and wait for its next try.
-func TestServer_signalsNoneThatIsBuried(t *testing.T) {
+func TestServer_doesNotSignalReapedProcess(t *testing.T) {
 	t.Parallel()
 	s, err := newServer(os.Getpid(), Mark{})
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// Find returns the server that runs on the data directory, or nil if there is none. It is to
-// be watched.
+// Find returns the server that runs on the data directory, or nil if there is none. The caller must pass the server to
+// Watch.
 func (p *Postmaster) Find() (*Server, error) {
 	pid, err := p.readPID(p.pidFile())
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoPID) {
@@ -22,20 +22,20 @@ func (p *Postmaster) Find() (*Server, error) {
 		return nil, err
 	}
 	if pid < 0 {
-		return nil, nil // of PostgreSQL's single-user mode, which is no server
+		return nil, nil // A negative PID means single-user mode, which is not a server.
 	}
 	s, err := newServer(pid, p.MarkLog())
 	if errors.Is(err, ErrGone) {
-		return nil, nil // the file is stale
+		return nil, nil // The PID file is stale.
 	}
 	if err != nil {
 		return nil, err
 	}
-	// The pidfd came first: if this is our server now, the pidfd is its.
+	// The pidfd was opened before this check, so if pid is this node's server now, the pidfd refers to that server.
 	var ours bool
 	found := p.Owns(pid)
 	if found {
-		ours, err = s.startedWith(p.at.Config)
+		ours, err = s.wasStartedWith(p.place.Config)
 	}
 	if !found || err != nil {
 		_ = s.pidfd.Close()
@@ -45,9 +45,8 @@ func (p *Postmaster) Find() (*Server, error) {
 	return s, nil
 }
 
-// errNoPID is a file that does not name its server: PostgreSQL died, or the power
-// was cut, before it was written. Should a server have been about to write it, it
-// is an orphan.
+// errNoPID means that the PID file contains no PID, because PostgreSQL crashed or the power failed before the file was
+// written. A server that was just about to write the file is treated as an orphan.
 var errNoPID = errors.New("names no process")
 
 func (p *Postmaster) readPID(path string) (int, error) {
@@ -63,8 +62,8 @@ func (p *Postmaster) readPID(path string) (int, error) {
 	return pid, nil
 }
 
-// Start runs PostgreSQL with more arguments than those that say where it is. The server
-// outlives this process, and is to be watched.
+// Start starts PostgreSQL with the data directory, the configuration file and the additional args. The server outlives
+// this process. The caller must pass the server to Watch.
 func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 	log, err := p.openLog()
 	if err != nil {
@@ -73,16 +72,16 @@ func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 	defer log.Close()
 
 	p.mu.Lock()
-	program := filepath.Join(p.at.BinDir, "postgres")
+	program := filepath.Join(p.place.BinDir, "postgres")
 	p.mu.Unlock()
-	// Not CommandContext: the server outlives the order, and maybe us.
-	cmd := exec.Command(program, //nolint:noctx // it lives on
-		append([]string{"-D", p.at.Data, "-c", "config_file=" + p.at.Config}, args...)...)
-	cmd.Dir = p.at.Folder
+	// CommandContext is not used, because the server outlives the request and possibly xpd.
+	cmd := exec.Command(program, //nolint:noctx // the server outlives any context
+		append([]string{"-D", p.place.Data, "-c", "config_file=" + p.place.Config}, args...)...)
+	cmd.Dir = p.place.Folder
 	cmd.Env = env
 	cmd.Stdout, cmd.Stderr = log, log
 	mark := p.MarkLog()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: p.at.Credential}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: p.place.Credential}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -90,13 +89,13 @@ func (p *Postmaster) Start(env []string, args ...string) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, cmd.Process.Kill(), cmd.Wait())
 	}
-	// The pidfd watches from here on; the watcher reaps.
+	// From here on, the pidfd tracks the process and the watcher reaps it.
 	_ = cmd.Process.Release()
 	return s, nil
 }
 
-// RemoveLocks deletes what a server that is gone has left to keep another one out: a
-// zombie keeps it valid in PostgreSQL's eyes; we know better.
+// RemoveLocks deletes the PID file, the socket and the socket's lock file of an exited server. PostgreSQL would treat
+// the locks as valid while the old process is a zombie.
 func (p *Postmaster) RemoveLocks() error {
 	for _, stale := range []string{p.pidFile(), p.socket(), p.socket() + ".lock"} {
 		if err := p.owner().Remove(stale); err != nil && !errors.Is(err, fs.ErrNotExist) {

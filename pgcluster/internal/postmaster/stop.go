@@ -8,37 +8,37 @@ import (
 	"time"
 )
 
-// Bounds of a stop.
+// Timeouts for the stages of a shutdown.
 const (
-	immediateStop = 5 * time.Second
-	abandonedStop = time.Second
+	immediateStopTimeout = 5 * time.Second
+	abandonTimeout       = time.Second
 )
 
-// attempt is one way to end a server, and for how long it is given a chance.
-type attempt struct {
+// stopAttempt is a shutdown signal and the time to wait for the server to exit.
+type stopAttempt struct {
 	signal syscall.Signal
 	wait   time.Duration
 }
 
-// Stop ends the server within bounds: it asks for a fast shutdown, then for an
-// immediate one, and kills it last. It returns once nothing of it is left.
+// Stop stops the server in bounded time. It requests a fast shutdown and waits for the duration fast, then requests an
+// immediate shutdown, and finally kills the server. It returns once the exit has been handled.
 func (p *Postmaster) Stop(ctx context.Context, fast time.Duration) error {
-	return p.end(ctx, attempt{syscall.SIGINT, fast}, attempt{syscall.SIGQUIT, immediateStop}, attempt{syscall.SIGKILL, immediateStop})
+	return p.stopWith(ctx, stopAttempt{syscall.SIGINT, fast}, stopAttempt{syscall.SIGQUIT, immediateStopTimeout}, stopAttempt{syscall.SIGKILL, immediateStopTimeout})
 }
 
-// Abandon is Stop of a server that may hang, whose end is waited for, and that has
-// acknowledged nothing that a clean end would have to save.
+// Abandon is a quicker Stop for a server that may hang while the caller is waiting. The server must not have
+// acknowledged anything that only a clean shutdown would preserve.
 func (p *Postmaster) Abandon(ctx context.Context) error {
-	return p.end(ctx, attempt{syscall.SIGINT, abandonedStop}, attempt{syscall.SIGKILL, immediateStop})
+	return p.stopWith(ctx, stopAttempt{syscall.SIGINT, abandonTimeout}, stopAttempt{syscall.SIGKILL, immediateStopTimeout})
 }
 
-func (p *Postmaster) end(ctx context.Context, attempts ...attempt) error {
+func (p *Postmaster) stopWith(ctx context.Context, attempts ...stopAttempt) error {
 	s := p.Server()
 	if s == nil {
 		return nil
 	}
-	if frozen(s.PID) { // it obeys nothing else
-		attempts = []attempt{{syscall.SIGKILL, immediateStop}}
+	if isFrozen(s.PID) { // A suspended process reacts only to SIGKILL.
+		attempts = []stopAttempt{{syscall.SIGKILL, immediateStopTimeout}}
 	}
 	s.WillEnd()
 	for _, try := range attempts {

@@ -12,17 +12,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Copies are the logical slots of a standby that are copies of its primary's. What it points
-// to never changes.
+// Copies describes the logical slots on a standby that are copies of the primary's slots. A Copies value is immutable
+// once shared.
 type Copies struct {
-	Since map[string]pgcluster.LSN `json:"since"`          // by name: all WAL from there on was replayed with the slot there
-	Good  []string                 `json:"good,omitempty"` // their readers could go on here, sorted
-	Epoch uint64                   `json:"epoch"`          // of the primary that Good was found with
+	Since map[string]pgcluster.LSN `json:"since"`          // by slot name: the LSN from which all WAL was replayed while the copy existed
+	Good  []string                 `json:"good,omitempty"` // sorted names of the copies from which consumers could safely resume
+	Epoch uint64                   `json:"epoch"`          // epoch of the primary against which Good was verified
 }
 
-// GoodIn returns the copies that may outlive a promotion of a node that followed in epoch last.
-// If that was not the epoch in which they were compared, there are none: another primary may
-// have removed from the catalogs what their readers need.
+// GoodIn returns the copies that may survive the promotion of a node that last followed the given epoch. It returns nil
+// if the copies were verified in another epoch, because another primary may have removed catalog rows that their
+// consumers need.
 func (c *Copies) GoodIn(epoch uint64) []string {
 	if c == nil || c.Epoch != epoch {
 		return nil
@@ -30,30 +30,29 @@ func (c *Copies) GoodIn(epoch uint64) []string {
 	return c.Good
 }
 
-// readersAhead is by how much WAL the reader of a slot may have been ahead of all standbys
-// when its primary was lost, and still misses nothing.
-const readersAhead = 4 << 20
+// maxConsumerLead is how many bytes of WAL a slot's consumer can be ahead of all standbys at a failover without missing
+// changes.
+const maxConsumerLead = 4 << 20
 
-// OutrunReaders moves the WAL of a primary that has just been promoted past the place up to
-// which readers may have been sent the WAL of the one before. A reader that keeps its own
-// place asks to go on from there, and PostgreSQL passes over every commit before it, also
-// over those that the new primary has made there since.
+// OutrunReaders advances the WAL of a newly promoted primary beyond any LSN that consumers of logical slots may have
+// received from the old primary. A consumer that stores its own position resumes from there, and PostgreSQL skips all
+// earlier commits, including those of the new primary.
 func OutrunReaders(ctx context.Context, conn *pgx.Conn) error {
-	// Rolled back: no reader is sent it.
-	_, err := conn.PgConn().Exec(ctx, fmt.Sprintf("BEGIN; SELECT pg_logical_emit_message(true, 'xpd', repeat('.', %d)); ROLLBACK", readersAhead)).ReadAll()
+	// The transaction is rolled back, so no consumer receives the message.
+	_, err := conn.PgConn().Exec(ctx, fmt.Sprintf("BEGIN; SELECT pg_logical_emit_message(true, 'xpd', repeat('.', %d)); ROLLBACK", maxConsumerLead)).ReadAll()
 	if err != nil {
 		return fmt.Errorf("outrun the readers of logical slots: %w", err)
 	}
 	return nil
 }
 
-// logicalSlot is one on the primary, or a copy.
+// logicalSlot is a logical replication slot on the primary, or its copy on a standby.
 type logicalSlot struct {
 	Name, Database, Plugin string
-	Xmin                   uint32        // it needs all catalog rows of this transaction and later ones
+	Xmin                   uint32        // catalog_xmin: the oldest transaction whose catalog rows the slot needs
 	Restart                pgcluster.LSN // where decoding begins
-	Confirmed              pgcluster.LSN // what its consumer has
-	Lost                   bool          // WAL that it needs is gone
+	Confirmed              pgcluster.LSN // the position that the consumer has confirmed
+	Lost                   bool          // WAL that the slot needs was removed
 }
 
 const logicalSQL = `
@@ -62,7 +61,7 @@ SELECT slot_name::text, database::text, plugin::text, catalog_xmin::text::int8, 
 FROM pg_replication_slots
 WHERE slot_type = 'logical' AND NOT temporary AND confirmed_flush_lsn IS NOT NULL AND catalog_xmin IS NOT NULL`
 
-// listLogical returns the logical slots that are complete, by name.
+// listLogical returns the fully created logical slots, by name.
 func listLogical(ctx context.Context, conn *pgx.Conn) (map[string]logicalSlot, error) {
 	rows, err := conn.Query(ctx, logicalSQL)
 	if err != nil {
@@ -91,18 +90,18 @@ func listLogical(ctx context.Context, conn *pgx.Conn) (map[string]logicalSlot, e
 
 // Originals are the logical slots of a primary.
 type Originals struct {
-	slots map[string]logicalSlot
-	held  uint32 // which transaction's rows of the catalogs the slot of this node holds back there, 0 for none
+	slots        map[string]logicalSlot
+	retainedXmin uint32 // catalog_xmin of this node's physical slot on the primary; 0 if none
 }
 
-// ReadOriginals looks at the primary of epoch. What this node's own slot holds back is read
-// first: what the slots need is held back from then on.
-func (k *Slots) ReadOriginals(ctx context.Context, primary *pgx.Conn, epoch uint64) (Originals, error) {
+// ReadOriginals reads the logical slots of the given epoch's primary. It first reads the catalog_xmin of this node's
+// physical slot, so that the catalog rows which the logical slots need are known to be retained from then on.
+func (m *Slots) ReadOriginals(ctx context.Context, primary *pgx.Conn, epoch uint64) (Originals, error) {
 	var o Originals
 	var recovering bool
 	err := primary.QueryRow(ctx, `SELECT pg_is_in_recovery(), coalesce(
 	(SELECT catalog_xmin::text::int8 FROM pg_replication_slots WHERE slot_name = $1), 0)`,
-		pgcluster.SlotName(epoch, k.Node)).Scan(&recovering, &o.held)
+		pgcluster.SlotName(epoch, m.Node)).Scan(&recovering, &o.retainedXmin)
 	if err == nil && recovering {
 		err = errNotPromoted
 	}
@@ -115,11 +114,11 @@ func (k *Slots) ReadOriginals(ctx context.Context, primary *pgx.Conn, epoch uint
 
 var errNotPromoted = errors.New("it is not promoted yet")
 
-// Follow lets a standby's copies follow their originals, finds out which of them are good, and
-// drops those that are no longer copies of anything. Of had, Good are those that are good
-// already. It also returns the originals that have no copy.
-func (k *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, had Copies) (good, missing []string, err error) {
-	err = k.dropOnStandby(ctx, conn, func(s logicalSlot) bool {
+// Follow advances a standby's copies to the positions of their originals, and drops the copies that are lost or no
+// longer match an original. It returns the good copies, from which consumers could resume, and the originals that have
+// no copy. had.Good lists the copies that were already verified.
+func (m *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, had Copies) (good, missing []string, err error) {
+	err = m.dropOnStandby(ctx, conn, func(s logicalSlot) bool {
 		_, ours := had.Since[s.Name]
 		original, there := o.slots[s.Name]
 		return ours && there && !s.Lost && original.Database == s.Database && original.Plugin == s.Plugin
@@ -127,10 +126,10 @@ func (k *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, had Cop
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := k.advanceCopies(ctx, conn, o.slots, had.Good); err != nil {
+	if err := m.advanceCopies(ctx, conn, o.slots, had.Good); err != nil {
 		return nil, nil, err
 	}
-	// After the originals were looked at: see goodFor.
+	// The copies must be read after the originals. See canResume.
 	have, err := listLogical(ctx, conn)
 	if err != nil {
 		return nil, nil, err
@@ -140,60 +139,58 @@ func (k *Slots) Follow(ctx context.Context, conn *pgx.Conn, o Originals, had Cop
 		switch since, ours := had.Since[name]; {
 		case !ok || !ours:
 			missing = append(missing, name)
-		case o.held == 0 || !notAfter(o.held, s.Xmin):
-		case slices.Contains(had.Good, name) || s.goodFor(since, o.slots[name]):
+		case o.retainedXmin == 0 || !xidAtMost(o.retainedXmin, s.Xmin):
+		case slices.Contains(had.Good, name) || s.canResume(since, o.slots[name]):
 			good = append(good, name)
 		}
 	}
 	return good, missing, nil
 }
 
-// goodFor reports whether decoding could go on from a copy.
+// canResume reports whether decoding could safely resume from the copy s. There are two conditions.
 //
-// It begins where the slot says, and skips transactions until it has a snapshot of what
-// was under way there. A slot only moves to a place with such a snapshot; one that has
-// moved past since did so here, and all WAL from there on was replayed with the slot there
-// to keep what it needs.
+// First, the restart LSN must be after since. Decoding starts at the restart LSN and skips transactions until it has a
+// consistent snapshot. A slot advances only to a position with such a snapshot. A copy that is beyond since has
+// advanced on this node, and has protected what it needs during the replay of all later WAL.
 //
-// And no row of a catalog that it needs may be gone, or go. When the original was looked
-// at, all were there that it needed then, so the copy may need no older ones. Since before
-// that, the slot through which this node streams holds back what the copy needs: the caller
-// has seen that hot_standby_feedback was heard.
-func (s logicalSlot) goodFor(since pgcluster.LSN, original logicalSlot) bool {
-	return s.Restart > since && notAfter(original.Xmin, s.Xmin)
+// Second, the catalog rows that the copy needs must exist and be retained. All rows that the original needed existed
+// when the original was read, so the copy must not need older rows. This node's physical slot was already retaining the
+// rows before that read: the caller has verified that hot_standby_feedback reached the primary.
+func (s logicalSlot) canResume(since pgcluster.LSN, original logicalSlot) bool {
+	return s.Restart > since && xidAtMost(original.Xmin, s.Xmin)
 }
 
-// notAfter compares numbers of transactions, which go round.
-func notAfter(x, y uint32) bool { return int32(y-x) >= 0 } //nolint:gosec // meant to wrap, as PostgreSQL does
+// xidAtMost reports whether transaction ID x precedes or equals y, allowing for wraparound.
+func xidAtMost(x, y uint32) bool { return int32(y-x) >= 0 } //nolint:gosec // meant to wrap, as PostgreSQL does
 
-// DropCopies drops the logical slots of a standby. They would keep WAL for nobody, and, should
-// it be promoted, go on with a gap that their readers cannot see. It does nothing where
-// PostgreSQL decodes on a standby: somebody may be using one.
-func (k *Slots) DropCopies(ctx context.Context, conn *pgx.Conn) error {
-	return k.dropOnStandby(ctx, conn, func(logicalSlot) bool { return false })
+// DropCopies drops the logical slots of a standby. Such slots would retain WAL for no consumer, and after a promotion
+// they would resume with a gap that consumers cannot detect. DropCopies does nothing on versions that can decode on a
+// standby, where a slot may be in use.
+func (m *Slots) DropCopies(ctx context.Context, conn *pgx.Conn) error {
+	return m.dropOnStandby(ctx, conn, func(logicalSlot) bool { return false })
 }
 
-// KeepCopies drops the logical slots that are not among good, of a standby that is about to be
-// promoted: they would go on with a gap.
-func (k *Slots) KeepCopies(ctx context.Context, conn *pgx.Conn, good []string) error {
-	k.changing.Lock()
-	defer k.changing.Unlock()
-	return k.dropLogical(ctx, conn, func(s logicalSlot) bool { return slices.Contains(good, s.Name) })
+// KeepCopies drops the logical slots that are not in good from a standby that is about to be promoted. These slots
+// would resume with a gap.
+func (m *Slots) KeepCopies(ctx context.Context, conn *pgx.Conn, good []string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.dropLogical(ctx, conn, func(s logicalSlot) bool { return slices.Contains(good, s.Name) })
 }
 
-func (k *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
-	k.changing.Lock()
-	defer k.changing.Unlock()
-	if !k.Standby() {
+func (m *Slots) dropOnStandby(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.Standby() {
 		return nil
 	}
-	return k.dropLogical(ctx, conn, keep)
+	return m.dropLogical(ctx, conn, keep)
 }
 
-const droppedSlot = "dropped a logical slot from which its consumer could not go on here; make it anew on the primary if it is gone there and still read"
+const droppedSlotMessage = "dropped a logical slot from which its consumer could not go on here; make it anew on the primary if it is gone there and still read"
 
-func (k *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
-	if k.Version().DecodesOnStandby { // and itself sees to it that none goes on with a gap
+func (m *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logicalSlot) bool) error {
+	if m.Version().DecodesOnStandby { // These versions prevent gaps themselves.
 		return nil
 	}
 	have, err := listLogical(ctx, conn)
@@ -207,22 +204,22 @@ func (k *Slots) dropLogical(ctx context.Context, conn *pgx.Conn, keep func(logic
 		if err := dropSlot(ctx, conn, slot{name: name}); err != nil {
 			return err
 		}
-		k.Log.WarnContext(ctx, droppedSlot, "slot", name)
+		m.Log.WarnContext(ctx, droppedSlotMessage, "slot", name)
 	}
 	return nil
 }
 
-// advanceCopies moves the copies on to what the readers of the originals have confirmed.
-// One that is not good yet is decoded twice: of what it had not confirmed before,
-// PostgreSQL notes the first place only that it could begin at the next time.
-func (k *Slots) advanceCopies(ctx context.Context, conn *pgx.Conn, theirs map[string]logicalSlot, good []string) error {
+// advanceCopies advances the copies to the positions that the consumers of the originals have confirmed. A copy that is
+// not yet good is advanced twice, because in previously unconfirmed WAL, PostgreSQL records only the first candidate
+// for the restart LSN.
+func (m *Slots) advanceCopies(ctx context.Context, conn *pgx.Conn, originals map[string]logicalSlot, good []string) error {
 	have, err := listLogical(ctx, conn)
 	if err != nil {
 		return err
 	}
 	databases := map[string][]logicalSlot{}
 	for name, s := range have {
-		original, there := theirs[name]
+		original, there := originals[name]
 		if !there || original.Confirmed <= s.Confirmed {
 			continue
 		}
@@ -233,17 +230,17 @@ func (k *Slots) advanceCopies(ctx context.Context, conn *pgx.Conn, theirs map[st
 		}
 	}
 	for database, slots := range databases {
-		if err := k.advanceIn(ctx, database, slots); err != nil {
+		if err := m.advanceInDatabase(ctx, database, slots); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// advanceIn moves slots of one database on to what they are given as confirmed, as far as
-// that has been replayed: also if the node is promoted meanwhile, and writes other WAL there.
-func (k *Slots) advanceIn(ctx context.Context, database string, slots []logicalSlot) error {
-	return k.Within(ctx, database, func(conn *pgx.Conn) error {
+// advanceInDatabase advances slots of one database to their Confirmed positions, but not beyond the replayed WAL. The
+// limit also holds if the node is promoted meanwhile and writes different WAL at those positions.
+func (m *Slots) advanceInDatabase(ctx context.Context, database string, slots []logicalSlot) error {
+	return m.Within(ctx, database, func(conn *pgx.Conn) error {
 		for _, s := range slots {
 			_, err := conn.Exec(ctx, `
 SELECT pg_replication_slot_advance(slot_name, least($2::text::pg_lsn, pg_last_wal_replay_lsn())) FROM pg_replication_slots

@@ -15,79 +15,77 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
 )
 
-// Fields of a slot's state file, ReplicationSlotOnDisk, which all versions begin alike.
+// Offsets in a slot's state file, ReplicationSlotOnDisk. This part of the layout is the same in all versions.
 const (
 	slotVersionAt    = 8
-	slotDatabaseAt   = 16 + 64 // after the header and the name; 0 for a physical slot
+	slotDatabaseAt   = 16 + 64 // after the header and the name; the field is 0 for a physical slot
 	slotStateMinimum = slotDatabaseAt + 4
 )
 
-// logicalState reports whether a slot's state file is that of a logical slot.
-func (k *Slots) logicalState(b []byte) bool {
-	return len(b) >= slotStateMinimum && (binary.NativeEndian.Uint32(b[slotVersionAt:]) == k.Version().SlotFile || k.Version().Untried) &&
+// isLogicalState reports whether b is the state file of a logical slot.
+func (m *Slots) isLogicalState(b []byte) bool {
+	return len(b) >= slotStateMinimum && (binary.NativeEndian.Uint32(b[slotVersionAt:]) == m.Version().SlotFile || m.Version().Untried) &&
 		binary.NativeEndian.Uint32(b[slotDatabaseAt:]) != 0
 }
 
-func (k *Slots) dir() string { return filepath.Join(k.Data, "pg_replslot") }
+func (m *Slots) dir() string { return filepath.Join(m.Data, "pg_replslot") }
 
-// Fetch gives a standby that is about to be started the logical slots of its upstream:
-// PostgreSQL 15 has no other way to make one on a standby than to find it when it starts. Of
-// had, the copies that are Good stay. There are most of them at most. What becomes of them is
-// noted before any is made.
-func (k *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, most int, note func(Copies) error) error {
-	images, end, err := k.readImages(ctx, upstream)
+// Fetch copies the upstream's logical slots into the data directory of a stopped standby. PostgreSQL 15 cannot create a
+// logical slot on a standby, but loads existing slot files at startup. Fetch keeps the copies in had.Good and allows at
+// most limit copies. It calls record with the new state before it writes any copy.
+func (m *Slots) Fetch(ctx context.Context, upstream *pgx.Conn, had Copies, limit int, record func(Copies) error) error {
+	images, end, err := m.readImages(ctx, upstream)
 	if err != nil {
 		return fmt.Errorf("read logical slots: %w", err)
 	}
 	since := map[string]pgcluster.LSN{}
-	var stay, lack, excess []string
-	for _, m := range images {
+	var keep, withoutWAL, excess []string
+	for _, image := range images {
 		switch {
-		case len(since) == most:
-			excess = append(excess, m.name)
-		case slices.Contains(had.Good, m.name):
-			stay = append(stay, m.name)
-			since[m.name] = had.Since[m.name]
-		case !k.holds(m.restart):
-			lack = append(lack, m.name)
+		case len(since) == limit:
+			excess = append(excess, image.name)
+		case slices.Contains(had.Good, image.name):
+			keep = append(keep, image.name)
+			since[image.name] = had.Since[image.name]
+		case !m.hasWALAt(image.restart):
+			withoutWAL = append(withoutWAL, image.name)
 		default:
-			since[m.name] = end
+			since[image.name] = end
 		}
 	}
-	// First: what is there without having been noted is no copy of ours.
-	if err := note(Copies{Since: since, Good: stay, Epoch: had.Epoch}); err != nil {
+	// Record first, because a slot that was not recorded is not recognized as a copy.
+	if err := record(Copies{Since: since, Good: keep, Epoch: had.Epoch}); err != nil {
 		return err
 	}
-	if err := k.removeCopies(ctx, stay, since); err != nil {
+	if err := m.removeCopies(ctx, keep, since); err != nil {
 		return err
 	}
-	for _, m := range images {
-		if _, wanted := since[m.name]; wanted && !slices.Contains(stay, m.name) {
-			if err := k.writeCopy(m); err != nil {
+	for _, image := range images {
+		if _, wanted := since[image.name]; wanted && !slices.Contains(keep, image.name) {
+			if err := m.writeCopy(image); err != nil {
 				return err
 			}
 		}
 	}
-	var left []error
-	if len(lack) > 0 {
-		left = append(left, fmt.Errorf("WAL that %v would need is not here: they can be copied once their readers have got on", lack))
+	var errs []error
+	if len(withoutWAL) > 0 {
+		errs = append(errs, fmt.Errorf("WAL that %v would need is not here: they can be copied once their readers have got on", withoutWAL))
 	}
 	if len(excess) > 0 {
-		left = append(left, fmt.Errorf("no room for %v: raise max_replication_slots, of which all but %d are xpd's", excess, most))
+		errs = append(errs, fmt.Errorf("no room for %v: raise max_replication_slots, of which all but %d are xpd's", excess, limit))
 	}
-	return errors.Join(left...)
+	return errors.Join(errs...)
 }
 
-// slotImage is a logical slot as it lies on its server's disk.
+// slotImage holds the state file of a logical slot.
 type slotImage struct {
 	name    string
 	restart pgcluster.LSN
 	state   []byte
 }
 
-// readImages returns the logical slots of a primary, and a place in its WAL behind what
-// they say.
-func (k *Slots) readImages(ctx context.Context, conn *pgx.Conn) ([]slotImage, pgcluster.LSN, error) {
+// readImages returns the logical slots of a primary, and an LSN that is at or after every position in them.
+func (m *Slots) readImages(ctx context.Context, conn *pgx.Conn) ([]slotImage, pgcluster.LSN, error) {
 	var recovering bool
 	if err := conn.QueryRow(ctx, "SELECT pg_is_in_recovery()").Scan(&recovering); err != nil {
 		return nil, 0, err
@@ -105,22 +103,22 @@ ORDER BY slot_name`)
 		return nil, 0, err
 	}
 	images, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (slotImage, error) {
-		var m slotImage
+		var image slotImage
 		var restart string
-		if err := row.Scan(&m.name, &restart, &m.state); err != nil {
-			return m, err
+		if err := row.Scan(&image.name, &restart, &image.state); err != nil {
+			return image, err
 		}
 		var err error
-		m.restart, err = pgcluster.ParseLSN(restart)
-		return m, err
+		image.restart, err = pgcluster.ParseLSN(restart)
+		return image, err
 	})
 	if err != nil {
 		return nil, 0, err
 	}
-	images = slices.DeleteFunc(images, func(m slotImage) bool { return m.state == nil }) // dropped meanwhile
-	for _, m := range images {
-		if !k.logicalState(m.state) {
-			return nil, 0, fmt.Errorf("slot %s: its state file is not one of PostgreSQL %d", m.name, k.Version().Major)
+	images = slices.DeleteFunc(images, func(image slotImage) bool { return image.state == nil }) // These slots were dropped during the query.
+	for _, image := range images {
+		if !m.isLogicalState(image.state) {
+			return nil, 0, fmt.Errorf("slot %s: its state file is not one of PostgreSQL %d", image.name, m.Version().Major)
 		}
 	}
 	var text string
@@ -131,19 +129,19 @@ ORDER BY slot_name`)
 	return images, end, err
 }
 
-// holds reports whether the WAL that holds at is here.
-func (k *Slots) holds(at pgcluster.LSN) bool {
-	_, err := wal.In(k.Data, k.Owner).TimelineAt(at + 1)
+// hasWALAt reports whether the local pg_wal contains the given LSN.
+func (m *Slots) hasWALAt(at pgcluster.LSN) bool {
+	_, err := wal.In(m.Data, m.Owner).TimelineAt(at + 1)
 	return err == nil
 }
 
-// RemoveCopies deletes the logical slots of a server that is down.
-func (k *Slots) RemoveCopies(ctx context.Context) error { return k.removeCopies(ctx, nil, nil) }
+// RemoveCopies deletes the logical slots of a stopped server.
+func (m *Slots) RemoveCopies(ctx context.Context) error { return m.removeCopies(ctx, nil, nil) }
 
-// removeCopies deletes the logical slots of a server that is down, except those that stay,
-// and tells people of those that are not made anew.
-func (k *Slots) removeCopies(ctx context.Context, stay []string, anew map[string]pgcluster.LSN) error {
-	entries, err := k.Owner.ReadDir(k.dir())
+// removeCopies deletes the logical slots of a stopped server, except those in keep. It logs a warning for each deleted
+// slot that is not in recreated.
+func (m *Slots) removeCopies(ctx context.Context, keep []string, recreated map[string]pgcluster.LSN) error {
+	entries, err := m.Owner.ReadDir(m.dir())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -152,41 +150,41 @@ func (k *Slots) removeCopies(ctx context.Context, stay []string, anew map[string
 	}
 	removed := false
 	for _, e := range entries {
-		dir := filepath.Join(k.dir(), e.Name())
-		state, err := k.Owner.ReadFile(filepath.Join(dir, "state"))
-		if slices.Contains(stay, e.Name()) || err != nil || !k.logicalState(state) {
+		dir := filepath.Join(m.dir(), e.Name())
+		state, err := m.Owner.ReadFile(filepath.Join(dir, "state"))
+		if slices.Contains(keep, e.Name()) || err != nil || !m.isLogicalState(state) {
 			continue
 		}
-		if err := k.Owner.RemoveAll(dir); err != nil {
+		if err := m.Owner.RemoveAll(dir); err != nil {
 			return fmt.Errorf("remove logical slot: %w", err)
 		}
 		removed = true
-		if _, comes := anew[e.Name()]; !comes {
-			k.Log.WarnContext(ctx, droppedSlot, "slot", e.Name())
+		if _, ok := recreated[e.Name()]; !ok {
+			m.Log.WarnContext(ctx, droppedSlotMessage, "slot", e.Name())
 		}
 	}
 	if !removed {
 		return nil
 	}
-	return k.Owner.SyncDir(k.dir())
+	return m.Owner.SyncDir(m.dir())
 }
 
-// writeCopy writes a slot that is not there.
-func (k *Slots) writeCopy(m slotImage) error {
-	// PostgreSQL deletes a folder with this end that it finds.
-	temp := filepath.Join(k.dir(), m.name+".tmp")
-	if err := k.Owner.RemoveAll(temp); err != nil {
-		return fmt.Errorf("copy logical slot %s: %w", m.name, err)
+// writeCopy writes the files of a slot that does not exist yet.
+func (m *Slots) writeCopy(image slotImage) error {
+	// PostgreSQL deletes leftover directories with this suffix at startup.
+	temp := filepath.Join(m.dir(), image.name+".tmp")
+	if err := m.Owner.RemoveAll(temp); err != nil {
+		return fmt.Errorf("copy logical slot %s: %w", image.name, err)
 	}
-	err := k.Owner.Mkdir(temp)
+	err := m.Owner.Mkdir(temp)
 	if err == nil {
-		err = k.Owner.Replace(filepath.Join(temp, "state"), m.state)
+		err = m.Owner.Replace(filepath.Join(temp, "state"), image.state)
 	}
 	if err == nil {
-		err = k.Owner.RenameDurably(temp, filepath.Join(k.dir(), m.name))
+		err = m.Owner.RenameDurably(temp, filepath.Join(m.dir(), image.name))
 	}
 	if err != nil {
-		return fmt.Errorf("copy logical slot %s: %w", m.name, err)
+		return fmt.Errorf("copy logical slot %s: %w", image.name, err)
 	}
 	return nil
 }

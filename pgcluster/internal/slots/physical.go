@@ -1,6 +1,6 @@
-// Package slots keeps the replication slots of a node's PostgreSQL. A physical one for each
-// other member and epoch decides which node may stream, and keeps the WAL that the member lacks. On
-// a standby there can be copies of its primary's logical slots.
+// Package slots manages the replication slots of a node's PostgreSQL. There is one physical slot for each other member
+// in the current epoch. These slots control which nodes can stream, and retain the WAL that each member still needs. A
+// standby can also hold copies of the primary's logical slots.
 package slots
 
 import (
@@ -21,37 +21,37 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Slots are those of one node's server.
+// Slots manages the replication slots of one node's server.
 type Slots struct {
 	Node  pgcluster.NodeID
-	Peers func() []pgcluster.NodeID // the other members that have a PostgreSQL
-	// Standby reports whether the server is a standby, where nobody streams through slots: they
-	// keep WAL, and may be changed. It is asked while no other change is under way.
+	Peers func() []pgcluster.NodeID // returns the other members that run PostgreSQL
+	// Standby reports whether the server is a standby. A standby's slots only retain WAL and have no consumers, so they
+	// are safe to change. Standby is called while no other slot change is in progress.
 	Standby func() bool
 	// Within runs do on a connection to a database of the server.
 	Within func(ctx context.Context, database string, do func(*pgx.Conn) error) error
 
-	Data    string // the server's directory
+	Data    string // the data directory
 	Version func() pgcluster.Version
 	Owner   userfs.Owner
 	Log     *slog.Logger
 
-	changing sync.Mutex // held while slots are looked at and changed
+	mu sync.Mutex // held while slots are read and changed
 }
 
-// Timeout bounds the work on slots. A walsender that has to end first may be
-// busy writing to a peer that does not read.
+// Timeout limits an operation on slots. The operation may have to wait for a walsender that is blocked writing to an
+// unresponsive peer.
 const Timeout = 5 * time.Second
 
-// askTimeout bounds a question that changes next to nothing.
-const askTimeout = 2 * time.Second
+// queryTimeout limits a query that should return immediately.
+const queryTimeout = 2 * time.Second
 
-// slot is a physical replication slot of ours.
+// slot is a physical replication slot that xpd manages.
 type slot struct {
 	name    string
-	pid     int           // of the walsender that holds it, or 0
-	lost    bool          // WAL that it should have kept is gone
-	restart pgcluster.LSN // the oldest WAL that it keeps; 0 if none
+	pid     int           // PID of the walsender that uses the slot, or 0
+	lost    bool          // WAL that the slot needs was removed
+	restart pgcluster.LSN // the oldest WAL that the slot retains; 0 if none
 }
 
 // node returns the member that s is for.
@@ -60,41 +60,41 @@ func (s slot) node() pgcluster.NodeID {
 	return id
 }
 
-// usable reports whether s can stay as it is. One that lost its WAL is made anew,
-// so that the next clone can stream through it.
-func (s slot) usable() bool { return !s.lost || s.pid != 0 }
+// isUsable reports whether s can be kept. An inactive slot that has lost its WAL is recreated, so that the next clone
+// can stream through it.
+func (s slot) isUsable() bool { return !s.lost || s.pid != 0 }
 
-// Prepare makes the slots of epoch, for standbys to stream through, and ends every other one
-// and what streams through it. It may be repeated, and mends what has changed since.
-func (k *Slots) Prepare(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
-	if err := k.set(ctx, conn, epoch, func() bool { return true }); err != nil {
+// Prepare creates the slots of epoch for standbys to stream through. It drops xpd's other physical slots and terminates
+// their walsenders. Prepare is idempotent, and repairs changes made since the last call.
+func (m *Slots) Prepare(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
+	if err := m.reconcileSlots(ctx, conn, epoch, func() bool { return true }); err != nil {
 		return fmt.Errorf("slots of epoch %d: %w", epoch, err)
 	}
-	return k.endStrayWalsenders(ctx, conn, epoch)
+	return m.terminateRogueWalsenders(ctx, conn, epoch)
 }
 
-// set makes the slots of epoch, one for each peer, the only ones of ours, if
-// that is still wanted. A new slot keeps what an older one of the same peer has kept.
-func (k *Slots) set(ctx context.Context, conn *pgx.Conn, epoch uint64, wanted func() bool) error {
+// reconcileSlots ensures that xpd's only physical slots are those of epoch, one per peer. It does nothing if wanted
+// returns false under the lock. A new slot retains the WAL that the peer's older slot retained.
+func (m *Slots) reconcileSlots(ctx context.Context, conn *pgx.Conn, epoch uint64, wanted func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	k.changing.Lock()
-	defer k.changing.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	if !wanted() {
 		return nil
 	}
-	have, err := list(ctx, conn)
+	have, err := listPhysical(ctx, conn)
 	if err != nil {
 		return err
 	}
 	stays := map[string]bool{}
-	for _, id := range k.Peers() {
+	for _, id := range m.Peers() {
 		want := pgcluster.SlotName(epoch, id)
 		stays[want] = true
-		if s, ok := have[want]; ok && s.usable() {
+		if s, ok := have[want]; ok && s.isUsable() {
 			continue
 		}
-		if err := makeSlot(ctx, conn, want, have, oldestOf(have, id)); err != nil {
+		if err := createSlot(ctx, conn, want, have, oldestSlotOf(have, id)); err != nil {
 			return err
 		}
 	}
@@ -109,8 +109,8 @@ func (k *Slots) set(ctx context.Context, conn *pgx.Conn, epoch uint64, wanted fu
 	return nil
 }
 
-// oldestOf returns the slot of id that keeps the most.
-func oldestOf(have map[string]slot, id pgcluster.NodeID) string {
+// oldestSlotOf returns the name of the member's slot that retains the most WAL, or "".
+func oldestSlotOf(have map[string]slot, id pgcluster.NodeID) string {
 	best := slot{}
 	for _, s := range have {
 		if s.node() == id && !s.lost && s.restart != 0 && (best.name == "" || s.restart < best.restart) {
@@ -120,9 +120,9 @@ func oldestOf(have map[string]slot, id pgcluster.NodeID) string {
 	return best.name
 }
 
-// makeSlot makes a slot that keeps WAL at once: what source keeps, or, if that is
-// empty, all since the latest checkpoint.
-func makeSlot(ctx context.Context, conn *pgx.Conn, name string, have map[string]slot, source string) error {
+// createSlot creates a slot that reserves WAL immediately. The slot is a copy of the slot source or, if source is
+// empty, starts at the latest checkpoint.
+func createSlot(ctx context.Context, conn *pgx.Conn, name string, have map[string]slot, source string) error {
 	if s, ok := have[name]; ok {
 		if err := dropSlot(ctx, conn, s); err != nil {
 			return err
@@ -138,8 +138,8 @@ func makeSlot(ctx context.Context, conn *pgx.Conn, name string, have map[string]
 	return nil
 }
 
-// dropSlot ends the walsender that holds the slot, and drops it. A standby that is faster to
-// take it again is ended again.
+// dropSlot terminates the walsender that uses the slot, and drops the slot. It retries if the standby reconnects in
+// between.
 func dropSlot(ctx context.Context, conn *pgx.Conn, s slot) error {
 	err := poll.Until(ctx, 5*time.Millisecond, func(ctx context.Context) (bool, error) {
 		_, err := conn.Exec(ctx, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = $1 AND active_pid IS NOT NULL", s.name)
@@ -170,8 +170,8 @@ SELECT slot_name, coalesce(active_pid, 0), coalesce(wal_status = 'lost', false),
 FROM pg_replication_slots
 WHERE slot_type = 'physical'`
 
-// list returns the slots that are the agent's, by name.
-func list(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) {
+// listPhysical returns the physical slots that xpd manages, by name.
+func listPhysical(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) {
 	rows, err := conn.Query(ctx, slotsSQL)
 	if err != nil {
 		return nil, fmt.Errorf("list slots: %w", err)
@@ -198,22 +198,22 @@ func list(ctx context.Context, conn *pgx.Conn) (map[string]slot, error) {
 	return have, nil
 }
 
-// A walsender takes its slot before it leaves the state startup. Case does not matter
-// to PostgreSQL when it looks for the standbys that a commit waits for.
-const endStrayWalsendersSQL = `
+// A walsender acquires its slot before it leaves the startup state. PostgreSQL matches the names of synchronous
+// standbys case-insensitively.
+const terminateRogueWalsendersSQL = `
 SELECT pg_terminate_backend(r.pid)
 FROM pg_stat_replication r
 JOIN unnest($1::text[], $2::text[]) AS m (node, slot) ON lower(m.node COLLATE "C") = lower(r.application_name COLLATE "C")
 WHERE r.state IN ('catchup', 'streaming')
   AND NOT EXISTS (SELECT FROM pg_replication_slots s WHERE s.slot_name = m.slot AND s.active_pid = r.pid)`
 
-// endStrayWalsenders ends walsenders that call themselves a member and do not hold its
-// slot. PostgreSQL would count them among those that a commit waits for.
-func (k *Slots) endStrayWalsenders(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// terminateRogueWalsenders terminates walsenders that use a member's name as application_name but do not hold that
+// member's slot. PostgreSQL would count them as synchronous standbys.
+func (m *Slots) terminateRogueWalsenders(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	names := map[string]string{}
-	for _, id := range k.Peers() {
+	for _, id := range m.Peers() {
 		names[string(id)] = pgcluster.SlotName(epoch, id)
 	}
 	ids := slices.Sorted(maps.Keys(names))
@@ -221,25 +221,25 @@ func (k *Slots) endStrayWalsenders(ctx context.Context, conn *pgx.Conn, epoch ui
 	for i, id := range ids {
 		slotNames[i] = names[id]
 	}
-	tag, err := conn.Exec(ctx, endStrayWalsendersSQL, ids, slotNames)
+	tag, err := conn.Exec(ctx, terminateRogueWalsendersSQL, ids, slotNames)
 	if err != nil {
 		return fmt.Errorf("look for walsenders without a slot: %w", err)
 	}
 	if n := tag.RowsAffected(); n > 0 {
-		k.Log.WarnContext(ctx, "ended walsenders that streamed past the slots", "count", n)
+		m.Log.WarnContext(ctx, "ended walsenders that streamed past the slots", "count", n)
 	}
 	return nil
 }
 
-// Rehearse asks on a standby all that a promotion asks of slots, and changes nothing.
+// Rehearse is a dry run of the slot queries that a promotion needs. It runs on a standby and changes nothing.
 func Rehearse(ctx context.Context, conn *pgx.Conn) error {
-	if _, err := list(ctx, conn); err != nil {
+	if _, err := listPhysical(ctx, conn); err != nil {
 		return err
 	}
 	if _, err := listLogical(ctx, conn); err != nil {
 		return err
 	}
-	if _, err := conn.Exec(ctx, endStrayWalsendersSQL, []string{}, []string{}); err != nil {
+	if _, err := conn.Exec(ctx, terminateRogueWalsendersSQL, []string{}, []string{}); err != nil {
 		return fmt.Errorf("look for walsenders without a slot: %w", err)
 	}
 	return nil

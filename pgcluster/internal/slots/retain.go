@@ -9,39 +9,39 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Retain makes the slots of epoch on a standby. They keep the WAL that other members may lack
-// should it be promoted, and are there then, so that clients wait for none to be made.
-func (k *Slots) Retain(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
-	if err := k.set(ctx, conn, epoch, k.Standby); err != nil {
+// Retain creates the slots of epoch on a standby. The slots retain the WAL that other members may need if this standby
+// is promoted. Creating them in advance also shortens the failover.
+func (m *Slots) Retain(ctx context.Context, conn *pgx.Conn, epoch uint64) error {
+	if err := m.reconcileSlots(ctx, conn, epoch, m.Standby); err != nil {
 		return fmt.Errorf("slots of a standby: %w", err)
 	}
 	return nil
 }
 
-// Progress is how far a cluster is, as its primary knows it.
+// Progress is the cluster's replication progress as seen by the primary.
 type Progress struct {
-	needed     map[pgcluster.NodeID]pgcluster.LSN // the oldest WAL that a standby needs
-	checkpoint pgcluster.LSN                      // the latest
-	redo       pgcluster.LSN                      // from which WAL that one recovers
+	needed     map[pgcluster.NodeID]pgcluster.LSN // the oldest WAL that each standby needs
+	checkpoint pgcluster.LSN                      // location of the latest checkpoint
+	redo       pgcluster.LSN                      // redo location of that checkpoint
 }
 
-// ReadProgress asks the primary of epoch.
+// ReadProgress reads the replication progress from the primary of epoch.
 func ReadProgress(ctx context.Context, primary *pgx.Conn, epoch uint64) (Progress, error) {
-	on := Progress{needed: map[pgcluster.NodeID]pgcluster.LSN{}}
-	all, err := list(ctx, primary)
+	progress := Progress{needed: map[pgcluster.NodeID]pgcluster.LSN{}}
+	all, err := listPhysical(ctx, primary)
 	if err != nil {
-		return on, err
+		return progress, err
 	}
 	for name, s := range all {
 		if e, id, ok := pgcluster.ParseSlotName(name); ok && e == epoch && s.restart != 0 {
-			on.needed[id] = s.restart
+			progress.needed[id] = s.restart
 		}
 	}
-	on.checkpoint, on.redo, err = LatestCheckpoint(ctx, primary)
-	return on, err
+	progress.checkpoint, progress.redo, err = LatestCheckpoint(ctx, primary)
+	return progress, err
 }
 
-// LatestCheckpoint returns where a server's last checkpoint is and where it recovers from.
+// LatestCheckpoint returns the location and the redo location of a server's latest checkpoint.
 func LatestCheckpoint(ctx context.Context, conn *pgx.Conn) (at, redo pgcluster.LSN, err error) {
 	var texts [2]string
 	err = conn.QueryRow(ctx, "SELECT checkpoint_lsn::text, redo_lsn::text FROM pg_control_checkpoint()").Scan(&texts[0], &texts[1])
@@ -57,32 +57,33 @@ func LatestCheckpoint(ctx context.Context, conn *pgx.Conn) (at, redo pgcluster.L
 	return at, redo, nil
 }
 
-// Release lets the slots of epoch on a standby go of what nobody needs any more; replayed is
-// how far the standby is. All since the latest checkpoint that this node has in common with the
-// primary stays: a node that has to be rewound needs WAL from the last one before the place
-// where it parted. This node's own comes later, by as much WAL as the primary writes between
-// two: a standby that waited for it would keep several times what its primary does.
-func (k *Slots) Release(ctx context.Context, conn *pgx.Conn, epoch uint64, on Progress, replayed pgcluster.LSN) error {
+// Release advances the slots of epoch on a standby, to free the WAL that no member needs any more. The argument
+// replayed is the standby's replay position.
+//
+// The slots retain all WAL since the latest checkpoint that this node shares with the primary, because a rewind needs
+// the WAL from the last checkpoint before the divergence. Release does not wait for the standby's own restartpoint,
+// which lags by a checkpoint interval. The standby would otherwise retain several times as much WAL as the primary.
+func (m *Slots) Release(ctx context.Context, conn *pgx.Conn, epoch uint64, progress Progress, replayed pgcluster.LSN) error {
 	_, common, err := LatestCheckpoint(ctx, conn)
 	if err != nil {
 		return err
 	}
-	if replayed > on.checkpoint {
-		common = max(common, on.redo)
+	if replayed > progress.checkpoint {
+		common = max(common, progress.redo)
 	}
-	k.changing.Lock()
-	defer k.changing.Unlock()
-	if !k.Standby() {
-		return nil // others may stream through them from now on
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.Standby() {
+		return nil // The node was promoted, and standbys may now stream through the slots.
 	}
-	have, err := list(ctx, conn)
+	have, err := listPhysical(ctx, conn)
 	if err != nil {
 		return err
 	}
-	for _, id := range k.Peers() {
+	for _, id := range m.Peers() {
 		s, ok := have[pgcluster.SlotName(epoch, id)]
 		to := common
-		if lsn, known := on.needed[id]; known {
+		if lsn, known := progress.needed[id]; known {
 			to = min(common, lsn)
 		}
 		if !ok || s.restart == 0 || to <= s.restart {
@@ -95,8 +96,7 @@ func (k *Slots) Release(ctx context.Context, conn *pgx.Conn, epoch uint64, on Pr
 	return nil
 }
 
-// What a slot holds that is read all the time, or stands ready on a standby, is less than the
-// server writes between two checkpoints and a half.
+// A slot that is consumed continuously, or that a standby keeps in reserve, retains less than 1.5 times max_wal_size.
 const holdingSQL = `
 SELECT slot_name::text, greatest(0, coalesce(latest - restart_lsn, 0))::int8, coalesce(wal_status = 'lost', false)
 FROM pg_replication_slots,
@@ -104,7 +104,7 @@ FROM pg_replication_slots,
 WHERE NOT temporary AND (wal_status = 'lost' OR latest - restart_lsn > 1.5 * pg_size_bytes(current_setting('max_wal_size')))
 ORDER BY 2 DESC, 1`
 
-// Holding lists the slots that keep much WAL, the worst first.
+// Holding lists the slots that retain excessive WAL or have lost their WAL, largest first.
 func Holding(ctx context.Context, conn *pgx.Conn) ([]pgcluster.SlotWAL, error) {
 	rows, err := conn.Query(ctx, holdingSQL)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package survey finds out what an upgrade to another major version would meet on a node. It
-// only reads of the node's PostgreSQL, and rehearses on a copy of the schema.
+// Package survey runs the preflight checks for a major upgrade on one node. It only reads from the node's PostgreSQL,
+// and does a dry run of pg_upgrade on a copy of the schema. Each finding is a [pgcluster.Snag].
 package survey
 
 import (
@@ -18,29 +18,30 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/internal/userfs"
 )
 
-// Site is a node's PostgreSQL.
+// Site describes the PostgreSQL server to check.
 type Site struct {
-	Old, New installed.PostgreSQL // New is zero where the host lacks it
+	Old, New installed.PostgreSQL // New is zero if the new version is not installed
 	Owner    userfs.Owner
-	Env      []string // of its programs
+	Env      []string // environment for PostgreSQL's binaries
 	Within   func(ctx context.Context, database string, do func(*pgx.Conn) error) error
-	Home     string // a database
-	Source   string // how its programs connect to it
-	Sockets  string // a folder to make, with a short name
-	Scratch  string // another, on the disk of the data
+	Home     string // the database for cluster-wide queries
+	Source   string // conninfo with which PostgreSQL's tools connect to the server
+	Sockets  string // temporary directory for sockets; the path must be short
+	Scratch  string // temporary directory on the same disk as the data
 	Step     func(string)
 }
 
-type surveyor struct {
+type checker struct {
 	Site
 	pgcluster.Survey
 
-	libraries, extensions string // the folders of New
+	libraries, extensions string // the library and share directories of New
 }
 
-// Take looks at everything, and rehearses if that is wanted and nothing lacks that it needs.
+// Take runs all preflight checks. If rehearse is true and the new version has everything that the schema needs, Take
+// also does the dry run.
 func Take(ctx context.Context, site Site, rehearse bool) (pgcluster.Survey, error) {
-	s := &surveyor{Site: site}
+	s := &checker{Site: site}
 	s.From, s.Snags = s.Old.Major, []pgcluster.Snag{}
 	free, err := disk.Free(filepath.Dir(s.Scratch))
 	if err != nil {
@@ -49,7 +50,7 @@ func Take(ctx context.Context, site Site, rehearse bool) (pgcluster.Survey, erro
 	s.FreeBytes = int64(free) //nolint:gosec // no disk is so large
 	s.Step("reading the catalogs")
 	if s.New.Dir != "" {
-		out, err := s.run(ctx, s.New, "pg_config", "--pkglibdir", "--sharedir")
+		out, err := s.runProgram(ctx, s.New, "pg_config", "--pkglibdir", "--sharedir")
 		if err != nil {
 			return s.Survey, err
 		}
@@ -60,21 +61,21 @@ func Take(ctx context.Context, site Site, rehearse bool) (pgcluster.Survey, erro
 		if databases, err = collect(ctx, conn, pgx.RowTo[string], logical.DatabasesSQL); err != nil {
 			return err
 		}
-		return s.server(ctx, conn)
+		return s.checkServer(ctx, conn)
 	})
 	if err != nil {
 		return s.Survey, fmt.Errorf("look at the server: %w", err)
 	}
 	for _, name := range databases {
-		if err := s.Within(ctx, name, func(conn *pgx.Conn) error { return s.database(ctx, conn, name) }); err != nil {
+		if err := s.Within(ctx, name, func(conn *pgx.Conn) error { return s.checkDatabase(ctx, conn, name) }); err != nil {
 			return s.Survey, fmt.Errorf("look into database %s: %w", name, err)
 		}
 	}
-	lacks := slices.ContainsFunc(s.Snags, func(n pgcluster.Snag) bool {
+	hasMissing := slices.ContainsFunc(s.Snags, func(n pgcluster.Snag) bool {
 		return n.Kind == pgcluster.SnagExtension || n.Kind == pgcluster.SnagLibrary || n.Kind == pgcluster.SnagRoleSetting
 	})
-	if rehearse && s.New.Dir != "" && !lacks {
-		err = s.rehearse(ctx)
+	if rehearse && s.New.Dir != "" && !hasMissing {
+		err = s.dryRun(ctx)
 	}
 	return s.Survey, err
 }
@@ -87,7 +88,7 @@ func collect[T any](ctx context.Context, conn *pgx.Conn, to pgx.RowToFunc[T], sq
 	return pgx.CollectRows(rows, to)
 }
 
-// Statements whose rows are snags.
+// Queries whose rows are preflight findings.
 const (
 	serverSQL = `
 SELECT 'tablespace', '', spcname::text, '', 0::bigint FROM pg_tablespace WHERE oid >= 16384
@@ -99,13 +100,11 @@ UNION ALL SELECT 'own_archive', '', name, '', 0 FROM pg_settings
 	WHERE name IN ('archive_command', 'archive_library') AND setting NOT IN ('', 'true', '(disabled)') AND current_setting('archive_mode') <> 'off'
 UNION ALL SELECT 'closed_database', '', datname, '', 0 FROM pg_database WHERE datallowconn = (datname = 'template0') OR datconnlimit = -2`
 
-	// An index sorts by the database's collation, or by one of its own. Two versions on one host share
-	// the C library, but may each have an ICU.
+	// An index sorts by the database's collation or by its own. Two versions on one host share the C library, but may
+	// use different ICU versions.
 	databaseSQL = `
-SELECT 'table_without_key', current_database()::text, name, '', bytes FROM (` + logical.UnstreamedSQL + `) t (name, bytes)
-	JOIN pg_class c ON c.oid = name::regclass WHERE relpersistence = 'p'
-UNION ALL SELECT 'unlogged_table', current_database(), oid::regclass::text, '', pg_total_relation_size(oid) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'
-UNION ALL SELECT 'large_objects', current_database(), '', count(*) || ' in all', 0 FROM pg_largeobject_metadata HAVING count(*) > 0
+SELECT 'unlogged_table', current_database()::text, oid::regclass::text, '', pg_total_relation_size(oid) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'
+UNION ALL SELECT 'large_objects', current_database(), '', count(*) || ' in all', pg_total_relation_size('pg_largeobject') FROM pg_largeobject_metadata HAVING count(*) > 0
 UNION ALL (
 	SELECT DISTINCT ON (indexrelid) 'collation', current_database(), indexrelid::regclass::text,
 		format('%s, built with %s, ', name, built) || CASE WHEN built <> now THEN 'now ' || now ELSE 'of ICU' END, pg_relation_size(indexrelid)
@@ -118,15 +117,26 @@ UNION ALL (
 )`
 )
 
+// unstreamedSQL lists, as preflight findings, the permanent tables that rollback replication from a major version cannot stream.
+func unstreamedSQL(major int) string {
+	return `
+SELECT 'table_without_key', current_database()::text, name,
+	CASE WHEN pg_get_replica_identity_index(c.oid) IS NOT NULL OR relreplident = 'f' AND EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate)
+		THEN 'has a generated column in its replica identity' ELSE '' END, bytes
+FROM (` + logical.UnstreamedSQL(major) + `) t (name, bytes) JOIN pg_class c ON c.oid = name::regclass WHERE relpersistence = 'p'`
+}
+
 const (
-	// 3,000 rows are the sample of the first statistics.
+	// The first, rough ANALYZE after the upgrade samples 3,000 rows per table.
 	sizesSQL = `
 SELECT count(*) FILTER (WHERE own AND relkind IN ('r', 'm')),
 	coalesce(sum(least(pg_relation_size(oid) / 8192, 3000)) FILTER (WHERE own AND relkind IN ('r', 'm')), 0)::bigint,
-	coalesce(sum(pg_total_relation_size(oid)) FILTER (WHERE NOT own AND relkind = 'r' AND NOT relisshared AND relname <> 'pg_largeobject'), 0)::bigint
+	coalesce(sum(pg_total_relation_size(oid)) FILTER (WHERE NOT own AND relkind = 'r' AND NOT relisshared AND relname <> 'pg_largeobject'), 0)::bigint,
+	(SELECT count(*) FROM pg_largeobject_metadata)
 FROM (SELECT *, oid >= 16384 AS own FROM pg_class WHERE relpersistence <> 't') c`
 
-	// Of those that a file sets twice the last counts. The Database of a role's is the statement that takes it back.
+	// If the files set a parameter twice, the last value counts. For a role setting, the Database column holds the
+	// target of the ALTER statement that resets it.
 	settingsSQL = `
 SELECT * FROM (
 	SELECT DISTINCT ON (lower(name)) CASE WHEN sourcefile ~ '/postgresql\.auto\.conf$' THEN 'system_setting' ELSE 'setting' END, '', lower(name), setting, 0::bigint
@@ -137,48 +147,49 @@ UNION ALL SELECT 'role_setting', CASE WHEN setrole = 0 AND datname IS NOT NULL T
 	lower(split_part(setting, '=', 1)), substr(setting, strpos(setting, '=') + 1), 0
 FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) setting`
 
-	needsSQL = `
+	dependenciesSQL = `
 SELECT 'extension', current_database()::text, extname::text, extversion, 0::bigint FROM pg_extension
 UNION ALL SELECT DISTINCT 'library', current_database(), probin, '', 0 FROM pg_proc p
 WHERE p.oid >= 16384 AND prolang = (SELECT oid FROM pg_language WHERE lanname = 'c')`
 )
 
-func snags(ctx context.Context, conn *pgx.Conn, sql string) ([]pgcluster.Snag, error) {
+func queryFindings(ctx context.Context, conn *pgx.Conn, sql string) ([]pgcluster.Snag, error) {
 	return collect(ctx, conn, pgx.RowToStructByPos[pgcluster.Snag], sql)
 }
 
-func (s *surveyor) server(ctx context.Context, conn *pgx.Conn) error {
+func (s *checker) checkServer(ctx context.Context, conn *pgx.Conn) error {
 	err := conn.QueryRow(ctx, `SELECT NOT pg_is_in_recovery(), sum(pg_database_size(oid))::bigint FROM pg_database`).Scan(&s.Primary, &s.DataBytes)
 	if err != nil {
 		return err
 	}
-	if s.Snags, err = snags(ctx, conn, serverSQL); err != nil || s.New.Dir == "" {
+	if s.Snags, err = queryFindings(ctx, conn, serverSQL); err != nil || s.New.Dir == "" {
 		return err
 	}
-	settings, err := snags(ctx, conn, settingsSQL)
+	settings, err := queryFindings(ctx, conn, settingsSQL)
 	if err != nil {
 		return err
 	}
-	return s.trySettings(ctx, settings)
+	return s.checkSettings(ctx, settings)
 }
 
-func (s *surveyor) database(ctx context.Context, conn *pgx.Conn, name string) error {
+func (s *checker) checkDatabase(ctx context.Context, conn *pgx.Conn, name string) error {
 	var tables int
-	var pages, catalogs int64
-	if err := conn.QueryRow(ctx, sizesSQL).Scan(&tables, &pages, &catalogs); err != nil {
+	var pages, catalogs, largeObjects int64
+	if err := conn.QueryRow(ctx, sizesSQL).Scan(&tables, &pages, &catalogs, &largeObjects); err != nil {
 		return err
 	}
 	s.Databases, s.Tables, s.SampledPages, s.CatalogBytes = s.Databases+1, s.Tables+tables, s.SampledPages+pages, s.CatalogBytes+catalogs
-	found, err := snags(ctx, conn, databaseSQL)
+	s.LargeObjects += largeObjects
+	found, err := queryFindings(ctx, conn, unstreamedSQL(s.New.Major)+" UNION ALL "+databaseSQL)
 	if s.Snags = append(s.Snags, found...); err != nil || s.New.Dir == "" {
 		return err
 	}
-	needs, err := snags(ctx, conn, needsSQL)
+	needs, err := queryFindings(ctx, conn, dependenciesSQL)
 	for _, n := range needs {
 		if n.Kind == pgcluster.SnagExtension {
-			s.tryExtension(n)
+			s.checkExtension(n)
 		} else {
-			s.tryLibrary(name, n.Name)
+			s.checkLibrary(name, n.Name)
 		}
 	}
 	return err

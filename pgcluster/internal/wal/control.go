@@ -22,7 +22,7 @@ const (
 	inArchiveRecovery  = "in archive recovery"
 )
 
-// Control is what a data directory says about itself.
+// Control holds fields of a data directory's control file, pg_control.
 type Control struct {
 	SystemID           string
 	State              string
@@ -32,20 +32,19 @@ type Control struct {
 	MinRecoverTimeline pgcluster.Timeline
 }
 
-// Clean reports whether the server that wrote it was shut down in order.
+// Clean reports whether the server was shut down cleanly.
 func (c Control) Clean() bool { return c.State == shutDown || c.State == shutDownInRecovery }
 
-// Recovering reports whether it was a standby's, or one that recovers from an archive.
+// Recovering reports whether the server was in recovery, as a standby or from an archive.
 func (c Control) Recovering() bool {
 	return c.State == inArchiveRecovery || c.State == shutDownInRecovery
 }
 
-// Newest returns the newest timeline that the data has been on: right after a
-// promotion the latest checkpoint is still on the old one.
+// Newest returns the newest timeline that the data has been on. Right after a promotion, the latest checkpoint is still
+// on the old timeline.
 func (c Control) Newest() pgcluster.Timeline { return max(c.Timeline, c.MinRecoverTimeline) }
 
-// ControlData returns what pg_controldata, one of PostgreSQL's programs in binDir, prints
-// about a data directory.
+// ControlData runs pg_controldata from binDir on a data directory and returns the output as a map of labels to values.
 func ControlData(ctx context.Context, owner userfs.Owner, binDir, data string) (map[string]string, error) {
 	cmd := exec.CommandContext(ctx, filepath.Join(binDir, "pg_controldata"), data)
 	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Credential: owner.Credential}
@@ -101,7 +100,7 @@ func parseControl(fields map[string]string) (Control, error) {
 	return c, err
 }
 
-// ParseTimeline reads a timeline as PostgreSQL writes it: in names of files to base 16.
+// ParseTimeline parses a timeline ID in the given base. File names use base 16.
 func ParseTimeline(s string, base int) (pgcluster.Timeline, error) {
 	n, err := strconv.ParseUint(s, base, 32)
 	if err != nil {
@@ -110,8 +109,8 @@ func ParseTimeline(s string, base int) (pgcluster.Timeline, error) {
 	return pgcluster.Timeline(n), nil
 }
 
-// CheckControl returns why the control file of a data directory cannot be read. It can be asked
-// often, and does not fail because the machine is busy.
+// CheckControl returns an error if the control file of a data directory is unreadable. The check is cheap and does not
+// fail on an overloaded machine.
 func CheckControl(owner userfs.Owner, data string) error {
 	_, err := IsShutDown(owner, data)
 	return err
@@ -120,9 +119,9 @@ func CheckControl(owner userfs.Owner, data string) error {
 // dbShutdowned is DBState's DB_SHUTDOWNED.
 const dbShutdowned = 1
 
-// IsShutDown reports whether a primary has written its shutdown checkpoint. It reads DBState
-// in the control file, which follows 64 bits of system identifier and two versions of 32 bits,
-// and so can be asked often: pg_controldata is a process.
+// IsShutDown reports whether a primary has written its shutdown checkpoint. To be cheap enough for polling, it reads
+// DBState from the control file instead of running pg_controldata. DBState follows the 64-bit system identifier and two
+// 32-bit version numbers.
 func IsShutDown(owner userfs.Owner, data string) (bool, error) {
 	f, err := owner.Open(filepath.Join(data, "global", "pg_control"))
 	if err != nil {

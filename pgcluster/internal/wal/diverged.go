@@ -21,38 +21,37 @@ import (
 )
 
 const (
-	keepDiverged = 5 // folders of diverged WAL that stay if there is room
-	aboutFile    = "about.json"
-	spare        = 64 << 20 // bytes that must stay free for a server to start with
+	keepDiverged  = 5 // directories of diverged WAL to retain, if disk space allows
+	manifestFile  = "about.json"
+	reservedBytes = 64 << 20 // bytes that must stay free so that the server can start
 )
 
-// Diverged is where a node keeps the WAL that it had to give up: each time in a folder of its
-// own.
+// Diverged stores a node's diverged WAL, which the cluster never received. Each Save creates a subdirectory of Dir.
 type Diverged struct {
 	Dir   string
 	Owner userfs.Owner
 	Log   *slog.Logger
 }
 
-// about describes a folder of diverged WAL. It is the last file to be written there.
-type about struct {
+// manifest describes a directory of diverged WAL. Its file is written last, and so marks the directory as complete.
+type manifest struct {
 	pgcluster.SetAside
 
-	Checkpoint pgcluster.LSN `json:"checkpoint"` // latest of the data directory: which of them it was
+	Checkpoint pgcluster.LSN `json:"checkpoint"` // the data directory's latest checkpoint, which identifies the data directory
 }
 
-// Save copies the WAL that only this node has: from where its lineage and the upstream's
-// part, in whole segments.
-func (k Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgcluster.Lineage) error {
+// Save copies the WAL that only this node has, in whole segments, from the point where the local lineage diverges from
+// the upstream's.
+func (d Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgcluster.Lineage) error {
 	local, err := from.Lineage(c.Newest())
 	if err != nil {
 		return err
 	}
-	parted, diverged := divergence(upstream, local)
+	forkPoint, diverged := findDivergence(upstream, local)
 	if !diverged && len(local) > 0 {
-		parted.LSN = local[len(local)-1].At
+		forkPoint.LSN = local[len(local)-1].At
 	}
-	f := about{SetAside: pgcluster.SetAside{At: time.Now().UTC(), From: parted}, Checkpoint: c.Checkpoint}
+	f := manifest{SetAside: pgcluster.SetAside{At: time.Now().UTC(), From: forkPoint}, Checkpoint: c.Checkpoint}
 	end, known, err := from.End(c)
 	if err != nil {
 		return err
@@ -65,31 +64,31 @@ func (k Diverged) Save(ctx context.Context, from Dir, c Control, upstream pgclus
 		return err
 	}
 	all = slices.DeleteFunc(all, func(s Segment) bool {
-		past := s.Timeline == parted.Timeline && s.Number >= segmentOf(s.Timeline, parted.LSN, s.Size).Number
-		return (!past && !leadsBeyond(local, parted.Timeline, s.Timeline)) || !s.written(from, s.start())
+		past := s.Timeline == forkPoint.Timeline && s.Number >= segmentOf(s.Timeline, forkPoint.LSN, s.Size).Number
+		return (!past && !descendsFrom(local, forkPoint.Timeline, s.Timeline)) || !s.hasPage(from, s.start())
 	})
-	if len(all) == 0 || k.savedBefore(f) {
+	if len(all) == 0 || d.isAlreadySaved(f) {
 		return nil
 	}
-	if err := k.makeRoom(ctx, uint64(len(all))*all[0].Size+spare); err != nil {
+	if err := d.freeDiskSpace(ctx, uint64(len(all))*all[0].Size+reservedBytes); err != nil {
 		return err
 	}
-	f.Path = filepath.Join(k.Dir, nameDiverged(c.Newest(), f.SetAside, k.folders()))
-	if err := k.copySegments(ctx, from, all, f); err != nil {
+	f.Path = filepath.Join(d.Dir, divergedDirName(c.Newest(), f.SetAside, d.listManifests()))
+	if err := d.copySegments(ctx, from, all, f); err != nil {
 		return fmt.Errorf("save diverged WAL: %w", err)
 	}
-	k.Log.InfoContext(ctx, "saved diverged WAL", "folder", f.Path, "segments", len(all))
-	return k.prune()
+	d.Log.InfoContext(ctx, "saved diverged WAL", "folder", f.Path, "segments", len(all))
+	return d.prune()
 }
 
-func (k Diverged) copySegments(ctx context.Context, from Dir, all []Segment, f about) error {
-	if err := k.Owner.Mkdir(f.Path); err != nil {
+func (d Diverged) copySegments(ctx context.Context, from Dir, all []Segment, f manifest) error {
+	if err := d.Owner.Mkdir(f.Path); err != nil {
 		return err
 	}
 	for _, s := range all {
-		n, err := k.copyDurably(ctx, from.file(s.Name()), filepath.Join(f.Path, s.Name()))
+		n, err := d.copyDurably(ctx, from.file(s.Name()), filepath.Join(f.Path, s.Name()))
 		if err != nil {
-			return errors.Join(err, k.Owner.RemoveAll(f.Path))
+			return errors.Join(err, d.Owner.RemoveAll(f.Path))
 		}
 		f.Bytes += n
 	}
@@ -97,30 +96,29 @@ func (k Diverged) copySegments(ctx context.Context, from Dir, all []Segment, f a
 	if err != nil {
 		return err
 	}
-	return k.Owner.Replace(filepath.Join(f.Path, aboutFile), append(b, '\n'))
+	return d.Owner.Replace(filepath.Join(f.Path, manifestFile), append(b, '\n'))
 }
 
-// savedBefore reports whether the same WAL of the same data directory was set aside
-// already, by an attempt that got no further.
-func (k Diverged) savedBefore(now about) bool {
-	return slices.ContainsFunc(k.folders(), func(f about) bool {
+// isAlreadySaved reports whether an earlier, interrupted attempt has saved the same WAL of the same data directory.
+func (d Diverged) isAlreadySaved(now manifest) bool {
+	return slices.ContainsFunc(d.listManifests(), func(f manifest) bool {
 		return f.Checkpoint == now.Checkpoint && f.From == now.From && f.To == now.To
 	})
 }
 
-// nameDiverged returns a folder's name. It ends in a number that is above those of all that
-// are there, because a clock may step back; the time before it is for people.
-func nameDiverged(t pgcluster.Timeline, s pgcluster.SetAside, there []about) string {
+// divergedDirName returns the name for a new directory. The name ends in a sequence number above all existing numbers,
+// because the clock may step back. The timestamp in the name is only for humans.
+func divergedDirName(t pgcluster.Timeline, s pgcluster.SetAside, existing []manifest) string {
 	var last uint64
-	for _, f := range there {
-		last = max(last, f.number())
+	for _, f := range existing {
+		last = max(last, f.sequence())
 	}
 	return fmt.Sprintf("%d-%s-%s-%d", t, strings.ReplaceAll(s.From.LSN.String(), "/", "_"), s.At.Format("20060102T150405Z"), last+1)
 }
 
-// number returns what the folder's name ends in, or 0 if an xpd made it that had no
-// numbers yet: the third and last part of its names was a time.
-func (f about) number() uint64 {
+// sequence returns the sequence number at the end of the directory's name. It returns 0 for names from older releases,
+// which have three parts and end in the timestamp.
+func (f manifest) sequence() uint64 {
 	parts := strings.Split(filepath.Base(f.Path), "-")
 	if len(parts) != 4 {
 		return 0
@@ -132,81 +130,82 @@ func (f about) number() uint64 {
 	return n
 }
 
-// whole reports whether everything was written.
-func (f about) whole() bool { return !f.At.IsZero() }
+// isComplete reports whether the directory was written completely.
+func (f manifest) isComplete() bool { return !f.At.IsZero() }
 
-// folders describes the folders of diverged WAL, oldest first. Half a folder
-// is the oldest of all, because it is the first to go.
-func (k Diverged) folders() []about {
-	entries, err := k.Owner.ReadDir(k.Dir)
+// listManifests describes the directories of diverged WAL, oldest first. Incomplete directories sort first, so that
+// they are deleted first.
+func (d Diverged) listManifests() []manifest {
+	entries, err := d.Owner.ReadDir(d.Dir)
 	if err != nil {
-		return nil // it is made when the agent begins
+		return nil // The agent creates the directory when it starts.
 	}
-	var all []about
+	var all []manifest
 	for _, e := range entries {
-		path := filepath.Join(k.Dir, e.Name())
-		var f about
-		b, err := k.Owner.ReadFile(filepath.Join(path, aboutFile))
+		path := filepath.Join(d.Dir, e.Name())
+		var f manifest
+		b, err := d.Owner.ReadFile(filepath.Join(path, manifestFile))
 		if err == nil {
 			err = json.Unmarshal(b, &f)
 		}
 		if err != nil {
-			f = about{}
+			f = manifest{}
 		}
 		f.Path = path
 		all = append(all, f)
 	}
-	slices.SortFunc(all, older)
+	slices.SortFunc(all, compareAge)
 	return all
 }
 
-// older compares by age. Time is of use only for folders that have no number.
-func older(x, y about) int {
+// compareAge orders directories from oldest to newest. The timestamp matters only for directories without a sequence
+// number.
+func compareAge(x, y manifest) int {
 	switch {
-	case x.whole() && !y.whole():
+	case x.isComplete() && !y.isComplete():
 		return 1
-	case !x.whole() && y.whole():
+	case !x.isComplete() && y.isComplete():
 		return -1
 	}
-	return cmp.Or(cmp.Compare(x.number(), y.number()), x.At.Compare(y.At), strings.Compare(x.Path, y.Path))
+	return cmp.Or(cmp.Compare(x.sequence(), y.sequence()), x.At.Compare(y.At), strings.Compare(x.Path, y.Path))
 }
 
-// Kept lists what was saved, oldest first.
-func (k Diverged) Kept() []pgcluster.SetAside {
+// Kept lists the complete directories of diverged WAL, oldest first.
+func (d Diverged) Kept() []pgcluster.SetAside {
 	var kept []pgcluster.SetAside
-	for _, f := range k.folders() {
-		if f.whole() {
+	for _, f := range d.listManifests() {
+		if f.isComplete() {
 			kept = append(kept, f.SetAside)
 		}
 	}
 	return kept
 }
 
-func (k Diverged) prune() error {
-	all := k.folders()
+func (d Diverged) prune() error {
+	all := d.listManifests()
 	for _, f := range all[:max(0, len(all)-keepDiverged)] {
-		if err := k.Owner.RemoveAll(f.Path); err != nil {
+		if err := d.Owner.RemoveAll(f.Path); err != nil {
 			return fmt.Errorf("remove old diverged WAL: %w", err)
 		}
 	}
 	return nil
 }
 
-// makeRoom deletes the oldest folders, as many as it takes to have so many bytes free;
-// none if all of them are too few. The node does not come back before its WAL is saved.
-func (k Diverged) makeRoom(ctx context.Context, need uint64) error {
-	free, err := disk.Free(k.Dir)
+// freeDiskSpace deletes the oldest directories until need bytes are free, because the node cannot rejoin before its WAL
+// is saved. It deletes no complete directory if deleting all of them would not be enough.
+func (d Diverged) freeDiskSpace(ctx context.Context, need uint64) error {
+	free, err := disk.Free(d.Dir)
 	if err != nil || free >= need {
 		return err
 	}
-	all := k.folders()
-	for len(all) > 0 && !all[0].whole() {
-		if err := k.Owner.RemoveAll(all[0].Path); err != nil {
+	all := d.listManifests()
+	for len(all) > 0 && !all[0].isComplete() {
+		if err := d.Owner.RemoveAll(all[0].Path); err != nil {
 			return fmt.Errorf("remove half-saved WAL: %w", err)
 		}
 		all = all[1:]
 	}
-	if free, err = disk.Free(k.Dir); err != nil {
+	if free, err = disk.Free(d.Dir); err != nil {
 		return err
 	}
 	n := 0
@@ -217,16 +216,16 @@ func (k Diverged) makeRoom(ctx context.Context, need uint64) error {
 		return nil
 	}
 	for _, f := range all[:n] {
-		k.Log.WarnContext(ctx, "no room to save diverged WAL, deleting what was saved before it", "folder", f.Path, "saved", f.At)
-		if err := k.Owner.RemoveAll(f.Path); err != nil {
+		d.Log.WarnContext(ctx, "no room to save diverged WAL, deleting what was saved before it", "folder", f.Path, "saved", f.At)
+		if err := d.Owner.RemoveAll(f.Path); err != nil {
 			return fmt.Errorf("remove old diverged WAL: %w", err)
 		}
 	}
 	return nil
 }
 
-// leadsBeyond reports whether t comes after common on the local lineage.
-func leadsBeyond(local pgcluster.Lineage, common, t pgcluster.Timeline) bool {
+// descendsFrom reports whether timeline t comes after timeline common in the local lineage.
+func descendsFrom(local pgcluster.Lineage, common, t pgcluster.Timeline) bool {
 	beyond := false
 	for _, s := range local {
 		beyond = beyond || s.Parent == common
@@ -237,17 +236,17 @@ func leadsBeyond(local pgcluster.Lineage, common, t pgcluster.Timeline) bool {
 	return false
 }
 
-// copyDurably returns how many bytes it has copied.
-func (k Diverged) copyDurably(ctx context.Context, from, to string) (int64, error) {
+// copyDurably copies and fsyncs a file, and returns the number of bytes copied.
+func (d Diverged) copyDurably(ctx context.Context, from, to string) (int64, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
-	src, err := k.Owner.Open(from)
+	src, err := d.Owner.Open(from)
 	if err != nil {
 		return 0, err
 	}
 	defer src.Close()
-	dst, err := k.Owner.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	dst, err := d.Owner.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return 0, err
 	}

@@ -38,11 +38,11 @@ func (k keeper) put(name string, at time.Time, size int64) {
 	if size == 0 {
 		return
 	}
-	b, err := json.Marshal(about{SetAside: pgcluster.SetAside{At: at, Bytes: size, Path: path}})
+	b, err := json.Marshal(manifest{SetAside: pgcluster.SetAside{At: at, Bytes: size, Path: path}})
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(path, aboutFile), b, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(path, manifestFile), b, 0o600); err != nil {
 		k.t.Fatal(err)
 	}
 }
@@ -50,7 +50,7 @@ func (k keeper) put(name string, at time.Time, size int64) {
 func (k keeper) expect(want ...string) {
 	k.t.Helper()
 	var got []string
-	for _, f := range k.folders() {
+	for _, f := range k.listManifests() {
 		got = append(got, filepath.Base(f.Path))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -60,7 +60,7 @@ func (k keeper) expect(want ...string) {
 
 // A copy that is made after the clock has stepped back is the newest all the same, of
 // copies that an xpd before this one made, too.
-func TestDiverged_pruneGoesByNumber(t *testing.T) {
+func TestDiverged_prunesBySequenceNumber(t *testing.T) {
 	t.Parallel()
 	k := newKeeper(t)
 	noon := time.Date(2026, 11, 29, 12, 0, 0, 0, time.UTC)
@@ -69,7 +69,7 @@ func TestDiverged_pruneGoesByNumber(t *testing.T) {
 	var want []string
 	for i := range 10 {
 		at := noon.Add(-time.Duration(i) * time.Hour)
-		name := nameDiverged(1, pgcluster.SetAside{At: at, From: pgcluster.Position{Timeline: 1, LSN: 0x70}}, k.folders())
+		name := divergedDirName(1, pgcluster.SetAside{At: at, From: pgcluster.Position{Timeline: 1, LSN: 0x70}}, k.listManifests())
 		if i == 0 && name != "1-0_70-20261129T120000Z-1" {
 			t.Errorf("the first is called %s", name)
 		}
@@ -84,7 +84,7 @@ func TestDiverged_pruneGoesByNumber(t *testing.T) {
 	k.expect(want[5:]...)
 }
 
-func TestDiverged_makeRoom(t *testing.T) {
+func TestDiverged_freeDiskSpace(t *testing.T) {
 	t.Parallel()
 	const tera = 1 << 40 // more than others take of the disk meanwhile
 	free, err := disk.Free(t.TempDir())
@@ -108,7 +108,7 @@ func TestDiverged_makeRoom(t *testing.T) {
 				k.put(fmt.Sprintf("1-0_0-0-%d", i+1), time.Unix(1, 0), 2*tera)
 			}
 			k.put("half-0-0-4", time.Time{}, 0)
-			if err := k.makeRoom(t.Context(), tt.need); err != nil {
+			if err := k.freeDiskSpace(t.Context(), tt.need); err != nil {
 				t.Fatal(err)
 			}
 			k.expect(tt.want...)

@@ -8,75 +8,75 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Fields of the header of a record, XLogRecord. Its length is never split between pages.
+// Layout of a record header, XLogRecord. The length field is never split between pages.
 const (
 	recordHeader = 24
-	recordPrev   = 8 // offset of the 64 bits: where the record before begins
+	recordPrev   = 8 // offset of xl_prev, the 64-bit LSN of the previous record
 	recordInfo   = 16
 	recordRmgr   = 17
-	recordSum    = 20   // of all that follows the header, and of the header up to here
-	walSwitch    = 0x40 // info of resource manager 0: the rest of the segment is empty
+	recordCRC    = 20   // offset of the CRC, which covers the payload and then the header up to here
+	walSwitch    = 0x40 // XLOG_SWITCH in resource manager 0: the rest of the segment is empty
 )
 
-// walPages reads pages of WAL, of one timeline.
-type walPages struct {
-	dir  Dir
-	t    pgcluster.Timeline
-	size uint64 // of a segment
+// pageReader reads the WAL pages of one timeline and caches the current page.
+type pageReader struct {
+	dir      Dir
+	timeline pgcluster.Timeline
+	size     uint64 // segment size
 
-	file  *os.File
-	of    uint64 // number of file's segment
-	at    uint64
-	page  [walPage]byte
-	valid bool // page is that of at
+	file    *os.File
+	segment uint64 // segment number of file
+	pageLSN uint64
+	page    [walPage]byte
+	valid   bool // page holds the page at pageLSN
 }
 
-// load reads the page that starts at page and reports whether it was written.
-func (w *walPages) load(page uint64) bool {
-	if w.valid && w.at == page {
+// loadPage reads the page that starts at the given LSN and reports whether PostgreSQL has written that page.
+func (w *pageReader) loadPage(page uint64) bool {
+	if w.valid && w.pageLSN == page {
 		return true
 	}
 	w.valid = false
-	if n := page / w.size; w.file == nil || w.of != n {
+	if n := page / w.size; w.file == nil || w.segment != n {
 		w.close()
-		f, err := w.dir.Owner.Open(w.dir.file(Segment{Timeline: w.t, Number: n, Size: w.size}.Name()))
+		f, err := w.dir.Owner.Open(w.dir.file(Segment{Timeline: w.timeline, Number: n, Size: w.size}.Name()))
 		if err != nil {
 			return false
 		}
-		w.file, w.of = f, n
+		w.file, w.segment = f, n
 	}
 	if _, err := w.file.ReadAt(w.page[:], int64(page%w.size)); err != nil { //nolint:gosec // at most 1 GB
 		return false
 	}
-	w.at, w.valid = page, binary.NativeEndian.Uint64(w.page[8:]) == page
+	w.pageLSN, w.valid = page, binary.NativeEndian.Uint64(w.page[8:]) == page
 	return w.valid
 }
 
-func (w *walPages) close() {
+func (w *pageReader) close() {
 	if w.file != nil {
-		_ = w.file.Close() // it was only read
+		_ = w.file.Close() // The file was only read.
 		w.file = nil
 	}
 }
 
-// header reads the header of the record at p, which may reach into the next page.
-func (w *walPages) header(p uint64) (h [recordHeader]byte, ok bool) {
-	if !w.load(p / walPage * walPage) {
+// readHeader reads the header of the record at p. The header may continue on the next page.
+func (w *pageReader) readHeader(p uint64) (h [recordHeader]byte, ok bool) {
+	if !w.loadPage(p / walPage * walPage) {
 		return h, false
 	}
 	n := copy(h[:], w.page[p%walPage:])
 	if n < recordHeader {
 		next := (p/walPage + 1) * walPage
-		if !w.load(next) {
+		if !w.loadPage(next) {
 			return h, false
 		}
-		copy(h[n:], w.page[w.afterHeader(next)-next:])
+		copy(h[n:], w.page[w.skipPageHeader(next)-next:])
 	}
 	return h, true
 }
 
-// afterHeader returns where the contents begin of the page that p is the start of; or p.
-func (w *walPages) afterHeader(p uint64) uint64 {
+// skipPageHeader returns the position after the page header if p is the start of a page, and p otherwise.
+func (w *pageReader) skipPageHeader(p uint64) uint64 {
 	switch {
 	case p%w.size == 0:
 		return p + longPageHeader
@@ -87,17 +87,17 @@ func (w *walPages) afterHeader(p uint64) uint64 {
 	}
 }
 
-// record reports whether the record at p is there as it was made.
-func (w *walPages) record(p uint64, length uint32) bool {
+// hasValidRecord reports whether the record at p is complete and has a valid checksum.
+func (w *pageReader) hasValidRecord(p uint64, length uint32) bool {
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)
 	var head [recordHeader]byte
 	var sum uint32
 	for seen := 0; seen < int(length); {
 		page := p / walPage * walPage
-		if !w.load(page) {
+		if !w.loadPage(page) {
 			return false
 		}
-		p = w.afterHeader(p)
+		p = w.skipPageHeader(p)
 		part := w.page[p-page:]
 		part = part[:min(len(part), int(length)-seen)]
 		n := copy(head[min(seen, recordHeader):], part)
@@ -105,37 +105,37 @@ func (w *walPages) record(p uint64, length uint32) bool {
 		seen += len(part)
 		p += uint64(len(part))
 	}
-	sum = crc32.Update(sum, castagnoli, head[:recordSum])
-	return sum == binary.NativeEndian.Uint32(head[recordSum:])
+	sum = crc32.Update(sum, castagnoli, head[:recordCRC])
+	return sum == binary.NativeEndian.Uint32(head[recordCRC:])
 }
 
-// endsWhole reports whether nothing was written after end, where a record ends: not even the
-// beginning of another one, of which a standby would want the rest.
-func (d Dir) endsWhole(end pgcluster.Position, size uint64) bool {
-	w := &walPages{dir: d, t: end.Timeline, size: size}
+// endsCleanly reports whether nothing follows end, which is the end of a record. A partial record counts too, because a
+// standby would wait for its remainder.
+func (d Dir) endsCleanly(end pgcluster.Position, size uint64) bool {
+	w := &pageReader{dir: d, timeline: end.Timeline, size: size}
 	defer w.close()
-	next := w.afterHeader(uint64(end.LSN))
-	return !w.load(next/walPage*walPage) || binary.NativeEndian.Uint32(w.page[next%walPage:]) == 0
+	next := w.skipPageHeader(uint64(end.LSN))
+	return !w.loadPage(next/walPage*walPage) || binary.NativeEndian.Uint32(w.page[next%walPage:]) == 0
 }
 
-// EndsAt reports whether the WAL, which has a record at start, goes to end and no further.
+// EndsAt reports whether the WAL ends exactly at end. The scan begins at start, which must be the start of a record.
 func (d Dir) EndsAt(start pgcluster.LSN, end pgcluster.Position) bool {
 	all, err := d.Segments()
 	if err != nil || len(all) == 0 {
 		return false
 	}
-	last, known := d.endAfter(end.Timeline, start, all[0].Size)
-	return known && last == end.LSN && d.endsWhole(end, all[0].Size)
+	last, known := d.scanToEnd(end.Timeline, start, all[0].Size)
+	return known && last == end.LSN && d.endsCleanly(end, all[0].Size)
 }
 
-// StoppedAt reports whether a standby was shut down just after it had replayed the checkpoint that
-// ends at end. If that was its primary's last, the files of both hold the same.
+// StoppedAt reports whether a standby was shut down right after replaying the checkpoint that ends at end. If that was
+// the primary's shutdown checkpoint, both servers have the same data in their files.
 func (d Dir) StoppedAt(c Control, end pgcluster.Position) bool {
 	at, err := d.endOfRecord(c.Timeline, c.Checkpoint)
 	return err == nil && c.State == shutDownInRecovery && end == pgcluster.Position{Timeline: c.Timeline, LSN: at}
 }
 
-// Holding returns the names of the files that have the WAL from a checkpoint up to end.
+// Holding returns the names of the segments that contain the WAL from the latest checkpoint up to end.
 func (d Dir) Holding(c Control, end pgcluster.LSN) ([]string, error) {
 	all, err := d.Segments()
 	var names []string
@@ -147,8 +147,8 @@ func (d Dir) Holding(c Control, end pgcluster.LSN) ([]string, error) {
 	return names, err
 }
 
-// End returns where the WAL ends of a data directory that no server uses. Only of a primary
-// that was shut down does the control file say; of others, FindEnd may find out.
+// End returns the end of the WAL of a stopped server. The control file determines the end only for a primary that was
+// shut down cleanly. Otherwise known is false, and FindEnd may find the end.
 func (d Dir) End(c Control) (end pgcluster.Position, known bool, err error) {
 	if c.State != shutDown {
 		return pgcluster.Position{Timeline: c.Newest()}, false, nil
@@ -160,8 +160,8 @@ func (d Dir) End(c Control) (end pgcluster.Position, known bool, err error) {
 	return pgcluster.Position{Timeline: c.Timeline, LSN: at}, true, nil
 }
 
-// FindEnd returns where the WAL ends that a crash, or a standby, has left, or 0 if that
-// cannot be told. It is whole if not even the beginning of another record follows.
+// FindEnd scans for the end of the WAL of a crashed server or a standby, and returns 0 if the end cannot be determined.
+// The result whole is true if no partial record follows the end.
 func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, whole bool) {
 	all, err := d.Segments()
 	if err != nil || len(all) == 0 {
@@ -172,39 +172,38 @@ func (d Dir) FindEnd(c Control, lineage pgcluster.Lineage) (end pgcluster.LSN, w
 		if len(lineage) == 0 {
 			return 0, false
 		}
-		start = lineage[len(lineage)-1].At // its first record
+		start = lineage[len(lineage)-1].At // the first record of the newest timeline
 	}
-	end, known := d.endAfter(c.Newest(), start, all[0].Size)
+	end, known := d.scanToEnd(c.Newest(), start, all[0].Size)
 	if !known || end == 0 {
 		return 0, false
 	}
-	return end, d.endsWhole(pgcluster.Position{Timeline: c.Newest(), LSN: end}, all[0].Size)
+	return end, d.endsCleanly(pgcluster.Position{Timeline: c.Newest(), LSN: end}, all[0].Size)
 }
 
-// endAfter returns where the last record ends of the WAL of a timeline that has a record
-// at start: it looks for it as recovery does. It is not known if there is WAL beyond what
-// can be followed.
-func (d Dir) endAfter(t pgcluster.Timeline, start pgcluster.LSN, size uint64) (pgcluster.LSN, bool) {
-	w := &walPages{dir: d, t: t, size: size}
+// scanToEnd follows the records of a timeline from start, as recovery does, and returns the end of the last valid
+// record. It returns false if there is no valid record, or if more WAL exists beyond the records that it can follow.
+func (d Dir) scanToEnd(t pgcluster.Timeline, start pgcluster.LSN, size uint64) (pgcluster.LSN, bool) {
+	w := &pageReader{dir: d, timeline: t, size: size}
 	defer w.close()
-	p := w.afterHeader(uint64(start))
+	p := w.skipPageHeader(uint64(start))
 	var end, prev uint64
 	for {
-		limit := p // of what may have been written
-		h, ok := w.header(p)
+		limit := p // upper bound of the WAL that may have been written
+		h, ok := w.readHeader(p)
 		length := binary.NativeEndian.Uint32(h[:])
 		follows := prev == 0 || binary.NativeEndian.Uint64(h[recordPrev:]) == prev
 		if ok && follows && length >= recordHeader {
 			limit = uint64(recordEnd(pgcluster.LSN(p), length, size))
-			if w.record(p, length) {
-				end, prev, p = limit, p, w.afterHeader(limit)
+			if w.hasValidRecord(p, length) {
+				end, prev, p = limit, p, w.skipPageHeader(limit)
 				if h[recordRmgr] == 0 && h[recordInfo]&0xF0 == walSwitch {
-					p = w.afterHeader((limit + size - 1) / size * size)
+					p = w.skipPageHeader((limit + size - 1) / size * size)
 				}
 				continue
 			}
 		}
 		beyond := (limit + walPage - 1) / walPage * walPage
-		return pgcluster.LSN(end), end != 0 && !w.load(beyond)
+		return pgcluster.LSN(end), end != 0 && !w.loadPage(beyond)
 	}
 }

@@ -37,7 +37,7 @@ func (w *written) put(size int, info byte) {
 	record[recordInfo], record[recordRmgr] = info, 0
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)
 	sum := crc32.Checksum(record[recordHeader:], castagnoli)
-	binary.NativeEndian.PutUint32(record[recordSum:], crc32.Update(sum, castagnoli, record[:recordSum]))
+	binary.NativeEndian.PutUint32(record[recordCRC:], crc32.Update(sum, castagnoli, record[:recordCRC]))
 	for i, b := range record {
 		if w.at%walPage == 0 {
 			w.begin()
@@ -76,7 +76,7 @@ func (w *written) save(t *testing.T) Dir {
 	return Dir{Path: dir}
 }
 
-func TestDir_endAfter(t *testing.T) {
+func TestDir_scanToEnd(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name  string
@@ -133,11 +133,11 @@ func TestDir_endAfter(t *testing.T) {
 			w := newWritten()
 			want := tt.more(w)
 			dir := w.save(t)
-			got, known := dir.endAfter(1, smallSegment, smallSegment)
+			got, known := dir.scanToEnd(1, smallSegment, smallSegment)
 			if uint64(got) != want || known != tt.known {
 				t.Errorf("endAfter() = %v, known: %t; want %v, known: %t", got, known, pgcluster.LSN(want), tt.known)
 			}
-			if whole := dir.endsWhole(pgcluster.Position{Timeline: 1, LSN: got}, smallSegment); whole != tt.whole {
+			if whole := dir.endsCleanly(pgcluster.Position{Timeline: 1, LSN: got}, smallSegment); whole != tt.whole {
 				t.Errorf("endsWhole() = %t, want %t", whole, tt.whole)
 			}
 		})

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Lineage reads the history of a timeline. A history that is not there yet is
-// empty, like that of timeline 1.
+// Lineage reads the history file of a timeline. If the file does not exist yet, the lineage is empty, as for timeline
+// 1.
 func (d Dir) Lineage(t pgcluster.Timeline) (pgcluster.Lineage, error) {
 	if t <= 1 {
 		return nil, nil
@@ -53,24 +53,24 @@ func parseHistory(t pgcluster.Timeline, content string) (pgcluster.Lineage, erro
 	return l, nil
 }
 
-// Way is how a data directory gets onto an upstream's lineage.
+// Way is the rejoin method: how a data directory gets onto an upstream's lineage.
 type Way int
 
-// What becomes of a data directory.
+// Rejoin methods.
 const (
-	Follow Way = iota + 1 // its WAL is the beginning of the upstream's
-	Rewind                // it went its own way after a common beginning
-	Clone                 // timelines with one number and two meanings
+	Follow Way = iota + 1 // the local WAL is a prefix of the upstream's WAL
+	Rewind                // the local WAL diverged after a common prefix
+	Clone                 // the same timeline number has different histories on the two nodes
 )
 
-// WayTo compares the end of local WAL and its lineage with the upstream's. A
-// local lineage that is unknown is taken to be right: streaming checks it again.
+// WayTo chooses the rejoin method by comparing the local lineage and end of WAL with the upstream's lineage. An unknown
+// local lineage is assumed to match, because streaming verifies the lineage again.
 func WayTo(upstream, local pgcluster.Lineage, end pgcluster.Position) Way {
 	_, left := upstream.Left(end.Timeline)
 	onChain := left || end.Timeline == upstream.Current()
 	known := end.Timeline <= 1 || len(local) > 0
 	switch {
-	case onChain && known && !slices.Equal(local, leadingTo(upstream, end.Timeline)):
+	case onChain && known && !slices.Equal(local, lineageUpTo(upstream, end.Timeline)):
 		return Clone
 	case upstream.Holds(end):
 		return Follow
@@ -79,8 +79,8 @@ func WayTo(upstream, local pgcluster.Lineage, end pgcluster.Position) Way {
 	}
 }
 
-// leadingTo returns the part of l that leads to t.
-func leadingTo(l pgcluster.Lineage, t pgcluster.Timeline) pgcluster.Lineage {
+// lineageUpTo returns the prefix of l that leads to timeline t.
+func lineageUpTo(l pgcluster.Lineage, t pgcluster.Timeline) pgcluster.Lineage {
 	for i, s := range l {
 		if s.Parent == t {
 			return l[:i]
@@ -89,9 +89,9 @@ func leadingTo(l pgcluster.Lineage, t pgcluster.Timeline) pgcluster.Lineage {
 	return l
 }
 
-// divergence returns the last common timeline of two lineages and where they part
-// on it. Of equal lineages it is the current timeline and false.
-func divergence(upstream, local pgcluster.Lineage) (pgcluster.Position, bool) {
+// findDivergence returns the last common timeline of two lineages and the LSN at which they diverge. For equal
+// lineages, it returns the current timeline and false.
+func findDivergence(upstream, local pgcluster.Lineage) (pgcluster.Position, bool) {
 	i := 0
 	for i < len(upstream) && i < len(local) && upstream[i] == local[i] {
 		i++

@@ -44,7 +44,7 @@ func TestWayTo(t *testing.T) {
 	}
 }
 
-func TestDivergence(t *testing.T) {
+func TestFindDivergence(t *testing.T) {
 	t.Parallel()
 	base := pgcluster.Lineage{{Parent: 1, At: 100, Child: 2}}
 	tests := []struct {
@@ -61,7 +61,7 @@ func TestDivergence(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			got, parted := divergence(tt.upstream, tt.local)
+			got, parted := findDivergence(tt.upstream, tt.local)
 			if got != tt.want || parted != tt.parted {
 				t.Errorf("divergence() = %v, %v, want %v, %v", got, parted, tt.want, tt.parted)
 			}

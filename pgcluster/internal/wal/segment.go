@@ -1,6 +1,5 @@
-// Package wal reads the write-ahead log and the control file of a data directory as they lie
-// on the disk: which timeline and which LSN it ends at, and where two of them part. It also
-// keeps copies of WAL that a node has to give up.
+// Package wal reads the write-ahead log and the control file of a data directory directly from disk. It finds the
+// timeline and LSN at which the WAL ends, and the point where two nodes diverge. It also saves copies of diverged WAL.
 package wal
 
 import (
@@ -18,8 +17,8 @@ import (
 )
 
 const (
-	// NewSegmentSize is the bytes of a segment in a cluster of ours: see
-	// docs/decisions/wal-segments.md. An adopted one may have another size.
+	// NewSegmentSize is the WAL segment size, in bytes, of clusters that xpd initializes. An adopted cluster may have
+	// another size. See docs/internals/decisions/wal-segments.md.
 	NewSegmentSize = 4 << 20
 
 	walPage = 8192
@@ -33,26 +32,26 @@ const (
 
 // Fields of the header at the start of a segment, XLogLongPageHeaderData.
 const (
-	longHeaderFlag    = 2  // in the 16 bits at 2
-	headerSegmentSize = 32 // offset of the 32 bits
+	longHeaderFlag    = 2  // XLP_LONG_HEADER, in the 16-bit flags at offset 2
+	headerSegmentSize = 32 // offset of the 32-bit segment size
 )
 
-// Dir is a folder of WAL, such as pg_wal of a data directory.
+// Dir is a directory of WAL segments, such as pg_wal.
 type Dir struct {
 	Path  string
 	Owner userfs.Owner
 }
 
-// In returns the WAL of a data directory.
+// In returns the pg_wal directory of a data directory.
 func In(data string, owner userfs.Owner) Dir { return Dir{filepath.Join(data, "pg_wal"), owner} }
 
 func (d Dir) file(name string) string { return filepath.Join(d.Path, name) }
 
-// Segment is one file of WAL.
+// Segment identifies a WAL segment file.
 type Segment struct {
 	Timeline pgcluster.Timeline
 	Number   uint64
-	Size     uint64 // bytes, the same for all of a server
+	Size     uint64 // in bytes; the same for all segments of a server
 }
 
 func segmentOf(t pgcluster.Timeline, at pgcluster.LSN, size uint64) Segment {
@@ -75,7 +74,7 @@ func isSegment(name string) bool {
 	return len(name) == 24 && strings.Trim(name, "0123456789ABCDEF") == ""
 }
 
-// ParseSegment reads the name of a file of WAL.
+// ParseSegment parses the file name of a WAL segment of the given size.
 func ParseSegment(name string, size uint64) (Segment, bool) {
 	if len(name) != 24 {
 		return Segment{}, false
@@ -92,8 +91,8 @@ func ParseSegment(name string, size uint64) (Segment, bool) {
 	return Segment{Timeline: pgcluster.Timeline(part[0]), Number: part[1]*(1<<32/size) + part[2], Size: size}, true
 }
 
-// Segments lists the segments in d, in no useful order. There are none as long as none has a
-// header.
+// Segments lists the segments in d, in unspecified order. The list is empty until some segment has a header, which
+// gives the segment size.
 func (d Dir) Segments() ([]Segment, error) {
 	entries, err := d.Owner.ReadDir(d.Path)
 	if err != nil {
@@ -118,7 +117,7 @@ func (d Dir) Segments() ([]Segment, error) {
 	return all, nil
 }
 
-// segmentSize returns what a segment's header says, or 0 if it was never written.
+// segmentSize returns the segment size from a segment's header, or 0 if the header was never written.
 func (d Dir) segmentSize(path string) uint64 {
 	f, err := d.Owner.Open(path)
 	if err != nil {
@@ -136,9 +135,9 @@ func (d Dir) segmentSize(path string) uint64 {
 	return size
 }
 
-// written reports whether the page that holds at has been written in s. PostgreSQL
-// renames old segments for later use, so that a file's name alone proves nothing.
-func (s Segment) written(d Dir, at pgcluster.LSN) bool {
+// hasPage reports whether the page that contains the LSN at has been written in s. PostgreSQL recycles old segments by
+// renaming them, so the file name alone proves nothing.
+func (s Segment) hasPage(d Dir, at pgcluster.LSN) bool {
 	f, err := d.Owner.Open(d.file(s.Name()))
 	if err != nil {
 		return false
@@ -152,9 +151,9 @@ func (s Segment) written(d Dir, at pgcluster.LSN) bool {
 	return binary.NativeEndian.Uint64(header[8:]) == page
 }
 
-// TimelineAt returns the timeline of the WAL that ends at end: the highest one that
-// has it. In recovery PostgreSQL 15 has no function that says so. A segment that
-// was switched away from ends in zeros; of such ones the first page has to do.
+// TimelineAt returns the highest timeline that contains the WAL just before end. PostgreSQL 15 has no function for this
+// during recovery. After a WAL switch, a segment ends in zeros, so at a segment boundary a written first page is
+// sufficient.
 func (d Dir) TimelineAt(end pgcluster.LSN) (pgcluster.Timeline, error) {
 	if end == 0 {
 		return 0, errors.New("no WAL yet")
@@ -166,11 +165,11 @@ func (d Dir) TimelineAt(end pgcluster.LSN) (pgcluster.Timeline, error) {
 	last := end - 1
 	var begun, found pgcluster.Timeline
 	for _, s := range all {
-		if s != segmentOf(s.Timeline, last, s.Size) || !s.written(d, s.start()) {
+		if s != segmentOf(s.Timeline, last, s.Size) || !s.hasPage(d, s.start()) {
 			continue
 		}
 		begun = max(begun, s.Timeline)
-		if s.written(d, last) {
+		if s.hasPage(d, last) {
 			found = max(found, s.Timeline)
 		}
 	}
@@ -225,11 +224,12 @@ func recordEnd(start pgcluster.LSN, length uint32, size uint64) pgcluster.LSN {
 	return pgcluster.LSN((at + 7) &^ 7)
 }
 
-// DropTorn deletes the segments in which the upstream's lineage left a timeline, and
-// later ones of that timeline. A standby whose primary died within a record has the
-// record's beginning; the next primary ends before it. For pg_rewind there is nothing
-// to do then, but PostgreSQL would insist on the rest of the record and ask the
-// upstream for WAL that it does not have. What is deleted is streamed again.
+// DropTorn deletes, for each timeline that the upstream has left, the segment with the switch point and all later
+// segments. The standby streams the deleted WAL again.
+//
+// If a primary dies in the middle of a record, a standby can have the start of that record while the next primary's WAL
+// ends before it. pg_rewind then finds nothing to do, but PostgreSQL would keep asking the upstream for the rest of the
+// record, which the upstream does not have.
 func (d Dir) DropTorn(upstream pgcluster.Lineage) error {
 	all, err := d.Segments()
 	if err != nil {

@@ -1,0 +1,207 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sys/unix"
+
+	"github.com/xpd-platform/xpd/internal/backoff"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
+)
+
+// The delays after a failed clone or rewind. Each clone costs the upstream a checkpoint and a full read of its data.
+const (
+	firstBackoff     = 500 * time.Millisecond
+	longBackoff      = 30 * time.Second
+	expensiveBackoff = 10 * time.Minute // the limit once copies have repeatedly failed after they started
+)
+
+// copyBackoff delays the retry of a failed clone or rewind. Only the reconcile loop uses it.
+type copyBackoff struct {
+	key    string // identifies the copy; a different copy may be tried immediately
+	streak failureStreak
+	wait   time.Duration
+	until  time.Time
+	err    error // the error of the last attempt
+}
+
+// check returns the error of the last attempt if it is too early to retry the copy identified by key.
+func (b *copyBackoff) check(key string) error {
+	if b.key == key && time.Now().Before(b.until) {
+		return b.err
+	}
+	return nil
+}
+
+// recordFailure records a failure and returns err. Repeated similar failures of an expensive attempt lead to longer
+// delays.
+func (b *copyBackoff) recordFailure(key string, err error, expensive bool) error {
+	b.streak = b.streak.add(key+err.Error(), time.Now())
+	switch {
+	case b.key != key:
+		b.wait = firstBackoff
+	case expensive && b.streak.count > maxTransientFailures:
+		b.wait = backoff.Next(2*b.wait, firstBackoff, expensiveBackoff) // The wait grows fourfold.
+	default:
+		b.wait = backoff.Next(b.wait, firstBackoff, longBackoff)
+	}
+	b.key, b.err, b.until = key, err, time.Now().Add(b.wait)
+	return err
+}
+
+// spareBytes is the free space that must remain after a rewind or clone, so that the server can start.
+const spareBytes = 64 << 20
+
+// checkDiskSpace verifies that the data to copy from the upstream fits on the disks. It runs before the server is
+// stopped or its data is changed.
+func (j *joiner) checkDiskSpace(ctx context.Context, way wal.Way, o pgcluster.Order) error {
+	key := copyKey(o)
+	if err := j.copyBackoff.check(key); err != nil {
+		return err
+	}
+	name := "a copy"
+	if way == wal.Rewind {
+		name = "a rewind"
+	}
+	needs, err := j.requiredSpace(ctx, way, o)
+	if err != nil {
+		return err
+	}
+	dir := j.data.Above()
+	free, err := disk.Free(dir)
+	if err != nil {
+		return err
+	}
+	if free < needs[dir] {
+		j.storage.freeReserve(ctx)
+		if err := j.removePartialData(ctx); err != nil {
+			return err
+		}
+	}
+	for dir, need := range needs {
+		if free, err = disk.Free(dir); err != nil {
+			return err
+		}
+		if free < need {
+			return j.copyBackoff.recordFailure(key, fmt.Errorf("%s of %s needs %d MB in %s, %d MB are free: %s",
+				name, o.Upstream, need>>20, dir, free>>20, j.diskFullAdvice()), false)
+		}
+	}
+	return nil
+}
+
+// requiredSpace returns the required free bytes by directory, with one directory per filesystem.
+func (j *joiner) requiredSpace(ctx context.Context, way wal.Way, o pgcluster.Order) (map[string]uint64, error) {
+	dir := j.data.Above()
+	if way == wal.Rewind {
+		// A rewind copies all of the upstream's WAL, but adds hardly any data.
+		need, err := j.querySize(ctx, o.Upstream, "SELECT coalesce(sum(size), 0)::int8 FROM pg_ls_waldir()")
+		return map[string]uint64{dir: need + spareBytes}, err
+	}
+	need, err := j.querySize(ctx, o.Upstream, sizeSQL)
+	if err != nil {
+		return nil, err
+	}
+	spaces, err := j.tablespacesOf(ctx, o.Upstream)
+	if err != nil {
+		return nil, err
+	}
+	needs := map[string]uint64{dir: need + spareBytes}
+	on := map[uint64]string{deviceOf(dir): dir}
+	for _, t := range spaces {
+		there := filepath.Dir(t.To)
+		for !exists(there) {
+			there = filepath.Dir(there)
+		}
+		dev := deviceOf(there)
+		if on[dev] == "" {
+			on[dev] = there
+		}
+		needs[dir] -= min(t.Bytes, needs[dir])
+		needs[on[dev]] += t.Bytes
+	}
+	return needs, nil
+}
+
+// querySize runs a query on the upstream that returns a size in bytes.
+func (j *joiner) querySize(ctx context.Context, upstream pgcluster.NodeID, sql string) (bytes uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
+	defer cancel()
+	conn, err := j.dialer.connectTo(ctx, upstream)
+	if err != nil {
+		return 0, err
+	}
+	defer closeConn(ctx, conn)
+	if err := conn.QueryRow(ctx, sql).Scan(&bytes); err != nil {
+		return 0, fmt.Errorf("ask %s for its size: %w", upstream, err)
+	}
+	return bytes, nil
+}
+
+// removePartialData deletes unusable data that could permanently take the space of a clone: a partial clone, and the
+// result of an interrupted rewind. The diverged WAL was saved before the rewind began.
+func (j *joiner) removePartialData(ctx context.Context) error {
+	if err := j.data.Remove(j.data.Beside("clone")); err != nil {
+		return err
+	}
+	if j.data.Exists() && j.data.Torn() {
+		if err := j.postmaster.KillOrphans(ctx); err != nil { // no server can be running on partly rewound data
+			return err
+		}
+		j.log.WarnContext(ctx, "deleting half a rewind to make room for a copy", "data", j.paths.data)
+		// Rename before deleting, so that a partly deleted directory is not mistaken for valid data once the marker is
+		// gone.
+		if err := j.data.TakeAway(j.data.Half()); err != nil {
+			return err
+		}
+	}
+	return j.data.Remove(j.data.Half())
+}
+
+// diskFullAdvice returns the advice for an error about a full disk.
+func (j *joiner) diskFullAdvice() string {
+	advice := fmt.Sprintf("make room, it then goes on by itself; WAL that was set aside in %s may be moved away", j.paths.diverged)
+	if j.data.Whole() {
+		advice += "; the data that is there was not touched"
+	}
+	return advice
+}
+
+// copyFailed records a failed clone or rewind for the backoff. It returns err, with advice added if the disk is full.
+func (j *joiner) copyFailed(ctx context.Context, o pgcluster.Order, err error) error {
+	if ctx.Err() != nil {
+		return err // interrupted by a new order
+	}
+	full := strings.Contains(err.Error(), "No space left on device") || errors.Is(err, unix.ENOSPC)
+	if full {
+		err = fmt.Errorf("%w: %s", err, j.diskFullAdvice())
+	}
+	return j.copyBackoff.recordFailure(copyKey(o), err, !full) // keep the delay short for a full disk, so that the copy resumes soon after space is freed
+}
+
+// copyKey identifies the copy that an order needs. A new clone request by an operator has a new key.
+func copyKey(o pgcluster.Order) string {
+	return fmt.Sprintf("%s %d %d", o.Upstream, o.Stamp.Epoch, o.Clone)
+}
+
+// tablespacesOf returns the tablespaces that a copy of the upstream will have.
+func (j *joiner) tablespacesOf(ctx context.Context, upstream pgcluster.NodeID) (all []datadir.Tablespace, err error) {
+	err = j.dialer.withMember(ctx, upstream, func(ctx context.Context, conn *pgx.Conn) error {
+		all, err = datadir.Tablespaces(ctx, conn)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("ask for tablespaces: %w", err)
+	}
+	j.data.PlaceCopies(all)
+	return all, nil
+}

@@ -1,0 +1,33 @@
+package agent
+
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// An idle server, which has no state changes and no writes, is probed less often.
+const (
+	idleProbeInterval = 250 * time.Millisecond
+	idleAfter         = 2 * time.Second        // the time without activity after which a server is idle
+	idleWALBytes      = 1024                   // WAL bytes between two probes; heartbeats and test writes produce less
+	recentContact     = 750 * time.Millisecond // a standby that has not heard from its primary for this long needs frequent probes, as evidence for a failover
+)
+
+// isIdle reports whether the server may be probed less often. The caller must hold p.mu.
+func (p *publisher) isIdle() bool {
+	r := &p.report
+	hears := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < recentContact
+	return hears && r.Running() && r.Order.Done && time.Since(p.lastActivity) > idleAfter
+}
+
+// nextProbe returns a channel that fires when the next probe is due: after interval, or later if the server is idle.
+func (p *publisher) nextProbe(interval time.Duration) <-chan time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.isIdle() {
+		return poll.Tick(idleProbeInterval)
+	}
+	return time.After(interval)
+}

@@ -1,0 +1,76 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
+)
+
+func (s savedState) logicalSlotState() pgconf.Feeds {
+	if s.Feeds == nil {
+		return pgconf.Feeds{}
+	}
+	return *s.Feeds
+}
+
+// logicalSlotsSQL summarizes the server's logical slots. It reads two columns through JSON, because not every version
+// that decodes on a standby has them. A synchronized slot stays marked as synced after a promotion.
+const logicalSlotsSQL = `
+SELECT coalesce(bool_or(failover), false), coalesce(bool_or(NOT synced AND pg_is_in_recovery()), false),
+	array_agg(name ORDER BY name) FILTER (WHERE synced AND ready AND pg_is_in_recovery())
+FROM (
+	SELECT slot_name::text AS name, to_jsonb(s) @> '{"failover": true}' AS failover, to_jsonb(s) @> '{"synced": true}' AS synced,
+		NOT temporary AND NOT conflicting AND wal_status <> 'lost' AS ready
+	FROM pg_replication_slots s WHERE slot_type = 'logical'
+) slot`
+
+func readLogicalSlots(ctx context.Context, conn *pgx.Conn, f *pgconf.Feeds) error {
+	if err := conn.QueryRow(ctx, logicalSlotsSQL).Scan(&f.Failover, &f.Own, &f.Synced); err != nil {
+		return fmt.Errorf("look for logical slots: %w", err)
+	}
+	return nil
+}
+
+// configureForLogicalSlots enables the settings that the server's logical slots need, and disables them after the last
+// slot is gone. A standby that still has a copy of a primary's slot keeps synchronizing, because nothing else would
+// drop the copy.
+func (k *slotManager) configureForLogicalSlots(ctx context.Context) error {
+	n, r, st := k.choices.Node(), k.publisher.Report(), k.state.get()
+	var now pgconf.Feeds
+	if n.Version.DecodesOnStandby && n.Decodes() {
+		ctx, cancel := context.WithTimeout(ctx, slots.Timeout)
+		defer cancel()
+		if err := k.local.run(ctx, k.dialer, "", func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &now) }); err != nil {
+			return err
+		}
+		if st.Settings.Upstream != "" && !now.Failover {
+			var theirs pgconf.Feeds
+			if err := k.upstream.run(ctx, k.dialer, st.Settings.Upstream, func(ctx context.Context, conn *pgx.Conn) error { return readLogicalSlots(ctx, conn, &theirs) }); err != nil {
+				return err
+			}
+			now.Failover = theirs.Failover
+		}
+	}
+	for _, m := range n.Members {
+		if s, _ := r.Sender(m.ID); now.Failover && st.Settings.Upstream == "" && m.ID != n.ID && !s.Streaming {
+			now.Away = append(now.Away, m.ID)
+		}
+	}
+	was := st.logicalSlotState()
+	if reflect.DeepEqual(now, was) {
+		return nil
+	}
+	if _, err := k.state.save(func(s *savedState) { s.Feeds = &now }); err != nil {
+		return err
+	}
+	if now.Failover != was.Failover || now.Own != was.Own || !slices.Equal(now.Away, was.Away) {
+		k.conf.requestRewrite()
+	}
+	return nil
+}

@@ -1,0 +1,213 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/archive"
+	"github.com/xpd-platform/xpd/pgcluster/internal/datadir"
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/postmaster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
+)
+
+// maintainer runs periodic checks on a running server, independently of the current order.
+type maintainer struct {
+	paths      paths
+	state      *stateFile
+	publisher  *publisher
+	orders     *orders
+	dialer     *dialer
+	choices    *pgconf.Choices
+	guard      *pgconf.Guard
+	conf       *configuration
+	roles      *roles
+	postmaster *postmaster.Postmaster
+	archive    *archive.Archive
+	server     *server
+	adopter    *adopter
+	host       *hostCheck
+	log        *slog.Logger
+}
+
+const (
+	maintenanceInterval = 2 * time.Second
+	rolesInterval       = 10 * time.Second
+	sizeInterval        = time.Minute // long, because measuring stats every file of every table
+)
+
+// run monitors slowly changing state and reverts forbidden changes, until ctx ends. It has its own connection, so it
+// blocks neither probes nor orders.
+func (mt *maintainer) run(ctx context.Context) {
+	var l maintenanceState
+	defer func() { l.close(ctx) }()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(maintenanceInterval):
+		}
+		mt.guard.Changes.Forget(time.Now())
+		mt.conf.revertEdits()
+		err := mt.runChecks(ctx, &l)
+		if err != nil && ctx.Err() == nil {
+			mt.log.DebugContext(ctx, "settings not looked at, will retry", "error", err)
+		}
+	}
+}
+
+// maintenanceState is the connection and the state that the maintainer keeps between rounds.
+type maintenanceState struct {
+	conn             *pgx.Conn
+	connServer       *postmaster.Server
+	rolesChecked     time.Time // when the roles were last checked
+	sizeChecked      time.Time // when the databases were last measured
+	promotionChecked time.Time // when the promotion queries were last tested
+
+	databases map[database]databaseNeeds
+}
+
+func (l *maintenanceState) close(ctx context.Context) {
+	if l.conn != nil {
+		closeConn(ctx, l.conn)
+		l.conn = nil
+	}
+}
+
+func (mt *maintainer) runChecks(ctx context.Context, l *maintenanceState) error {
+	if mt.adopter.isForeign() {
+		return mt.adopter.reportForeign(ctx)
+	}
+	s := mt.postmaster.Server()
+	if l.conn != nil && (s != l.connServer || l.conn.IsClosed()) {
+		l.close(ctx)
+	}
+	r := mt.publisher.Report()
+	if s == nil || !r.Running() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*connectTimeout)
+	defer cancel()
+	if l.conn == nil {
+		conn, err := mt.dialer.connect(ctx)
+		if err != nil {
+			return err
+		}
+		if s != l.connServer {
+			l.databases = map[database]databaseNeeds{}
+		}
+		l.conn, l.connServer = conn, s
+	}
+	if err := errors.Join(mt.checkConnections(ctx, l.conn), mt.checkLocks(ctx, l.conn, r.Role), mt.checkSettingsAndSlots(ctx, l.conn)); err != nil {
+		return err
+	}
+	defer mt.checkHost(ctx, l)
+	if err := mt.checkFailoverReadiness(ctx, l, r.Role); err != nil {
+		return err
+	}
+	if time.Since(l.sizeChecked) >= sizeInterval {
+		l.sizeChecked = time.Now() // set first, so that a timeout is not retried before the next interval
+		if err := mt.measureData(ctx, l.conn); err != nil {
+			return err
+		}
+	}
+	if r.Role != pgcluster.RolePrimary {
+		l.rolesChecked = time.Time{}
+		mt.publisher.publish(func(r *pgcluster.Report) { r.Weak, r.MD5Roles = nil, nil }) // clear the findings from the node's time as primary
+		return nil
+	}
+	if time.Since(l.rolesChecked) < rolesInterval {
+		return nil
+	}
+	l.rolesChecked = time.Now()
+	weak, err := mt.guard.UndoRoles(ctx, l.conn, func() bool {
+		st := mt.state.get() // the agent must not write WAL before the primary is open
+		return st.Open != 0 && st.Open == st.Led
+	})
+	if err != nil {
+		return err
+	}
+	mt.publisher.publish(func(r *pgcluster.Report) { r.Weak = weak })
+	return mt.reportMD5Roles(ctx, l.conn)
+}
+
+// checkSettingsAndSlots checks the settings, replication slots and archiver of a running server.
+func (mt *maintainer) checkSettingsAndSlots(ctx context.Context, conn *pgx.Conn) error {
+	if err := mt.guard.Undo(ctx, conn); err != nil {
+		return err
+	}
+	if served, err := mt.choices.Prove(ctx, conn); err != nil {
+		return err
+	} else if served != nil {
+		if _, err := mt.state.save(func(s *savedState) { s.Proven = served }); err != nil {
+			return err
+		}
+	}
+	pending, err := pgconf.FindPending(ctx, conn)
+	if err != nil {
+		return err
+	}
+	// List logical slots only on a primary. A standby's slots are copies or leftovers.
+	open := mt.publisher.Report().Open
+	logical, err := queryStrings(ctx, conn, "SELECT slot_name::text FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary AND NOT pg_is_in_recovery() "+
+		"AND NOT starts_with(slot_name, '"+rollbackSlotPrefix+"') ORDER BY slot_name")
+	if err != nil {
+		return fmt.Errorf("look for logical slots: %w", err)
+	}
+	holding, err := slots.Holding(ctx, conn)
+	if err != nil {
+		return err
+	}
+	archiver, err := mt.archive.Look(ctx, conn)
+	if err != nil {
+		return err
+	}
+	mt.publisher.publish(func(r *pgcluster.Report) {
+		r.LogicalSlots, r.LogicalSlotsIn, r.Slots, r.Archive = logical, open, holding, archiver
+		pending.Report(r)
+	})
+	return nil
+}
+
+// checkHost checks the host's dependencies. It runs last, so that a slow database does not delay the other checks.
+func (mt *maintainer) checkHost(ctx context.Context, l *maintenanceState) {
+	if err := errors.Join(mt.host.checkVersion(l.conn), mt.host.checkDatabases(ctx, l.conn, l.databases)); err != nil {
+		mt.log.DebugContext(ctx, "host not checked, will retry", "error", err)
+	}
+}
+
+const sizeSQL = "SELECT sum(pg_database_size(oid))::int8 FROM pg_database"
+
+// measureData publishes the size of the data that a clone would copy to the data disk.
+func (mt *maintainer) measureData(ctx context.Context, conn *pgx.Conn) error {
+	var size int64
+	if err := conn.QueryRow(ctx, sizeSQL).Scan(&size); err != nil {
+		return fmt.Errorf("measure the databases: %w", err)
+	}
+	spaces, err := datadir.Tablespaces(ctx, conn)
+	if err != nil {
+		return fmt.Errorf("measure the databases: %w", err)
+	}
+	for _, t := range spaces {
+		if deviceOf(t.From) != deviceOf(mt.paths.data) {
+			size -= int64(t.Bytes) //nolint:gosec // PostgreSQL counts in int64
+		}
+	}
+	mt.publisher.publish(func(r *pgcluster.Report) { r.DataBytes = uint64(max(0, size)) })
+	return nil
+}
+
+// queryStrings runs a query that returns one text column.
+func queryStrings(ctx context.Context, conn *pgx.Conn, sql string) ([]string, error) {
+	rows, err := conn.Query(ctx, sql)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, pgx.RowTo[string])
+}

@@ -1,0 +1,44 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/pgconf"
+	"github.com/xpd-platform/xpd/pgcluster/internal/survey"
+)
+
+// Survey runs the preflight check for a major upgrade on this node, and changes nothing. Only one check may run at a
+// time.
+func (a *Agent) Survey(ctx context.Context, q pgcluster.SurveyRequest, step func(string)) (pgcluster.Survey, error) {
+	r := a.Report()
+	running, err := pgcluster.ParseVersion(r.Version)
+	if err != nil || !r.Running() {
+		return pgcluster.Survey{}, fmt.Errorf("its PostgreSQL is %s", r.Process)
+	}
+	if q.To <= running.Major {
+		return pgcluster.Survey{Node: a.self, From: running.Major, Snags: []pgcluster.Snag{}}, nil
+	}
+	site := survey.Site{
+		Owner: a.owner, Env: a.choices.Adopted().Variables(), Within: a.dialer.withDatabase, Home: a.dialer.maintenanceDB(),
+		Source: pgconf.Conninfo(map[string]string{
+			"host": a.paths.run, "port": fmt.Sprint(a.dialer.port), "user": AdminRole, "application_name": "xpd-survey",
+			"options": pgcluster.StartOptions(pgcluster.AdminSessionSettings("xpd-survey")),
+		}),
+		Sockets: filepath.Join(a.paths.pg, "dry"), Scratch: a.joiner.data.Beside("dry"), Step: step,
+	}
+	if site.Old, err = findMajor(a.joiner.binarySearch, running.Major); err != nil {
+		return pgcluster.Survey{}, err
+	}
+	wish := a.joiner.binarySearch
+	wish.Whose = "the upgraded cluster"
+	var lacks error
+	site.New, lacks = findMajor(wish, q.To)
+	found, err := survey.Take(ctx, site, q.Rehearse)
+	if found.Node = a.self; lacks != nil {
+		found.Snags = append(found.Snags, pgcluster.Snag{Kind: pgcluster.SnagPrograms, Detail: lacks.Error()})
+	}
+	return found, err
+}

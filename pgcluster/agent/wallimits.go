@@ -1,0 +1,48 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/slots"
+)
+
+// walSettings returns the settings that limit WAL so that it fits on its disk.
+func walSettings(disks []pgcluster.Disk) map[string]string {
+	d, _ := dataDisk(disks)
+	if i := slices.IndexFunc(disks, func(d pgcluster.Disk) bool { return d.Use == "wal" }); i >= 0 {
+		d = disks[i]
+	}
+	b := pgcluster.FitWAL(d.Total, d.Use == "wal")
+	mb := func(n uint64) string { return fmt.Sprintf("%dMB", n) }
+	return map[string]string{"max_slot_wal_keep_size": mb(b.Slot), "max_wal_size": mb(b.Checkpoint), "wal_keep_size": mb(b.Keep)}
+}
+
+// recycleWAL forces a restartpoint on a standby if the WAL since the last restartpoint exceeds the free disk space.
+// Otherwise the standby would recycle WAL only at its primary's checkpoint interval.
+func (k *slotManager) recycleWAL(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*fastStopTimeout)
+	defer cancel()
+	return k.local.run(ctx, k.dialer, "", k.checkpointIfLowOnSpace)
+}
+
+func (k *slotManager) checkpointIfLowOnSpace(ctx context.Context, conn *pgx.Conn) error {
+	_, redo, err := slots.LatestCheckpoint(ctx, conn)
+	if err != nil {
+		return err
+	}
+	r := k.publisher.Report()
+	held := r.Replayed - min(r.Replayed, redo)
+	tight := func(d pgcluster.Disk) bool { return d.Use != "state" && pgcluster.LSN(d.Free) < held }
+	if !slices.ContainsFunc(k.storage.disks(), tight) {
+		return nil
+	}
+	if _, err := conn.Exec(ctx, "CHECKPOINT"); err != nil {
+		return fmt.Errorf("let go of WAL: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,116 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pgcluster/internal/disk"
+	"github.com/xpd-platform/xpd/pgcluster/internal/wal"
+)
+
+const (
+	readySuffix = ".ready"
+	tempSuffix  = ".new" // suffix of a copy in progress
+
+	minFreeBytes = 128 << 20 // bytes that must stay free so that PostgreSQL can start
+)
+
+func (a *Archive) wal() wal.Dir      { return wal.In(a.Data, a.Owner) }
+func (a *Archive) statusDir() string { return filepath.Join(a.Data, "pg_wal", "archive_status") }
+
+// listReady lists the files that wait for PostgreSQL's archiver, oldest first.
+func (a *Archive) listReady() []string {
+	entries, err := a.Owner.ReadDir(a.statusDir())
+	if err != nil {
+		return nil // There is no data directory.
+	}
+	var names []string
+	for _, e := range entries {
+		if name, ready := strings.CutSuffix(e.Name(), readySuffix); ready {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func (a *Archive) isStandby() bool {
+	_, err := os.Lstat(filepath.Join(a.Data, "standby.signal"))
+	return err == nil
+}
+
+// Save copies a former primary's unarchived WAL into the spool directory, as far as that WAL is part of lineage.
+// Failures, such as a full disk, are only logged. The node must rejoin anyway, because commits may be waiting for it.
+func (a *Archive) Save(ctx context.Context, lineage pgcluster.Lineage) {
+	all, err := a.wal().Segments()
+	if err != nil || len(all) == 0 || a.isStandby() {
+		return // there is nothing to save
+	}
+	for _, name := range a.listReady() {
+		s, ok := wal.ParseSegment(name, all[0].Size)
+		if ok && !lineage.Holds(pgcluster.Position{Timeline: s.Timeline, LSN: s.End()}) {
+			continue // The cluster's history diverged before the end of this segment.
+		}
+		err := a.saveFile(name)
+		if err == nil { // Mark the file as done, so that this node does not archive it again after a later promotion.
+			mark := filepath.Join(a.statusDir(), name)
+			err = a.Owner.Rename(mark+readySuffix, mark+".done")
+		}
+		if err != nil {
+			a.Log.ErrorContext(ctx, "WAL that is not archived was not saved: the archive may lack it", "file", name, "error", err)
+			continue
+		}
+		a.Log.InfoContext(ctx, "saved WAL that is not archived", "file", name)
+	}
+}
+
+func (a *Archive) saveFile(name string) error {
+	from, err := a.Owner.Open(filepath.Join(a.Data, "pg_wal", name))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	if free, err := disk.Free(filepath.Dir(a.Left)); err == nil && free < minFreeBytes {
+		return fmt.Errorf("%d MB are free in %s", free>>20, filepath.Dir(a.Left))
+	}
+	if err := a.Owner.Mkdir(a.Left); err != nil {
+		return err
+	}
+	path := filepath.Join(a.Left, name)
+	if err := a.Owner.Create(path+tempSuffix, nil); err != nil {
+		return err
+	}
+	to, err := a.Owner.OpenFile(path+tempSuffix, os.O_WRONLY|syscall.O_NOFOLLOW, 0)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	if err = errors.Join(err, to.Sync(), to.Close()); err != nil {
+		return errors.Join(err, a.Owner.Remove(path+tempSuffix))
+	}
+	return a.Owner.RenameDurably(path+tempSuffix, path)
+}
+
+// listSpooled lists the saved files that still have to be archived, oldest first.
+func (a *Archive) listSpooled() []string {
+	entries, err := a.Owner.ReadDir(a.Left)
+	if err != nil {
+		return nil
+	}
+	var names []string
+	for _, e := range entries {
+		if !strings.HasSuffix(e.Name(), tempSuffix) {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}

@@ -1,0 +1,288 @@
+package logical
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Standing is the replication status: what remains to be done before To can take over.
+type Standing struct {
+	Behind uint64   // bytes of WAL that To has not confirmed
+	Copied int64    // bytes of the tables that Settle will copy
+	Gaps   []string // differences that would make Settle fail
+}
+
+const (
+	unstreamedSQL = tablesSQL + ` AND c.oid NOT IN (SELECT rel FROM @@.streamed)`
+
+	copiesSQL = `
+SELECT c.oid::regclass::text, pg_total_relation_size(c.oid), coalesce((
+	SELECT ' (' || string_agg(quote_ident(attname), ', ' ORDER BY attnum) || ')'
+	FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated = ''), '')
+FROM ` + unstreamedSQL
+
+	// The event triggers call review too, unless a superuser has disabled them. Earlier releases
+	// published some tables that do not meet streamableSQL.
+	reviewSQL = `
+UPDATE @@.streamed SET shape = 'cannot stream' FROM pg_class c WHERE c.oid = rel AND NOT ` + streamableSQL + `;
+SELECT @@.review()`
+
+	preparedSQL = `
+SELECT format('the transaction %L is prepared, and neither committed nor rolled back', gid) FROM pg_prepared_xacts WHERE database = current_database()`
+
+	// sequencesSQL returns one query per sequence. Each query runs on From and returns the setval statement for To.
+	sequencesSQL = `
+SELECT format($$SELECT format('SELECT setval(%%L, %%s, %%L)', %1$L, last_value, is_called) FROM %1$s$$, oid::regclass)
+FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't'`
+
+	refreshedSQL = `
+SELECT format('REFRESH MATERIALIZED VIEW %s WITH %sDATA', c.oid::regclass, CASE WHEN NOT relispopulated THEN 'NO ' END)
+FROM @@.refreshed r JOIN pg_class c ON c.oid = r.rel GROUP BY c.oid ORDER BY max(r.at)`
+)
+
+// table is a table that is copied in full instead of being streamed.
+type table struct {
+	Name    string
+	Bytes   int64
+	Columns string
+}
+
+// remainingWork lists the schema changes and table copies that To needs in addition to the streamed rows.
+type remainingWork struct {
+	changes
+
+	from   schema
+	tables []table
+}
+
+func (p pair) findRemainingWork(ctx context.Context) (remainingWork, error) {
+	var r remainingWork
+	_, err := p.from.Exec(ctx, p.sql(reviewSQL))
+	if err != nil {
+		return r, err
+	}
+	if r.tables, err = collectRows[table](ctx, p.from, p.sql(copiesSQL)); err != nil {
+		return r, err
+	}
+	if err := p.addEnumValues(ctx); err != nil {
+		return r, err
+	}
+	if r.from, err = p.readSchema(ctx, p.from); err != nil {
+		return r, err
+	}
+	if r.changes, err = p.diffSchema(ctx, r.from); err != nil {
+		return r, err
+	}
+	changed, err := p.largeObjectsChanged(ctx)
+	if err != nil {
+		return r, err
+	}
+	others, err := queryStrings(ctx, p.from, preparedSQL)
+	if changed {
+		others = append(others, "large objects have changed")
+	}
+	for _, gap := range others {
+		r.gaps = append(r.gaps, "in database "+p.database+", "+gap)
+	}
+	return r, err
+}
+
+// Check returns the status of the stream, or ErrBroken. It does not block clients.
+func (s Stream) Check(ctx context.Context) (Standing, error) {
+	var mu sync.Mutex
+	var st Standing
+	gaps, err := s.forEachPair(ctx, func(ctx context.Context, p pair) error {
+		slot, err := p.checkIntact(ctx)
+		if err != nil {
+			return err
+		}
+		r, err := p.findRemainingWork(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		st.Behind, st.Gaps = max(st.Behind, uint64(max(0, slot.lag))), append(st.Gaps, r.gaps...)
+		for _, t := range r.tables {
+			st.Copied += t.Bytes
+		}
+		return err
+	})
+	if err != nil {
+		return Standing{}, fmt.Errorf("look at the stream of changes: %w", err)
+	}
+	st.Gaps = distinct(append(st.Gaps, gaps...))
+	return st, nil
+}
+
+// distinct sorts the gaps and removes duplicates, which arise because every database reports the gaps of the shared
+// roles.
+func distinct(gaps []string) []string { return slices.Compact(slices.Sorted(slices.Values(gaps))) }
+
+// Settle finalizes the replication: it transfers everything that To still lacks and flushes it to To's disk. Writes on
+// From must have stopped. After an error, such as a [GapError], writes on From may resume and the stream continues.
+func (s Stream) Settle(ctx context.Context) error {
+	var mu sync.Mutex
+	var found []string
+	var once sync.Once
+	var rolesErr error
+	gaps, err := s.forEachPair(ctx, func(ctx context.Context, p pair) error {
+		err := p.finalize(ctx, func(roles []step) error {
+			once.Do(func() { rolesErr = errors.Join(p.applySteps(ctx, roles), p.advanceTransactionID(ctx)) })
+			return rolesErr
+		})
+		if gap, ok := errors.AsType[*GapError](err); ok {
+			mu.Lock()
+			defer mu.Unlock()
+			found = append(found, gap.Gaps...)
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("carry over the rest: %w", err)
+	}
+	if gaps = distinct(append(gaps, found...)); len(gaps) > 0 {
+		return &GapError{gaps}
+	}
+	return nil
+}
+
+// finalize does the work of Settle for one database. The callback shared applies the changes that affect all databases.
+func (p pair) finalize(ctx context.Context, shared func(roles []step) error) error {
+	if err := p.catchUp(ctx); err != nil {
+		return err
+	}
+	r, err := p.findRemainingWork(ctx)
+	if err != nil {
+		return err
+	}
+	if len(r.gaps) > 0 {
+		return &GapError{r.gaps}
+	}
+	if err := shared(r.roles); err != nil {
+		return err
+	}
+	last, err := p.finalStatements(ctx)
+	if err != nil {
+		return err
+	}
+	return pgx.BeginFunc(ctx, p.to, func(tx pgx.Tx) error {
+		if err := p.copyUnstreamedTables(ctx, tx, &r); err != nil {
+			return err
+		}
+		if err := p.applySteps(ctx, r.after); err != nil {
+			return err
+		}
+		_, err := tx.Exec(ctx, last)
+		return err
+	})
+}
+
+// copyUnstreamedTables replaces the contents of the tables that could not be streamed.
+func (p pair) copyUnstreamedTables(ctx context.Context, tx pgx.Tx, r *remainingWork) error {
+	for _, t := range r.tables { // Delete first, because the old rows may not fit the new column definitions.
+		if !slices.Contains(r.added, t.Name) {
+			if _, err := tx.Exec(ctx, `DELETE FROM ONLY `+t.Name); err != nil {
+				return err
+			}
+		}
+	}
+	if err := p.prepareSchema(ctx, r); err != nil {
+		return err
+	}
+	if _, err := tx.Exec(ctx, defaultSearchPathSQL); err != nil {
+		return err
+	}
+	for _, t := range r.tables {
+		if err := p.copyTable(ctx, t); err != nil {
+			return fmt.Errorf("copy %s: %w", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// prepareSchema applies the schema changes that must precede the rows, and verifies that the schemas then match.
+func (p pair) prepareSchema(ctx context.Context, r *remainingWork) error {
+	if len(r.before) == 0 {
+		return nil
+	}
+	if err := p.applySteps(ctx, r.before); err != nil {
+		return err
+	}
+	again, err := p.diffSchema(ctx, r.from)
+	if err != nil {
+		return err
+	}
+	for _, s := range again.before {
+		if s.Stage < rowsStage {
+			again.gaps = append(again.gaps, "in database "+p.database+", "+s.Name+" has changed")
+		}
+	}
+	if len(again.gaps) > 0 {
+		return &GapError{again.gaps}
+	}
+	r.after = again.after                  // This includes objects that were dropped along with another object.
+	return p.applySteps(ctx, again.before) // These steps fix the privileges that new objects received.
+}
+
+// advanceTransactionID consumes transaction IDs on To until To is ahead of From, because rows may store transaction
+// IDs.
+func (p pair) advanceTransactionID(ctx context.Context) error {
+	next, err := queryValue[int64](ctx, p.from, `SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint`)
+	if err == nil {
+		_, err = p.to.Exec(ctx, fmt.Sprintf(`DO $$ BEGIN WHILE pg_current_xact_id() < '%d' LOOP ROLLBACK; END LOOP; END $$`, next))
+	}
+	return err
+}
+
+// finalStatements returns the statements that update sequences, materialized views and the list of muted triggers. The
+// first statement is a dummy write that forces the commit to flush the WAL, including all rows that were applied
+// earlier.
+func (p pair) finalStatements(ctx context.Context) (string, error) {
+	all := []string{p.sql(`UPDATE @@.mark SET n = n; DELETE FROM @@.muted`)}
+	queries, err := queryStrings(ctx, p.from, sequencesSQL)
+	if err != nil {
+		return "", err
+	}
+	for _, query := range append(queries, p.sql(refreshedSQL), p.sql(recordMutedSQL)) {
+		statements, err := queryStrings(ctx, p.from, query, pgx.QueryExecModeExec)
+		if err != nil {
+			return "", err
+		}
+		all = append(all, statements...)
+	}
+	return strings.Join(all, ";") + ";", nil
+}
+
+// applySteps runs statements on To. A statement that PostgreSQL rejects is returned as a [GapError].
+func (p pair) applySteps(ctx context.Context, steps []step) error {
+	for _, s := range steps {
+		_, err := p.to.Exec(ctx, s.sql)
+		if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Severity == "ERROR" && ctx.Err() == nil {
+			return &GapError{[]string{fmt.Sprintf("in database %s, %s: %s", p.database, s.Name, refusal.Message)}}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p pair) copyTable(ctx context.Context, t table) error {
+	r, w := io.Pipe()
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	defer r.Close()
+	sending.Go(func() {
+		_, err := p.from.PgConn().CopyTo(ctx, w, `COPY `+t.Name+t.Columns+` TO STDOUT`)
+		w.CloseWithError(err)
+	})
+	_, err := p.to.PgConn().CopyFrom(ctx, r, `COPY `+t.Name+t.Columns+` FROM STDIN`)
+	return err
+}
