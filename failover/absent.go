@@ -10,35 +10,36 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// AbsenceKind is why people have the cluster do without a node.
+// AbsenceKind is the reason why an operator has excluded a node from the cluster's work.
+//
+//openapi:schema {"enum": ["maintenance", "fence", "reclone"]}
 type AbsenceKind string
 
 // Kinds of absences.
 const (
-	AbsenceMaintenance AbsenceKind = "maintenance" // somebody works on the host: its PostgreSQL is left alone
-	AbsenceFence       AbsenceKind = "fence"       // it must not serve: its PostgreSQL is kept stopped
-	AbsenceReclone     AbsenceKind = "reclone"     // its data are replaced by a copy of the primary's
+	AbsenceMaintenance AbsenceKind = "maintenance" // An operator works on the host, so xpd leaves its PostgreSQL alone.
+	AbsenceFence       AbsenceKind = "fence"       // The node must not serve clients, so xpd keeps its PostgreSQL stopped.
+	AbsenceReclone     AbsenceKind = "reclone"     // The node's data is replaced by a copy of the primary's data.
 )
 
-// Ended is the kind of the event that tells of the end.
+// Ended returns the kind of the history event that records the end of such an absence.
 func (k AbsenceKind) Ended() string { return string(k) + " ended" }
 
-// Absence is an agreed time without a node. It is no candidate, and no commit waits for
-// it: it leaves the sync set first, and until it has left, it is treated like any other.
-// What a commit waits for (State.K) stays what it is.
+// Absence is a period in which the cluster runs without a node. The node is not a failover candidate, and no commit waits
+// for it. The node first leaves the sync set, and is treated like any other node until it has left. The number of standbys
+// that a commit waits for does not change.
 type Absence struct {
 	Kind    AbsenceKind `json:"kind"`
-	ID      uint64      `json:"id"` // counted like operations
+	ID      uint64      `json:"id"` // The ID comes from the same sequence as operation IDs.
 	Since   time.Time   `json:"since"`
-	Until   time.Time   `json:"until,omitzero"`    // of maintenance
-	Discard bool        `json:"discard,omitempty"` // of a reclone: the old data go before the copy is made
-	// Cancelled: of a reclone that is not wanted any more. It ends once the node says
-	// that no order of before, late on its way, can take its data from it.
+	Until   time.Time   `json:"until,omitzero"`    // The end of maintenance.
+	Discard bool        `json:"discard,omitempty"` // If true, a reclone deletes the old data before the copy is made.
+	// True if the reclone was cancelled. It ends once the node reports that no delayed earlier order can delete its data.
 	Cancelled bool   `json:"cancelled,omitempty"`
 	Reason    string `json:"reason"`
 }
 
-// String says what it is, in the words of a note about the node.
+// String describes the absence for the node's notes in the status.
 func (a Absence) String() string {
 	switch a.Kind {
 	case AbsenceMaintenance:
@@ -54,7 +55,7 @@ func (a Absence) String() string {
 	return string(a.Kind)
 }
 
-// Ends is what to type to end the absence of id.
+// Ends returns the pgctl command that ends the absence of node id.
 func (a Absence) Ends(id pgcluster.NodeID) string {
 	switch a.Kind {
 	case AbsenceMaintenance:
@@ -67,28 +68,28 @@ func (a Absence) Ends(id pgcluster.NodeID) string {
 	return ""
 }
 
-// absent reports whether people have the cluster do without id.
-func (s State) absent(id pgcluster.NodeID) bool { _, ok := s.Absent[id]; return ok }
+// isAbsent reports whether node id is in maintenance, fenced or being recloned.
+func (s State) isAbsent(id pgcluster.NodeID) bool { _, ok := s.Absent[id]; return ok }
 
-// leftOut returns the nodes that people have the cluster do without, in order.
-func (s State) leftOut() []pgcluster.NodeID {
+// absentNodes returns the IDs of all absent nodes, sorted.
+func (s State) absentNodes() []pgcluster.NodeID {
 	if len(s.Absent) == 0 {
-		return nil // nearly always, and every decision asks
+		return nil // Fast path: every decision calls this function, and absences are rare.
 	}
 	return slices.Sorted(maps.Keys(s.Absent))
 }
 
-// fenced reports whether id must not run.
-func (s State) fenced(id pgcluster.NodeID) bool { return s.Absent[id].Kind == AbsenceFence }
+// isFenced reports whether an operator has fenced node id, so that its PostgreSQL must not run.
+func (s State) isFenced(id pgcluster.NodeID) bool { return s.Absent[id].Kind == AbsenceFence }
 
 // notPromotable reports whether id must not be promoted.
 func (s State) notPromotable(id pgcluster.NodeID) bool {
 	m, _ := s.Member(id)
-	return m.NoFailover || s.absent(id)
+	return m.NoFailover || s.isAbsent(id)
 }
 
-// absentFor returns s with a as the absence of id; the rest is shared.
-func (s State) absentFor(id pgcluster.NodeID, a Absence) State {
+// setAbsence returns a shallow copy of s in which node id has absence a. It records no event.
+func (s State) setAbsence(id pgcluster.NodeID, a Absence) State {
 	all := map[pgcluster.NodeID]Absence{id: a}
 	for o, was := range s.Absent {
 		if o != id {
@@ -99,16 +100,16 @@ func (s State) absentFor(id pgcluster.NodeID, a Absence) State {
 	return s
 }
 
-// withAbsence returns s with a new absence of id, or another end of one.
+// withAbsence returns s with a new or updated absence of node id, and records the change in the history.
 func (s State) withAbsence(v View, id pgcluster.NodeID, a Absence) State {
-	d := edit(s.clone(), v)
+	d := newDraft(s.clone(), v)
 	if a.Reason == "" {
 		a.Reason = "asked for"
 	}
 	if a.ID == 0 {
-		a.ID, a.Since = d.number(), v.Wall.UTC().Round(0)
+		a.ID, a.Since = d.nextID(), v.Wall.UTC().Round(0)
 	}
-	d.s = d.s.absentFor(id, a)
+	d.s = d.s.setAbsence(id, a)
 	reason := a.Reason
 	if !a.Until.IsZero() {
 		reason = fmt.Sprintf("until %s: %s", explain.Time(a.Until), a.Reason)
@@ -117,7 +118,7 @@ func (s State) withAbsence(v View, id pgcluster.NodeID, a Absence) State {
 	return d.s
 }
 
-// endAbsence lets id be a node like any other again.
+// endAbsence returns node id to normal operation and records the event.
 func (d *draft) endAbsence(id pgcluster.NodeID, reason string) {
 	a := d.s.Absent[id]
 	d.dropAbsence(id)
@@ -127,7 +128,8 @@ func (d *draft) endAbsence(id pgcluster.NodeID, reason string) {
 	})
 }
 
-// dropAbsence leaves none behind that is empty, so that the state reads back as it is.
+// dropAbsence removes the absence of node id. An empty map becomes nil, so that the state is unchanged by a JSON round
+// trip.
 func (d *draft) dropAbsence(id pgcluster.NodeID) {
 	left := maps.Clone(d.s.Absent)
 	delete(left, id)
@@ -137,10 +139,10 @@ func (d *draft) dropAbsence(id pgcluster.NodeID) {
 	d.s.Absent = left
 }
 
-// endAbsences ends maintenance whose time is up, by the wall clock as in endPause, and
-// forgets nodes that are no members any more.
-func (d *draft) endAbsences() {
-	for _, id := range d.s.leftOut() {
+// expireAbsences ends maintenance that has expired by the wall clock (see expirePause), and drops the absences of nodes
+// that are no longer members.
+func (d *draft) expireAbsences() {
+	for _, id := range d.s.absentNodes() {
 		a := d.s.Absent[id]
 		if _, member := d.s.Member(id); !member {
 			d.dropAbsence(id)
@@ -150,19 +152,19 @@ func (d *draft) endAbsences() {
 	}
 }
 
-// relied reports whether commits may rest on id: in force, on its way, or in an epoch
-// that is being opened.
-func (d *situation) relied(id pgcluster.NodeID) bool {
+// commitsDependOn reports whether node id is in the durable sync set, the pending sync set, or the sync set of the
+// epoch that is being opened.
+func (d *snapshot) commitsDependOn(id pgcluster.NodeID) bool {
 	sync, op := d.s.Sync, d.s.Op
 	return sync.Durable.Has(id) || (sync.Pending != nil && sync.Pending.Has(id)) || (op != nil && op.Sync.Has(id))
 }
 
-// orderAbsent orders a node that the cluster does without what it is to be meanwhile, and
-// reports whether that is all that it is to be told. While commits may rest on it, and
-// while its data are made anew, it is told to follow.
-func (d *upkeep) orderAbsent(r pgcluster.Report) bool {
+// orderAbsent gives an absent node the order that its absence requires, and reports whether the node needs no other
+// order. It returns false while commits depend on the node and during a reclone, because the node must then follow the
+// primary.
+func (d *reconciler) orderAbsent(r pgcluster.Report) bool {
 	a, absent := d.s.Absent[r.Node]
-	if !absent || d.relied(r.Node) {
+	if !absent || d.commitsDependOn(r.Node) {
 		return false
 	}
 	switch a.Kind {
@@ -179,20 +181,19 @@ func (d *upkeep) orderAbsent(r pgcluster.Report) bool {
 	return false
 }
 
-// keepStopped orders a node's PostgreSQL to be stopped, unless it is and was told to be.
-func (d *upkeep) keepStopped(r pgcluster.Report) {
+// keepStopped orders a node to stop PostgreSQL, unless the node already has that order and PostgreSQL is down.
+func (d *reconciler) keepStopped(r pgcluster.Report) {
 	if r.Role != pgcluster.RoleNone && (r.Order.Kind != pgcluster.OrderStop || !r.Down()) {
 		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderStop})
 	}
 }
 
-// released reports whether the cluster does without id as people want: no commit rests
-// on it, and its agent has reported that it lets PostgreSQL alone, or has stopped it. Of a
-// silent node that is not known.
-func (d *situation) released(id pgcluster.NodeID, a Absence) bool {
+// isReleased reports whether absence a is in effect: no commit depends on node id, and its agent has reported that it
+// leaves PostgreSQL alone or has stopped it. The result is false for an unreachable node.
+func (d *snapshot) isReleased(id pgcluster.NodeID, a Absence) bool {
 	r, ok := d.v.report(id, d.p)
 	switch {
-	case !ok || d.relied(id):
+	case !ok || d.commitsDependOn(id):
 		return false
 	case a.Kind == AbsenceMaintenance:
 		return r.Order.Kind == pgcluster.OrderRest || r.Role == pgcluster.RoleNone

@@ -7,32 +7,32 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// beginAdopt takes over the PostgreSQL that is there at the first start of the cluster,
-// once all members report, for what a silent one has is not known. Its primary keeps its
-// data, and so do the standbys that have the same history; a node without data is cloned.
-// It reports whether it began: not where it is not clear which data is the cluster's; adoptable says why.
+// beginAdopt starts to take over existing PostgreSQL data at the first start of the cluster. It waits until all members
+// report, because an unreachable node may hold any data. The existing primary and the standbys with the same history
+// keep their data, and nodes without data are cloned.
+//
+// It reports whether the operation started. If it is unclear which data to keep, adoptionSource gives the reason.
 func (d *decision) beginAdopt() bool {
-	r, refusal := d.adoptable()
+	r, refusal := d.adoptionSource()
 	if refusal != "" || r.Node == "" {
 		return false
 	}
-	d.s.SystemID = r.SystemID // from now on, nothing is ever made by initdb
+	d.s.SystemID = r.SystemID // Once the system ID is recorded, initdb never runs.
 	d.s.Primary.Access = AccessClosed
-	d.begin(Operation{Kind: KindAdopt, To: r.Node, Reason: fmt.Sprintf("first start of the cluster, on the data of %s", r.Node)}, PhaseAdopt)
+	d.beginOperation(Operation{Kind: KindAdopt, To: r.Node, Reason: fmt.Sprintf("first start of the cluster, on the data of %s", r.Node)}, PhaseAdopt)
 	op := d.s.Op
-	// Nodes that belonged to a cluster whose agreed state is gone refuse orders of
-	// epochs that they have seen.
+	// Nodes from a cluster that lost its Raft state reject orders from epochs that they have already seen.
 	for _, o := range d.v.Reports {
 		op.Epoch = max(op.Epoch, o.Report.Pledged.Epoch+1, lastEpoch(o.Report)+1)
 	}
-	op.Base = d.base(r.Node)
+	op.Base = d.baseOf(r.Node)
 	d.adopt()
 	return true
 }
 
-// adoptable returns the primary whose data becomes the cluster's, or says why there is
-// none; both are empty if no member has data.
-func (d *situation) adoptable() (pgcluster.Report, string) {
+// adoptionSource returns the report of the primary whose data the cluster should adopt, or the reason why adoption is
+// impossible. Both results are empty if no member has data.
+func (d *snapshot) adoptionSource() (pgcluster.Report, string) {
 	var primary pgcluster.Report
 	var all []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
@@ -70,41 +70,40 @@ func (d *situation) adoptable() (pgcluster.Report, string) {
 	return primary, ""
 }
 
-// adopt takes the primary over, closed. Then it is opened like one made by initdb, once
-// others hold what it acknowledges.
+// adopt starts the adopted primary, closed to clients. The primary then passes the barrier and opens like a primary
+// that initdb created.
 func (d *decision) adopt() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
 	if ok && r.Running() && r.Role == pgcluster.RolePrimary && r.Led == op.Epoch {
-		op.enter(PhaseBarrier, d.v)
+		op.enterPhase(PhaseBarrier, d.v)
 		d.barrier()
 		return
 	}
-	d.startAgain(r)
-	d.lead(op.To, op.Sync, false, false)
+	d.restartFirstPrimary(r)
+	d.orderLead(op.To, op.Sync, false, false)
 }
 
-// startAgain goes on with the next epoch if the first primary of the cluster, whose
-// report is r, has ended: nothing was acknowledged yet, so the same node starts once
-// more, and its followers keep what they have.
-func (d *decision) startAgain(r pgcluster.Report) {
+// restartFirstPrimary moves to the next epoch if the cluster's first primary, whose report is r, has gone down. No
+// commit has been acknowledged yet, so the same node starts again and its standbys keep their data.
+func (d *decision) restartFirstPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	if r.Node != op.To || !r.Down() || r.Led != op.Epoch {
 		return
 	}
-	op.Base = d.base(op.To)
+	op.Base = d.baseOf(op.To)
 	op.Epoch++
-	op.enter(op.Phase, d.v)
+	op.enterPhase(op.Phase, d.v)
 }
 
-// first reports whether an operation opens the first epoch of the cluster's data. Only the
-// chosen node has the data then, so it is never given up for another.
-func (op *Operation) first() bool {
+// opensFirstEpoch reports whether op opens the first epoch of the cluster's data. Only the chosen node has that data,
+// so the operation never switches to another node.
+func (op *Operation) opensFirstEpoch() bool {
 	return op.Kind == KindBootstrap || op.Kind == KindAdopt || op.Kind == KindRestore
 }
 
-// awaited reports whether a node with a PostgreSQL is silent.
-func (d *situation) awaited() bool {
+// hasSilentDataNode reports whether any member that runs PostgreSQL has no recent report.
+func (d *snapshot) hasSilentDataNode() bool {
 	return slices.ContainsFunc(d.s.dataMembers(), func(m pgcluster.Member) bool {
 		_, ok := d.v.report(m.ID, d.p)
 		return !ok

@@ -7,51 +7,51 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// assessment works out the facts that people are told. It decides nothing, and the words
-// are those of package explain.
-type assessment struct{ succession }
+// assessment computes the facts for the status and the findings. It makes no decisions, and package explain turns the
+// facts into text.
+type assessment struct{ evaluator }
 
-func assess(s State, v View, p Policy) assessment { return assessment{look(s, v, p)} }
+func newAssessment(s State, v View, p Policy) assessment { return assessment{newEvaluator(s, v, p)} }
 
-// obstacle returns why writes wait, or nil.
-func (d *assessment) obstacle() explain.Fact {
+// writeBlocker returns the reason why writes are blocked, or nil.
+func (d *assessment) writeBlocker() explain.Fact {
 	switch {
 	case d.s.Op != nil && d.s.Primary.Access != AccessOpen:
-		return d.opObstacle()
+		return d.operationBlocker()
 	case d.s.Op == nil && d.s.SystemID == "":
 		refusal := ""
-		if !d.awaited() {
-			_, refusal = d.adoptable()
+		if !d.hasSilentDataNode() {
+			_, refusal = d.adoptionSource()
 		}
-		foreign := d.without(func(id pgcluster.NodeID) bool {
+		foreign := d.dataNodesExcept(func(id pgcluster.NodeID) bool {
 			r, ok := d.v.report(id, d.p)
 			return !ok || r.Process != pgcluster.ProcessForeign
 		})
-		return explain.NotStarted{Refusal: refusal, Waiting: d.silent(), Foreign: foreign}
+		return explain.NotStarted{Refusal: refusal, Waiting: d.silentNodes(), Foreign: foreign}
 	}
-	return d.unacknowledged()
+	return d.openPrimaryBlocker()
 }
 
-// silent returns the nodes with a PostgreSQL that do not report.
-func (d *assessment) silent() []pgcluster.NodeID {
-	return d.without(func(id pgcluster.NodeID) bool { _, ok := d.v.report(id, d.p); return ok })
+// silentNodes returns the data nodes that have no recent report.
+func (d *assessment) silentNodes() []pgcluster.NodeID {
+	return d.dataNodesExcept(func(id pgcluster.NodeID) bool { _, ok := d.v.report(id, d.p); return ok })
 }
 
-// without returns the nodes with a PostgreSQL that are not there.
-func (d *assessment) without(there func(pgcluster.NodeID) bool) []pgcluster.NodeID {
+// dataNodesExcept returns the data nodes for which exclude returns false.
+func (d *assessment) dataNodesExcept(exclude func(pgcluster.NodeID) bool) []pgcluster.NodeID {
 	var ids []pgcluster.NodeID
 	for _, m := range d.s.dataMembers() {
-		if !there(m.ID) {
+		if !exclude(m.ID) {
 			ids = append(ids, m.ID)
 		}
 	}
 	return ids
 }
 
-// unacknowledged returns why an open primary cannot acknowledge, or nil.
-func (d *assessment) unacknowledged() explain.Fact {
+// openPrimaryBlocker returns the reason why an open primary cannot acknowledge commits, or nil.
+func (d *assessment) openPrimaryBlocker() explain.Fact {
 	id := d.s.Primary.Node
-	if d.s.fenced(id) {
+	if d.s.isFenced(id) {
 		return explain.FencedPrimary{Node: id, Reason: d.s.Absent[id].Reason}
 	}
 	r, ok := d.v.report(id, d.p)
@@ -59,25 +59,25 @@ func (d *assessment) unacknowledged() explain.Fact {
 		if f, lost := d.primaryLost(); lost {
 			return explain.LostPrimary{Reason: f.reason}
 		}
-		if d.vouched() {
-			return nil // only its xpd is silent
+		if d.anyStandbyReachesPrimary() {
+			return nil // Only the primary's xpd is unreachable. Its PostgreSQL still works.
 		}
-		return explain.SilentPrimary{Node: id, Needs: d.needs()}
+		return explain.SilentPrimary{Node: id, Needs: d.failoverNeeds()}
 	}
 	if !r.Running() {
 		return explain.DeadPostgres{Node: id, Process: r.Process}
 	}
-	if r.AnsweredAgo >= d.p.Hung && !d.vouched() {
-		return explain.HungPostgres{Node: id, Needs: d.needs()}
+	if r.AnsweredAgo >= d.p.Hung && !d.anyStandbyReachesPrimary() {
+		return explain.HungPostgres{Node: id, Needs: d.failoverNeeds()}
 	}
-	if why := d.unwilling(r); why != nil {
+	if why := d.writeRefusal(r); why != nil {
 		return why
 	}
 	sync := d.s.Sync.target()
-	if streaming(r, sync) < sync.K {
+	if countStreaming(r, sync) < sync.K {
 		return explain.TooFewStream{Primary: id, K: sync.K, Of: sync.Members, Absent: d.absentees()}
 	}
-	if lost := d.denying(r, sync); streaming(r, sync)-len(lost) < sync.K {
+	if lost := d.disconnectedStandbys(r, sync); countStreaming(r, sync)-len(lost) < sync.K {
 		return explain.MayBeDead{Primary: r.Node, Deny: lost}
 	}
 	if len(r.Locks) > 0 && r.Locks[0].Service {
@@ -86,9 +86,9 @@ func (d *assessment) unacknowledged() explain.Fact {
 	return nil
 }
 
-// denying lists the members of sync that do not stream by their own word, though the
-// primary's report r says that they do: that of a primary which has just died does.
-func (d *assessment) denying(r pgcluster.Report, sync pgcluster.SyncSet) []pgcluster.NodeID {
+// disconnectedStandbys returns the members of sync that report that they do not stream, although the primary's report r
+// lists them as streaming. This happens just after the primary has died.
+func (d *assessment) disconnectedStandbys(r pgcluster.Report, sync pgcluster.SyncSet) []pgcluster.NodeID {
 	var out []pgcluster.NodeID
 	for _, id := range sync.Members {
 		s, _ := r.Sender(id)
@@ -100,14 +100,14 @@ func (d *assessment) denying(r pgcluster.Report, sync pgcluster.SyncSet) []pgclu
 	return out
 }
 
-// unwilling returns why a primary that answers takes no writes, or nil.
-func (d *assessment) unwilling(r pgcluster.Report) explain.Fact {
+// writeRefusal returns the reason why a responsive primary accepts no writes, or nil.
+func (d *assessment) writeRefusal(r pgcluster.Report) explain.Fact {
 	switch {
 	case r.Role != pgcluster.RolePrimary:
 		return explain.RunsAsStandby{Node: r.Node}
 	case r.Open != d.s.Primary.Epoch:
 		return explain.NotOpen{Node: r.Node}
-	case r.WriteStalled >= d.p.Hung && !d.overtaken(r):
+	case r.WriteStalled >= d.p.Hung && !d.isStandbyAhead(r):
 		return explain.StalledWAL{Node: r.Node, For: r.WriteStalled}
 	case r.WriteRefused != nil:
 		return refusesWrites(r)
@@ -115,58 +115,58 @@ func (d *assessment) unwilling(r pgcluster.Report) explain.Fact {
 	return nil
 }
 
-// needs returns whose return would let a failover go on.
-func (d *assessment) needs() explain.Needs {
+// failoverNeeds returns the nodes whose return would allow a failover to continue.
+func (d *assessment) failoverNeeds() explain.Needs {
 	durable, primary := d.s.Sync.Durable, d.s.Primary.Node
-	there := func(id pgcluster.NodeID) bool {
+	isAvailable := func(id pgcluster.NodeID) bool {
 		r, ok := d.v.report(id, d.p)
-		// To recruit, it must be heard how far a standby's WAL goes, not only its xpd.
-		return ok && !unusable(r) && (d.s.Op == nil || id == primary || readable(r))
+		// Recruiting needs the standby's WAL position, so a report from its xpd alone is not enough.
+		return ok && !hasUnusableData(r) && (d.s.Op == nil || id == primary || isPositionedStandby(r))
 	}
-	lost := func(id pgcluster.NodeID) bool { // it is back already, with an empty disk or half a rewind
+	hasLostData := func(id pgcluster.NodeID) bool { // The node is back, but with an empty disk or an interrupted rewind.
 		r, ok := d.v.report(id, d.p)
 		return ok && (r.Role == pgcluster.RoleNone || r.Torn && r.Down())
 	}
 	if durable.K == 0 {
 		return explain.Needs{Primary: primary, Alone: true}
 	}
-	here, helpers, promotable := 0, 0, false
+	available, missing, promotable := 0, 0, false
 	for _, id := range durable.Members {
 		switch {
-		case lost(id):
-		case there(id):
-			here++
+		case hasLostData(id):
+		case isAvailable(id):
+			available++
 			promotable = promotable || !d.s.notPromotable(id)
 		default:
-			helpers++
+			missing++
 		}
 	}
-	need := durable.Quorum() - here
+	need := durable.Quorum() - available
 	out := explain.Needs{Count: need}
-	if !there(primary) {
+	if !isAvailable(primary) {
 		out.Primary = primary
 	}
 	switch {
-	case need > helpers && out.Primary != "":
+	case need > missing && out.Primary != "":
 		return explain.Needs{Primary: primary}
 	case need <= 0 && !promotable && d.s.Op == nil:
 		return explain.Needs{Barred: true, Absent: d.absentees()}
 	case need > 1:
-		out.Of = d.without(func(id pgcluster.NodeID) bool { return there(id) || lost(id) || !durable.Has(id) })
+		out.Of = d.dataNodesExcept(func(id pgcluster.NodeID) bool { return isAvailable(id) || hasLostData(id) || !durable.Has(id) })
 		return out
 	}
-	return explain.Needs{Of: d.without(func(id pgcluster.NodeID) bool {
-		return there(id) || lost(id) || (id != primary && !durable.Has(id))
+	return explain.Needs{Of: d.dataNodesExcept(func(id pgcluster.NodeID) bool {
+		return isAvailable(id) || hasLostData(id) || (id != primary && !durable.Has(id))
 	})}
 }
 
-// opObstacle returns why an operation has not opened a primary yet.
-func (d *assessment) opObstacle() explain.Fact {
+// operationBlocker returns the reason why the running operation has not opened a primary yet.
+func (d *assessment) operationBlocker() explain.Fact {
 	op := d.s.Op
 	switch op.Phase {
 	case PhaseRecruit:
-		out := explain.Recruiting{Kind: string(op.Kind), Epoch: op.Epoch, Lacks: d.lacks()}
-		if n := op.promotions(); n >= inVain {
+		out := explain.Recruiting{Kind: string(op.Kind), Epoch: op.Epoch, Lacks: d.recruitBlocker()}
+		if n := op.failedPromotions(); n >= backoffAfterPromotions {
 			out.Vain, out.Last = n, op.Reason
 		}
 		if op.Forced != nil {
@@ -174,23 +174,23 @@ func (d *assessment) opObstacle() explain.Fact {
 		}
 		return out
 	case PhaseBarrier:
-		return explain.AwaitsBarrier{Kind: string(op.Kind), To: op.To, K: max(op.Sync.K, d.nextK()), Silent: d.silent()}
+		return explain.AwaitsBarrier{Kind: string(op.Kind), To: op.To, K: max(op.Sync.K, d.nextK()), Silent: d.silentNodes()}
 	case PhaseInit, PhaseAdopt, PhaseCheckpoint, PhaseRepoint, PhaseStop, PhasePromote, PhaseRestart, PhaseClose, PhaseRestore,
 		PhasePrepare, PhaseConvert, PhaseLink, PhaseSeal, PhaseDrain:
 	}
 	return explain.InPhase{Kind: string(op.Kind), To: op.To, Phase: string(op.Phase)}
 }
 
-// lacks returns why an operation that recruits has chosen no node.
-func (d *assessment) lacks() explain.Lacks {
-	out := explain.Lacks{Needs: d.needs()}
-	pledged := d.pledged()
-	floor, ok := d.atLeast(pledged)
+// recruitBlocker returns the reason why an operation in the recruit phase has not chosen a node.
+func (d *assessment) recruitBlocker() explain.Lacks {
+	out := explain.Lacks{Needs: d.failoverNeeds()}
+	pledged := d.pledgedReports()
+	floor, ok := d.safePosition(pledged)
 	if !ok {
 		return out
 	}
 	for _, m := range d.s.Members {
-		if r, there := pledged[m.ID]; there && m.NoFailover && readable(r) && reaches(r, floor) && d.onLineage(r) {
+		if r, there := pledged[m.ID]; there && m.NoFailover && isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r) {
 			out.Forbidden = append(out.Forbidden, m.ID)
 		}
 	}
@@ -200,33 +200,33 @@ func (d *assessment) lacks() explain.Lacks {
 	return out
 }
 
-// absentees returns the nodes that people have the cluster do without.
+// absentees describes the absent nodes for package explain.
 func (d *assessment) absentees() explain.Absentees {
 	var out explain.Absentees
-	for _, id := range d.s.leftOut() {
+	for _, id := range d.s.absentNodes() {
 		a := d.s.Absent[id]
 		out = append(out, explain.Absentee{Node: id, Kind: string(a.Kind), Ends: a.Ends(id)})
 	}
 	return out
 }
 
-// held returns why a failover that is called for does not begin, or nil.
-func (d *assessment) held() *explain.Held {
+// heldFailover returns the reason why a needed failover does not start, or nil.
+func (d *assessment) heldFailover() *explain.Held {
 	if d.s.Op != nil || d.s.Primary.Access != AccessOpen {
 		return nil
 	}
 	f, lost := d.primaryLost()
-	alone := "" // why no standby takes over that could do better
+	alone := "" // The reason why no standby can take over from a primary whose disk refuses writes.
 	if r, ok := d.v.report(d.s.Primary.Node, d.p); ok && !lost {
-		if f, lost = d.refusing(r); lost {
-			_, alone = d.relief(r)
+		if f, lost = d.diskFailure(r); lost {
+			_, alone = d.diskSwitchoverTarget(r)
 		}
 	}
 	if !lost {
 		return nil
 	}
 	out := explain.Held{
-		Reason: f.reason, Fenced: d.s.fenced(d.s.Primary.Node), Pause: d.s.Paused.fact(), Wait: d.cooldown(f), Alone: alone,
+		Reason: f.reason, Fenced: d.s.isFenced(d.s.Primary.Node), Pause: d.s.Paused.fact(), Wait: d.cooldown(f), Alone: alone,
 	}
 	if !out.Fenced && out.Pause == nil && out.Wait == 0 && alone == "" {
 		return nil
@@ -234,7 +234,7 @@ func (d *assessment) held() *explain.Held {
 	return &out
 }
 
-// fact returns what people are told of a pause, or nil if there is none.
+// fact converts the pause for package explain. It returns nil if p is nil.
 func (p *Pause) fact() *explain.Pause {
 	if p == nil {
 		return nil
@@ -242,19 +242,19 @@ func (p *Pause) fact() *explain.Pause {
 	return &explain.Pause{Until: p.Until, Reason: p.Reason}
 }
 
-// losses returns what the death of each node that is there would lead to.
-func (d *assessment) losses() []explain.Loss {
+// lossOutcomes predicts, for each reachable node, what would happen if that node failed.
+func (d *assessment) lossOutcomes() []explain.Loss {
 	var out []explain.Loss
 	for _, m := range d.s.Members {
 		if _, ok := d.v.report(m.ID, d.p); ok {
-			out = append(out, explain.Loss{Node: m.ID, Outcome: d.ifDies(m.ID)})
+			out = append(out, explain.Loss{Node: m.ID, Outcome: d.outcomeOfLosing(m.ID)})
 		}
 	}
 	return out
 }
 
-// ifDies returns what the death of id would lead to.
-func (d *assessment) ifDies(id pgcluster.NodeID) explain.Outcome {
+// outcomeOfLosing predicts what would happen if node id failed.
+func (d *assessment) outcomeOfLosing(id pgcluster.NodeID) explain.Outcome {
 	durable := d.s.Sync.Durable
 	var alive, candidates []pgcluster.NodeID
 	for _, m := range durable.Members {
@@ -286,9 +286,9 @@ func (d *assessment) ifDies(id pgcluster.NodeID) explain.Outcome {
 		return explain.AwaitPrimary{}
 	}
 	out := explain.TakeOver{Lonely: len(alive) == 1 && d.s.Settings.Mode != ModeAvailable}
-	out.Candidates = slices.DeleteFunc(slices.Clone(candidates), func(id pgcluster.NodeID) bool { return len(d.unready(id)) > 0 })
+	out.Candidates = slices.DeleteFunc(slices.Clone(candidates), func(id pgcluster.NodeID) bool { return len(d.readinessProblems(id)) > 0 })
 	if len(out.Candidates) == 0 {
-		out.Candidates, out.Unready = candidates, d.unready(candidates[0])
+		out.Candidates, out.Unready = candidates, d.readinessProblems(candidates[0])
 	}
 	return out
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// backupFacts returns what findings about backups are made of, or nil if none are taken.
+// backupFacts returns the input for findings about backups, or nil if backups are disabled.
 func backupFacts(s State, v View, p Policy) *explain.Backups {
-	x := scheduler{d: draft{succession: look(s, v, p)}, b: backupsOf(s)}
+	x := scheduler{d: draft{evaluator: newEvaluator(s, v, p)}, b: backupsOf(s)}
 	if x.b.Plan == nil {
 		return nil
 	}
@@ -19,7 +19,7 @@ func backupFacts(s State, v View, p Policy) *explain.Backups {
 		out.NoRoom = true
 		for _, m := range s.dataMembers() {
 			r, seen := v.Reports[m.ID]
-			out.NoRoom = out.NoRoom && (m.ID == up.Node || m.Delay > 0 || (seen && !roomForCopy(r.Report, up)))
+			out.NoRoom = out.NoRoom && (m.ID == up.Node || m.Delay > 0 || (seen && !hasRoomForCopy(r.Report, up)))
 		}
 	}
 	record := func(repository int, kinds ...pgcluster.JobKind) explain.Record {
@@ -29,21 +29,22 @@ func backupFacts(s State, v View, p Policy) *explain.Backups {
 	for i := range x.b.Plan.Repositories {
 		out.Taken = append(out.Taken, record(i+1, pgcluster.JobFull, pgcluster.JobIncremental))
 		out.Gaps = append(out.Gaps, x.b.LastGap(i+1))
+		out.Checks = append(out.Checks, x.b.lastCheck(i+1))
 		out.Tested = append(out.Tested, record(i+1, pgcluster.JobTest))
 	}
 	return out
 }
 
-// BackupStatus is how backups stand.
+// BackupStatus is the status of the cluster's backups.
 type BackupStatus struct {
 	Backups
 
-	Step     string   `json:"step,omitempty"`     // that the job is at
-	Tools    []string `json:"tools,omitempty"`    // the versions of pgBackRest that nodes have
-	Restored uint64   `json:"restored,omitempty"` // as in State
+	Step     string   `json:"step,omitempty"`     // The current step of the running job.
+	Tools    []string `json:"tools,omitempty"`    // The pgBackRest versions on the nodes.
+	Restored uint64   `json:"restored,omitempty"` // The epoch in which a restore last replaced the data.
 }
 
-// DescribeBackups returns it.
+// DescribeBackups returns the status of the cluster's backups.
 func DescribeBackups(s State, v View) BackupStatus {
 	out := BackupStatus{Backups: backupsOf(s), Restored: s.Restored}
 	for _, m := range s.Members {
@@ -61,8 +62,24 @@ func DescribeBackups(s State, v View) BackupStatus {
 	return out
 }
 
-// RestorableSince returns from when on a repository can restore every moment; zero if it cannot restore this one.
+// RestorableSince returns the start of the repository's current point-in-time recovery window. It returns the zero time
+// if the repository cannot restore the present.
 func (b Backups) RestorableSince(repository int) time.Time {
+	since, check := b.restorableSinceByRuns(repository), b.lastCheck(repository)
+	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
+	switch {
+	case since.IsZero() || b.isBroken(repository):
+		return time.Time{}
+	case check.Broken():
+		return good.Ended
+	case check.Since.After(since):
+		return check.Since
+	}
+	return since
+}
+
+// restorableSinceByRuns considers only the jobs and the gaps that the cluster has recorded.
+func (b Backups) restorableSinceByRuns(repository int) time.Time {
 	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
 	gap := b.LastGap(repository)
 	if !gap.To.After(good.Oldest) {

@@ -17,7 +17,7 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	}
 	if a, absent := d.s.Absent[id]; absent {
 		n.Absent = &a
-		n.Released = d.released(id, a)
+		n.Released = d.isReleased(id, a)
 	}
 	remarks := explain.Remarks{Leaving: m.Leaving, Zone: m.Zone, Delay: m.Delay}
 	if n.Absent != nil {
@@ -54,7 +54,7 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 		n.State = d.nodeState(r, primary)
 	}
 	if up, ok := d.v.report(d.s.Primary.Node, d.p); ok {
-		n.Spare = d.spareOf(up, id)
+		n.Spare = d.isZoneSpare(up, id)
 	}
 	if m.Witness {
 		n.Sync = SyncNone
@@ -64,10 +64,9 @@ func (d *assessment) nodeStatus(id pgcluster.NodeID) NodeStatus {
 	return n
 }
 
-// spareOf reports whether id would be in the sync set but for its zone, which is that of the
-// primary up.
-func (d *assessment) spareOf(up pgcluster.Report, id pgcluster.NodeID) bool {
-	return id != up.Node && !d.s.Sync.target().Has(id) && d.s.mayJoin(id) && d.joinable(up, id) && !d.zoneHasRoom(up, id)
+// isZoneSpare reports whether node id stays out of the sync set only because it is in the same zone as the primary.
+func (d *assessment) isZoneSpare(primary pgcluster.Report, id pgcluster.NodeID) bool {
+	return id != primary.Node && !d.s.Sync.target().Has(id) && d.s.mayJoinSyncSet(id) && d.isCaughtUp(primary, id) && !d.zoneHasRoom(primary, id)
 }
 
 func (d *assessment) nodeState(r, primary pgcluster.Report) NodeState {
@@ -88,7 +87,7 @@ func (d *assessment) nodeState(r, primary pgcluster.Report) NodeState {
 		return StateStreaming
 	}
 	if _, ok := d.v.report(d.s.Primary.Node, d.p); !ok && r.Receiver.Streaming {
-		return StateStreaming // as it says itself: the primary cannot be asked
+		return StateStreaming // The primary is unreachable, so trust the standby's own report.
 	}
 	if r.Delaying {
 		return explain.StateDelayed
@@ -96,14 +95,14 @@ func (d *assessment) nodeState(r, primary pgcluster.Report) NodeState {
 	return StateCutOff
 }
 
-// refuses reports whether PostgreSQL on id lets nobody connect, as was just heard.
-func (d *assessment) refuses(id pgcluster.NodeID) bool {
+// refusesConnections reports whether PostgreSQL on node id accepts no connections, according to a recent report.
+func (d *assessment) refusesConnections(id pgcluster.NodeID) bool {
 	r, ok := d.v.report(id, d.p)
 	return ok && r.ConnectStalled >= d.p.Refused
 }
 
-// slotsAtRisk returns the logical slots of r's node that would end with it: some node that may be
-// promoted in its stead does not have them.
+// slotsAtRisk returns the logical slots that could be lost with r's node, because some failover candidate has no copy
+// of them.
 func (d *assessment) slotsAtRisk(r pgcluster.Report) []string {
 	var candidates []pgcluster.Report
 	for _, m := range d.s.dataMembers() {

@@ -7,29 +7,31 @@ import (
 	"unicode/utf8"
 )
 
-// AuditEntry is a line of the audit trail: what somebody asked of the cluster.
+// AuditEntry is an entry of the audit trail: one request that an operator made to the cluster.
+//
+//openapi:inline
 type AuditEntry struct {
-	At time.Time `json:"at"` // by the clock of the leader of that time
+	At time.Time `json:"at"` // The time by the clock of the leader at that time.
 
 	Asker
 
 	Epoch   uint64 `json:"epoch"`
-	Action  string `json:"action"` // with its target and parameters
+	Action  string `json:"action"` // The action, with its target and parameters.
 	Reason  string `json:"reason,omitempty"`
-	Op      uint64 `json:"op,omitempty"`      // number of the operation that it began
-	Refused string `json:"refused,omitempty"` // why it was not done; never in a State
+	Op      uint64 `json:"op,omitempty"`      // The ID of the operation that the request started.
+	Refused string `json:"refused,omitempty"` // The reason why the request was refused. Refused requests are never stored in the cluster state.
 }
 
-// Bounds of the audit trail. Raft's log has each line once, its snapshots all of them.
+// Limits of the audit trail. The Raft log stores each entry once, and every snapshot contains all entries.
 const (
 	maxAudit     = 200
-	maxAuditText = 240 // bytes of an action, and of a reason
-	maxAuditName = 64  // bytes of each of the others
+	maxAuditText = 240 // Maximum bytes of an action or a reason.
+	maxAuditName = 64  // Maximum bytes of each of the other text fields.
 )
 
-// WithAudit returns next, which somebody had s changed into, with a line that says so.
-// Both are agreed on in one entry of Raft: no change is made without its line, and no
-// line is there for what was not done. Where nothing was changed there is no line.
+// WithAudit appends e to the audit trail of next, which is the state that a request produced from s. The change and its
+// audit entry are committed in one Raft entry, so neither can exist without the other. If the request changed nothing,
+// no entry is added.
 func WithAudit(s, next State, v View, e AuditEntry) State {
 	if reflect.DeepEqual(s, next) {
 		return next
@@ -38,20 +40,20 @@ func WithAudit(s, next State, v View, e AuditEntry) State {
 	if op := next.Op; op != nil && (s.Op == nil || s.Op.ID != op.ID) {
 		e.Op = op.ID
 	}
-	e.Name, e.Operator, e.From = clip(e.Name, maxAuditName), clip(e.Operator, maxAuditName), clip(e.From, maxAuditName)
-	e.Action, e.Reason, e.Refused = clip(e.Action, maxAuditText), clip(e.Reason, maxAuditText), ""
+	e.Name, e.Operator, e.From = truncate(e.Name, maxAuditName), truncate(e.Operator, maxAuditName), truncate(e.From, maxAuditName)
+	e.Action, e.Reason, e.Refused = truncate(e.Action, maxAuditText), truncate(e.Reason, maxAuditText), ""
 	kept := next.Audit[max(0, len(next.Audit)+1-maxAudit):]
-	next.Audit = append(slices.Clone(kept), e) // what was there is shared with others
+	next.Audit = append(slices.Clone(kept), e) // Clone, because other states share the existing slice.
 	return next
 }
 
-// clip shortens a text to so many bytes, not within a character.
-func clip(text string, most int) string {
+// truncate shortens text to at most limit bytes, including an ellipsis. It never splits a UTF-8 character.
+func truncate(text string, limit int) string {
 	const dots = "…"
-	if len(text) <= most {
+	if len(text) <= limit {
 		return text
 	}
-	cut := most - len(dots)
+	cut := limit - len(dots)
 	for cut > 0 && !utf8.RuneStart(text[cut]) {
 		cut--
 	}

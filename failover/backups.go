@@ -8,36 +8,43 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/backoff"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Backups is what the cluster has agreed on about them. It is replaced, never changed.
+// Backups is the replicated state of the cluster's backups. A stored value is immutable, and each change replaces it.
 type Backups struct {
-	Plan  *pgcluster.BackupPlan `json:"plan,omitempty"` // nil: none are taken
-	Since time.Time             `json:"since,omitzero"` // it was last set or ended
-	Kit   string                `json:"kit,omitempty"`  // the digest of the last that somebody has taken
+	Plan  *pgcluster.BackupPlan `json:"plan,omitempty"` // The backup plan. It is absent if backups are disabled.
+	Since time.Time             `json:"since,omitzero"` // The time at which the plan was last set or removed.
+	Kit   string                `json:"kit,omitempty"`  // The digest of the last exported recovery bundle.
 
-	Proposed *Proposal `json:"proposed,omitempty"` // the last one, also once it was refused
+	Proposed *Proposal `json:"proposed,omitempty"` // The last proposed plan, even if it was refused.
 
 	Job  *pgcluster.BackupJob `json:"job,omitempty"`
-	Runs []BackupRun          `json:"runs,omitempty"` // oldest first
+	Runs []BackupRun          `json:"runs,omitempty"` // The finished jobs, oldest first.
 
 	Gaps      []pgcluster.Gap       `json:"gaps,omitempty"`
-	Unused    []pgcluster.Gap       `json:"unused,omitempty"` // since when former repositories get nothing
+	Unused    []pgcluster.Gap       `json:"unused,omitempty"` // For each former repository, the period since it stopped receiving data.
 	Abandoned []pgcluster.Abandoned `json:"abandoned,omitempty"`
+
+	Checks []pgcluster.ArchiveCheck `json:"checks,omitempty"` // The latest archive check of each repository.
 }
 
-// Proposal is a plan that nodes try before it replaces one that works.
+// Proposal is a backup plan that the nodes validate before it replaces the current plan.
+//
+//openapi:inline
 type Proposal struct {
 	ID      uint64               `json:"id"`
 	Plan    pgcluster.BackupPlan `json:"plan"`
 	At      time.Time            `json:"at"`
 	Reason  string               `json:"reason"`
-	Made    bool                 `json:"made,omitempty"`    // the primary has made the repositories the cluster's: now the others look
-	Refusal string               `json:"refusal,omitempty"` // why it came to nothing
+	Made    bool                 `json:"made,omitempty"`    // True once the primary has initialized the repositories for this cluster. The other nodes then check them.
+	Refusal string               `json:"refusal,omitempty"` // The reason why the plan was refused.
 }
 
-// BackupRun is a job that has ended.
+// BackupRun is a finished backup job and its result.
+//
+//openapi:inline
 type BackupRun struct {
 	pgcluster.BackupJob
 	pgcluster.JobResult
@@ -45,7 +52,7 @@ type BackupRun struct {
 	Ended time.Time `json:"ended"`
 }
 
-// Failure returns the error, unless people have ended the job.
+// Failure returns the job's error, or "" if the job succeeded or was cancelled.
 func (r BackupRun) Failure() string {
 	if r.Cancelled {
 		return ""
@@ -57,13 +64,14 @@ const (
 	maxRuns = 30
 	maxGaps = 50
 
-	proposalWait = 2 * time.Minute
-	jobSilence   = 15 * time.Second // a restart of xpd takes less, and the job begins again there
-	firstRetry   = 5 * time.Second
-	lastRetry    = 30 * time.Minute
+	proposalTimeout   = 2 * time.Minute
+	jobSilenceTimeout = 15 * time.Second // Longer than a restart of xpd, after which the node starts the job again.
+	minRetryDelay     = 5 * time.Second
+	maxRetryDelay     = 30 * time.Minute
 )
 
-// backupsOf returns a copy to change, with slices to which one may append.
+// backupsOf returns a copy of s.Backups that the caller may modify. Appending to Runs, Gaps or Abandoned does not
+// affect s.
 func backupsOf(s State) Backups {
 	if s.Backups == nil {
 		return Backups{}
@@ -73,7 +81,7 @@ func backupsOf(s State) Backups {
 	return b
 }
 
-func archiving(s State) pgcluster.Archiving {
+func archivingMode(s State) pgcluster.Archiving {
 	switch b := s.Backups; {
 	case b == nil || b.Since.IsZero():
 		return ""
@@ -83,7 +91,8 @@ func archiving(s State) pgcluster.Archiving {
 	return pgcluster.ArchivingOn
 }
 
-// HeritageOf returns what a backup carries. Settings that run code stay behind: they may hold keys.
+// HeritageOf returns the cluster configuration that is stored with each backup. Settings that run commands are omitted,
+// because they may contain secrets.
 func HeritageOf(s State) pgcluster.Heritage {
 	b, settings := backupsOf(s), maps.Clone(s.Settings.Postgres)
 	maps.DeleteFunc(settings, func(name, _ string) bool { return pgcluster.NamesCommand(name) })
@@ -93,9 +102,9 @@ func HeritageOf(s State) pgcluster.Heritage {
 	}
 }
 
-// backUpAnew notes that no WAL leads from the data of now to those that are about to replace them,
-// which makes a full backup due.
-func backUpAnew(d *draft, closed time.Time) {
+// requireFullBackup records that no WAL connects the current data to the data that is about to replace it. The next
+// backup is then a full one.
+func requireFullBackup(d *draft, closed time.Time) {
 	if d.s.Backups == nil {
 		return
 	}
@@ -106,7 +115,8 @@ func backUpAnew(d *draft, closed time.Time) {
 	d.s.Backups = &b
 }
 
-// Last returns the latest run of one of these kinds in a repository, 0 for any, and the latest that succeeded.
+// Last returns the latest run and the latest successful run of the given kinds in a repository. Repositories are
+// numbered from 1, and 0 matches any repository.
 func (b Backups) Last(repository int, kinds ...pgcluster.JobKind) (last, good BackupRun) {
 	for _, r := range b.Runs {
 		if slices.Contains(kinds, r.Kind) && (repository == 0 || r.Repository == repository) {
@@ -118,36 +128,37 @@ func (b Backups) Last(repository int, kinds ...pgcluster.JobKind) (last, good Ba
 	return last, good
 }
 
-// scheduler is one run of AdvanceBackups.
+// scheduler holds the working state of one AdvanceBackups call or backup request.
 type scheduler struct {
 	d draft
 	b Backups
 }
 
-// AdvanceBackups returns the state that follows s under v as far as backups go: plans are tried,
-// jobs end, and the next one begins. Nodes find their work in the state. Like a pause, the
-// schedule goes by the leader's wall clock, and nothing that is safe rests on it.
+// AdvanceBackups returns the next backup state: it evaluates a proposed plan, finishes the running job, or starts the
+// job that is due. It sends no orders, because nodes read their jobs from the state. The schedule uses the leader's
+// wall clock, as a pause does, and no safety property depends on that clock.
 func AdvanceBackups(s State, v View, p Policy) State {
 	if s.Backups == nil || s.SystemID == "" {
 		return s
 	}
-	x := scheduler{d: draft{succession: look(s.clone(), v, p)}, b: backupsOf(s)}
-	x.judgeProposal()
+	x := scheduler{d: draft{evaluator: newEvaluator(s.clone(), v, p)}, b: backupsOf(s)}
+	x.evaluateProposal()
 	x.noteGaps()
+	x.noteChecks()
 	if x.b.Job != nil {
-		x.endJob()
+		x.pollJob()
 	} else {
-		x.beginDue()
+		x.startDueJob()
 	}
 	x.d.s.Backups = &x.b
 	return x.d.s
 }
 
-func (x *scheduler) note(kind string, node pgcluster.NodeID, reason string) {
+func (x *scheduler) recordEvent(kind string, node pgcluster.NodeID, reason string) {
 	x.d.record(Event{At: x.d.v.Wall, Epoch: x.d.s.Primary.Epoch, Kind: kind, Node: node, Reason: reason})
 }
 
-// report returns what a node that is heard says of backups.
+// report returns the backup section of a reachable node's report.
 func (x *scheduler) report(id pgcluster.NodeID) (pgcluster.BackupReport, bool) {
 	r, ok := x.d.v.report(id, x.d.p)
 	if !ok || r.Backups == nil {
@@ -156,8 +167,9 @@ func (x *scheduler) report(id pgcluster.NodeID) (pgcluster.BackupReport, bool) {
 	return *r.Backups, true
 }
 
-// judgeProposal takes a plan once it works on every node that is heard.
-func (x *scheduler) judgeProposal() {
+// evaluateProposal adopts the proposed plan once the primary and all reachable nodes have validated it. It refuses the
+// plan if a node reports an error or the validation times out.
+func (x *scheduler) evaluateProposal() {
 	if x.b.Proposed == nil || x.b.Proposed.Refusal != "" {
 		return
 	}
@@ -180,12 +192,12 @@ func (x *scheduler) judgeProposal() {
 	case len(waiting) == 0:
 		x.b.Proposed = nil
 		x.setPlan(&p.Plan, p.Reason)
-	case x.d.v.Wall.Sub(p.At) > proposalWait:
-		p.Refusal = fmt.Sprintf("%s did not reach it within %s", explain.List(waiting), explain.Lasted(proposalWait))
+	case x.d.v.Wall.Sub(p.At) > proposalTimeout:
+		p.Refusal = fmt.Sprintf("%s did not reach it within %s", explain.List(waiting), explain.Lasted(proposalTimeout))
 	}
 }
 
-// setPlan forgets the runs in repositories that are others now.
+// setPlan replaces the plan, and drops the runs and the job of each repository whose location has changed.
 func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 	old := x.b.Plan
 	stays := func(n int) bool {
@@ -195,21 +207,22 @@ func (x *scheduler) setPlan(plan *pgcluster.BackupPlan, reason string) {
 	if j := x.b.Job; j != nil && !stays(j.Repository) {
 		x.b.Job = nil
 	}
-	x.noteUnused(old, plan)
+	x.trackUnusedRepositories(old, plan)
 	x.b.Plan, x.b.Since = plan, x.d.v.Wall.UTC()
 	if (old == nil) != (plan == nil) {
-		x.d.s.Settings.Version = x.d.newest() + 1
+		x.d.s.Settings.Version = x.d.highestConfigVersion() + 1
 	}
 	what := "no more are taken"
 	if plan != nil {
 		what = fmt.Sprintf("to %v, kept for %d days", plan.Repositories, plan.KeepDays)
 	}
-	x.note("backups", "", what+": "+reason)
+	x.recordEvent("backups", "", what+": "+reason)
 }
 
-// noteUnused gives a repository that is used again a gap for the time in which it was not.
-func (x *scheduler) noteUnused(old, next *pgcluster.BackupPlan) {
-	const lastFlush = 5 * time.Second // pgctl has the primary archive, and asks then
+// trackUnusedRepositories remembers when a repository leaves the plan. If the repository returns, the unused period
+// becomes a WAL gap.
+func (x *scheduler) trackUnusedRepositories(old, next *pgcluster.BackupPlan) {
+	const lastFlush = 5 * time.Second // pgctl makes the primary archive its WAL shortly before pgctl sends the request.
 	now, unused := x.d.v.Wall.UTC(), slices.Clone(x.b.Unused)
 	used := func(place string) bool {
 		return next != nil && slices.ContainsFunc(next.Repositories, func(r pgcluster.Repository) bool { return r.Place() == place })
@@ -228,7 +241,7 @@ func (x *scheduler) noteUnused(old, next *pgcluster.BackupPlan) {
 	x.b.Unused, x.b.Gaps = unused[max(0, len(unused)-maxGaps):], x.b.Gaps[max(0, len(x.b.Gaps)-maxGaps):]
 }
 
-// LastGap returns that of a repository of the plan, or none.
+// LastGap returns the latest WAL gap of a repository in the plan, or the zero value.
 func (b Backups) LastGap(repository int) pgcluster.Gap {
 	gaps := pgcluster.GapsOf(b.Plan.Repositories[repository-1], b.Gaps)
 	if len(gaps) == 0 {
@@ -237,31 +250,7 @@ func (b Backups) LastGap(repository int) pgcluster.Gap {
 	return gaps[len(gaps)-1]
 }
 
-// noteGaps keeps what nodes have found. One of which they know no beginning may be as old as the last backup.
-func (x *scheduler) noteGaps() {
-	for _, m := range x.d.s.dataMembers() {
-		r, _ := x.report(m.ID)
-		gap, n := r.Gap, len(x.b.Gaps)
-		if gap.To.IsZero() || x.b.Plan == nil || (n > 0 && !gap.To.After(x.b.Gaps[n-1].To)) {
-			continue
-		}
-		for _, run := range x.b.Runs {
-			if run.Kind.BacksUp() && run.Error == "" && run.Ended.Before(gap.To) && run.Ended.After(gap.From) {
-				gap.From = run.Ended
-			}
-		}
-		if n > 0 && x.b.Gaps[n-1].Only == "" && !gap.From.After(x.b.Gaps[n-1].To) {
-			gap.From = x.b.Gaps[n-1].From
-			x.b.Gaps = slices.Clip(x.b.Gaps[:n-1])
-		} else {
-			x.note("WAL gap", m.ID, "the repository lacks WAL of the time after "+explain.Time(gap.From))
-		}
-		x.b.Gaps = append(x.b.Gaps, gap)
-		x.b.Gaps = x.b.Gaps[max(0, len(x.b.Gaps)-maxGaps):]
-	}
-}
-
-func (x *scheduler) endJob() {
+func (x *scheduler) pollJob() {
 	job := *x.b.Job
 	r, ok := x.report(job.Node)
 	switch {
@@ -269,19 +258,20 @@ func (x *scheduler) endJob() {
 		if x.d.s.Op == nil {
 			result := *r.Result
 			result.Error = beginRestore(&x.d, job, result.Lineage)
-			x.finish(result)
+			x.finishJob(result)
 		}
 	case ok && r.Job == job.ID && r.Result != nil:
-		x.finish(*r.Result)
-	case x.d.v.silentFor(job.Node) >= jobSilence:
-		x.finish(pgcluster.JobResult{Error: fmt.Sprintf("%s fell silent", job.Node)})
-	case job.Kind.BacksUp() && x.d.s.Primary.Access != AccessOpen: // one that hangs would keep it waiting
-		x.finish(pgcluster.JobResult{Error: "the primary was closed meanwhile"})
+		x.finishJob(*r.Result)
+	case x.d.v.silentFor(job.Node) >= jobSilenceTimeout:
+		x.finishJob(pgcluster.JobResult{Error: fmt.Sprintf("%s fell silent", job.Node)})
+	case job.Kind.BacksUp() && x.d.s.Primary.Access != AccessOpen: // A hung backup would otherwise delay the closed primary.
+		x.finishJob(pgcluster.JobResult{Error: "the primary was closed meanwhile"})
 	}
 }
 
-// finish ends the job. Of old runs the last good one of each kind stays.
-func (x *scheduler) finish(result pgcluster.JobResult) {
+// finishJob records the job's result and trims old runs. The last successful run of each kind and repository is always
+// kept.
+func (x *scheduler) finishJob(result pgcluster.JobResult) {
 	x.b.Runs = append(x.b.Runs, BackupRun{BackupJob: *x.b.Job, JobResult: result, Ended: x.d.v.Wall.UTC()})
 	x.b.Job = nil
 	if len(x.b.Runs) > maxRuns {
@@ -290,38 +280,43 @@ func (x *scheduler) finish(result pgcluster.JobResult) {
 	}
 }
 
-func (x *scheduler) beginDue() {
-	if x.b.Plan == nil || x.d.s.Paused != nil || x.unready() != "" {
+func (x *scheduler) startDueJob() {
+	if x.b.Plan == nil || x.d.s.Paused != nil || x.jobBlocker() != "" {
 		return
 	}
 	for i := range x.b.Plan.Repositories {
-		if kind := x.due(i + 1); kind != "" && x.begin(pgcluster.BackupJob{Kind: kind, Repository: i + 1}) == "" {
+		job := pgcluster.BackupJob{Kind: x.dueJob(i + 1), Repository: i + 1}
+		if !job.Kind.BacksUp() && x.needsRepair(i+1) {
+			job.Kind, job.Reason = pgcluster.JobFull, repairReason
+		}
+		if job.Kind != "" && x.startJob(job) == "" {
 			return
 		}
 	}
 }
 
-// unready says why no job can begin, or "".
-func (x *scheduler) unready() string {
+// jobBlocker returns the reason why no job can start, or "".
+func (x *scheduler) jobBlocker() string {
 	s := x.d.s
 	r, ok := x.d.v.report(s.Primary.Node, x.d.p)
 	switch {
 	case s.Op != nil:
-		return s.Op.underWay()
+		return s.Op.busyReason()
 	case !ok || s.Primary.Access != AccessOpen:
 		return "the cluster has no open primary"
 	case r.Open != s.Primary.Epoch || r.Config < s.Settings.Version:
 		return NotYet
 	case s.Generation.ID != 0 && (r.Backups == nil || r.Backups.System != s.SystemID && r.Backups.Problem == ""):
-		return NotYet // the repositories have to follow an upgrade first
+		return NotYet // After an upgrade, the repositories must switch to the new system ID first.
 	case slices.Contains(r.Pending, "archive_mode"):
 		return "the primary archives no WAL before it is restarted: pgctl restart --all"
 	}
 	return ""
 }
 
-// due returns what the schedule wants of a repository now, or "". What was missed is made up for once.
-func (x *scheduler) due(repository int) pgcluster.JobKind {
+// dueJob returns the kind of job that is due for a repository, or "". Any number of missed runs results in one catch-up
+// job.
+func (x *scheduler) dueJob(repository int) pgcluster.JobKind {
 	plan, now := x.b.Plan, x.d.v.Wall
 	_, full := x.b.Last(repository, pgcluster.JobFull)
 	last, good := x.b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
@@ -332,45 +327,46 @@ func (x *scheduler) due(repository int) pgcluster.JobKind {
 	}
 	n := len(x.b.Abandoned)
 	switch {
-	case x.resting(repository, pgcluster.JobFull, pgcluster.JobIncremental):
+	case x.inBackoff(repository, pgcluster.JobFull, pgcluster.JobIncremental):
 	case full.Began.Before(plan.LastTurn(plan.FullEvery, now)) || (n > 0 && full.Began.Before(x.b.Abandoned[n-1].At) && x.b.Abandoned[n-1].At.Before(now)):
 		return pgcluster.JobFull
-	case last.Failure() != "": // somebody has asked for it
+	case last.Failure() != "": // Retry a failed backup that an operator requested.
 		return last.Kind
 	case good.Began.Before(plan.LastTurn(plan.Every, now)) || (good.Began.Before(after) && !after.After(now)):
 		return pgcluster.JobIncremental
-	case plan.TestEvery > 0 && tested.Began.Before(plan.LastTurn(plan.TestEvery, now)) && !x.resting(repository, pgcluster.JobTest):
+	case plan.TestEvery > 0 && tested.Began.Before(plan.LastTurn(plan.TestEvery, now)) && !x.inBackoff(repository, pgcluster.JobTest):
 		return pgcluster.JobTest
 	}
 	return ""
 }
 
-// resting reports whether it is too early for another try: the pause doubles with each failure in a row.
-func (x *scheduler) resting(repository int, kinds ...pgcluster.JobKind) bool {
+// inBackoff reports whether it is too early to retry a failed job. The delay doubles with each consecutive failure.
+func (x *scheduler) inBackoff(repository int, kinds ...pgcluster.JobKind) bool {
 	last, good := x.b.Last(repository, kinds...)
 	if last.Error == "" || last.Ended.Before(x.b.Since) {
 		return false
 	}
-	pause, most := firstRetry/2, lastRetry
-	if last.Kind == pgcluster.JobTest { // which costs a whole restore
-		pause, most = 12*pause, 12*most
+	first, limit := minRetryDelay, maxRetryDelay
+	if last.Kind == pgcluster.JobTest { // A restore test costs a full restore, so retry it less often.
+		first, limit = 12*first, 12*limit
 	}
+	var pause time.Duration
 	for _, r := range x.b.Runs {
 		if r.ID > good.ID && r.Repository == repository && slices.Contains(kinds, r.Kind) {
-			pause = min(2*pause, most)
+			pause = backoff.Next(pause, first, limit)
 		}
 	}
 	since := x.d.v.Wall.Sub(last.Ended)
 	return since >= 0 && since < pause
 }
 
-// begin gives a job to a node, or says why none can do it.
-func (x *scheduler) begin(job pgcluster.BackupJob) string {
-	able := x.able(job.Kind)
+// startJob assigns job to a node. It returns the reason if no node can run the job, and otherwise "".
+func (x *scheduler) startJob(job pgcluster.BackupJob) string {
+	able := x.eligibleNodes(job.Kind, x.b.Plan.Repositories[job.Repository-1])
 	if len(able) == 0 {
-		return x.nobody(job.Kind)
+		return x.explainNoNode(job.Kind)
 	}
-	failed := func(id pgcluster.NodeID) uint64 { // when it failed last, since anybody has succeeded
+	failed := func(id pgcluster.NodeID) uint64 { // The ID of the node's last failed run since any node succeeded, or 0.
 		for _, r := range slices.Backward(x.b.Runs) {
 			if r.Repository == job.Repository && r.Kind.BacksUp() == job.Kind.BacksUp() && (r.Error == "" || r.Node == id) {
 				return r.ID * uint64(min(len(r.Error), 1))
@@ -380,25 +376,25 @@ func (x *scheduler) begin(job pgcluster.BackupJob) string {
 	}
 	s := x.d.s
 	job.Node = slices.MinFunc(able, func(a, b pgcluster.NodeID) int {
-		return cmp.Or(cmp.Compare(failed(a), failed(b)), boolsDiffer(a == s.Primary.Node, b == s.Primary.Node),
-			boolsDiffer(s.Sync.Durable.Has(a), s.Sync.Durable.Has(b)), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(failed(a), failed(b)), compareBools(a == s.Primary.Node, b == s.Primary.Node),
+			compareBools(s.Sync.Durable.Has(a), s.Sync.Durable.Has(b)), cmp.Compare(a, b))
 	})
-	job.ID, job.Began = x.d.number(), x.d.v.Wall.UTC()
+	job.ID, job.Began = x.d.nextID(), x.d.v.Wall.UTC()
 	x.b.Job = &job
 	return ""
 }
 
-// able lists the nodes that could do a job.
-func (x *scheduler) able(kind pgcluster.JobKind) []pgcluster.NodeID {
+// eligibleNodes returns the nodes that can run a job of the given kind.
+func (x *scheduler) eligibleNodes(kind pgcluster.JobKind, repository pgcluster.Repository) []pgcluster.NodeID {
 	up := x.d.v.Reports[x.d.s.Primary.Node].Report
 	var out []pgcluster.NodeID
 	for _, m := range x.d.s.dataMembers() {
 		r, ok := x.d.v.report(m.ID, x.d.p)
 		switch primary := m.ID == up.Node; {
-		case !ok || r.Backups == nil || up.Backups == nil || r.Backups.Problem != "" || x.d.s.absent(m.ID) || m.Delay > 0 || m.Leaving:
-		case !primary && !x.d.joinable(up, m.ID):
-		case kind.BacksUp() && r.Backups.Tool != up.Backups.Tool: // the two would not talk
-		case !kind.BacksUp() && !roomForCopy(r, up):
+		case !ok || r.Backups == nil || up.Backups == nil || !r.Backups.CanUse(repository) || x.d.s.isAbsent(m.ID) || m.Delay > 0 || m.Leaving:
+		case !primary && !x.d.isCaughtUp(up, m.ID):
+		case kind.BacksUp() && r.Backups.Tool != up.Backups.Tool: // Different pgBackRest versions cannot talk to each other.
+		case !kind.BacksUp() && !hasRoomForCopy(r, up):
 		case kind == pgcluster.JobTest && primary:
 		case kind == pgcluster.JobRestore && m.NoFailover:
 		default:
@@ -408,7 +404,7 @@ func (x *scheduler) able(kind pgcluster.JobKind) []pgcluster.NodeID {
 	return out
 }
 
-func (x *scheduler) nobody(kind pgcluster.JobKind) string {
+func (x *scheduler) explainNoNode(kind pgcluster.JobKind) string {
 	switch kind {
 	case pgcluster.JobTest:
 		return "no standby that streams and reaches the repository has room for a copy of the data"
@@ -419,7 +415,8 @@ func (x *scheduler) nobody(kind pgcluster.JobKind) string {
 	return "no node reaches the repository: see pgctl doctor"
 }
 
-// roomForCopy reports whether the disk of r's data could hold those of the primary up once more.
-func roomForCopy(r, up pgcluster.Report) bool {
+// hasRoomForCopy reports whether the data disk of r's node has space for another copy of the data of the primary, whose
+// report is up.
+func hasRoomForCopy(r, up pgcluster.Report) bool {
 	return !slices.ContainsFunc(r.Disks, func(d pgcluster.Disk) bool { return d.Use == "data" && d.Free < pgcluster.RoomToRestore(up.DataBytes) })
 }

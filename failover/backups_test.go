@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -68,7 +69,7 @@ func (n *night) finds(want string) {
 	n.t.Helper()
 	var got []string
 	for _, f := range failover.Examine(n.s, n.view(), policy, threeVote()) {
-		if f.Code.OfBackups() {
+		if explain.IsAboutBackups(f.Code) {
 			got = append(got, string(f.Code))
 		}
 	}
@@ -139,7 +140,7 @@ func TestAdvanceBackups_schedule(t *testing.T) {
 	}
 }
 
-func TestProposeBackups_keepsWhatWorks(t *testing.T) {
+func TestProposeBackups_keepsWorkingPlan(t *testing.T) {
 	t.Parallel()
 	n := newNight(t)
 	n.s.Paused = &failover.Pause{}
@@ -236,8 +237,25 @@ func TestRestore(t *testing.T) {
 	}
 }
 
+// An abandoned restore restarts the old primary, and a fenced primary must stay stopped.
+func TestRestore_doesNotCloseAClusterWithAFencedPrimary(t *testing.T) {
+	t.Parallel()
+	n := newNight(t)
+	var err error
+	if n.s, err = failover.BeginBackupJob(n.s, n.view(), policy, pgcluster.BackupJob{Kind: pgcluster.JobRestore, Repository: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if n.s, err = failover.Fence(n.s, n.view(), policy, "n1", ""); err != nil {
+		t.Fatal(err)
+	}
+	n.ends(pgcluster.JobResult{Lineage: pgcluster.Lineage{{Parent: 1, At: 50, Child: 2}}})
+	if n.s.Op != nil || n.s.Backups.Job != nil {
+		t.Errorf("operation %+v and job %+v, want the restore to end without an operation", n.s.Op, n.s.Backups.Job)
+	}
+}
+
 // A node that was away has more WAL than the restored data, and none of it counts.
-func TestRestore_dataOfBefore(t *testing.T) {
+func TestRestore_nodesWithOldData(t *testing.T) {
 	t.Parallel()
 	s := with(steady(), func(s *failover.State) {
 		s.Restored, s.Primary, s.Sync.Durable = 2, failover.Primary{Node: "n2", Epoch: 2, Access: failover.AccessOpen}, anyOne("n3")

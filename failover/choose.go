@@ -7,41 +7,41 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// choose returns the node to promote once the pledges of this epoch are enough.
-// Enough is any of
-//   - a quorum of the durable sync set: one of them has every acknowledged commit,
-//     and so has every node with as much WAL as all of them;
-//   - the last opened primary, down: it has them all. One that is fenced also has
-//     what was never acknowledged, so that a quorum tells better;
-//   - an earlier choice of this operation: it was at the floor that the quorum of
-//     that time set, so every node at or above the floor has them all.
+// chooseCandidate returns the node to promote, once enough nodes have pledged to this epoch. Any of the following is
+// enough:
+//   - A quorum of the durable sync set has pledged. One of these nodes has every
+//     acknowledged commit, and so does any node with as much WAL as each of them.
+//   - The last opened primary has pledged and is down. It has every acknowledged commit.
+//     A fenced primary also has unacknowledged commits, so a quorum is preferred then.
+//   - This operation has chosen a node before. That node was at the floor that the earlier
+//     quorum set, so every node at or above the floor has every acknowledged commit.
 //
-// The chosen node must itself be among those that pledged.
-func (d *succession) choose() (pgcluster.NodeID, bool) {
+// The chosen node must itself have pledged.
+func (d *evaluator) chooseCandidate() (pgcluster.NodeID, bool) {
 	op := d.s.Op
-	pledged := d.pledged()
+	pledged := d.pledgedReports()
 	from, fromPledged := pledged[op.From]
 	fromPledged = fromPledged && from.Down()
 	if op.InPlace {
 		return op.From, fromPledged
 	}
-	if floor, ok := d.atLeast(pledged); ok {
-		if best, ok := d.best(pledged, floor); ok {
+	if floor, ok := d.safePosition(pledged); ok {
+		if best, ok := d.bestStandby(pledged, floor); ok {
 			return best, true
 		}
 	}
-	return d.restart(pledged)
+	return d.restartCandidate(pledged)
 }
 
-// atLeast returns a position that includes every acknowledged commit, if the pledges
-// are enough to tell.
-func (d *succession) atLeast(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.Position, bool) {
+// safePosition returns a WAL position that includes every acknowledged commit, and reports whether the pledges suffice
+// to determine such a position.
+func (d *evaluator) safePosition(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.Position, bool) {
 	floor := d.s.Floor
 	from, ok := pledged[d.s.Op.From]
 	ended := ok && from.Shut() && from.PositionKnown && d.onLineage(from)
-	// What only a fenced primary has was not acknowledged, and it is not started for it.
-	if ended && !d.s.fenced(from.Node) {
-		return higher(floor, from.Position), true
+	// WAL that only a fenced primary has was never acknowledged, and the primary is not restarted to provide it.
+	if ended && !d.s.isFenced(from.Node) {
+		return maxPosition(floor, from.Position), true
 	}
 	if len(d.s.Op.Tried) > 0 {
 		return floor, true
@@ -49,33 +49,34 @@ func (d *succession) atLeast(pledged map[pgcluster.NodeID]pgcluster.Report) (pgc
 	var held []pgcluster.Position
 	for _, id := range d.s.Sync.Durable.Members {
 		// A node with an unknown position may hold commits that the others lack.
-		if r, ok := pledged[id]; ok && readable(r) && d.onLineage(r) {
+		if r, ok := pledged[id]; ok && isPositionedStandby(r) && d.onLineage(r) {
 			held = append(held, r.Position)
 		}
 	}
 	quorum := d.s.Sync.Durable.Quorum()
 	switch {
 	case len(held) >= quorum:
-		// Of more than a quorum, those with the least WAL are one too.
+		// With more pledges than a quorum, the nodes with the least WAL also form a quorum.
 		slices.SortFunc(held, pgcluster.Position.Compare)
-		return higher(floor, held[quorum-1]), true
+		return maxPosition(floor, held[quorum-1]), true
 	case ended:
-		return higher(floor, from.Position), true
+		return maxPosition(floor, from.Position), true
 	}
 	return floor, false
 }
 
-func higher(a, b pgcluster.Position) pgcluster.Position {
+func maxPosition(a, b pgcluster.Position) pgcluster.Position {
 	if a.Compare(b) < 0 {
 		return b
 	}
 	return a
 }
 
-// restart returns a node that is down but sure to have everything: starting it in
-// place beats waiting once standbys had their time, which is longer if it refused writes.
-// A node that has just failed, with a full disk perhaps, is not taken again while there is another.
-func (d *succession) restart(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.NodeID, bool) {
+// restartCandidate returns a stopped former primary that is certain to have every acknowledged commit. Once the
+// standbys have had time to pledge, restarting that node in place is better than waiting. The wait is longer if the
+// node's disk refused writes. A node that has just failed, perhaps with a full disk, is chosen only if there is no
+// other.
+func (d *evaluator) restartCandidate(pledged map[pgcluster.NodeID]pgcluster.Report) (pgcluster.NodeID, bool) {
 	if !d.waitedForStandbys() {
 		return "", false
 	}
@@ -83,7 +84,7 @@ func (d *succession) restart(pledged map[pgcluster.NodeID]pgcluster.Report) (pgc
 	for _, id := range slices.Concat([]pgcluster.NodeID{d.s.Op.From}, d.s.Op.Tried) {
 		r, ok := pledged[id]
 		switch {
-		case !ok || !r.Down() || r.Role != pgcluster.RolePrimary || d.s.fenced(id):
+		case !ok || !r.Down() || r.Role != pgcluster.RolePrimary || d.s.isFenced(id):
 		case refusesForDisk(r) && d.v.Now-d.v.PhaseSince < d.p.PromoteWait:
 		case id == d.s.Op.Failed:
 			failed = id
@@ -94,11 +95,11 @@ func (d *succession) restart(pledged map[pgcluster.NodeID]pgcluster.Report) (pgc
 	return failed, failed != ""
 }
 
-// waitedForStandbys reports whether standbys had their time to pledge.
-func (d *succession) waitedForStandbys() bool { return d.v.Now-d.v.PhaseSince >= d.p.RecruitWait }
+// waitedForStandbys reports whether the standbys have had Policy.RecruitWait to pledge.
+func (d *evaluator) waitedForStandbys() bool { return d.v.Now-d.v.PhaseSince >= d.p.RecruitWait }
 
-// pledged returns the reports of the nodes that are detached for this epoch.
-func (d *succession) pledged() map[pgcluster.NodeID]pgcluster.Report {
+// pledgedReports returns the reports of the nodes that have pledged to the operation's epoch and stopped streaming.
+func (d *evaluator) pledgedReports() map[pgcluster.NodeID]pgcluster.Report {
 	out := map[pgcluster.NodeID]pgcluster.Report{}
 	for _, m := range d.s.dataMembers() {
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Recruited == d.s.Op.Epoch && r.SystemID == d.s.SystemID {
@@ -108,19 +109,19 @@ func (d *succession) pledged() map[pgcluster.NodeID]pgcluster.Report {
 	return out
 }
 
-// best returns the pledged standby with the most WAL that is on the lineage and not
-// below floor; one that has room on its disk and has found nothing in its way, if there is
-// such; of equals, one in another zone than the lost primary's, then by
-// priority, then the one with the least left to replay. A node that
-// is not meant to be promoted is, if no other can be; one that must not be, never.
-func (d *succession) best(pledged map[pgcluster.NodeID]pgcluster.Report, floor pgcluster.Position) (pgcluster.NodeID, bool) {
+// bestStandby returns the best pledged standby that is on the lineage and not below floor. It prefers nodes with free
+// disk space and no readiness problems, and then the most WAL. Ties go to a node outside the lost primary's zone, then
+// to the higher priority, then to the least WAL left to replay.
+//
+// A node that cannot be synchronous is a last resort. A node that is absent or tagged nofailover is never chosen.
+func (d *evaluator) bestStandby(pledged map[pgcluster.NodeID]pgcluster.Report, floor pgcluster.Position) (pgcluster.NodeID, bool) {
 	var candidates []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
 		r, ok := pledged[m.ID]
-		if !ok || d.s.notPromotable(m.ID) || (!waitable(m) && !d.waitedForStandbys()) {
+		if !ok || d.s.notPromotable(m.ID) || (!canBeSync(m) && !d.waitedForStandbys()) {
 			continue
 		}
-		if readable(r) && reaches(r, floor) && d.onLineage(r) && !asFull(d.s, d.v, d.p, r) {
+		if isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r) && !isFullLikePrimary(d.s, d.v, d.p, r) {
 			candidates = append(candidates, r)
 		}
 	}
@@ -130,24 +131,24 @@ func (d *succession) best(pledged map[pgcluster.NodeID]pgcluster.Report, floor p
 	return slices.MinFunc(candidates, d.comparePromotable).Node, true
 }
 
-func (d *succession) comparePromotable(a, b pgcluster.Report) int {
+func (d *evaluator) comparePromotable(a, b pgcluster.Report) int {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)
 	from := d.s.Op.From
 	return cmp.Or(
-		boolsDiffer(!waitable(m), !waitable(o)),
-		boolsDiffer(lowOnDisk(a), lowOnDisk(b)),
-		boolsDiffer(len(d.unready(a.Node)) > 0, len(d.unready(b.Node)) > 0),
+		compareBools(!canBeSync(m), !canBeSync(o)),
+		compareBools(lowOnDisk(a), lowOnDisk(b)),
+		compareBools(len(d.readinessProblems(a.Node)) > 0, len(d.readinessProblems(b.Node)) > 0),
 		b.Position.Compare(a.Position),
-		boolsDiffer(d.s.sameZone(a.Node, from), d.s.sameZone(b.Node, from)),
+		compareBools(d.s.sameZone(a.Node, from), d.s.sameZone(b.Node, from)),
 		cmp.Compare(o.Priority, m.Priority),
 		cmp.Compare(b.Replayed, a.Replayed),
 		cmp.Compare(a.Node, b.Node),
 	)
 }
 
-// boolsDiffer orders false before true.
-func boolsDiffer(a, b bool) int {
+// compareBools orders false before true.
+func compareBools(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -157,31 +158,31 @@ func boolsDiffer(a, b bool) int {
 	return 1
 }
 
-// byPreference orders members: the first should be the first primary.
-func byPreference(a, b pgcluster.Member) int {
+// comparePreference orders members by their suitability as the first primary, best first.
+func comparePreference(a, b pgcluster.Member) int {
 	return cmp.Or(
-		boolsDiffer(a.NoFailover || !waitable(a), b.NoFailover || !waitable(b)),
+		compareBools(a.NoFailover || !canBeSync(a), b.NoFailover || !canBeSync(b)),
 		cmp.Compare(b.Priority, a.Priority),
 	)
 }
 
-// readable reports whether r is a standby that knows where its WAL ends.
-func readable(r pgcluster.Report) bool {
+// isPositionedStandby reports whether r comes from a running standby whose WAL position is known.
+func isPositionedStandby(r pgcluster.Report) bool {
 	return r.Running() && r.Role == pgcluster.RoleStandby && r.PositionKnown
 }
 
-// unusable reports whether r's PostgreSQL is down, and cannot be started with its data.
-func unusable(r pgcluster.Report) bool { return r.Down() && (r.Torn || r.Damaged != "") }
+// hasUnusableData reports whether r's PostgreSQL is down and cannot start from its data directory.
+func hasUnusableData(r pgcluster.Report) bool { return r.Down() && (r.Torn || r.Damaged != "") }
 
-// reaches reports whether the WAL of r includes floor: its own lineage passes
-// through floor's timeline not before floor, and it ends at or after floor.
-func reaches(r pgcluster.Report, floor pgcluster.Position) bool {
+// reachesFloor reports whether the WAL of r includes floor: r's lineage stays on floor's timeline at least up to floor,
+// and r's WAL ends at or after floor.
+func reachesFloor(r pgcluster.Report, floor pgcluster.Position) bool {
 	return floor.Timeline == 0 || (r.Position.LSN >= floor.LSN && r.Lineage.Holds(floor))
 }
 
 // onLineage reports whether r's WAL belongs to the recorded history: it could
 // follow the last opened primary, or it is that history's continuation.
-func (d *succession) onLineage(r pgcluster.Report) bool {
+func (d *evaluator) onLineage(r pgcluster.Report) bool {
 	if r.Led > d.s.Primary.Epoch && !slices.Contains(d.s.Op.Tried, r.Node) {
 		return false
 	}

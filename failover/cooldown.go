@@ -1,61 +1,56 @@
 package failover
 
-import "time"
+import (
+	"time"
 
-const (
-	forgetAfter  = 10              // times the wait without a failover, and what was before is forgotten
-	shortEpoch   = 5 * time.Second // an epoch that ends sooner did not hold
-	shortAllowed = 4               // so many of them in a row may end without a wait
+	"github.com/xpd-platform/xpd/internal/backoff"
 )
 
-// cooldown returns how much longer a failover for f waits, because there were others
-// shortly before. Evidence that may pass by itself, such as a link that comes and
-// goes, must not have the role wander: after the first failover at once, each further
-// one waits twice as long since the last. The longer the wait, the longer it takes
-// without a failover until it is forgotten; so failovers that have nothing to do with
-// each other do not wait.
+const (
+	seriesResetFactor = 10              // A series of failovers ends after a quiet period of this many cooldowns.
+	shortEpoch        = 5 * time.Second // An epoch that ends sooner counts as short-lived.
+	maxShortEpochs    = 4               // This many short-lived epochs in a row cause no cooldown.
+)
+
+// cooldown returns how much longer the failover for loss f must wait because of recent failovers. The cooldown keeps a
+// transient fault, such as a flapping link, from moving the primary again and again. The first failover starts
+// immediately, and the wait since the previous failover doubles with each further one. A quiet period, proportional to
+// the current wait, resets the series, so unrelated failovers do not wait.
 //
-// A primary that has certainly died is replaced at once, unless several in a row
-// have hardly lived: then whatever kills them will kill the next one, too.
-func (d *succession) cooldown(f finding) time.Duration {
+// A primary that is certainly dead is replaced immediately, unless several primaries in a row were short-lived. In that
+// case, the same cause would probably kill the next primary too.
+func (d *evaluator) cooldown(f primaryLoss) time.Duration {
 	opened := d.v.Opened
 	if len(opened) == 0 {
 		return 0
 	}
 	level := 0
 	for i, at := range opened {
-		if i > 0 && d.forgotten(level, at-opened[i-1], f) {
+		if i > 0 && d.seriesEnded(level, at-opened[i-1], f) {
 			level = 0
 		}
 		level++
 	}
 	since := d.v.Now - opened[len(opened)-1]
-	if d.forgotten(level, since, f) {
+	if d.seriesEnded(level, since, f) {
 		return 0
 	}
 	if f.certain {
-		level -= shortAllowed
+		level -= maxShortEpochs
 	}
 	return max(0, d.p.cooldown(level)-since)
 }
 
-// forgotten reports whether so long without a failover ends a series of them.
-func (d *succession) forgotten(level int, quiet time.Duration, f finding) bool {
-	limit := forgetAfter * d.p.cooldown(level)
+// seriesEnded reports whether a quiet period without failovers is long enough to end a series of level failovers.
+func (d *evaluator) seriesEnded(level int, quiet time.Duration, f primaryLoss) bool {
+	limit := seriesResetFactor * d.p.cooldown(level)
 	if f.certain {
-		limit = max(shortEpoch, forgetAfter*d.p.cooldown(level-shortAllowed))
+		limit = max(shortEpoch, seriesResetFactor*d.p.cooldown(level-maxShortEpochs))
 	}
 	return quiet >= limit
 }
 
-// cooldown is the wait after so many failovers in a row.
+// cooldown returns the wait after level consecutive failovers.
 func (p Policy) cooldown(level int) time.Duration {
-	if level <= 0 {
-		return 0
-	}
-	wait := p.Cooldown
-	for i := 1; i < level && wait < p.CooldownMax; i++ {
-		wait *= 2
-	}
-	return min(wait, p.CooldownMax)
+	return backoff.Delay(level, p.Cooldown, p.CooldownMax)
 }

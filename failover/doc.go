@@ -1,51 +1,55 @@
-// Package failover decides which node is primary of a PostgreSQL cluster, which standbys
-// it waits for before it acknowledges a commit, and how the role moves.
+// Package failover decides which node is the primary of a PostgreSQL cluster, which standbys must confirm a commit, and
+// how the primary role moves.
 //
-// It is a pure state machine. Decide reads the State that Raft agreed on and a View
-// of the nodes and returns the next State and the orders that follow from it. It
-// does no I/O, starts no goroutine and reads no clock, so that tests and a
-// simulator drive every path. The driver (failover/controller) saves a changed
-// state before it sends the orders that rest on it.
+// The package is a pure state machine. Decide takes the State from Raft and a View of the nodes, and returns the next
+// State and the resulting orders. It does no I/O, starts no goroutine and reads no clock, so tests and a simulator can
+// drive every path. The driver (failover/controller) saves a changed state before it sends the orders that depend on
+// that state.
 //
-// # Where things are
+// # Files
 //
 //	step.go        Decide, and the phases that most operations share
-//	layers.go      into which layers the rules are divided
-//	evidence.go    is the primary lost, and for how long does a failover wait (cooldown.go)?
-//	choose.go      which node takes its place?
-//	syncset.go     which standbys do commits wait for?
-//	rejoin.go      how do the others follow?
-//	trial*.go      AdvanceTrial: trials of settings, which are no part of Decide
-//	backups.go     AdvanceBackups: which node backs up when; restore.go how restored data become the cluster's
-//	request_*.go   what people ask for, and why it is refused
-//	assess*.go     the facts that people are told; plan*.go what a change of primary would do
+//	layers.go      the types that divide the rules into layers
+//	evidence.go    failure detection; cooldown.go delays repeated failovers
+//	choose.go      the choice of the node to promote
+//	syncset.go     the choice of the synchronous standbys
+//	rejoin.go      how the other nodes follow the primary
+//	trial*.go      AdvanceTrial: trials of settings, which run outside Decide
+//	backups.go     AdvanceBackups: the backup schedule; restore.go installs restored data
+//	request_*.go   operator requests and their validation
+//	assess*.go     the facts for the status and the findings
+//	plan*.go       dry runs of a failover or a switchover
 //
-// Package failover/explain has the words for both.
+// Package failover/explain turns the facts and the plans into text.
 //
 // # Safety
 //
-// No clock is trusted. With synchronous_standby_names = ANY k (S) and n = |S|, a
-// failover recruits n-k+1 members of S: each makes a pledge to the next epoch
-// durable and cuts its stream for good. Whichever they are, one of them has every
-// acknowledged commit, and too few are left for the old primary to acknowledge
-// another. The old primary itself, stopped and pledged, is as good as all of them.
+// Safety does not depend on clocks. With synchronous_standby_names = ANY k (S) and n = |S|, a failover recruits n-k+1
+// members of S. Each recruit durably pledges to the next epoch and permanently stops streaming from the old primary. At
+// least one recruit has every acknowledged commit, and the old primary has too few standbys left to acknowledge another
+// commit. A pledge by the stopped old primary can replace all of these pledges.
 //
-// Invariants. The histories in failovertest check each wherever it could break, I3 at
-// every change of what was agreed, of the rule in force and of which processes apply it:
+// The simulated histories in failovertest check each of the following invariants wherever it could break. They check I3
+// whenever the state, the applied rule, or the set of processes that apply the rule changes.
 //
-//	I1  the epoch only grows; an agent refuses orders below its durable stamp
-//	I2  a primary opens to clients only in state open(epoch) held by it
-//	I3  with (S, k) in force on an open primary, for new commits and by each walsender,
-//	    and (R, q) to recruit: k + q > |S ∪ R| and one of the sets contains the other
-//	I4  a member of S never streams from an epoch below its pledge
-//	I5  k = 0 only while k = 0 is recorded: then q is more than there are in R, and
-//	    only the primary itself is promoted, or a node that has all of its log once it
-//	    has ended and pledged
-//	I6  a candidate is at or above the floor and on its lineage
-//	I7  no initdb and no clone over the data of a primary; no initdb at all once the
-//	    system id is recorded
-//	I8  what a client was told is committed is in the WAL of every later primary, at the
-//	    same place
+//	I1  The epoch only grows. An agent rejects orders older than its durable stamp.
+//	I2  A primary accepts clients only if the state names it as the primary of an open epoch.
+//	I3  Let (S, k) be the rule that an open primary applies, to new commits and in each
+//	    walsender, and let a failover recruit q members of R. Then k + q > |S ∪ R|,
+//	    and one of the sets contains the other.
+//	I4  A member of S never streams from an epoch below its pledge.
+//	I5  PostgreSQL applies k = 0 only while Raft records k = 0. Then q > |R|, so only the
+//	    primary itself can be promoted, or a node that has all of its WAL after the
+//	    primary has stopped and pledged.
+//	I6  A candidate is at or above the floor, and on the floor's lineage.
+//	I7  Neither initdb nor a clone overwrites the data of a primary, and initdb never
+//	    runs once the system ID is recorded.
+//	I8  Every commit that was acknowledged to a client is in the WAL of every later
+//	    primary, at the same position.
+//	I9  An upgrade or its rollback keeps every acknowledged commit, whether or not it completes.
+//	I10 A restore discards exactly the commits after its target, or changes nothing.
+//	I11 The old primary accepts no writes once a restore, upgrade or rollback is committed.
+//	I12 Once the faults stop, every restore, upgrade and rollback ends.
 //
 // # Operations
 //
@@ -57,43 +61,41 @@
 //	restart     restart (each standby), then like a switchover; or
 //	            checkpoint ─► stop ─► recruit ─► promote ─► barrier ─► open ─► restart
 //
-// A promotion that fails moves to recruit with the next epoch. A switchover that
-// fails after others were re-pointed moves to recruit too, where the old primary is
-// the first choice. Nothing is acknowledged to clients between the first phase that closes
-// the primary and open, which is what makes every step repeatable.
+// A failed promotion returns to recruit with the next epoch. A switchover that fails after standbys were repointed also
+// moves to recruit, with the old primary as the preferred candidate. No commit is acknowledged to clients between the
+// phase that closes the primary and open, so every step can be repeated safely.
 //
 // # Changing the sync set
 //
-// What makes a failover recruit more goes to Raft first and to PostgreSQL second: a
-// member that is added, and a smaller k. What lets it recruit fewer goes to PostgreSQL
-// first: a member that is removed, and a greater k. Raft learns of it (Sync.Pending
-// becomes Sync.Durable) once nothing is acknowledged by the old rule any more, and the new
-// one is met by everything that was acknowledged until then (Sync.Mark). A removed
-// member's walsender shows that it no longer counts; the k that a walsender applies
-// shows nowhere, so each must first come round since the rule was in force (Sync.Past).
-// So the set that a failover recruits from always contains the set in force, and its k
-// is never greater. Two changes are never under way at once.
+// A change that makes a failover recruit more nodes (adding a member, lowering k) goes to Raft first and to PostgreSQL
+// second. A change that lets a failover recruit fewer nodes (removing a member, raising k) goes to PostgreSQL first.
+// Raft records such a change (Sync.Pending becomes Sync.Durable) once the old rule can acknowledge no more commits and
+// all earlier commits satisfy the new rule (Sync.Mark).
 //
-// State.K says how many to wait for, waitable and zones say which. In
-// ModeAvailable, k is lowered as standbys are lost. An operation never raises k.
+// A removed member's walsender shows that it no longer counts. PostgreSQL does not show which k a walsender applies, so
+// each walsender must first make progress after the rule was loaded (Sync.Past). As a result, the set that a failover
+// recruits from always contains the applied set, and the recorded k never exceeds the applied k. Only one change runs
+// at a time.
 //
-// The same rule may be ordered again after another. Rules are numbered (Sync.Seq)
-// and the number is reported back, so that a report of the first time, or of names
-// that a walsender has not loaded, does not pass for the second.
+// State.K gives the desired k. canBeSync and countByZone determine the members. In ModeAvailable, k is lowered as
+// standbys are lost. An operation never raises k.
 //
-// # Doing without a node
+// The same rule can be ordered again after a different rule. Rules are therefore numbered (Sync.Seq), and agents report
+// the number back. A report about the earlier use, or about names that a walsender has not loaded, then cannot be
+// mistaken for the later use.
 //
-// People may have the cluster do without a node (State.Absent): to work on its host, to
-// keep it stopped, or to have its data made anew. It leaves the sync set first; until then
-// it is treated like any other. It is never chosen. A reclone has a number, and its agent
-// makes a copy once for each, so that an order which comes late takes no data away; see
-// docs/decisions/operate.md.
+// # Absent nodes
 //
-// # Whose WAL
+// An operator can exclude a node (State.Absent) for maintenance, to fence it, or to reclone its data. The node first
+// leaves the sync set, and is treated like any other node until then. An absent node is never chosen for promotion.
+// Each reclone has a number, and the agent makes one copy per number, so a delayed order cannot delete data; see
+// docs/internals/decisions/operate.md.
 //
-// Timeline numbers repeat: two promotions from one point make the same one, and
-// PostgreSQL streams between them without noticing. So nodes report the epoch that
-// last wrote to their WAL (Led, Followed). A node with WAL of an epoch that never
-// opened is no candidate later on, and is cloned unless the primary comes from that WAL too
-// (Base). A node that may have joined such an epoch since its report pledges first.
+// # WAL lineage
+//
+// Timeline numbers can repeat: two promotions from the same point create the same number, and PostgreSQL streams
+// between the two timelines without noticing. Nodes therefore report the epoch that last wrote to their WAL (Led,
+// Followed). A node with WAL from an epoch that never opened is not a candidate later. It is recloned, unless the
+// primary descends from the same WAL (Base). A node that may have joined such an epoch since its last report must
+// pledge first.
 package failover

@@ -2,14 +2,14 @@ package failover
 
 import "errors"
 
-// Errors of a replicated log of states, for its callers to match.
+// Errors that the replicated state store returns.
 var (
-	// ErrStale is returned for a state that was decided on an older state than the
-	// current one. Nothing was changed: read again and decide again.
+	// ErrStale means that the new state was derived from an outdated state. Nothing was changed, and the caller should
+	// read the state and decide again.
 	ErrStale = errors.New("decided on a stale state")
-	// ErrNotLeader is returned where only the leader may act. Nothing was changed.
+	// ErrNotLeader means that the action requires the Raft leader. Nothing was changed.
 	ErrNotLeader = errors.New("this node does not lead the cluster")
-	// ErrUncertain is returned for a change that may take effect or not: leadership
-	// or the time to wait ended first. Only the state tells.
+	// ErrUncertain means that leadership was lost or the wait timed out, so the change may or may not take effect. Read
+	// the state to find out.
 	ErrUncertain = errors.New("it is not known whether it was done")
 )

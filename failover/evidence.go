@@ -9,80 +9,77 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// finding is what speaks for replacing a primary.
-type finding struct {
+// primaryLoss is the evidence for replacing a primary.
+type primaryLoss struct {
 	reason string
-	// certain: its own agent says that it is no primary any more. Everything else
-	// may pass, so a second opinion is asked for and failovers are not repeated
-	// quickly; see cooldown.
+	// certain is true if the primary's own agent reports that it no longer runs a primary. Any other evidence may be
+	// transient, so the standbys must confirm it and repeated failovers are delayed; see cooldown.
 	certain  bool
-	evidence []string // what each node saw, for the history
-	// since is for how long the primary had not been well, as far as is known: writes may
-	// have waited for so long. 0 where it was seen at once.
+	evidence []string // Each node's observations, for the history.
+	// since is how long the primary is known to have been unhealthy, and so how long writes may have been blocked. It
+	// is 0 if the failure was detected immediately.
 	since time.Duration
 }
 
-// primaryLost reports whether the primary must be replaced, and why. A report of
-// its own agent that PostgreSQL is down is taken at once. Everything else needs the
-// opinion of enough standbys to recruit: that they do not hear the primary, or that
-// they are well where it is not. Otherwise it is this node's link, only the primary's
-// xpd that is gone, or all hosts are busy. While the backends of a dead postmaster are being
-// ended the standbys can begin: no commit gets past a quorum that has pledged.
+// primaryLost reports whether the primary must be replaced, and why. If the primary's own agent reports that PostgreSQL
+// is down, that is enough. Any other evidence needs confirmation by a failover quorum of standbys, which must either
+// not reach the primary or be healthy while the primary is not. Without that confirmation, the cause may be this node's
+// link, the primary's xpd alone, or load on all hosts.
 //
-// With k = 0 only the primary may be promoted, so there is no second opinion.
-func (d *succession) primaryLost() (finding, bool) {
+// Recruiting can start while the backends of a dead postmaster are still being terminated, because no commit can pass a
+// quorum that has pledged. With k = 0, only the primary itself may be promoted, so the standbys never confirm a loss.
+func (d *evaluator) primaryLost() (primaryLoss, bool) {
 	id := d.s.Primary.Node
 	r, ok := d.v.report(id, d.p)
 	var reason string
 	var since time.Duration
 	switch silence := d.v.silentFor(id); {
-	case !ok && silence >= d.p.Silence && d.unheard():
+	case !ok && silence >= d.p.Silence && d.quorumLostPrimary():
 		reason = fmt.Sprintf("%s silent for %s and no standby hears its PostgreSQL", id, explain.Tenths(silence))
-		since = silence + d.v.Reports[id].Report.AnsweredAgo // when it was heard last
+		since = silence + d.v.Reports[id].Report.AnsweredAgo // The time since PostgreSQL last responded.
 	case !ok:
 	case r.Down(), r.Ending && d.standbysRunning() >= d.s.Sync.Durable.Quorum():
-		return finding{reason: fmt.Sprintf("PostgreSQL on %s %s", id, ended(r)), certain: true, evidence: d.evidence()}, true
-	case r.AnsweredAgo >= d.p.Hung && d.unheard():
-		// Also one that has not answered yet, because xpd was restarted and found it so.
+		return primaryLoss{reason: fmt.Sprintf("PostgreSQL on %s %s", id, describeExit(r)), certain: true, evidence: d.collectEvidence()}, true
+	case r.AnsweredAgo >= d.p.Hung && d.quorumLostPrimary():
+		// This includes a server that has never responded, because it already hung when xpd restarted.
 		reason = fmt.Sprintf("PostgreSQL on %s hangs and no standby hears it", id)
 		since = r.AnsweredAgo
 	case !r.Running():
 	case r.Role == pgcluster.RoleStandby:
-		return finding{reason: explain.RunsAsStandby{Node: id}.String(), certain: true, evidence: d.evidence()}, true
-	case r.ConnectStalled >= d.p.Refused && d.othersAreWell():
+		return primaryLoss{reason: explain.RunsAsStandby{Node: id}.String(), certain: true, evidence: d.collectEvidence()}, true
+	case r.ConnectStalled >= d.p.Refused && d.hasHealthyQuorum():
 		reason = explain.NoConnections{Node: id, For: r.ConnectStalled}.String()
 		since = r.ConnectStalled
-	case r.WriteStalled >= d.p.Hung && d.othersAreWell() && !d.overtaken(r):
+	case r.WriteStalled >= d.p.Hung && d.hasHealthyQuorum() && !d.isStandbyAhead(r):
 		reason = explain.StalledWAL{Node: id, For: r.WriteStalled}.String()
 		since = r.WriteStalled
-	case r.DataStalled >= d.p.Hung && d.othersAreWell():
+	case r.DataStalled >= d.p.Hung && d.hasHealthyQuorum():
 		reason = explain.StalledData{Node: id, For: r.DataStalled}.String()
 		since = r.DataStalled
-	case d.cutOff(r):
+	case d.isPrimaryIsolated(r):
 		reason = fmt.Sprintf("PostgreSQL on %s reaches too few standbys to acknowledge anything, and enough to replace it are well", id)
 		since = d.unacknowledgedFor()
 	}
 	if reason == "" {
-		return finding{}, false
+		return primaryLoss{}, false
 	}
-	return finding{reason: reason, evidence: d.evidence(), since: since}, true
+	return primaryLoss{reason: reason, evidence: d.collectEvidence(), since: since}, true
 }
 
-// ended says how the PostgreSQL of a report came to its end.
-func ended(r pgcluster.Report) string {
+// describeExit describes how the PostgreSQL in report r stopped.
+func describeExit(r pgcluster.Report) string {
 	if r.ByOthers {
 		return "was shut down, and not by xpd"
 	}
 	return string(r.Process)
 }
 
-// quorate reports whether enough members of the sync set are of the same opinion to
-// be recruited, and one of them may be promoted: a failover that cannot end helps
-// nobody.
-func (d *succession) quorate(of func(pgcluster.Report) bool) bool {
+// hasQuorum reports whether a failover quorum of the sync set satisfies match and includes a promotable node. A
+// failover without a candidate could never finish.
+func (d *evaluator) hasQuorum(match func(pgcluster.Report) bool) bool {
 	count, candidate := 0, false
 	for _, id := range d.s.Sync.Durable.Members {
-		if r, ok := d.v.report(id, d.p); ok && of(r) {
+		if r, ok := d.v.report(id, d.p); ok && match(r) {
 			count++
 			candidate = candidate || !d.s.notPromotable(id)
 		}
@@ -90,56 +87,52 @@ func (d *succession) quorate(of func(pgcluster.Report) bool) bool {
 	return candidate && count >= d.s.Sync.Durable.Quorum()
 }
 
-// unheard reports whether enough standbys are there to replace the primary, and
-// nobody hears it.
-func (d *succession) unheard() bool {
-	return !d.vouched() && d.quorate(func(r pgcluster.Report) bool { return r.Role == pgcluster.RoleStandby })
+// quorumLostPrimary reports whether enough standbys are reachable to replace the primary, and no standby receives from
+// the primary.
+func (d *evaluator) quorumLostPrimary() bool {
+	return !d.anyStandbyReachesPrimary() && d.hasQuorum(func(r pgcluster.Report) bool { return r.Role == pgcluster.RoleStandby })
 }
 
-// vouched reports whether some standby hears the primary's PostgreSQL.
-func (d *succession) vouched() bool {
+// anyStandbyReachesPrimary reports whether some standby has recently received a message from the primary's PostgreSQL.
+func (d *evaluator) anyStandbyReachesPrimary() bool {
 	return slices.ContainsFunc(d.s.Members, func(m pgcluster.Member) bool {
 		r, ok := d.v.standby(m.ID, d.p)
-		return ok && d.hears(r)
+		return ok && d.reachesPrimary(r)
 	})
 }
 
-// hears reports whether a standby has heard the primary's PostgreSQL lately.
-func (d *succession) hears(r pgcluster.Report) bool {
+// reachesPrimary reports whether the standby in r has recently received a message from the primary's PostgreSQL.
+func (d *evaluator) reachesPrimary(r pgcluster.Report) bool {
 	return r.Receiver.Streaming && r.Receiver.Upstream == d.s.Primary.Node && r.Receiver.HeardAgo < d.p.Heard
 }
 
-// othersAreWell reports whether enough standbys to replace the primary are not in the
-// state that it is in: if their PostgreSQL cannot be reached either, or their disks do
-// not get on, then it is what all share, most likely the processors, and another
-// primary would be no better.
-func (d *succession) othersAreWell() bool {
-	return d.quorate(func(r pgcluster.Report) bool {
+// hasHealthyQuorum reports whether a failover quorum of standbys is responsive and has no stalls. If the standbys are
+// stalled too, the cause is shared, most likely CPU starvation, and another primary would be no better.
+func (d *evaluator) hasHealthyQuorum() bool {
+	return d.hasQuorum(func(r pgcluster.Report) bool {
 		return r.Running() && r.Role == pgcluster.RoleStandby &&
 			max(r.AnsweredAgo, r.ConnectStalled, r.WriteStalled, r.DataStalled) < d.p.Heard
 	})
 }
 
-// overtaken reports whether a standby has flushed more than the primary, whose report
-// is r, is said to have. PostgreSQL sends nothing that it has not flushed itself: then
-// its disk does get on, and it is the agent that looks too rarely.
-func (d *succession) overtaken(r pgcluster.Report) bool {
+// isStandbyAhead reports whether a standby has flushed more WAL than the primary's report r shows. PostgreSQL sends
+// only flushed WAL, so the primary's disk is then making progress and its agent's observation is stale.
+func (d *evaluator) isStandbyAhead(r pgcluster.Report) bool {
 	return slices.ContainsFunc(d.s.Members, func(m pgcluster.Member) bool {
 		f, ok := d.v.standby(m.ID, d.p)
-		return ok && d.hears(f) && f.PositionKnown && f.Position.LSN > r.Position.LSN
+		return ok && d.reachesPrimary(f) && f.PositionKnown && f.Position.LSN > r.Position.LSN
 	})
 }
 
-// cutOff reports whether the primary, whose report is r, has lost so many standbys
-// that it acknowledges nothing, while enough of them are ready to replace it.
-func (d *succession) cutOff(r pgcluster.Report) bool {
+// isPrimaryIsolated reports whether the primary, whose report is r, streams to too few standbys to acknowledge commits,
+// while enough standbys are ready to replace it.
+func (d *evaluator) isPrimaryIsolated(r pgcluster.Report) bool {
 	sync := d.s.Sync.target()
-	return r.Role == pgcluster.RolePrimary && r.Open == d.s.Primary.Epoch && streaming(r, sync) < sync.K && d.quorate(d.severed)
+	return r.Role == pgcluster.RolePrimary && r.Open == d.s.Primary.Epoch && countStreaming(r, sync) < sync.K && d.hasQuorum(d.isStandbyCutOff)
 }
 
-// unacknowledgedFor returns for how long the primary has streamed to too few standbys to
-// acknowledge anything.
-func (d *succession) unacknowledgedFor() time.Duration {
+// unacknowledgedFor returns how long the primary has streamed to too few standbys to acknowledge commits.
+func (d *evaluator) unacknowledgedFor() time.Duration {
 	sync := d.s.Sync.target()
 	var ago []time.Duration
 	for _, id := range sync.Members {
@@ -152,18 +145,18 @@ func (d *succession) unacknowledgedFor() time.Duration {
 	return ago[sync.K-1]
 }
 
-// severed reports whether a standby has had nothing from the primary for long, though
-// it does what it was told to in this epoch: one that is pointed elsewhere, rewound or
-// cloned, or was just told, will be back by itself.
-func (d *succession) severed(r pgcluster.Report) bool {
+// isStandbyCutOff reports whether a standby that correctly follows this epoch's primary has received nothing for
+// Policy.CutOff. A standby that is being repointed, rewound or cloned, or that has just received its order, does not
+// count, because it will reconnect by itself.
+func (d *evaluator) isStandbyCutOff(r pgcluster.Report) bool {
 	return r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.s.Primary.Epoch &&
 		r.Followed == d.s.Primary.Epoch && r.Receiver.Upstream == d.s.Primary.Node &&
-		readable(r) && reaches(r, d.s.Floor) && !d.hears(r) &&
+		isPositionedStandby(r) && reachesFloor(r, d.s.Floor) && !d.reachesPrimary(r) &&
 		d.v.Now-max(d.v.Streamed[r.Node], d.v.Since) >= d.p.CutOff
 }
 
-// evidence lists what every node saw of the primary, a line each.
-func (d *succession) evidence() []string {
+// collectEvidence returns one line per data node with that node's observations of the primary.
+func (d *evaluator) collectEvidence() []string {
 	id := d.s.Primary.Node
 	var out []string
 	for _, m := range d.s.dataMembers() {
@@ -174,7 +167,7 @@ func (d *succession) evidence() []string {
 		case m.ID == id:
 			out = append(out, fmt.Sprintf("%s: %s as %s, answered %s ago, connections stalled %s, WAL stalled %s, %d of %s stream",
 				id, r.Process, r.Role, explain.Tenths(r.AnsweredAgo), explain.Tenths(r.ConnectStalled), explain.Tenths(r.WriteStalled),
-				streaming(r, d.s.Sync.target()), d.s.Sync.target()))
+				countStreaming(r, d.s.Sync.target()), d.s.Sync.target()))
 		case !r.Receiver.Streaming || r.Receiver.Upstream != id:
 			out = append(out, fmt.Sprintf("%s: %s as %s, does not stream from %s", m.ID, r.Process, r.Role, id))
 		default:

@@ -4,23 +4,24 @@ import (
 	"slices"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Finding is something that a person should know, and what to do about it.
-type Finding = explain.Finding
+// Finding is a current or upcoming problem, with its remedy.
+type Finding = finding.Finding
 
-// Code names a kind of finding for monitoring. What a code means never changes.
-type Code = explain.Code
+// Code identifies a kind of finding for monitoring. The meaning of a code never changes.
+type Code = finding.Code
 
-// Severity says how soon a finding wants a person.
-type Severity = explain.Severity
+// Severity is the urgency of a finding.
+type Severity = finding.Severity
 
-// Severities, from bad to good.
+// Severities, from most to least urgent.
 const (
-	SeverityCritical = explain.SeverityCritical // now
-	SeverityWarning  = explain.SeverityWarning  // today
-	SeverityNotice   = explain.SeverityNotice   // nothing is wrong
+	SeverityCritical = finding.SeverityCritical // Act now.
+	SeverityWarning  = finding.SeverityWarning  // Act today.
+	SeverityNotice   = finding.SeverityNotice   // No action is needed.
 )
 
 // Codes of findings.
@@ -69,38 +70,37 @@ const (
 	CodeFeedCosts    = explain.CodeFeedCosts
 )
 
-// SortFindings puts the worst first.
+// SortFindings sorts findings by severity, most severe first.
 func SortFindings(fs []Finding) { explain.SortFindings(fs) }
 
-// Group is the Raft group as one node knows it.
+// Group is one node's view of the Raft group.
 type Group struct {
 	Leader    pgcluster.NodeID // "" if unknown
-	Confirmed bool             // the node is in touch with the leader
+	Confirmed bool             // True if the node is in contact with the leader.
 	Servers   []Server
 }
 
-// Examine looks for what is wrong or soon will be, as one node sees the cluster. It
-// decides nothing.
+// Examine returns the current and upcoming problems of the cluster, as seen from one node. It changes nothing.
 func Examine(s State, v View, p Policy, g Group) []Finding {
-	d := assess(s, v, p)
-	return explain.Findings(factsOf(&d, g))
+	d := newAssessment(s, v, p)
+	return explain.Findings(clusterFacts(&d, g))
 }
 
-// factsOf returns all that findings are made of.
-func factsOf(d *assessment, g Group) explain.Cluster {
+// clusterFacts collects the input from which package explain derives the findings.
+func clusterFacts(d *assessment, g Group) explain.Cluster {
 	s, p := d.s, d.p
 	c := explain.Cluster{
-		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.obstacle(), Held: d.held(), Pause: s.Paused.fact(),
-		Group: d.group(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
+		Primary: s.Primary.Node, Open: s.Primary.Access == AccessOpen, Obstacle: d.writeBlocker(), Held: d.heldFailover(), Pause: s.Paused.fact(),
+		Group: d.groupFacts(g), Bounds: explain.Bounds{Gap: p.MaxGap, Hung: p.Hung, Refused: p.Refused}, Now: d.v.Wall,
 		Backups: backupFacts(s, d.v, p), K: s.Sync.target().K,
 	}
 	if c.Obstacle != nil {
-		c.Rescue = d.rescue()
+		c.Rescue, c.Planned = d.rescueOptions(), d.plannedPause()
 	} else {
-		c.IfDies = d.losses()
+		c.IfDies = d.lossOutcomes()
 	}
 	for _, m := range s.Members {
-		c.Nodes = append(c.Nodes, d.node(m))
+		c.Nodes = append(c.Nodes, d.nodeFacts(m))
 	}
 	if s.LogicalSlots != nil {
 		c.LostSlots = s.LogicalSlots.Lost
@@ -111,8 +111,8 @@ func factsOf(d *assessment, g Group) explain.Cluster {
 	return c
 }
 
-// group returns who votes in Raft, and is there.
-func (d *assessment) group(g Group) explain.Group {
+// groupFacts summarizes the Raft voters and their reachability.
+func (d *assessment) groupFacts(g Group) explain.Group {
 	out := explain.Group{Confirmed: g.Confirmed, Leader: g.Leader}
 	member := false
 	for _, srv := range g.Servers {
@@ -131,16 +131,16 @@ func (d *assessment) group(g Group) explain.Group {
 	return out
 }
 
-// rescue returns what lets writes go on that wait.
-func (d *assessment) rescue() explain.Rescue {
-	if op := d.s.Op; op != nil && op.Kind == KindRestore { // no other node has its data
-		return explain.Rescue{Missing: d.silent()}
+// rescueOptions returns the actions that could unblock writes.
+func (d *assessment) rescueOptions() explain.Rescue {
+	if op := d.s.Op; op != nil && op.Kind == KindRestore { // No other node has the restored data.
+		return explain.Rescue{Missing: d.silentNodes()}
 	}
 	plan := PlanFailover(d.s, d.v, d.p, "")
 	out := explain.Rescue{Missing: plan.Missing}
 	out.Command, out.Loss = plan.LastResort()
-	if plan.Supposed != "" || len(plan.Missing) == 0 { // it is not the primary that is missing
-		out.Missing = slices.DeleteFunc(d.silent(), func(id pgcluster.NodeID) bool { return d.s.Absent[id].Kind == AbsenceMaintenance })
+	if plan.Supposed != "" || len(plan.Missing) == 0 { // The missing node is not the primary.
+		out.Missing = slices.DeleteFunc(d.silentNodes(), func(id pgcluster.NodeID) bool { return d.s.Absent[id].Kind == AbsenceMaintenance })
 	}
 	for _, m := range d.s.dataMembers() {
 		if _, ok := d.v.report(m.ID, d.p); ok && m.NoFailover && m.Delay == 0 && plan.To == "" {
@@ -150,7 +150,7 @@ func (d *assessment) rescue() explain.Rescue {
 	return out
 }
 
-func (d *assessment) node(m pgcluster.Member) explain.Node {
+func (d *assessment) nodeFacts(m pgcluster.Member) explain.Node {
 	n, o := d.nodeStatus(m.ID), d.v.Reports[m.ID]
 	out := explain.Node{
 		ID: m.ID, State: n.State, Well: n.Well(), Data: m.Data(), Age: n.Age, Gap: n.Gap, Lag: n.Lag, Lease: n.LeaseLeft,

@@ -109,6 +109,15 @@ func TestExamine(t *testing.T) {
 			[]string{"XPD-D001 critical", "XPD-D014 critical n1"},
 		},
 		{"a former primary could not write, and has no room yet", steady(), n3(refusing(time.Hour)), threeVote(), []string{"XPD-D014 critical n3"}},
+		{"roles with MD5 passwords", steady(), n3(func(r *pgcluster.Report) { r.MD5Roles = []string{"shop"} }), threeVote(), []string{"XPD-D058 warning n3"}},
+		{
+			"a feature reports a finding", steady(),
+			n3(func(r *pgcluster.Report) {
+				r.Findings = []pgcluster.ReportedFinding{{Code: "XPD-D050", Severity: "warning", Problem: "a sink fails", Do: "fix the sink"}}
+			}),
+			threeVote(),
+			[]string{"XPD-D050 warning n3"},
+		},
 		{"another collation version", steady(), n3(func(r *pgcluster.Report) { r.Collations = []string{"shop"} }), threeVote(), []string{"XPD-D035 warning n3"}},
 		{"no lease", steady(), n3(func(r *pgcluster.Report) { r.LeaseLeft = 0 }), threeVote(), []string{"XPD-D015 warning n3"}},
 		{

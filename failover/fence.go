@@ -2,12 +2,11 @@ package failover
 
 import "github.com/xpd-platform/xpd/pgcluster"
 
-// fencedPrimary keeps a fenced primary stopped, and reports whether there is one.
-// Nothing else is done then: what is broken may be what its standbys have, too, so that
-// people decide who takes over.
-func (d *decision) fencedPrimary() bool {
+// holdFencedPrimary keeps a fenced primary stopped, and reports whether the primary is fenced. No automatic failover
+// follows, because the standbys may have the same fault. An operator decides whether a standby takes over.
+func (d *decision) holdFencedPrimary() bool {
 	id := d.s.Primary.Node
-	if !d.s.fenced(id) {
+	if !d.s.isFenced(id) {
 		return false
 	}
 	if r, ok := d.v.report(id, d.p); ok {
@@ -16,8 +15,8 @@ func (d *decision) fencedPrimary() bool {
 	return true
 }
 
-// replaceable reports whether enough standbys are there to do without the primary. One
-// whose PostgreSQL is down is started when it pledges.
-func (d *succession) replaceable() bool {
-	return d.quorate(func(r pgcluster.Report) bool { return r.Role == pgcluster.RoleStandby })
+// canReplacePrimary reports whether a failover quorum of standbys is reachable. A standby whose PostgreSQL is down
+// counts, because it is started when it pledges.
+func (d *evaluator) canReplacePrimary() bool {
+	return d.hasQuorum(func(r pgcluster.Report) bool { return r.Role == pgcluster.RoleStandby })
 }

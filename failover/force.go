@@ -10,23 +10,25 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Forced says that people accept that acknowledged data is lost.
+// Forced records that an operator has accepted the loss of acknowledged writes in a failover.
+//
+//openapi:inline
 type Forced struct {
-	To     pgcluster.NodeID `json:"to,omitempty"` // the node to promote; the one with most WAL if empty
+	To     pgcluster.NodeID `json:"to,omitempty"` // The node to promote. The default is the node that has the most WAL.
 	Reason string           `json:"reason"`
-	Loss   *DataLoss        `json:"loss,omitempty"` // once a node was chosen that may lack data
+	Loss   *DataLoss        `json:"loss,omitempty"` // The field is set once a node that may lack data is chosen.
 }
 
-// DataLoss is what a node lacked when it was promoted without a quorum, as far as this
-// was known. It may be more: the lost primary may have written after its last report.
+// DataLoss is the WAL that a node was known to lack when it was promoted without a quorum. The real loss can be larger,
+// because the lost primary may have written after its last report.
 type DataLoss struct {
-	Has   pgcluster.Position `json:"has"`    // the end of its WAL
-	Known pgcluster.Position `json:"known"`  // the end of the cluster's, as last heard
-	Bytes int64              `json:"bytes"`  // of WAL between the two
-	For   time.Duration      `json:"for_ns"` // since it last streamed from the primary until that was last heard; -1 unknown
+	Has   pgcluster.Position `json:"has"`    // The end of the node's WAL.
+	Known pgcluster.Position `json:"known"`  // The last reported end of the cluster's WAL.
+	Bytes int64              `json:"bytes"`  // The amount of WAL between the two positions.
+	For   time.Duration      `json:"for_ns"` // The time from the node's last streaming to the primary's last report, or -1 if unknown.
 }
 
-// String tells it in a few words.
+// String summarizes the loss in one phrase.
 func (l DataLoss) String() string {
 	out := fmt.Sprintf("at least %d bytes of WAL are lost, from %s to %s", l.Bytes, l.Has, l.Known)
 	if l.For >= 0 {
@@ -35,36 +37,36 @@ func (l DataLoss) String() string {
 	return out
 }
 
-// pick returns the node to promote: one that is sure to have everything, or else, where people
-// accept that data is lost, the best that there is.
+// chooseOrForce returns the node to promote. It prefers a node that is certain to have every acknowledged commit. If
+// there is none and an operator has accepted data loss, it returns the best available standby.
 //
-// Without a quorum the old primary may still acknowledge with those that are not here,
-// if it lives. That cannot be ruled out; but a node that hears of it only from nodes that
-// lost touch stops trusting it when the lease ends, and so long the choice waits.
-func (d *decision) pick() (pgcluster.NodeID, bool) {
+// Without a quorum, a surviving old primary may still acknowledge commits with the unreachable standbys. That cannot be
+// ruled out. However, a node that has lost contact stops trusting the old primary when its lease expires, so a forced
+// choice waits for one lease period.
+func (d *decision) chooseOrForce() (pgcluster.NodeID, bool) {
 	forced := d.s.Op.Forced
-	if to, ok := d.choose(); ok {
+	if to, ok := d.chooseCandidate(); ok {
 		if forced != nil && (forced.Loss == nil || to == d.s.Op.From) {
-			d.s.Op.Forced = nil // it was not needed after all, or the old primary is back with everything
+			d.s.Op.Forced = nil // No data is lost: forcing was unnecessary, or the old primary is back with all of its WAL.
 		}
 		return to, true
 	}
 	if forced == nil || d.v.Now-d.v.PhaseSince < d.p.Lease {
 		return "", false
 	}
-	best, ok := d.bestOf(*forced)
+	best, ok := d.bestForcedCandidate(*forced)
 	if ok {
-		d.giveUp(best)
+		d.acceptDataLoss(best)
 	}
 	return best.Node, ok
 }
 
-// bestOf returns the standby with most WAL of those that pledged. One with WAL of an
-// epoch that never opened will not do: it cannot be told from the cluster's.
-func (d *succession) bestOf(f Forced) (pgcluster.Report, bool) {
+// bestForcedCandidate returns the pledged standby with the most WAL. It excludes standbys with WAL from an epoch that
+// never opened, because such WAL cannot be distinguished from the cluster's WAL.
+func (d *evaluator) bestForcedCandidate(f Forced) (pgcluster.Report, bool) {
 	var all []pgcluster.Report
-	for id, r := range d.pledged() {
-		if readable(r) && d.onLineage(r) && (id == f.To || (f.To == "" && !d.s.notPromotable(id))) {
+	for id, r := range d.pledgedReports() {
+		if isPositionedStandby(r) && d.onLineage(r) && (id == f.To || (f.To == "" && !d.s.notPromotable(id))) {
 			all = append(all, r)
 		}
 	}
@@ -76,15 +78,14 @@ func (d *succession) bestOf(f Forced) (pgcluster.Report, bool) {
 	}), true
 }
 
-// giveUp makes the WAL of r all that there is. What others have beyond it is foreign
-// from now on: WAL of r's own timeline is told by its position, and rewound. Timelines
-// that r never had are not told by anything, for its promotion may take the number of
-// one of them again; so their epochs are forgotten, which makes them like epochs that
-// never opened, and their followers are cloned.
-func (d *decision) giveUp(r pgcluster.Report) {
-	known := d.knownEnd()
+// acceptDataLoss moves the floor to the end of r's WAL and records the loss. Later WAL on other nodes counts as
+// diverged from now on. Diverged WAL on r's own timeline is recognized by its position and rewound. Timelines that r
+// never had cannot be recognized, because r's promotion may reuse their numbers. Their epochs are therefore dropped, so
+// that they count as never opened and their followers are recloned.
+func (d *decision) acceptDataLoss(r pgcluster.Report) {
+	known := d.lastKnownPosition()
 	if before := d.s.Op.Forced.Loss; before != nil {
-		known = higher(known, before.Known) // the first choice failed, too
+		known = maxPosition(known, before.Known) // An earlier forced candidate has also failed.
 	}
 	loss := DataLoss{Has: r.Position, Known: known, For: -1}
 	if known.LSN > r.Position.LSN {
@@ -98,14 +99,15 @@ func (d *decision) giveUp(r pgcluster.Report) {
 	forced.Loss = &loss
 	d.s.Op.Forced = &forced
 	d.s.Floor = r.Position
+	noteDivergence(&d.s)
 	d.s.Epochs = slices.DeleteFunc(slices.Clone(d.s.Epochs), func(e Epoch) bool {
 		return e.Epoch > lastEpoch(r) || e.Timeline > r.Position.Timeline
 	})
 }
 
-// knownEnd returns the furthest position in the cluster's history that was heard of:
-// also from nodes that are silent now.
-func (d *succession) knownEnd() pgcluster.Position {
+// lastKnownPosition returns the highest WAL position on the cluster's lineage that any node has reported, including
+// nodes that are now unreachable.
+func (d *evaluator) lastKnownPosition() pgcluster.Position {
 	end := d.s.Floor
 	for _, m := range d.s.Members {
 		o, seen := d.v.Reports[m.ID]
@@ -116,16 +118,16 @@ func (d *succession) knownEnd() pgcluster.Position {
 	return end
 }
 
-// lossReason is the reason of an operation with what was lost in it.
-func (op *Operation) lossReason() string {
+// reasonWithLoss returns the operation's reason, followed by a description of any data loss.
+func (op *Operation) reasonWithLoss() string {
 	if op.Forced == nil || op.Forced.Loss == nil {
 		return op.Reason
 	}
 	return fmt.Sprintf("%s; data loss accepted (%s): %s", op.Reason, op.Forced.Reason, op.Forced.Loss)
 }
 
-// lost is what was lost in an operation, or nil.
-func (op *Operation) lost() *DataLoss {
+// dataLoss returns the data that the operation lost, or nil.
+func (op *Operation) dataLoss() *DataLoss {
 	if op.Forced == nil {
 		return nil
 	}

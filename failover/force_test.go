@@ -74,7 +74,7 @@ func TestStep_forced(t *testing.T) {
 	})
 }
 
-func TestForceFailover_givesUpWhatOthersHave(t *testing.T) {
+func TestForceFailover_abandonsWALOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	// n1 led epochs 1 and 2, n3 epoch 3 on timeline 2; n2 slept since epoch 2.
 	s := steady()

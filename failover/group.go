@@ -7,51 +7,50 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Server is a node as the Raft group knows it.
+// Server is a node's entry in the Raft configuration.
 type Server struct {
 	ID    pgcluster.NodeID
-	Addr  string // of its Raft
+	Addr  string // The Raft address.
 	Voter bool
 }
 
-// GroupStep is a way to change the Raft group by one server.
+// GroupStep is a kind of single-server change to the Raft configuration.
 type GroupStep string
 
-// Steps towards the members that were agreed on.
+// Steps that bring the Raft configuration in line with State.Members.
 const (
-	GroupAdd     GroupStep = "add"     // as a non-voter, which follows the log and decides nothing
-	GroupPromote GroupStep = "promote" // to a voter
-	GroupMove    GroupStep = "move"    // to another address
+	GroupAdd     GroupStep = "add"     // Add the server as a non-voter, which only replicates the log.
+	GroupPromote GroupStep = "promote" // Make the server a voter.
+	GroupMove    GroupStep = "move"    // Change the server's address.
 	GroupRemove  GroupStep = "remove"
-	GroupLeave   GroupStep = "leave" // this node leads and is no member: another one must lead first
+	GroupLeave   GroupStep = "leave" // Transfer leadership, because this node leads but is no longer a member.
 )
 
-// GroupChange is one step about one server.
+// GroupChange is one step applied to one server.
 type GroupChange struct {
 	Step   GroupStep
 	Server Server
 }
 
-// NextGroupChange returns the step that brings the Raft group, as node self leads
-// it, nearer to members, or false if there is none to be taken now. One step at a
-// time keeps any two majorities overlapping.
+// NextGroupChange returns the next step that brings the Raft configuration closer to members, or false if no step is
+// possible now. The argument self is the leader. Changing one server at a time keeps any two majorities overlapping.
 //
-// A new member votes once it is stable: until then its vote could only be missed. A
-// server that is no member any more goes first, for if it is dead it counts against
-// the majority; but only once it had the time to learn of it (told), and not while those
-// that answer would be no majority without it: nobody could take that back.
-func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluster.NodeID, stable, told, answers func(pgcluster.NodeID) bool) (GroupChange, bool) {
+// A new member becomes a voter once stable reports true, because an earlier vote would only endanger the majority.
+// Former members are removed first, because a dead voter counts against the majority. A removal waits until the server
+// has had time to learn of it (notified). It also waits while the reachable voters would not form a majority
+// afterwards, because that could not be reverted.
+func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluster.NodeID, stable, notified, reachable func(pgcluster.NodeID) bool) (GroupChange, bool) {
 	isMember := func(id pgcluster.NodeID) bool {
 		return slices.ContainsFunc(members, func(m pgcluster.Member) bool { return m.ID == id })
 	}
 	for _, s := range servers {
-		if isMember(s.ID) || !told(s.ID) {
+		if isMember(s.ID) || !notified(s.ID) {
 			continue
 		}
 		if s.ID == self {
 			return GroupChange{Step: GroupLeave, Server: s}, true
 		}
-		if s.Voter && !majorityWithout(servers, s.ID, answers) {
+		if s.Voter && !hasMajorityWithout(servers, s.ID, reachable) {
 			continue
 		}
 		return GroupChange{Step: GroupRemove, Server: s}, true
@@ -71,9 +70,9 @@ func NextGroupChange(servers []Server, members []pgcluster.Member, self pgcluste
 	return GroupChange{}, false
 }
 
-// nextMove returns the step that gives a server the address of its member. Raft refuses two
-// servers at one address, so where hosts have swapped theirs, one gets the other's in another
-// spelling first: with a zero before the port.
+// nextMove returns the step that updates a server's address to its member's address. Raft rejects two servers with the
+// same address. If hosts have swapped addresses, one server therefore first gets an equivalent address, with a leading
+// zero in the port.
 func nextMove(servers []Server, members []pgcluster.Member) (GroupChange, bool) {
 	taken := func(addr string) bool {
 		return slices.ContainsFunc(servers, func(s Server) bool { return s.Addr == addr })
@@ -93,17 +92,17 @@ func nextMove(servers []Server, members []pgcluster.Member) (GroupChange, bool) 
 	return GroupChange{}, false
 }
 
-// majorityWithout reports whether those that answer are a majority of the voters but id.
-func majorityWithout(servers []Server, id pgcluster.NodeID, answers func(pgcluster.NodeID) bool) bool {
-	voters, there := 0, 0
+// hasMajorityWithout reports whether the reachable voters would form a majority after the removal of id.
+func hasMajorityWithout(servers []Server, id pgcluster.NodeID, reachable func(pgcluster.NodeID) bool) bool {
+	voters, up := 0, 0
 	for _, s := range servers {
 		if !s.Voter || s.ID == id {
 			continue
 		}
 		voters++
-		if answers(s.ID) {
-			there++
+		if reachable(s.ID) {
+			up++
 		}
 	}
-	return there > voters/2
+	return up > voters/2
 }

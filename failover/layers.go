@@ -2,44 +2,43 @@ package failover
 
 import "github.com/xpd-platform/xpd/pgcluster"
 
-// The rules stand in layers. Each may use those above it in this file, and knows nothing
-// of those below: a question cannot change anything, and what keeps others in step with an
-// open primary cannot begin to replace it.
+// The rules are divided into layers. Each type in this file can use the types above it, but not those below it. A query
+// therefore cannot change the state, and the code that maintains an open primary cannot start a failover.
 
-// situation is what was agreed on and what one node sees of the others. Its methods are
-// questions about nodes, their WAL and the sync set, and change nothing.
-type situation struct {
+// snapshot is the replicated state together with one node's observations. Its methods are read-only queries about
+// nodes, their WAL and the sync set.
+type snapshot struct {
 	s State
 	v View
 	p Policy
 }
 
-// succession answers whether the primary is lost, and which node could take its place.
-type succession struct{ situation }
+// evaluator adds the read-only queries that detect the loss of the primary and choose a candidate.
+type evaluator struct{ snapshot }
 
-// draft is the next state and the orders so far. Its methods write to them, and keep the
-// books: absences and pauses that end, members that leave, what nodes say of themselves.
+// draft accumulates the next state and the orders. Its methods do the bookkeeping: they expire absences and pauses,
+// drop leaving members, and record what nodes report.
 type draft struct {
-	succession
+	evaluator
 
 	orders []pgcluster.Order
 }
 
-// upkeep has standbys follow an open primary, and commits wait for those that do.
-type upkeep struct{ draft }
+// reconciler makes the standbys follow an open primary and maintains the sync set.
+type reconciler struct{ draft }
 
-// decision is one run of Decide: it begins operations, and takes them from phase to phase.
-type decision struct{ upkeep }
+// decision is one call of Decide. Its methods start operations and advance them through their phases.
+type decision struct{ reconciler }
 
-// request is something that people ask for. Its methods say why it is refused.
+// request is one operator request. Its methods validate the request and return the reason for a refusal.
 type request struct{ decision }
 
-func look(s State, v View, p Policy) succession { return succession{situation{s: s, v: v, p: p}} }
+func newEvaluator(s State, v View, p Policy) evaluator { return evaluator{snapshot{s: s, v: v, p: p}} }
 
-func edit(s State, v View) draft { return draft{succession: look(s, v, Policy{})} }
+func newDraft(s State, v View) draft { return draft{evaluator: newEvaluator(s, v, Policy{})} }
 
-func decide(s State, v View, p Policy) decision {
-	return decision{upkeep{draft{succession: look(s, v, p)}}}
+func newDecision(s State, v View, p Policy) decision {
+	return decision{reconciler{draft{evaluator: newEvaluator(s, v, p)}}}
 }
 
-func ask(s State, v View, p Policy) request { return request{decide(s, v, p)} }
+func newRequest(s State, v View, p Policy) request { return request{newDecision(s, v, p)} }

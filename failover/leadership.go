@@ -8,16 +8,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// MoveLeadership returns the nodes that self, which leads the Raft group, should hand its
-// leadership to, the best first, and why; or none if it should go on.
+// MoveLeadership returns the nodes to which the Raft leader self should transfer leadership, best first, and the
+// reason. It returns no nodes if self should stay leader.
 //
-// Leadership is kept off the primary's host, so that the loss of one host never takes
-// both; not at once after a change of primary, when all clients that waited come back. And it is moved when the primary is silent here while a standby still hears
-// its PostgreSQL: that may be this node's link. It may as well be the primary's xpd
-// that is gone; so a node gives leadership away only once for each time that the
-// primary falls silent (View.Moved).
+// Leadership is kept off the primary's host, so that one host failure never takes both roles. That transfer waits for
+// Policy.Settled after a change of primary, while the waiting clients return. Leadership also moves if the primary is
+// unreachable from self while a standby still receives from it, because self's link may be at fault. The cause may
+// equally be a dead xpd on the primary, so a node transfers leadership only once per period of silence (View.Moved).
 func MoveLeadership(s State, v View, p Policy, self pgcluster.NodeID) (to []pgcluster.NodeID, reason string) {
-	d := decide(s, v, p)
+	d := newDecision(s, v, p)
 	primary := s.Primary.Node
 	switch silence := v.silentFor(primary); {
 	case s.Op != nil || primary == "":
@@ -26,21 +25,21 @@ func MoveLeadership(s State, v View, p Policy, self pgcluster.NodeID) (to []pgcl
 		reason = fmt.Sprintf("%s is on the primary's host", self)
 	case s.Absent[self].Kind == AbsenceMaintenance:
 		reason = fmt.Sprintf("%s is in maintenance", self)
-	case silence >= p.LinkBad && d.vouched() && v.Moved <= v.Now-silence:
+	case silence >= p.LinkBad && d.anyStandbyReachesPrimary() && v.Moved <= v.Now-silence:
 		reason = fmt.Sprintf("the primary %s is silent on %s for %s, and not to its standbys", primary, self, explain.Tenths(silence))
 	default:
 		return nil, ""
 	}
 	var others []pgcluster.Member
 	for _, m := range s.Members {
-		// A node that was heard just now will take it at once.
+		// Only a node that has just reported can be expected to take over immediately.
 		if seen, ok := v.Reports[m.ID]; ok && m.ID != self && m.ID != primary && !m.Leaving && s.Absent[m.ID].Kind != AbsenceMaintenance &&
 			!seen.Report.Stopping && v.Now-seen.At < p.Silence/2 {
 			others = append(others, m)
 		}
 	}
 	slices.SortStableFunc(others, func(a, b pgcluster.Member) int {
-		return boolsDiffer(s.sameZone(a.ID, primary), s.sameZone(b.ID, primary))
+		return compareBools(s.sameZone(a.ID, primary), s.sameZone(b.ID, primary))
 	})
 	for _, m := range others {
 		to = append(to, m.ID)

@@ -8,10 +8,10 @@ import (
 	"github.com/xpd-platform/xpd/failover/explain"
 )
 
-// LogicalSlots are what the cluster remembers of its primary's, so that it can tell which of
-// them a change of primary has ended. Their readers would only try for ever.
+// LogicalSlots records the primary's logical replication slots, so that the cluster can report which slots a change of
+// primary has lost. The consumers of a lost slot would otherwise retry forever.
 type LogicalSlots struct {
-	Epoch uint64     `json:"epoch"` // whose primary has Names
+	Epoch uint64     `json:"epoch"` // The epoch whose primary reported Names.
 	Names []string   `json:"names,omitempty"`
 	Lost  []LostSlot `json:"lost,omitempty"`
 }
@@ -19,9 +19,9 @@ type LogicalSlots struct {
 // LostSlot is a logical slot that a new primary did not have.
 type LostSlot = explain.LostSlot
 
-// noteLogicalSlots records the slots that the open primary has listed itself. One that was
-// lost is forgotten when it is made anew, or when nobody has missed it for long.
-func noteLogicalSlots(d *draft) {
+// recordLogicalSlots records the logical slots that the open primary has reported. A lost slot is forgotten when it is
+// recreated, or after explain.LostSlotTold.
+func recordLogicalSlots(d *draft) {
 	epoch := d.s.Primary.Epoch
 	r, ok := d.v.report(d.s.Primary.Node, d.p)
 	if !ok || epoch == 0 || r.LogicalSlotsIn != epoch {
@@ -39,7 +39,7 @@ func noteLogicalSlots(d *draft) {
 	}
 	for _, name := range was.Names {
 		if was.Epoch == epoch || slices.Contains(now.Names, name) {
-			continue // it was dropped on purpose, or is there
+			continue // The slot was dropped deliberately, or still exists.
 		}
 		now.Lost = append(now.Lost, LostSlot{Name: name, Epoch: epoch, At: d.v.Wall.UTC().Truncate(time.Second)})
 		d.record(Event{

@@ -6,17 +6,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// waitable reports whether commits may be made to wait for m.
-func waitable(m pgcluster.Member) bool { return m.Data() && !m.NoSync && !m.Leaving }
+// canBeSync reports whether m's role and tags allow it to be a synchronous standby.
+func canBeSync(m pgcluster.Member) bool { return m.Data() && !m.NoSync && !m.Leaving }
 
-// K returns how many standbys a commit should wait for: what was asked for, or half
-// of the nodes that may be waited for, rounded down, so that a commit is on a
-// majority of them. It leaves one node out, the primary, and is 0 only in
-// ModeAvailable. What it is at present says Sync: see syncset.go for how it gets here.
+// K returns the desired number of standbys that must confirm a commit. It is the configured value or, by default, half
+// of the nodes that can be synchronous, rounded down, so that each commit is on a majority of them. The result leaves
+// one node for the primary, and is 0 only in ModeAvailable. State.Sync holds the current k, which syncset.go moves
+// toward this value.
 func (s State) K() int {
 	n := 0
 	for _, m := range s.Members {
-		if waitable(m) {
+		if canBeSync(m) {
 			n++
 		}
 	}
@@ -24,19 +24,18 @@ func (s State) K() int {
 	if k == 0 {
 		k = n / 2
 	}
-	return max(min(k, n-1), s.leastK())
+	return max(min(k, n-1), s.minK())
 }
 
-// leastK is how low k may ever go.
-func (s State) leastK() int {
+// minK returns the lowest k that the cluster's mode allows.
+func (s State) minK() int {
 	if s.Settings.Mode == ModeAvailable {
 		return 0
 	}
 	return 1
 }
 
-// dataMembers returns the members that run a PostgreSQL. No others are ever given
-// an order, or counted.
+// dataMembers returns the members that run PostgreSQL. Only these members receive orders and count toward the sync set.
 func (s State) dataMembers() []pgcluster.Member {
 	if !slices.ContainsFunc(s.Members, func(m pgcluster.Member) bool { return !m.Data() }) {
 		return s.Members
@@ -44,32 +43,33 @@ func (s State) dataMembers() []pgcluster.Member {
 	return slices.DeleteFunc(slices.Clone(s.Members), func(m pgcluster.Member) bool { return m.Witness })
 }
 
-// mayJoin reports whether id may be in a sync set.
-func (s State) mayJoin(id pgcluster.NodeID) bool {
+// mayJoinSyncSet reports whether node id can be synchronous and is not absent.
+func (s State) mayJoinSyncSet(id pgcluster.NodeID) bool {
 	m, ok := s.Member(id)
-	return ok && waitable(m) && !s.absent(id)
+	return ok && canBeSync(m) && !s.isAbsent(id)
 }
 
-// sameZone reports whether two nodes are known to fail together.
+// sameZone reports whether two nodes are tagged with the same failure zone.
 func (s State) sameZone(a, b pgcluster.NodeID) bool {
 	m, _ := s.Member(a)
 	o, _ := s.Member(b)
 	return m.Zone != "" && m.Zone == o.Zone
 }
 
-// withMembers returns s with other members, which every node is to know of.
+// withMembers returns s with a new member list. It raises the configuration version so that every node applies the
+// list, and records an event.
 func (s State) withMembers(v View, members []pgcluster.Member, kind string, id pgcluster.NodeID, reason string) State {
-	d := edit(s.clone(), v)
-	d.s.Gone = gone(s.Gone, s.Members, members)
+	d := newDraft(s.clone(), v)
+	d.s.Gone = appendFormerMembers(s.Gone, s.Members, members)
 	d.s.Members = members
-	d.s.Settings.Version = d.newest() + 1
+	d.s.Settings.Version = d.highestConfigVersion() + 1
 	d.record(Event{At: v.Wall, Epoch: s.Primary.Epoch, Kind: kind, Node: id, Reason: reason})
 	return d.s
 }
 
-// dropLeft forgets members on their way out that no commit rests on any more. No
-// operation is under way, so none refers to them.
-func (d *draft) dropLeft() {
+// dropLeavingMember removes one leaving member on which no commit depends any longer. The caller ensures that no
+// operation is running, so no operation refers to the member.
+func (d *draft) dropLeavingMember() {
 	for _, m := range d.s.Members {
 		sync := d.s.Sync
 		waited := sync.Durable.Has(m.ID) || (sync.Pending != nil && sync.Pending.Has(m.ID))
@@ -81,9 +81,9 @@ func (d *draft) dropLeft() {
 	}
 }
 
-// keep takes back the removal, or the absence, of a node that had to become primary.
-func (d *draft) keep(id pgcluster.NodeID) {
-	if d.s.absent(id) {
+// reinstate cancels the removal or the absence of a node that had to become primary.
+func (d *draft) reinstate(id pgcluster.NodeID) {
+	if d.s.isAbsent(id) {
 		d.endAbsence(id, "it is primary now")
 	}
 	for i, m := range d.s.Members {

@@ -258,7 +258,7 @@ func TestRemoveMember_dead(t *testing.T) {
 }
 
 // Whoever is on its way out but has what all others lack becomes primary, and stays.
-func TestStep_leavingIsPromotedAtLast(t *testing.T) {
+func TestStep_promotesLeavingNodeAsLastResort(t *testing.T) {
 	t.Parallel()
 	s := with(failing(failover.PhaseRecruit), tagged(map[int]pgcluster.Member{2: {Leaving: true}}))
 	v := see(standby("n2", pledged(2), at(101)), standby("n3", pledged(2)))

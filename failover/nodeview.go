@@ -7,17 +7,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// NodeView is what one node sees of the others, by what it does anyway.
+// NodeView is one node's view of its peers, derived from its regular traffic.
 type NodeView = explain.NodeView
 
-// Sight is what NodeView was called first.
+// Sight is the former name of NodeView.
 type Sight = NodeView
 
-// Peer is another node, as one sees it.
+// Peer is the reachability of another node, as seen from one node.
 type Peer = explain.Peer
 
-// Look returns what node self sees: by v, and of PostgreSQL by lost, which says for how
-// long each could not be connected to.
+// Look returns the NodeView of node self. The map lost gives, for each node, how long connections to its PostgreSQL
+// have been failing.
 func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pgcluster.NodeID]time.Duration) NodeView {
 	out := NodeView{
 		Node: self, Leader: g.Leader, Confirmed: g.Confirmed, Epoch: s.Primary.Epoch, Peers: Peers(self, s, v, lost),
@@ -31,7 +31,7 @@ func Look(self pgcluster.NodeID, s State, v View, p Policy, g Group, lost map[pg
 	return out
 }
 
-// Peers returns the other members as self sees them, see [Look].
+// Peers returns the reachability of the other members from self; see [Look].
 func Peers(self pgcluster.NodeID, s State, v View, lost map[pgcluster.NodeID]time.Duration) []Peer {
 	out := []Peer{}
 	for _, m := range s.Members {
@@ -50,8 +50,8 @@ func Peers(self pgcluster.NodeID, s State, v View, lost map[pgcluster.NodeID]tim
 	return out
 }
 
-// Compare finds, in what members say that they see, which nodes do not reach each other, and
-// which did not answer.
+// Compare compares the members' views, and returns findings about nodes that cannot reach each other and nodes that did
+// not respond.
 func Compare(members []pgcluster.NodeID, views []NodeView) []Finding {
 	return explain.Compare(members, views)
 }

@@ -9,29 +9,29 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Bounds of what is recorded of a time without a leader.
+// Thresholds for recording a period without a Raft leader.
 const (
-	longOutage    = 10 * time.Second // shorter ones are elections
-	outageSettles = 3 * time.Second  // after its end: until then not every node has said what it saw
-	outageIsOld   = time.Minute      // after its end: it is recorded, or not worth it
-	outageApart   = 5 * time.Second  // two of them are further apart, and the clocks of leaders less
-	outageKind    = "no leader"
+	minOutage         = 10 * time.Second // A shorter period is a normal election.
+	outageReportDelay = 3 * time.Second  // The wait after the outage, so that every node can report it.
+	outageMaxAge      = time.Minute      // An older outage is already recorded or no longer relevant.
+	outageDedupWindow = 5 * time.Second  // Less than the time between two outages, and more than the clock skew between leaders.
+	outageKind        = "no leader"
 )
 
-// noteOutage records that the Raft group had no leader for long, once it has one: while it
-// lasted, that could not be agreed on. Each node reports when it heard a leader; the outage
-// is the time in which none of them did. A node that was cut off alone is contradicted by
-// the others, and one that has just been started knows nothing.
-func (d *draft) noteOutage() {
-	var there []pgcluster.NodeID
-	var ended time.Duration // ago, by the node that heard the leader first
+// recordLeaderOutage records a long period without a Raft leader. It can do so only afterwards, because nothing can be
+// committed without a leader. Each node reports when it had contact with a leader, and the outage is the period in
+// which no node had. The other reports thus overrule a single partitioned node, and a newly started node contributes no
+// start time.
+func (d *draft) recordLeaderOutage() {
+	var reachable []pgcluster.NodeID
+	var ended time.Duration // How long ago the first node regained contact with a leader.
 	began := time.Duration(-1)
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		if !ok || r.LeaderFor <= 0 {
 			continue
 		}
-		there = append(there, m.ID)
+		reachable = append(reachable, m.ID)
 		heard := r.LeaderFor + d.v.Now - d.v.Reports[m.ID].At
 		ended = max(ended, heard)
 		if ago := heard + r.Leaderless; r.Leaderless > 0 && (began < 0 || ago < began) {
@@ -39,16 +39,16 @@ func (d *draft) noteOutage() {
 		}
 	}
 	lasted := (began - ended).Round(time.Second)
-	if began < 0 || lasted < longOutage || ended < outageSettles || ended > outageIsOld {
+	if began < 0 || lasted < minOutage || ended < outageReportDelay || ended > outageMaxAge {
 		return
 	}
 	end := d.v.Wall.Add(-ended)
-	if slices.ContainsFunc(d.s.History, func(e Event) bool { return e.Kind == outageKind && e.At.After(end.Add(-outageApart)) }) {
+	if slices.ContainsFunc(d.s.History, func(e Event) bool { return e.Kind == outageKind && e.At.After(end.Add(-outageDedupWindow)) }) {
 		return
 	}
 	d.record(Event{
 		At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: outageKind, Took: lasted,
 		Reason: fmt.Sprintf("no Raft leader for %s, until %s: nothing could be decided, and no failover could begin; then there: %s",
-			lasted, explain.Time(end), explain.List(there)),
+			lasted, explain.Time(end), explain.List(reachable)),
 	})
 }

@@ -7,20 +7,21 @@ func (d *draft) resume(reason string) {
 	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: "resume", Node: d.s.Primary.Node, Reason: reason})
 }
 
-// endPause ends a pause whose time is up. This and the end of maintenance are the only
-// decisions that rest on a wall clock: nothing but convenience does.
-func (d *draft) endPause() {
+// expirePause ends a pause whose time is up. Like the end of maintenance, this depends on the wall clock, which affects
+// only convenience and never safety.
+func (d *draft) expirePause() {
 	if p := d.s.Paused; p != nil && !d.v.Wall.Before(p.Until) {
 		d.resume("the pause ended as it was meant to")
 	}
 }
 
-// paused keeps an open primary as it was agreed on, which its agent may have to be
-// told again, and does nothing else: no failover begins, no standby is brought back,
-// and the sync set stays as it is. A change of it that was under way may rest at any
-// point, for failovers go by what is recorded. An operation under way does end: half a
-// change of primary is no state to wait in, and what people ask for is done.
-func (d *decision) paused() {
+// reconcilePaused runs instead of reconcileOpen while the cluster is paused. It only tells the current primary again to
+// accept clients, if necessary. No failover starts, no standby rejoins, and the sync set stays unchanged. A pending
+// change of the sync set can be suspended at any point, because a failover relies only on the durable sync set.
+//
+// Running operations and operator requests still complete during a pause, because a half-finished change of primary is
+// not a state to wait in.
+func (d *decision) reconcilePaused() {
 	id := d.s.Primary.Node
 	if r, ok := d.v.report(id, d.p); ok && r.Running() && r.Role == pgcluster.RolePrimary {
 		d.keepOpen(r)

@@ -11,155 +11,158 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Plan is what a change of primary would do if it began now, as the rules that would
-// decide then see it. Nothing is changed by making one.
+// Plan is the dry run of a failover or switchover: what the real rules would do if the operation started now. Computing
+// a plan changes nothing.
 type Plan struct {
-	Kind  Kind             `json:"kind"`            // failover or switchover
-	Asked pgcluster.NodeID `json:"asked,omitempty"` // that people want to be promoted
+	Kind  Kind             `json:"kind" jsonschema:"enum=failover,enum=switchover"`
+	Asked pgcluster.NodeID `json:"asked,omitempty"` // The node that the operator wants to promote.
 	From  pgcluster.NodeID `json:"from,omitempty"`
-	Epoch uint64           `json:"epoch,omitempty"` // that it would open
+	Epoch uint64           `json:"epoch,omitempty"` // The epoch that the operation would open.
 
-	// Supposed is what the plan takes for granted though it is not so, or not known.
-	Supposed string `json:"supposed,omitempty"`
-	Held     string `json:"held,omitempty"` // why it would not begin by itself although it could be done
+	Supposed string `json:"supposed,omitempty"` // The plan's assumptions that are false or unverified.
+	Held     string `json:"held,omitempty"`     // The reason why the operation would not start automatically, although it is possible.
 
-	Recruits []pgcluster.NodeID `json:"recruits,omitempty"` // would pledge to the new epoch
-	Quorum   int                `json:"quorum,omitempty"`   // so many of Of must, if not From itself; 0 where none need
-	Of       []pgcluster.NodeID `json:"of,omitempty"`
+	Recruits []pgcluster.NodeID `json:"recruits,omitempty"` // The nodes that would pledge to the new epoch.
+	Quorum   int                `json:"quorum,omitempty"`   // The number of nodes in "of" that must pledge, unless the old primary pledges. It is 0 if none must.
+	Of       []pgcluster.NodeID `json:"of,omitempty"`       // The nodes that hold the acknowledged writes.
 
-	To      pgcluster.NodeID   `json:"to,omitempty"`      // would be chosen; empty if Refused
-	Why     string             `json:"why,omitempty"`     // To and no other
-	Refused string             `json:"refused,omitempty"` // why it cannot be done
-	Missing []pgcluster.NodeID `json:"missing,omitempty"` // silent nodes of which some would help, if Refused
+	To      pgcluster.NodeID   `json:"to,omitempty"`      // The node that would be promoted. It is empty if the operation is refused.
+	Why     string             `json:"why,omitempty"`     // The reason for choosing this node.
+	Refused string             `json:"refused,omitempty"` // The reason why the operation is impossible.
+	Missing []pgcluster.NodeID `json:"missing,omitempty"` // If the operation is refused, the unreachable nodes whose return could make it possible.
 
-	Sync     string        `json:"sync,omitempty"`   // the rule that To would start with
-	After    string        `json:"after,omitempty"`  // why writes would still wait then; empty: they go on
-	SetAside int64         `json:"set_aside_bytes"`  // WAL of From, never acknowledged, that To lacks by the last reports; -1 unknown
-	Forced   *PlanForced   `json:"forced,omitempty"` // the same if people accept that data is lost
+	Sync     string        `json:"sync,omitempty"`   // The synchronous replication rule that the new primary would start with.
+	After    string        `json:"after,omitempty"`  // The reason why writes would still be blocked afterwards. It is empty if writes would continue.
+	SetAside int64         `json:"set_aside_bytes"`  // The old primary's unacknowledged WAL that the new primary lacks, according to the last reports, or -1 if unknown.
+	Forced   *PlanForced   `json:"forced,omitempty"` // The plan that applies if the operator accepts data loss.
 	Nodes    []PlannedNode `json:"nodes"`
 }
 
 // PlanForced is what ForceFailover would do.
+//
+//openapi:inline
 type PlanForced struct {
 	To      pgcluster.NodeID `json:"to,omitempty"`
-	Loss    *DataLoss        `json:"loss,omitempty"`    // at least; nil where no node would be promoted, or Unknown
-	Unknown string           `json:"unknown,omitempty"` // why it is not known yet what would be lost
-	Refused string           `json:"refused,omitempty"` // why it is not done as things are now
+	Loss    *DataLoss        `json:"loss,omitempty"`    // The minimum loss. It is absent if no node would be promoted or if the loss is unknown.
+	Unknown string           `json:"unknown,omitempty"` // The reason why the loss is not known yet.
+	Refused string           `json:"refused,omitempty"` // The reason why a forced failover is currently refused.
 }
 
-// WhyNone is the reason for a choice that needs none.
+// WhyNone is the placeholder for a choice that needs no reason.
 const WhyNone = string(explain.Irrelevant)
 
-// PlannedNode is a node with a PostgreSQL in a Plan.
+// PlannedNode describes one data node in a Plan.
+//
+//openapi:inline
 type PlannedNode struct {
 	ID       pgcluster.NodeID   `json:"id"`
 	Choice   Choice             `json:"choice"`
 	Why      string             `json:"why"`
-	State    string             `json:"state"` // as in NodeStatus
+	State    string             `json:"state"` // The node's state, as in the cluster's status.
 	Timeline pgcluster.Timeline `json:"timeline"`
 	LSN      pgcluster.LSN      `json:"lsn"`
-	Gap      int64              `json:"gap_bytes"` // to the primary; -1 unknown
-	Age      time.Duration      `json:"age_ns"`    // of the report; -1 never seen
+	Gap      int64              `json:"gap_bytes"` // The WAL by which the node is behind the primary, or -1 if unknown.
+	Age      time.Duration      `json:"age_ns"`    // The age of the node's report, or -1 if there has been no report.
 }
 
-// Choice is what a plan makes of a node.
+// Choice is a plan's verdict on a node.
+//
+//openapi:schema {"enum": ["chosen", "possible", "no", "primary"]}
 type Choice string
 
 // Choices.
 const (
 	ChoiceChosen   Choice = "chosen"
-	ChoicePossible Choice = "possible" // would do, but another one is better
+	ChoicePossible Choice = "possible" // The node is eligible, but another node is better.
 	ChoiceNo       Choice = "no"
-	ChoicePrimary  Choice = "primary" // whose role would move
+	ChoicePrimary  Choice = "primary" // The node is the current primary.
 )
 
-// planning tries out what the rules would do.
-type planning struct{ decision }
+// planner runs the rules on a copy of the state to predict their outcome.
+type planner struct{ decision }
 
-func plan(s State, v View, p Policy) planning { return planning{decide(s, v, p)} }
+func newPlanner(s State, v View, p Policy) planner { return planner{newDecision(s, v, p)} }
 
-// assessed returns the same for questions about what is.
-func (d *planning) assessed() *assessment { return &assessment{d.succession} }
+// asAssessment returns an assessment of the planner's state and view.
+func (d *planner) asAssessment() *assessment { return &assessment{d.evaluator} }
 
-// PlanFailover returns what a failover would do: the one that is called for or under
-// way or, while the primary is there, the one that its loss would cause. It supposes
-// that every node whose agent reports makes the pledge that it would be ordered to
-// make. Where no node is sure to have everything, or another than to would be chosen, the
-// plan also says what ForceFailover would do.
+// PlanFailover predicts the failover that is needed or running or, if the primary is healthy, the failover that its
+// loss would cause. It assumes that every reachable node pledges when ordered to. If no node is certain to have every
+// acknowledged commit, or if a node other than to would be chosen, the plan also predicts ForceFailover.
 func PlanFailover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
-	d := plan(s.clone(), v, p)
+	d := newPlanner(s.clone(), v, p)
 	out := Plan{Kind: KindFailover, Asked: to, From: s.Primary.Node, SetAside: -1}
 	switch {
 	case len(s.Epochs) == 0:
 		out.Refused = explain.NotStarted{}.String()
 	case s.Op != nil && s.Op.Phase != PhaseRecruit:
-		out.Refused = s.Op.underWay()
+		out.Refused = s.Op.busyReason()
 	}
 	if out.Refused != "" {
 		out.Nodes = d.plannedNodes(func(pgcluster.NodeID) (Choice, explain.Fact) { return ChoiceNo, explain.Irrelevant })
 		return out
 	}
-	if held := d.assessed().held(); held != nil {
+	if held := d.asAssessment().heldFailover(); held != nil {
 		out.Held = held.String()
 	}
 	if d.s.Op == nil {
-		out.Supposed = d.beginPlanned()
+		out.Supposed = d.simulateFailover()
 	}
 	out.Epoch, out.From = d.s.Op.Epoch, d.s.Op.From
 	out.Quorum, out.Of = s.Sync.Durable.Quorum(), s.Sync.Durable.Members
-	// Those that pledged already may be enough: then the others are not waited for.
+	// The existing pledges may be enough, in which case the failover does not wait for the other nodes.
 	next, orders := Decide(d.s, d.v, p)
 	d.orders = orders
-	done := plan(next, d.v, p)
+	done := newPlanner(next, d.v, p)
 	if next.Op.To != "" {
 		d.orders = nil
 	}
-	out.Recruits = d.recruits()
+	out.Recruits = d.expectedRecruits()
 	if next.Op.To == "" {
-		d.v = d.v.pledging(out.Recruits, d.s.Op.Epoch)
-		done = d.decided()
+		d.v = d.v.withPledges(out.Recruits, d.s.Op.Epoch)
+		done = d.decideAfterPledges()
 	}
 	if op := done.s.Op; op.To != "" {
-		out.To, out.Sync, out.After = op.To, op.Sync.String(), done.after()
-		out.SetAside = done.setAside()
-		if lost := op.lost(); lost != nil {
-			out.Forced = &PlanForced{To: op.To, Loss: lost} // accepted before
+		out.To, out.Sync, out.After = op.To, op.Sync.String(), done.blockerAfterwards()
+		out.SetAside = done.divergedBytes()
+		if lost := op.dataLoss(); lost != nil {
+			out.Forced = &PlanForced{To: op.To, Loss: lost} // Data loss was accepted earlier.
 		}
 	} else {
-		out.Refused, out.Missing = d.recruitLacks()
+		out.Refused, out.Missing = d.explainNoCandidate()
 	}
-	d.planNodes(&out)
+	d.explainChoices(&out)
 	if out.To == "" || (to != "" && to != out.To) {
 		out.Forced = d.planForced(s, v, to)
 	}
-	known := assess(s, v, p) // not what was supposed
+	known := newAssessment(s, v, p) // Show the real status of the nodes, not the simulated status.
 	for i, n := range out.Nodes {
-		out.Nodes[i] = known.planned(n.ID, n.Choice, n.Why)
+		out.Nodes[i] = known.plannedNode(n.ID, n.Choice, n.Why)
 	}
 	return out
 }
 
-// beginPlanned begins the failover that is called for or, if there is none, the one
-// that would be if time went on without the primary; then it returns what it supposes.
-func (d *planning) beginPlanned() string {
+// simulateFailover starts the needed failover on the planner's state. If the primary is healthy, it first simulates the
+// primary's loss and returns that assumption as text.
+func (d *planner) simulateFailover() string {
 	f, lost := d.primaryLost()
 	supposed := ""
 	if !lost {
 		id := d.s.Primary.Node
 		supposed = explain.Lost{Node: id}.String()
-		d.v = d.v.without(id, d.p)
-		f = finding{reason: supposed}
+		d.v = d.v.withSilentNode(id, d.p)
+		f = primaryLoss{reason: supposed}
 	}
 	d.v.PhaseSince = d.v.Now
-	d.failover(f)
+	d.beginFailover(f)
 	return supposed
 }
 
-// recruits lists the nodes that would pledge, or have.
-func (d *planning) recruits() []pgcluster.NodeID {
-	ids := slices.Collect(maps.Keys(d.pledged()))
+// expectedRecruits returns the nodes that have pledged or would pledge.
+func (d *planner) expectedRecruits() []pgcluster.NodeID {
+	ids := slices.Collect(maps.Keys(d.pledgedReports()))
 	for _, o := range d.orders {
-		if o.Kind == pgcluster.OrderRecruit && !slices.Contains(ids, o.Node) && !unusable(d.v.Reports[o.Node].Report) {
+		if o.Kind == pgcluster.OrderRecruit && !slices.Contains(ids, o.Node) && !hasUnusableData(d.v.Reports[o.Node].Report) {
 			ids = append(ids, o.Node)
 		}
 	}
@@ -167,45 +170,45 @@ func (d *planning) recruits() []pgcluster.NodeID {
 	return ids
 }
 
-// decided returns the decision once all have pledged: at once or, if that is too soon
-// to decide, after standbys had their time.
-func (d *planning) decided() planning {
+// decideAfterPledges runs Decide on the simulated pledges. If no node is chosen, it runs Decide again as if
+// Policy.RecruitWait had passed.
+func (d *planner) decideAfterPledges() planner {
 	for _, since := range []time.Duration{d.v.PhaseSince, d.v.Now - d.p.RecruitWait} {
 		v := d.v
 		v.PhaseSince = min(v.PhaseSince, since)
 		next, _ := Decide(d.s, v, d.p)
 		if next.Op != nil && next.Op.Phase != PhaseRecruit {
 			d.v = v
-			return plan(next, v, d.p)
+			return newPlanner(next, v, d.p)
 		}
 		d.v = v
 	}
 	return *d
 }
 
-// recruitLacks says why no node is chosen, and which silent ones might help.
-func (d *planning) recruitLacks() (string, []pgcluster.NodeID) {
+// explainNoCandidate returns the reason why no node is chosen, and the unreachable nodes whose return might help.
+func (d *planner) explainNoCandidate() (string, []pgcluster.NodeID) {
 	var missing []pgcluster.NodeID
 	for _, m := range d.s.dataMembers() {
 		if _, ok := d.v.report(m.ID, d.p); !ok && (m.ID == d.s.Op.From || d.s.Sync.Durable.Has(m.ID)) {
 			missing = append(missing, m.ID)
 		}
 	}
-	later, unread := d.v.started(d.recruits())
-	running := assess(d.s, later, d.p)
-	if _, sure := running.atLeast(running.pledged()); sure && len(unread) > 0 {
+	later, unread := d.v.withStartedStandbys(d.expectedRecruits())
+	running := newAssessment(d.s, later, d.p)
+	if _, sure := running.safePosition(running.pledgedReports()); sure && len(unread) > 0 {
 		return explain.Unread{What: "no node is known to have everything before", Nodes: unread}.String(), missing
 	}
-	return cmp.Or(running.lacks().String(), "no node that would pledge is known to have everything"), missing
+	return cmp.Or(running.recruitBlocker().String(), "no node that would pledge is known to have everything"), missing
 }
 
-// after says why writes would wait once the operation is through, or "".
-func (d *planning) after() string {
+// blockerAfterwards returns the reason why writes would be blocked after the operation, or "".
+func (d *planner) blockerAfterwards() string {
 	op, n := d.s.Op, 0
 	for _, m := range d.s.dataMembers() {
 		_, ok := d.v.standby(m.ID, d.p)
 		back := op.Kind == KindSwitchover && m.ID == op.From
-		if (ok || back) && m.ID != op.To && d.s.mayJoin(m.ID) {
+		if (ok || back) && m.ID != op.To && d.s.mayJoinSyncSet(m.ID) {
 			n++
 		}
 	}
@@ -218,7 +221,7 @@ func (d *planning) after() string {
 	return explain.AwaitStandbys{K: op.Sync.K}.String()
 }
 
-func (d *planning) setAside() int64 {
+func (d *planner) divergedBytes() int64 {
 	from, seen := d.v.Reports[d.s.Op.From]
 	to, ok := d.v.report(d.s.Op.To, d.p)
 	switch {
@@ -227,26 +230,26 @@ func (d *planning) setAside() int64 {
 	case !seen || !ok || !from.Report.PositionKnown:
 		return -1
 	}
-	return gap(from.Report.Position.LSN, to.Position.LSN)
+	return walGap(from.Report.Position.LSN, to.Position.LSN)
 }
 
-// gap is how much WAL there is from b to a, none if b is ahead.
-func gap(a, b pgcluster.LSN) int64 { return int64(min(max(a, b)-b, 1<<62)) }
+// walGap returns the bytes of WAL by which b is behind a, or 0 if b is ahead.
+func walGap(a, b pgcluster.LSN) int64 { return int64(min(max(a, b)-b, 1<<62)) }
 
-// planForced carries out a forced failover on top of the plan, and asks whether one
-// would be refused by what there is: state s and view v.
-func (d *planning) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
+// planForced simulates a forced failover on top of the plan. It also checks whether the real state s and view v would
+// refuse the request.
+func (d *planner) planForced(s State, v View, to pgcluster.NodeID) *PlanForced {
 	out := &PlanForced{}
 	_, now := ForceFailover(s, v, d.p, to, "")
-	out.Refused = reasonOf(now)
+	out.Refused = refusalReason(now)
 	next, err := ForceFailover(d.s, d.v, d.p, to, "")
 	if err != nil {
 		if out.Refused == "" {
-			out.Refused = reasonOf(err)
+			out.Refused = refusalReason(err)
 		}
 		return out
 	}
-	later, unread := d.v.started(d.recruits())
+	later, unread := d.v.withStartedStandbys(d.expectedRecruits())
 	later.PhaseSince = d.v.Now - max(d.p.Lease, d.p.RecruitWait)
 	if next, _ = Decide(next, later, d.p); next.Op.To == "" {
 		if out.Refused == "" {
@@ -254,14 +257,14 @@ func (d *planning) planForced(s State, v View, to pgcluster.NodeID) *PlanForced 
 		}
 		return out
 	}
-	out.To, out.Loss = next.Op.To, next.Op.lost()
+	out.To, out.Loss = next.Op.To, next.Op.dataLoss()
 	if len(unread) > 0 {
 		out.Loss, out.Unknown = nil, explain.Unread{What: "how much is lost is known once", Nodes: unread}.String()
 	}
 	return out
 }
 
-// ForceCommand is how people ask for ForceFailover.
+// ForceCommand returns the pgctl command that requests ForceFailover.
 func (p Plan) ForceCommand() string {
 	if p.Asked != "" {
 		return "pgctl failover --accept-data-loss --to " + string(p.Asked)
@@ -269,18 +272,19 @@ func (p Plan) ForceCommand() string {
 	return "pgctl failover --accept-data-loss"
 }
 
-// LastResort returns the command that would promote a node although acknowledged data may
-// be lost, and what is known of that. Both are empty where ForceFailover would refuse, and
-// where nothing need be lost.
+// LastResort returns the command that promotes a node at the risk of losing acknowledged writes, and a description of
+// the loss. Both are empty if ForceFailover would refuse or if a lossless failover is possible.
 func (p Plan) LastResort() (command, loss string) {
 	f := p.Forced
-	if f == nil || f.To == "" || f.Refused != "" || (p.To != "" && (p.Asked == "" || p.Asked == p.To)) {
+	canForce := f != nil && f.To != "" && f.Refused == ""
+	losslessSuffices := p.To != "" && (p.Asked == "" || p.Asked == p.To)
+	if !canForce || losslessSuffices {
 		return "", ""
 	}
 	return p.ForceCommand(), f.Lacks()
 }
 
-// Lacks says what would be lost.
+// Lacks describes the data that would be lost.
 func (f PlanForced) Lacks() string {
 	switch {
 	case f.Loss != nil:
@@ -291,16 +295,16 @@ func (f PlanForced) Lacks() string {
 	return "nothing is lost by what is known"
 }
 
-// reasonOf returns why a request was refused, or "" if it was not.
-func reasonOf(err error) string {
+// refusalReason returns the reason of a *RefusedError, or "" for any other error and for nil.
+func refusalReason(err error) string {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return refused.Reason
 	}
 	return ""
 }
 
-// without returns v after time has gone on with nothing heard of id, by any node.
-func (v View) without(id pgcluster.NodeID, p Policy) View {
+// withSilentNode returns v as it would be after Policy.Silence in which no node had contact with node id.
+func (v View) withSilentNode(id pgcluster.NodeID, p Policy) View {
 	reports := make(map[pgcluster.NodeID]Observation, len(v.Reports))
 	for n, o := range v.Reports {
 		if n != id {
@@ -316,15 +320,15 @@ func (v View) without(id pgcluster.NodeID, p Policy) View {
 	return v
 }
 
-// pledging returns v with the pledges of ids to epoch. How far the WAL of a standby
-// goes that has to be started first is not supposed.
-func (v View) pledging(ids []pgcluster.NodeID, epoch uint64) View {
+// withPledges returns v as it would be after the nodes ids have pledged to epoch. It assumes no WAL position for a
+// standby that would have to be started first.
+func (v View) withPledges(ids []pgcluster.NodeID, epoch uint64) View {
 	reports := maps.Clone(v.Reports)
 	for _, id := range ids {
 		o := reports[id]
 		o.Report.Recruited, o.Report.Receiver = epoch, pgcluster.Receiver{}
 		if o.Report.Role == pgcluster.RolePrimary && !o.Report.Down() {
-			// It is stopped, cleanly or not.
+			// A primary stops in order to pledge, and the shutdown may not be clean.
 			o.Report.Process, o.Report.PositionKnown, o.Report.Senders = pgcluster.ProcessStopped, false, nil
 		}
 		reports[id] = o
@@ -333,14 +337,14 @@ func (v View) pledging(ids []pgcluster.NodeID, epoch uint64) View {
 	return v
 }
 
-// started returns v once the PostgreSQL of the standbys among ids runs, and which of them did
-// not before: how far their WAL goes is not known yet.
-func (v View) started(ids []pgcluster.NodeID) (View, []pgcluster.NodeID) {
+// withStartedStandbys returns v as it would be with PostgreSQL running on the standbys among ids. It also returns the
+// standbys whose real WAL position is still unknown.
+func (v View) withStartedStandbys(ids []pgcluster.NodeID) (View, []pgcluster.NodeID) {
 	reports := maps.Clone(v.Reports)
 	var unread []pgcluster.NodeID
 	for _, id := range ids {
 		o := reports[id]
-		if o.Report.Role == pgcluster.RoleStandby && !readable(o.Report) {
+		if o.Report.Role == pgcluster.RoleStandby && !isPositionedStandby(o.Report) {
 			o.Report.Process, o.Report.PositionKnown = pgcluster.ProcessRunning, true
 			reports[id] = o
 			unread = append(unread, id)
@@ -352,17 +356,17 @@ func (v View) started(ids []pgcluster.NodeID) (View, []pgcluster.NodeID) {
 
 // PlanSwitchover returns what Switchover would do.
 func PlanSwitchover(s State, v View, p Policy, to pgcluster.NodeID) Plan {
-	if s.fenced(s.Primary.Node) && to == "" {
-		return PlanFailover(s, v, p, to) // that is what it would begin
+	if s.isFenced(s.Primary.Node) && to == "" {
+		return PlanFailover(s, v, p, to) // A switchover from a fenced primary runs as a failover.
 	}
 	out := Plan{Kind: KindSwitchover, Asked: to, From: s.Primary.Node}
-	d := plan(s.clone(), v, p)
+	d := newPlanner(s.clone(), v, p)
 	next, err := Switchover(s, v, p, to, "")
-	if out.Refused = reasonOf(err); out.Refused == "" {
-		then := plan(next, v, p)
+	if out.Refused = refusalReason(err); out.Refused == "" {
+		then := newPlanner(next, v, p)
 		op := next.Op
 		op.Sync = then.nextSync(op.To)
-		out.To, out.Epoch, out.Sync, out.After = op.To, op.Epoch, op.Sync.String(), then.after()
+		out.To, out.Epoch, out.Sync, out.After = op.To, op.Epoch, op.Sync.String(), then.blockerAfterwards()
 	}
 	r, ok := v.report(s.Primary.Node, p)
 	out.Nodes = d.plannedNodes(func(id pgcluster.NodeID) (Choice, explain.Fact) {

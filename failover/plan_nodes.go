@@ -7,32 +7,32 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// plannedNodes describes every node but the primary by what choice says of it.
-func (d *planning) plannedNodes(choice func(pgcluster.NodeID) (Choice, explain.Fact)) []PlannedNode {
+// plannedNodes describes every data node. It calls choice for the verdict on each node except the primary.
+func (d *planner) plannedNodes(choice func(pgcluster.NodeID) (Choice, explain.Fact)) []PlannedNode {
 	var out []PlannedNode
 	for _, m := range d.s.dataMembers() {
 		c, why := ChoicePrimary, explain.Fact(explain.Irrelevant)
 		if m.ID != d.s.Primary.Node {
 			c, why = choice(m.ID)
 		}
-		out = append(out, d.assessed().planned(m.ID, c, why.String()))
+		out = append(out, d.asAssessment().plannedNode(m.ID, c, why.String()))
 	}
 	return out
 }
 
-func (d *assessment) planned(id pgcluster.NodeID, c Choice, why string) PlannedNode {
+func (d *assessment) plannedNode(id pgcluster.NodeID, c Choice, why string) PlannedNode {
 	n := d.nodeStatus(id)
 	return PlannedNode{ID: id, Choice: c, Why: why, State: n.State, Timeline: n.Timeline, LSN: n.LSN, Gap: n.Gap, Age: n.Age}
 }
 
-// planNodes says of every node what became of it, once all have pledged.
-func (d *planning) planNodes(out *Plan) {
-	ranked := d.ranked()
+// explainChoices fills in the verdict and the reason for every node, assuming that all recruits have pledged.
+func (d *planner) explainChoices(out *Plan) {
+	ranked := d.rankCandidates()
 	out.Nodes = d.plannedNodes(func(id pgcluster.NodeID) (Choice, explain.Fact) {
-		if id == out.To && out.Forced != nil { // accepted before, whatever it lacks
+		if id == out.To && out.Forced != nil { // Data loss was accepted earlier, so missing WAL does not matter.
 			return ChoiceChosen, explain.HasMost
 		}
-		if why := d.unfit(id); why != nil {
+		if why := d.ineligibleReason(id); why != nil {
 			return ChoiceNo, why
 		}
 		switch i := slices.IndexFunc(ranked, func(r pgcluster.Report) bool { return r.Node == id }); {
@@ -41,9 +41,9 @@ func (d *planning) planNodes(out *Plan) {
 		case id == out.To && len(ranked) == 1:
 			return ChoiceChosen, explain.OnlyOne
 		case i == 0 && id == out.To:
-			return ChoiceChosen, d.preferred(ranked[0], ranked[1])
+			return ChoiceChosen, d.failoverPreference(ranked[0], ranked[1])
 		case i > 0 && ranked[0].Node == out.To:
-			return ChoicePossible, explain.Behind{Best: ranked[0].Node, Why: d.preferred(ranked[0], ranked[i])}
+			return ChoicePossible, explain.Behind{Best: ranked[0].Node, Why: d.failoverPreference(ranked[0], ranked[i])}
 		}
 		return ChoiceNo, explain.NotNeeded
 	})
@@ -58,17 +58,17 @@ func (d *planning) planNodes(out *Plan) {
 	}
 }
 
-// ranked lists the nodes that could be promoted, the best first, as best chooses.
-func (d *planning) ranked() []pgcluster.Report {
-	pledged := d.pledged()
-	floor, ok := d.atLeast(pledged)
+// rankCandidates returns the promotable nodes, best first, in the order that bestStandby uses.
+func (d *planner) rankCandidates() []pgcluster.Report {
+	pledged := d.pledgedReports()
+	floor, ok := d.safePosition(pledged)
 	if !ok {
 		return nil
 	}
 	var out []pgcluster.Report
 	for _, m := range d.s.dataMembers() {
 		r, ok := pledged[m.ID]
-		if ok && !d.s.notPromotable(m.ID) && readable(r) && reaches(r, floor) && d.onLineage(r) && !asFull(d.s, d.v, d.p, r) {
+		if ok && !d.s.notPromotable(m.ID) && isPositionedStandby(r) && reachesFloor(r, floor) && d.onLineage(r) && !isFullLikePrimary(d.s, d.v, d.p, r) {
 			out = append(out, r)
 		}
 	}
@@ -76,18 +76,17 @@ func (d *planning) ranked() []pgcluster.Report {
 	return out
 }
 
-// unfit returns why id could not be promoted by a failover whatever the others have, or
-// nil if it could.
-func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
+// ineligibleReason returns the reason why a failover cannot promote node id, or nil if the node is eligible.
+func (d *planner) ineligibleReason(id pgcluster.NodeID) explain.Fact {
 	m, _ := d.s.Member(id)
 	r, ok := d.v.report(id, d.p)
-	floor, _ := d.atLeast(d.pledged())
+	floor, _ := d.safePosition(d.pledgedReports())
 	switch {
 	case !ok:
 		return explain.Unheard
 	case r.Torn && r.Down():
 		return explain.HalfRewound
-	case unusable(r):
+	case hasUnusableData(r):
 		return explain.Damaged
 	case r.Role == pgcluster.RoleNone:
 		return explain.NoData
@@ -95,7 +94,7 @@ func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
 		return explain.OtherCluster
 	case m.NoFailover:
 		return explain.NoFailover
-	case d.s.absent(id):
+	case d.s.isAbsent(id):
 		return explain.LeftOut{Absence: d.s.Absent[id]}
 	case r.Role == pgcluster.RolePrimary:
 		return explain.NotRejoined
@@ -106,48 +105,48 @@ func (d *planning) unfit(id pgcluster.NodeID) explain.Fact {
 	case !d.onLineage(r):
 		return explain.ForeignWAL
 	case r.Position.LSN < floor.LSN:
-		return explain.LacksWAL{Bytes: gap(floor.LSN, r.Position.LSN)}
-	case !reaches(r, floor):
+		return explain.LacksWAL{Bytes: walGap(floor.LSN, r.Position.LSN)}
+	case !reachesFloor(r, floor):
 		return explain.PassesBy{Position: floor}
-	case asFull(d.s, d.v, d.p, r):
+	case isFullLikePrimary(d.s, d.v, d.p, r):
 		return explain.AsFull
 	}
 	return nil
 }
 
-// preferred says by what a goes before b: the first thing that comparePromotable finds.
-func (d *planning) preferred(a, b pgcluster.Report) explain.Fact {
+// failoverPreference returns the first criterion of comparePromotable by which a ranks above b.
+func (d *planner) failoverPreference(a, b pgcluster.Report) explain.Fact {
 	m, _ := d.s.Member(a.Node)
 	o, _ := d.s.Member(b.Node)
-	out := explain.Better{By: explain.ByName, Than: b.Node, Unready: d.unready(b.Node), From: d.s.Op.From}
+	out := explain.Better{By: explain.ByName, Than: b.Node, Unready: d.readinessProblems(b.Node), From: d.s.Op.From}
 	switch {
-	case waitable(m) != waitable(o):
+	case canBeSync(m) != canBeSync(o):
 		out.By = explain.BySync
 	case lowOnDisk(a) != lowOnDisk(b):
 		out.By = explain.ByRoom
-	case (len(d.unready(a.Node)) > 0) != (len(out.Unready) > 0):
+	case (len(d.readinessProblems(a.Node)) > 0) != (len(out.Unready) > 0):
 		out.By = explain.ByReadiness
 	case a.Position.Timeline != b.Position.Timeline:
 		out.By, out.Have, out.Other = explain.ByTimeline, int64(a.Position.Timeline), int64(b.Position.Timeline)
 	case a.Position != b.Position:
-		out.By, out.Have = explain.ByWAL, gap(a.Position.LSN, b.Position.LSN)
+		out.By, out.Have = explain.ByWAL, walGap(a.Position.LSN, b.Position.LSN)
 	case d.s.sameZone(a.Node, out.From) != d.s.sameZone(b.Node, out.From):
 		out.By = explain.ByZone
 	case m.Priority != o.Priority:
 		out.By, out.Have, out.Other = explain.ByPriority, int64(m.Priority), int64(o.Priority)
 	case a.Replayed != b.Replayed:
-		out.By, out.Have = explain.ByReplay, gap(a.Replayed, b.Replayed)
+		out.By, out.Have = explain.ByReplay, walGap(a.Replayed, b.Replayed)
 	}
 	return out
 }
 
-// switchoverChoice says what a switchover makes of id, where r is the primary's report.
-func (d *planning) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan Plan) (Choice, explain.Fact) {
+// switchoverChoice returns a switchover's verdict on node id. The argument r is the primary's report.
+func (d *planner) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, plan Plan) (Choice, explain.Fact) {
 	asked := plan.Asked
 	if asked != id {
 		asked = ""
 	}
-	if !d.switchable(r, id, asked) {
+	if !d.canSwitchTo(r, id, asked) {
 		_, refusals := d.switchoverTarget(r, id)
 		if len(refusals) == 0 {
 			return ChoiceNo, explain.OnlyIfAsked
@@ -156,7 +155,7 @@ func (d *planning) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, pla
 	}
 	var others []pgcluster.NodeID
 	for _, m := range d.s.dataMembers() {
-		if m.ID != r.Node && m.ID != id && d.switchable(r, m.ID, "") {
+		if m.ID != r.Node && m.ID != id && d.canSwitchTo(r, m.ID, "") {
 			others = append(others, m.ID)
 		}
 	}
@@ -167,28 +166,29 @@ func (d *planning) switchoverChoice(r pgcluster.Report, id pgcluster.NodeID, pla
 		return ChoiceChosen, explain.OnlyAtOnce
 	case id == plan.To:
 		next, _ := d.switchoverTarget(withoutSender(r, id), "")
-		return ChoiceChosen, d.rather(r, id, next)
+		return ChoiceChosen, d.switchoverPreference(r, id, next)
 	case plan.Asked == "" && plan.To != "":
-		return ChoicePossible, explain.Behind{Best: plan.To, Why: d.rather(r, plan.To, id)}
+		return ChoicePossible, explain.Behind{Best: plan.To, Why: d.switchoverPreference(r, plan.To, id)}
 	}
 	return ChoicePossible, explain.AtOnce
 }
 
-// switchable reports whether the role could move to id, by name if asked is id.
-func (d *planning) switchable(r pgcluster.Report, id, asked pgcluster.NodeID) bool {
+// canSwitchTo reports whether a switchover to node id is possible. The argument asked equals id if the operator named
+// the node.
+func (d *planner) canSwitchTo(r pgcluster.Report, id, asked pgcluster.NodeID) bool {
 	m, _ := d.s.Member(id)
 	best, _ := d.switchoverTarget(r, id)
 	return best == id && (asked == id || d.s.Sync.Durable.Has(id) || !m.NoSync)
 }
 
-// withoutSender returns r as it would be if nothing streamed to id.
+// withoutSender returns r without the walsender for node id.
 func withoutSender(r pgcluster.Report, id pgcluster.NodeID) pgcluster.Report {
 	r.Senders = slices.DeleteFunc(slices.Clone(r.Senders), func(s pgcluster.Sender) bool { return s.Node == id })
 	return r
 }
 
-// rather says by what a switchover prefers a to b.
-func (d *planning) rather(r pgcluster.Report, a, b pgcluster.NodeID) explain.Fact {
+// switchoverPreference returns the first criterion by which a switchover ranks a above b.
+func (d *planner) switchoverPreference(r pgcluster.Report, a, b pgcluster.NodeID) explain.Fact {
 	m, _ := d.s.Member(a)
 	o, _ := d.s.Member(b)
 	s, _ := r.Sender(a)
@@ -202,9 +202,9 @@ func (d *planning) rather(r pgcluster.Report, a, b pgcluster.NodeID) explain.Fac
 	case d.s.sameZone(a, r.Node) != d.s.sameZone(b, r.Node):
 		out.By = explain.ByZone
 	case s.Flushed != t.Flushed:
-		out.By, out.Have = explain.ByWAL, gap(s.Flushed, t.Flushed)
-	case d.replayed(r, a) != d.replayed(r, b):
-		out.By, out.Have = explain.ByReplay, gap(d.replayed(r, a), d.replayed(r, b))
+		out.By, out.Have = explain.ByWAL, walGap(s.Flushed, t.Flushed)
+	case d.replayedLSN(r, a) != d.replayedLSN(r, b):
+		out.By, out.Have = explain.ByReplay, walGap(d.replayedLSN(r, a), d.replayedLSN(r, b))
 	}
 	return out
 }

@@ -217,7 +217,7 @@ func TestPlanFailover(t *testing.T) {
 }
 
 // The plan names whom Decide itself chooses, once the orders are carried out.
-func TestPlanFailover_isWhatStepDoes(t *testing.T) {
+func TestPlanFailover_matchesStep(t *testing.T) {
 	t.Parallel()
 	v := see(primary(crashed), standby("n2", at(100)), standby("n3", at(104)))
 	plan := failover.PlanFailover(steady(), v, policy, "")

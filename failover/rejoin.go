@@ -6,13 +6,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// followers orders every node but the primary, whose report is up, to follow it. After a
-// change of primary, one that does not run comes a moment later, if commits can do without: a
-// rewind has the primary make a checkpoint, and a clone reads all of it, just when it serves
-// everybody who waited.
-func (d *upkeep) followers(up pgcluster.Report) {
+// reconcileStandbys orders every other data node to follow the primary, whose report is up. After a change of primary,
+// stopped nodes wait for Policy.Settled if commits do not need them. A rewind forces a checkpoint and a clone reads all
+// data, which would slow the primary just when it serves the waiting clients.
+func (d *reconciler) reconcileStandbys(up pgcluster.Report) {
 	sync := d.s.Sync.target()
-	busy := d.v.Now-d.v.PhaseSince < d.p.Settled && sync.K > 0 && streaming(up, sync) >= sync.K
+	busy := d.v.Now-d.v.PhaseSince < d.p.Settled && sync.K > 0 && countStreaming(up, sync) >= sync.K
 	for _, m := range d.s.dataMembers() {
 		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (!busy || r.Running()) {
 			d.follow(r, up)
@@ -20,56 +19,55 @@ func (d *upkeep) followers(up pgcluster.Report) {
 	}
 }
 
-// followNew brings the others to follow the new primary, whose report is up, and disturbs
-// none without need. One that does not run is left until it is open, if it can do without:
-// a rewind or a clone would keep its disk busy. A standby that was re-pointed before the
-// promotion needs no new order: an order that names the new timeline would have it begin again.
-func (d *upkeep) followNew(up pgcluster.Report) {
+// followNewPrimary orders the other nodes to follow the new primary, whose report is up, while the primary is still
+// closed. Stopped nodes wait if the barrier does not need them, because a rewind or a clone would load the primary's
+// disk. A standby that was repointed before the promotion gets no new order, because an order with the new timeline
+// would make the standby start over.
+func (d *reconciler) followNewPrimary(up pgcluster.Report) {
 	running := 0
 	for _, m := range d.s.dataMembers() {
-		if _, ok := d.v.standby(m.ID, d.p); ok && m.ID != up.Node && d.s.mayJoin(m.ID) {
+		if _, ok := d.v.standby(m.ID, d.p); ok && m.ID != up.Node && d.s.mayJoinSyncSet(m.ID) {
 			running++
 		}
 	}
 	all := running < d.nextK() || d.v.Now-d.v.PhaseSince >= d.p.RecruitWait
 	for _, m := range d.s.dataMembers() {
-		if waitsForOpening(&d.situation, m.ID) {
+		if shouldDeferClone(&d.snapshot, m.ID) {
 			continue
 		}
-		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (all || (r.Running() && !d.repointed(r, up))) {
+		if r, ok := d.v.report(m.ID, d.p); ok && m.ID != up.Node && (all || (r.Running() && !d.isRepointed(r, up))) {
 			d.follow(r, up)
 		}
 	}
 }
 
-// repointed reports whether the standby r was ordered to follow up in this epoch.
-func (d *situation) repointed(r, up pgcluster.Report) bool {
+// isRepointed reports whether the running standby r was ordered to follow up in this epoch.
+func (d *snapshot) isRepointed(r, up pgcluster.Report) bool {
 	o := r.Order
 	return o.Kind == pgcluster.OrderFollow && o.Stamp.Epoch == d.epoch() && o.Upstream == up.Node &&
 		r.Running() && r.Role == pgcluster.RoleStandby
 }
 
-// follow orders a node to follow up, unless it accepted just that already and goes
-// on by itself.
-func (d *upkeep) follow(r, up pgcluster.Report) {
+// follow orders r's node to follow up, unless the node has already accepted the same order.
+func (d *reconciler) follow(r, up pgcluster.Report) {
 	if d.orderAbsent(r) {
 		return
 	}
-	// Also a node without data: a clone for an epoch that never opened may end any
+	// This also applies to a node without data, because a clone for an epoch that never opened may finish at any
 	// moment.
-	old := superseded(d.s, r)
+	old := predatesRestore(d.s, r)
 	reclone := old || (lastEpoch(r) != d.epoch() && d.hasUnopenedWAL(r) && !d.sharesHistory(r))
-	if d.outdated(r) || (!reclone && d.unsettled(r)) {
+	if d.mayHaveJoinedUnopened(r) || (!reclone && d.isPositionUncertain(r)) {
 		d.order(pgcluster.Order{Node: r.Node, Kind: pgcluster.OrderRecruit})
 		return
 	}
-	copied, told := d.copyFor(r)
-	// A server that died by itself stays down until its agent is told again.
-	next := d.preset(r.Node)
-	settled := r.Process != pgcluster.ProcessCrashed && r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch() &&
-		r.Order.Upstream == up.Node && r.Order.Timeline == up.Lineage.Current() && r.Order.Reclone == reclone && told &&
+	copied, recloneOrdered := d.recloneFor(r)
+	// A crashed server stays down until its agent receives the order again.
+	next := d.presetSync(r.Node)
+	upToDate := r.Process != pgcluster.ProcessCrashed && r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch() &&
+		r.Order.Upstream == up.Node && r.Order.Timeline == up.Lineage.Current() && r.Order.Reclone == reclone && recloneOrdered &&
 		r.Order.Sync == next.Names()
-	if !settled {
+	if !upToDate {
 		d.order(pgcluster.Order{
 			Node: r.Node, Kind: pgcluster.OrderFollow, Upstream: up.Node, Lineage: up.Lineage, Reclone: reclone,
 			Clone: copied.ID, Discard: copied.Discard, Void: copied.Cancelled, Sync: next, Superseded: old,
@@ -78,7 +76,7 @@ func (d *upkeep) follow(r, up pgcluster.Report) {
 }
 
 // epoch returns the epoch that is being opened, or is open.
-func (d *situation) epoch() uint64 {
+func (d *snapshot) epoch() uint64 {
 	if op := d.s.Op; op != nil && op.Phase != PhasePrepare && op.Phase != PhaseCheckpoint && op.Phase != PhaseRestart {
 		return op.Epoch
 	}
@@ -88,13 +86,12 @@ func (d *situation) epoch() uint64 {
 // lastEpoch returns the last epoch that wrote to a node's WAL.
 func lastEpoch(r pgcluster.Report) uint64 { return max(r.Led, r.Followed) }
 
-// hasUnopenedWAL reports whether a node may hold WAL that an epoch which never opened
-// wrote on a timeline of its own. Another promotion from the same point gives its
-// timeline the same number, so no position betrays the difference: such a
-// node is cloned.
-func (d *situation) hasUnopenedWAL(r pgcluster.Report) bool {
+// hasUnopenedWAL reports whether a node may hold WAL that a never-opened epoch wrote on a new timeline. Another
+// promotion from the same point reuses the timeline number, so WAL positions cannot reveal the divergence. Such a node
+// is recloned.
+func (d *snapshot) hasUnopenedWAL(r pgcluster.Report) bool {
 	epoch := lastEpoch(r)
-	if epoch == 0 || d.s.opened(epoch) {
+	if epoch == 0 || d.s.wasOpened(epoch) {
 		return false
 	}
 	return promotionPending(r) || !r.PositionKnown || r.Position.Timeline > d.s.timelineBefore(epoch)
@@ -105,32 +102,30 @@ func promotionPending(r pgcluster.Report) bool {
 	return r.Role == pgcluster.RoleStandby && r.Led > r.Followed
 }
 
-// unsettled reports whether it is yet to be seen how much a node got of an epoch that
-// never opened: a server that hangs may go on to write what it has received. A pledge
-// says that nothing comes after the position that is reported with it. A node that was told
-// to follow since then pledged before that, and takes the pledge back as it begins.
-func (d *situation) unsettled(r pgcluster.Report) bool {
+// isPositionUncertain reports whether a standby may still write WAL from an epoch that never opened, as a hung server
+// can when it resumes. A pledge guarantees that no WAL follows the reported position. A node with a follow order of
+// this epoch has pledged earlier, and withdraws the pledge when it starts to follow.
+func (d *snapshot) isPositionUncertain(r pgcluster.Report) bool {
 	epoch := lastEpoch(r)
-	told := r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch()
-	return r.Role == pgcluster.RoleStandby && epoch != 0 && epoch != d.epoch() && !d.s.opened(epoch) && r.Recruited != d.epoch() && !told
+	ordered := r.Order.Kind == pgcluster.OrderFollow && r.Order.Stamp.Epoch == d.epoch()
+	return r.Role == pgcluster.RoleStandby && epoch != 0 && epoch != d.epoch() && !d.s.wasOpened(epoch) && r.Recruited != d.epoch() && !ordered
 }
 
-// base returns what the WAL of node to comes from, now that it is chosen.
-func (d *situation) base(to pgcluster.NodeID) Base {
+// baseOf returns the origin of the WAL of the chosen node to.
+func (d *snapshot) baseOf(to pgcluster.NodeID) Base {
 	r, ok := d.v.report(to, d.p)
 	switch {
 	case !ok:
 		return Base{}
 	case r.Role == pgcluster.RolePrimary:
-		return Base{Epoch: lastEpoch(r), Timeline: math.MaxUint32} // starts in place: no new timeline
+		return Base{Epoch: lastEpoch(r), Timeline: math.MaxUint32} // The node restarts in place, without a new timeline.
 	}
 	return Base{Epoch: lastEpoch(r), Timeline: r.Position.Timeline}
 }
 
-// sharesHistory reports whether a node's WAL comes from the same epoch as the primary's
-// and its timeline is one that the primary had too: then the number of either
-// means the same.
-func (d *situation) sharesHistory(r pgcluster.Report) bool {
+// sharesHistory reports whether a node's WAL comes from the same epoch as the primary's base, on a timeline that the
+// primary also had. Equal timeline numbers then denote the same WAL on both nodes.
+func (d *snapshot) sharesHistory(r pgcluster.Report) bool {
 	base := d.s.Primary.Base
 	if d.s.Op != nil {
 		base = d.s.Op.Base
@@ -138,11 +133,11 @@ func (d *situation) sharesHistory(r pgcluster.Report) bool {
 	return lastEpoch(r) == base.Epoch && !promotionPending(r) && r.PositionKnown && r.Position.Timeline <= base.Timeline
 }
 
-// outdated reports whether a node, since its report, may have joined an epoch that
-// never opened. Once it has pledged to this epoch, it cannot.
-func (d *situation) outdated(r pgcluster.Report) bool {
+// mayHaveJoinedUnopened reports whether a node may have joined a never-opened epoch since its report. A pledge to the
+// current epoch rules that out.
+func (d *snapshot) mayHaveJoinedUnopened(r pgcluster.Report) bool {
 	for e := max(r.Pledged.Epoch, 1); e < d.epoch(); e++ {
-		if !d.s.opened(e) {
+		if !d.s.wasOpened(e) {
 			return true
 		}
 	}

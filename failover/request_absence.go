@@ -8,11 +8,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// SetMaintenance returns the state in which people may work on the host of id until a
-// time, by the wall clock of the leader of that time: its PostgreSQL is neither waited for nor
-// promoted, and neither started nor stopped. It ends by itself; asked for again, it has
-// another end. It returns a *RefusedError for the primary, for a time that is past or too
-// far off, and where too few other nodes are there.
+// SetMaintenance puts node id into maintenance until the given time, by the leader's wall clock. During maintenance,
+// commits do not wait for the node, and xpd does not promote, start or stop its PostgreSQL. A repeated request changes
+// the end time. It returns a *RefusedError for the primary, for a time in the past or too far ahead, and if too few
+// other nodes are available.
 func SetMaintenance(s State, v View, p Policy, id pgcluster.NodeID, until time.Time, reason string) (State, error) {
 	until = until.UTC().Round(0)
 	if refusal := refuseUntil("maintenance", until, v); refusal != "" {
@@ -23,23 +22,22 @@ func SetMaintenance(s State, v View, p Policy, id pgcluster.NodeID, until time.T
 		a.ID, a.Since = was.ID, was.Since
 		return s.withAbsence(v, id, a), nil
 	}
-	d := ask(s, v, p)
+	d := newRequest(s, v, p)
 	if err := d.refuseAbsence(id); err != nil {
 		return s, err
 	}
-	if refusal := d.outvoted(id); refusal != "" {
+	if refusal := d.refuseMajorityLoss(id); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
 	return s.withAbsence(v, id, a), nil
 }
 
-// EndMaintenance returns the state in which id is taken back as after any absence, or a
-// *RefusedError if it is not in maintenance.
+// EndMaintenance returns node id to normal operation. It returns a *RefusedError if the node is not in maintenance.
 func EndMaintenance(s State, v View, _ Policy, id pgcluster.NodeID, reason string) (State, error) {
 	return s.withoutAbsence(v, id, AbsenceMaintenance, "is not in maintenance", reason)
 }
 
-// refuseUntil says why something that ends by itself may not end then, or "".
+// refuseUntil returns the reason why until is invalid as the end of a pause or maintenance, or "".
 func refuseUntil(what string, until time.Time, v View) string {
 	switch left := until.Sub(v.Wall); {
 	case left <= 0:
@@ -50,7 +48,7 @@ func refuseUntil(what string, until time.Time, v View) string {
 	return ""
 }
 
-// refuseAbsence returns a *RefusedError where the cluster cannot do without id.
+// refuseAbsence returns a *RefusedError if node id cannot be made absent now.
 func (d *request) refuseAbsence(id pgcluster.NodeID) error {
 	if err := d.s.requireStable(); err != nil {
 		return err
@@ -69,49 +67,49 @@ func (d *request) refuseAbsence(id pgcluster.NodeID) error {
 	case id == d.s.Primary.Node:
 		return &RefusedError{fmt.Sprintf("%s is primary: switch over first: pgctl switchover", id)}
 	}
-	without := d.s.absentFor(id, Absence{})
-	if refusal := without.irreplaceable(d.v, d.p, id); refusal != "" {
+	without := d.s.setAbsence(id, Absence{})
+	if refusal := without.refuseSyncRemoval(d.v, d.p, id); refusal != "" {
 		return &RefusedError{refusal}
 	}
 	return nil
 }
 
-// outvoted says why Raft cannot do without id, or "": what is left must be a majority,
-// without the others that people may take down at any moment.
-func (d *request) outvoted(id pgcluster.NodeID) string {
-	there := 0
+// refuseMajorityLoss returns the reason why Raft needs node id, or "". The other reachable nodes must form a majority
+// without the nodes in maintenance, which may go down at any moment.
+func (d *request) refuseMajorityLoss(id pgcluster.NodeID) string {
+	reachable := 0
 	for _, m := range d.s.Members {
 		_, ok := d.v.report(m.ID, d.p)
 		if ok && m.ID != id && d.s.Absent[m.ID].Kind != AbsenceMaintenance {
-			there++
+			reachable++
 		}
 	}
-	if majority := len(d.s.Members)/2 + 1; there < majority {
+	if majority := len(d.s.Members)/2 + 1; reachable < majority {
 		return fmt.Sprintf("Raft needs %d of %d nodes, and only %d would be sure to be there without %s: bring one back, "+
-			"or add a node or a witness first (pgctl node add)", majority, len(d.s.Members), there, id)
+			"or add a node or a witness first (pgctl node add)", majority, len(d.s.Members), reachable, id)
 	}
 	return ""
 }
 
-// withoutAbsence ends an absence of one kind that people ask to end.
-func (s State) withoutAbsence(v View, id pgcluster.NodeID, kind AbsenceKind, not, reason string) (State, error) {
+// withoutAbsence ends the absence of node id at an operator's request. If the node has no absence of that kind, the
+// refusal consists of id and the text mismatch.
+func (s State) withoutAbsence(v View, id pgcluster.NodeID, kind AbsenceKind, mismatch, reason string) (State, error) {
 	if s.Absent[id].Kind != kind {
-		return s, &RefusedError{fmt.Sprintf("%s %s", id, not)}
+		return s, &RefusedError{fmt.Sprintf("%s %s", id, mismatch)}
 	}
 	if reason == "" {
 		reason = "asked for"
 	}
-	d := edit(s.clone(), v)
+	d := newDraft(s.clone(), v)
 	d.endAbsence(id, reason)
 	return d.s, nil
 }
 
-// Fence returns the state in which PostgreSQL on id is stopped, and kept stopped until
-// Unfence. A standby leaves the sync set first. Of the primary, writes stop and nobody
-// takes over by itself: docs/decisions/operate.md says why. It returns a *RefusedError for
-// a witness, and where too few other nodes are there to do without a standby.
+// Fence stops PostgreSQL on node id and keeps it stopped until Unfence. A standby first leaves the sync set. Fencing
+// the primary blocks writes and causes no automatic failover; docs/internals/decisions/operate.md explains why. It
+// returns a *RefusedError for a witness, and for a standby that the cluster cannot spare.
 func Fence(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State, error) {
-	d := ask(s, v, p)
+	d := newRequest(s, v, p)
 	m, known := s.Member(id)
 	switch _, ok := v.report(id, p); {
 	case known && m.Witness:
@@ -120,7 +118,7 @@ func Fence(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State
 		if err := d.refuseAbsence(id); err != nil {
 			return s, err
 		}
-	case s.absent(id):
+	case s.isAbsent(id):
 		return s, &RefusedError{fmt.Sprintf("%s is fenced already: %s ends that", id, s.Absent[id].Ends(id))}
 	case !ok:
 		return s, &RefusedError{fmt.Sprintf("the xpd of %s does not report, so that nobody would stop its PostgreSQL", id)}
@@ -132,8 +130,8 @@ func Fence(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State
 	return s.withAbsence(v, id, Absence{Kind: AbsenceFence, Reason: reason}), nil
 }
 
-// Unfence returns the state in which id is taken back as after any absence, or a
-// *RefusedError if it is not fenced. A primary is lost until then: a failover follows.
+// Unfence returns node id to normal operation, or returns a *RefusedError if the node is not fenced. An unfenced
+// primary is still stopped, so a failover follows.
 func Unfence(s State, v View, _ Policy, id pgcluster.NodeID, reason string) (State, error) {
 	return s.withoutAbsence(v, id, AbsenceFence, "is not fenced", reason)
 }

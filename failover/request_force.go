@@ -7,12 +7,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// ForceFailover returns the state in which a failover goes on with the best node that
-// there is, or with to, although none is sure to have everything: what only absent
-// nodes have is given up, and set aside when they return. It returns a *RefusedError
-// wherever a failover can go on without loss, or the primary may still be at work.
+// ForceFailover starts or continues a failover without a quorum. It promotes node to, or the best reachable standby if
+// to is empty, although that node may lack acknowledged commits. WAL that only unreachable nodes have is abandoned, and
+// is saved as diverged WAL when they return. It returns a *RefusedError if a lossless failover is possible or the
+// primary may still be working.
 func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string) (State, error) {
-	d := ask(s.clone(), v, p)
+	d := newRequest(s.clone(), v, p)
 	if refusal := d.refuseForce(to); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
@@ -21,17 +21,17 @@ func ForceFailover(s State, v View, p Policy, to pgcluster.NodeID, reason string
 	}
 	if d.s.Op == nil {
 		d.s.Primary.Access = AccessClosed
-		d.begin(Operation{Kind: KindFailover, From: s.Primary.Node, Reason: reason, Evidence: d.evidence()}, PhaseRecruit)
+		d.beginOperation(Operation{Kind: KindFailover, From: s.Primary.Node, Reason: reason, Evidence: d.collectEvidence()}, PhaseRecruit)
 	}
 	d.s.Op.InPlace = false
 	forced := Forced{To: to, Reason: reason}
 	if before := d.s.Op.Forced; before != nil {
-		forced.Loss = before.Loss // the floor was lowered for good
+		forced.Loss = before.Loss // The floor has been lowered permanently.
 	}
 	d.s.Op.Forced = &forced
 	d.record(Event{
 		At: v.Wall, Epoch: d.s.Op.Epoch, Kind: "data loss accepted", Node: to, From: d.s.Op.From,
-		Reason: reason, Evidence: d.evidence(),
+		Reason: reason, Evidence: d.collectEvidence(),
 	})
 	return d.s, nil
 }
@@ -44,11 +44,11 @@ func (d *request) refuseForce(to pgcluster.NodeID) string {
 	case len(d.s.Epochs) == 0:
 		return "the cluster has not started yet"
 	case op != nil && op.Phase != PhaseRecruit:
-		return op.underWay() + ", which lacks no data"
+		return op.busyReason() + ", which lacks no data"
 	case op != nil && op.Forced != nil && op.Forced.To == to:
 		return "data loss is accepted already"
 	case op != nil:
-		if sure, ok := d.choose(); ok {
+		if sure, ok := d.chooseCandidate(); ok {
 			return fmt.Sprintf("nothing need be lost: %s has everything", sure)
 		}
 	default:
@@ -57,7 +57,7 @@ func (d *request) refuseForce(to pgcluster.NodeID) string {
 		}
 	}
 	for _, m := range d.s.dataMembers() {
-		// One whose PostgreSQL is down is started when it pledges.
+		// A standby whose PostgreSQL is down counts, because it is started when it pledges.
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Role == pgcluster.RoleStandby && (to == "" || to == m.ID) {
 			return ""
 		}
@@ -65,21 +65,21 @@ func (d *request) refuseForce(to pgcluster.NodeID) string {
 	return "no standby is there to be promoted"
 }
 
-// refuseDeposing says why the primary may not be given up.
+// refuseDeposing returns the reason why a forced failover must not replace the primary, or "".
 func (d *request) refuseDeposing() string {
 	id := d.s.Primary.Node
 	f, lost := d.primaryLost()
 	r, ok := d.v.report(id, d.p)
 	switch {
-	case d.s.fenced(id) && d.replaceable():
+	case d.s.isFenced(id) && d.canReplacePrimary():
 		return "nothing need be lost: pgctl switchover lets a standby take over from the fenced primary"
-	case d.s.fenced(id) && ok && r.Down():
+	case d.s.isFenced(id) && ok && r.Down():
 		return ""
 	case lost && d.s.Paused != nil:
 		return "nothing need be lost: end the pause, and a failover begins"
 	case lost:
 		return "nothing need be lost: a failover begins by itself: " + f.reason
-	case d.vouched():
+	case d.anyStandbyReachesPrimary():
 		return fmt.Sprintf("a standby still hears PostgreSQL on %s", id)
 	case ok && r.AnsweredAgo < d.p.Hung:
 		return fmt.Sprintf("the primary %s is there", id)

@@ -9,13 +9,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxDataMembers bounds a cluster: every commit of more nodes than that waits for
-// too many, and a primary streams to each of them.
+// maxDataMembers limits the number of data nodes. With more nodes, each commit would wait for too many standbys, and
+// the primary would stream to too many.
 const maxDataMembers = 7
 
-// AddMember returns the state in which m belongs to the cluster. A node with a
-// PostgreSQL becomes a standby; once it streams, commits may wait for it. It returns
-// a *RefusedError for a name that is or was taken, or an address that is, while the primary changes, and in a pause.
+// AddMember adds m to the cluster. A data node becomes a standby, and can join the sync set once it streams. It returns
+// a *RefusedError if the name is or was in use, if an address is in use, during an operation, and while the cluster is
+// paused.
 func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 	if err := s.requireActive(); err != nil {
 		return s, err
@@ -32,10 +32,10 @@ func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 		if o.ID.Like(m.ID) {
 			return s, &RefusedError{fmt.Sprintf("there is a node %s already", o.ID)}
 		}
-		if r, ok := v.report(o.ID, p); ok && !r.AnyName && !m.ID.Plain() { // as primary it could not make the slot, and never open
+		if r, ok := v.report(o.ID, p); ok && !r.AnyName && !m.ID.Plain() { // As primary, this older xpd could not create the new node's slot and would never open.
 			return s, &RefusedError{fmt.Sprintf("the xpd of %s knows no names with capitals or hyphens: upgrade it first, or take another name", o.ID)}
 		}
-		if addr, taken := shared(o, m); taken {
+		if addr, taken := sharedAddr(o, m); taken {
 			return s, &RefusedError{fmt.Sprintf("%s uses address %s already", o.ID, addr)}
 		}
 		if o.Data() {
@@ -51,10 +51,9 @@ func AddMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 	return s.withMembers(v, members, "added", m.ID, "asked for"), nil
 }
 
-// RemoveMember returns the state in which id is on its way out: commits cease to wait
-// for it, whether it is there or not, and Decide drops it then. It returns a
-// *RefusedError for the primary, in a pause, and where too few would be left, or stream or
-// vote in Raft at present.
+// RemoveMember marks node id as leaving. The node leaves the sync set, whether or not it is reachable, and Decide then
+// drops it. It returns a *RefusedError for the primary, while the cluster is paused, and if too few nodes would remain,
+// stream or vote in Raft.
 func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error) {
 	if err := s.requireActive(); err != nil {
 		return s, err
@@ -73,16 +72,16 @@ func RemoveMember(s State, v View, p Policy, id pgcluster.NodeID) (State, error)
 	if err != nil {
 		return s, err
 	}
-	if refusal := next.leaderless(v, p, id); refusal != "" {
+	if refusal := next.refuseQuorumLoss(v, p, id); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
 	return next, nil
 }
 
-// leaderless says why Raft could agree on nothing more once those that leave, id the last of
-// them, are out of its group: then they could not even be taken back. One that does not
-// answer is no loss to it, whichever others do: after a recovery, none of the lost ones votes.
-func (s State) leaderless(v View, p Policy, id pgcluster.NodeID) string {
+// refuseQuorumLoss returns a refusal if Raft would lose its majority once id and the other leaving members are gone,
+// and otherwise "". Without a majority, the removal could not be reverted. Removing an unreachable node is always
+// allowed, because it costs no vote. After a recovery, none of the lost nodes is a voter.
+func (s State) refuseQuorumLoss(v View, p Policy, id pgcluster.NodeID) string {
 	if _, ok := v.report(id, p); !ok {
 		return ""
 	}
@@ -103,9 +102,8 @@ func (s State) leaderless(v View, p Policy, id pgcluster.NodeID) string {
 	return ""
 }
 
-// ChangeMember returns the state in which the member of m's name has m's tags. It
-// returns a *RefusedError if more than tags would change, or too few nodes would be
-// left to wait for, or stream at present.
+// ChangeMember updates the tags of member m.ID. It returns a *RefusedError if any other field would change, or if too
+// few synchronous standbys would remain or currently stream.
 func ChangeMember(s State, v View, p Policy, m pgcluster.Member) (State, error) {
 	if err := s.requireStable(); err != nil {
 		return s, err
@@ -128,7 +126,7 @@ func ChangeMember(s State, v View, p Policy, m pgcluster.Member) (State, error) 
 	return s.changeMember(v, p, m, "changed")
 }
 
-// changeMember replaces the member of m's name.
+// changeMember replaces member m.ID with m, if enough nodes remain for commits and failovers.
 func (s State) changeMember(v View, p Policy, m pgcluster.Member, kind string) (State, error) {
 	members := slices.Clone(s.Members)
 	waited, promotable := 0, 0
@@ -136,31 +134,31 @@ func (s State) changeMember(v View, p Policy, m pgcluster.Member, kind string) (
 		if o.ID == m.ID {
 			members[i], o = m, m
 		}
-		if waitable(o) {
+		if canBeSync(o) {
 			waited++
 		}
-		if waitable(o) && !o.NoFailover {
+		if canBeSync(o) && !o.NoFailover {
 			promotable++
 		}
 	}
-	if least := s.leastK() + 1; waited < least && m.Data() {
+	if least := s.minK() + 1; waited < least && m.Data() {
 		return s, &RefusedError{fmt.Sprintf("a commit must be on %d nodes, and only %d would be left for that", least, waited)}
 	}
 	if promotable == 0 && m.Data() {
 		return s, &RefusedError{"no node would be left that may be promoted"}
 	}
 	next := s.withMembers(v, members, kind, m.ID, "asked for")
-	if refusal := next.irreplaceable(v, p, m.ID); refusal != "" {
+	if refusal := next.refuseSyncRemoval(v, p, m.ID); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
 	return next, nil
 }
 
-// irreplaceable says why commits cannot cease to wait for id, which is not to be
-// waited for any more: too few others stream, so nothing would come of it until they do.
-func (s State) irreplaceable(v View, p Policy, id pgcluster.NodeID) string {
+// refuseSyncRemoval returns a refusal if node id has to leave the sync set but too few other standbys stream to replace
+// it, and otherwise "".
+func (s State) refuseSyncRemoval(v View, p Policy, id pgcluster.NodeID) string {
 	k := min(s.Sync.Durable.K, s.K())
-	if s.mayJoin(id) || !s.Sync.Durable.Has(id) || k == 0 {
+	if s.mayJoinSyncSet(id) || !s.Sync.Durable.Has(id) || k == 0 {
 		return ""
 	}
 	r, ok := v.report(s.Primary.Node, p)
@@ -169,24 +167,24 @@ func (s State) irreplaceable(v View, p Policy, id pgcluster.NodeID) string {
 	}
 	var others pgcluster.SyncSet
 	for _, m := range s.Members {
-		if s.mayJoin(m.ID) && m.ID != r.Node {
+		if s.mayJoinSyncSet(m.ID) && m.ID != r.Node {
 			others = others.With(m.ID)
 		}
 	}
 	if len(others.Members) == 0 && k > 0 {
 		return fmt.Sprintf("commits wait for %s, and no other standby may be waited for: bring one back, end its maintenance or add one first", id)
 	}
-	if n := streaming(r, others); n < k {
+	if n := countStreaming(r, others); n < k {
 		return fmt.Sprintf("commits wait for %s, and of the others (%s) only %d of the %d that are needed stream: bring one back or add one first",
 			id, explain.List(others.Members), n, k)
 	}
 	return ""
 }
 
-// requireStable returns a *RefusedError while there is no open primary, or it changes.
+// requireStable returns a *RefusedError during an operation or while no primary is open.
 func (s State) requireStable() error {
 	if s.Op != nil {
-		return &RefusedError{s.Op.underWay()}
+		return &RefusedError{s.Op.busyReason()}
 	}
 	if s.Primary.Access != AccessOpen {
 		return &RefusedError{"the cluster has no open primary"}
@@ -194,8 +192,7 @@ func (s State) requireStable() error {
 	return nil
 }
 
-// requireActive returns a *RefusedError while nothing would be done for a member that comes or
-// goes.
+// requireActive is like requireStable, but also refuses during a pause, when members can neither join nor leave.
 func (s State) requireActive() error {
 	if err := s.requireStable(); err != nil {
 		return err
@@ -206,18 +203,18 @@ func (s State) requireActive() error {
 	return nil
 }
 
-// addresses returns where a member listens.
-func addresses(m pgcluster.Member) []string {
+// listenAddrs returns the addresses on which m listens.
+func listenAddrs(m pgcluster.Member) []string {
 	if m.Witness {
 		return []string{m.HTTPAddr(), m.RaftAddr()}
 	}
 	return []string{m.HTTPAddr(), m.RaftAddr(), m.PGAddr()}
 }
 
-// shared returns an address that both members use.
-func shared(a, b pgcluster.Member) (string, bool) {
-	used := addresses(a)
-	for _, addr := range addresses(b) {
+// sharedAddr returns an address that both members use, if there is one.
+func sharedAddr(a, b pgcluster.Member) (string, bool) {
+	used := listenAddrs(a)
+	for _, addr := range listenAddrs(b) {
 		if slices.Contains(used, addr) {
 			return addr, true
 		}

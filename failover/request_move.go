@@ -7,11 +7,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// MoveMember returns the state in which the member of to's name has to's addresses. who is what
-// answers there; it returns a *RefusedError unless that is the member, with the folder in which it
-// has pledged and voted. Then nothing changes but the way to it, so this is done in a pause and
-// during a failover too, which may be waiting for just this node. Another member may still have
-// one of the addresses on record: hosts can swap them.
+// MoveMember changes the addresses of member to.ID. The argument who is the identity of the node that responds at the
+// new address. It returns a *RefusedError unless that node is the same member, with the data directory that holds its
+// pledges and votes.
+//
+// Only the addresses change, so a move is also allowed during a pause and during a failover, which may be waiting for
+// this very node. Another member may still be recorded with one of the addresses, because hosts can swap addresses.
 func MoveMember(s State, v View, to pgcluster.Member, who pgcluster.Identity) (State, error) {
 	i := slices.IndexFunc(s.Members, func(m pgcluster.Member) bool { return m.ID == to.ID })
 	if i < 0 {

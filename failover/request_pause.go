@@ -7,16 +7,14 @@ import (
 	"github.com/xpd-platform/xpd/failover/explain"
 )
 
-// maxPause bounds a pause: one that was forgotten must not leave a cluster without
-// failover for good.
+// maxPause limits a pause or maintenance, so that a forgotten pause does not disable failover forever.
 const maxPause = 7 * 24 * time.Hour
 
-// SetPause returns the state in which the controller begins nothing by itself until a
-// time, by the wall clock of the leader of that time. It replaces a pause that is in force. It
-// returns a *RefusedError for a time that is past, or too far off, and before the
-// cluster has started.
+// SetPause suspends the controller's automatic actions until the given time, by the leader's wall clock. It replaces
+// any current pause. It returns a *RefusedError for a time in the past or too far ahead, and before the cluster has
+// started.
 func SetPause(s State, v View, _ Policy, until time.Time, reason string) (State, error) {
-	d := edit(s.clone(), v)
+	d := newDraft(s.clone(), v)
 	until = until.UTC().Round(0)
 	if len(s.Epochs) == 0 {
 		return s, &RefusedError{"the cluster has not started yet"}
@@ -35,8 +33,7 @@ func SetPause(s State, v View, _ Policy, until time.Time, reason string) (State,
 	return d.s, nil
 }
 
-// Resume returns the state in which a pause is over, or a *RefusedError if there is
-// none.
+// Resume ends the pause. It returns a *RefusedError if the cluster is not paused.
 func Resume(s State, v View, _ Policy, reason string) (State, error) {
 	if s.Paused == nil {
 		return s, &RefusedError{"the cluster is not paused"}
@@ -44,7 +41,7 @@ func Resume(s State, v View, _ Policy, reason string) (State, error) {
 	if reason == "" {
 		reason = "asked for"
 	}
-	d := edit(s.clone(), v)
+	d := newDraft(s.clone(), v)
 	d.resume(reason)
 	return d.s, nil
 }

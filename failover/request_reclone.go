@@ -9,21 +9,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Reclone returns the state in which the data of standby id are replaced by a copy of the
-// primary's. Once it has left the sync set, it is told so; when it streams again, it is a
-// node like any other. The old data are deleted when the copy streams or, with discard,
-// before it is made. It returns a *RefusedError for the primary, where too few other nodes
-// stream, and where the copy would not fit.
+// Reclone replaces the data of standby id with a copy of the primary's data. The node gets the order once it has left
+// the sync set, and returns to normal operation when it streams again. The old data is deleted once the copy streams
+// or, with discard, before the copy starts. It returns a *RefusedError for the primary, if too few other nodes stream,
+// and if the copy would not fit.
 func Reclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool, reason string) (State, error) {
-	d := ask(s, v, p)
+	d := newRequest(s, v, p)
 	if err := d.refuseReclone(id, discard); err != nil {
 		return s, err
 	}
 	return s.withAbsence(v, id, Absence{Kind: AbsenceReclone, Discard: discard, Reason: reason}), nil
 }
 
-// CancelReclone returns the state in which id goes on with the data that it has, if they
-// are there yet; or a *RefusedError if none are being replaced.
+// CancelReclone lets node id keep its existing data, if that data has not been deleted yet. It returns a *RefusedError
+// if the node is not being recloned.
 func CancelReclone(s State, v View, _ Policy, id pgcluster.NodeID, reason string) (State, error) {
 	a := s.Absent[id]
 	switch {
@@ -33,14 +32,14 @@ func CancelReclone(s State, v View, _ Policy, id pgcluster.NodeID, reason string
 		return s, nil
 	}
 	a.Cancelled, a.Reason = true, cmp.Or(reason, "asked for")
-	d := edit(s.clone().absentFor(id, a), v)
+	d := newDraft(s.clone().setAbsence(id, a), v)
 	d.record(Event{At: v.Wall, Epoch: s.Primary.Epoch, Kind: "reclone cancelled", Node: id, Reason: a.Reason})
 	return d.s, nil
 }
 
 func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 	r, ok := d.v.report(id, d.p)
-	failing := r.Order.Error != "" // and waits longer each time; a copy of another number is tried at once
+	failing := r.Order.Error != "" // A failing reclone backs off, but a new request gets a new number and starts immediately.
 	if a := d.s.Absent[id]; a.Kind != AbsenceReclone || !failing {
 		if err := d.refuseAbsence(id); err != nil {
 			return err
@@ -60,22 +59,22 @@ func (d *request) refuseReclone(id pgcluster.NodeID, discard bool) error {
 	case !primary || !up.Running():
 		return &RefusedError{fmt.Sprintf("the primary %s does not report, and the copy is made from it", d.s.Primary.Node)}
 	}
-	return d.refuseRoom(r, up, discard)
+	return d.refuseDiskSpace(r, up, discard)
 }
 
-// spareRoom is what a copy must leave free, as the agent sees it.
-const spareRoom = 64 << 20
+// minFreeBytes is the disk space that the agent requires to stay free after a copy.
+const minFreeBytes = 64 << 20
 
-// refuseRoom returns a *RefusedError if a copy of up does not fit beside the data of r, or
-// in place of them. Where a size is not known, the agent finds out, before it deletes
-// anything but what it was told to discard.
-func (d *request) refuseRoom(r, up pgcluster.Report, discard bool) error {
+// refuseDiskSpace returns a *RefusedError if a copy of the primary up does not fit on r's node, beside the existing
+// data or, with discard, in its place. If a size is unknown, the agent checks it before it deletes anything that it was
+// not told to discard.
+func (d *request) refuseDiskSpace(r, up pgcluster.Report, discard bool) error {
 	free, known := freeForData(r)
 	if !known || up.DataBytes == 0 {
 		return nil
 	}
 	const mega = 1 << 20
-	need := up.DataBytes + spareRoom
+	need := up.DataBytes + minFreeBytes
 	switch {
 	case free >= need:
 		return nil
@@ -89,24 +88,24 @@ func (d *request) refuseRoom(r, up pgcluster.Report, discard bool) error {
 		up.Node, need/mega, r.Node, (free+r.DataBytes)/mega)}
 }
 
-// ReclonePlan is what Reclone would do now.
+// ReclonePlan is the dry run of a reclone.
 type ReclonePlan struct {
 	Node    pgcluster.NodeID `json:"node"`
-	From    pgcluster.NodeID `json:"from"`
-	Bytes   uint64           `json:"bytes"`      // to copy; 0 unknown, as the next two
-	Old     uint64           `json:"old_bytes"`  // of the data that are there
-	Free    uint64           `json:"free_bytes"` // beside them
-	Discard bool             `json:"discard"`    // the old data go before the copy is made
+	From    pgcluster.NodeID `json:"from"`       // The node whose data would be copied.
+	Bytes   uint64           `json:"bytes"`      // The size of the data to copy, or 0 if unknown.
+	Old     uint64           `json:"old_bytes"`  // The size of the node's existing data, or 0 if unknown.
+	Free    uint64           `json:"free_bytes"` // The free disk space beside the existing data, or 0 if unknown.
+	Discard bool             `json:"discard"`    // If true, the old data is deleted before the copy is made.
 
-	Aside   []pgcluster.SetAside `json:"set_aside"` // WAL that was set aside before, and stays
-	Sync    string               `json:"sync"`      // the rule meanwhile
-	IfDies  []Loss               `json:"if_dies"`   // meanwhile
-	Refused string               `json:"refused,omitempty"`
+	Aside   []pgcluster.SetAside `json:"set_aside"`         // Diverged WAL from earlier failovers, which the node keeps.
+	Sync    string               `json:"sync"`              // The synchronous replication rule during the reclone.
+	IfDies  []Loss               `json:"if_dies"`           // The effect of losing each node during the reclone.
+	Refused string               `json:"refused,omitempty"` // The reason why the reclone is impossible.
 }
 
-// PlanReclone returns what Reclone would do. Nothing is changed by it.
+// PlanReclone predicts the effect of Reclone without changing anything.
 func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) ReclonePlan {
-	d := ask(s, v, p)
+	d := newRequest(s, v, p)
 	out := ReclonePlan{Node: id, From: s.Primary.Node, Discard: discard, Aside: []pgcluster.SetAside{}, IfDies: []Loss{}}
 	if o, seen := v.Reports[id]; seen {
 		out.Old = o.Report.DataBytes
@@ -119,11 +118,11 @@ func PlanReclone(s State, v View, p Policy, id pgcluster.NodeID, discard bool) R
 		out.Refused = refused.Reason
 	} else {
 		rule = rule.Without(id)
-		away := assess(s.absentFor(id, Absence{Kind: AbsenceReclone}), v, p)
+		away := newAssessment(s.setAbsence(id, Absence{Kind: AbsenceReclone}), v, p)
 		away.s.Sync = Sync{Durable: s.Sync.Durable.Without(id), Seq: s.Sync.Seq}
-		for _, loss := range away.losses() {
+		for _, loss := range away.lossOutcomes() {
 			if loss.Node != id {
-				out.IfDies = append(out.IfDies, told(loss))
+				out.IfDies = append(out.IfDies, newLoss(loss))
 			}
 		}
 	}

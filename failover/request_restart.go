@@ -4,22 +4,19 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Restart returns the state in which PostgreSQL is restarted on node id, or on all
-// nodes one by one if id is empty, so that settings which wait for it come into force.
-// It returns a *RefusedError while something else is under way, or a node could not be
-// restarted now.
+// Restart restarts PostgreSQL on node id, or on all nodes in turn if id is empty, so that pending settings take effect.
+// It returns a *RefusedError during another operation, or if a node cannot be restarted now.
 //
-// Standbys are restarted first, each once the others are enough to acknowledge, and the
-// primary last: the role moves to a standby, and the old primary restarts as it follows.
-// But a standby may not have less of some settings than its primary: where one of those
-// gets lower, the primary is restarted first, where it is; and where another gets higher
-// at the same time, standbys have their turn before it and again after it.
+// Standbys restart first, each as soon as the others can acknowledge commits without it. The primary is last: it
+// switches over to a standby and restarts as it rejoins. Some settings must not be lower on a standby than on the
+// primary. If such a setting decreases, the primary restarts first, in place. If another one increases at the same
+// time, the standbys restart both before and after the primary.
 func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (State, error) {
-	d := ask(s.clone(), v, p)
+	d := newRequest(s.clone(), v, p)
 	if refusal := d.refuseRestart(id); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
@@ -30,7 +27,7 @@ func Restart(s State, v View, p Policy, id pgcluster.NodeID, reason string) (Sta
 	if id == "" {
 		op.Todo, op.All = d.restartOrder(), true
 	}
-	d.begin(op, PhaseRestart)
+	d.beginOperation(op, PhaseRestart)
 	return d.s, nil
 }
 
@@ -40,8 +37,8 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	m, known := d.s.Member(id)
 	switch {
 	case d.s.Op != nil:
-		return d.s.Op.underWay()
-	case d.s.fenced(primary):
+		return d.s.Op.busyReason()
+	case d.s.isFenced(primary):
 		return fmt.Sprintf("the primary %s is fenced: %s ends that", primary, d.s.Absent[primary].Ends(primary))
 	case d.s.Primary.Access != AccessOpen:
 		return "the cluster has no open primary"
@@ -50,15 +47,15 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	case id != "" && (!known || !m.Data()):
 		return fmt.Sprintf("there is no node %q with a PostgreSQL", id)
 	case len(r.Unready) > 0:
-		return fmt.Sprintf("%s: %s", primary, explain.Few(r.Unready))
-	case d.s.absent(id):
+		return fmt.Sprintf("%s: %s", primary, words.ShortList(r.Unready))
+	case d.s.isAbsent(id):
 		return fmt.Sprintf("%s is left out: %s", id, d.s.Absent[id])
-	case id != "" && id != primary && !d.joinable(r, id) && !d.v.Reports[id].Report.Delaying:
+	case id != "" && id != primary && !d.isCaughtUp(r, id) && !d.v.Reports[id].Report.Delaying:
 		return fmt.Sprintf("%s does not stream from %s", id, primary)
 	case id != "" && id != primary && len(r.Lower) > 0:
-		return fmt.Sprintf("%s gets lower: restart %s before its standbys, or all nodes", explain.Few(r.Lower), primary)
+		return fmt.Sprintf("%s gets lower: restart %s before its standbys, or all nodes", words.ShortList(r.Lower), primary)
 	case id == primary && len(r.Lower) > 0 && len(r.Higher) > 0:
-		return fmt.Sprintf("%s gets lower and %s higher, which standbys must have first: restart all nodes", explain.Few(r.Lower), explain.Few(r.Higher))
+		return fmt.Sprintf("%s gets lower and %s higher, which standbys must have first: restart all nodes", words.ShortList(r.Lower), words.ShortList(r.Higher))
 	}
 	for _, m := range d.s.dataMembers() {
 		f, ok := d.v.report(m.ID, d.p)
@@ -69,13 +66,25 @@ func (d *request) refuseRestart(id pgcluster.NodeID) string {
 	return ""
 }
 
-// restartOrder returns the nodes that run, in the order in which all are restarted.
+// SettingsPending reports whether an idle cluster has a reporting node that has not loaded the latest
+// settings. Restart and Try refuse such a cluster, but the condition normally ends within a second.
+func SettingsPending(s State, v View, p Policy) bool {
+	if s.Op != nil || s.Trial != nil {
+		return false
+	}
+	return slices.ContainsFunc(s.dataMembers(), func(m pgcluster.Member) bool {
+		r, reporting := v.report(m.ID, p)
+		return reporting && r.Config < s.Settings.Version
+	})
+}
+
+// restartOrder returns the running nodes in the order of a rolling restart.
 func (d *request) restartOrder() []pgcluster.NodeID {
 	primary := d.s.Primary.Node
 	var async, sync []pgcluster.NodeID
 	for _, m := range d.s.Members {
 		switch _, ok := d.v.standby(m.ID, d.p); {
-		case !ok || m.ID == primary || m.Leaving || d.s.absent(m.ID):
+		case !ok || m.ID == primary || m.Leaving || d.s.isAbsent(m.ID):
 		case d.s.Sync.target().Has(m.ID):
 			sync = append(sync, m.ID)
 		default:
@@ -88,7 +97,7 @@ func (d *request) restartOrder() []pgcluster.NodeID {
 		return append(standbys, primary)
 	case len(r.Higher) == 0:
 		return append(first, standbys...)
-	default: // the second time, a standby takes what has got lower; before, its agent keeps it from that
+	default: // A standby applies the lowered settings at its second restart. Until then, its agent holds them back.
 		return slices.Concat(standbys, first, standbys)
 	}
 }

@@ -6,9 +6,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// SetRoster replaces who is let in. An older xpd knows no roster, and forgets it in its snapshots:
-// so there is none before every member has said that it keeps one. From then on a node that is down
-// holds up nothing, and one that has gone back to an older xpd only what lets somebody in.
+// SetRoster replaces the registry of tokens and console users. The argument letsIn is true if the change grants access.
+//
+// An older xpd drops the registry from its snapshots, so the first change requires every member to have reported
+// support for the registry. After that, an unreachable node blocks no change, and a downgraded node blocks only changes
+// that grant access.
 func SetRoster(s State, v View, next pgcluster.Roster, letsIn bool) (State, error) {
 	for _, m := range s.Members {
 		o, heard := v.Reports[m.ID]
@@ -27,7 +29,7 @@ func SetRoster(s State, v View, next pgcluster.Roster, letsIn bool) (State, erro
 	return s, nil
 }
 
-// TooOldForRoster is the refusal for a node that keeps no roster.
+// TooOldForRoster returns the refusal for a node whose xpd does not support the token registry.
 func TooOldForRoster(id pgcluster.NodeID) error {
 	return &RefusedError{Reason: fmt.Sprintf("the xpd of %s is too old to keep tokens and people: upgrade all nodes first, and use the token file until then", id)}
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxSettings bounds how many settings a cluster may have.
+// maxSettings limits the number of PostgreSQL settings that a cluster can configure.
 const maxSettings = 200
 
-// Configure returns the state with new settings of the whole cluster: who goes first,
-// how many standbys a commit waits for (0: the default), and PostgreSQL's settings on
-// every node. What is not given is not set. Every node writes its settings and reloads
-// by itself; the steps to another k follow, one by one. It returns a *RefusedError for
-// settings that cannot be, that an agent owns, or while an operation is under way. But the
-// mode may change at any time, and PostgreSQL's settings while no primary is open: that may
-// be what lets the operation end.
+// Configure replaces the cluster-wide settings: the mode, the number k of standbys that must confirm a commit (0 for
+// the default), and the PostgreSQL settings. Settings that are not given are unset. Each node writes and reloads its
+// settings by itself, and k moves to its new value step by step.
+//
+// It returns a *RefusedError for invalid settings, for settings that the agent owns, and during an operation. However,
+// the mode can change at any time, and PostgreSQL settings can change while no primary is open, because the operation
+// may need that change to finish.
 func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]string) (State, error) {
 	if mode == "" {
 		mode = ModeProtect
@@ -27,7 +27,7 @@ func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]
 	if mode != ModeProtect && mode != ModeAvailable {
 		return s, &RefusedError{fmt.Sprintf("there is no mode %q: want %s or %s", mode, ModeProtect, ModeAvailable)}
 	}
-	switch most := s.waitableMembers() - 1; {
+	switch most := s.countSyncCapable() - 1; {
 	case k < 0 || (k > 0 && k > most):
 		return s, &RefusedError{fmt.Sprintf("k = %d: want 0 for the default, or 1 to %d standbys to wait for", k, most)}
 	case mode == ModeProtect && s.Settings.Mode == ModeAvailable && most < 1:
@@ -36,30 +36,30 @@ func Configure(s State, v View, _ Policy, mode Mode, k int, postgres map[string]
 	if refusal := cmp.Or(refuseSettings(postgres), refusePrograms(s, v, postgres), refuseChange(s, postgres)); refusal != "" {
 		return s, &RefusedError{refusal}
 	}
-	changes := s.Settings.changes(mode, k, postgres)
+	changes := s.Settings.describeChanges(mode, k, postgres)
 	if len(changes) == 0 {
 		return s, nil
 	}
 	harmless := s.Primary.Access != AccessOpen || maps.Equal(postgres, s.Settings.Postgres)
 	if s.Op != nil && (k != s.Settings.K || !harmless) {
-		return s, &RefusedError{s.Op.underWay()}
+		return s, &RefusedError{s.Op.busyReason()}
 	}
-	d := edit(s.clone(), v)
+	d := newDraft(s.clone(), v)
 	set := &d.s.Settings
 	if !maps.Equal(postgres, set.Postgres) {
 		set.Postgres = maps.Clone(postgres)
 		if len(postgres) == 0 {
 			set.Postgres = nil
 		}
-		set.Version = d.newest() + 1
+		set.Version = d.highestConfigVersion() + 1
 	}
 	set.Mode, set.K = mode, k
 	d.record(Event{At: v.Wall, Epoch: s.Primary.Epoch, Kind: "settings", Reason: strings.Join(changes, "; ")})
 	return d.s, nil
 }
 
-func (s State) waitableMembers() int {
-	return len(slices.DeleteFunc(slices.Clone(s.Members), func(m pgcluster.Member) bool { return !waitable(m) }))
+func (s State) countSyncCapable() int {
+	return len(slices.DeleteFunc(slices.Clone(s.Members), func(m pgcluster.Member) bool { return !canBeSync(m) }))
 }
 
 func refuseSettings(postgres map[string]string) string {
@@ -83,22 +83,24 @@ func refuseSettings(postgres map[string]string) string {
 	return ""
 }
 
-// refuseChange says which new setting has a better way, or "". One that the cluster has stays.
+// refuseChange returns a refusal for a changed setting that another pgctl command should manage, or "". It accepts
+// values that are already configured.
 func refuseChange(s State, postgres map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(postgres)) {
 		switch value := postgres[name]; {
 		case value == s.Settings.Postgres[name]:
 		case name == "recovery_min_apply_delay" && strings.Trim(value, "0") != "":
 			return name + " on all nodes would hold up every failover: give one standby a delay, by pgctl node set NAME delay=1h"
-		case archiving(s) == pgcluster.ArchivingOn && slices.Contains([]string{"archive_mode", "archive_command", "archive_library"}, name):
+		case archivingMode(s) == pgcluster.ArchivingOn && slices.Contains([]string{"archive_mode", "archive_command", "archive_library"}, name):
 			return name + " is set by xpd while it takes backups: pgctl backup off ends that"
 		}
 	}
 	return ""
 }
 
-// refusePrograms says which new setting a host forbids, or "". The host itself has the last word:
-// it leaves out what gets past here, such as while it is away.
+// refusePrograms returns a refusal for a changed setting that runs code, if any host forbids such settings, and
+// otherwise "". Each host also enforces the ban itself, for example for settings that were accepted while the host was
+// unreachable.
 func refusePrograms(s State, v View, postgres map[string]string) string {
 	i := slices.IndexFunc(s.Members, func(m pgcluster.Member) bool { return v.Reports[m.ID].Report.ForbidsPrograms })
 	if i < 0 {
@@ -112,8 +114,8 @@ func refusePrograms(s State, v View, postgres map[string]string) string {
 	return ""
 }
 
-// changes tells what is different from set, a phrase each.
-func (set Settings) changes(mode Mode, k int, postgres map[string]string) []string {
+// describeChanges returns one phrase for each given value that differs from set.
+func (set Settings) describeChanges(mode Mode, k int, postgres map[string]string) []string {
 	var out []string
 	was := set.Mode
 	if was == "" {
@@ -137,14 +139,14 @@ func (set Settings) changes(mode Mode, k int, postgres map[string]string) []stri
 	}
 	maps.Copy(all, postgres)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if now, was := quoted(postgres, name), quoted(set.Postgres, name); now != was {
+		if now, was := quoteSetting(postgres, name), quoteSetting(set.Postgres, name); now != was {
 			out = append(out, fmt.Sprintf("%s %s, was %s", name, now, was))
 		}
 	}
 	return out
 }
 
-func quoted(values map[string]string, name string) string {
+func quoteSetting(values map[string]string, name string) string {
 	if v, ok := values[name]; ok {
 		return fmt.Sprintf("%q", v)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Wish is what people want to try: Set, for so long on one standby alone, and what to do
-// unless it is confirmed in time.
+// Wish is a request for a trial of settings. The settings in Set run on one standby for the duration Watch and then on
+// all nodes. They are reverted unless an operator confirms them before Within has passed.
 type Wish struct {
 	Set    map[string]string
 	Watch  time.Duration
@@ -19,24 +19,23 @@ type Wish struct {
 	Reason string
 }
 
-func tryWith(s State, v View, p Policy) trialRunner {
-	q := ask(s, v, p)
+func newTrialRunner(s State, v View, p Policy) trialRunner {
+	q := newRequest(s, v, p)
 	return trialRunner{&q}
 }
 
-// Try returns the state in which settings are tried, as Trial says. It returns a
-// *RefusedError for settings that cannot be or that all nodes have, and unless every node
-// streams and knows trials.
+// Try starts a trial of settings; see Trial. It returns a *RefusedError if the settings are invalid or already
+// configured, and unless every node streams and supports trials.
 func Try(s State, v View, p Policy, w Wish) (State, error) {
-	q := tryWith(s.clone(), v, p)
+	q := newTrialRunner(s.clone(), v, p)
 	set := map[string]string{}
 	for name, value := range w.Set {
 		if now, chosen := s.Settings.Postgres[name]; !chosen || now != value {
 			set[name] = value
 		}
 	}
-	canary, refusal := q.canary()
-	switch all := with(s.Settings.Postgres, set); {
+	canary, refusal := q.chooseCanary()
+	switch all := mergeSettings(s.Settings.Postgres, set); {
 	case refusal != "":
 	case w.Watch < 0 || w.Watch > maxWatch:
 		refusal = fmt.Sprintf("watch %s: want up to %s", w.Watch, maxWatch)
@@ -45,24 +44,24 @@ func Try(s State, v View, p Policy, w Wish) (State, error) {
 	case len(set) == 0:
 		refusal = "all of it is set so already"
 	default:
-		refusal = cmp.Or(refuseSettings(all), refusePrograms(s, v, all))
+		refusal = cmp.Or(refuseSettings(all), refuseChange(s, all), refusePrograms(s, v, all))
 	}
 	if refusal != "" {
 		return s, &RefusedError{refusal}
 	}
-	t := Trial{Set: set, Canary: canary, Watch: w.Watch, Within: w.Within, Reason: w.Reason, Usual: q.usual()}
+	t := Trial{Set: set, Canary: canary, Watch: w.Watch, Within: w.Within, Reason: w.Reason, Usual: q.baselineLatency()}
 	q.beginTrial(t)
 	if canary == "" {
-		q.tryEverywhere()
+		q.applyToAllNodes()
 	} else {
 		q.enterTrial(TrialCanary)
 	}
 	return q.s, nil
 }
 
-// beginTrial records what people had chosen before, and that it begins.
+// beginTrial stores t with the previously configured values, and records the start in the history.
 func (d trialRunner) beginTrial(t Trial) {
-	t.ID, t.Began = d.number(), d.v.Wall.UTC().Round(0)
+	t.ID, t.Began = d.nextID(), d.v.Wall.UTC().Round(0)
 	if t.Reason == "" {
 		t.Reason = "asked for"
 	}
@@ -72,7 +71,7 @@ func (d trialRunner) beginTrial(t Trial) {
 	} else {
 		for name := range t.Set {
 			if was, chosen := d.s.Settings.Postgres[name]; chosen {
-				t.Was = with(t.Was, map[string]string{name: was})
+				t.Was = mergeSettings(t.Was, map[string]string{name: was})
 			}
 		}
 	}
@@ -83,8 +82,8 @@ func (d trialRunner) beginTrial(t Trial) {
 	})
 }
 
-// usual returns what Trial.Usual is.
-func (d trialRunner) usual() time.Duration {
+// baselineLatency returns the highest p95 request latency of any node, for Trial.Usual.
+func (d trialRunner) baselineLatency() time.Duration {
 	var most time.Duration
 	for _, m := range d.s.Members {
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Requests != nil {
@@ -94,9 +93,9 @@ func (d trialRunner) usual() time.Duration {
 	return most
 }
 
-// canary returns the standby that is to have settings first, "" in a cluster of one, or why
-// nothing can be tried now.
-func (d trialRunner) canary() (pgcluster.NodeID, string) {
+// chooseCanary returns the standby that gets the settings first, or the reason why no trial can start. Both results are
+// empty in a single-node cluster.
+func (d trialRunner) chooseCanary() (pgcluster.NodeID, string) {
 	primary := d.s.Primary.Node
 	switch {
 	case d.s.Trial != nil:
@@ -115,12 +114,12 @@ func (d trialRunner) canary() (pgcluster.NodeID, string) {
 			return "", fmt.Sprintf("%s does not report, and settings are tried on a cluster that is well: bring it back or remove it first", m.ID)
 		case !f.Tries:
 			return "", fmt.Sprintf("%s runs an older xpd that cannot undo a trial: upgrade it first", m.ID)
-		case m.Data() && m.ID != primary && !d.s.absent(m.ID) && m.Delay == 0 && !d.joinable(r, m.ID):
+		case m.Data() && m.ID != primary && !d.s.isAbsent(m.ID) && m.Delay == 0 && !d.isCaughtUp(r, m.ID):
 			return "", fmt.Sprintf("%s does not stream from %s", m.ID, primary)
 		}
 	}
 	for _, id := range d.restartOrder() {
-		if m, _ := d.s.Member(id); id != primary && m.Delay == 0 && d.spare(r, id) {
+		if m, _ := d.s.Member(id); id != primary && m.Delay == 0 && d.canSpare(r, id) {
 			return id, ""
 		}
 	}
@@ -130,8 +129,7 @@ func (d trialRunner) canary() (pgcluster.NodeID, string) {
 	return "", ""
 }
 
-// ConfirmTrial returns the state in which what was tried stays. It returns a *RefusedError
-// unless all nodes have it.
+// ConfirmTrial makes the trial's settings permanent. It returns a *RefusedError unless all nodes have applied them.
 func ConfirmTrial(s State, v View, _ Policy, reason string) (State, error) {
 	switch t := s.Trial; {
 	case t == nil:
@@ -139,15 +137,15 @@ func ConfirmTrial(s State, v View, _ Policy, reason string) (State, error) {
 	case t.Phase != TrialConfirm:
 		return s, &RefusedError{fmt.Sprintf("not all nodes have what is tried: %s", *t)}
 	}
-	d := tryWith(s.clone(), v, Policy{})
+	d := newTrialRunner(s.clone(), v, Policy{})
 	d.endTrial(EventConfirmed, d.s.Trial.record().Changes()+": "+reason)
 	return d.s, nil
 }
 
-// UndoTrial returns the state in which what is tried goes back or, if nothing is, what was
-// confirmed last and not taken back yet. It returns a *RefusedError if that is nothing.
+// UndoTrial reverts the running trial or, if there is none, the last confirmed trial that has not been reverted. It
+// returns a *RefusedError if there is nothing to revert.
 func UndoTrial(s State, v View, p Policy, reason string) (State, error) {
-	q := tryWith(s.clone(), v, p)
+	q := newTrialRunner(s.clone(), v, p)
 	if t := q.s.Trial; t != nil {
 		if t.Phase == TrialBack {
 			return s, nil
@@ -159,7 +157,7 @@ func UndoTrial(s State, v View, p Policy, reason string) (State, error) {
 	switch {
 	case last == nil:
 		return s, &RefusedError{"the history has nothing that was applied and not taken back"}
-	case !last.inForce(s.Settings.Postgres):
+	case !last.anyStillSet(s.Settings.Postgres):
 		return s, &RefusedError{fmt.Sprintf("all of it was changed since, and stays: %s", last.Changes())}
 	}
 	if refusal := q.refuseRestart(""); refusal != "" {
@@ -170,7 +168,7 @@ func UndoTrial(s State, v View, p Policy, reason string) (State, error) {
 	return q.s, nil
 }
 
-// LastConfirmed returns the last trial that was confirmed and not taken back since, or nil.
+// LastConfirmed returns the last trial that was confirmed and has not been reverted, or nil.
 func LastConfirmed(history []Event) *TrialRecord {
 	undone := map[uint64]bool{}
 	for _, e := range slices.Backward(history) {
@@ -185,8 +183,8 @@ func LastConfirmed(history []Event) *TrialRecord {
 	return nil
 }
 
-// inForce reports whether any setting is what the trial made it.
-func (t TrialRecord) inForce(settings map[string]string) bool {
+// anyStillSet reports whether any setting still has the value that the trial gave it.
+func (t TrialRecord) anyStillSet(settings map[string]string) bool {
 	for name := range maps.Keys(t.Set) {
 		if settings[name] == t.Set[name] {
 			return true
@@ -195,20 +193,20 @@ func (t TrialRecord) inForce(settings map[string]string) bool {
 	return false
 }
 
-// TrialPlan is what Try would do now.
+// TrialPlan is the dry run of a trial of settings.
 type TrialPlan struct {
-	Trial    *Trial             `json:"trial,omitempty"`   // that is under way
-	Canary   pgcluster.NodeID   `json:"canary,omitempty"`  // would have settings first
-	Primary  pgcluster.NodeID   `json:"primary,omitempty"` // would hand over to be restarted
-	Standbys []pgcluster.NodeID `json:"standbys"`          // in the order in which they would be restarted
-	Refused  string             `json:"refused,omitempty"` // why nothing can be tried now
+	Trial    *Trial             `json:"trial,omitempty"`   // The running trial.
+	Canary   pgcluster.NodeID   `json:"canary,omitempty"`  // The standby that would get the settings first.
+	Primary  pgcluster.NodeID   `json:"primary,omitempty"` // The primary, which would switch over before its restart.
+	Standbys []pgcluster.NodeID `json:"standbys"`          // The standbys, in the order in which they would be restarted.
+	Refused  string             `json:"refused,omitempty"` // The reason why no trial can start now.
 }
 
-// PlanTrial returns what Try would do. Nothing is changed by it.
+// PlanTrial predicts the effect of Try without changing anything.
 func PlanTrial(s State, v View, p Policy) TrialPlan {
-	q := tryWith(s, v, p)
+	q := newTrialRunner(s, v, p)
 	out := TrialPlan{Trial: s.Trial, Primary: s.Primary.Node, Standbys: []pgcluster.NodeID{}}
-	out.Canary, out.Refused = q.canary()
+	out.Canary, out.Refused = q.chooseCanary()
 	for _, id := range q.restartOrder() {
 		if id != out.Primary && !slices.Contains(out.Standbys, id) {
 			out.Standbys = append(out.Standbys, id)

@@ -6,71 +6,71 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Bounds of how long an upgrade or its undoing has writes wait before it goes back.
+// The default and the limits of the write pause after which an upgrade or a rollback is aborted.
 const (
-	UsualMaxPause = 30 * time.Second
-	leastMaxPause = time.Second
-	mostMaxPause  = time.Hour
+	UsualMaxPause   = 30 * time.Second
+	minUpgradePause = time.Second
+	maxUpgradePause = time.Hour
 )
 
-// BeginUpgrade returns the state in which the cluster begins to change to another major version of
-// PostgreSQL. It returns a *RefusedError unless all nodes are well, and enough to keep the old
-// version on one of them while the others acknowledge writes.
+// BeginUpgrade starts an upgrade to another major version of PostgreSQL. It returns a *RefusedError unless all nodes
+// are healthy, and there are enough nodes for one to keep the old version while the others acknowledge writes.
 func BeginUpgrade(s State, v View, p Policy, major int, maxPause time.Duration, reason string) (State, error) {
-	d := ask(s.clone(), v, p)
+	d := newRequest(s.clone(), v, p)
 	r, _ := v.report(s.Primary.Node, p)
-	from, _ := pgcluster.ParseVersion(r.Version) // refused below
-	// After a changeover a node takes a moment to tell it.
+	from, _ := pgcluster.ParseVersion(r.Version) // refuseUpgrade rejects an unknown version.
+	// Just after a change of version, the primary may not report its version yet.
 	from.Major = cmp.Or(from.Major, s.Generation.Major)
-	if why := cmp.Or(refuseMaxPause(maxPause), refuseUpgrade(&d.succession, from.Major, major)); why != "" {
+	if why := cmp.Or(refuseMaxPause(maxPause), refuseUpgrade(&d.evaluator, from.Major, major)); why != "" {
 		return s, &RefusedError{why}
 	}
 	to, unable := d.switchoverTarget(r, "")
 	if to == "" {
-		return s, &RefusedError{refusals(unable)}
+		return s, &RefusedError{formatRefusals(unable)}
 	}
 	var others []pgcluster.NodeID
 	for _, m := range s.dataMembers() {
-		if m.ID != r.Node && m.ID != to && m.Delay == 0 && d.joinable(r, m.ID) {
+		if m.ID != r.Node && m.ID != to && m.Delay == 0 && d.isCaughtUp(r, m.ID) {
 			others = append(others, m.ID)
 		}
 	}
 	u := upgrader{&d.decision}
-	if !u.enough(others) {
-		k := u.syncOf(nil).K
+	if !u.hasEnoughStandbys(others) {
+		k := u.syncRuleFor(nil).K
 		return s, &RefusedError{fmt.Sprintf("the primary keeps the old version, one standby becomes the new primary, and its commits wait for %d more: "+
 			"%d standbys must stream that commits may wait for. pgctl node add lends the cluster a node", k, k+1)}
 	}
-	d.begin(Operation{
+	d.beginOperation(Operation{
 		Kind: KindUpgrade, From: r.Node, To: to, Todo: others,
 		Reason: fmt.Sprintf("from PostgreSQL %d to %d: %s", from.Major, major, cmp.Or(reason, "asked for")),
 	}, PhasePrepare)
 	d.s.Upgrade = &Upgrade{ID: d.s.Op.ID, From: from.Major, To: major, Keeper: r.Node, MaxPause: cmp.Or(maxPause, UsualMaxPause)}
-	u.reach(StageUpgrading)
-	if level := s.Settings.Postgres[walLevel]; level != "logical" { // the new version starts with it, for the way back
+	u.setStage(StageUpgrading)
+	if level := s.Settings.Postgres[walLevel]; level != "logical" { // Rollback replication needs the new version to start with wal_level = logical.
 		d.s.Upgrade.Level = &level
-		u.setLevel("logical")
+		u.setWALLevel("logical")
 	}
 	return d.s, nil
 }
 
 func refuseMaxPause(d time.Duration) string {
-	if d != 0 && (d < leastMaxPause || d > mostMaxPause) {
-		return fmt.Sprintf("a pause of at most %s: want %s to %s", d, leastMaxPause, mostMaxPause)
+	if d != 0 && (d < minUpgradePause || d > maxUpgradePause) {
+		return fmt.Sprintf("a pause of at most %s: want %s to %s", d, minUpgradePause, maxUpgradePause)
 	}
 	return ""
 }
 
-// refuseBusy says what has to end before the cluster's data can be replaced, or "".
-func refuseBusy(d *succession) string {
+// refuseBusy returns the reason why the cluster is not ready for an upgrade or a rollback, or "".
+func refuseBusy(d *evaluator) string {
 	s := d.s
 	r, ok := d.v.report(s.Primary.Node, d.p)
 	switch {
 	case s.Op != nil:
-		return s.Op.underWay()
+		return s.Op.busyReason()
 	case s.Primary.Access != AccessOpen || !ok || !r.Running():
 		return "the cluster has no open primary"
 	case s.Paused != nil:
@@ -79,20 +79,20 @@ func refuseBusy(d *succession) string {
 		return "settings are being tried: wait for the end of that"
 	case s.Backups != nil && s.Backups.Job != nil && s.Backups.Job.Kind == pgcluster.JobRestore:
 		return "a restore is under way: wait for its end, or pgctl backup cancel"
-	case s.Sync.Pending != nil || s.Sync.Durable.K == 0 || streaming(r, s.Sync.Durable) < len(s.Sync.Durable.Members):
+	case s.Sync.Pending != nil || s.Sync.Durable.K == 0 || countStreaming(r, s.Sync.Durable) < len(s.Sync.Durable.Members):
 		return "not every standby that commits wait for streams, or they wait for none: see pgctl status"
 	case len(r.Unready) > 0:
-		return fmt.Sprintf("%s: %s", r.Node, explain.Few(r.Unready))
+		return fmt.Sprintf("%s: %s", r.Node, words.ShortList(r.Unready))
 	case len(r.LogicalSlots) > 0:
 		return fmt.Sprintf("logical slots do not outlive a change of version, and their readers would miss changes: "+
-			"let them read to the end and drop %s", explain.Few(r.LogicalSlots))
+			"let them read to the end and drop %s", words.ShortList(r.LogicalSlots))
 	}
 	return ""
 }
 
-func refuseUpgrade(d *succession, from, to int) string {
+func refuseUpgrade(d *evaluator, from, to int) string {
 	s := d.s
-	if s.Upgrade.unfinished() && s.Op == nil {
+	if s.Upgrade.isUnfinished() && s.Op == nil {
 		return fmt.Sprintf("the upgrade to PostgreSQL %d is not finished: see pgctl upgrade", s.Upgrade.To)
 	}
 	if why := refuseBusy(d); why != "" {
@@ -125,7 +125,7 @@ func refuseUpgrade(d *succession, from, to int) string {
 	return ""
 }
 
-// refuseStage says why there is no way back to take or to give up, or "".
+// refuseStage returns a refusal unless the old version is being kept for a rollback, in which case it returns "".
 func refuseStage(s State, v View, p Policy) string {
 	if s.Upgrade != nil && s.Upgrade.Stage == StageUpgraded {
 		return ""
@@ -133,20 +133,20 @@ func refuseStage(s State, v View, p Policy) string {
 	return "no old version is kept; " + DescribeUpgrade(s, v, p).Text
 }
 
-// FinishUpgrade returns the state in which the old version is deleted. It returns a *RefusedError
-// unless that is kept, and the new one acknowledges writes.
+// FinishUpgrade starts to delete the old version's data. It returns a *RefusedError unless that data is being kept and
+// the new version acknowledges writes.
 func FinishUpgrade(s State, v View, p Policy, reason string) (State, error) {
-	d := ask(s.clone(), v, p)
-	standing := assess(s, v, p)
-	switch why, obstacle := refuseStage(s, v, p), standing.obstacle(); {
+	d := newRequest(s.clone(), v, p)
+	status := newAssessment(s, v, p)
+	switch why, obstacle := refuseStage(s, v, p), status.writeBlocker(); {
 	case why != "":
 		return s, &RefusedError{why}
 	case s.Op != nil:
-		return s, &RefusedError{s.Op.underWay()}
+		return s, &RefusedError{s.Op.busyReason()}
 	case obstacle != nil:
 		return s, &RefusedError{fmt.Sprintf("the old version may be needed while writes are %s", explain.Writes(obstacle))}
 	}
-	upgrader{&d.decision}.reach(StageFinishing)
+	upgrader{&d.decision}.setStage(StageFinishing)
 	d.s.Generation.Keeper, d.s.Upgrade.Reason = "", ""
 	d.record(Event{
 		At: v.Wall, Epoch: s.Primary.Epoch, Kind: "upgrade finished", Node: s.Upgrade.Keeper,
@@ -155,16 +155,18 @@ func FinishUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	return d.s, nil
 }
 
-// UndoUpgrade returns the state in which the cluster gets ready to go back to the old version, with
-// all that was written since. Should the keeper find that writes would be lost, that is given up.
+// UndoUpgrade starts to prepare a rollback to the old version that keeps all writes since the upgrade. The rollback is
+// aborted if the node that keeps the old version finds that writes would be lost.
 func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason string) (State, error) {
-	d := ask(s.clone(), v, p)
-	if why := cmp.Or(refuseMaxPause(maxPause), refuseStage(s, v, p), refuseBusy(&d.succession)); why != "" {
+	d := newRequest(s.clone(), v, p)
+	if why := cmp.Or(refuseMaxPause(maxPause), refuseStage(s, v, p), refuseBusy(&d.evaluator)); why != "" {
 		return s, &RefusedError{why}
 	}
 	up := d.s.Upgrade
 	_, member := s.Member(up.Keeper)
 	switch _, ok := v.report(up.Keeper, p); {
+	case up.Diverged:
+		return s, &RefusedError{"the upgrade cannot be undone: " + divergedText + ". Run pgctl upgrade --finish"}
 	case !member:
 		return s, &RefusedError{fmt.Sprintf("%s had the old version, and was removed: pgctl upgrade --finish", up.Keeper)}
 	case !ok:
@@ -172,8 +174,8 @@ func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason strin
 	case s.notPromotable(up.Keeper):
 		return s, &RefusedError{fmt.Sprintf("%s has the old version and would become primary, but is left out or tagged nofailover", up.Keeper)}
 	}
-	up.Undo, up.MaxPause, up.Reason = d.number(), cmp.Or(maxPause, UsualMaxPause), ""
-	upgrader{&d.decision}.reach(StageUndoing)
+	up.Undo, up.MaxPause, up.Reason = d.nextID(), cmp.Or(maxPause, UsualMaxPause), ""
+	upgrader{&d.decision}.setStage(StageUndoing)
 	d.record(Event{
 		At: v.Wall, Epoch: s.Primary.Epoch, Kind: "undo asked", Node: up.Keeper,
 		Reason: fmt.Sprintf("back to PostgreSQL %d: %s", up.From, cmp.Or(reason, "asked for")),
@@ -181,8 +183,8 @@ func UndoUpgrade(s State, v View, p Policy, maxPause time.Duration, reason strin
 	return d.s, nil
 }
 
-// CancelUpgrade returns the state in which an upgrade or an undoing is given up, or a *RefusedError
-// if none is under way that can be.
+// CancelUpgrade aborts the running upgrade or rollback. It returns a *RefusedError if there is none, or if it has
+// passed its point of no return.
 func CancelUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	switch up := s.Upgrade; {
 	case s.Generation.Fresh:
@@ -190,7 +192,7 @@ func CancelUpgrade(s State, v View, p Policy, reason string) (State, error) {
 	case up == nil || (up.Stage != StageUpgrading && up.Stage != StageUndoing):
 		return s, &RefusedError{"nothing is under way; " + DescribeUpgrade(s, v, p).Text}
 	}
-	d := ask(s.clone(), v, p)
-	upgrader{&d.decision}.giveUp("cancelled: " + cmp.Or(reason, "asked for"))
+	d := newRequest(s.clone(), v, p)
+	upgrader{&d.decision}.abort("cancelled: " + cmp.Or(reason, "asked for"))
 	return d.s, nil
 }

@@ -9,30 +9,30 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// rolling restarts one node after the other. The primary is open, and looked after as
-// ever: if it is lost, the restart gives way.
-func (d *decision) rolling() {
+// rollingRestart runs the restart phase, which restarts one node at a time. The primary stays open and is reconciled as
+// usual. If the primary is lost, the restart is aborted in favor of the failover.
+func (d *decision) rollingRestart() {
 	if f, lost := d.primaryLost(); lost && (d.s.Paused != nil || d.cooldown(f) == 0) {
 		d.abort("given up: " + f.reason)
 	}
 	if d.s.Paused != nil {
-		d.paused()
+		d.reconcilePaused()
 	} else {
-		d.steady()
+		d.reconcileOpen()
 	}
 	op := d.s.Op
 	if op == nil || op.Phase != PhaseRestart {
-		return // it was given up
+		return // The restart was aborted.
 	}
 	r, ok := d.v.report(op.From, d.p)
 	if !ok || !r.Running() {
 		return
 	}
 	switch f, there := d.v.standby(op.To, d.p); {
-	case op.To != "" && there && f.Restarted == op.ID && (d.joinable(r, op.To) || f.Delaying):
+	case op.To != "" && there && f.Restarted == op.ID && (d.isCaughtUp(r, op.To) || f.Delaying):
 		d.nextRestart(r, false)
 	case d.v.Now-d.v.PhaseSince >= d.p.RestartWait:
-		d.abort(d.restartFailed())
+		d.abort(d.restartTimeoutReason())
 	case op.To != "":
 		d.orderRestart()
 	default:
@@ -40,23 +40,23 @@ func (d *decision) rolling() {
 	}
 }
 
-// orderRestart orders what it is the turn of, instead of whatever else it was ordered.
+// orderRestart orders the current node to restart, replacing any other order for that node.
 func (d *decision) orderRestart() {
 	op := d.s.Op
 	d.orders = slices.DeleteFunc(d.orders, func(o pgcluster.Order) bool { return o.Node == op.To })
 	d.order(pgcluster.Order{Node: op.To, Kind: pgcluster.OrderRestart, Upstream: op.From, Restart: op.ID})
 }
 
-func (d *situation) restartFailed() string {
+func (d *snapshot) restartTimeoutReason() string {
 	if to := d.s.Op.To; to != "" {
 		return fmt.Sprintf("%s does not stream again %s after it was told to restart", to, d.p.RestartWait)
 	}
 	return fmt.Sprintf("%s was not restarted: too few others stream", d.s.Op.Todo[0])
 }
 
-// nextRestart lets the next node have its turn, unless too few others stream. A node that
-// is gone restarts by itself when it returns; one that only does not stream, as after a change of
-// primary, is left out once it was waited for.
+// nextRestart moves on to the next node, unless too few other standbys stream. It skips a node that is down, which
+// restarts anyway when it returns. It skips a running standby that does not stream, as after a change of primary, only
+// if waited is true.
 func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
 	op := d.s.Op
 	last := op.To
@@ -69,10 +69,10 @@ func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
 			d.restartPrimary(r)
 			return
 		}
-		if f, runs := d.v.standby(next, d.p); d.joinable(r, next) || (runs && f.Delaying) {
-			if d.spare(r, next) {
+		if f, runs := d.v.standby(next, d.p); d.isCaughtUp(r, next) || (runs && f.Delaying) {
+			if d.canSpare(r, next) {
 				op.To = next
-				op.enter(PhaseRestart, d.v)
+				op.enterPhase(PhaseRestart, d.v)
 				d.orderRestart()
 			}
 			return
@@ -83,7 +83,7 @@ func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
 		op.Todo, last = op.Todo[1:], next
 	}
 	if op.All {
-		last = op.From // of all nodes, their primary's name
+		last = op.From // The event for a restart of all nodes names the primary.
 	}
 	d.s.Op = nil
 	d.record(Event{
@@ -92,21 +92,21 @@ func (d *decision) nextRestart(r pgcluster.Report, waited bool) {
 	})
 }
 
-// spare reports whether commits are acknowledged without id; or could never be, for
-// there are too few nodes.
-func (d *situation) spare(r pgcluster.Report, id pgcluster.NodeID) bool {
+// canSpare reports whether commits can be acknowledged without node id. It also returns true if the cluster is too
+// small ever to spare the node.
+func (d *snapshot) canSpare(r pgcluster.Report, id pgcluster.NodeID) bool {
 	sync := d.s.Sync.target()
 	others := 0
 	for _, m := range d.s.Members {
-		if m.ID != id && m.ID != r.Node && d.s.mayJoin(m.ID) {
+		if m.ID != id && m.ID != r.Node && d.s.mayJoinSyncSet(m.ID) {
 			others++
 		}
 	}
-	return !sync.Has(id) || streaming(r, sync.Without(id)) >= sync.K || others < sync.K
+	return !sync.Has(id) || countStreaming(r, sync.Without(id)) >= sync.K || others < sync.K
 }
 
-// restartPrimary lets the role move to a standby that was restarted; or stays with the
-// primary, if standbys are to follow or there is none.
+// restartPrimary starts a switchover to an already restarted standby. It restarts the primary in place if standbys must
+// restart afterwards or if no standby can take over.
 func (d *decision) restartPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	op.Todo = op.Todo[1:]
@@ -114,20 +114,20 @@ func (d *decision) restartPrimary(r pgcluster.Report) {
 		op.To, _ = d.switchoverTarget(r, "")
 	}
 	op.InPlace = op.To == ""
-	op.enter(PhaseCheckpoint, d.v)
-	d.v.PhaseSince = d.v.Now // not since the last node's turn
-	d.operation()
+	op.enterPhase(PhaseCheckpoint, d.v)
+	d.v.PhaseSince = d.v.Now // Time the new phase from now, not from the previous node's restart.
+	d.advanceOperation()
 }
 
-// stopInPlace waits for the end of a primary that stays primary, and starts it in the next
-// epoch, as docs/decisions/restart-in-place.md says. From then on it is like the failover
-// to a primary that is started in place.
+// stopInPlace waits for the primary to stop and then restarts the same node in the next epoch, as
+// docs/internals/decisions/restart-in-place.md describes. From the recruit phase on, the operation runs like an
+// in-place failover.
 func (d *decision) stopInPlace() {
 	op := d.s.Op
 	r, ok := d.v.report(op.From, d.p)
 	switch {
 	case ok && r.Down() && r.Recruited == op.Epoch:
-		op.enter(PhaseRecruit, d.v)
+		op.enterPhase(PhaseRecruit, d.v)
 		d.recruit()
 	case d.v.silentFor(op.From) >= d.p.Silence:
 		d.recruitInstead(fmt.Sprintf("%s fell silent while it was restarted", op.From), false)
@@ -138,14 +138,14 @@ func (d *decision) stopInPlace() {
 	}
 }
 
-// restartOn goes on with the nodes that are to be restarted after a primary that was
-// opened by op.
-func (d *decision) restartOn(op Operation) {
+// continueRestarts resumes the rolling restart of the remaining nodes after op has opened a primary. If op has turned
+// into a failover, it only records which nodes were not restarted.
+func (d *decision) continueRestarts(op Operation) {
 	todo := slices.DeleteFunc(slices.Clone(op.Todo), func(id pgcluster.NodeID) bool { return id == op.To })
 	switch {
 	case len(todo) == 0:
 	case op.Kind == KindRestart:
-		d.begin(Operation{Kind: KindRestart, From: op.To, Todo: todo, All: op.All, Reason: op.Reason}, PhaseRestart)
+		d.beginOperation(Operation{Kind: KindRestart, From: op.To, Todo: todo, All: op.All, Reason: op.Reason}, PhaseRestart)
 	default:
 		d.record(Event{
 			At: d.v.Wall, Epoch: op.Epoch, Kind: "aborted", Node: op.To, From: op.From,

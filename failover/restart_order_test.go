@@ -216,7 +216,7 @@ func TestRestart_order(t *testing.T) {
 }
 
 // ALTER SYSTEM, or a setting of one host's own.
-func TestRestart_orderOfOneThatDiffers(t *testing.T) {
+func TestRestart_orderWhenOneNodeDiffers(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		id    pgcluster.NodeID

@@ -228,7 +228,7 @@ func TestStep_restart(t *testing.T) {
 func closed(s *failover.State) { s.Primary.Access = failover.AccessClosed }
 
 // The epoch that a restart in place opened is followed by the standbys' turn.
-func TestStep_restartGoesOnAfterThePrimary(t *testing.T) {
+func TestStep_restartContinuesAfterPrimary(t *testing.T) {
 	t.Parallel()
 	s := rolling("n1", "n2", "n3")
 	s.Op.Phase, s.Op.Sync, s.Op.InPlace = failover.PhaseBarrier, anyOne("n2", "n3"), true

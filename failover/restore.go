@@ -7,10 +7,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// beginRestore closes the cluster for the copy that a job has made, which has that lineage; or
-// says why not. Its timeline must be higher than any that a node has: then the floor keeps the
-// data of before from ever being promoted.
+// beginRestore closes the cluster in order to install the copy that job has restored, or returns the reason why it
+// cannot. The copy's timeline must be higher than any node's timeline, so that the floor prevents the promotion of the
+// old data.
 func beginRestore(d *draft, job pgcluster.BackupJob, restored pgcluster.Lineage) (refusal string) {
+	why := explainIneligible(d.s, job.Node)
+	if why == "" && d.s.isAbsent(job.Node) {
+		why = fmt.Sprintf("is excluded (%s)", d.s.Absent[job.Node])
+	}
+	if why != "" {
+		return fmt.Sprintf("%s has the restored copy and cannot become primary, because it %s: nothing was changed, restore again", job.Node, why)
+	}
+	if primary := d.s.Primary.Node; d.s.isFenced(primary) {
+		return fmt.Sprintf("the primary %s was fenced during the restore, and nothing was changed: run pgctl switchover or %s, then restore again",
+			primary, d.s.Absent[primary].Ends(primary))
+	}
 	highest := d.s.Lineage.Current()
 	for _, o := range d.v.Reports {
 		highest = max(highest, o.Report.Position.Timeline)
@@ -19,18 +30,18 @@ func beginRestore(d *draft, job pgcluster.BackupJob, restored pgcluster.Lineage)
 		return fmt.Sprintf("the copy is on timeline %d, and the cluster has reached %d meanwhile: nothing was changed, restore again", restored.Current(), highest)
 	}
 	d.s.Primary.Access = AccessClosed
-	d.begin(Operation{
+	d.beginOperation(Operation{
 		Kind: KindRestore, From: d.s.Primary.Node, To: job.Node, Copy: job.ID, Lineage: restored,
 		Reason: fmt.Sprintf("to %s: %s", job.Target, job.Reason),
 	}, PhaseClose)
 	return ""
 }
 
-// closeAll stops every PostgreSQL. Until that is done the restore can be given up, and nothing is lost.
+// closeAll stops PostgreSQL on every node. Until all have stopped, the restore can be aborted without losing data.
 func closeAll(d *decision) {
 	op := d.s.Op
 	for _, id := range []pgcluster.NodeID{op.From, op.To} {
-		if why := unfit(d, id); why != "" {
+		if why := restoreAbortReason(d, id); why != "" {
 			op.Copy, op.Lineage = 0, nil
 			d.recruitInstead("the restore was given up: "+why, true)
 			return
@@ -40,7 +51,7 @@ func closeAll(d *decision) {
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		switch {
-		case !ok: // it may answer from what it remembers for as long as its lease
+		case !ok: // An unreachable node may serve cached data until its lease expires.
 			closed = closed && m.ID != op.From && m.ID != op.To && d.v.Now-d.v.PhaseSince >= d.p.Lease
 		case r.Role == pgcluster.RoleNone || d.s.Absent[m.ID].Kind == AbsenceMaintenance:
 		case r.Order.Kind != pgcluster.OrderStop || r.Order.Stamp.Epoch != op.Epoch || !r.Order.Done || !r.Down():
@@ -55,17 +66,18 @@ func closeAll(d *decision) {
 	b.Abandoned = append(b.Abandoned, pgcluster.Abandoned{At: d.v.Wall.UTC(), Timeline: d.s.Lineage.Current()})
 	b.Abandoned = b.Abandoned[max(0, len(b.Abandoned)-maxGaps):]
 	d.s.Backups, d.s.Restored = &b, op.Epoch
-	op.enter(PhaseRestore, d.v)
+	op.enterPhase(PhaseRestore, d.v)
 	replaceData(d)
 }
 
-// unfit says why a restore cannot count on one of its two nodes, or "".
-func unfit(d *decision, id pgcluster.NodeID) string {
+// restoreAbortReason returns the reason to abort the restore because of node id, or "". The node is either the old
+// primary or the holder of the copy.
+func restoreAbortReason(d *decision, id pgcluster.NodeID) string {
 	r, ok := d.v.report(id, d.p)
 	switch op := d.s.Op; {
 	case d.v.silentFor(id) >= d.p.Silence:
 		return fmt.Sprintf("%s fell silent", id)
-	case ok && id == op.To && (r.Backups == nil || r.Backups.Job != op.Copy): // it may have tidied up since
+	case ok && id == op.To && !reportsCopy(r, op):
 		return fmt.Sprintf("the xpd of %s was restarted", id)
 	case d.v.Now-d.v.PhaseSince >= d.p.RestartWait:
 		return "not every PostgreSQL stopped in time"
@@ -73,24 +85,46 @@ func unfit(d *decision, id pgcluster.NodeID) string {
 	return ""
 }
 
-// replaceData has the copy take the place of its node's data. From there on it is like an adoption.
+// reportsCopy reports whether a node still vouches for the copy that op is about to install. A restarted
+// xpd may delete the copy, or run the job again and overwrite the copy.
+func reportsCopy(r pgcluster.Report, op *Operation) bool {
+	b := r.Backups
+	return b != nil && b.Job == op.Copy && b.Result != nil && slices.Equal(b.Result.Lineage, op.Lineage) && b.Result.Error == ""
+}
+
+// explainIneligible says why a node that has the only copy of some data cannot become primary, or
+// returns "". An operator may change the members between the request and the start of an operation.
+func explainIneligible(s State, id pgcluster.NodeID) string {
+	switch m, member := s.Member(id); {
+	case !member:
+		return "was removed"
+	case m.Leaving:
+		return "is being removed"
+	case m.NoFailover:
+		return "is tagged nofailover"
+	}
+	return ""
+}
+
+// replaceData orders the chosen node to replace its data with the restored copy. The operation then continues like an
+// adoption.
 func replaceData(d *decision) {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
 	if ok && r.Order.Kind == pgcluster.OrderRestore && r.Order.Stamp.Epoch == op.Epoch && r.Order.Done {
-		op.enter(PhaseAdopt, d.v)
+		op.enterPhase(PhaseAdopt, d.v)
 		d.adopt()
 		return
 	}
 	d.order(pgcluster.Order{Node: op.To, Kind: pgcluster.OrderRestore, Clone: op.Copy, Lineage: op.Lineage})
 }
 
-// superseded reports whether a node has no data of after the last restore.
-func superseded(s State, r pgcluster.Report) bool { return lastEpoch(r) < s.Restored }
+// predatesRestore reports whether a node has no WAL from after the last restore.
+func predatesRestore(s State, r pgcluster.Report) bool { return lastEpoch(r) < s.Restored }
 
-// inherit gives a cluster that is about to begin on restored data the settings of the one that they
-// come from. It reports whether the beginning has to wait for that.
-func inherit(d *draft) bool {
+// inheritSettings gives a new cluster that starts on restored data the settings of the cluster that made the backup. It
+// reports whether the bootstrap must wait for the nodes to apply those settings.
+func inheritSettings(d *draft) bool {
 	for _, m := range d.s.dataMembers() {
 		r, ok := d.v.report(m.ID, d.p)
 		if !ok || r.Backups == nil || r.Backups.Heritage == nil {
@@ -104,7 +138,7 @@ func inherit(d *draft) bool {
 		if h.Plan != nil {
 			d.s.Backups.Since = d.v.Wall.UTC()
 		}
-		d.s.Settings = Settings{Mode: Mode(h.Mode), K: min(h.K, max(0, d.s.waitableMembers()-1)), Postgres: h.Settings, Version: d.newest() + 1}
+		d.s.Settings = Settings{Mode: Mode(h.Mode), K: min(h.K, max(0, d.s.countSyncCapable()-1)), Postgres: h.Settings, Version: d.highestConfigVersion() + 1}
 		d.record(Event{At: d.v.Wall, Kind: "settings", Node: m.ID, Reason: "taken from the backup of " + h.Members})
 		return true
 	}

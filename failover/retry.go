@@ -1,10 +1,13 @@
 package failover
 
-import "time"
+import (
+	"time"
 
-// promotions returns how many nodes were chosen in a row in vain, by the operation that is
-// under way.
-func (op *Operation) promotions() int {
+	"github.com/xpd-platform/xpd/internal/backoff"
+)
+
+// failedPromotions returns the number of promotions that have failed in this operation.
+func (op *Operation) failedPromotions() int {
 	n := 0
 	for _, s := range op.Steps {
 		if s.Phase == PhasePromote && s.Epoch < op.Epoch {
@@ -14,15 +17,11 @@ func (op *Operation) promotions() int {
 	return n
 }
 
-// inVain is how many promotions fail before the next ones wait: what ends one after the
-// other will end the next one too.
-const inVain = 3
+// backoffAfterPromotions is the number of failed promotions after which further attempts are delayed, because the same
+// cause would probably fail them too.
+const backoffAfterPromotions = 3
 
-// rest returns how long the operation recruits before it promotes a node again.
-func (p Policy) rest(promotions int) time.Duration {
-	wait := time.Duration(0)
-	for i := inVain; i <= promotions && wait < p.PromoteWait; i++ {
-		wait = max(2*wait, p.PromoteWait/16)
-	}
-	return min(wait, p.PromoteWait)
+// promotionBackoff returns the minimum duration of the recruit phase after the given number of failed promotions.
+func (p Policy) promotionBackoff(promotions int) time.Duration {
+	return backoff.Delay(promotions-backoffAfterPromotions+1, p.PromoteWait/16, p.PromoteWait)
 }

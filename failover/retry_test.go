@@ -7,13 +7,13 @@ import (
 )
 
 // The first promotions follow each other at once; then there are longer and longer waits.
-func TestPolicy_rest(t *testing.T) {
+func TestPolicy_promotionBackoff(t *testing.T) {
 	t.Parallel()
 	p := DefaultPolicy()
 	last := time.Duration(0)
 	for n := range 50 {
-		got := p.rest(n)
-		if (n < inVain) != (got == 0) || got < last || got > p.PromoteWait {
+		got := p.promotionBackoff(n)
+		if (n < backoffAfterPromotions) != (got == 0) || got < last || got > p.PromoteWait {
 			t.Errorf("rest(%d) = %v, after %v", n, got, last)
 		}
 		last = got
@@ -24,13 +24,13 @@ func TestPolicy_rest(t *testing.T) {
 }
 
 // When one promotion after the other fails, the status says so, and the next one waits.
-func TestStep_promotionsInVain(t *testing.T) {
+func TestStep_repeatedFailedPromotions(t *testing.T) {
 	t.Parallel()
 	op := &Operation{Kind: KindFailover, Epoch: 9, Phase: PhaseRecruit, Reason: "n2 was not promoted within 15s"}
 	for e := range uint64(4) {
 		op.Steps = append(op.Steps, PhaseTime{Phase: PhaseRecruit, Epoch: 5 + e}, PhaseTime{Phase: PhasePromote, Epoch: 5 + e})
 	}
-	if got := Explain(State{Op: op}, View{}, DefaultPolicy()).Writes; op.promotions() != 4 || !strings.Contains(got, "4 promotions in vain") || !strings.Contains(got, op.Reason) {
-		t.Errorf("%d promotions, %q", op.promotions(), got)
+	if got := Explain(State{Op: op}, View{}, DefaultPolicy()).Writes; op.failedPromotions() != 4 || !strings.Contains(got, "4 promotions in vain") || !strings.Contains(got, op.Reason) {
+		t.Errorf("%d promotions, %q", op.failedPromotions(), got)
 	}
 }

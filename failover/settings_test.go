@@ -70,7 +70,7 @@ func TestConfigure(t *testing.T) {
 	}
 }
 
-func TestConfigure_tellsWhatChanged(t *testing.T) {
+func TestConfigure_recordsChanges(t *testing.T) {
 	t.Parallel()
 	v := see(primary(), standby("n2"), standby("n3"))
 	s, err := failover.Configure(steady(), v, policy, failover.ModeAvailable, 2, map[string]string{"work_mem": "8MB", "max_connections": "300"})
@@ -103,7 +103,7 @@ func TestConfigure_beforeTheFirstStart(t *testing.T) {
 }
 
 // States that older versions have saved go on to be read.
-func TestSettings_decodesWhatIsGone(t *testing.T) {
+func TestSettings_decodesRemovedFields(t *testing.T) {
 	t.Parallel()
 	var s failover.State
 	old := `{"settings":{"postgres":{"max_connections":"200"},"version":3,"before":{"max_connections":"100"}}}`

@@ -9,79 +9,81 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// State is what the cluster has agreed on. It is replicated through Raft and is
-// the only thing that decisions survive in.
+// State is the cluster state that Raft replicates. It is the only durable record of the cluster's decisions.
 type State struct {
 	Members  []pgcluster.Member `json:"members"`
-	SystemID string             `json:"system_id,omitempty"` // of PostgreSQL; once it is set, only an upgrade makes other data
-	Primary  Primary            `json:"primary"`             // the last that was opened, or is being made
+	SystemID string             `json:"system_id,omitempty"` // PostgreSQL's system identifier. Once set, it changes only in an upgrade or a rollback.
+	Primary  Primary            `json:"primary"`             // The primary that was opened last or is being created.
 	Sync     Sync               `json:"sync"`
-	Floor    pgcluster.Position `json:"floor"` // no candidate below it is ever promoted
+	Floor    pgcluster.Position `json:"floor"` // The lowest position to promote.
 	Lineage  pgcluster.Lineage  `json:"lineage,omitempty"`
-	Epochs   []Epoch            `json:"epochs,omitempty"` // those that were opened, oldest first
+	Epochs   []Epoch            `json:"epochs,omitempty"` // The opened epochs, oldest first.
 	Op       *Operation         `json:"op,omitempty"`
-	Ops      uint64             `json:"ops"` // the highest number of an operation or absence so far
+	Ops      uint64             `json:"ops"` // The highest ID given to an operation, absence, job or trial.
 	Settings Settings           `json:"settings"`
 	Paused   *Pause             `json:"paused,omitempty"`
-	// Aside is when a node set aside what was recorded last, by that node's clock.
+	// Aside holds the time of each node's newest recorded batch of diverged WAL, by that node's clock.
 	Aside   map[pgcluster.NodeID]time.Time `json:"aside,omitempty"`
 	History []Event                        `json:"history,omitempty"`
-	Gone    []pgcluster.NodeID             `json:"gone,omitempty"` // former members, the last to leave last
-	// Folders are the data folders that the members run with, by what each calls its own.
+	Gone    []pgcluster.NodeID             `json:"gone,omitempty"` // Former members, in the order of their removal.
+	// Folders holds the ID of each member's data directory, as reported by the member.
 	Folders map[pgcluster.NodeID]string `json:"folders,omitempty"`
-	// Absent are nodes that people have the cluster do without, and why.
+	// Absent holds the nodes that are in maintenance, fenced or being recloned.
 	Absent map[pgcluster.NodeID]Absence `json:"absent,omitempty"`
-	Audit  []AuditEntry                 `json:"audit,omitempty"` // what people asked for, oldest first
-	Trial  *Trial                       `json:"trial,omitempty"` // of settings; a leader of before there were any drops it
+	Audit  []AuditEntry                 `json:"audit,omitempty"` // Operator requests, oldest first.
+	Trial  *Trial                       `json:"trial,omitempty"` // The running trial of settings. A leader from an older release drops it.
 
-	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // what it points to never changes; an older leader drops it
+	LogicalSlots *LogicalSlots `json:"logical_slots,omitempty"` // An immutable value. A leader from an older release drops it.
 
 	Backups *Backups `json:"backups,omitempty"`
-	// Restored is the epoch in which a restore last replaced the data, or 0: what anybody remembers of
-	// them from before is void.
+	// Restored is the epoch in which a restore last replaced the data, or 0. Anything cached before that epoch is
+	// invalid.
 	Restored uint64 `json:"restored,omitempty"`
 
-	// Generation is of the data that an upgrade or its undoing has made, and Origin the system id of
-	// before the first. No xpd that would drop them is a member when an upgrade begins.
+	// Generation identifies the data that the last upgrade or rollback created. Origin is the system ID before the
+	// first upgrade. An upgrade starts only if every member's xpd preserves these fields.
 	Generation pgcluster.Generation `json:"generation,omitzero"`
 	Origin     string               `json:"origin,omitempty"`
-	Upgrade    *Upgrade             `json:"upgrade,omitempty"` // the last one
+	Upgrade    *Upgrade             `json:"upgrade,omitempty"` // The latest major upgrade.
 
-	// Roster is nil until an admin has changed it. It has no JSON form here, so that nothing which
-	// shows a state shows it: package raftstore keeps it beside the state.
+	// Roster is the registry of tokens and console users, or nil until an admin first changes it. It is excluded from
+	// JSON so that no dump of the state reveals it. Package raftstore stores it beside the state.
 	Roster *pgcluster.Roster `json:"-"`
 }
 
-// Mode says what goes first when too few standbys are there to wait for.
+// Mode chooses between durability and availability when too few synchronous standbys are available.
+//
+//openapi:schema {"enum": ["protect", "available"]}
 type Mode string
 
 // Modes. The zero value is ModeProtect.
 const (
-	ModeProtect   Mode = "protect"   // writes wait: what is acknowledged is on K standbys, always
-	ModeAvailable Mode = "available" // writes go on with fewer standbys, in the end with none
+	ModeProtect   Mode = "protect"   // Writes block, so every acknowledged commit is on K standbys.
+	ModeAvailable Mode = "available" // Writes continue with fewer standbys, or with none.
 )
 
-// Settings are what people choose for the whole cluster. They are changed by
-// Configure only.
+// Settings is the cluster-wide configuration, which operators change with Configure.
 type Settings struct {
 	Mode Mode `json:"mode,omitempty"`
-	// K is how many standbys a commit waits for; 0 is half of the nodes that may be
-	// waited for, rounded down.
+	// K is the number of standbys that must confirm a commit. The value 0 means half of the nodes that can be
+	// synchronous, rounded down.
 	K        int               `json:"k,omitempty"`
-	Postgres map[string]string `json:"postgres,omitempty"` // settings of every node's PostgreSQL
-	Version  uint64            `json:"version"`            // grows with every change of Postgres or Members
+	Postgres map[string]string `json:"postgres,omitempty"` // The PostgreSQL settings of every node.
+	Version  uint64            `json:"version"`            // Increases with every change of Postgres or State.Members.
 }
 
-// Pause keeps the controller from acting on what it sees: it decides nothing until
-// the time is up. What was agreed on is carried on: an open primary stays open.
+// Pause stops the controller from making new decisions until a given time. Earlier decisions remain in effect, so an open
+// primary stays open.
+//
+//openapi:name ClusterPause
 type Pause struct {
 	Until  time.Time `json:"until"`
 	Reason string    `json:"reason"`
 }
 
-// Config returns what every node applies by itself.
+// Config returns the configuration that every node applies without an order.
 func (s State) Config() pgcluster.Config {
-	return pgcluster.Config{Version: s.Settings.Version, Members: s.Members, Settings: s.Settings.Postgres, Archive: archiving(s)}
+	return pgcluster.Config{Version: s.Settings.Version, Members: s.Members, Settings: s.Settings.Postgres, Archive: archivingMode(s)}
 }
 
 // Access says whether ordinary clients may write to the primary.
@@ -102,31 +104,33 @@ type Primary struct {
 }
 
 // Base is what a node's WAL came from when the node was chosen to be primary.
+//
+//openapi:inline
 type Base struct {
-	Epoch    uint64             `json:"epoch"`    // that wrote to it last
-	Timeline pgcluster.Timeline `json:"timeline"` // that the new primary's own will be numbered after
+	Epoch    uint64             `json:"epoch"`    // The last epoch that wrote to the WAL.
+	Timeline pgcluster.Timeline `json:"timeline"` // The timeline after which the new primary's timeline is numbered.
 }
 
 // Sync is the synchronous replication rule as recorded.
 type Sync struct {
-	// Durable is the rule that a failover recruits by. It contains every member
-	// that may have acknowledged a commit alone.
+	// Durable is the rule from which a failover derives its quorum. It contains every standby that may be the only one
+	// to have confirmed a commit.
 	Durable pgcluster.SyncSet `json:"durable"`
-	// Pending, if set, is on its way into PostgreSQL: Durable less one member, or
-	// with K greater by one.
+	// Pending, if set, is the rule that PostgreSQL is switching to: Durable with one member fewer, or with K increased
+	// by one.
 	Pending *pgcluster.SyncSet `json:"pending,omitempty"`
-	// Past is the LSN past which every walsender must have heard its standby flush
-	// before a greater K counts as in force; zero until the postmaster has it.
+	// Past is the LSN beyond which every walsender's standby must have flushed before an increased K counts as applied.
+	// It is zero until the postmaster has loaded the rule.
 	Past pgcluster.LSN `json:"past,omitempty"`
-	// Mark is the LSN that K members of Pending must have flushed before Pending
-	// becomes Durable; zero until nothing is acknowledged by Durable any more.
+	// Mark is the LSN that K members of Pending must have flushed before Pending becomes Durable. It is zero while the
+	// Durable rule can still acknowledge commits.
 	Mark pgcluster.LSN `json:"mark"`
-	// Seq counts the rules that a primary was ordered to have in force. A rule may
-	// come back: only its number tells a report of the second time from the first.
+	// Seq numbers the rules that were ordered. The same rule can be ordered twice, and only the number shows which
+	// order a report refers to.
 	Seq uint64 `json:"seq"`
 }
 
-// target is the rule that PostgreSQL should have in force.
+// target returns the rule that PostgreSQL should apply.
 func (s Sync) target() pgcluster.SyncSet {
 	if s.Pending != nil {
 		return *s.Pending
@@ -134,11 +138,11 @@ func (s Sync) target() pgcluster.SyncSet {
 	return s.Durable
 }
 
-// raises reports whether a greater K is on its way.
-func (s Sync) raises() bool { return s.Pending != nil && s.Pending.K > s.Durable.K }
+// isRaisingK reports whether the pending change increases K.
+func (s Sync) isRaisingK() bool { return s.Pending != nil && s.Pending.K > s.Durable.K }
 
-// removed returns the member that is on its way out, or "".
-func (s Sync) removed() pgcluster.NodeID {
+// leavingMember returns the member that the pending change removes, or "".
+func (s Sync) leavingMember() pgcluster.NodeID {
 	for _, id := range s.Durable.Members {
 		if s.Pending != nil && !s.Pending.Has(id) {
 			return id
@@ -154,7 +158,7 @@ type Epoch struct {
 	Timeline pgcluster.Timeline `json:"timeline"`
 }
 
-// Kind is why an operation runs.
+// Kind is the type of an operation.
 type Kind string
 
 // Kinds of operations.
@@ -162,11 +166,11 @@ const (
 	KindBootstrap  Kind = "bootstrap"
 	KindFailover   Kind = "failover"
 	KindSwitchover Kind = "switchover"
-	KindRestart    Kind = "restart" // of PostgreSQL on one node, or on all
-	KindAdopt      Kind = "adopt"   // of a PostgreSQL that was there before
-	KindRestore    Kind = "restore" // of all data, from a backup
-	KindUpgrade    Kind = "upgrade" // to a newer major version of PostgreSQL
-	KindUndo       Kind = "undo"    // of an upgrade
+	KindRestart    Kind = "restart" // Restarts PostgreSQL on one node or on all nodes.
+	KindAdopt      Kind = "adopt"   // Takes over an existing PostgreSQL cluster.
+	KindRestore    Kind = "restore" // Replaces all data from a backup.
+	KindUpgrade    Kind = "upgrade" // Upgrades to a newer major version of PostgreSQL.
+	KindUndo       Kind = "undo"    // Rolls back an upgrade.
 )
 
 // Phase is the step an operation is in.
@@ -176,97 +180,100 @@ type Phase string
 const (
 	PhaseInit       Phase = "init"
 	PhaseCheckpoint Phase = "checkpoint"
-	PhaseRepoint    Phase = "repoint" // of other standbys to the candidate, while the primary is open
+	PhaseRepoint    Phase = "repoint" // Other standbys switch to streaming from the candidate, while the primary is open.
 	PhaseStop       Phase = "stop"
 	PhaseRecruit    Phase = "recruit"
 	PhasePromote    Phase = "promote"
 	PhaseBarrier    Phase = "barrier"
-	PhaseRestart    Phase = "restart" // of nodes one by one, while the primary is open
-	PhaseAdopt      Phase = "adopt"   // a primary that others made is taken over, closed
-	PhaseClose      Phase = "close"   // every PostgreSQL is stopped
-	PhaseRestore    Phase = "restore" // a restored copy takes the place of one node's data
-	PhasePrepare    Phase = "prepare" // of data of another version, while the primary is open
+	PhaseRestart    Phase = "restart" // Nodes restart one at a time, while the primary is open.
+	PhaseAdopt      Phase = "adopt"   // An existing primary starts under xpd, closed to clients.
+	PhaseClose      Phase = "close"   // PostgreSQL stops on every node.
+	PhaseRestore    Phase = "restore" // A restored copy replaces one node's data.
+	PhasePrepare    Phase = "prepare" // Nodes prepare for the new version, while the primary is open.
 	PhaseConvert    Phase = "convert" // pg_upgrade runs on a standby
-	PhaseLink       Phase = "link"    // other standbys get the same data
-	PhaseSeal       Phase = "seal"    // the primary runs on without clients
-	PhaseDrain      Phase = "drain"   // the old version takes its last writes
+	PhaseLink       Phase = "link"    // Other standbys get the same converted data.
+	PhaseSeal       Phase = "seal"    // The primary keeps running but accepts no clients.
+	PhaseDrain      Phase = "drain"   // The old version applies the last writes.
 )
 
-// PhaseOpen is the last step of an operation that made a primary. None is ever in it.
+// PhaseOpen is the last entry in the steps of an operation that opened a primary. Operation.Phase never has this value.
 const PhaseOpen = "open"
 
-// Operation is a change of primary under way.
+// Operation is a running operation, such as a change of the primary.
+//
+//openapi:name ClusterOperation
 type Operation struct {
 	ID    uint64           `json:"id"`
-	Kind  Kind             `json:"kind"`
-	Epoch uint64           `json:"epoch"` // that it will open
+	Kind  Kind             `json:"kind" jsonschema:"enum=bootstrap,enum=failover,enum=switchover,enum=restart,enum=adopt,enum=restore,enum=upgrade,enum=undo"`
+	Epoch uint64           `json:"epoch"` // The epoch that the operation will open.
 	Phase Phase            `json:"phase"`
-	From  pgcluster.NodeID `json:"from,omitempty"` // the primary of the last opened epoch
-	To    pgcluster.NodeID `json:"to,omitempty"`   // chosen; durable from PhasePromote on
-	// InPlace prefers restarting From where too few standbys run to fail over to.
-	InPlace bool `json:"in_place,omitempty"`
-	Base    Base `json:"base"`
-	// Sync will be in force in the new epoch.
-	Sync pgcluster.SyncSet `json:"sync"`
-	// Alone lets the new primary open with K = 0 in Sync: see ModeAvailable.
+	From  pgcluster.NodeID `json:"from,omitempty"` // The primary of the last opened epoch.
+	To    pgcluster.NodeID `json:"to,omitempty"`   // The chosen node. The choice is durable from the promote phase on.
+	// If true, the old primary is restarted in preference to a failover for which too few standbys are running.
+	InPlace bool              `json:"in_place,omitempty"`
+	Base    Base              `json:"base"`
+	Sync    pgcluster.SyncSet `json:"sync"` // The synchronous replication rule for the new epoch.
+	// If true, the new primary can open without a synchronous standby, as the mode "available" allows.
 	Alone bool `json:"alone,omitempty"`
-	// Tried are nodes that were chosen in earlier epochs of this operation and
-	// failed. Each was at or above the floor when chosen.
-	Tried []pgcluster.NodeID `json:"tried,omitempty"`
-	// Failed was chosen in the epoch before this one, in vain.
-	Failed pgcluster.NodeID `json:"failed,omitempty"`
-	Reason string           `json:"reason"`
-	// Todo are nodes that are to be restarted yet, To the one whose turn it is. Of an upgrade or its
-	// undoing they are those that make the same data as To.
-	Todo   []pgcluster.NodeID `json:"todo,omitempty"`
-	All    bool               `json:"all,omitempty"` // nodes are restarted
-	Forced *Forced            `json:"forced,omitempty"`
-	// Copy is the job that has restored data for To, and Lineage theirs.
-	Copy    uint64            `json:"copy,omitempty"`
-	Lineage pgcluster.Lineage `json:"lineage,omitempty"`
-	// Evidence is what each node saw when the operation began.
-	Evidence []string `json:"evidence,omitempty"`
-	// Unwell is for how long From had not been well when the operation began, as far as
-	// is known.
+	// The nodes that were chosen in earlier epochs of this operation and failed. Each was at or above the floor when it was
+	// chosen.
+	Tried  []pgcluster.NodeID `json:"tried,omitempty"`
+	Failed pgcluster.NodeID   `json:"failed,omitempty"` // The node that was chosen in the previous epoch and failed.
+	Reason string             `json:"reason"`
+	// The nodes that still have to restart, while "to" is the current node. In an upgrade or a rollback, the nodes that build
+	// the same data as "to".
+	Todo     []pgcluster.NodeID `json:"todo,omitempty"`
+	All      bool               `json:"all,omitempty"`      // True if all nodes are restarted.
+	Forced   *Forced            `json:"forced,omitempty"`   // The field is set if an operator has accepted the loss of acknowledged writes.
+	Copy     uint64             `json:"copy,omitempty"`     // In a restore, the job that restored the data for the chosen node.
+	Lineage  pgcluster.Lineage  `json:"lineage,omitempty"`  // In a restore, the timeline switches of the restored data, oldest first.
+	Evidence []string           `json:"evidence,omitempty"` // Each node's observations at the start of the operation.
+	// How long the old primary was known to be unhealthy before the operation started.
 	Unwell time.Duration `json:"unwell_ns,omitempty"`
 	Began  time.Time     `json:"began"`
 	Steps  []PhaseTime   `json:"steps"`
 }
 
-// PhaseTime is when a phase was entered, by the clock of the leader of that time.
+// PhaseTime is the time at which an operation entered a phase, by the clock of the leader at that time.
+//
+//openapi:name ClusterStep
 type PhaseTime struct {
 	Phase Phase            `json:"phase"`
 	Epoch uint64           `json:"epoch"`
-	Node  pgcluster.NodeID `json:"node,omitempty"` // whose turn it is, of PhaseRestart
+	Node  pgcluster.NodeID `json:"node,omitempty"` // In the restart phase, the node that is restarted.
 	At    time.Time        `json:"at"`
 }
 
-// Event is a line of the cluster's history.
+// Event is an entry in the cluster's history.
+//
+//openapi:inline
 type Event struct {
-	At     time.Time        `json:"at"`
-	Epoch  uint64           `json:"epoch"`
-	Kind   string           `json:"kind"` // bootstrap, failover, switchover, aborted, grow, shrink, raise, lower, added, removed, maintenance, …
+	At    time.Time `json:"at"`
+	Epoch uint64    `json:"epoch"`
+	// The kind of event, such as bootstrap, failover, switchover, aborted, grow, shrink, raise, lower, added, removed or
+	// maintenance.
+	Kind   string           `json:"kind"`
 	Node   pgcluster.NodeID `json:"node,omitempty"`
 	From   pgcluster.NodeID `json:"from,omitempty"`
 	Reason string           `json:"reason"`
-	Took   time.Duration    `json:"took_ns,omitempty"` // from the decision to open
+	Took   time.Duration    `json:"took_ns,omitempty"` // The time from the decision until the primary was open.
 	Steps  []PhaseTime      `json:"steps,omitempty"`
-	Unwell time.Duration    `json:"unwell_ns,omitempty"` // for how long From had not been well before the decision, as far as is known
+	Unwell time.Duration    `json:"unwell_ns,omitempty"` // How long the old primary was known to be unhealthy before the decision.
 
-	Evidence []string            `json:"evidence,omitempty"`  // of a failover: what each node saw when it began
-	SetAside *pgcluster.SetAside `json:"set_aside,omitempty"` // WAL that Node keeps
-	Lost     *DataLoss           `json:"lost,omitempty"`      // by a failover without a quorum
-	Trial    *TrialRecord        `json:"trial,omitempty"`     // that began or ended
+	Evidence []string            `json:"evidence,omitempty"`  // Each node's observations at the start of a failover.
+	SetAside *pgcluster.SetAside `json:"set_aside,omitempty"` // The diverged WAL that the node keeps.
+	Lost     *DataLoss           `json:"lost,omitempty"`      // The data that a failover without a quorum lost.
+	Trial    *TrialRecord        `json:"trial,omitempty"`     // The trial of settings that started or ended.
 }
 
-// Bounds of what State remembers.
+// Limits of State.History and State.Epochs.
 const (
 	maxHistory = 200
 	maxEpochs  = 200
 )
 
-// clone returns a copy that the rules may change: what is behind its pointers, and whole
-// slices. To append to one copies it; nobody writes to elements that are there.
+// clone returns a copy that the rules may modify. It copies Sync.Pending, Op, Trial and Upgrade, and clips the slices
+// that rules append to. Existing slice elements stay shared and must not be modified.
 func (s State) clone() State {
 	s.Epochs = slices.Clip(s.Epochs)
 	s.History = slices.Clip(s.History)
@@ -290,7 +297,7 @@ func (s State) clone() State {
 	return s
 }
 
-// Cluster names the cluster for as long as it lives: by its first system id.
+// Cluster returns the cluster's permanent ID, which is its first system ID.
 func (s State) Cluster() string { return cmp.Or(s.Origin, s.SystemID) }
 
 // Member returns the member called id.
@@ -302,9 +309,9 @@ func (s State) Member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 	return s.Members[i], true
 }
 
-// opened reports whether clients were ever let in during epoch. Epochs too old to
-// be remembered count as opened.
-func (s State) opened(epoch uint64) bool {
+// wasOpened reports whether the primary of epoch ever accepted clients. Epochs that are too old to be in s.Epochs count
+// as opened.
+func (s State) wasOpened(epoch uint64) bool {
 	if len(s.Epochs) == 0 {
 		return false
 	}
@@ -314,8 +321,8 @@ func (s State) opened(epoch uint64) bool {
 	return slices.ContainsFunc(s.Epochs, func(e Epoch) bool { return e.Epoch == epoch })
 }
 
-// timelineBefore returns the timeline that the last epoch opened before epoch was
-// on; that of initdb if there was none.
+// timelineBefore returns the timeline of the last epoch that opened before epoch, or 1, the timeline of initdb, if
+// there is none.
 func (s State) timelineBefore(epoch uint64) pgcluster.Timeline {
 	for _, e := range slices.Backward(s.Epochs) {
 		if e.Epoch < epoch {
@@ -325,12 +332,12 @@ func (s State) timelineBefore(epoch uint64) pgcluster.Timeline {
 	return 1
 }
 
-// underWay says that the operation has to end first.
-func (op *Operation) underWay() string {
+// busyReason returns the refusal for a request that must wait until op ends.
+func (op *Operation) busyReason() string {
 	return explain.UnderWay{Kind: string(op.Kind), Phase: string(op.Phase)}.String()
 }
 
-func (op *Operation) enter(ph Phase, v View) {
+func (op *Operation) enterPhase(ph Phase, v View) {
 	op.Phase = ph
 	step := PhaseTime{Phase: ph, Epoch: op.Epoch, At: v.Wall}
 	if ph == PhaseRestart {

@@ -4,91 +4,97 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Level sums a Status up for monitoring.
+// Level summarizes a Status for monitoring.
+//
+//openapi:schema {"enum": ["ok", "degraded", "no_writes"]}
 type Level string
 
 // Levels, from good to bad.
 const (
-	LevelOK       Level = "ok"        // writes are open and the loss of any one node is survived
-	LevelDegraded Level = "degraded"  // writes are open, but something is wrong
-	LevelNoWrites Level = "no_writes" // writes wait
+	LevelOK       Level = "ok"        // Writes are open, and the cluster would survive the loss of any one node.
+	LevelDegraded Level = "degraded"  // Writes are open, but there is a problem.
+	LevelNoWrites Level = "no_writes" // Writes are blocked.
 )
 
-// Status is what a person or a monitor wants to know of the cluster.
+// Status is the status of the cluster, for operators and monitoring.
 type Status struct {
 	Level   Level              `json:"level"`
-	Writes  string             `json:"writes"` // open, or blocked and why; Level tells the two apart
+	Writes  string             `json:"writes"` // The value is "open", or "blocked" followed by the reason.
 	Epoch   uint64             `json:"epoch"`
 	Primary pgcluster.NodeID   `json:"primary,omitempty"`
-	Sync    string             `json:"sync"` // the rule in the notation of PostgreSQL
+	Sync    string             `json:"sync"` // The synchronous replication rule in effect, in the syntax of synchronous_standby_names.
 	Op      *Operation         `json:"op,omitempty"`
 	Nodes   []NodeStatus       `json:"nodes"`
-	Held    string             `json:"held,omitempty"` // why a failover that is called for does not begin
+	Held    string             `json:"held,omitempty"` // The reason why a needed failover does not start.
 	Paused  *Pause             `json:"paused,omitempty"`
-	Trial   *Trial             `json:"trial,omitempty"`   // of settings
-	Upgrade *UpgradeStatus     `json:"upgrade,omitempty"` // of PostgreSQL, until nothing is left to do about it
+	Trial   *Trial             `json:"trial,omitempty"`   // The running trial of settings.
+	Upgrade *UpgradeStatus     `json:"upgrade,omitempty"` // The major upgrade of PostgreSQL, until it needs no further action.
 	IfDies  []Loss             `json:"if_dies"`
 	Floor   pgcluster.Position `json:"floor"`
 }
 
-// NodeState is what a node is at, in a word.
+// NodeState is a node's state in one word.
 type NodeState = explain.State
 
-// States of nodes. A PostgreSQL that does not run is in the state of its process.
+// States of nodes. If PostgreSQL is not running, the node has the state of the process instead.
 const (
-	StateOpen      = explain.StateOpen      // the primary, which clients may write to
-	StateClosed    = explain.StateClosed    // runs as a primary, and lets nobody in
-	StateStreaming = explain.StateStreaming // from the primary
-	StateCutOff    = explain.StateCutOff    // a standby that runs and does not stream
-	StateSilent    = explain.StateSilent    // its xpd is not heard
-	StateEmpty     = explain.StateEmpty     // no data yet
-	StateWitness   = explain.StateWitness   // no PostgreSQL, on purpose
+	StateOpen      = explain.StateOpen      // The primary, open for writes.
+	StateClosed    = explain.StateClosed    // Runs as a primary but accepts no clients.
+	StateStreaming = explain.StateStreaming // A standby that streams from the primary.
+	StateCutOff    = explain.StateCutOff    // A running standby that does not stream.
+	StateSilent    = explain.StateSilent    // The node's xpd is unreachable.
+	StateEmpty     = explain.StateEmpty     // The node has no data yet.
+	StateWitness   = explain.StateWitness   // A witness, which runs no PostgreSQL.
 )
 
-// SyncState says whether commits may wait for a node.
+// SyncState is a node's role in synchronous replication.
 type SyncState = string
 
-// What commits make of a node.
+// Values of SyncState.
 const (
-	SyncMember SyncState = "sync"  // in the sync set
-	SyncAsync  SyncState = "async" // not in it
-	SyncNone   SyncState = "-"     // the primary, or a witness
+	SyncMember SyncState = "sync"  // In the sync set.
+	SyncAsync  SyncState = "async" // Not in the sync set.
+	SyncNone   SyncState = "-"     // The primary or a witness.
 )
 
-// NodeStatus is one node as it was last seen.
+// NodeStatus is the last known status of one node.
+//
+//openapi:name ClusterNode
 type NodeStatus struct {
 	ID        pgcluster.NodeID       `json:"id"`
-	Role      pgcluster.Role         `json:"role"`
+	Role      pgcluster.Role         `json:"role" jsonschema:"enum=none,enum=primary,enum=standby"`
 	State     NodeState              `json:"state"`
 	Timeline  pgcluster.Timeline     `json:"timeline"`
 	LSN       pgcluster.LSN          `json:"lsn"`
-	Gap       int64                  `json:"gap_bytes"` // WAL flushed on the primary and not here; -1 unknown
-	Lag       time.Duration          `json:"lag_ns"`    // of replay; -1 unknown
-	Sync      SyncState              `json:"sync"`
-	Spare     bool                   `json:"spare,omitempty"` // it could be waited for, and need not be: enough nodes of the primary's zone are
-	Age       time.Duration          `json:"age_ns"`          // of the report; -1 never seen
-	LeaseLeft time.Duration          `json:"lease_left_ns"`   // for how long yet the node trusts what it knows; 0: not at all
+	Gap       int64                  `json:"gap_bytes"` // The WAL that the primary has flushed and this node has not, or -1 if unknown.
+	Lag       time.Duration          `json:"lag_ns"`    // The replay lag, or -1 if unknown.
+	Sync      SyncState              `json:"sync" jsonschema:"enum=sync,enum=async,enum=-"`
+	Spare     bool                   `json:"spare,omitempty"` // True if the node could be a synchronous standby, but is not needed as one because of its zone.
+	Age       time.Duration          `json:"age_ns"`          // The age of the node's report, or -1 if there has been no report.
+	LeaseLeft time.Duration          `json:"lease_left_ns"`   // The remaining time of the node lease. At 0, the node does not trust its view of the cluster.
 	Doing     *pgcluster.OrderStatus `json:"doing,omitempty"`
-	Absent    *Absence               `json:"absent,omitempty"`   // people have the cluster do without it
-	Released  bool                   `json:"released,omitempty"` // and so it does: no commit rests on it, and its PostgreSQL is as they want it
-	Refusal   string                 `json:"refusal,omitempty"`  // of writes, by its disk: they were tried while it was the primary, and it could not write since
-	Remedy    string                 `json:"remedy,omitempty"`   // what people can do about what fails again and again
-	Notes     []string               `json:"notes,omitempty"`    // what it says itself, and what is remarkable about it
+	Absent    *Absence               `json:"absent,omitempty"`   // The node's maintenance, fence or reclone.
+	Released  bool                   `json:"released,omitempty"` // True if the absence is in effect: no commit depends on the node, and its PostgreSQL is in the requested state.
+	// The error with which the node's disk refused writes while it was the primary. It stays until the node can write again.
+	Refusal string   `json:"refusal,omitempty"`
+	Remedy  string   `json:"remedy,omitempty"` // The suggested fix for a repeated failure.
+	Notes   []string `json:"notes,omitempty"`  // The node's own messages and other notable facts about the node.
 
-	Version   string `json:"postgres_version,omitempty"`   // that runs
-	Installed string `json:"postgres_installed,omitempty"` // and that a restart would run
+	Version   string `json:"postgres_version,omitempty"`   // The version of the running PostgreSQL.
+	Installed string `json:"postgres_installed,omitempty"` // The PostgreSQL version that a restart would run.
 }
 
-// Well reports whether the node is as it should be: one in maintenance may be anything.
+// Well reports whether the node is healthy. A node in maintenance always counts as healthy.
 func (n NodeStatus) Well() bool {
 	return n.State == StateOpen || n.State == StateStreaming || n.State == StateWitness || n.State == explain.StateDelayed ||
 		(n.Absent != nil && n.Absent.Kind == AbsenceMaintenance)
 }
 
-// stepDone is what an agent says that has carried out an order, also while it tries again.
+// stepDone is the step that an agent reports after it has carried out an order, even while it retries the order.
 const stepDone = "done"
 
 // Busy returns what the node is doing, or "".
@@ -100,46 +106,48 @@ func (n NodeStatus) Busy() string {
 }
 
 // Loss says what would happen if a node died now.
+//
+//openapi:inline
 type Loss struct {
 	Node    pgcluster.NodeID `json:"node"`
-	Safe    bool             `json:"safe"` // writes would go on by themselves
+	Safe    bool             `json:"safe"` // True if writes would continue without manual action.
 	Outcome string           `json:"outcome"`
 }
 
 // Explain describes the cluster as s and v show it.
 func Explain(s State, v View, p Policy) Status {
-	d := assess(s, v, p)
-	obstacle := d.obstacle()
+	d := newAssessment(s, v, p)
+	obstacle := d.writeBlocker()
 	out := Status{
 		Level: LevelOK, Writes: explain.Writes(obstacle), Epoch: s.Primary.Epoch, Primary: s.Primary.Node,
 		Sync: s.Sync.target().String(), Op: s.Op, Floor: s.Floor, Paused: s.Paused, Trial: s.Trial,
 	}
-	if s.Upgrade.unfinished() {
+	if s.Upgrade.isUnfinished() {
 		out.Upgrade = new(DescribeUpgrade(s, v, p))
 	}
-	if held := d.held(); held != nil {
+	if held := d.heldFailover(); held != nil {
 		out.Held = held.String()
 	}
 	well := out.Held == "" && out.Paused == nil
 	for _, m := range s.Members {
 		n := d.nodeStatus(m.ID)
-		well = well && n.Well() && !d.refuses(m.ID)
+		well = well && n.Well() && !d.refusesConnections(m.ID)
 		out.Nodes = append(out.Nodes, n)
 	}
 	if obstacle != nil {
 		out.Level = LevelNoWrites
 		return out
 	}
-	for _, loss := range d.losses() {
+	for _, loss := range d.lossOutcomes() {
 		well = well && loss.Outcome.Safe()
-		out.IfDies = append(out.IfDies, told(loss))
+		out.IfDies = append(out.IfDies, newLoss(loss))
 	}
-	if !well || explain.Verdict(explain.Findings(factsOf(&d, Group{Confirmed: true}))) == string(SeverityCritical) {
+	if !well || finding.Verdict(explain.Findings(clusterFacts(&d, Group{Confirmed: true}))) == string(SeverityCritical) {
 		out.Level = LevelDegraded
 	}
 	return out
 }
 
-func told(l explain.Loss) Loss {
+func newLoss(l explain.Loss) Loss {
 	return Loss{Node: l.Node, Safe: l.Outcome.Safe(), Outcome: l.Outcome.String()}
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// steady looks after an open primary: is it there, do the others follow it, and
-// does the sync set fit the standbys that are there.
-func (d *decision) steady() {
+// reconcileOpen runs while the primary is open. It starts a failover if the primary is lost. Otherwise it adjusts the
+// sync set and makes the other nodes follow the primary.
+func (d *decision) reconcileOpen() {
 	if f, lost := d.primaryLost(); lost && d.cooldown(f) == 0 {
-		d.failover(f)
+		d.beginFailover(f)
 		return
 	}
 	id := d.s.Primary.Node
@@ -18,36 +18,36 @@ func (d *decision) steady() {
 	if !ok || !r.Running() || r.Role != pgcluster.RolePrimary {
 		return
 	}
-	if d.relieve(r) {
+	if d.switchOverForDisk(r) {
 		return
 	}
-	d.syncSet(r)
-	d.dropLeft()
+	d.reconcileSyncSet(r)
+	d.dropLeavingMember()
 	d.keepOpen(r)
-	d.followers(r)
-	d.recloned(r)
+	d.reconcileStandbys(r)
+	d.finishReclones(r)
 }
 
-// keepOpen orders the open primary, whose report is r, to be as it was agreed on.
-func (d *upkeep) keepOpen(r pgcluster.Report) {
+// keepOpen repeats the lead order if the primary's report r does not show the recorded epoch and sync rule.
+func (d *reconciler) keepOpen(r pgcluster.Report) {
 	if target := d.s.Sync.target(); r.Open != d.s.Primary.Epoch || r.SyncNames != target.Names() || r.Order.SyncSeq != d.s.Sync.Seq {
-		d.lead(r.Node, target, true, true)
+		d.orderLead(r.Node, target, true, true)
 	}
 }
 
-func (d *decision) failover(f finding) {
+func (d *decision) beginFailover(f primaryLoss) {
 	from := d.s.Primary.Node
 	op := Operation{Kind: KindFailover, From: from, Reason: f.reason, Evidence: f.evidence, Unwell: f.since.Round(time.Millisecond)}
-	if r, ok := d.v.report(from, d.p); ok && r.Down() && r.Role == pgcluster.RolePrimary && !d.s.fenced(from) && !refusesForDisk(r) {
+	if r, ok := d.v.report(from, d.p); ok && r.Down() && r.Role == pgcluster.RolePrimary && !d.s.isFenced(from) && !refusesForDisk(r) {
 		op.InPlace = d.standbysRunning() < d.s.Sync.Durable.Quorum()
 	}
 	d.s.Primary.Access = AccessClosed
-	d.begin(op, PhaseRecruit)
+	d.beginOperation(op, PhaseRecruit)
 	d.recruit()
 }
 
 // standbysRunning counts the members of the durable sync set that answer queries.
-func (d *situation) standbysRunning() int {
+func (d *snapshot) standbysRunning() int {
 	n := 0
 	for _, id := range d.s.Sync.Durable.Members {
 		if _, ok := d.v.standby(id, d.p); ok {

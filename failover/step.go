@@ -8,56 +8,55 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Decide returns the state that follows s under v, and the orders to send once that
-// state is durable. Orders are goals: Decide repeats them until a report shows that
-// they took effect. Their stamps carry the epoch only; the sender adds the Raft
-// term and the index of the state.
+// Decide returns the state that follows s under v, and the orders to send once that state is durable. Orders describe a
+// desired state, and Decide repeats them until a report shows that they took effect. Their stamps contain only the
+// epoch. The sender adds the Raft term and the index of the state.
 func Decide(s State, v View, p Policy) (State, []pgcluster.Order) {
-	d := decide(s.clone(), v, p)
-	d.endPause()
-	d.endAbsences()
-	d.noteAside()
-	noteEnded(&d.draft)
-	d.noteFolders()
-	d.noteOutage()
-	noteLogicalSlots(&d.draft)
+	d := newDecision(s.clone(), v, p)
+	d.expirePause()
+	d.expireAbsences()
+	d.recordDivergedWAL()
+	recordEndedSessions(&d.draft)
+	d.recordDataDirs()
+	d.recordLeaderOutage()
+	recordLogicalSlots(&d.draft)
 	d.raiseSettingsVersion()
 	switch {
 	case s.Op == nil && s.SystemID == "":
 		d.beginBootstrap()
-	case s.Op == nil && d.fencedPrimary():
+	case s.Op == nil && d.holdFencedPrimary():
 	case s.Op == nil && d.s.Paused != nil:
-		d.paused()
+		d.reconcilePaused()
 	case s.Op == nil:
-		d.steady()
-		upgrader{&d}.tend()
+		d.reconcileOpen()
+		upgrader{&d}.reconcile()
 	default:
-		d.operation()
+		d.advanceOperation()
 	}
 	return d.s, d.orders
 }
 
-// Step is [Decide] followed by [AdvanceTrial], for drivers that were written when it was the
-// only call: without the second, their trials would never be undone.
+// Step calls [Decide] and then [AdvanceTrial]. It exists for drivers that predate AdvanceTrial, whose trials would
+// otherwise never be reverted.
 func Step(s State, v View, p Policy) (State, []pgcluster.Order) {
 	next, orders := Decide(s, v, p)
 	return AdvanceTrial(next, v, p), orders
 }
 
-func (d *decision) operation() {
-	if d.s.converting() {
+func (d *decision) advanceOperation() {
+	if d.s.isConverting() {
 		upgrader{d}.step()
 		return
 	}
-	switch d.s.Op.Phase { //nolint:exhaustive // the others are an upgrade's
+	switch d.s.Op.Phase { //nolint:exhaustive // upgrader.step handles the other phases.
 	case PhaseInit:
-		d.init()
+		d.initPrimary()
 	case PhaseCheckpoint:
 		d.checkpoint()
 	case PhaseRepoint:
 		d.repoint()
 	case PhaseStop:
-		d.stop()
+		d.stopPrimary()
 	case PhaseRecruit:
 		d.recruit()
 	case PhasePromote:
@@ -65,7 +64,7 @@ func (d *decision) operation() {
 	case PhaseBarrier:
 		d.barrier()
 	case PhaseRestart:
-		d.rolling()
+		d.rollingRestart()
 	case PhaseAdopt:
 		d.adopt()
 	case PhaseClose:
@@ -84,18 +83,18 @@ func (d *draft) order(o pgcluster.Order) {
 	d.orders = append(d.orders, o)
 }
 
-func (d *draft) begin(op Operation, ph Phase) {
-	op.ID = d.number()
+func (d *draft) beginOperation(op Operation, ph Phase) {
+	op.ID = d.nextID()
 	op.Epoch = d.s.Primary.Epoch + 1
 	op.Began = d.v.Wall
 	d.s.Op = &op
-	d.s.Op.enter(ph, d.v)
+	d.s.Op.enterPhase(ph, d.v)
 }
 
-// number returns a number that no order had before. After a recovery from a node that
-// knew less, others have carried out orders that the state does not know of, and would
-// take another one of the same number for done.
-func (d *draft) number() uint64 {
+// nextID allocates an ID that no earlier order has used. After Raft is recovered from a lagging node, other nodes may
+// have carried out orders that the state does not know. They would treat a new order with the same ID as done, so the
+// reported IDs are skipped too.
+func (d *draft) nextID() uint64 {
 	for _, o := range d.v.Reports {
 		d.s.Ops = max(d.s.Ops, o.Report.Cloned, o.Report.Order.Clone, o.Report.Restarted, o.Report.Upgrade.Last)
 		if b := o.Report.Backups; b != nil {
@@ -106,10 +105,9 @@ func (d *draft) number() uint64 {
 	return d.s.Ops
 }
 
-// newest returns the highest version of a configuration that there is, agreed on or not.
-// After a recovery from a node that knew less, others have one that the state does not
-// know of, and ignore what has a lower version.
-func (d *situation) newest() uint64 {
+// highestConfigVersion returns the highest configuration version in the state or in any report. After Raft is recovered
+// from a lagging node, other nodes may have a higher version than the state, and they ignore lower versions.
+func (d *snapshot) highestConfigVersion() uint64 {
 	version := d.s.Settings.Version
 	for _, o := range d.v.Reports {
 		version = max(version, o.Report.Config)
@@ -117,10 +115,10 @@ func (d *situation) newest() uint64 {
 	return version
 }
 
-// raiseSettingsVersion sees that every node goes by what was agreed on, though it may have come back
-// with a higher version only now.
+// raiseSettingsVersion moves the state's version above any higher version that a node reports, so that the node applies
+// the replicated configuration. Such a node may return long after a recovery.
 func (d *draft) raiseSettingsVersion() {
-	version := d.newest()
+	version := d.highestConfigVersion()
 	if version == d.s.Settings.Version {
 		return
 	}
@@ -131,10 +129,10 @@ func (d *draft) raiseSettingsVersion() {
 	d.s.Settings.Version = version + 1
 }
 
-// beginBootstrap chooses where initdb will run. It waits for every member, so that
-// a node that already holds data is seen before another is made from nothing.
+// beginBootstrap chooses the node that runs initdb. It waits for every data node to report, so that existing data is
+// found before new data is created.
 func (d *decision) beginBootstrap() {
-	if inherit(&d.draft) || d.beginAdopt() {
+	if inheritSettings(&d.draft) || d.beginAdopt() {
 		return
 	}
 	members := d.s.dataMembers()
@@ -147,38 +145,38 @@ func (d *decision) beginBootstrap() {
 	if len(members) == 0 {
 		return
 	}
-	to := slices.MinFunc(members, byPreference)
-	d.begin(Operation{Kind: KindBootstrap, To: to.ID, Reason: "first start of the cluster"}, PhaseInit)
+	to := slices.MinFunc(members, comparePreference)
+	d.beginOperation(Operation{Kind: KindBootstrap, To: to.ID, Reason: "first start of the cluster"}, PhaseInit)
 	d.s.Primary.Access = AccessClosed
 }
 
-func (d *decision) init() {
+func (d *decision) initPrimary() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
 	if ok && r.SystemID != "" && r.Running() && r.Role == pgcluster.RolePrimary && r.Order.Done {
 		d.s.SystemID = r.SystemID
-		op.enter(PhaseBarrier, d.v)
+		op.enterPhase(PhaseBarrier, d.v)
 		d.barrier()
 		return
 	}
 	d.order(pgcluster.Order{Node: op.To, Kind: pgcluster.OrderInit})
 }
 
-// recruit collects pledges until the chosen node is sure to have every acknowledged
-// commit, and no other can be acknowledged in an older epoch.
+// recruit collects pledges until a candidate is certain to have every acknowledged commit and no older epoch can
+// acknowledge another commit.
 func (d *decision) recruit() {
 	op := d.s.Op
 	if op.InPlace && (d.v.silentFor(op.From) >= d.p.Silence || d.v.Now-d.v.PhaseSince >= d.p.PromoteWait) {
-		op.InPlace = false // one node alone is not worth the wait
+		op.InPlace = false // Stop waiting for the old primary alone, and recruit the standbys too.
 	}
-	if to, ok := d.pick(); ok && (op.Forced != nil || d.v.Now-d.v.PhaseSince >= d.p.rest(op.promotions())) {
+	if to, ok := d.chooseOrForce(); ok && (op.Forced != nil || d.v.Now-d.v.PhaseSince >= d.p.promotionBackoff(op.failedPromotions())) {
 		d.promoteTo(to)
 		d.promote()
 		return
 	}
 	for _, m := range d.s.dataMembers() {
-		named := op.Forced != nil && op.Forced.To == m.ID // people accept what becomes of it
-		if (op.InPlace && m.ID != op.From) || (d.s.absent(m.ID) && !d.s.Sync.Durable.Has(m.ID) && m.ID != op.From && !named) {
+		named := op.Forced != nil && op.Forced.To == m.ID // The operator has chosen this node, even if it is absent.
+		if (op.InPlace && m.ID != op.From) || (d.s.isAbsent(m.ID) && !d.s.Sync.Durable.Has(m.ID) && m.ID != op.From && !named) {
 			continue
 		}
 		if r, ok := d.v.report(m.ID, d.p); ok && r.Role != pgcluster.RoleNone &&
@@ -188,42 +186,40 @@ func (d *decision) recruit() {
 	}
 }
 
-// promoteTo makes the choice of a candidate part of the state, and what is known to
-// include everything acknowledged so far the floor. That may be less than what the
-// candidate has: should it be lost, the rest is not needed.
+// promoteTo records the chosen candidate, and raises the floor to a position that includes every acknowledged commit.
+// The floor may be below the candidate's own position, because the remaining WAL is not needed if the candidate fails.
 func (d *decision) promoteTo(to pgcluster.NodeID) {
 	op := d.s.Op
 	op.To = to
-	if least, ok := d.atLeast(d.pledged()); ok {
-		d.s.Floor = higher(d.s.Floor, least)
+	if least, ok := d.safePosition(d.pledgedReports()); ok {
+		d.s.Floor = maxPosition(d.s.Floor, least)
 	} else if r, ok := d.v.report(to, d.p); ok && r.PositionKnown {
-		d.s.Floor = higher(d.s.Floor, r.Position)
+		d.s.Floor = maxPosition(d.s.Floor, r.Position)
 	}
-	op.Base = d.base(to)
+	op.Base = d.baseOf(to)
 	d.setSync(d.nextSync(to))
 	op.Alone = op.Sync.K == 0
-	op.enter(PhasePromote, d.v)
-	d.v.PhaseSince = d.v.Now // however long it took to find one
+	op.enterPhase(PhasePromote, d.v)
+	d.v.PhaseSince = d.v.Now // The promotion's timeout does not include the time spent recruiting.
 }
 
-// nextSync returns the rule that the new primary presets: the members that were
-// durable and are there, without the new primary itself. It may have too few
-// members to satisfy K; barrier mends that when others follow.
-func (d *situation) nextSync(to pgcluster.NodeID) pgcluster.SyncSet {
+// nextSync returns the sync rule that the new primary starts with: the running members of the durable set, without the
+// new primary. If those are fewer than K, it uses all other data nodes. barrier corrects the set once standbys stream.
+func (d *snapshot) nextSync(to pgcluster.NodeID) pgcluster.SyncSet {
 	next := pgcluster.SyncSet{K: d.nextK()}
 	for _, id := range d.s.Sync.Durable.Members {
-		if _, ok := d.v.standby(id, d.p); ok && id != to && d.s.mayJoin(id) {
+		if _, ok := d.v.standby(id, d.p); ok && id != to && d.s.mayJoinSyncSet(id) {
 			next = next.With(id)
 		}
 	}
 	if len(next.Members) >= next.K {
 		return next
 	}
-	// The first to come, but for those that are left out on purpose, if others suffice.
+	// Accept whichever nodes connect first. Exclude absent nodes if the others suffice.
 	for _, present := range []bool{true, false} {
 		next.Members = nil
 		for _, m := range d.s.dataMembers() {
-			if m.ID != to && (!present || !d.s.absent(m.ID)) {
+			if m.ID != to && (!present || !d.s.isAbsent(m.ID)) {
 				next = next.With(m.ID)
 			}
 		}
@@ -234,16 +230,15 @@ func (d *situation) nextSync(to pgcluster.NodeID) pgcluster.SyncSet {
 	return next
 }
 
-// nextK returns k of a new epoch. A change of primary does not raise it: the new one
-// should not have to wait for more standbys than the last; nor for more than it was
-// told before in this operation, for a walsender may still apply that.
-func (d *situation) nextK() int {
+// nextK returns k for a new epoch. A change of primary never raises k. The result also never exceeds a k that this
+// operation ordered earlier, because a walsender may still apply that value.
+func (d *snapshot) nextK() int {
 	k := d.s.K()
 	if len(d.s.Epochs) > 0 {
-		k = min(k, max(d.s.Sync.Durable.K, d.s.leastK()))
+		k = min(k, max(d.s.Sync.Durable.K, d.s.minK()))
 	}
 	if op := d.s.Op; op != nil && (op.Alone || op.Sync.Members != nil) {
-		k = min(k, max(op.Sync.K, d.s.leastK()))
+		k = min(k, max(op.Sync.K, d.s.minK()))
 	}
 	return k
 }
@@ -253,43 +248,42 @@ func (d *decision) promote() {
 	r, ok := d.v.report(op.To, d.p)
 	switch {
 	case ok && r.Running() && r.Role == pgcluster.RolePrimary && r.Led == op.Epoch:
-		op.enter(PhaseBarrier, d.v)
+		op.enterPhase(PhaseBarrier, d.v)
 		d.barrier()
 		return
 	case d.v.silentFor(op.To) >= d.p.Silence:
-		d.retry(fmt.Sprintf("%s fell silent while it was promoted", op.To))
+		d.retryPromotion(fmt.Sprintf("%s fell silent while it was promoted", op.To))
 		return
 	case ok && r.Led == op.Epoch && r.Down() && r.Order.Kind == pgcluster.OrderLead && r.Order.Error != "":
-		// Led alone does not say so: it is made durable before the start.
-		d.retry(fmt.Sprintf("PostgreSQL on %s was not promoted: %s", op.To, r.Order.Error))
+		// Led alone does not show that a start failed, because the agent stores Led before the start.
+		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s was not promoted: %s", op.To, r.Order.Error))
 		return
 	case ok && r.Role == pgcluster.RoleStandby && d.v.Now-d.v.PhaseSince >= d.p.PromoteWait:
-		d.retry(fmt.Sprintf("%s was not promoted within %s", op.To, d.p.PromoteWait))
+		d.retryPromotion(fmt.Sprintf("%s was not promoted within %s", op.To, d.p.PromoteWait))
 		return
-	case ok && !r.Running() && d.v.Now-d.v.PhaseSince >= d.p.PromoteWait && d.quorumRuns(op.To):
-		d.retry(fmt.Sprintf("%s did not start within %s", op.To, d.p.PromoteWait))
+	case ok && !r.Running() && d.v.Now-d.v.PhaseSince >= d.p.PromoteWait && d.hasRunningQuorumWithout(op.To):
+		d.retryPromotion(fmt.Sprintf("%s did not start within %s", op.To, d.p.PromoteWait))
 		return
 	}
-	d.lead(op.To, op.Sync, true, false)
+	d.orderLead(op.To, op.Sync, true, false)
 	upgrader{d}.startHolders()
 	if !ok || r.Role != pgcluster.RoleStandby || r.Led != op.Epoch {
 		return
 	}
-	// Re-pointed during the promotion, a standby acknowledges the barrier sooner; any
-	// earlier, it would be refused and come back later. In a switchover, also one for a
-	// restart, none has pledged: the node that they followed is down for good.
+	// A standby that is repointed during the promotion acknowledges the barrier sooner. If it were repointed earlier,
+	// its connection would be refused and retried after a delay. In a switchover or a restart, the standbys have not
+	// pledged, but their old primary has stopped permanently.
 	for _, id := range op.Sync.Members {
 		f, ok := d.v.standby(id, d.p)
 		free := f.Recruited == op.Epoch || op.Kind == KindSwitchover || op.Kind == KindRestart
-		if ok && free && f.Position.Compare(r.Position) <= 0 && !d.repointed(f, r) {
+		if ok && free && f.Position.Compare(r.Position) <= 0 && !d.isRepointed(f, r) {
 			d.follow(f, r)
 		}
 	}
 }
 
-// quorumRuns reports whether the standbys that run can do without id: enough of them to
-// recruit are members of the sync set.
-func (d *situation) quorumRuns(id pgcluster.NodeID) bool {
+// hasRunningQuorumWithout reports whether the running members of the sync set form a failover quorum without node id.
+func (d *snapshot) hasRunningQuorumWithout(id pgcluster.NodeID) bool {
 	running := 0
 	for _, m := range d.s.Sync.Durable.Members {
 		if _, ok := d.v.standby(m, d.p); ok && m != id {
@@ -299,8 +293,8 @@ func (d *situation) quorumRuns(id pgcluster.NodeID) bool {
 	return running >= d.s.Sync.Durable.Quorum()
 }
 
-// retry gives up on the chosen node and recruits again, one epoch higher.
-func (d *decision) retry(reason string) {
+// retryPromotion abandons the chosen node and recruits again in the next epoch.
+func (d *decision) retryPromotion(reason string) {
 	op := d.s.Op
 	if op.To != op.From && !slices.Contains(op.Tried, op.To) {
 		op.Tried = append(op.Tried, op.To)
@@ -310,56 +304,56 @@ func (d *decision) retry(reason string) {
 	op.Kind = KindFailover
 	op.Epoch++
 	op.Reason = reason
-	op.enter(PhaseRecruit, d.v)
+	op.enterPhase(PhaseRecruit, d.v)
 	d.recruit()
 }
 
-// barrier waits until a commit of the new primary is acknowledged by its sync set,
-// and brings the other nodes to follow it meanwhile.
+// barrier waits until the sync set has acknowledged a commit of the new primary, and meanwhile orders the other nodes
+// to follow that primary.
 func (d *decision) barrier() {
 	op := d.s.Op
 	r, ok := d.v.report(op.To, d.p)
 	switch {
-	case op.first() && ok && r.Down():
-		d.startAgain(r)
-	case op.first() && !ok:
+	case op.opensFirstEpoch() && ok && r.Down():
+		d.restartFirstPrimary(r)
+	case op.opensFirstEpoch() && !ok:
 		return
 	case d.v.silentFor(op.To) >= d.p.Silence:
-		d.retry(fmt.Sprintf("%s fell silent before its barrier", op.To))
+		d.retryPromotion(fmt.Sprintf("%s fell silent before its barrier", op.To))
 		return
 	case ok && r.Down():
-		d.retry(fmt.Sprintf("PostgreSQL on %s died before its barrier", op.To))
+		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s died before its barrier", op.To))
 		return
 	case !ok:
 		return
-	case op.first():
+	case op.opensFirstEpoch():
 	case r.AnsweredAgo >= d.p.Hung:
-		d.retry(fmt.Sprintf("PostgreSQL on %s hangs before its barrier", op.To))
+		d.retryPromotion(fmt.Sprintf("PostgreSQL on %s hangs before its barrier", op.To))
 		return
-	case d.v.Now-d.v.PhaseSince >= d.p.PromoteWait && d.unreached(r):
-		d.retry(fmt.Sprintf("no standby reached %s within %s", op.To, d.p.PromoteWait))
+	case d.v.Now-d.v.PhaseSince >= d.p.PromoteWait && d.standbysCannotConnect(r):
+		d.retryPromotion(fmt.Sprintf("no standby reached %s within %s", op.To, d.p.PromoteWait))
 		return
 	}
 	if next, changed := d.syncFromSenders(r); changed {
 		d.setSync(next)
 	}
 	waits := op.Sync.K > 0 || op.Alone
-	if waits && r.Running() && r.Barrier == op.Epoch && d.inForce(r, op.Sync) &&
-		flushed(r, op.Sync, r.BarrierAt) >= op.Sync.K {
-		d.open(r)
+	if waits && r.Running() && r.Barrier == op.Epoch && d.isSyncApplied(r, op.Sync) &&
+		countFlushed(r, op.Sync, r.BarrierAt) >= op.Sync.K {
+		d.openPrimary(r)
 		return
 	}
-	d.lead(op.To, op.Sync, waits, false)
-	d.followNew(r)
+	d.orderLead(op.To, op.Sync, waits, false)
+	d.followNewPrimary(r)
 }
 
-// unreached reports whether enough standbys run for the barrier of a new primary,
-// whose report is r, but too few get through to it: it hangs, or has no network.
-// A standby that catches up does get through.
-func (d *situation) unreached(r pgcluster.Report) bool {
+// standbysCannotConnect reports whether enough standbys run for the barrier, but too few have connected to the new
+// primary, whose report is r. The primary then hangs or has no network. A standby that is still catching up counts as
+// connected.
+func (d *snapshot) standbysCannotConnect(r pgcluster.Report) bool {
 	running, through := 0, 0
 	for _, m := range d.s.dataMembers() {
-		if _, ok := d.v.standby(m.ID, d.p); ok && m.ID != r.Node && !d.s.absent(m.ID) {
+		if _, ok := d.v.standby(m.ID, d.p); ok && m.ID != r.Node && !d.s.isAbsent(m.ID) {
 			running++
 		}
 		if _, ok := r.Sender(m.ID); ok {
@@ -370,25 +364,25 @@ func (d *situation) unreached(r pgcluster.Report) bool {
 	return through < k && running >= k
 }
 
-// setSync changes the rule that the new primary will have in force.
+// setSync changes the sync rule of the epoch that is being opened.
 func (d *draft) setSync(sync pgcluster.SyncSet) {
 	d.s.Op.Sync = sync
 	d.s.Sync.Seq++
 }
 
-// syncFromSenders replaces a preset sync set that nobody satisfies by the nodes
-// that do stream from the new primary; in ModeAvailable, after a while, by however
-// few they are.
+// syncFromSenders returns a replacement for an unsatisfied preset sync rule, made of the standbys that stream from the
+// new primary, and reports whether the rule changes. In ModeAvailable or a forced failover, it lowers k to the number
+// of those standbys after Policy.StandbyLost.
 func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool) {
 	op := d.s.Op
 	fewer := d.s.Settings.Mode == ModeAvailable || op.Forced != nil
 	op.Alone = op.Alone && fewer
-	if op.Alone || (op.Sync.K > 0 && streaming(r, op.Sync) >= op.Sync.K) {
+	if op.Alone || (op.Sync.K > 0 && countStreaming(r, op.Sync) >= op.Sync.K) {
 		return pgcluster.SyncSet{}, false
 	}
 	now := pgcluster.SyncSet{K: d.nextK()}
 	for _, m := range d.s.Members {
-		if s, ok := r.Sender(m.ID); ok && s.Streaming && d.s.mayJoin(m.ID) {
+		if s, ok := r.Sender(m.ID); ok && s.Streaming && d.s.mayJoinSyncSet(m.ID) {
 			now = now.With(m.ID)
 		}
 	}
@@ -402,7 +396,7 @@ func (d *decision) syncFromSenders(r pgcluster.Report) (pgcluster.SyncSet, bool)
 	return now, !now.Equal(op.Sync) || op.Alone
 }
 
-func (d *decision) open(r pgcluster.Report) {
+func (d *decision) openPrimary(r pgcluster.Report) {
 	op := d.s.Op
 	d.s.Primary = Primary{Node: op.To, Epoch: op.Epoch, Access: AccessOpen, Base: op.Base}
 	d.s.Sync = Sync{Durable: op.Sync, Seq: d.s.Sync.Seq}
@@ -412,25 +406,25 @@ func (d *decision) open(r pgcluster.Report) {
 	if over := len(d.s.Epochs) - maxEpochs; over > 0 {
 		d.s.Epochs = d.s.Epochs[over:]
 	}
-	d.keep(op.To)
+	d.reinstate(op.To)
 	op.Steps = append(op.Steps, PhaseTime{Phase: PhaseOpen, Epoch: op.Epoch, At: d.v.Wall})
 	d.record(Event{
 		At: d.v.Wall, Epoch: op.Epoch, Kind: string(op.Kind), Node: op.To, From: op.From,
-		Reason: op.lossReason(), Took: max(0, d.v.Wall.Sub(op.Began)).Round(time.Millisecond), Steps: op.Steps,
-		Evidence: op.Evidence, Lost: op.lost(), Unwell: op.Unwell,
+		Reason: op.reasonWithLoss(), Took: max(0, d.v.Wall.Sub(op.Began)).Round(time.Millisecond), Steps: op.Steps,
+		Evidence: op.Evidence, Lost: op.dataLoss(), Unwell: op.Unwell,
 	})
 	d.s.Op = nil
-	upgrader{d}.opened()
-	d.restartOn(*op)
-	d.lead(d.s.Primary.Node, op.Sync, true, true)
+	upgrader{d}.recordReopened()
+	d.continueRestarts(*op)
+	d.orderLead(d.s.Primary.Node, op.Sync, true, true)
 }
 
-// lead orders id to be primary.
-func (d *draft) lead(id pgcluster.NodeID, sync pgcluster.SyncSet, barrier, open bool) {
+// orderLead orders node id to run as primary.
+func (d *draft) orderLead(id pgcluster.NodeID, sync pgcluster.SyncSet, barrier, open bool) {
 	d.order(pgcluster.Order{Node: id, Kind: pgcluster.OrderLead, Sync: sync, SyncSeq: d.s.Sync.Seq, Barrier: barrier, Open: open})
 }
 
-// record appends to the history, which forgets the oldest events.
+// record appends e to the history and drops the oldest events beyond maxHistory.
 func (d *draft) record(e Event) {
 	d.s.History = append(d.s.History, e)
 	if over := len(d.s.History) - maxHistory; over > 0 {

@@ -11,14 +11,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// refusal is why a node cannot take over.
+// refusal is the reason why a node cannot become primary in a switchover.
 type refusal struct {
 	node pgcluster.NodeID
 	why  explain.Fact
 }
 
-// refusals says them in a line.
-func refusals(rs []refusal) string {
+// formatRefusals joins the refusals into one line.
+func formatRefusals(rs []refusal) string {
 	out := make([]string, len(rs))
 	for i, r := range rs {
 		out[i] = fmt.Sprintf("%s %s", r.node, r.why)
@@ -26,9 +26,9 @@ func refusals(rs []refusal) string {
 	return strings.Join(out, "; ")
 }
 
-// switchoverTarget returns the standby that the role should move to, or to if that can take
-// it over; and why others cannot.
-func (d *succession) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (pgcluster.NodeID, []refusal) {
+// switchoverTarget returns the best standby for a switchover from the primary r, and the reasons why other standbys are
+// ineligible. If to is not empty, only that node is considered.
+func (d *evaluator) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (pgcluster.NodeID, []refusal) {
 	var able []pgcluster.Member
 	var unable []refusal
 	no := func(id pgcluster.NodeID, why explain.Fact) { unable = append(unable, refusal{id, why}) }
@@ -39,18 +39,18 @@ func (d *succession) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (
 		switch {
 		case m.NoFailover:
 			no(m.ID, explain.NoFailover)
-		case d.s.absent(m.ID):
+		case d.s.isAbsent(m.ID):
 			no(m.ID, explain.LeftOut{Absence: d.s.Absent[m.ID]})
 		case m.Leaving:
 			no(m.ID, explain.Removing)
-		case !d.joinable(r, m.ID):
+		case !d.isCaughtUp(r, m.ID):
 			no(m.ID, explain.NotStreaming{Primary: d.s.Primary.Node})
 		case !d.s.Sync.Durable.Has(m.ID) && (!m.NoSync || to == ""):
 			no(m.ID, explain.NotInSyncSet)
-		case d.replays(r, m.ID) != "":
-			no(m.ID, explain.Plain(d.replays(r, m.ID)))
-		case len(d.unready(m.ID)) > 0:
-			no(m.ID, explain.NotReady{Unready: d.unready(m.ID)})
+		case d.replayBacklog(r, m.ID) != "":
+			no(m.ID, explain.Plain(d.replayBacklog(r, m.ID)))
+		case len(d.readinessProblems(m.ID)) > 0:
+			no(m.ID, explain.NotReady{Unready: d.readinessProblems(m.ID)})
 		default:
 			able = append(able, m)
 		}
@@ -61,18 +61,18 @@ func (d *succession) switchoverTarget(r pgcluster.Report, to pgcluster.NodeID) (
 	flushed := func(id pgcluster.NodeID) pgcluster.LSN { s, _ := r.Sender(id); return s.Flushed }
 	return slices.MaxFunc(able, func(a, b pgcluster.Member) int {
 		return cmp.Or(
-			boolsDiffer(d.lowOnDisk(b.ID), d.lowOnDisk(a.ID)),
+			compareBools(d.lowOnDisk(b.ID), d.lowOnDisk(a.ID)),
 			cmp.Compare(a.Priority, b.Priority),
-			boolsDiffer(d.s.sameZone(b.ID, r.Node), d.s.sameZone(a.ID, r.Node)),
+			compareBools(d.s.sameZone(b.ID, r.Node), d.s.sameZone(a.ID, r.Node)),
 			cmp.Compare(flushed(a.ID), flushed(b.ID)),
-			cmp.Compare(d.replayed(r, a.ID), d.replayed(r, b.ID)),
+			cmp.Compare(d.replayedLSN(r, a.ID), d.replayedLSN(r, b.ID)),
 		)
 	}).ID, unable
 }
 
-// unready returns why id would make a poor primary, by what it has said last. What the
-// primary's host lacks as well is no reason.
-func (d *situation) unready(id pgcluster.NodeID) []string {
+// readinessProblems returns the reasons why node id would be a poor primary, according to its last report. A dependency
+// that the primary's host also lacks does not count.
+func (d *snapshot) readinessProblems(id pgcluster.NodeID) []string {
 	r := d.v.Reports[id].Report
 	why := slices.Clone(r.Unready)
 	if r.Damaged != "" {
@@ -86,20 +86,21 @@ func (d *situation) unready(id pgcluster.NodeID) []string {
 	return why
 }
 
-// replayed is how far id has replayed at least, as it says itself or the primary r heard from
-// it: a standby that is idle tells its primary late.
-func (d *situation) replayed(r pgcluster.Report, id pgcluster.NodeID) pgcluster.LSN {
+// replayedLSN returns the higher of the replay positions that standby id and the primary r report for that standby. An
+// idle standby updates its primary late.
+func (d *snapshot) replayedLSN(r pgcluster.Report, id pgcluster.NodeID) pgcluster.LSN {
 	f, _ := d.v.report(id, d.p)
 	s, _ := r.Sender(id)
 	return max(f.Replayed, s.Replayed)
 }
 
-// replays says that id, which has the WAL of the primary r, has too much of it to replay yet,
-// or "": a promotion waits for that, and so do writes. The lag is of the last WAL that was
-// replayed, so it counts only while there is more. It may be all that tells of a standby that
-// applies late on purpose, and the distance all that tells of one whose replay is paused.
-func (d *situation) replays(r pgcluster.Report, id pgcluster.NodeID) string {
-	behind := max(r.Position.LSN, d.replayed(r, id)) - d.replayed(r, id)
+// replayBacklog describes the replay backlog of standby id if it is too large for a switchover, or returns "". A
+// promotion, and therefore writes, would wait for the replay.
+//
+// The replay lag refers to the last replayed WAL, so it counts only while more WAL is waiting. Both checks are needed:
+// only the lag may reveal a deliberately delayed standby, and only the distance may reveal a paused replay.
+func (d *snapshot) replayBacklog(r pgcluster.Report, id pgcluster.NodeID) string {
+	behind := max(r.Position.LSN, d.replayedLSN(r, id)) - d.replayedLSN(r, id)
 	s, _ := r.Sender(id)
 	switch {
 	case behind > d.p.MaxGap:
@@ -110,8 +111,8 @@ func (d *situation) replays(r pgcluster.Report, id pgcluster.NodeID) string {
 	return ""
 }
 
-// checkpoint keeps the stop short, also of a primary that is restarted in place. It is
-// open meanwhile; if it dies, the operation is forgotten and steady fails over.
+// checkpoint runs a checkpoint on the primary so that the following shutdown is short, for a switchover or an in-place
+// restart. The primary stays open. If it dies, the operation is aborted and reconcileOpen starts a failover.
 func (d *decision) checkpoint() {
 	op := d.s.Op
 	r, ok := d.v.report(op.From, d.p)
@@ -122,50 +123,51 @@ func (d *decision) checkpoint() {
 		}
 	case d.v.Now-d.v.PhaseSince >= d.p.StopWait:
 		d.abort("the checkpoint did not end in time")
-	case !op.InPlace && !d.joinable(r, op.To):
+	case !op.InPlace && !d.isCaughtUp(r, op.To):
 		d.abort(fmt.Sprintf("%s does not stream any more", op.To))
-	case !op.InPlace && d.replays(r, op.To) != "":
-		d.abort(fmt.Sprintf("%s %s", op.To, d.replays(r, op.To)))
-	case r.Order.Kind == pgcluster.OrderCheckpoint && r.Order.Done && d.ready():
+	case !op.InPlace && d.replayBacklog(r, op.To) != "":
+		d.abort(fmt.Sprintf("%s %s", op.To, d.replayBacklog(r, op.To)))
+	case r.Order.Kind == pgcluster.OrderCheckpoint && r.Order.Done && d.isCandidateReady():
 		d.repoint()
 	default:
 		if r.Order.Kind != pgcluster.OrderCheckpoint || !r.Order.Done {
 			d.order(pgcluster.Order{Node: op.From, Kind: pgcluster.OrderCheckpoint})
 		}
 		if to, ok := d.v.standby(op.To, d.p); ok && !op.InPlace {
-			d.follow(to, r) // and get ready
+			d.follow(to, r) // The order carries the preset sync rule, which prepares the promotion.
 		}
 	}
 }
 
-// ready reports whether the candidate has done what of its promotion can be done while the
-// primary still serves clients, or was waited for long enough.
-func (d *situation) ready() bool {
+// isCandidateReady reports whether the candidate has finished the preparations that are possible while the primary
+// serves clients, or Policy.ReadyWait has passed.
+func (d *snapshot) isCandidateReady() bool {
 	op := d.s.Op
 	to, ok := d.v.standby(op.To, d.p)
-	return op.InPlace || !ok || to.Order.Sync == d.preset(op.To).Names() && to.Order.Done || d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
+	return op.InPlace || !ok || to.Order.Sync == d.presetSync(op.To).Names() && to.Order.Done || d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
 }
 
-// preset returns the rule that id is to have before it is promoted, if it is about to be.
-func (d *situation) preset(id pgcluster.NodeID) pgcluster.SyncSet {
+// presetSync returns the sync rule that node id should load before its promotion, or an empty rule if id is not about
+// to be promoted.
+func (d *snapshot) presetSync(id pgcluster.NodeID) pgcluster.SyncSet {
 	if op := d.s.Op; op != nil && op.Phase == PhaseCheckpoint && !op.InPlace && op.To == id {
 		return d.nextSync(id)
 	}
 	return pgcluster.SyncSet{}
 }
 
-// repoint has the standbys that commits can do without stream from the candidate already,
-// which passes on what it receives: clients need not wait for their new connections, then.
-// An order of the new epoch cannot be taken back, so whatever goes wrong is left to stop.
+// repoint makes the standbys that commits do not need stream from the candidate (cascading replication), so that
+// clients do not have to wait for those connections later. An order of the new epoch cannot be revoked, so the stop
+// phase handles all failures from here on.
 func (d *decision) repoint() {
 	op := d.s.Op
 	from, fromOK := d.v.report(op.From, d.p)
 	to, toOK := d.v.standby(op.To, d.p)
 	late := op.Phase == PhaseRepoint && d.v.Now-d.v.PhaseSince >= d.p.ReadyWait
-	if !late && !op.InPlace && fromOK && from.Running() && toOK && to.Order.Sync != "" && to.Order.Done && d.joinable(from, op.To) {
-		if tell, wait := d.spared(from, to); wait {
+	if !late && !op.InPlace && fromOK && from.Running() && toOK && to.Order.Sync != "" && to.Order.Done && d.isCaughtUp(from, op.To) {
+		if tell, wait := d.standbysToRepoint(from, to); wait {
 			if op.Phase != PhaseRepoint {
-				op.enter(PhaseRepoint, d.v)
+				op.enterPhase(PhaseRepoint, d.v)
 			}
 			for _, r := range tell {
 				d.follow(r, to)
@@ -174,21 +176,21 @@ func (d *decision) repoint() {
 		}
 	}
 	d.s.Primary.Access = AccessClosed
-	op.enter(PhaseStop, d.v)
-	d.stop()
+	op.enterPhase(PhaseStop, d.v)
+	d.stopPrimary()
 }
 
-// spared returns the standbys that are still to be told to follow the candidate to, and
-// whether to wait for these or for others that were told.
-func (d *situation) spared(from, to pgcluster.Report) (tell []pgcluster.Report, wait bool) {
+// standbysToRepoint returns the standbys that still need the order to follow the candidate to. It also reports whether
+// to wait, for these standbys or for those that are carrying out the order.
+func (d *snapshot) standbysToRepoint(from, to pgcluster.Report) (tell []pgcluster.Report, wait bool) {
 	rest := d.s.Sync.target()
 	for _, m := range d.s.dataMembers() {
-		if r, ok := d.v.standby(m.ID, d.p); ok && d.repointed(r, to) {
+		if r, ok := d.v.standby(m.ID, d.p); ok && d.isRepointed(r, to) {
 			rest, wait = rest.Without(m.ID), wait || !r.Order.Done
 		}
 	}
 	for _, m := range d.s.dataMembers() {
-		if m.ID != to.Node && d.s.mayJoin(m.ID) && d.joinable(from, m.ID) && streaming(from, rest.Without(m.ID)) >= rest.K {
+		if m.ID != to.Node && d.s.mayJoinSyncSet(m.ID) && d.isCaughtUp(from, m.ID) && countStreaming(from, rest.Without(m.ID)) >= rest.K {
 			r, _ := d.v.standby(m.ID, d.p)
 			rest, tell = rest.Without(m.ID), append(tell, r)
 		}
@@ -204,10 +206,10 @@ func (d *decision) abort(reason string) {
 	d.s.Op = nil
 }
 
-// stop waits until the old primary has written its last and the candidate has all of it.
-// The end of its processes, which takes a while longer, is nothing to wait for. Whatever
-// goes wrong, the old primary is the first to be started again.
-func (d *decision) stop() {
+// stopPrimary waits until the old primary has written its last WAL and the candidate has received all of it. It does
+// not wait for the old primary's processes to exit. After a failure, the old primary is the preferred node to start
+// again.
+func (d *decision) stopPrimary() {
 	op := d.s.Op
 	if op.InPlace {
 		d.stopInPlace()
@@ -233,11 +235,11 @@ func (d *decision) stop() {
 	}
 }
 
-// recruitInstead turns a switchover that failed into a failover of its epoch.
+// recruitInstead turns a failed operation into a failover in the same epoch.
 func (d *decision) recruitInstead(reason string, inPlace bool) {
 	op := d.s.Op
 	op.Kind, op.To, op.Reason = KindFailover, "", reason
 	op.InPlace = inPlace && !refusesForDisk(d.v.Reports[op.From].Report)
-	op.enter(PhaseRecruit, d.v)
+	op.enterPhase(PhaseRecruit, d.v)
 	d.recruit()
 }

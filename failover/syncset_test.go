@@ -376,7 +376,7 @@ func TestStep_opensAlone(t *testing.T) {
 }
 
 // A k that rests on a node that people have the cluster do without could never let it go.
-func TestStep_raisesOnNobodyWhoLeaves(t *testing.T) {
+func TestStep_raiseIgnoresLeavingMembers(t *testing.T) {
 	t.Parallel()
 	s := steadyWith(durable(0, "n2"), away("n2", failover.Absence{Kind: failover.AbsenceReclone}))
 	s.Settings.Mode = failover.ModeAvailable

@@ -11,103 +11,107 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Trial is a change of PostgreSQL's settings that one standby has first, and that goes back
-// by itself unless people confirm it in time.
+// Trial is a change of PostgreSQL settings that applies to one standby first. It is reverted automatically unless an
+// operator confirms it in time.
+//
+//openapi:name SettingsTrial
 type Trial struct {
-	ID     uint64            `json:"id"` // counted like operations
-	Phase  TrialPhase        `json:"phase"`
-	Set    map[string]string `json:"set"`              // what is tried, by name
-	Was    map[string]string `json:"was,omitempty"`    // what people had chosen before; the others had their default
-	Canary pgcluster.NodeID  `json:"canary,omitempty"` // has it first; empty in a cluster of one
-	Watch  time.Duration     `json:"watch_ns"`         // for so long the canary is watched
-	Within time.Duration     `json:"within_ns"`        // so much time have people to confirm it
-	Reason string            `json:"reason"`
-	Began  time.Time         `json:"began"`
-	Since  time.Time         `json:"since"`          // in this phase; on the canary, once it is in force
-	Until  time.Time         `json:"until,omitzero"` // of TrialConfirm: then it goes back
-	Epoch  uint64            `json:"epoch"`          // when the phase began
-	// Restart is the last operation that restarted nodes in this phase, of so many.
-	Restart  uint64 `json:"restart,omitempty"`
-	Restarts int    `json:"restarts,omitempty"`
-	InForce  bool   `json:"in_force,omitempty"` // on the canary
-	// Usual is how long 95 of 100 requests took at most before, on the slowest node.
-	Usual time.Duration `json:"usual_ns,omitempty"`
-	Why   string        `json:"why,omitempty"`    // of TrialBack
-	Undo  uint64        `json:"undoes,omitempty"` // the confirmed trial that is taken back
+	ID       uint64            `json:"id"` // The ID comes from the same sequence as operation IDs.
+	Phase    TrialPhase        `json:"phase"`
+	Set      map[string]string `json:"set"`              // The new settings by name.
+	Was      map[string]string `json:"was,omitempty"`    // The previously configured values. The other settings had their defaults.
+	Canary   pgcluster.NodeID  `json:"canary,omitempty"` // The standby that gets the settings first. A single-node cluster has none.
+	Watch    time.Duration     `json:"watch_ns"`         // How long the canary is observed.
+	Within   time.Duration     `json:"within_ns"`        // The time limit for the confirmation.
+	Reason   string            `json:"reason"`
+	Began    time.Time         `json:"began"`
+	Since    time.Time         `json:"since"`              // The start of the current phase. In the canary phase, the time at which the settings took effect.
+	Until    time.Time         `json:"until,omitzero"`     // In the confirm phase, the time at which the settings are reverted.
+	Epoch    uint64            `json:"epoch"`              // The epoch at the start of the current phase.
+	Restart  uint64            `json:"restart,omitempty"`  // The last operation that restarted nodes in the current phase.
+	Restarts int               `json:"restarts,omitempty"` // The number of such operations in the current phase.
+	InForce  bool              `json:"in_force,omitempty"` // True if the settings are in effect on the canary.
+	Usual    time.Duration     `json:"usual_ns,omitempty"` // The p95 request latency of the slowest node before the trial.
+	Why      string            `json:"why,omitempty"`      // The reason why the settings are being reverted.
+	Undo     uint64            `json:"undoes,omitempty"`   // The ID of the confirmed trial that is being reverted.
 }
 
 // TrialPhase is the step a trial is in.
+//
+//openapi:schema {"enum": ["canary", "all", "confirm", "back"]}
 type TrialPhase string
 
 // Phases of a trial, in their order. TrialBack may follow any of the others.
 const (
-	TrialCanary  TrialPhase = "canary"  // one standby has the settings, and is watched
-	TrialAll     TrialPhase = "all"     // every node gets them
-	TrialConfirm TrialPhase = "confirm" // all have them; people are waited for
-	TrialBack    TrialPhase = "back"    // every node gets what it had
+	TrialCanary  TrialPhase = "canary"  // One standby has the settings and is observed.
+	TrialAll     TrialPhase = "all"     // The settings are applied to every node.
+	TrialConfirm TrialPhase = "confirm" // All nodes have the settings, and an operator must confirm them.
+	TrialBack    TrialPhase = "back"    // Every node reverts to the previous settings.
 )
 
 // Kinds of the events of a trial.
 const (
-	EventTrial     = "trial"            // it began
-	EventConfirmed = "trial confirmed"  // what was tried stays
-	EventTakenBack = "trial taken back" // all is as before
+	EventTrial     = "trial"            // The trial started.
+	EventConfirmed = "trial confirmed"  // The settings were made permanent.
+	EventTakenBack = "trial taken back" // The settings were reverted.
 )
 
-// TrialRecord is what the history keeps of a trial.
+// TrialRecord is the summary of a trial that the history stores.
+//
+//openapi:inline
 type TrialRecord struct {
 	ID   uint64            `json:"id"`
 	Set  map[string]string `json:"set"`
 	Was  map[string]string `json:"was,omitempty"`
-	Undo uint64            `json:"undoes,omitempty"` // the trial that was taken back after it was confirmed
+	Undo uint64            `json:"undoes,omitempty"` // The ID of the confirmed trial that was reverted.
 }
 
 func (t Trial) record() *TrialRecord {
 	return &TrialRecord{ID: t.ID, Set: t.Set, Was: t.Was, Undo: t.Undo}
 }
 
-// Changes tells what differs, a phrase for each setting.
+// Changes describes the new and the previous value of each setting.
 func (t TrialRecord) Changes() string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(t.Set)) {
-		out = append(out, fmt.Sprintf("%s %s, was %s", name, quoted(t.Set, name), quoted(t.Was, name)))
+		out = append(out, fmt.Sprintf("%s %s, was %s", name, quoteSetting(t.Set, name), quoteSetting(t.Was, name)))
 	}
 	return strings.Join(out, "; ")
 }
 
-// Bounds of a trial.
+// Limits and timeouts of a trial.
 const (
-	maxWatch      = time.Hour
-	maxWithin     = 24 * time.Hour
-	trialPatience = 2 * time.Minute  // with what should take seconds
-	trialAway     = 30 * time.Second // without streaming for so long, a node suffers from what is tried
-	trialClosed   = 30 * time.Second // without a primary for so long, what is tried may be why
-	trialRestarts = 3                // attempts to restart nodes with what they had before
+	maxWatch             = time.Hour
+	maxWithin            = 24 * time.Hour
+	trialStepTimeout     = 2 * time.Minute  // The timeout for steps that normally take seconds.
+	trialDisconnectLimit = 30 * time.Second // A node that has not streamed for this long fails the trial.
+	trialClosedLimit     = 30 * time.Second // The trial fails if no primary is open for this long.
+	maxTrialRestarts     = 3                // The maximum attempts to restart nodes with the previous settings.
 )
 
-// requestsWindow is what the figures of requests in a report are of.
+// requestsWindow is the period that the request statistics in a report cover.
 const requestsWindow = 10 * time.Second
 
-// ConfigOf returns what node id applies by itself: what the cluster has agreed on and, on a
-// canary, what is tried.
+// ConfigOf returns the configuration that node id applies: the cluster's configuration plus, on the canary, the trial's
+// settings.
 func (s State) ConfigOf(id pgcluster.NodeID) pgcluster.Config {
 	c := s.Config()
 	if t := s.Trial; t != nil && t.Phase == TrialCanary && t.Canary == id {
-		c.Settings = with(c.Settings, t.Set)
+		c.Settings = mergeSettings(c.Settings, t.Set)
 	}
 	return c
 }
 
-// with returns settings with others put over them. Neither is changed.
-func with(settings, others map[string]string) map[string]string {
+// mergeSettings returns a new map with settings overridden by others.
+func mergeSettings(settings, others map[string]string) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, settings)
 	maps.Copy(all, others)
 	return all
 }
 
-// refusedOn returns what the PostgreSQL of r does not take of what is tried, and why, or "".
-func (t Trial) refusedOn(r pgcluster.Report) string {
+// rejectionOn describes a trial setting that r's PostgreSQL has rejected, or returns "".
+func (t Trial) rejectionOn(r pgcluster.Report) string {
 	for _, text := range r.Refused {
 		name, _, _ := strings.Cut(text, "=")
 		if value, tried := t.Set[name]; tried && strings.HasPrefix(text, name+"="+value+": ") {
@@ -122,7 +126,7 @@ func (t Trial) pendingOn(r pgcluster.Report) []string {
 	return slices.DeleteFunc(slices.Clone(r.Pending), func(name string) bool { _, tried := t.Set[name]; return !tried })
 }
 
-// String says what a trial is at, in the words of the status.
+// String describes the trial's phase for the status.
 func (t Trial) String() string {
 	switch t.Phase {
 	case TrialCanary:

@@ -11,28 +11,27 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// trialRunner takes the trial of settings further, or begins one.
+// trialRunner starts and advances a trial of settings.
 type trialRunner struct{ *request }
 
-// AdvanceTrial returns s with its trial of settings taken further, or undone. A driver calls it
-// on what [Decide] returned, with the same view. It gives no orders: a restart that it begins
-// is carried out by the next decisions.
+// AdvanceTrial advances or reverts the trial of settings in s. A driver calls it on the result of [Decide], with the
+// same view. It returns no orders: if it starts a restart, later calls of Decide carry that restart out.
 func AdvanceTrial(s State, v View, p Policy) State {
-	d := tryWith(s.clone(), v, p)
+	d := newTrialRunner(s.clone(), v, p)
 	d.advance()
 	return d.s
 }
 
-// advance takes a trial further. It begins nothing while something else is under way, or in a
-// pause. But where no primary opens, what is tried may be the reason, and goes back.
+// advance runs one step of the trial. It starts nothing during a pause or an operation. However, if no primary opens,
+// the trial's settings may be the cause, so it reverts them.
 func (d trialRunner) advance() {
-	d.regainTrial()
+	d.recoverDroppedTrial()
 	t := d.s.Trial
 	if t == nil || d.s.Paused != nil {
 		return
 	}
 	if d.s.Op != nil || d.s.Primary.Access != AccessOpen {
-		if t.Phase != TrialBack && t.Phase != TrialCanary && d.closedFor() >= trialClosed {
+		if t.Phase != TrialBack && t.Phase != TrialCanary && d.closedFor() >= trialClosedLimit {
 			d.revert("no primary opens with it")
 		}
 		return
@@ -43,17 +42,17 @@ func (d trialRunner) advance() {
 	}
 	switch t.Phase {
 	case TrialCanary:
-		d.tryCanary(r)
+		d.advanceCanary(r)
 	case TrialAll:
-		d.tryAll(r)
+		d.advanceRollout(r)
 	case TrialConfirm:
 		d.awaitConfirmation(r)
 	case TrialBack:
-		d.goBack(r)
+		d.finishRevert(r)
 	}
 }
 
-// closedFor returns for how long the operation under way has kept clients out.
+// closedFor returns how long the running operation has kept the primary closed.
 func (d trialRunner) closedFor() time.Duration {
 	if d.s.Op == nil {
 		return 0
@@ -66,9 +65,9 @@ func (d trialRunner) closedFor() time.Duration {
 	return 0
 }
 
-// regainTrial takes back what was tried when a leader that knows no trials dropped it: the
-// history has it yet.
-func (d trialRunner) regainTrial() {
+// recoverDroppedTrial reverts a trial that a leader from an older release dropped from the state. It reconstructs the
+// trial from the history.
+func (d trialRunner) recoverDroppedTrial() {
 	if d.s.Trial != nil {
 		return
 	}
@@ -89,15 +88,16 @@ func (d trialRunner) enterTrial(ph TrialPhase) {
 	t := d.s.Trial
 	t.Phase, t.Since, t.Epoch = ph, d.v.Wall.UTC().Round(0), d.s.Primary.Epoch
 	t.Restart, t.Restarts = 0, 0
-	if ph != TrialConfirm { // else some node gets other settings
-		d.s.Settings.Version = d.newest() + 1
+	if ph != TrialConfirm { // Every other phase changes the settings of some node.
+		d.s.Settings.Version = d.highestConfigVersion() + 1
 	}
 }
 
-// revert gives every node what it had. What people have changed since stays.
+// revert restores the previous settings on every node. It keeps the settings that an operator has changed in the
+// meantime.
 func (d trialRunner) revert(why string) {
 	t := d.s.Trial
-	all := with(d.s.Settings.Postgres, nil)
+	all := mergeSettings(d.s.Settings.Postgres, nil)
 	for name, value := range t.Set {
 		if now, chosen := all[name]; !chosen || now != value {
 			continue
@@ -114,40 +114,40 @@ func (d trialRunner) revert(why string) {
 	d.enterTrial(TrialBack)
 }
 
-func (d trialRunner) tryCanary(r pgcluster.Report) {
+func (d trialRunner) advanceCanary(r pgcluster.Report) {
 	t := d.s.Trial
 	f, runs := d.v.standby(t.Canary, d.p)
-	why, late := "", d.stillFor() >= t.Watch+trialPatience
+	why, late := "", d.idleFor() >= t.Watch+trialStepTimeout
 	switch {
-	case !d.mayTry(t.Canary):
+	case !d.canBeCanary(t.Canary):
 		why = fmt.Sprintf("%s is no standby any more that could try it", t.Canary)
-	case runs && f.Config >= d.s.Settings.Version && t.refusedOn(f) != "":
-		why = t.refusedOn(f)
+	case runs && f.Config >= d.s.Settings.Version && t.rejectionOn(f) != "":
+		why = t.rejectionOn(f)
 	case runs && t.Restart > f.Restarted:
 		why = fmt.Sprintf("%s did not restart with it", t.Canary)
-	case d.awayFor(r, t.Canary) >= trialAway:
+	case d.disconnectedFor(r, t.Canary) >= trialDisconnectLimit:
 		why = fmt.Sprintf("%s does not stream any more", t.Canary)
-	case !runs || f.Config < d.s.Settings.Version || !d.joinable(r, t.Canary):
+	case !runs || f.Config < d.s.Settings.Version || !d.isCaughtUp(r, t.Canary):
 		if late {
 			why = fmt.Sprintf("%s has not come to run with it", t.Canary)
 		}
 	case len(t.pendingOn(f)) > 0:
 		if t.Restart == 0 {
-			why = d.restartTried([]pgcluster.NodeID{t.Canary}, late)
+			why = d.restartForTrial([]pgcluster.NodeID{t.Canary}, late)
 		} else {
 			why = fmt.Sprintf("%s waits for yet another restart", t.Canary)
 		}
 	case !t.InForce:
 		t.InForce, t.Since = true, d.v.Wall.UTC().Round(0)
-	case d.suffering(min(t.Watch, requestsWindow)) != "":
-		why = d.suffering(0)
+	case d.requestRegression(min(t.Watch, requestsWindow)) != "":
+		why = d.requestRegression(0)
 	case d.age(t.Since) < t.Watch:
-	case d.replays(r, t.Canary) != "":
+	case d.replayBacklog(r, t.Canary) != "":
 		if late {
-			why = fmt.Sprintf("%s %s", t.Canary, d.replays(r, t.Canary))
+			why = fmt.Sprintf("%s %s", t.Canary, d.replayBacklog(r, t.Canary))
 		}
 	default:
-		d.tryEverywhere()
+		d.applyToAllNodes()
 		return
 	}
 	if why != "" {
@@ -155,35 +155,37 @@ func (d trialRunner) tryCanary(r pgcluster.Report) {
 	}
 }
 
-// tryEverywhere makes what is tried the cluster's, unless somebody has changed it meanwhile.
-func (d trialRunner) tryEverywhere() {
+// applyToAllNodes makes the trial's settings cluster-wide. It reverts the trial instead if an operator has changed one
+// of them in the meantime.
+func (d trialRunner) applyToAllNodes() {
 	t, set := d.s.Trial, &d.s.Settings
 	for _, name := range slices.Sorted(maps.Keys(t.Set)) {
-		if quoted(set.Postgres, name) != quoted(t.Was, name) {
+		if quoteSetting(set.Postgres, name) != quoteSetting(t.Was, name) {
 			d.revert(fmt.Sprintf("somebody has changed %s meanwhile", name))
 			return
 		}
 	}
-	set.Postgres = with(set.Postgres, t.Set)
+	set.Postgres = mergeSettings(set.Postgres, t.Set)
 	d.enterTrial(TrialAll)
 }
 
-// mayTry reports whether a standby may be a canary.
-func (d trialRunner) mayTry(id pgcluster.NodeID) bool {
+// canBeCanary reports whether node id is a standby that can serve as the canary.
+func (d trialRunner) canBeCanary(id pgcluster.NodeID) bool {
 	m, member := d.s.Member(id)
-	return member && m.Data() && !m.Leaving && !d.s.absent(id) && id != d.s.Primary.Node
+	return member && m.Data() && !m.Leaving && !d.s.isAbsent(id) && id != d.s.Primary.Node
 }
 
-// awayFor returns for how long a node has not streamed from the primary, whose report is r.
-func (d trialRunner) awayFor(r pgcluster.Report, id pgcluster.NodeID) time.Duration {
+// disconnectedFor returns how long node id has not streamed from the primary, whose report is r.
+func (d trialRunner) disconnectedFor(r pgcluster.Report, id pgcluster.NodeID) time.Duration {
 	if s, ok := r.Sender(id); ok && s.Streaming {
 		return 0
 	}
 	return d.v.Now - max(d.v.Streamed[id], d.v.Since)
 }
 
-// restartTried begins to restart nodes, or says why that cannot be if it is late.
-func (d trialRunner) restartTried(todo []pgcluster.NodeID, late bool) string {
+// restartForTrial starts a restart of the nodes in todo. If the restart is not possible yet, it returns the reason if
+// late is true, and otherwise "" so that the caller retries.
+func (d trialRunner) restartForTrial(todo []pgcluster.NodeID, late bool) string {
 	if len(todo) == 0 {
 		return "nobody is there to be restarted"
 	}
@@ -191,66 +193,66 @@ func (d trialRunner) restartTried(todo []pgcluster.NodeID, late bool) string {
 	if d.s.Trial.Phase == TrialCanary {
 		id = todo[0]
 	}
-	refusal := cmp.Or(d.refuseRestart(id), d.needed(todo))
+	refusal := cmp.Or(d.refuseRestart(id), d.refuseNeededStandby(todo))
 	if refusal != "" {
 		if late {
 			return refusal
 		}
 		return ""
 	}
-	d.begin(Operation{Kind: KindRestart, From: d.s.Primary.Node, Todo: todo, All: id == "", Reason: "settings are tried"}, PhaseRestart)
+	d.beginOperation(Operation{Kind: KindRestart, From: d.s.Primary.Node, Todo: todo, All: id == "", Reason: "settings are tried"}, PhaseRestart)
 	d.s.Trial.Restart = d.s.Op.ID
 	d.s.Trial.Restarts++
 	return ""
 }
 
-// needed says which standby commits cannot do without yet, or "". While a restart waits for
-// another one, that one could not become part of the sync set.
-func (d trialRunner) needed(nodes []pgcluster.NodeID) string {
+// refuseNeededStandby returns a refusal that names a standby in nodes that commits still need, or "". The check comes
+// before the restart, because a replacement could not join the sync set while the restart waits for it.
+func (d trialRunner) refuseNeededStandby(nodes []pgcluster.NodeID) string {
 	r, _ := d.v.report(d.s.Primary.Node, d.p)
 	for _, id := range nodes {
-		if id != r.Node && !d.spare(r, id) {
+		if id != r.Node && !d.canSpare(r, id) {
 			return fmt.Sprintf("commits need %s", id)
 		}
 	}
 	return ""
 }
 
-// tried is how far the nodes are with what they are to have.
-type tried struct {
-	behind  []pgcluster.NodeID // have not written it yet
-	waiting []pgcluster.NodeID // for a restart
-	refused string
-	away    string
+// trialProgress is the nodes' progress in applying the current settings.
+type trialProgress struct {
+	behind       []pgcluster.NodeID // Nodes that have not written the settings yet.
+	waiting      []pgcluster.NodeID // Nodes that need a restart.
+	refused      string
+	disconnected string
 }
 
-func (d trialRunner) tried(r pgcluster.Report) tried {
-	var out tried
+func (d trialRunner) progress(r pgcluster.Report) trialProgress {
+	var out trialProgress
 	for _, m := range d.s.dataMembers() {
-		if m.Leaving || d.s.absent(m.ID) {
+		if m.Leaving || d.s.isAbsent(m.ID) {
 			continue
 		}
-		if m.ID != r.Node && d.awayFor(r, m.ID) >= trialAway {
-			out.away = fmt.Sprintf("%s does not stream any more", m.ID)
+		if m.ID != r.Node && d.disconnectedFor(r, m.ID) >= trialDisconnectLimit {
+			out.disconnected = fmt.Sprintf("%s does not stream any more", m.ID)
 			continue
 		}
 		f, ok := d.v.report(m.ID, d.p)
 		switch {
-		case !ok || f.Config < d.s.Settings.Version, m.ID != r.Node && !d.joinable(r, m.ID): // it restarts, perhaps
+		case !ok || f.Config < d.s.Settings.Version, m.ID != r.Node && !d.isCaughtUp(r, m.ID): // The node may be restarting.
 			out.behind = append(out.behind, m.ID)
 			continue
 		case len(d.s.Trial.pendingOn(f)) > 0:
 			out.waiting = append(out.waiting, m.ID)
 		}
-		out.refused = cmp.Or(out.refused, d.s.Trial.refusedOn(f))
+		out.refused = cmp.Or(out.refused, d.s.Trial.rejectionOn(f))
 	}
 	return out
 }
 
-func (d trialRunner) tryAll(r pgcluster.Report) {
-	t, now := d.s.Trial, d.tried(r)
-	late := d.stillFor() >= trialPatience
-	why := cmp.Or(now.refused, now.away, d.failedOver(t.Epoch))
+func (d trialRunner) advanceRollout(r pgcluster.Report) {
+	t, now := d.s.Trial, d.progress(r)
+	late := d.idleFor() >= trialStepTimeout
+	why := cmp.Or(now.refused, now.disconnected, d.failoverSince(t.Epoch))
 	switch {
 	case why != "":
 	case len(now.behind) > 0:
@@ -258,7 +260,7 @@ func (d trialRunner) tryAll(r pgcluster.Report) {
 			why = fmt.Sprintf("%s did not take it", explain.List(now.behind))
 		}
 	case len(now.waiting) > 0 && t.Restart == 0:
-		why = d.restartTried(d.restartsNeeded(r, now.waiting), late)
+		why = d.restartForTrial(d.restartsNeeded(r, now.waiting), late)
 	case len(now.waiting) > 0:
 		why = fmt.Sprintf("%s did not restart with it", explain.List(now.waiting))
 	default:
@@ -270,8 +272,8 @@ func (d trialRunner) tryAll(r pgcluster.Report) {
 	}
 }
 
-// restartsNeeded returns the nodes that wait for a restart, in the order in which all would be
-// restarted; all nodes, if a setting gets lower: standbys do not show yet that they wait.
+// restartsNeeded returns the nodes that need a restart, in rolling restart order. If a setting decreases, it returns
+// all nodes, because the standbys do not report a pending restart yet.
 func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.NodeID) []pgcluster.NodeID {
 	order := d.restartOrder()
 	if len(r.Lower) > 0 {
@@ -281,8 +283,8 @@ func (d trialRunner) restartsNeeded(r pgcluster.Report, waiting []pgcluster.Node
 }
 
 func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
-	t, now := d.s.Trial, d.tried(r)
-	why := cmp.Or(now.refused, now.away, d.failedOver(t.Epoch), d.suffering(requestsWindow+requestsWindow/2))
+	t, now := d.s.Trial, d.progress(r)
+	why := cmp.Or(now.refused, now.disconnected, d.failoverSince(t.Epoch), d.requestRegression(requestsWindow+requestsWindow/2))
 	if !d.v.Wall.Before(t.Until) || d.age(t.Since) >= t.Within {
 		why = "nobody has confirmed it in time"
 	}
@@ -291,8 +293,8 @@ func (d trialRunner) awaitConfirmation(r pgcluster.Report) {
 	}
 }
 
-// failedOver says that a primary was lost since an epoch, or "".
-func (d trialRunner) failedOver(epoch uint64) string {
+// failoverSince describes the latest failover after epoch, or returns "".
+func (d trialRunner) failoverSince(epoch uint64) string {
 	for _, e := range slices.Backward(d.s.History) {
 		if e.Epoch <= epoch {
 			break
@@ -304,8 +306,8 @@ func (d trialRunner) failedOver(epoch uint64) string {
 	return ""
 }
 
-// stillFor returns for how long nothing has happened, neither to the trial nor else.
-func (d trialRunner) stillFor() time.Duration {
+// idleFor returns the time since the trial's last step or the last history event, whichever is later.
+func (d trialRunner) idleFor() time.Duration {
 	last := d.s.Trial.Since
 	if n := len(d.s.History); n > 0 && d.s.History[n-1].At.After(last) {
 		last = d.s.History[n-1].At
@@ -313,8 +315,8 @@ func (d trialRunner) stillFor() time.Duration {
 	return d.age(last)
 }
 
-// age returns how long ago something was. Another leader may have noted it, whose clock is
-// not this one's: then it is at least as long as this node has led.
+// age returns the time since at. An earlier leader with a different clock may have recorded at. If at lies outside this
+// node's leadership, age returns the duration of that leadership, as a lower bound.
 func (d trialRunner) age(at time.Time) time.Duration {
 	led := d.v.Now - d.v.Since
 	if age := d.v.Wall.Sub(at); age >= 0 && age <= led {
@@ -323,35 +325,35 @@ func (d trialRunner) age(at time.Time) time.Duration {
 	return led
 }
 
-// suffering says how requests suffer since a while after the phase began, or "". Before, a
-// restart may be why.
-func (d trialRunner) suffering(after time.Duration) string {
-	const much, few = 50 * time.Millisecond, 20
+// requestRegression describes a rise in request errors or latency, or returns "". It ignores the first part of the
+// phase, given by after, in which a restart may be the cause.
+func (d trialRunner) requestRegression(after time.Duration) string {
+	const latencyMargin, minRequests = 50 * time.Millisecond, 20
 	if d.age(d.s.Trial.Since) < after {
 		return ""
 	}
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		switch q := r.Requests; {
-		case !ok || q == nil || q.Count < few:
+		case !ok || q == nil || q.Count < minRequests:
 		case q.Failed*100 > q.Count:
 			return fmt.Sprintf("%d of %d requests failed at %s", q.Failed, q.Count, m.ID)
-		case d.s.Trial.Usual > 0 && q.P95 > 2*d.s.Trial.Usual+much:
+		case d.s.Trial.Usual > 0 && q.P95 > 2*d.s.Trial.Usual+latencyMargin:
 			return fmt.Sprintf("of 100 requests at %s, 95 take up to %s; before, up to %s", m.ID, q.P95.Round(time.Millisecond), d.s.Trial.Usual.Round(time.Millisecond))
 		}
 	}
 	return ""
 }
 
-// goBack restarts nodes that have to be for what they had, and ends the trial.
-func (d trialRunner) goBack(r pgcluster.Report) {
-	t, now := d.s.Trial, d.tried(r)
-	late := d.stillFor() >= trialPatience
+// finishRevert restarts the nodes that need a restart for the previous settings, and then ends the trial.
+func (d trialRunner) finishRevert(r pgcluster.Report) {
+	t, now := d.s.Trial, d.progress(r)
+	late := d.idleFor() >= trialStepTimeout
 	switch {
 	case len(now.behind) > 0 && !late:
 		return
-	case len(now.waiting) > 0 && t.Restarts < trialRestarts:
-		if refusal := d.restartTried(d.restartsNeeded(r, now.waiting), late); refusal == "" {
+	case len(now.waiting) > 0 && t.Restarts < maxTrialRestarts:
+		if refusal := d.restartForTrial(d.restartsNeeded(r, now.waiting), late); refusal == "" {
 			return
 		}
 	}

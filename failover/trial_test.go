@@ -151,7 +151,7 @@ func TestTrial_toItsConfirmation(t *testing.T) {
 }
 
 // In every phase there is something that takes the settings back by itself.
-func TestTrial_goesBack(t *testing.T) {
+func TestTrial_reverts(t *testing.T) {
 	t.Parallel()
 	on := func(ph failover.TrialPhase) failover.State {
 		s := begun(t)
@@ -250,6 +250,7 @@ func TestTry_refused(t *testing.T) {
 		{"a silent node", steady(), see(primary(trying(0)), standby("n2", trying(0))), wanted, "n3 does not report"},
 		{"a standby that does not stream", steady(), all(0, 0, without("n3"), nil, nil), wanted, "n3 does not stream from n1"},
 		{"a setting of xpd's", steady(), fine, set("fsync", "off"), "fsync is set by xpd alone"},
+		{"a delay on all nodes", steady(), fine, set("recovery_min_apply_delay", "1h"), "pgctl node set NAME delay=1h"},
 		{"nothing new", with(steady(), func(s *failover.State) { s.Settings.Postgres = wanted.Set }), fine, wanted, "all of it is set so already"},
 		{"no time", steady(), fine, failover.Wish{Set: wanted.Set}, "to be confirmed within 0s"},
 	} {

@@ -139,7 +139,7 @@ func TestExamine_saysWhatToDo(t *testing.T) {
 }
 
 // Whatever is wrong, why tells of it.
-func TestAboutWrites_leavesNothingUnsaid(t *testing.T) {
+func TestAboutWrites_coversEveryCase(t *testing.T) {
 	t.Parallel()
 	v := see(primary(well), standby("n2", well), standby("n3", well, certificateEnds(20*24*time.Hour)))
 	v.Wall = examined

@@ -31,7 +31,7 @@ func TestSwitchover_unready(t *testing.T) {
 }
 
 // Who is chosen has everything that was acknowledged either way.
-func TestStep_prefersWhoIsReady(t *testing.T) {
+func TestStep_prefersReadyCandidate(t *testing.T) {
 	t.Parallel()
 	v := see(standby("n2", pledged(2), unready), standby("n3", pledged(2)))
 	if next, _ := failover.Decide(failing(failover.PhaseRecruit), v, policy); next.Op.To != "n3" {

@@ -8,7 +8,7 @@ import (
 )
 
 // A failover knows for how long the primary had not been well when it was decided.
-func TestStep_unwell(t *testing.T) {
+func TestStep_recordsUnhealthyDuration(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		view failover.View

@@ -7,45 +7,46 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// relieve has a standby with room take over from an open primary, whose report is r, that
-// has refused writes for a while because of its disk. Nothing is done beforehand, as in a
-// switchover that people ask for: nobody can write meanwhile.
-func (d *decision) relieve(r pgcluster.Report) bool {
-	f, refuses := d.refusing(r)
+// switchOverForDisk starts a switchover to a standby with free disk space if the disk of the open primary r has refused
+// writes for a while. It reports whether the switchover started. It skips the preparation phases of a requested
+// switchover, because clients cannot write anyway.
+func (d *decision) switchOverForDisk(r pgcluster.Report) bool {
+	f, refuses := d.diskFailure(r)
 	if !refuses || d.cooldown(f) > 0 {
 		return false
 	}
-	to, _ := d.relief(r)
+	to, _ := d.diskSwitchoverTarget(r)
 	if to == "" {
 		return false
 	}
 	d.s.Primary.Access = AccessClosed
-	d.begin(Operation{
+	d.beginOperation(Operation{
 		Kind: KindSwitchover, From: r.Node, To: to, Reason: f.reason, Evidence: f.evidence, Unwell: explain.Tenths(f.since),
 	}, PhaseStop)
-	d.stop()
+	d.stopPrimary()
 	return true
 }
 
-// refusing reports whether another primary might take the writes that r's refuses.
-func (d *succession) refusing(r pgcluster.Report) (finding, bool) {
+// diskFailure reports whether the disk of the primary r has refused writes for Policy.Unwritable, and returns the
+// evidence.
+func (d *evaluator) diskFailure(r pgcluster.Report) (primaryLoss, bool) {
 	no := r.WriteRefused
 	if no == nil || !no.Disk || no.For < d.p.Unwritable || r.Open != d.s.Primary.Epoch {
-		return finding{}, false
+		return primaryLoss{}, false
 	}
-	return finding{reason: refusesWrites(r).String(), evidence: d.evidence(), since: no.For}, true
+	return primaryLoss{reason: refusesWrites(r).String(), evidence: d.collectEvidence(), since: no.For}, true
 }
 
 func refusesWrites(r pgcluster.Report) explain.RefusesWrites {
 	return explain.RefusesWrites{Node: r.Node, Error: r.WriteRefused.Error, Disk: r.WriteRefused.Disk}
 }
 
-// relief returns the standby that can take over from a primary, whose report is r, that is
-// short of room, or why none can.
-func (d *succession) relief(r pgcluster.Report) (pgcluster.NodeID, string) {
+// diskSwitchoverTarget returns the standby that can take over from the primary r, which is out of disk space, or the
+// reason why no standby can.
+func (d *evaluator) diskSwitchoverTarget(r pgcluster.Report) (pgcluster.NodeID, string) {
 	to, unable := d.switchoverTarget(r, "")
 	if to == "" {
-		return "", refusals(unable)
+		return "", formatRefusals(unable)
 	}
 	if d.lowOnDisk(to) {
 		return "", "no standby has room either"
@@ -53,20 +54,21 @@ func (d *succession) relief(r pgcluster.Report) (pgcluster.NodeID, string) {
 	return to, ""
 }
 
-// asFull reports whether the standby of r has no more room than the primary had when it ended.
-// Its promotion would end alike, and cost the others a rewind that they have no room for; so the
-// primary is started again instead.
-func asFull(s State, v View, p Policy, r pgcluster.Report) bool {
+// isFullLikePrimary reports whether both standby r and the stopped, restartable primary are out of disk space. The
+// standby would fail in the same way after a promotion, and the other nodes would need a rewind that they have no space
+// for. The old primary is restarted instead.
+func isFullLikePrimary(s State, v View, p Policy, r pgcluster.Report) bool {
 	from, ok := v.report(s.Op.From, p)
-	restartable := ok && from.Role == pgcluster.RolePrimary && (from.Down() || from.Ending) && !unusable(from) && !s.fenced(from.Node)
+	stoppedPrimary := ok && from.Role == pgcluster.RolePrimary && (from.Down() || from.Ending)
+	restartable := stoppedPrimary && !hasUnusableData(from) && !s.isFenced(from.Node)
 	return restartable && s.Op.Forced == nil && from.OutOfRoom() && r.OutOfRoom()
 }
 
-// lowOnDisk reports whether the node of r would refuse writes soon, if it does not do so now.
+// lowOnDisk reports whether the disk of r's node refuses writes or is nearly full.
 func lowOnDisk(r pgcluster.Report) bool {
 	return refusesForDisk(r) || slices.ContainsFunc(r.Disks, func(f pgcluster.Disk) bool { return f.Use != "state" && f.Scarce() })
 }
 
-func (d *situation) lowOnDisk(id pgcluster.NodeID) bool { return lowOnDisk(d.v.Reports[id].Report) }
+func (d *snapshot) lowOnDisk(id pgcluster.NodeID) bool { return lowOnDisk(d.v.Reports[id].Report) }
 
 func refusesForDisk(r pgcluster.Report) bool { return r.WriteRefused != nil && r.WriteRefused.Disk }

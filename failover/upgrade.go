@@ -10,53 +10,56 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Upgrade is a change to a newer major version of PostgreSQL, from the request until the old
-// version is gone or is the cluster's again. docs/decisions/major-upgrade.md has the whole way.
+// Upgrade is a major version upgrade of PostgreSQL, from the request until the old version is deleted or rolled back
+// to. docs/internals/decisions/major-upgrade.md describes the procedure.
 type Upgrade struct {
-	ID       uint64           `json:"id"` // of its operation
-	From     int              `json:"from"`
-	To       int              `json:"to"`
+	ID   uint64 `json:"id"` // The ID of the upgrade's operation.
+	From int    `json:"from"`
+	To   int    `json:"to"`
+	// One of upgrading, given up, upgraded, undoing, undone, finishing and finished. It is empty if there has been no upgrade.
 	Stage    UpgradeStage     `json:"stage"`
-	Since    time.Time        `json:"since"`            // in that stage
-	Reason   string           `json:"reason,omitempty"` // why it was given up, or its undoing was
-	Keeper   pgcluster.NodeID `json:"keeper,omitempty"` // of the old version
-	MaxPause time.Duration    `json:"max_pause_ns"`     // before the commit; then it goes back
-	Paused   time.Duration    `json:"paused_ns"`        // for how long writes waited the last time
+	Since    time.Time        `json:"since"`            // The start of the current stage.
+	Reason   string           `json:"reason,omitempty"` // The reason why the upgrade or the rollback was aborted.
+	Keeper   pgcluster.NodeID `json:"keeper,omitempty"` // The node that keeps the old version.
+	MaxPause time.Duration    `json:"max_pause_ns"`     // The longest pause of writes before the commit. A longer pause aborts the operation.
+	Paused   time.Duration    `json:"paused_ns"`        // The duration of the last pause of writes.
 
-	Undo    uint64             `json:"undo,omitempty"`             // counted like operations
-	Closed  time.Time          `json:"closed,omitzero"`            // since when writes wait
-	End     pgcluster.Position `json:"end,omitzero"`               // of the primary whose data are taken
-	Holders []pgcluster.NodeID `json:"holders,omitempty"`          // that had made the data of the generation when it was committed
-	Rough   bool               `json:"rough_statistics,omitempty"` // the planner has no better ones yet
-	// Level is what the cluster's wal_level was, if the way back has had it changed.
+	Undo    uint64             `json:"undo,omitempty"`             // The ID of the rollback, from the same sequence as operation IDs.
+	Closed  time.Time          `json:"closed,omitzero"`            // The time at which writes were paused.
+	End     pgcluster.Position `json:"end,omitzero"`               // The end of the WAL of the primary whose data is used.
+	Holders []pgcluster.NodeID `json:"holders,omitempty"`          // The nodes that had built the generation's data when it was committed.
+	Rough   bool               `json:"rough_statistics,omitempty"` // True while the planner has only rough statistics.
+	// The cluster's earlier wal_level, if rollback replication has changed the setting.
 	Level *string `json:"wal_level_before,omitempty"`
+	// True if a failover lost data while the old version was kept. A rollback is then impossible.
+	Diverged bool `json:"diverged,omitempty"`
 }
 
-// UpgradeStage is where an upgrade stands.
+// UpgradeStage is the overall progress of an upgrade.
 type UpgradeStage string
 
-// Stages. An undoing that is given up leads back to StageUpgraded.
+// Stages of an upgrade. An aborted rollback returns to StageUpgraded.
 const (
 	StageUpgrading UpgradeStage = "upgrading"
 	StageGivenUp   UpgradeStage = "given up"
-	StageUpgraded  UpgradeStage = "upgraded" // the old version is kept as the way back
+	StageUpgraded  UpgradeStage = "upgraded" // The old version is kept for a rollback.
 	StageUndoing   UpgradeStage = "undoing"
 	StageUndone    UpgradeStage = "undone"
 	StageFinishing UpgradeStage = "finishing"
 	StageFinished  UpgradeStage = "finished"
 )
 
-// unfinished reports whether there is an upgrade that something is left to do about.
-func (u *Upgrade) unfinished() bool {
+// isUnfinished reports whether u is not nil and has not reached a final stage.
+func (u *Upgrade) isUnfinished() bool {
 	return u != nil && u.Stage != StageGivenUp && u.Stage != StageUndone && u.Stage != StageFinished
 }
 
-// converting reports whether an upgrade or an undoing is under way that is not committed.
-func (s State) converting() bool {
+// isConverting reports whether an upgrade or a rollback is running and has not been committed yet.
+func (s State) isConverting() bool {
 	return s.Op != nil && (s.Op.Kind == KindUpgrade || s.Op.Kind == KindUndo) && s.Generation.ID != s.Op.ID
 }
 
-// PlannedPause returns for how long an upgrade or its undoing may hold writes up, or 0 if none is under way.
+// PlannedPause returns how long the running upgrade or rollback may block writes, or 0 if none is running.
 func (s State) PlannedPause() time.Duration {
 	if u := s.Upgrade; u != nil && (u.Stage == StageUpgrading || u.Stage == StageUndoing || !u.Closed.IsZero()) {
 		return u.MaxPause
@@ -64,21 +67,21 @@ func (s State) PlannedPause() time.Duration {
 	return 0
 }
 
-// generationFor returns the generation as orders to id name it.
+// generationFor returns the generation to put in orders for node id.
 func (s State) generationFor(id pgcluster.NodeID) pgcluster.Generation {
 	g := s.Generation
 	g.Made = s.Upgrade != nil && slices.Contains(s.Upgrade.Holders, id)
 	return g
 }
 
-// UpgradeGoal returns what nodes do about upgrades without an order.
+// UpgradeGoal returns the upgrade work that nodes do in the background, without an order.
 func (s State) UpgradeGoal() pgcluster.UpgradeGoal {
 	g := pgcluster.UpgradeGoal{Ops: s.Ops, Generation: s.Generation.ID, Keeper: s.Generation.Keeper}
 	u := s.Upgrade
 	if u == nil {
 		return g
 	}
-	if s.Op != nil && (s.converting() || s.Generation.Fresh) {
+	if s.Op != nil && (s.isConverting() || s.Generation.Fresh) {
 		g.Op = s.Op.ID
 	}
 	if s.Primary.Access == AccessOpen {
@@ -91,40 +94,41 @@ func (s State) UpgradeGoal() pgcluster.UpgradeGoal {
 	return g
 }
 
-// upgrader takes an upgrade, or its undoing, from phase to phase:
+// upgrader advances an upgrade or its rollback (undo) through these phases:
 //
 //	upgrade  prepare ─► checkpoint ─► stop ─► convert ─► link ─┬► promote ─► barrier ─► open
-//	undo                              seal ─► drain ───► link ─┘
+//	undo                             seal ─► drain ───► link ─┘
 //	                                                        commit
 //
-// Before the commit no node has changed the data that count, and any trouble leads back to them.
-// After it the state is that of a cluster whose primary and sync set have the new data and are all
-// stopped, so that the rules of a failover know what to do about any trouble.
+// Before the commit, no node has changed the cluster's current data, and any failure returns to that data. After the
+// commit, the state describes a cluster whose primary and sync set have the new data and are all stopped. The normal
+// failover rules then handle any failure.
 type upgrader struct{ d *decision }
 
 func (u upgrader) step() {
 	d, op := u.d, u.d.s.Op
 	if up := d.s.Upgrade; !up.Closed.IsZero() && max(d.v.Wall.Sub(up.Closed), d.v.Now-d.v.PhaseSince) >= up.MaxPause {
-		u.giveUp(fmt.Sprintf("writes have waited for %s, and it was only in phase %s", up.MaxPause, op.Phase))
+		u.abort(fmt.Sprintf("writes have waited for %s, and it was only in phase %s", up.MaxPause, op.Phase))
 		return
 	}
-	phases := map[Phase]func() string{ //nolint:exhaustive // the others are not an upgrade's
-		PhasePrepare: u.prepare, PhaseCheckpoint: u.checkpoint, PhaseStop: u.stop, PhaseConvert: u.convert,
+	phases := map[Phase]func() string{ //nolint:exhaustive // The other phases do not belong to an upgrade.
+		PhasePrepare: u.prepare, PhaseCheckpoint: u.checkpoint, PhaseStop: u.stopPrimary, PhaseConvert: u.convert,
 		PhaseLink: u.link, PhaseSeal: u.seal, PhaseDrain: u.drain,
 	}
 	if trouble := phases[op.Phase](); trouble != "" {
-		u.giveUp(trouble)
+		u.abort(trouble)
 	}
 }
 
-func (u upgrader) enter(ph Phase) {
-	u.d.s.Op.enter(ph, u.d.v)
+func (u upgrader) enterPhase(ph Phase) {
+	u.d.s.Op.enterPhase(ph, u.d.v)
 	u.d.v.PhaseSince = u.d.v.Now
 	u.step()
 }
 
-// take orders a node to take a step until it has, and says what keeps it from that.
-func (u upgrader) take(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done bool, trouble string) {
+// runStep orders node id to run step until the node has accepted the order. It reports whether the step is done, or
+// describes the failure.
+func (u upgrader) runStep(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done bool, trouble string) {
 	d, op, up := u.d, u.d.s.Op, u.d.s.Upgrade
 	o := pgcluster.UpgradeOrder{ID: op.ID, Step: step, Major: up.To, Source: op.To, End: up.End}
 	if op.Kind == KindUndo {
@@ -148,43 +152,43 @@ func (u upgrader) take(id pgcluster.NodeID, step pgcluster.UpgradeStep) (done bo
 	return false, ""
 }
 
-// takeAll has the nodes that are to make the same data as the source take a step. One that cannot
-// is left out, and cloned afterwards, as long as commits have enough others to wait for.
-func (u upgrader) takeAll(step pgcluster.UpgradeStep) (done bool, trouble string) {
+// runStepOnStandbys runs step on the nodes in Operation.Todo, which build the same data as the chosen node. A node that
+// fails is dropped and recloned later, as long as enough synchronous standbys remain.
+func (u upgrader) runStepOnStandbys(step pgcluster.UpgradeStep) (done bool, trouble string) {
 	op := u.d.s.Op
 	done = true
 	var rest []pgcluster.NodeID
 	for _, id := range op.Todo {
-		if taken, why := u.take(id, step); why != "" {
+		if taken, why := u.runStep(id, step); why != "" {
 			trouble = why
 		} else {
 			rest, done = append(rest, id), done && taken
 		}
 	}
-	if op.Todo = rest; trouble != "" && !u.enough(rest) {
+	if op.Todo = rest; trouble != "" && !u.hasEnoughStandbys(rest) {
 		return false, trouble
 	}
 	return done, ""
 }
 
-// syncOf returns the rule of a primary whose standbys are those.
-func (u upgrader) syncOf(ids []pgcluster.NodeID) pgcluster.SyncSet {
+// syncRuleFor returns the sync rule for a primary whose standbys are ids.
+func (u upgrader) syncRuleFor(ids []pgcluster.NodeID) pgcluster.SyncSet {
 	sync := pgcluster.SyncSet{K: max(1, u.d.nextK())}
 	for _, id := range ids {
-		if u.d.s.mayJoin(id) {
+		if u.d.s.mayJoinSyncSet(id) {
 			sync = sync.With(id)
 		}
 	}
 	return sync
 }
 
-func (u upgrader) enough(ids []pgcluster.NodeID) bool {
-	sync := u.syncOf(ids)
+func (u upgrader) hasEnoughStandbys(ids []pgcluster.NodeID) bool {
+	sync := u.syncRuleFor(ids)
 	return len(sync.Members) >= sync.K
 }
 
-// unwell says why the primary, which is open, must not be stopped; or "".
-func (u upgrader) unwell() string {
+// abortReason returns the reason to abort instead of stopping the open primary, or "".
+func (u upgrader) abortReason() string {
 	d, op := u.d, u.d.s.Op
 	r, ok := d.v.report(op.From, d.p)
 	switch {
@@ -203,29 +207,30 @@ func (u upgrader) unwell() string {
 	return ""
 }
 
-// prepare has every node find the new programs and write the settings for them.
+// prepare makes every node locate the new binaries and write the settings for the new version.
 func (u upgrader) prepare() string {
 	d, ready := u.d, true
-	if why := u.unwell(); why != "" {
+	if why := u.abortReason(); why != "" {
 		return why
 	}
 	for _, m := range d.s.dataMembers() {
-		done, trouble := u.take(m.ID, pgcluster.StepPrepare)
+		done, trouble := u.runStep(m.ID, pgcluster.StepPrepare)
 		if trouble != "" {
 			return trouble
 		}
 		ready = ready && done && d.v.Reports[m.ID].Report.Config >= d.s.Settings.Version
 	}
 	if ready {
-		u.enter(PhaseCheckpoint)
+		u.enterPhase(PhaseCheckpoint)
 	}
 	return ""
 }
 
-// checkpoint keeps all stops short. A standby can write out only what the primary has before.
+// checkpoint runs checkpoints so that all shutdowns are short. The primary goes first, because a standby's restartpoint
+// needs a checkpoint from the primary.
 func (u upgrader) checkpoint() string {
 	d, op := u.d, u.d.s.Op
-	if why := u.unwell(); why != "" {
+	if why := u.abortReason(); why != "" {
 		return why
 	}
 	for _, turn := range [][]pgcluster.NodeID{{op.From}, append([]pgcluster.NodeID{op.To}, op.Todo...)} {
@@ -241,23 +246,23 @@ func (u upgrader) checkpoint() string {
 			return ""
 		}
 	}
-	u.close()
-	u.enter(PhaseStop)
+	u.closePrimary()
+	u.enterPhase(PhaseStop)
 	return ""
 }
 
-func (u upgrader) close() {
+func (u upgrader) closePrimary() {
 	u.d.s.Primary.Access, u.d.s.Upgrade.Closed = AccessClosed, u.d.v.Wall.UTC()
 }
 
-// stop waits for the primary's last checkpoint. From then on the upgrade can do without it.
-func (u upgrader) stop() string {
+// stopPrimary waits for the primary's shutdown checkpoint. After that, the upgrade no longer needs the primary.
+func (u upgrader) stopPrimary() string {
 	d, op := u.d, u.d.s.Op
 	from, ok := d.v.report(op.From, d.p)
 	switch stopped := ok && from.Shut() && from.Recruited == op.Epoch; {
 	case stopped && from.PositionKnown:
 		d.s.Upgrade.End = from.Position
-		u.enter(PhaseConvert)
+		u.enterPhase(PhaseConvert)
 	case stopped:
 		return fmt.Sprintf("%s was not shut down in order", op.From)
 	case d.v.silentFor(op.From) >= d.p.Silence:
@@ -269,42 +274,42 @@ func (u upgrader) stop() string {
 }
 
 func (u upgrader) convert() string {
-	converted, trouble := u.take(u.d.s.Op.To, pgcluster.StepConvert)
+	converted, trouble := u.runStep(u.d.s.Op.To, pgcluster.StepConvert)
 	if trouble != "" {
 		return trouble
 	}
-	stopped, trouble := u.takeAll(pgcluster.StepConvert)
+	stopped, trouble := u.runStepOnStandbys(pgcluster.StepConvert)
 	if converted && stopped {
-		u.enter(PhaseLink)
+		u.enterPhase(PhaseLink)
 	}
 	return trouble
 }
 
 func (u upgrader) seal() string {
-	sealed, trouble := u.take(u.d.s.Op.From, pgcluster.StepSeal)
+	sealed, trouble := u.runStep(u.d.s.Op.From, pgcluster.StepSeal)
 	if sealed {
-		u.enter(PhaseDrain)
+		u.enterPhase(PhaseDrain)
 	}
 	return trouble
 }
 
 func (u upgrader) drain() string {
 	d, op := u.d, u.d.s.Op
-	drained, trouble := u.take(op.To, pgcluster.StepDrain)
+	drained, trouble := u.runStep(op.To, pgcluster.StepDrain)
 	made := d.v.Reports[op.To].Report.Upgrade.Made
 	switch from, ok := d.v.report(op.From, d.p); {
 	case drained && made != nil && made.ID == op.ID:
 		d.s.Upgrade.End = made.End
-		u.enter(PhaseLink)
+		u.enterPhase(PhaseLink)
 	case d.v.silentFor(op.From) >= d.p.Silence || (ok && !from.Running()):
 		return fmt.Sprintf("%s was lost before the old version had its last writes", op.From)
-	case ok && streaming(from, d.s.Sync.Durable) < len(d.s.Sync.Durable.Members):
+	case ok && countStreaming(from, d.s.Sync.Durable) < len(d.s.Sync.Durable.Members):
 		return "a standby was lost, and the old version is sent only what all of them have"
 	}
 	return trouble
 }
 
-// link commits once enough nodes have the same data as the source.
+// link commits the operation once enough nodes have the same data as the chosen node.
 func (u upgrader) link() string {
 	d, op := u.d, u.d.s.Op
 	r, ok := d.v.report(op.To, d.p)
@@ -316,30 +321,30 @@ func (u upgrader) link() string {
 	if op.Kind == KindUndo {
 		step = pgcluster.StepHalt
 	}
-	done, trouble := u.takeAll(step)
+	done, trouble := u.runStepOnStandbys(step)
 	if done && ok {
 		u.commit(*made)
 	}
 	return trouble
 }
 
-// commit makes the new data the cluster's. The operation's epoch counts as the one that has written
-// them, though nobody was let in; the next one opens them.
+// commit makes the new data the cluster's data. The operation's epoch is recorded as the epoch that wrote the data,
+// although it accepted no clients. The next epoch opens the primary.
 func (u upgrader) commit(made pgcluster.MadeData) {
 	d, s, op, up := u.d, &u.d.s, u.d.s.Op, u.d.s.Upgrade
-	backUpAnew(&d.draft, up.Closed)
+	requireFullBackup(&d.draft, up.Closed)
 	s.Origin = s.Cluster()
 	s.Generation = pgcluster.Generation{ID: op.ID, Major: up.To, Epoch: op.Epoch, Replaces: s.SystemID, Keeper: op.From, Fresh: true}
 	if op.Kind == KindUndo {
 		s.Generation.Major, s.Generation.Keeper, s.Generation.Undoes = up.From, "", true
-		u.restoreLevel()
+		u.restoreWALLevel()
 	}
 	up.Holders, up.Rough = append([]pgcluster.NodeID{op.To}, op.Todo...), op.Kind == KindUpgrade
 	s.SystemID, s.Lineage, s.Floor = made.SystemID, made.Lineage, made.End
 	s.Primary = Primary{Node: op.To, Epoch: op.Epoch, Access: AccessClosed}
 	s.Epochs = append(s.Epochs, Epoch{Epoch: op.Epoch, Node: op.To, Timeline: made.End.Timeline})
 	s.Epochs = s.Epochs[max(0, len(s.Epochs)-maxEpochs):]
-	s.Sync = Sync{Durable: u.syncOf(op.Todo), Seq: s.Sync.Seq}
+	s.Sync = Sync{Durable: u.syncRuleFor(op.Todo), Seq: s.Sync.Seq}
 	d.record(Event{
 		At: d.v.Wall, Epoch: op.Epoch, Kind: "committed", Node: op.To, From: op.From,
 		Reason: fmt.Sprintf("the data of PostgreSQL %d count from now on, with system id %s", s.Generation.Major, made.SystemID),
@@ -347,12 +352,12 @@ func (u upgrader) commit(made pgcluster.MadeData) {
 	op.From, op.Todo, op.Base = op.To, nil, Base{Epoch: op.Epoch, Timeline: math.MaxUint32}
 	op.Epoch++
 	d.setSync(s.Sync.Durable)
-	op.enter(PhasePromote, d.v)
+	op.enterPhase(PhasePromote, d.v)
 	d.v.PhaseSince = d.v.Now
 	d.promote()
 }
 
-// startHolders has the standbys with the new data start while their primary does.
+// startHolders starts the standbys that have the new data, in parallel with their primary.
 func (u upgrader) startHolders() {
 	d, op := u.d, u.d.s.Op
 	if !d.s.Generation.Fresh || op.Epoch != d.s.Generation.Epoch+1 {
@@ -365,24 +370,24 @@ func (u upgrader) startHolders() {
 	}
 }
 
-// waitsForOpening reports whether id would have to be cloned while clients wait for the first
-// primary of a generation, which can do without it.
-func waitsForOpening(d *situation, id pgcluster.NodeID) bool {
+// shouldDeferClone reports whether the clone of node id should wait until the first primary of a generation is open.
+// That is the case if the node lacks the new data and the barrier does not need the node.
+func shouldDeferClone(d *snapshot, id pgcluster.NodeID) bool {
 	op := d.s.Op
 	if !d.s.Generation.Fresh || d.s.generationFor(id).Made || d.v.Now-d.v.PhaseSince >= d.p.PromoteWait {
 		return false
 	}
-	there := 0
+	available := 0
 	for _, holder := range d.s.Upgrade.Holders {
-		if holder != op.To && d.s.mayJoin(holder) && d.v.silentFor(holder) < d.p.Silence {
-			there++
+		if holder != op.To && d.s.mayJoinSyncSet(holder) && d.v.silentFor(holder) < d.p.Silence {
+			available++
 		}
 	}
-	return there >= op.Sync.K
+	return available >= op.Sync.K
 }
 
-// opened notes that clients are let in again.
-func (u upgrader) opened() {
+// recordReopened records the duration of the write pause and the new stage, once clients are accepted again.
+func (u upgrader) recordReopened() {
 	s, up := &u.d.s, u.d.s.Upgrade
 	if up == nil || up.Closed.IsZero() {
 		return
@@ -391,29 +396,29 @@ func (u upgrader) opened() {
 	switch {
 	case !s.Generation.Fresh:
 	case s.Generation.Undoes:
-		u.reach(StageUndone)
+		u.setStage(StageUndone)
 	default:
-		u.reach(StageUpgraded)
+		u.setStage(StageUpgraded)
 	}
 	s.Generation.Fresh = false
 }
 
-func (u upgrader) reach(stage UpgradeStage) {
+func (u upgrader) setStage(stage UpgradeStage) {
 	u.d.s.Upgrade.Stage, u.d.s.Upgrade.Since = stage, u.d.v.Wall.UTC()
 }
 
-// giveUp goes back to the data that count, which no step has changed.
-func (u upgrader) giveUp(why string) {
+// abort abandons the upgrade or the rollback and returns to the current data, which no step has changed.
+func (u upgrader) abort(why string) {
 	d, up := u.d, u.d.s.Upgrade
 	what, stage := KindUndo, StageUpgraded
 	if up.Stage == StageUpgrading {
 		what, stage = KindUpgrade, StageGivenUp
-		u.restoreLevel()
+		u.restoreWALLevel()
 	}
-	u.reach(stage)
+	u.setStage(stage)
 	up.Reason = why
 	d.record(Event{At: d.v.Wall, Epoch: d.s.Primary.Epoch, Kind: string(what) + " given up", Reason: why})
-	if !d.s.converting() {
+	if !d.s.isConverting() {
 		return
 	}
 	d.orders, d.s.Op.Todo = nil, nil
@@ -427,19 +432,19 @@ func (u upgrader) giveUp(why string) {
 
 const walLevel = "wal_level"
 
-// setLevel changes that setting of the cluster; "" is the default.
-func (u upgrader) setLevel(level string) {
+// setWALLevel changes the cluster's wal_level. The value "" restores the default.
+func (u upgrader) setWALLevel(level string) {
 	set := &u.d.s.Settings
-	set.Postgres, set.Version = with(set.Postgres, map[string]string{walLevel: level}), u.d.newest()+1
+	set.Postgres, set.Version = mergeSettings(set.Postgres, map[string]string{walLevel: level}), u.d.highestConfigVersion()+1
 	maps.DeleteFunc(set.Postgres, func(name, value string) bool { return name == walLevel && value == "" })
 	if len(set.Postgres) == 0 {
 		set.Postgres = nil
 	}
 }
 
-func (u upgrader) restoreLevel() {
+func (u upgrader) restoreWALLevel() {
 	if up := u.d.s.Upgrade; up.Level != nil {
-		u.setLevel(*up.Level)
+		u.setWALLevel(*up.Level)
 		up.Level = nil
 	}
 }

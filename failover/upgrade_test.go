@@ -274,7 +274,7 @@ func (c *stage) is(want failover.UpgradeStage, says string) {
 	}
 }
 
-func TestUpgrade_thereAndBackAndOn(t *testing.T) {
+func TestUpgrade_upgradeRollbackAndFinish(t *testing.T) {
 	t.Parallel()
 	c := newStage(t, 3)
 	c.begin()
@@ -304,7 +304,7 @@ func TestUpgrade_thereAndBackAndOn(t *testing.T) {
 }
 
 // Whichever node is lost at whichever moment, for a short while, for long or for good.
-func TestUpgrade_goesOnOrBack(t *testing.T) {
+func TestUpgrade_completesOrAborts(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{3, 5} {
 		for _, undoing := range []bool{false, true} {
@@ -350,7 +350,7 @@ func loseOne(c *stage, undoing bool, victim pgcluster.NodeID, moment, away int) 
 	return back
 }
 
-func TestUpgrade_isGivenUp(t *testing.T) {
+func TestUpgrade_isAborted(t *testing.T) {
 	t.Parallel()
 	failing := func(step pgcluster.UpgradeStep) func(*stage) {
 		return func(c *stage) {
@@ -397,7 +397,7 @@ func TestUndo_isRefusedWithWhatWouldBeLost(t *testing.T) {
 	}
 }
 
-func TestUpgrade_rightAfterAnUndoing(t *testing.T) {
+func TestUpgrade_rightAfterRollback(t *testing.T) {
 	t.Parallel()
 	c := newStage(t, 3)
 	for _, begin := range []func(){c.begin, c.undo} {

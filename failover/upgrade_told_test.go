@@ -1,15 +1,18 @@
 package failover_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestUpgrade_wayBackIsAFinding(t *testing.T) {
+func TestUpgrade_rollbackStateIsAFinding(t *testing.T) {
 	t.Parallel()
 	c := newStage(t, 3)
 	finds := func(want failover.Severity, says string) {
@@ -56,5 +59,77 @@ func TestUpgrade_pauseIsKnownBeforeItBegins(t *testing.T) {
 		if c.settle(); c.s.PlannedPause() != 0 {
 			t.Errorf("a pause is planned in stage %s", c.s.Upgrade.Stage)
 		}
+	}
+}
+
+// pauseVerdict returns the verdict of pgctl doctor, and whether the findings name a planned pause.
+func pauseVerdict(s failover.State, v failover.View) (verdict string, planned bool) {
+	found := failover.Examine(s, v, policy, failover.Group{Confirmed: true})
+	found = slices.DeleteFunc(found, func(f failover.Finding) bool { return f.Code == failover.CodeLease }) // The stage has no leases.
+	_, planned = explain.FindPlannedPause(found)
+	return finding.Verdict(found), planned
+}
+
+func TestUpgrade_pauseIsReportedAsPlanned(t *testing.T) {
+	t.Parallel()
+	c := newStage(t, 3)
+	for _, begin := range []func(){c.begin, c.undo} {
+		for begin(); c.s.Primary.Access == failover.AccessOpen; {
+			c.decide()
+		}
+		for ; c.s.Primary.Access != failover.AccessOpen; c.decide() {
+			if verdict, planned := pauseVerdict(c.s, c.v); verdict != "ok" || !planned {
+				t.Fatalf("in phase %s of the %s: %+v", c.s.Op.Phase, c.s.Op.Kind, failover.Examine(c.s, c.v, policy, failover.Group{Confirmed: true}))
+			}
+		}
+		c.settle()
+		if _, planned := pauseVerdict(c.s, c.v); planned {
+			t.Error("the pause is still reported after its end")
+		}
+	}
+}
+
+func TestPlannedPause_becomesAnOutage(t *testing.T) {
+	t.Parallel()
+	change := func(c *stage, id pgcluster.NodeID, do func(*failover.Observation)) {
+		o := c.v.Reports[id]
+		do(&o)
+		c.v.Reports[id] = o
+	}
+	silence := func(o *failover.Observation) { o.At -= time.Minute }
+	for name, tt := range map[string]struct {
+		happen           func(c *stage)
+		upgrade, restore string // verdicts
+	}{
+		"nothing":            {func(*stage) {}, "ok", "ok"},
+		"five minutes pass":  {func(c *stage) { c.v.Wall = c.v.Wall.Add(5 * time.Minute) }, "critical", "ok"},
+		"an hour passes":     {func(c *stage) { c.v.Wall = c.v.Wall.Add(time.Hour) }, "critical", "critical"},
+		"a spare node fails": {func(c *stage) { change(c, "n1", silence) }, "warning", "warning"},
+		"an hour passes with 100 GB": {func(c *stage) {
+			c.v.Wall = c.v.Wall.Add(time.Hour)
+			change(c, "n1", func(o *failover.Observation) { o.Report.DataBytes = 100 << 30 })
+		}, "critical", "ok"},
+		"the next primary fails": {func(c *stage) { change(c, c.s.Op.To, silence) }, "critical", "critical"},
+		"both standbys fail": {func(c *stage) {
+			change(c, "n1", silence)
+			change(c, c.s.Op.Sync.Members[0], silence)
+		}, "critical", "critical"},
+		"a step is stuck": {func(c *stage) {
+			change(c, "n1", func(o *failover.Observation) { o.Report.Order.Stuck = true })
+		}, "critical", "critical"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newStage(t, 3)
+			c.begin()
+			c.until(failover.PhasePromote)
+			tt.happen(c)
+			for kind, want := range map[failover.Kind]string{failover.KindUpgrade: tt.upgrade, failover.KindRestore: tt.restore, failover.KindFailover: "critical"} { //nolint:exhaustive // a failover stands for the unplanned kinds
+				c.s.Op.Kind = kind
+				if verdict, planned := pauseVerdict(c.s, c.v); verdict != want || planned != (want != "critical") {
+					t.Errorf("%s: the verdict is %s, planned %v; want %s", kind, verdict, planned, want)
+				}
+			}
+		})
 	}
 }

@@ -6,60 +6,58 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// View is what one node knows of the others at one moment, by its own monotonic
-// clock. Durations count from an arbitrary start that is the same within a View.
+// View is one node's observations of all members at one moment, by its own monotonic clock. All times in a View are
+// durations since the same arbitrary origin.
 type View struct {
 	Now     time.Duration
-	Wall    time.Time     // for the history only; no decision rests on it
-	Since   time.Duration // when this node began to observe
+	Wall    time.Time     // For the history, schedules and expiry times. No safety property depends on it.
+	Since   time.Duration // When this node started to observe.
 	Reports map[pgcluster.NodeID]Observation
-	// PhaseSince is when this node first saw the operation in its present phase.
+	// PhaseSince is when this node first saw the operation in its current phase.
 	PhaseSince time.Duration
-	// Streamed is when the primary last reported that it streams to a node.
+	// Streamed holds, for each node, when the primary last reported streaming to that node.
 	Streamed map[pgcluster.NodeID]time.Duration
-	// Opened is when this node saw epochs open that a failover made, oldest first; the
-	// last thirty of them are enough.
+	// Opened holds the times at which recent failovers opened their epochs, oldest first. The last thirty are enough.
 	Opened []time.Duration
-	// Moved is when this node last gave the leadership away that MoveLeadership asked
-	// for; 0 if it never did.
+	// Moved is when this node last transferred leadership as MoveLeadership advised, or 0 if it never has.
 	Moved time.Duration
 }
 
-// Observation is a report and when it arrived.
+// Observation is a node's report and its arrival time.
 type Observation struct {
 	Report pgcluster.Report
 	At     time.Duration
 }
 
-// Policy are the bounds that decisions use.
+// Policy holds the timeouts and thresholds that decisions use.
 type Policy struct {
-	Silence     time.Duration // without a report for so long, a node is silent
-	Heard       time.Duration // a standby that heard from the primary within this vouches for it
-	Hung        time.Duration // a PostgreSQL that has not answered its agent for so long hangs; so does a disk that takes no WAL, or answers nothing
-	Refused     time.Duration // a PostgreSQL that let nobody connect for so long hangs, though it may serve who is connected
-	Unwritable  time.Duration // a primary whose disk has refused writes for so long hands over to a standby with room
-	CutOff      time.Duration // without streaming for so long from a primary that acknowledges nothing, standbys replace it
-	LinkBad     time.Duration // a primary that is silent for so long to nobody but the Raft leader: its link is bad
-	Settled     time.Duration // for so long after an operation the leader stays, though it is on the primary's host
-	Lease       time.Duration // for how long a node may trust what it knows of the primary
-	Cooldown    time.Duration // from one failover to the next; it doubles for each in a row
-	CooldownMax time.Duration // and grows no longer than this
-	StandbyLost time.Duration // without streaming for so long, a standby leaves the sync set
-	RecruitWait time.Duration // how long standbys are waited for before others are taken too: the old primary, or nodes that do not run
-	PromoteWait time.Duration // a promotion that takes longer has failed, and so has a barrier that no standby reaches
-	ReadyWait   time.Duration // for how long a switchover waits, while clients are served, for the candidate to get ready
-	StopWait    time.Duration // a switchover that takes longer to stop or catch up has failed
-	RestartWait time.Duration // a restart of a standby that takes longer has failed
-	MaxGap      pgcluster.LSN // a standby further behind is not added to the sync set, and with more to replay it takes no role over
+	Silence     time.Duration // A node without a report for this long is silent (unreachable).
+	Heard       time.Duration // A standby that received from the primary within this time confirms that the primary is alive.
+	Hung        time.Duration // PostgreSQL or its disk counts as hung after not responding for this long.
+	Refused     time.Duration // PostgreSQL counts as hung after accepting no connection for this long, even if existing sessions work.
+	Unwritable  time.Duration // A primary whose disk has refused writes for this long switches over to a standby with free space.
+	CutOff      time.Duration // Standbys replace a primary that cannot acknowledge commits after not streaming from it for this long.
+	LinkBad     time.Duration // The leader's link counts as bad if only the leader cannot reach the primary for this long.
+	Settled     time.Duration // The wait after an operation before leadership leaves the primary's host and stopped nodes rejoin.
+	Lease       time.Duration // How long a node may trust its knowledge of the primary.
+	Cooldown    time.Duration // The wait between two failovers, which doubles with each consecutive failover.
+	CooldownMax time.Duration // The upper limit of the cooldown.
+	StandbyLost time.Duration // A standby that has not streamed for this long leaves the sync set.
+	RecruitWait time.Duration // The wait for standbys before other nodes are used too: the old primary, or stopped nodes.
+	PromoteWait time.Duration // The timeout of a promotion, and of a barrier that no standby connects to.
+	ReadyWait   time.Duration // How long a switchover waits for the candidate to prepare, while clients are still served.
+	StopWait    time.Duration // The timeout for stopping the primary or catching up in a switchover.
+	RestartWait time.Duration // The timeout for the restart of a standby.
+	MaxGap      pgcluster.LSN // The maximum WAL lag for joining the sync set, and the maximum replay backlog for a switchover.
 
-	MaxReplayLag time.Duration // nor does one that replays what is older
+	MaxReplayLag time.Duration // The maximum replay lag of a switchover target.
 }
 
-// DefaultPolicy suits hosts in one region.
+// DefaultPolicy returns the policy for hosts in one region.
 func DefaultPolicy() Policy {
 	return Policy{
 		Silence:     1500 * time.Millisecond,
-		Heard:       1500 * time.Millisecond, // an idle primary answers a ping every second
+		Heard:       1500 * time.Millisecond, // An idle primary responds to a ping every second.
 		Hung:        5 * time.Second,
 		Refused:     2 * time.Second,
 		Unwritable:  1500 * time.Millisecond,
@@ -68,7 +66,7 @@ func DefaultPolicy() Policy {
 		Settled:     time.Second,
 		Lease:       3 * time.Second,
 		Cooldown:    time.Second,
-		CooldownMax: 8 * time.Second, // with what else a failover takes, requests wait so long
+		CooldownMax: 8 * time.Second, // Requests may wait this long plus the duration of the failover.
 		StandbyLost: 2 * time.Second,
 		RecruitWait: time.Second,
 		PromoteWait: 15 * time.Second,
@@ -90,7 +88,7 @@ func (v View) report(id pgcluster.NodeID, p Policy) (pgcluster.Report, bool) {
 	return o.Report, true
 }
 
-// silentFor returns how long nothing was heard of id.
+// silentFor returns the time since the last report of node id, or since the start of observation if that is later.
 func (v View) silentFor(id pgcluster.NodeID) time.Duration {
 	o, seen := v.Reports[id]
 	if !seen {

@@ -18,18 +18,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Log keeps the agreed state. Save returns failover.ErrStale unless the current
-// state still has index base, failover.ErrNotLeader on a node that does not lead,
-// and failover.ErrUncertain if it may yet be saved or not. Changed is closed once a newer state than after was applied here.
+// Log stores the replicated cluster state.
+//
+// Save returns failover.ErrStale unless the current state still has index base, failover.ErrNotLeader on a follower,
+// and failover.ErrUncertain if the outcome is unknown. The channel from Changed is closed once this node has applied a
+// state newer than after.
 type Log interface {
 	State() (s failover.State, index uint64)
 	Save(ctx context.Context, base uint64, s failover.State) (index uint64, err error)
 	Changed(after uint64) <-chan struct{}
 }
 
-// Leadership tells whether this node leads. A true of LeaderCh may follow a true
-// if leadership was lost and won in between. Barrier returns the term in which
-// this node leads and has applied all that was committed before.
+// Leadership reports and transfers Raft leadership. LeaderCh can deliver true twice in a row if leadership was lost and
+// regained in between. Barrier waits until this node has applied all committed entries, and returns the term in which
+// it leads.
 type Leadership interface {
 	LeaderCh() <-chan bool
 	Barrier(ctx context.Context) (term uint64, err error)
@@ -37,16 +39,16 @@ type Leadership interface {
 	TransferLeadership(ctx context.Context, to pgcluster.NodeID) error
 }
 
-// Group is the servers of Raft. ChangeGroup takes one step towards the members.
+// Group is the Raft configuration. ChangeGroup applies one single-server change.
 type Group interface {
 	Servers() []failover.Server
 	ChangeGroup(ctx context.Context, c failover.GroupChange) error
 }
 
-// Options is what a Controller is made of. All fields are required.
+// Options configures a Controller. All fields are required.
 type Options struct {
 	Self       pgcluster.NodeID
-	Members    []pgcluster.Member // agreed on at the first start; observed until then
+	Members    []pgcluster.Member // The initial members, which are saved at the first start and observed until then.
 	Policy     failover.Policy
 	Log        Log
 	Leadership Leadership
@@ -57,23 +59,23 @@ type Options struct {
 }
 
 const (
-	interval       = 100 * time.Millisecond // between looks when nothing wakes
+	interval       = 100 * time.Millisecond // Time between decisions when no event wakes the loop.
 	saveTimeout    = 2 * time.Second
 	barrierTimeout = 5 * time.Second
-	moveInterval   = 5 * time.Second // between attempts to move leadership
+	moveInterval   = 5 * time.Second // Time between attempts to transfer leadership.
 	moveTimeout    = 2 * time.Second
 )
 
-// Controller observes always and decides while this node leads.
+// Controller observes all nodes continuously, and makes decisions while this node is the Raft leader.
 type Controller struct {
 	o        Options
 	observer *observer
 	metrics  *metrics
-	term     atomic.Uint64 // in which this node decides; 0 while it does not
+	term     atomic.Uint64 // The Raft term in which this node decides, or 0.
 
-	movedAt time.Time // of the deciding loop alone, like the next two
+	movedAt time.Time // Only the decision loop uses this field and the next two.
 	moves   int
-	group   grouper
+	group   groupReconciler
 }
 
 // New returns a Controller that does nothing until Run.
@@ -81,11 +83,11 @@ func New(o Options) *Controller {
 	return &Controller{o: o, observer: newObserver(o), metrics: newMetrics(o.Registry, o.Log)}
 }
 
-// View returns what this node knows of the others at this moment.
+// View returns this node's current observations of all members.
 func (c *Controller) View() failover.View { return c.observer.view() }
 
-// Run observes, and follows the leadership, until ctx ends. Orders are given only
-// between a true and the next false; it waits for the last one to end.
+// Run observes the nodes and follows leadership changes until ctx ends. It sends orders only while this node is the
+// leader, and waits for orders in flight before it returns.
 func (c *Controller) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -120,32 +122,32 @@ func (c *Controller) leadUntilLost(ctx context.Context) {
 	}
 }
 
-// lead decides in one term after the other: leadership that was lost and won
-// again, unseen, needs a new barrier and new stamps.
+// lead runs the decision loop once per Raft term. If leadership was lost and regained unnoticed, the new term needs a
+// new barrier and new order stamps.
 func (c *Controller) lead(ctx context.Context) {
 	for ctx.Err() == nil {
 		barrierCtx, cancel := context.WithTimeout(ctx, barrierTimeout)
 		term, err := c.o.Leadership.Barrier(barrierCtx)
 		cancel()
 		if err == nil {
-			c.decide(ctx, term)
+			c.runTerm(ctx, term)
 			continue
 		}
 		if !errors.Is(err, failover.ErrNotLeader) && ctx.Err() == nil {
 			c.o.Logger.WarnContext(ctx, "barrier failed, will retry", "error", err)
 		}
-		pause(ctx, interval)
+		sleep(ctx, interval)
 	}
 }
 
-// decide runs the loop of one term until the term or ctx ends.
-func (c *Controller) decide(ctx context.Context, term uint64) {
+// runTerm runs the decision loop until the term or ctx ends.
+func (c *Controller) runTerm(ctx context.Context, term uint64) {
 	ctx, stop := context.WithCancel(ctx)
 	orders := newDispatcher(ctx, c.o, c.metrics)
 	defer orders.wait()
 	defer stop()
 	c.o.Logger.InfoContext(ctx, "this node leads", "term", term)
-	c.group = newGrouper(c.o)
+	c.group = newGroupReconciler(c.o)
 	c.term.Store(term)
 	c.observer.leads.Store(true)
 	c.metrics.leading.Set(1)
@@ -167,26 +169,26 @@ func (c *Controller) decide(ctx context.Context, term uint64) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-c.nextLook():
+		case <-c.nextTick():
 		case <-c.observer.wake:
 		case <-c.o.Log.Changed(index):
 		}
 	}
 }
 
-func (c *Controller) nextLook() <-chan time.Time {
-	if s, _ := c.o.Log.State(); c.observer.calm(s) {
-		return poll.Tick(calmInterval)
+func (c *Controller) nextTick() <-chan time.Time {
+	if s, _ := c.o.Log.State(); c.observer.isIdle(s) {
+		return poll.Tick(idleInterval)
 	}
 	return time.After(interval)
 }
 
-// step observes, decides, records and then acts, in that order. It returns the
-// index of the state that it ended with, and whether that is a new one.
+// step observes, decides, saves and then sends orders, in that order. It returns the index of the resulting state and
+// whether the state changed.
 func (c *Controller) step(ctx context.Context, term uint64, orders *dispatcher) (index uint64, changed bool, err error) {
 	prev, index := c.o.Log.State()
 	view := c.View()
-	next, todo := c.next(prev, view)
+	next, todo := c.decide(prev, view)
 	if !reflect.DeepEqual(prev, next) {
 		if index, err = c.save(ctx, index, prev, next); err != nil {
 			return index, false, err
@@ -198,11 +200,11 @@ func (c *Controller) step(ctx context.Context, term uint64, orders *dispatcher) 
 		orders.send(o)
 	}
 	c.moveLeadership(ctx, next, view, orders)
-	c.group.tend(ctx, next, index, view, &orders.wg)
+	c.group.reconcile(ctx, next, index, view, &orders.wg)
 	return index, changed, nil
 }
 
-func (c *Controller) next(prev failover.State, view failover.View) (failover.State, []pgcluster.Order) {
+func (c *Controller) decide(prev failover.State, view failover.View) (failover.State, []pgcluster.Order) {
 	if len(prev.Members) == 0 {
 		prev.Members = c.o.Members
 		prev.Settings.Version = 1
@@ -212,7 +214,7 @@ func (c *Controller) next(prev failover.State, view failover.View) (failover.Sta
 	return failover.AdvanceBackups(failover.AdvanceTrial(next, view, c.o.Policy), view, c.o.Policy), orders
 }
 
-// save replaces prev, which has index base, and tells about it.
+// save replaces prev, which has index base, with next. It then logs the change and updates the metrics.
 func (c *Controller) save(ctx context.Context, base uint64, prev, next failover.State) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
@@ -224,18 +226,17 @@ func (c *Controller) save(ctx context.Context, base uint64, prev, next failover.
 	return index, nil
 }
 
-// moveLeadership hands Raft's leadership to a node that is better placed, if there is
-// one: see failover.MoveLeadership.
+// moveLeadership transfers Raft leadership to a better placed node, if there is one; see failover.MoveLeadership.
 func (c *Controller) moveLeadership(ctx context.Context, s failover.State, v failover.View, orders *dispatcher) {
 	if time.Since(c.movedAt) < moveInterval {
 		return
 	}
 	better, reason := failover.MoveLeadership(s, v, c.o.Policy, c.o.Self)
-	better = c.voters(better)
+	better = c.filterVoters(better)
 	if len(better) == 0 {
 		return
 	}
-	to := better[c.moves%len(better)] // another one if the last did not want it
+	to := better[c.moves%len(better)] // Rotate through the candidates, in case the last transfer failed.
 	c.moves++
 	c.movedAt = time.Now()
 	orders.wg.Go(func() {
@@ -243,7 +244,7 @@ func (c *Controller) moveLeadership(ctx context.Context, s failover.State, v fai
 		defer cancel()
 		err := c.o.Leadership.TransferLeadership(moveCtx, to)
 		if err == nil {
-			c.observer.moved()
+			c.observer.recordLeadershipMove()
 			c.o.Logger.InfoContext(ctx, "leadership moves", "to", to, "reason", reason)
 		} else if ctx.Err() == nil {
 			c.o.Logger.WarnContext(ctx, "leadership stays here for now", "to", to, "reason", reason, "error", err)
@@ -251,8 +252,8 @@ func (c *Controller) moveLeadership(ctx context.Context, s failover.State, v fai
 	})
 }
 
-// voters returns those of ids that may lead.
-func (c *Controller) voters(ids []pgcluster.NodeID) []pgcluster.NodeID {
+// filterVoters returns the nodes in ids that are Raft voters and can therefore lead.
+func (c *Controller) filterVoters(ids []pgcluster.NodeID) []pgcluster.NodeID {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -262,10 +263,9 @@ func (c *Controller) voters(ids []pgcluster.NodeID) []pgcluster.NodeID {
 	})
 }
 
-// Change replaces the agreed state by what f makes of it, and returns the new one
-// once it is agreed on. f may be called several times and must only compute. Change
-// fails with the error of f, with failover.ErrNotLeader on a node that does not lead,
-// and with failover.ErrUncertain if leadership or ctx ended before it was agreed on.
+// Change replaces the cluster state with the result of f, and returns the new state once Raft has committed it. The
+// function f may be called several times and must have no side effects. Change returns f's error, failover.ErrNotLeader
+// on a follower, or failover.ErrUncertain if leadership or ctx ended before the commit.
 func (c *Controller) Change(ctx context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error) {
 	for {
 		if c.term.Load() == 0 {

@@ -104,7 +104,7 @@ func TestController_actsOnACrashAtOnce(t *testing.T) {
 	})
 }
 
-func TestController_silenceNeedsItsTime(t *testing.T) {
+func TestController_waitsForSilenceTimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())
@@ -146,7 +146,7 @@ func TestController_staleDecisionIsMadeAgain(t *testing.T) {
 	})
 }
 
-func TestController_slowNodeHoldsUpNobody(t *testing.T) {
+func TestController_slowNodeBlocksNoOtherNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())

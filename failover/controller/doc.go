@@ -1,13 +1,12 @@
-// Package controller drives the rules of package failover: it observes the nodes,
-// asks failover.Decide and failover.AdvanceTrial, saves what was decided in the replicated log and
-// only then sends the orders that rest on it.
+// Package controller drives the state machine of package failover. It observes the nodes, calls failover.Decide,
+// failover.AdvanceTrial and failover.AdvanceBackups, saves the new state in Raft, and only then sends the resulting
+// orders.
 //
-// It observes on every node and all the time, so that a new leader has evidence
-// at once; it decides and orders only between winning leadership, a barrier, and
-// the next change of the Raft term. Orders carry the epoch, that term and the
-// index of the state, and nodes refuse what is older than what they have seen; so
-// an order that is still under way when leadership is lost does no harm.
+// Every node observes continuously, so that a new leader has evidence immediately. A node decides and sends orders only
+// after it has won leadership and passed a Raft barrier, and only until the term changes. Each order carries the epoch,
+// the term and the index of the state. Nodes reject orders that are older than one they have seen, so an order that is
+// still in flight when leadership is lost does no harm.
 //
-// It holds no rule of its own but one: Raft's leader should not be on the
-// primary's host, so that one lost host is not two things to recover from.
+// The controller also keeps Raft leadership off the primary's host, so that one host failure does not require both an
+// election and a failover.
 package controller

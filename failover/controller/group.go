@@ -11,72 +11,72 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Paces of bringing the Raft group to the members that were agreed on.
+// Timing of changes to the Raft configuration.
 const (
-	groupInterval = 500 * time.Millisecond
-	groupTimeout  = 2 * time.Second
-	watchTimeout  = time.Second
-	stableFor     = 2 * time.Second // of reporting and following the log, before a node votes
-	tellFor       = 2 * time.Second // between a node's removal and its end in the group: it learns of the removal from the log
+	groupInterval       = 500 * time.Millisecond
+	groupTimeout        = 2 * time.Second
+	nonvoterPollTimeout = time.Second
+	stableFor           = 2 * time.Second // How long a node must report and keep up with the log before it votes.
+	removalDelay        = 2 * time.Second // How long a removed member stays in Raft, so that it learns of its removal from the log.
 )
 
-// grouper changes the Raft group, one server at a time, while this node leads. It is
-// of one term and one goroutine.
-type grouper struct {
-	o       Options
-	at      time.Time // of the last look
-	busy    *atomic.Bool
-	removed map[pgcluster.NodeID]time.Time // servers that are no members: since when they are known as such
-	there   map[pgcluster.NodeID]bool      // which answered when last asked: members only are
+// groupReconciler changes the Raft configuration to match the members, one server at a time. The leader creates one per
+// term and calls it from one goroutine.
+type groupReconciler struct {
+	o         Options
+	checkedAt time.Time // The time of the last check.
+	busy      *atomic.Bool
+	removed   map[pgcluster.NodeID]time.Time // When each server was first seen to be a non-member.
+	reachable map[pgcluster.NodeID]bool      // Whether each node was reachable at its last check as a member.
 
-	mu     *sync.Mutex
-	stable map[pgcluster.NodeID]following
+	mu        *sync.Mutex
+	nonvoters map[pgcluster.NodeID]catchUp
 }
 
-// following is how well a server that does not vote keeps up.
-type following struct {
-	since  time.Time
-	target uint64 // index that it must have applied
-	seen   uint64 // index that it has
+// catchUp is a non-voter's progress in replicating the log.
+type catchUp struct {
+	since   time.Time
+	target  uint64 // The log index that the server must apply.
+	applied uint64 // The log index that the server has applied.
 }
 
-func newGrouper(o Options) grouper {
-	return grouper{
+func newGroupReconciler(o Options) groupReconciler {
+	return groupReconciler{
 		o: o, busy: new(atomic.Bool), mu: new(sync.Mutex),
-		removed: map[pgcluster.NodeID]time.Time{}, there: map[pgcluster.NodeID]bool{}, stable: map[pgcluster.NodeID]following{},
+		removed: map[pgcluster.NodeID]time.Time{}, reachable: map[pgcluster.NodeID]bool{}, nonvoters: map[pgcluster.NodeID]catchUp{},
 	}
 }
 
-// tend looks now and then whether the group is that of s, which has the given index,
-// and takes a step if it is not. The step runs in wg.
-func (g *grouper) tend(ctx context.Context, s failover.State, index uint64, v failover.View, wg *sync.WaitGroup) {
+// reconcile compares the Raft configuration with the members of s, at most once per groupInterval, and starts one
+// change if they differ. The argument index is the log index of s. The change runs in wg.
+func (g *groupReconciler) reconcile(ctx context.Context, s failover.State, index uint64, v failover.View, wg *sync.WaitGroup) {
 	now := time.Now()
-	if len(s.Members) == 0 || now.Sub(g.at) < groupInterval || !g.busy.CompareAndSwap(false, true) {
+	if len(s.Members) == 0 || now.Sub(g.checkedAt) < groupInterval || !g.busy.CompareAndSwap(false, true) {
 		return
 	}
-	g.at = now
+	g.checkedAt = now
 	servers := g.o.Group.Servers()
-	g.noteRemoved(servers, s, now)
+	g.trackRemoved(servers, s, now)
 	for _, m := range s.Members {
 		o, reports := v.Reports[m.ID]
-		g.there[m.ID] = reports && v.Now-o.At < g.o.Policy.Silence
+		g.reachable[m.ID] = reports && v.Now-o.At < g.o.Policy.Silence
 	}
-	answers := func(id pgcluster.NodeID) bool { there, asked := g.there[id]; return there || !asked }
-	told := func(id pgcluster.NodeID) bool { return now.Sub(g.removed[id]) >= tellFor }
-	change, found := failover.NextGroupChange(servers, s.Members, g.o.Self, g.isStable(now, v), told, answers)
+	isReachable := func(id pgcluster.NodeID) bool { up, asked := g.reachable[id]; return up || !asked }
+	notified := func(id pgcluster.NodeID) bool { return now.Sub(g.removed[id]) >= removalDelay }
+	change, found := failover.NextGroupChange(servers, s.Members, g.o.Self, g.stablePredicate(now, v), notified, isReachable)
 	wg.Go(func() {
 		defer g.busy.Store(false)
-		g.watch(ctx, servers, index)
+		g.pollNonvoters(ctx, servers, index)
 		if found {
 			stepCtx, cancel := context.WithTimeout(ctx, groupTimeout)
 			defer cancel()
-			g.take(stepCtx, change, servers, s)
+			g.applyChange(stepCtx, change, servers, s)
 		}
 	})
 }
 
-// noteRemoved keeps the time at which each server was first seen to be no member.
-func (g *grouper) noteRemoved(servers []failover.Server, s failover.State, now time.Time) {
+// trackRemoved records when each server was first seen to be a non-member.
+func (g *groupReconciler) trackRemoved(servers []failover.Server, s failover.State, now time.Time) {
 	for _, srv := range servers {
 		if _, member := s.Member(srv.ID); member {
 			delete(g.removed, srv.ID)
@@ -86,23 +86,23 @@ func (g *grouper) noteRemoved(servers []failover.Server, s failover.State, now t
 	}
 }
 
-// isStable returns whether a node has been reporting and following the log for long
-// enough to vote.
-func (g *grouper) isStable(now time.Time, v failover.View) func(pgcluster.NodeID) bool {
+// stablePredicate returns a function that reports whether a node has reported and kept up with the log for long enough
+// to vote.
+func (g *groupReconciler) stablePredicate(now time.Time, v failover.View) func(pgcluster.NodeID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	stable := map[pgcluster.NodeID]bool{}
-	for id, f := range g.stable {
+	for id, f := range g.nonvoters {
 		o, reports := v.Reports[id]
-		stable[id] = reports && v.Now-o.At < g.o.Policy.Silence && f.seen >= f.target && now.Sub(f.since) >= stableFor
+		stable[id] = reports && v.Now-o.At < g.o.Policy.Silence && f.applied >= f.target && now.Sub(f.since) >= stableFor
 	}
 	return func(id pgcluster.NodeID) bool { return stable[id] }
 }
 
-// watch asks the servers that do not vote how far they are, all at once: one that
-// hangs must not keep another from voting.
-func (g *grouper) watch(ctx context.Context, servers []failover.Server, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
+// pollNonvoters requests the applied index of every non-voter. The requests run concurrently, so that a hung server
+// does not delay the promotion of another.
+func (g *groupReconciler) pollNonvoters(ctx context.Context, servers []failover.Server, index uint64) {
+	ctx, cancel := context.WithTimeout(ctx, nonvoterPollTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -112,39 +112,39 @@ func (g *grouper) watch(ctx context.Context, servers []failover.Server, index ui
 		}
 		wg.Go(func() {
 			who, err := g.o.Nodes.Identity(ctx, srv.ID)
-			g.noteFollowing(srv.ID, index, who.Applied, err == nil && who.Node == srv.ID)
+			g.recordCatchUp(srv.ID, index, who.Applied, err == nil && who.Node == srv.ID)
 		})
 	}
 }
 
-// noteFollowing keeps how far a server is. One that does not answer, or has not got to
-// where the log was when it first answered, begins anew.
-func (g *grouper) noteFollowing(id pgcluster.NodeID, index, applied uint64, answered bool) {
+// recordCatchUp records a non-voter's applied index. The stability period restarts if the server does not respond, or
+// has not reached the index that the log had at its first response.
+func (g *groupReconciler) recordCatchUp(id pgcluster.NodeID, index, applied uint64, answered bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	f, known := g.stable[id]
+	f, known := g.nonvoters[id]
 	switch {
 	case !answered:
-		delete(g.stable, id)
+		delete(g.nonvoters, id)
 		return
 	case !known:
 		f.target, f.since = index, time.Now()
-	case f.seen < f.target:
+	case f.applied < f.target:
 		f.since = time.Now()
 	}
-	f.seen = applied
-	g.stable[id] = f
+	f.applied = applied
+	g.nonvoters[id] = f
 }
 
-func (g *grouper) take(ctx context.Context, c failover.GroupChange, servers []failover.Server, s failover.State) {
+func (g *groupReconciler) applyChange(ctx context.Context, c failover.GroupChange, servers []failover.Server, s failover.State) {
 	var err error
 	if c.Step == failover.GroupLeave {
-		err = g.leave(ctx, servers, s)
+		err = g.handOverLeadership(ctx, servers, s)
 	} else {
 		err = g.o.Group.ChangeGroup(ctx, c)
 	}
 	if ctx.Err() != nil && err != nil {
-		return // the term has ended, or the next look tells
+		return // The term has ended or the step timed out. The next check shows the result.
 	}
 	level := slog.LevelInfo
 	if err != nil {
@@ -153,8 +153,8 @@ func (g *grouper) take(ctx context.Context, c failover.GroupChange, servers []fa
 	g.o.Logger.Log(ctx, level, "Raft group changed", "step", c.Step, "node", c.Server.ID, "error", err)
 }
 
-// leave hands leadership to the first member that takes it.
-func (g *grouper) leave(ctx context.Context, servers []failover.Server, s failover.State) error {
+// handOverLeadership transfers leadership to the first voting member that accepts it.
+func (g *groupReconciler) handOverLeadership(ctx context.Context, servers []failover.Server, s failover.State) error {
 	err := failover.ErrNotLeader
 	for _, srv := range servers {
 		if _, member := s.Member(srv.ID); !member || !srv.Voter {

@@ -96,7 +96,7 @@ func TestController_groupKeepsItsMajority(t *testing.T) {
 
 // A newcomer that hangs does not keep the next one from voting, and what is done about
 // another server does not wait for it.
-func TestController_groupDoesNotWaitForOneThatHangs(t *testing.T) {
+func TestController_groupDoesNotWaitForHungServer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newFakeLog(steadyState())

@@ -7,26 +7,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Nodes reaches the agents of all members.
+// Nodes is the client for the agents of all members.
 type Nodes interface {
-	// Report returns the report of id as soon as its Seq differs from after, or
-	// after wait as it then is.
+	// Report long-polls node id. It returns as soon as the report's Seq differs from after, or returns the current
+	// report after wait.
 	Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error)
-	// Order returns once o.Node has accepted o, or pgcluster.ErrStaleOrder.
+	// Order returns nil once o.Node has accepted o, or pgcluster.ErrStaleOrder if the order is outdated.
 	Order(ctx context.Context, o pgcluster.Order) error
-	// Identity returns what id says of itself, and how much of the log it has applied.
+	// Identity returns the identity of node id, including its applied Raft index.
 	Identity(ctx context.Context, id pgcluster.NodeID) (pgcluster.Identity, error)
 }
 
-// Agent is the agent of this node, in this process.
+// Agent is this node's in-process agent.
 type Agent interface {
 	Submit(ctx context.Context, o pgcluster.Order) error
-	// Changed returns the report as soon as its Seq is above after or ctx ends.
+	// Changed returns the report as soon as its Seq exceeds after or ctx ends.
 	Changed(ctx context.Context, after uint64) pgcluster.Report
 }
 
-// Reach is Nodes that needs no network for this node: what a node knows of itself
-// must not depend on it.
+// Reach implements Nodes and calls the local agent directly, so that a node's knowledge of itself does not depend on
+// the network.
 type Reach struct {
 	self   pgcluster.NodeID
 	local  Agent
@@ -56,7 +56,7 @@ func (r Reach) Order(ctx context.Context, o pgcluster.Order) error {
 	return r.local.Submit(ctx, o)
 }
 
-// Identity implements Nodes. It is asked about others only.
+// Identity implements Nodes. It is only called for other nodes.
 func (r Reach) Identity(ctx context.Context, id pgcluster.NodeID) (pgcluster.Identity, error) {
 	return r.others.Identity(ctx, id)
 }

@@ -14,47 +14,47 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Paces of observing.
+// Timing and limits of the observer.
 const (
-	longPoll   = 250 * time.Millisecond // how long a node keeps a question open
-	shortPoll  = 25 * time.Millisecond  // the same for the node that decides, during an operation, where positions count, too
-	askTimeout = 750 * time.Millisecond // after that, or after longPoll, the connection is given up
-	askAgain   = 50 * time.Millisecond  // after an error
-	heartbeat  = 250 * time.Millisecond // of the observer itself
-	maxOpened  = 30                     // failovers that are remembered
-	longAgo    = time.Hour              // long after they count for anything
-	starved    = 700 * time.Millisecond // without a beat for so long, this process did not run
+	longPoll       = 250 * time.Millisecond // The normal duration of a long poll.
+	shortPoll      = 25 * time.Millisecond  // The leader's poll during an operation, when WAL positions matter too.
+	pollGrace      = 750 * time.Millisecond // Added to the poll duration, or at least to longPoll, to give the request's timeout.
+	pollRetryDelay = 50 * time.Millisecond  // The wait after a failed poll.
+	heartbeat      = 250 * time.Millisecond // The observer's own tick, which detects process stalls.
+	maxOpened      = 30                     // The number of failovers to remember.
+	maxFailoverAge = time.Hour              // Caps a failover's age, far beyond any cooldown.
+	stallThreshold = 700 * time.Millisecond // A gap this long between ticks means that this process was not running.
 )
 
-// observer keeps what this node knows of all members.
+// observer polls all members and holds their latest reports.
 type observer struct {
-	first  []pgcluster.Member // until a state says which nodes are observed
-	nodes  Nodes
-	log    Log
-	logger *slog.Logger
-	start  time.Time     // that durations count from; carries the monotonic clock
-	wake   chan struct{} // holds at most one signal: look again
-	leads  atomic.Bool   // this node decides
+	initialMembers []pgcluster.Member // The members to observe until the state has members.
+	nodes          Nodes
+	log            Log
+	logger         *slog.Logger
+	start          time.Time     // The origin of all durations, with a monotonic clock reading.
+	wake           chan struct{} // Wakes the decision loop. Holds at most one signal.
+	leads          atomic.Bool   // True while this node makes decisions.
 
-	mu       sync.Mutex
-	beat     time.Duration // when this process was last seen to run
-	since    time.Duration
-	reports  map[pgcluster.NodeID]failover.Observation
-	streamed map[pgcluster.NodeID]time.Duration
-	epoch    uint64 // that streamed is about
-	phase    phaseKey
-	phaseAt  time.Duration
-	known    map[pgcluster.NodeID]bool // members
-	newest   uint64                    // epoch that was seen
-	opened   []time.Duration           // when epochs of failovers opened, oldest first
-	movedAt  time.Duration             // when this node gave the leadership away
+	mu          sync.Mutex
+	lastTick    time.Duration // When this process was last seen running.
+	since       time.Duration
+	reports     map[pgcluster.NodeID]failover.Observation
+	streamed    map[pgcluster.NodeID]time.Duration
+	epoch       uint64 // The epoch to which streamed refers.
+	phase       phaseKey
+	phaseAt     time.Duration
+	known       map[pgcluster.NodeID]bool // The current members.
+	newestEpoch uint64                    // The highest epoch seen.
+	opened      []time.Duration           // When recent failovers opened their epochs, oldest first.
+	movedAt     time.Duration             // When this node last transferred leadership.
 }
 
-// phaseKey tells phases of operations apart.
+// phaseKey identifies one phase of one operation.
 type phaseKey struct {
 	op, epoch uint64
 	phase     failover.Phase
-	to        pgcluster.NodeID // whose turn it is to be restarted
+	to        pgcluster.NodeID // Distinguishes the nodes of a rolling restart.
 }
 
 func newObserver(o Options) *observer {
@@ -63,7 +63,7 @@ func newObserver(o Options) *observer {
 		known[m.ID] = true
 	}
 	return &observer{
-		first: o.Members, nodes: o.Nodes, log: o.Log, logger: o.Logger,
+		initialMembers: o.Members, nodes: o.Nodes, log: o.Log, logger: o.Logger,
 		start: time.Now(), wake: make(chan struct{}, 1),
 		reports:  map[pgcluster.NodeID]failover.Observation{},
 		streamed: map[pgcluster.NodeID]time.Duration{},
@@ -71,7 +71,7 @@ func newObserver(o Options) *observer {
 	}
 }
 
-// run observes the members, as the agreed state names them, until ctx ends.
+// run polls the current members until ctx ends.
 func (o *observer) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -80,14 +80,14 @@ func (o *observer) run(ctx context.Context) {
 		s, index := o.log.State()
 		members := s.Members
 		if len(members) == 0 {
-			members = o.first
+			members = o.initialMembers
 		}
 		o.setMembers(members)
 		for _, m := range members {
 			if following[m.ID] == nil {
 				followCtx, stop := context.WithCancel(ctx)
 				following[m.ID] = stop
-				wg.Go(func() { o.follow(followCtx, m.ID) })
+				wg.Go(func() { o.pollNode(followCtx, m.ID) })
 			}
 		}
 		for id, stop := range following {
@@ -112,8 +112,8 @@ func (o *observer) run(ctx context.Context) {
 	}
 }
 
-// setMembers forgets nodes that are no members any more. A new one has not had the time to
-// stream from the primary.
+// setMembers drops the observations of former members. A new member counts as having just streamed, because it has had
+// no time to connect to the primary.
 func (o *observer) setMembers(members []pgcluster.Member) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -134,35 +134,35 @@ func (o *observer) setMembers(members []pgcluster.Member) {
 	}
 }
 
-// pollOf returns how long a node may keep a question open.
-func (o *observer) pollOf(s failover.State) time.Duration {
+// pollDuration returns how long a node may hold a report request open.
+func (o *observer) pollDuration(s failover.State) time.Duration {
 	switch {
 	case s.Op != nil && o.leads.Load():
 		return shortPoll
-	case o.calm(s):
-		return calmPoll
-	case o.leads.Load() && o.fallsSilent(s.Primary.Node):
+	case o.isIdle(s):
+		return idlePoll
+	case o.leads.Load() && o.isNewlyOverdue(s.Primary.Node):
 		return alertPoll
 	}
 	return longPoll
 }
 
-// follow keeps the report of one node fresh.
-func (o *observer) follow(ctx context.Context, id pgcluster.NodeID) {
+// pollNode keeps the report of one node up to date until ctx ends.
+func (o *observer) pollNode(ctx context.Context, id pgcluster.NodeID) {
 	var seq uint64
 	reachable := true
 	for ctx.Err() == nil {
 		s, _ := o.log.State()
-		wait := o.pollOf(s)
-		askCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+askTimeout)
+		wait := o.pollDuration(s)
+		askCtx, cancel := context.WithTimeout(ctx, max(wait, longPoll)+pollGrace)
 		r, err := o.nodes.Report(askCtx, id, seq, wait)
 		cancel()
 		if err != nil {
 			if reachable && ctx.Err() == nil {
 				o.logger.WarnContext(ctx, "node does not report", "node", id, "error", err)
 			}
-			reachable, seq = false, 0 // its agent may start to count anew
-			pause(ctx, askAgain)
+			reachable, seq = false, 0 // A restarted agent resets its sequence number.
+			sleep(ctx, pollRetryDelay)
 			continue
 		}
 		if !reachable {
@@ -170,7 +170,7 @@ func (o *observer) follow(ctx context.Context, id pgcluster.NodeID) {
 		}
 		important := !reachable || r.Seq != seq || s.Op != nil
 		reachable, seq = true, r.Seq
-		o.store(id, r)
+		o.storeReport(id, r)
 		if important {
 			select {
 			case o.wake <- struct{}{}:
@@ -180,13 +180,13 @@ func (o *observer) follow(ctx context.Context, id pgcluster.NodeID) {
 	}
 }
 
-func (o *observer) store(id pgcluster.NodeID, r pgcluster.Report) {
+func (o *observer) storeReport(id pgcluster.NodeID, r pgcluster.Report) {
 	s, _ := o.log.State()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	now := o.advance(s)
 	if !o.known[id] {
-		return // it was removed while it answered
+		return // The node was removed during the request.
 	}
 	o.reports[id] = failover.Observation{Report: r, At: now}
 	if id != s.Primary.Node || r.Role != pgcluster.RolePrimary {
@@ -199,21 +199,21 @@ func (o *observer) store(id pgcluster.NodeID, r pgcluster.Report) {
 	}
 }
 
-// advance returns the present moment, after bringing what depends on it and on s
-// up to date. o.mu is held.
+// advance updates the observer's timers for the current time and state s, and returns the current time. The caller
+// holds o.mu.
 func (o *observer) advance(s failover.State) time.Duration {
 	now := time.Since(o.start)
-	if now-o.beat > starved {
-		// Nodes that seem silent may have been talking to a sleeper.
+	if now-o.lastTick > stallThreshold {
+		// This process was stalled, so the silence of other nodes proves nothing. Restart the timers.
 		o.since, o.phaseAt = now, now
 	}
-	o.beat = now
+	o.lastTick = now
 	if key := phaseOf(s); key != o.phase {
 		o.phase, o.phaseAt = key, now
 	}
-	o.noteOpened(s, now)
+	o.recordFailovers(s, now)
 	if s.Primary.Epoch != o.epoch {
-		// Nobody has had the time yet to stream from the new primary.
+		// No standby has had time to stream from the new primary yet.
 		o.epoch = s.Primary.Epoch
 		for id := range o.known {
 			o.streamed[id] = now
@@ -222,31 +222,31 @@ func (o *observer) advance(s failover.State) time.Duration {
 	return now
 }
 
-// noteOpened keeps the times at which failovers ended. A process that has just started
-// learns of all of them at once, so the time in the history counts, by which such a
-// failover may be older than it seems; a clock that goes wrong makes none last longer.
-func (o *observer) noteOpened(s failover.State, now time.Duration) {
-	if s.Primary.Epoch <= o.newest {
+// recordFailovers records when failovers ended, for the cooldown. A newly started process sees all past failovers at
+// once, so their ages come from the timestamps in the history. The age is clamped, so a wrong clock can make a failover
+// seem older but never puts it in the future.
+func (o *observer) recordFailovers(s failover.State, now time.Duration) {
+	if s.Primary.Epoch <= o.newestEpoch {
 		return
 	}
 	for _, e := range s.History {
-		if e.Epoch <= o.newest || e.Kind != string(failover.KindFailover) {
+		if e.Epoch <= o.newestEpoch || e.Kind != string(failover.KindFailover) {
 			continue
 		}
-		at := now - min(max(0, time.Since(e.At)), longAgo)
+		at := now - min(max(0, time.Since(e.At)), maxFailoverAge)
 		if n := len(o.opened); n > 0 {
 			at = max(at, o.opened[n-1])
 		}
 		o.opened = append(o.opened, at)
 	}
-	o.newest = s.Primary.Epoch
+	o.newestEpoch = s.Primary.Epoch
 	if over := len(o.opened) - maxOpened; over > 0 {
 		o.opened = slices.Delete(o.opened, 0, over)
 	}
 }
 
-// moved notes that this node gave the leadership away.
-func (o *observer) moved() {
+// recordLeadershipMove records that this node has transferred leadership.
+func (o *observer) recordLeadershipMove() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.movedAt = time.Since(o.start)
@@ -259,7 +259,7 @@ func phaseOf(s failover.State) phaseKey {
 	return phaseKey{op: s.Op.ID, epoch: s.Op.Epoch, phase: s.Op.Phase, to: s.Op.To}
 }
 
-// view returns what is known at this moment.
+// view returns a copy of the current observations.
 func (o *observer) view() failover.View {
 	s, _ := o.log.State()
 	o.mu.Lock()
@@ -267,7 +267,7 @@ func (o *observer) view() failover.View {
 	now := o.advance(s)
 	return failover.View{
 		Now:        now,
-		Wall:       time.Now().UTC().Round(0), // as it will read back from the log
+		Wall:       time.Now().UTC().Round(0), // Normalized so that it is unchanged when read back from the Raft log.
 		Since:      o.since,
 		Reports:    maps.Clone(o.reports),
 		PhaseSince: o.phaseAt,
@@ -277,8 +277,8 @@ func (o *observer) view() failover.View {
 	}
 }
 
-// pause waits for d or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

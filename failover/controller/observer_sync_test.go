@@ -31,7 +31,7 @@ func TestObserver_suspensionResetsEvidence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &still{s: failover.State{Op: &failover.Operation{ID: 1, Epoch: 1, Phase: failover.PhasePromote}}}
 		o := newTestObserver(l)
-		o.store("n1", pgcluster.Report{Node: "n1"})
+		o.storeReport("n1", pgcluster.Report{Node: "n1"})
 		time.Sleep(600 * time.Millisecond)
 		if v := o.view(); v.Since != 0 || v.PhaseSince != 0 {
 			t.Errorf("after 0.6 s: Since %v, PhaseSince %v, want 0", v.Since, v.PhaseSince)
@@ -71,15 +71,15 @@ func TestObserver_tellsPhasesApart(t *testing.T) {
 	})
 }
 
-func TestObserver_streamedIsThePresentPrimarysWord(t *testing.T) {
+func TestObserver_streamedComesFromCurrentPrimary(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := &still{s: failover.State{Primary: failover.Primary{Node: "n1", Epoch: 1}}}
 		o := newTestObserver(l)
 		senders := []pgcluster.Sender{{Node: "n2", Streaming: true}, {Node: "n3"}}
-		o.store("n1", pgcluster.Report{Node: "n1", Role: pgcluster.RolePrimary, Senders: senders})
+		o.storeReport("n1", pgcluster.Report{Node: "n1", Role: pgcluster.RolePrimary, Senders: senders})
 		time.Sleep(100 * time.Millisecond)
-		o.store("n2", pgcluster.Report{Node: "n2", Role: pgcluster.RolePrimary, Senders: senders})
+		o.storeReport("n2", pgcluster.Report{Node: "n2", Role: pgcluster.RolePrimary, Senders: senders})
 		v := o.view()
 		if at, ok := v.Streamed["n2"]; !ok || at != 0 {
 			t.Errorf("Streamed[n2] = %v, %v, want what n1 said at 0", at, ok)

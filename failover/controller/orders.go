@@ -13,47 +13,46 @@ import (
 
 const (
 	orderTimeout = time.Second
-	// orderRepeat is how soon an order that was accepted is sent once more if no
-	// report shows its effect: the agent goes on by itself, unless it was restarted.
+	// orderRepeat is the delay before an accepted order is sent again while no report shows its effect. The agent needs
+	// the repetition only if it has restarted.
 	orderRepeat = 250 * time.Millisecond
 )
 
-// dispatcher sends orders to each node one after the other, so that a slow node
-// holds up nobody else. Of orders that wait for a node only the newest is kept.
+// dispatcher sends orders through one queue per node, so that a slow node delays no other node. Each queue keeps only
+// the newest waiting order.
 type dispatcher struct {
-	ctx    context.Context //nolint:containedctx // ends with the term that the dispatcher serves
+	ctx    context.Context //nolint:containedctx // The context ends with the dispatcher's Raft term.
 	sender sender
-	lanes  map[pgcluster.NodeID]chan pgcluster.Order
+	queues map[pgcluster.NodeID]chan pgcluster.Order
 	wg     sync.WaitGroup
 }
 
 // newDispatcher returns a dispatcher that works until ctx ends.
 func newDispatcher(ctx context.Context, o Options, m *metrics) *dispatcher {
 	return &dispatcher{
-		ctx: ctx, lanes: map[pgcluster.NodeID]chan pgcluster.Order{},
+		ctx: ctx, queues: map[pgcluster.NodeID]chan pgcluster.Order{},
 		sender: sender{nodes: o.Nodes, logger: o.Logger, metrics: m},
 	}
 }
 
-// send never blocks. It must be called by one goroutine at a time, and before wait.
-// Every node that was ever sent an order in this term has a lane: as many as the
-// cluster had members.
+// send queues o and never blocks. It must not be called concurrently or after wait. A node's queue and goroutine are
+// created on first use and last until the term ends.
 func (d *dispatcher) send(o pgcluster.Order) {
-	lane, known := d.lanes[o.Node]
+	queue, known := d.queues[o.Node]
 	if !known {
-		lane = make(chan pgcluster.Order, 1)
-		d.lanes[o.Node] = lane
+		queue = make(chan pgcluster.Order, 1)
+		d.queues[o.Node] = queue
 		s := d.sender
-		d.wg.Go(func() { s.run(d.ctx, lane) })
+		d.wg.Go(func() { s.run(d.ctx, queue) })
 	}
 	select {
-	case <-lane:
+	case <-queue:
 	default:
 	}
-	lane <- o
+	queue <- o
 }
 
-// wait returns when the orders under way have ended, after ctx has.
+// wait blocks until ctx has ended and all orders in flight have finished.
 func (d *dispatcher) wait() { d.wg.Wait() }
 
 // sender delivers the orders of one node.
@@ -64,15 +63,15 @@ type sender struct {
 
 	accepted   pgcluster.Order
 	acceptedAt time.Time
-	complaint  string // the last error, so that it is logged once
+	lastError  string // The last error, kept so that it is logged only once.
 }
 
-func (s *sender) run(ctx context.Context, lane <-chan pgcluster.Order) {
+func (s *sender) run(ctx context.Context, queue <-chan pgcluster.Order) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case o := <-lane:
+		case o := <-queue:
 			if ctx.Err() == nil {
 				s.deliver(ctx, o)
 			}
@@ -90,15 +89,15 @@ func (s *sender) deliver(ctx context.Context, o pgcluster.Order) {
 	switch {
 	case err == nil:
 		s.metrics.orders.WithLabelValues(string(o.Kind), "accepted").Inc()
-		s.accepted, s.acceptedAt, s.complaint = o, time.Now(), ""
+		s.accepted, s.acceptedAt, s.lastError = o, time.Now(), ""
 		return
 	case errors.Is(err, pgcluster.ErrStaleOrder):
 		s.metrics.orders.WithLabelValues(string(o.Kind), "stale").Inc()
 	default:
 		s.metrics.orders.WithLabelValues(string(o.Kind), "failed").Inc()
 	}
-	if text := err.Error(); text != s.complaint && ctx.Err() == nil {
-		s.complaint = text
+	if text := err.Error(); text != s.lastError && ctx.Err() == nil {
+		s.lastError = text
 		s.logger.WarnContext(ctx, "order not accepted, will repeat it",
 			"node", o.Node, "order", o.Kind, "epoch", o.Stamp.Epoch, "error", err)
 	}

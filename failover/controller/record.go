@@ -12,8 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// metrics has label sets of operation kinds, phases, order kinds and results: all
-// small and closed.
+// metrics holds the controller's Prometheus metrics. Every label has a small, fixed set of values.
 type metrics struct {
 	leading   prometheus.Gauge
 	phases    *prometheus.HistogramVec
@@ -56,11 +55,11 @@ func newMetrics(reg prometheus.Registerer, log Log) *metrics {
 			Help: "Orders sent to nodes.",
 		}, []string{"kind", "result"}),
 	}
-	m.completed.WithLabelValues(string(failover.KindFailover)) // at 0, or Prometheus would see no increase in the first
+	m.completed.WithLabelValues(string(failover.KindFailover)) // Start at 0, so that Prometheus sees the first failover as an increase.
 	return m
 }
 
-// record logs and counts what changed from prev to next, which this node decided.
+// record logs the changes from prev to next, which this node decided, and updates the metrics.
 func (c *Controller) record(ctx context.Context, prev, next failover.State) {
 	if op := next.Op; op != nil {
 		c.recordSteps(ctx, prev.Op, *op)
@@ -69,7 +68,7 @@ func (c *Controller) record(ctx context.Context, prev, next failover.State) {
 		c.o.Logger.InfoContext(ctx, "cluster changed", "kind", e.Kind, "epoch", e.Epoch,
 			"node", e.Node, "from", e.From, "reason", e.Reason, "took", e.Took)
 		if len(e.Steps) == 0 {
-			continue // a change of the sync set
+			continue // The event is not an operation, but for example a change of the sync set.
 		}
 		c.metrics.completed.WithLabelValues(e.Kind).Inc()
 		if prev.Op != nil {
@@ -77,13 +76,13 @@ func (c *Controller) record(ctx context.Context, prev, next failover.State) {
 			ended.Steps = e.Steps
 			c.recordSteps(ctx, prev.Op, ended)
 		}
-		if d, paused := pauseOf(e); paused {
+		if d, paused := writePause(e); paused {
 			c.metrics.pause.Observe(d.Seconds())
 		}
 	}
 }
 
-// recordSteps tells of the steps that op has and prev, its earlier self, had not.
+// recordSteps logs and measures the phases that op has entered since its earlier version prev.
 func (c *Controller) recordSteps(ctx context.Context, prev *failover.Operation, op failover.Operation) {
 	known := 0
 	if prev != nil && prev.ID == op.ID {
@@ -115,9 +114,9 @@ func newEvents(prev, next []failover.Event) []failover.Event {
 	return next
 }
 
-// pauseOf returns how long clients were shut out by the operation that e ends:
-// from the first phase that closes the primary. A bootstrap shuts nobody out.
-func pauseOf(e failover.Event) (time.Duration, bool) {
+// writePause returns how long the operation that ended with e blocked clients, from the first phase that closed the
+// primary. It returns false unless the operation is a failover, switchover or restart that closed the primary.
+func writePause(e failover.Event) (time.Duration, bool) {
 	if !slices.Contains([]string{string(failover.KindFailover), string(failover.KindSwitchover), string(failover.KindRestart)}, e.Kind) {
 		return 0, false
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestStart_notANodeInMaintenance(t *testing.T) {
+func TestStartRemedy_skipsNodeInMaintenance(t *testing.T) {
 	t.Parallel()
-	x := examination{Cluster: Cluster{Nodes: []Node{{ID: "n2"}, {ID: "n3", Absent: &Absence{Maintenance: true}}}}}
+	x := checker{Cluster: Cluster{Nodes: []Node{{ID: "n2"}, {ID: "n3", Absent: &Absence{Maintenance: true}}}}}
 	for want, ids := range map[string][]pgcluster.NodeID{"n3 is in maintenance": {"n3"}, "on n2: systemctl start": {"n2", "n3"}} {
-		if got := x.start(ids, " or "); !strings.HasPrefix(got, want) {
+		if got := x.startRemedy(ids, " or "); !strings.HasPrefix(got, want) {
 			t.Errorf("%v: %q, want %q", ids, got, want)
 		}
 	}

@@ -1,11 +1,10 @@
-// Package explain puts into words what is known of a cluster: why writes wait, what else is
-// wrong, what a change of primary would do, and what people can do themselves. Every other
-// package that tells people of these takes the words from here.
+// Package explain produces the user-facing text about a cluster: why writes are blocked, what else is wrong, what a
+// change of primary would do, and what an operator can do. All other packages take such text from here.
 //
-// It finds out nothing. Package failover works out the facts, each of a type of its own, so
-// that code tells them apart by their types, and never by what they say.
+// Package failover computes the facts. Each fact has its own type, so that code distinguishes facts by type and never
+// by their text.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package explain
 
 import (
@@ -16,20 +15,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Fact is something that is known of a cluster, and can say so.
+// Fact is a statement about the cluster. String returns its user-facing text.
 type Fact interface{ String() string }
 
-// Absentee is a node that people have the cluster do without.
+// Absentee is a node that is in maintenance, fenced or being recloned.
 type Absentee struct {
 	Node pgcluster.NodeID
 	Kind string
-	Ends string // what to type to end that
+	Ends string // The command that ends the absence.
 }
 
-// Absentees are told to people who wait for nodes.
+// Absentees lists the absent nodes, for messages about missing nodes.
 type Absentees []Absentee
 
-// String tells of each, or is empty.
+// String describes each absent node, or returns "" if there is none.
 func (as Absentees) String() string {
 	out := make([]string, len(as))
 	for i, a := range as {
@@ -38,24 +37,24 @@ func (as Absentees) String() string {
 	return strings.Join(out, "; ")
 }
 
-// Needs is what a failover lacks before some node is sure to have every acknowledged commit.
+// Needs describes the nodes that a failover requires before a candidate is certain to have every acknowledged commit.
 type Needs struct {
-	// Primary has everything. It is the only one with Alone, or where Count is 0.
+	// Primary is the old primary, which has every commit. It is the only option if Alone is true or Count is 0.
 	Primary pgcluster.NodeID
-	Alone   bool               // no commit waited for another node
-	Count   int                // so many of Of will do
-	Of      []pgcluster.NodeID // that are missing
-	Barred  bool               // enough are there, and none of them may be promoted
+	Alone   bool               // True if commits had no synchronous standby.
+	Count   int                // The number of nodes from Of that would be enough.
+	Of      []pgcluster.NodeID // The missing nodes.
+	Barred  bool               // True if enough nodes are reachable but none may be promoted.
 	Absent  Absentees
 }
 
-// String says what is needed, or is empty.
+// String describes the required nodes, or returns "" if none are required.
 func (n Needs) String() string {
 	switch {
 	case n.Alone:
 		return fmt.Sprintf("no commit waited for another node, so only %s has everything", n.Primary)
 	case n.Barred:
-		return also("no other node that is there may be promoted (nofailover)", n.Absent)
+		return appendFacts("no other node that is there may be promoted (nofailover)", n.Absent)
 	case n.Count > 1 && n.Primary != "":
 		return fmt.Sprintf("a failover needs %s, or %d of: %s", n.Primary, n.Count, List(n.Of))
 	case n.Count > 1:
@@ -68,8 +67,8 @@ func (n Needs) String() string {
 	return ""
 }
 
-// also appends to text what others have to say.
-func also(text string, others ...Fact) string {
+// appendFacts appends the non-empty texts of others to text, separated by semicolons.
+func appendFacts(text string, others ...Fact) string {
 	for _, o := range others {
 		if more := o.String(); more != "" {
 			text += "; " + more
@@ -78,7 +77,7 @@ func also(text string, others ...Fact) string {
 	return text
 }
 
-// List names nodes.
+// List joins node IDs with commas.
 func List(ids []pgcluster.NodeID) string {
 	out := make([]string, len(ids))
 	for i, id := range ids {
@@ -87,22 +86,10 @@ func List(ids []pgcluster.NodeID) string {
 	return strings.Join(out, ", ")
 }
 
-// most is how much of a list in a report is told.
-const most = 10
-
-// Few lists the first of items, and how many more there are.
-func Few(items []string) string {
-	out := strings.Join(items[:min(len(items), most)], ", ")
-	if more := len(items) - most; more > 0 {
-		out += fmt.Sprintf(" and %d more", more)
-	}
-	return out
-}
-
-// Tenths rounds to what people read.
+// Tenths rounds t to tenths of a second for display.
 func Tenths(t time.Duration) time.Duration { return t.Round(100 * time.Millisecond) }
 
-// Lasted shows how long something has lasted, without what is 0.
+// Lasted formats a duration without trailing zero units, such as "5m" instead of "5m0s".
 func Lasted(t time.Duration) string {
 	text := Tenths(t).String()
 	for _, zero := range []string{"m0s", "h0m"} {
@@ -113,10 +100,10 @@ func Lasted(t time.Duration) string {
 	return text
 }
 
-// Time shows a time as it is shown everywhere.
+// Time formats t in RFC 3339 and UTC, as all messages do.
 func Time(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// standbysStream says what a commit waits for.
+// standbysStream returns the phrase "k standbys stream", in the singular for k = 1.
 func standbysStream(k int) string {
 	if k == 1 {
 		return "a standby streams"

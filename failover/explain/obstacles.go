@@ -11,18 +11,21 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// UpgradePlan is what an upgrade of PostgreSQL would do and meet.
+// UpgradePlan is the dry run of a major upgrade: its steps, its expected pause and its obstacles.
 type UpgradePlan struct {
 	From      int                `json:"from"`
 	To        int                `json:"to"`
 	Possible  bool               `json:"possible"`
-	Pause     time.Duration      `json:"pause_ns"` // of writes, as expected; 0 without a rehearsal
+	Pause     time.Duration      `json:"pause_ns"` // The expected pause of writes, or 0 if pg_upgrade was not tested on a copy of the schema.
 	Steps     []string           `json:"steps"`
-	Obstacles []Obstacle         `json:"obstacles"` // those that block first
+	Obstacles []Obstacle         `json:"obstacles"` // The blockers, followed by the warnings.
 	Surveys   []pgcluster.Survey `json:"surveys"`
+
+	// Restrictions are the effects of rollback replication on applications, until the upgrade is finished.
+	Restrictions []string `json:"restrictions"`
 }
 
-// Obstacle is all snags of one kind, and what to do about them.
+// Obstacle groups the preflight problems of one kind, with their remedy.
 type Obstacle struct {
 	Kind   pgcluster.SnagKind `json:"kind"`
 	Blocks bool               `json:"blocks"`
@@ -31,8 +34,9 @@ type Obstacle struct {
 	Do     string             `json:"do"`
 }
 
-// obstacles are the words for each kind of snag; {from} and {to} stand for the versions.
-func obstacles() []Obstacle {
+// obstacleTemplates returns the text for each kind of preflight problem. {from} and {to} are placeholders for the
+// versions.
+func obstacleTemplates() []Obstacle {
 	blocks := func(kind pgcluster.SnagKind, what, do string) Obstacle {
 		return Obstacle{Kind: kind, Blocks: true, What: what, Do: do}
 	}
@@ -42,7 +46,7 @@ func obstacles() []Obstacle {
 	return []Obstacle{
 		blocks(pgcluster.SnagUnanswered, "Not every node could be looked at", "bring it back, or upgrade its xpd; pgctl doctor says what is wrong"),
 		blocks(pgcluster.SnagRefused, "The cluster would refuse it now", "see to that first"),
-		blocks(pgcluster.SnagPrograms, "PostgreSQL {to} is not ready on every node", "install it beside {from}, host by host (docs/upgrade.md)"),
+		blocks(pgcluster.SnagPrograms, "PostgreSQL {to} is not ready on every node", "install it beside {from}, host by host (docs/operations/major-upgrade.md)"),
 		blocks(pgcluster.SnagExtension, "Extensions are not installed for {to}", "apt-get install postgresql-{to}-NAME on these nodes, or DROP EXTENSION"),
 		blocks(pgcluster.SnagLibrary, "Libraries are not installed for {to}", "install them on these nodes, or drop the functions and settings that name them"),
 		blocks(pgcluster.SnagSystemSetting, "{to} would not start with what ALTER SYSTEM has set", "on these nodes: ALTER SYSTEM RESET name"),
@@ -58,22 +62,36 @@ func obstacles() []Obstacle {
 		warns(pgcluster.SnagIndex, "The order of text has changed with the system's libraries, or will if {to} brings another ICU, so that these indexes may miss rows",
 			"once all hosts have the same system, and before the upgrade, which forgets the old order's version: REINDEX INDEX CONCURRENTLY each, "+
 				"then ALTER DATABASE name REFRESH COLLATION VERSION or ALTER COLLATION name REFRESH VERSION. Those of ICU right after the upgrade"),
+		warns(pgcluster.SnagSearchPath, "These materialized views and indexes use functions that depend on search_path, so REFRESH, REINDEX and ANALYZE can fail on {to}",
+			"before the upgrade, run ALTER FUNCTION name SET search_path = public (or the schemas that the function needs)"),
 		warns(pgcluster.SnagArchive, "Timelines begin at 1 again, so that files of WAL get names which your own archive has already",
 			"have it archive to a new place from the upgrade on, and take a new base backup; likewise after --undo"),
 		warns(pgcluster.SnagUnlogged, "Unlogged tables will be empty, as after a switchover", "to keep their rows: ALTER TABLE name SET LOGGED"),
 		warns(pgcluster.SnagSetting, "{to} will run without these settings", "pgctl settings set name=, or take it out of xpd.yaml"),
 		warns(pgcluster.SnagCopy, "The copy of the schema is not complete, so the rehearsal may have missed something", "if pg_upgrade fails, the upgrade is given up and {from} opens again"),
-		warns(pgcluster.SnagKeyless, "Tables without a key are copied whole while --undo holds writes up",
-			"for a shorter pause give large ones a primary key before the upgrade. xpd's own kept_total can have none: allow a second of --max-pause for each 8 MB"),
+		warns(pgcluster.SnagKeyless, "Tables without a usable key are copied in full while --undo pauses writes",
+			"for a shorter pause, give large tables a primary key without generated columns and the default replica identity before the upgrade. "+
+				"xpd's own kept_total can have none: allow a second of --max-pause for each 8 MB"),
 		warns(pgcluster.SnagLargeObjects, "Large objects come along, but --undo is refused once one has changed", "keep them as they are until --finish, or do without the way back"),
 		warns(pgcluster.SnagRoomToUndo, "--undo would lack room for a copy of {from} on a standby", "make room, or do without the way back"),
 		warns(pgcluster.SnagOldExtension, "Extensions stay at their version", "after --finish: ALTER EXTENSION name UPDATE"),
 	}
 }
 
-// PlanUpgrade judges what the nodes with data have found.
+// rollbackRestrictions lists the effects of rollback replication that PostgreSQL gives no way to remove.
+func rollbackRestrictions() []string {
+	return []string{
+		"Any role that owns a table can escalate to superuser through rollback replication.",
+		"Dumps include the publication xpd_upgrade_back. Pass --no-publications to pg_dump or pg_restore.",
+		"ALTER TABLE … SET UNLOGGED fails for replicated tables.",
+		"wal_level is logical, and long queries on standbys delay vacuum on the primary.",
+		"--undo is refused after some changes, such as a new database, type, extension or materialized view (docs/operations/major-upgrade.md).",
+	}
+}
+
+// PlanUpgrade builds the upgrade plan from the preflight checks of the data nodes.
 func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
-	p := UpgradePlan{To: to, Possible: true, Surveys: surveys, Steps: []string{}, Obstacles: []Obstacle{}}
+	p := UpgradePlan{To: to, Possible: true, Surveys: surveys, Steps: []string{}, Obstacles: []Obstacle{}, Restrictions: rollbackRestrictions()}
 	var primary pgcluster.Survey
 	for _, s := range surveys {
 		if p.From = max(p.From, s.From); s.Primary {
@@ -84,8 +102,8 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 		}
 	}
 	versions := strings.NewReplacer("{from}", fmt.Sprint(p.From), "{to}", fmt.Sprint(to))
-	for _, o := range obstacles() {
-		if o.Items = snagItems(o.Kind, surveys); len(o.Items) > 0 {
+	for _, o := range obstacleTemplates() {
+		if o.Items = problemItems(o.Kind, surveys); len(o.Items) > 0 {
 			o.What, o.Do = versions.Replace(o.What), versions.Replace(o.Do)
 			p.Obstacles, p.Possible = append(p.Obstacles, o), p.Possible && !o.Blocks
 		}
@@ -102,27 +120,31 @@ func PlanUpgrade(to int, surveys []pgcluster.Survey) UpgradePlan {
 	return p
 }
 
-// expectedPause adds to the rehearsal what it does not measure. The figures are estimates; make bench-upgrade shows how far off.
+// expectedPause adds estimates for the unmeasured steps to the duration of the pg_upgrade dry run. Run make
+// bench-upgrade to check their accuracy.
 func expectedPause(s pgcluster.Survey) time.Duration {
 	const (
 		stopAndStart    = 2500 * time.Millisecond
 		perDatabase     = 100 * time.Millisecond
 		perTable        = 2 * time.Millisecond
 		perPage         = 70 * time.Microsecond
+		perLargeObject  = 100 * time.Microsecond
 		catalogsASecond = 50 << 20
 	)
 	return (s.Rehearsal + stopAndStart + time.Duration(s.Databases)*perDatabase + time.Duration(s.Tables)*perTable +
-		time.Duration(s.SampledPages)*perPage + time.Duration(s.CatalogBytes/(catalogsASecond/1000))*time.Millisecond).Round(100 * time.Millisecond)
+		time.Duration(s.SampledPages)*perPage + time.Duration(s.LargeObjects)*perLargeObject +
+		time.Duration(s.CatalogBytes/(catalogsASecond/1000))*time.Millisecond).Round(100 * time.Millisecond)
 }
 
-// snagItems names the snags of a kind, the largest first, each once and with its nodes unless that is all of them.
-func snagItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string {
+// problemItems describes the preflight problems of one kind, largest first and without duplicates. A node-specific
+// problem names its nodes unless it affects all nodes.
+func problemItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string {
 	var all []pgcluster.Snag
 	nodes, sizes := map[pgcluster.Snag][]string{}, map[pgcluster.Snag]int64{}
 	for _, s := range surveys {
-		for _, n := range append(roomSnags(s), s.Snags...) {
+		for _, n := range append(diskSpaceProblems(s), s.Snags...) {
 			size := n.Bytes
-			if n.Bytes = 0; n.Kind != kind || slices.Contains(nodes[n], string(s.Node)) || slight(n, size) {
+			if n.Bytes = 0; n.Kind != kind || slices.Contains(nodes[n], string(s.Node)) || isNegligible(n, size) {
 				continue
 			}
 			if nodes[n] == nil {
@@ -134,28 +156,28 @@ func snagItems(kind pgcluster.SnagKind, surveys []pgcluster.Survey) []string {
 	slices.SortStableFunc(all, func(a, b pgcluster.Snag) int { return cmp.Compare(sizes[b], sizes[a]) })
 	items := make([]string, len(all))
 	for i, n := range all {
-		items[i] = snagText(n, sizes[n])
-		if ofNode(kind) && len(nodes[n]) < len(surveys) {
+		items[i] = describeProblem(n, sizes[n])
+		if isNodeSpecific(kind) && len(nodes[n]) < len(surveys) {
 			items[i] = strings.Join(nodes[n], ", ") + ": " + items[i]
 		}
 	}
 	return items
 }
 
-// slight is true of xpd's own tables without a key while they are small: nobody can do anything about them.
-func slight(n pgcluster.Snag, bytes int64) bool {
+// isNegligible reports whether n concerns one of xpd's own small tables without a key, which an operator cannot fix.
+func isNegligible(n pgcluster.Snag, bytes int64) bool {
 	return n.Kind == pgcluster.SnagKeyless && n.Database == "xpd" && (n.Name == "public.touched" || n.Name == "public.kept_total") && bytes < 8<<20
 }
 
-// ofNode reports whether snags of a kind are a node's own, and not of the data that all have.
-func ofNode(kind pgcluster.SnagKind) bool {
+// isNodeSpecific reports whether problems of this kind belong to a node and not to the replicated data.
+func isNodeSpecific(kind pgcluster.SnagKind) bool {
 	return slices.Contains([]pgcluster.SnagKind{
 		pgcluster.SnagUnanswered, pgcluster.SnagPrograms, pgcluster.SnagExtension, pgcluster.SnagLibrary, pgcluster.SnagSetting,
 		pgcluster.SnagSystemSetting, pgcluster.SnagRoom, pgcluster.SnagRoomToUndo, pgcluster.SnagBackupTool, pgcluster.SnagIndex,
 	}, kind)
 }
 
-func snagText(n pgcluster.Snag, bytes int64) string {
+func describeProblem(n pgcluster.Snag, bytes int64) string {
 	var more []string
 	switch {
 	case n.Kind == pgcluster.SnagRoleSetting:
@@ -173,14 +195,14 @@ func snagText(n pgcluster.Snag, bytes int64) string {
 	return text
 }
 
-// roomSnags holds what a node needs against what is free.
-func roomSnags(s pgcluster.Survey) []pgcluster.Snag {
+// diskSpaceProblems compares the disk space that a node needs for the upgrade and for a rollback with its free space.
+func diskSpaceProblems(s pgcluster.Survey) []pgcluster.Snag {
 	if s.DataBytes == 0 {
 		return nil
 	}
 	const forWAL = 256 << 20
 	catalogs := 3*s.CatalogBytes + forWAL
-	whole := int64(pgcluster.RoomToRestore(uint64(s.DataBytes))) + forWAL //nolint:gosec // sizes
+	whole := int64(pgcluster.RoomToRestore(uint64(s.DataBytes))) + forWAL //nolint:gosec // Data sizes are non-negative and fit in an int64.
 	lacks := func(kind pgcluster.SnagKind, needs int64) []pgcluster.Snag {
 		if s.FreeBytes >= needs {
 			return nil

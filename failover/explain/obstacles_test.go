@@ -76,3 +76,13 @@ func TestPlanUpgrade(t *testing.T) {
 		})
 	}
 }
+
+func TestPlanUpgrade_countsLargeObjectsInThePause(t *testing.T) {
+	t.Parallel()
+	s := pgcluster.Survey{Node: "n1", Primary: true, From: 15, Rehearsal: time.Second}
+	without := explain.PlanUpgrade(17, []pgcluster.Survey{s}).Pause
+	s.LargeObjects = 1_000_000
+	if with := explain.PlanUpgrade(17, []pgcluster.Survey{s}).Pause; with < without+30*time.Second {
+		t.Errorf("the expected pause is %s with a million large objects, and %s without", with, without)
+	}
+}

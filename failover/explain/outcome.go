@@ -7,16 +7,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Outcome is what the loss of a node would lead to.
+// Outcome is the predicted effect of losing a node.
 type Outcome interface {
 	Fact
-	// Safe reports whether writes would go on by themselves.
+	// Safe reports whether writes would continue without manual action.
 	Safe() bool
 }
 
-// GoOn is the loss of a node that no commit has to wait for.
+// GoOn is the outcome in which writes continue, because commits do not need the lost node.
 type GoOn struct {
-	After time.Duration // with fewer standbys
+	After time.Duration // If not 0, writes first block for this long and then continue with fewer standbys.
 }
 
 // Safe is true.
@@ -29,7 +29,7 @@ func (o GoOn) String() string {
 	return "writes go on"
 }
 
-// AwaitStandbys is the loss of a standby that commits wait for.
+// AwaitStandbys is the outcome in which writes block until K standbys stream.
 type AwaitStandbys struct{ K int }
 
 // Safe is false.
@@ -37,7 +37,7 @@ func (AwaitStandbys) Safe() bool { return false }
 
 func (o AwaitStandbys) String() string { return "writes wait until " + standbysStream(o.K) }
 
-// StayPaused is the loss of the primary while no standby may take over.
+// StayPaused is the outcome in which the primary is lost and the cluster's pause prevents a failover.
 type StayPaused struct{ Until time.Time }
 
 // Safe is false.
@@ -47,10 +47,10 @@ func (o StayPaused) String() string {
 	return "writes wait: the cluster is paused until " + Time(o.Until)
 }
 
-// AwaitPrimary is the loss of a primary that no standby can replace.
+// AwaitPrimary is the outcome in which the primary is lost and no standby can replace it.
 type AwaitPrimary struct {
-	Alone  bool // no commit waits for another node; else no other may be promoted
-	Needed int  // if it is not 0, so many more of Of would do
+	Alone  bool // True if commits have no synchronous standby.
+	Needed int  // How many more nodes of Of would allow a failover. If it is 0 and Alone is false, no node may be promoted.
 	Of     []pgcluster.NodeID
 }
 
@@ -67,11 +67,11 @@ func (o AwaitPrimary) String() string {
 	return fmt.Sprintf("writes wait until it or %d more of %s return", o.Needed, List(o.Of))
 }
 
-// TakeOver is the loss of a primary that one of some nodes replaces.
+// TakeOver is the outcome in which one of Candidates replaces the lost primary.
 type TakeOver struct {
 	Candidates []pgcluster.NodeID
-	Lonely     bool     // commits of the new primary have no standby to wait for
-	Unready    []string // why the first candidate would make a poor primary, if all would
+	Lonely     bool     // True if the new primary would have no synchronous standby, so that writes would block.
+	Unready    []string // The first candidate's readiness problems, set only if all candidates have some.
 }
 
 // Safe reports whether the new primary could serve.

@@ -3,15 +3,16 @@ package explain
 import (
 	"fmt"
 
+	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Plain is a fact that is the same for every node.
+// Plain is a fact with a fixed text.
 type Plain string
 
 func (p Plain) String() string { return string(p) }
 
-// What a plan says of a node.
+// Reasons that a plan gives for its verdict on a node.
 const (
 	Unheard      Plain = "silent"
 	NoData       Plain = "has no data"
@@ -37,48 +38,48 @@ const (
 	Irrelevant   Plain = "-"
 )
 
-// LeftOut is a node that people have the cluster do without.
+// LeftOut describes a node that is in maintenance, fenced or being recloned.
 type LeftOut struct{ Absence Fact }
 
 func (f LeftOut) String() string { return "is left out: " + f.Absence.String() }
 
-// NotRunning is a node whose PostgreSQL has to start before it is known how far its WAL goes.
+// NotRunning describes a node whose WAL position is unknown until its PostgreSQL starts.
 type NotRunning struct{ Process pgcluster.Process }
 
 func (f NotRunning) String() string {
 	return fmt.Sprintf("%s: its WAL's end is known once it runs", f.Process)
 }
 
-// LacksWAL is a node that may lack what was acknowledged.
+// LacksWAL describes a node that may lack acknowledged commits.
 type LacksWAL struct{ Bytes int64 }
 
 func (f LacksWAL) String() string {
 	return fmt.Sprintf("lacks %d bytes that may be acknowledged", f.Bytes)
 }
 
-// PassesBy is a node whose WAL branched off before a position.
+// PassesBy describes a node whose WAL diverged before Position.
 type PassesBy struct{ Position pgcluster.Position }
 
 func (f PassesBy) String() string {
 	return fmt.Sprintf("its WAL does not pass through %s, which may be acknowledged", f.Position)
 }
 
-// NotStreaming is a standby that cannot take over without a failover.
+// NotStreaming describes a standby that cannot be a switchover target, because it does not stream or lags too far.
 type NotStreaming struct{ Primary pgcluster.NodeID }
 
 func (f NotStreaming) String() string {
 	return fmt.Sprintf("does not stream from %s, or is too far behind", f.Primary)
 }
 
-// NotReady is a node where a change of primary would fail.
+// NotReady describes a node on which a change of primary would fail.
 type NotReady struct{ Unready []string }
 
-func (f NotReady) String() string { return "is not ready: " + Few(f.Unready) }
+func (f NotReady) String() string { return "is not ready: " + words.ShortList(f.Unready) }
 
-// Trait is something by which one node is preferred to another.
+// Trait is a criterion for ranking candidates.
 type Trait int
 
-// Traits, in the order in which they count.
+// Criteria, in order of precedence.
 const (
 	BySync Trait = iota
 	ByRoom
@@ -91,14 +92,14 @@ const (
 	ByName
 )
 
-// Better says by what a node is preferred to the node Than.
+// Better is the reason why a node ranks above the node Than.
 type Better struct {
 	By      Trait
 	Than    pgcluster.NodeID
-	Have    int64 // of the trait: a timeline, a priority, or bytes more
+	Have    int64 // The better node's timeline or priority, or its lead in bytes. Other is the value of Than.
 	Other   int64
-	Unready []string         // of ByReadiness
-	From    pgcluster.NodeID // of ByZone
+	Unready []string         // Set for ByReadiness.
+	From    pgcluster.NodeID // The old primary, for ByZone.
 }
 
 func (f Better) String() string {
@@ -124,7 +125,7 @@ func (f Better) String() string {
 	return fmt.Sprintf("like %s in all, and first by name", f.Than)
 }
 
-// Behind is a node that would do, and is not the best.
+// Behind describes an eligible node that ranks below Best.
 type Behind struct {
 	Best pgcluster.NodeID
 	Why  Fact
@@ -132,19 +133,19 @@ type Behind struct {
 
 func (f Behind) String() string { return fmt.Sprintf("%s is better: %s", f.Best, f.Why) }
 
-// Lost is what a plan supposes of a primary that is there.
+// Lost is a plan's assumption that the currently healthy primary is lost.
 type Lost struct{ Node pgcluster.NodeID }
 
 func (f Lost) String() string { return fmt.Sprintf("%s is lost with its host", f.Node) }
 
-// UnderWay is an operation that has to end first.
+// UnderWay describes a running operation that must end first.
 type UnderWay struct{ Kind, Phase string }
 
 func (f UnderWay) String() string {
 	return fmt.Sprintf("%s is under way (phase %s)", A(f.Kind), f.Phase)
 }
 
-// Unread are nodes whose PostgreSQL has to run before something is known.
+// Unread describes something that is unknown until PostgreSQL runs on Nodes.
 type Unread struct {
 	What  string
 	Nodes []pgcluster.NodeID

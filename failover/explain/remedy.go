@@ -7,9 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Remedy says what a person can do about an order that fails in the same way again and
-// again, or "" while trying again may help. What fails are PostgreSQL's programs, so their
-// messages are all that there is to go by.
+// Remedy returns advice for an order that keeps failing in the same way, or "" while a retry may still succeed. The
+// failures come from PostgreSQL's programs, so Remedy can only match their error messages.
 func Remedy(r pgcluster.Report) string {
 	if !r.Order.Stuck || r.Order.Error == "" {
 		return ""
@@ -27,14 +26,14 @@ func Remedy(r pgcluster.Report) string {
 		{"invalid checkpoint", "have its data copied anew: pgctl reclone " + string(r.Node)},
 	} {
 		if strings.Contains(strings.ToLower(r.Order.Error), known.cause) {
-			return fmt.Sprintf("on %s: %s", r.Node, known.do) + tryNow(r)
+			return fmt.Sprintf("on %s: %s", r.Node, known.do) + retryHint(r)
 		}
 	}
-	return fmt.Sprintf("on %s: read pg/log/postgres.log and fix what it names", r.Node) + tryNow(r)
+	return fmt.Sprintf("on %s: read pg/log/postgres.log and fix what it names", r.Node) + retryHint(r)
 }
 
-// tryNow says how to have what waits longer and longer tried at once.
-func tryNow(r pgcluster.Report) string {
+// retryHint returns a clause that says that xpd retries by itself and, for a clone, how to skip the backoff.
+func retryHint(r pgcluster.Report) string {
 	if r.Role == pgcluster.RoleNone {
 		return "; it goes on by itself within minutes, or at once: pgctl reclone " + string(r.Node)
 	}

@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// longLock is how long others than xpd may wait for a lock before it is told.
+// longLock is how long sessions other than xpd's may wait for a lock before it is reported.
 const longLock = 10 * time.Second
 
 // Locked is a primary on which sessions wait for a lock.
@@ -35,7 +36,7 @@ func (f Locked) String() string {
 
 func (f Locked) remedy() string { return MendLock(f.Node, f.Queue.PID) }
 
-// MendLock says how a session lets go of its locks, or a prepared transaction if pid is 0.
+// MendLock returns the remedy for locks that session pid holds, or that a prepared transaction holds if pid is 0.
 func MendLock(id pgcluster.NodeID, pid int) string {
 	if pid == 0 {
 		return fmt.Sprintf("find it in pg_prepared_xacts on %s, ask its transaction manager, then COMMIT PREPARED or ROLLBACK PREPARED", id)
@@ -43,29 +44,29 @@ func MendLock(id pgcluster.NodeID, pid int) string {
 	return fmt.Sprintf("have it end its transaction, or end it in psql on %s: SELECT pg_terminate_backend(%d)", id, pid)
 }
 
-// locks tells of queues, but for the one that is why writes wait.
-func (x *examination) locks(r pgcluster.Report) {
+// checkLocks reports long lock waits, except the wait that is already reported as blocking writes.
+func (ck *checker) checkLocks(r pgcluster.Report) {
 	for _, q := range r.Locks {
 		f := Locked{r.Node, q}
-		if told, is := x.Obstacle.(Locked); q.For >= longLock && (!is || told != f) {
-			x.add(CodeLock, SeverityWarning, r.Node, f.String(), f.remedy())
+		if blocking, is := ck.Obstacle.(Locked); q.For >= longLock && (!is || blocking != f) {
+			ck.add(CodeLock, finding.SeverityWarning, r.Node, f.String(), f.remedy())
 		}
 	}
 }
 
-// LostSlotTold is for how long a lost logical slot is told of, unless it is made anew.
+// LostSlotTold is how long a lost logical slot is reported, unless the slot is recreated.
 const LostSlotTold = 7 * 24 * time.Hour
 
 // LostSlot is a logical slot that a new primary did not have.
 type LostSlot struct {
 	Name  string    `json:"name"`
-	Epoch uint64    `json:"epoch"` // of that primary
+	Epoch uint64    `json:"epoch"` // The new primary's epoch.
 	At    time.Time `json:"at"`
 }
 
-func (x *examination) lostSlots() {
-	for _, s := range x.LostSlots {
-		x.add(CodeSlotLost, SeverityWarning, "",
+func (ck *checker) checkLostSlots() {
+	for _, s := range ck.LostSlots {
+		ck.add(CodeSlotLost, finding.SeverityWarning, "",
 			fmt.Sprintf("logical slot %s was lost with the change of primary to epoch %d, at %s: its reader cannot go on, and misses what was written since", s.Name, s.Epoch, Time(s.At)),
 			"make a slot of that name on the primary, and have its reader begin again with a copy of the data; if nobody reads it, this ends after a week")
 	}

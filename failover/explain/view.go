@@ -5,60 +5,63 @@ import (
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// NodeView is what one node sees of the others, by what it does anyway.
+// NodeView is one node's view of the other nodes. It is built from the node's regular traffic, without extra probes.
 type NodeView struct {
-	Node      pgcluster.NodeID `json:"node"`
-	Leader    pgcluster.NodeID `json:"leader,omitempty"` // of the Raft group, if it is known
-	Confirmed bool             `json:"confirmed"`        // the node is in touch with it
-	Epoch     uint64           `json:"epoch"`            // as agreed on, as far as it knows
-	Peers     []Peer           `json:"peers"`            // every other member
-	// Maintenance are nodes that people work on: nobody is to be told that they are gone.
-	Maintenance []pgcluster.NodeID `json:"maintenance,omitempty"`
-	Findings    []Finding          `json:"findings"` // worst first
+	Node        pgcluster.NodeID   `json:"node"`                  // The responding node.
+	Leader      pgcluster.NodeID   `json:"leader,omitempty"`      // The Raft leader, if it is known.
+	Confirmed   bool               `json:"confirmed"`             // True if the node is in contact with the leader.
+	Epoch       uint64             `json:"epoch"`                 // The latest committed epoch that the node knows.
+	Peers       []Peer             `json:"peers"`                 // All other members.
+	Maintenance []pgcluster.NodeID `json:"maintenance,omitempty"` // The nodes in maintenance. Their absence triggers no notifications.
+	Findings    []finding.Finding  `json:"findings"`              // The node's findings, the most severe first.
 }
 
-// Peer is another node, as one sees it.
+// Peer is the reachability of another node, as seen from the responding node.
+//
+//openapi:inline
 type Peer struct {
 	Node  pgcluster.NodeID `json:"node"`
-	Heard time.Duration    `json:"heard_ago_ns"` // since its xpd last answered; -1 never
-	// Lost is for how long PostgreSQL there could not be connected to: 0 while connections
-	// stand; -1 if nothing is known of it, as of a witness.
+	Heard time.Duration    `json:"heard_ago_ns"` // The time since the peer's xpd last responded, or -1 if it never has.
+	// How long connections to the peer's PostgreSQL have failed. It is 0 while connections work, and -1 if unknown, as for a
+	// witness.
 	Lost time.Duration `json:"postgres_lost_ns"`
 }
 
-// Bounds of what counts as reached.
+// Thresholds after which a peer's xpd or PostgreSQL counts as unreachable.
 const (
-	unheard   = 3 * time.Second
-	unreached = 5 * time.Second // PostgreSQL is tried again every second
+	xpdUnreachableAfter      = 3 * time.Second
+	postgresUnreachableAfter = 5 * time.Second // Connections to PostgreSQL are retried every second.
 )
 
-// Hears reports whether the peer's xpd answered lately.
-func (p Peer) Hears() bool { return p.Heard >= 0 && p.Heard < unheard }
+// Hears reports whether the peer's xpd has responded recently.
+func (p Peer) Hears() bool { return p.Heard >= 0 && p.Heard < xpdUnreachableAfter }
 
-// Reaches reports whether the peer's PostgreSQL can be connected to, as far as is known.
-func (p Peer) Reaches() bool { return p.Lost < unreached }
+// Reaches reports whether the peer's PostgreSQL accepts connections, or is not known to be unreachable.
+func (p Peer) Reaches() bool { return p.Lost < postgresUnreachableAfter }
 
-// NoAnswer is found where no node answers what it sees.
-func NoAnswer() Finding {
-	return Finding{
-		Code: CodeNoAnswer, Severity: SeverityCritical, Problem: "no node answers at the address that the cluster knows it by",
+// NoAnswer returns the finding for the case that no node returns its view.
+func NoAnswer() finding.Finding {
+	return finding.Finding{
+		Code: CodeNoAnswer, Severity: finding.SeverityCritical, Problem: "no node answers at the address that the cluster knows it by",
 		Do: "run pgctl doctor where the nodes can be reached; pgctl node set changes tags, not addresses",
 	}
 }
 
-// Compare finds, in what members say that they see, which nodes do not reach each other, and
-// which did not answer.
-func Compare(members []pgcluster.NodeID, views []NodeView) []Finding {
-	var out []Finding
-	add := func(c Code, id pgcluster.NodeID, problem, do string) {
-		out = append(out, Finding{Code: c, Severity: SeverityWarning, Node: id, Problem: problem, Do: do})
+// Compare compares the members' views, and returns findings about nodes that cannot reach each other and nodes that did
+// not respond.
+func Compare(members []pgcluster.NodeID, views []NodeView) []finding.Finding {
+	var out []finding.Finding
+	add := func(c finding.Code, id pgcluster.NodeID, problem, do string) {
+		out = append(out, finding.Finding{Code: c, Severity: finding.SeverityWarning, Node: id, Problem: problem, Do: do})
 	}
-	epoch := uint64(0)
+	epoch, paused := uint64(0), false
 	for _, v := range views {
-		epoch = max(epoch, v.Epoch)
+		_, planned := FindPlannedPause(v.Findings)
+		epoch, paused = max(epoch, v.Epoch), paused || planned
 	}
 	for _, id := range members {
 		if slices.ContainsFunc(views, func(v NodeView) bool { return slices.Contains(v.Maintenance, id) }) {
@@ -68,70 +71,75 @@ func Compare(members []pgcluster.NodeID, views []NodeView) []Finding {
 		if i >= 0 && views[i].Epoch < epoch {
 			add(CodeOldState, id, fmt.Sprintf("knows of epoch %d, others of %d", views[i].Epoch, epoch), "mend its link to the Raft leader; it catches up by itself")
 		}
-		deaf, nobody := without(views, id, Peer.Hears)
+		noXPD, nobody := nodesNotReaching(views, id, Peer.Hears)
 		switch {
 		case nobody:
 			add(CodeUnheard, id, "its xpd is heard by no node that answers pgctl", "start its host and xpd, or mend its network")
 		case i < 0:
 			add(CodeNoAnswer, id, "its xpd does not answer pgctl", "start xpd there, or run pgctl where every node can be reached")
 		}
-		if !nobody && len(deaf) > 0 {
-			out = append(out, unheardBy(id, deaf))
+		if !nobody && len(noXPD) > 0 {
+			out = append(out, xpdUnreachableFinding(id, noXPD))
 		}
-		cut, nobody := without(views, id, Peer.Reaches)
+		noPostgres, nobody := nodesNotReaching(views, id, Peer.Reaches)
 		switch {
+		case paused: // xpd has stopped PostgreSQL on purpose.
 		case nobody:
 			add(CodeUnreached, id, "no node that answers pgctl can connect to its PostgreSQL", "see pgctl status for its state, and PostgreSQL's log there")
-		case len(cut) > 0:
-			out = append(out, unreachedFrom(id, cut))
+		case len(noPostgres) > 0:
+			out = append(out, postgresUnreachableFinding(id, noPostgres))
 		}
 	}
 	return out
 }
 
-func unheardBy(id pgcluster.NodeID, deaf []pgcluster.NodeID) Finding {
-	return Finding{CodeUnheard, SeverityWarning, id, "its xpd is not heard by " + List(deaf), "fix the network between them (HTTP port); other nodes hear it"}
-}
-
-func unreachedFrom(id pgcluster.NodeID, cut []pgcluster.NodeID) Finding {
-	return Finding{
-		CodeUnreached, SeverityWarning, id, "its PostgreSQL cannot be connected to from " + List(cut),
-		"fix the network between them (PostgreSQL's port); if that is well, PostgreSQL's log there says why",
+func xpdUnreachableFinding(id pgcluster.NodeID, from []pgcluster.NodeID) finding.Finding {
+	return finding.Finding{
+		Code: CodeUnheard, Severity: finding.SeverityWarning, Node: id, Problem: "its xpd is not heard by " + List(from),
+		Do: "fix the network between them (HTTP port); other nodes hear it",
 	}
 }
 
-// links finds what [Compare] does, of nodes that seem well, in what the others report.
-func (x *examination) links() {
-	for _, n := range x.Nodes {
-		var deaf, cut []pgcluster.NodeID
-		for _, from := range x.Nodes {
-			if !n.Seen() || !n.Well || n.left() || !from.Seen() || from.left() {
+func postgresUnreachableFinding(id pgcluster.NodeID, from []pgcluster.NodeID) finding.Finding {
+	return finding.Finding{
+		Code: CodeUnreached, Severity: finding.SeverityWarning, Node: id, Problem: "its PostgreSQL cannot be connected to from " + List(from),
+		Do: "fix the network between them (PostgreSQL's port); if that is well, PostgreSQL's log there says why",
+	}
+}
+
+// checkLinks reports healthy nodes that other nodes cannot reach. It is like [Compare], but uses the nodes' regular
+// reports.
+func (ck *checker) checkLinks() {
+	for _, n := range ck.Nodes {
+		var noXPD, noPostgres []pgcluster.NodeID
+		for _, from := range ck.Nodes {
+			if !n.Seen() || !n.Well || n.inMaintenance() || !from.Seen() || from.inMaintenance() {
 				continue
 			}
 			if slices.Contains(from.Report.Unheard, n.ID) {
-				deaf = append(deaf, from.ID)
+				noXPD = append(noXPD, from.ID)
 			}
-			if slices.Contains(from.Report.Unreached, n.ID) && !justUp(n.Report) {
-				cut = append(cut, from.ID)
+			if slices.Contains(from.Report.Unreached, n.ID) && !justStarted(n.Report) {
+				noPostgres = append(noPostgres, from.ID)
 			}
 		}
-		if len(deaf) > 0 {
-			x.found = append(x.found, unheardBy(n.ID, deaf))
+		if len(noXPD) > 0 {
+			ck.found = append(ck.found, xpdUnreachableFinding(n.ID, noXPD))
 		}
-		if len(cut) > 0 {
-			x.found = append(x.found, unreachedFrom(n.ID, cut))
+		if len(noPostgres) > 0 {
+			ck.found = append(ck.found, postgresUnreachableFinding(n.ID, noPostgres))
 		}
 	}
 }
 
-// justUp reports whether others may not have tried a PostgreSQL again since it was started.
-func justUp(r pgcluster.Report) bool {
-	return !r.RunsSince.IsZero() && r.Wall.Sub(r.RunsSince) < 2*unreached
+// justStarted reports whether PostgreSQL started so recently that other nodes may not have reconnected yet.
+func justStarted(r pgcluster.Report) bool {
+	return !r.RunsSince.IsZero() && r.Wall.Sub(r.RunsSince) < 2*postgresUnreachableAfter
 }
 
-// without returns the nodes that do not reach a peer, and whether those are all that
-// were asked.
-func without(views []NodeView, id pgcluster.NodeID, reached func(Peer) bool) (ids []pgcluster.NodeID, nobody bool) {
+// nodesNotReaching returns the nodes whose views show peer id as not reached, and whether that applies to every view of
+// the peer.
+func nodesNotReaching(views []NodeView, id pgcluster.NodeID, reached func(Peer) bool) (ids []pgcluster.NodeID, nobody bool) {
 	asked := 0
 	for _, v := range views {
 		i := slices.IndexFunc(v.Peers, func(p Peer) bool { return p.Node == id })

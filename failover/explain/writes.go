@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Writes says whether writes are open, or why they wait.
+// Writes returns "open", or "blocked" with the reason.
 func Writes(obstacle Fact) string {
 	if obstacle == nil {
 		return "open"
@@ -17,9 +17,9 @@ func Writes(obstacle Fact) string {
 
 // NotStarted is a cluster that never had a primary.
 type NotStarted struct {
-	Refusal string             // why the data that is there is not taken over
-	Waiting []pgcluster.NodeID // that do not report
-	Foreign []pgcluster.NodeID // whose PostgreSQL runs as others have set it up
+	Refusal string             // The reason why the existing data cannot be adopted.
+	Waiting []pgcluster.NodeID // The nodes that have not reported.
+	Foreign []pgcluster.NodeID // The nodes with a running PostgreSQL that xpd does not manage yet.
 }
 
 func (f NotStarted) String() string {
@@ -36,7 +36,7 @@ func (f NotStarted) String() string {
 	return text
 }
 
-// FencedPrimary is a primary that people have stopped for good.
+// FencedPrimary is a primary that an operator has fenced.
 type FencedPrimary struct {
 	Node   pgcluster.NodeID
 	Reason string
@@ -51,14 +51,14 @@ type LostPrimary struct{ Reason string }
 
 func (f LostPrimary) String() string { return f.Reason }
 
-// SilentPrimary is a primary whose xpd is not heard, nor its PostgreSQL by any standby.
+// SilentPrimary is a primary whose xpd is unreachable and whose PostgreSQL no standby reaches.
 type SilentPrimary struct {
 	Node  pgcluster.NodeID
 	Needs Needs
 }
 
 func (f SilentPrimary) String() string {
-	return also(fmt.Sprintf("the primary %s is silent", f.Node), f.Needs)
+	return appendFacts(fmt.Sprintf("the primary %s is silent", f.Node), f.Needs)
 }
 
 // DeadPostgres is a primary whose PostgreSQL does not run.
@@ -71,31 +71,31 @@ func (f DeadPostgres) String() string {
 	return fmt.Sprintf("PostgreSQL on %s is %s", f.Node, f.Process)
 }
 
-// HungPostgres is a primary whose PostgreSQL runs and does not answer.
+// HungPostgres is a primary whose PostgreSQL runs but does not respond.
 type HungPostgres struct {
 	Node  pgcluster.NodeID
 	Needs Needs
 }
 
 func (f HungPostgres) String() string {
-	return also(fmt.Sprintf("PostgreSQL on %s does not answer", f.Node), f.Needs)
+	return appendFacts(fmt.Sprintf("PostgreSQL on %s does not answer", f.Node), f.Needs)
 }
 
-// RunsAsStandby is a primary whose PostgreSQL is none.
+// RunsAsStandby is a recorded primary whose PostgreSQL runs as a standby.
 type RunsAsStandby struct{ Node pgcluster.NodeID }
 
 func (f RunsAsStandby) String() string {
 	return fmt.Sprintf("PostgreSQL on %s runs as a standby", f.Node)
 }
 
-// NotOpen is a primary that lets no clients in yet.
+// NotOpen is a primary that does not accept clients yet.
 type NotOpen struct{ Node pgcluster.NodeID }
 
 func (f NotOpen) String() string {
 	return fmt.Sprintf("PostgreSQL on %s is not open to clients", f.Node)
 }
 
-// NoConnections is a PostgreSQL that serves at most the sessions that it has.
+// NoConnections is a PostgreSQL server that accepts no new connections. Existing sessions may still work.
 type NoConnections struct {
 	Node pgcluster.NodeID
 	For  time.Duration
@@ -105,7 +105,7 @@ func (f NoConnections) String() string {
 	return fmt.Sprintf("PostgreSQL on %s has let nobody connect for %s", f.Node, Tenths(f.For))
 }
 
-// StalledWAL is a disk that takes no WAL.
+// StalledWAL is a node whose WAL writes do not complete.
 type StalledWAL struct {
 	Node pgcluster.NodeID
 	For  time.Duration
@@ -115,7 +115,7 @@ func (f StalledWAL) String() string {
 	return fmt.Sprintf("the disk of %s has not taken any WAL for %s", f.Node, Tenths(f.For))
 }
 
-// StalledData is a disk with data that does not even answer.
+// StalledData is a node whose data disk does not respond at all.
 type StalledData struct {
 	Node pgcluster.NodeID
 	For  time.Duration
@@ -125,16 +125,16 @@ func (f StalledData) String() string {
 	return fmt.Sprintf("the disk with the data of %s has not answered anything for %s", f.Node, Tenths(f.For))
 }
 
-// RefusesWrites is a primary that answers every write with an error.
+// RefusesWrites is a primary on which every write fails with an error.
 type RefusesWrites struct {
 	Node  pgcluster.NodeID
 	Error string
-	Disk  bool // the disk is why
+	Disk  bool // True if the disk is the cause.
 }
 
 func (f RefusesWrites) String() string { return fmt.Sprintf("%s refuses writes: %s", f.Node, f.Error) }
 
-// TooFewStream is a primary that acknowledges nothing.
+// TooFewStream is a primary that cannot acknowledge commits, because fewer than K synchronous standbys stream.
 type TooFewStream struct {
 	Primary pgcluster.NodeID
 	K       int
@@ -143,10 +143,11 @@ type TooFewStream struct {
 }
 
 func (f TooFewStream) String() string {
-	return also(fmt.Sprintf("%s waits for %d of %s to stream", f.Primary, f.K, List(f.Of)), f.Absent)
+	return appendFacts(fmt.Sprintf("%s waits for %d of %s to stream", f.Primary, f.K, List(f.Of)), f.Absent)
 }
 
-// MayBeDead is a primary that says that it streams, while its standbys deny it.
+// MayBeDead is a primary whose last report shows streaming standbys, while those standbys (Deny) report that they do
+// not stream.
 type MayBeDead struct {
 	Primary pgcluster.NodeID
 	Deny    []pgcluster.NodeID
@@ -156,12 +157,12 @@ func (f MayBeDead) String() string {
 	return fmt.Sprintf("%s may have died: by what they say themselves, nothing streams from it to %s", f.Primary, List(f.Deny))
 }
 
-// Recruiting is an operation that looks for a node that has everything.
+// Recruiting is an operation that is looking for a node with every acknowledged commit.
 type Recruiting struct {
 	Kind   string
 	Epoch  uint64
-	Vain   int    // promotions that failed in a row, if they are many
-	Last   string // why the last of them did
+	Vain   int    // The number of consecutive failed promotions, or 0 if there were only a few.
+	Last   string // The reason why the last promotion failed.
 	Lacks  Lacks
 	Forced *Forced
 }
@@ -171,17 +172,17 @@ func (f Recruiting) String() string {
 	if f.Vain > 0 {
 		text += fmt.Sprintf(" after %d promotions in vain, the last because %s", f.Vain, f.Last)
 	}
-	text = also(text, f.Lacks)
+	text = appendFacts(text, f.Lacks)
 	if f.Forced != nil {
-		text = also(text, *f.Forced)
+		text = appendFacts(text, *f.Forced)
 	}
 	return text
 }
 
-// Lacks is why a failover chooses no node.
+// Lacks is the reason why a failover has no candidate.
 type Lacks struct {
 	Needs     Needs
-	Forbidden []pgcluster.NodeID // have everything, and must not be promoted
+	Forbidden []pgcluster.NodeID // Nodes that have every acknowledged commit but are tagged nofailover.
 	Absent    Absentees
 }
 
@@ -197,7 +198,7 @@ func (f Lacks) String() string {
 	return text + "; " + more
 }
 
-// Forced says that people accept that data is lost, and for how long that waits yet.
+// Forced describes a failover with accepted data loss. Wait is the time until it may promote a node.
 type Forced struct{ Wait time.Duration }
 
 func (f Forced) String() string {
@@ -223,7 +224,7 @@ func (f AwaitsBarrier) String() string {
 	return text
 }
 
-// InPhase is an operation that is on its way.
+// InPhase describes a running operation by its current phase.
 type InPhase struct {
 	Kind  string
 	To    pgcluster.NodeID
@@ -234,16 +235,16 @@ func (f InPhase) String() string {
 	return fmt.Sprintf("%s to %s is in phase %s", f.Kind, f.To, f.Phase)
 }
 
-// Held is a failover that is called for and does not begin.
+// Held is a needed failover that does not start.
 type Held struct {
-	Reason string // why it is called for
+	Reason string // The reason why the failover is needed.
 	Fenced bool
 	Pause  *Pause
-	Wait   time.Duration // since others were shortly before
-	Alone  string        // why no standby can take over
+	Wait   time.Duration // The remaining cooldown after recent failovers.
+	Alone  string        // The reason why no standby can take over.
 }
 
-// Pause is a time in which nothing is done.
+// Pause is a period in which the controller takes no automatic action.
 type Pause struct {
 	Until  time.Time
 	Reason string

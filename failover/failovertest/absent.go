@@ -7,15 +7,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// askMaintenance lets somebody work on a host. Once it is released, PostgreSQL there is
-// stopped by hand, and now and then the host.
-func (c *cluster) askMaintenance(n *node) {
+// requestMaintenance puts n into maintenance. Once n has left the sync set, the operator stops its PostgreSQL or,
+// sometimes, the whole host.
+func (c *cluster) requestMaintenance(n *node) {
 	until := time.Unix(0, 0).Add(c.now + c.between(time.Second, 10*time.Second))
-	c.ask("maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+	c.request("maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.SetMaintenance(s, v, c.policy, n.id, until, "asked for")
 	})
 	c.after(c.between(500*time.Millisecond, 3*time.Second), func() {
-		if a := c.raft.state.Absent[n.id]; a.Kind != failover.AbsenceMaintenance || c.raft.state.Sync.Durable.Has(n.id) || c.calm {
+		if a := c.raft.state.Absent[n.id]; a.Kind != failover.AbsenceMaintenance || c.raft.state.Sync.Durable.Has(n.id) || c.faultsEnded {
 			return
 		}
 		if c.chance(3) {
@@ -23,37 +23,37 @@ func (c *cluster) askMaintenance(n *node) {
 			return
 		}
 		if n.pg.alive() {
-			n.end(pgcluster.ProcessCrashed) // the agent cannot tell that from a death
+			n.terminate(pgcluster.ProcessCrashed) // To the agent, a manual stop looks like a crash.
 		}
 	})
 	if c.chance(2) {
 		c.after(c.between(time.Second, 6*time.Second), func() {
-			c.ask("the end of maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+			c.request("the end of maintenance of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 				return failover.EndMaintenance(s, v, c.policy, n.id, "asked for")
 			})
 		})
 	}
 }
 
-// askReclone lets somebody have a standby's data copied anew, and sometimes repent.
-func (c *cluster) askReclone(n *node) {
+// requestReclone requests a reclone of n, and sometimes cancels it.
+func (c *cluster) requestReclone(n *node) {
 	discard := c.chance(2)
-	c.ask("reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+	c.request("reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.Reclone(s, v, c.policy, n.id, discard, "asked for")
 	})
 	if c.chance(2) {
 		c.after(c.between(0, 2*time.Second), func() {
-			c.ask("no reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+			c.request("no reclone of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 				return failover.CancelReclone(s, v, c.policy, n.id, "asked for")
 			})
 		})
 	}
 }
 
-// askFence lets somebody fence a node, and take that back until it is heard. If it is the
-// primary, somebody may ask for another one meanwhile.
-func (c *cluster) askFence(n *node) {
-	c.ask("fence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+// requestFence fences n, and later retries the unfence request until it succeeds. Sometimes it requests a switchover in
+// between, which matters if n is the primary.
+func (c *cluster) requestFence(n *node) {
+	c.request("fence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.Fence(s, v, c.policy, n.id, "asked for")
 	})
 	if c.chance(2) {
@@ -66,16 +66,15 @@ func (c *cluster) unfence(n *node) {
 	if c.raft.state.Absent[n.id].Kind != failover.AbsenceFence {
 		return
 	}
-	c.ask("unfence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+	c.request("unfence of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.Unfence(s, v, c.policy, n.id, "asked for")
 	})
 	c.after(c.between(500*time.Millisecond, 2*time.Second), func() { c.unfence(n) })
 }
 
-// checkLeftAlone holds orders to what people were promised: on a host in maintenance
-// PostgreSQL is neither started nor stopped, and a fenced one is stopped and nothing else,
-// once no commit rests on it.
-func (c *cluster) checkLeftAlone(s failover.State, orders []pgcluster.Order) {
+// checkAbsentOrders checks the orders for absent nodes on which no commit depends. A node in maintenance may only be
+// ordered to rest, and a fenced node only to stop.
+func (c *cluster) checkAbsentOrders(s failover.State, orders []pgcluster.Order) {
 	for _, o := range orders {
 		a, absent := s.Absent[o.Node]
 		relied := s.Sync.Durable.Has(o.Node) || (s.Sync.Pending != nil && s.Sync.Pending.Has(o.Node)) || (s.Op != nil && s.Op.Sync.Has(o.Node))
@@ -89,8 +88,8 @@ func (c *cluster) checkLeftAlone(s failover.State, orders []pgcluster.Order) {
 	}
 }
 
-// checkWanted holds a choice to it, too.
-func (c *cluster) checkWanted(s failover.State) {
+// checkChosenNotAbsent checks that an absent node is promoted only if an operator forced that choice.
+func (c *cluster) checkChosenNotAbsent(s failover.State) {
 	op := s.Op
 	if a, absent := s.Absent[op.To]; absent && (op.Forced == nil || op.Forced.To != op.To) {
 		c.fail("people: %s is chosen for epoch %d, though it is left out: %s", op.To, op.Epoch, a)

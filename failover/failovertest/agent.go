@@ -7,16 +7,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// accept takes an order as it comes from the network.
+// accept handles an order that arrives from the network.
 func (n *node) accept(o pgcluster.Order) {
-	if !n.alive() || !n.awake() || o.Stamp.Before(n.pledged) {
+	if !n.alive() || !n.isAwake() || o.Stamp.Before(n.pledged) {
 		return
 	}
-	if o.SystemID != "" && n.pg.systemID != "" && o.SystemID != n.pg.systemID {
+	if !n.acceptsSystem(o) {
 		return
 	}
 	n.pledged = o.Stamp
-	n.held = false
+	n.heldDown = false
 	same := n.order
 	same.Stamp.Term, same.Stamp.Index = o.Stamp.Term, o.Stamp.Index
 	if equalOrders(same, o) {
@@ -29,6 +29,7 @@ func (n *node) accept(o pgcluster.Order) {
 		n.loseData()
 	}
 	n.order, n.done, n.busy, n.recloned, n.refused = o, false, false, false, false
+	n.attempt = attempt{}
 	n.accepted++
 	n.act()
 }
@@ -36,21 +37,25 @@ func (n *node) accept(o pgcluster.Order) {
 func equalOrders(a, b pgcluster.Order) bool {
 	return a.Kind == b.Kind && a.Stamp == b.Stamp && a.SystemID == b.SystemID && a.Upstream == b.Upstream &&
 		slices.Equal(a.Lineage, b.Lineage) && a.Reclone == b.Reclone && a.Sync.Equal(b.Sync) && a.SyncSeq == b.SyncSeq &&
-		a.Barrier == b.Barrier && a.Open == b.Open && a.Restart == b.Restart && a.Clone == b.Clone && a.Discard == b.Discard && a.Void == b.Void
+		a.Barrier == b.Barrier && a.Open == b.Open && a.Restart == b.Restart && a.Clone == b.Clone && a.Discard == b.Discard && a.Void == b.Void &&
+		a.Upgrade == b.Upgrade && a.Generation == b.Generation && a.Superseded == b.Superseded
 }
 
-// act does the next step towards the order.
+// act takes the agent's next step toward its current order.
 func (n *node) act() {
-	if !n.alive() || !n.awake() || n.busy || n.held || n.pg.dying {
+	if !n.alive() || !n.isAwake() || n.busy || n.heldDown || n.pg.dying {
 		return
 	}
 	if n.pg.stopping > 0 {
 		n.shutDown() // nothing takes that back
 		return
 	}
+	if n.changeGeneration() {
+		return
+	}
 	switch n.order.Kind {
 	case pgcluster.OrderInit:
-		n.init()
+		n.initdb()
 	case pgcluster.OrderRecruit:
 		n.recruit()
 	case pgcluster.OrderLead:
@@ -59,20 +64,27 @@ func (n *node) act() {
 		n.follow()
 	case pgcluster.OrderCheckpoint:
 		if !n.done {
-			n.task(50*time.Millisecond, 500*time.Millisecond, n.finish)
+			n.startTask(50*time.Millisecond, 500*time.Millisecond, n.finishOrder)
 		}
 	case pgcluster.OrderStop:
-		n.stop()
+		if n.c.replacing != nil {
+			n.stopAnyRole()
+		} else {
+			n.stop()
+		}
 	case pgcluster.OrderRestart:
 		n.restart()
 	case pgcluster.OrderRest:
-		n.finish()
-	case pgcluster.OrderRestore, pgcluster.OrderUpgrade: // the model has no backups, and one version
+		n.finishOrder()
+	case pgcluster.OrderRestore:
+		n.installRestoredCopy()
+	case pgcluster.OrderUpgrade:
+		n.takeUpgradeStep()
 	}
 }
 
-// task does f after a while, unless xpd dies or another order comes before.
-func (n *node) task(lo, hi time.Duration, f func()) {
+// startTask runs f after a random delay between lo and hi, unless xpd dies or another order arrives first.
+func (n *node) startTask(lo, hi time.Duration, f func()) {
 	n.busy = true
 	accepted := n.accepted
 	n.c.after(n.c.between(lo, hi), func() {
@@ -80,7 +92,7 @@ func (n *node) task(lo, hi time.Duration, f func()) {
 			return
 		}
 		if n.suspended() {
-			n.task(lo, hi, f)
+			n.startTask(lo, hi, f)
 			return
 		}
 		n.busy = false
@@ -89,18 +101,18 @@ func (n *node) task(lo, hi time.Duration, f func()) {
 	})
 }
 
-func (n *node) finish() {
+func (n *node) finishOrder() {
 	if !n.done {
 		n.done = true
 		n.publish()
 	}
 }
 
-func (n *node) init() {
+func (n *node) initdb() {
 	p := &n.pg
 	switch {
 	case p.systemID == "":
-		n.task(100*time.Millisecond, time.Second, func() {
+		n.startTask(100*time.Millisecond, time.Second, func() {
 			if n.c.inits++; n.c.inits > 1 {
 				n.c.fail("I7: %s runs initdb, though the cluster exists", n.id)
 			}
@@ -113,7 +125,7 @@ func (n *node) init() {
 	case !p.alive() && !p.standby:
 		n.start()
 	case p.running() && !p.standby:
-		n.finish()
+		n.finishOrder()
 	}
 }
 
@@ -121,34 +133,34 @@ func (n *node) recruit() {
 	p := &n.pg
 	switch {
 	case p.systemID == "" || n.recruited == n.order.Stamp.Epoch && p.alive() == p.standby:
-	case p.mayLead():
+	case p.mayBePrimary():
 		n.fence()
 	case !p.standby:
-		n.detach()
-	case p.key || p.upstream != "" || p.serving:
-		n.task(time.Millisecond, 20*time.Millisecond, func() { p.key, p.upstream, p.serving = false, "", false })
+		n.recordPledge()
+	case p.hasPassword || p.upstream != "" || p.serving:
+		n.startTask(time.Millisecond, 20*time.Millisecond, func() { p.hasPassword, p.upstream, p.serving = false, "", false })
 	case !p.alive():
 		n.start()
 	case p.receiver != nil:
-		n.task(time.Millisecond, 30*time.Millisecond, func() {
+		n.startTask(time.Millisecond, 30*time.Millisecond, func() {
 			if p.receiver != nil {
 				p.receiver.loseReceiver()
 			}
 		})
-	case p.running() && !n.refuses():
-		n.detach()
+	case p.running() && !n.refusesConnections():
+		n.recordPledge()
 	}
 }
 
 func (n *node) fence() {
-	n.task(10*time.Millisecond, 200*time.Millisecond, func() {
-		if n.pg.mayLead() {
-			n.end(pgcluster.ProcessStopped)
+	n.startTask(10*time.Millisecond, 200*time.Millisecond, func() {
+		if n.pg.mayBePrimary() {
+			n.terminate(pgcluster.ProcessStopped)
 		}
 	})
 }
 
-func (n *node) detach() {
+func (n *node) recordPledge() {
 	n.recruited = n.order.Stamp.Epoch
 	n.done = true
 	n.publish()
@@ -160,60 +172,62 @@ func (n *node) stop() {
 	case p.systemID == "" || p.standby:
 	case !p.alive():
 		if n.recruited != n.order.Stamp.Epoch {
-			n.detach()
+			n.recordPledge()
 		}
-	case n.takesNoWAL():
+	case n.isWALStalled():
 	case p.stopping == 0:
 		p.open = 0
-		n.task(0, 300*time.Millisecond, func() {
+		n.startTask(0, 300*time.Millisecond, func() {
 			if p.running() && p.stopping == 0 {
-				p.stopping, p.waiting = n.c.now, nil // all sessions end
-				n.append(0)                          // the shutdown checkpoint
+				p.stopping, p.waiting = n.c.now, nil // All sessions end.
+				n.append(0)                          // Write the shutdown checkpoint.
 			}
 		})
 	}
 }
 
-// shutDown ends a server that was asked to stop: when its standbys have everything, or
-// by force.
+// shutDown completes a requested shutdown once the standbys have all WAL, or by force after a timeout.
 func (n *node) shutDown() {
 	p := &n.pg
 	switch {
-	case n.takesNoWAL():
+	case n.isWALStalled():
 	case n.order.Kind == pgcluster.OrderStop && n.recruited != n.order.Stamp.Epoch:
-		n.task(0, 50*time.Millisecond, func() { // it finds the checkpoint on disk
+		n.startTask(0, 50*time.Millisecond, func() { // The agent finds the shutdown checkpoint on disk.
 			if p.stopping > 0 {
 				n.recruited = n.order.Stamp.Epoch
 				n.publish()
 			}
 		})
-	case n.received():
-		n.end(pgcluster.ProcessStopped)
+	case n.standbysHaveAllWAL():
+		// An upgrade is abandoned unless the first report after the stop has the position, as the real
+		// agent's report does. The other histories also exercise a report without the position.
+		p.clean = n.c.replacing != nil
+		n.terminate(pgcluster.ProcessStopped)
 		p.clean = true
 	case n.c.now-p.stopping > 1500*time.Millisecond:
-		n.end(pgcluster.ProcessStopped)
+		n.terminate(pgcluster.ProcessStopped)
 		p.clean = n.c.chance(2)
 	}
 }
 
-// received reports whether every connected standby has everything.
-func (n *node) received() bool {
+// standbysHaveAllWAL reports whether every connected standby has flushed all of n's WAL.
+func (n *node) standbysHaveAllWAL() bool {
 	return !slices.ContainsFunc(n.pg.senders, func(l *link) bool { return l.flushed < n.pg.end() })
 }
 
 func (n *node) lead() {
 	p, o := &n.pg, n.order
 	switch {
-	case p.systemID == "" || (n.refuses() && p.running()):
+	case p.systemID == "" || (n.refusesConnections() && p.running()):
 	case p.promoting:
-		n.adopt(o) // asked for in an epoch before
+		n.adoptPromotion(o) // The promotion was requested in an earlier epoch.
 	case p.standby && !p.alive():
-		p.key, p.upstream = false, ""
+		p.hasPassword, p.upstream = false, ""
 		n.start()
 	case p.standby && p.running():
-		n.preset(o)
+		n.presetAndPromote(o)
 	case !p.standby && !p.alive():
-		if n.led < o.Stamp.Epoch { // once per epoch
+		if n.led < o.Stamp.Epoch { // A primary is started only once per epoch.
 			n.led, n.recruited = o.Stamp.Epoch, 0
 			p.names = o.Sync
 			n.start()
@@ -223,12 +237,12 @@ func (n *node) lead() {
 			n.publish()
 		}
 	case !p.standby && p.running():
-		n.beLed(o)
+		n.reconcilePrimary(o)
 	}
 }
 
-// preset puts the sync names in force on a standby and promotes it then.
-func (n *node) preset(o pgcluster.Order) {
+// presetAndPromote applies the sync rule on a standby and then promotes the standby.
+func (n *node) presetAndPromote(o pgcluster.Order) {
 	p := &n.pg
 	switch {
 	case p.slots != o.Stamp.Epoch:
@@ -237,10 +251,10 @@ func (n *node) preset(o pgcluster.Order) {
 		n.reload(o.Sync)
 	case !p.loaded.Equal(o.Sync):
 	case !p.serving:
-		p.serving = true // by the same reload
+		p.serving = true // The same reload enables replication logins.
 		n.act()
 	default:
-		n.task(time.Millisecond, 30*time.Millisecond, func() {
+		n.startTask(time.Millisecond, 30*time.Millisecond, func() {
 			if p.standby && p.running() {
 				n.led, n.recruited = o.Stamp.Epoch, 0
 				n.promote()
@@ -249,12 +263,12 @@ func (n *node) preset(o pgcluster.Order) {
 	}
 }
 
-// makeSlots gives every other member a slot of the epoch, and nobody another one: those
-// who stream through one end. Only then may replication log in.
+// makeSlots creates this epoch's replication slot for every other member and drops all other slots, which ends their
+// walsenders. Only then may replication connections log in.
 func (n *node) makeSlots(epoch uint64, serve bool) {
-	p, life := &n.pg, n.pg.life
-	n.task(time.Millisecond, 50*time.Millisecond, func() {
-		if p.life != life || !p.running() {
+	p, life := &n.pg, n.pg.incarnation
+	n.startTask(time.Millisecond, 50*time.Millisecond, func() {
+		if p.incarnation != life || !p.running() {
 			return
 		}
 		p.slots, p.serving = epoch, serve
@@ -265,66 +279,67 @@ func (n *node) makeSlots(epoch uint64, serve bool) {
 // endStrayWalsenders ends walsenders that stream through a slot that the node should not have.
 func (n *node) endStrayWalsenders() {
 	for _, l := range slices.Clone(n.pg.senders) {
-		if l.slot != n.pg.slots || !n.knows(l.down) {
+		if l.slot != n.pg.slots || !n.knowsMember(l.down) {
 			l.loseSender()
 		}
 	}
 }
 
-// knows reports whether o is a member with a PostgreSQL, as far as n has heard.
-func (n *node) knows(o *node) bool {
+// knowsMember reports whether o is a data member in n's copy of the cluster state.
+func (n *node) knowsMember(o *node) bool {
 	m, ok := n.replica.Member(o.id)
 	return ok && m.Data()
 }
 
-// adopt makes a promotion that was asked for in an epoch before, and that no client
-// has used, one of this epoch.
-func (n *node) adopt(o pgcluster.Order) {
+// adoptPromotion assigns to the order's epoch a promotion that was requested in an earlier epoch and that no client has
+// used.
+func (n *node) adoptPromotion(o pgcluster.Order) {
 	if n.led < o.Stamp.Epoch {
 		n.led, n.recruited = o.Stamp.Epoch, 0
 		n.publish()
 	}
 }
 
-// beLed keeps a running primary as ordered.
-func (n *node) beLed(o pgcluster.Order) {
+// reconcilePrimary brings a running primary in line with its order.
+func (n *node) reconcilePrimary(o pgcluster.Order) {
 	p, epoch := &n.pg, o.Stamp.Epoch
 	if n.led < epoch && p.open != 0 {
 		return
 	}
-	n.adopt(o)
+	n.adoptPromotion(o)
 	if p.slots != epoch || !p.serving {
 		n.makeSlots(epoch, true)
 		return
 	}
 	n.endStrayWalsenders()
 	if o.Open && o.Barrier && n.barrier == epoch {
-		n.letIn(epoch) // the rule that the barrier proved will do until the order's is loaded
+		n.openToClients(epoch) // The rule that passed the barrier is safe until the order's rule is loaded.
 	}
 	if !p.names.Equal(o.Sync) {
 		n.reload(o.Sync)
 	}
-	if !p.loaded.Equal(o.Sync) || n.takesNoWAL() {
+	if !p.loaded.Equal(o.Sync) || n.isWALStalled() {
 		return
 	}
-	if o.Barrier && n.barrier != epoch && n.trying != epoch {
-		n.trying = epoch
-		life, life2 := n.life, p.life
+	n.createRollbackSlot(o.Generation)
+	if o.Barrier && n.barrier != epoch && n.barrierPending != epoch {
+		n.barrierPending = epoch
+		life, life2 := n.incarnation, p.incarnation
 		n.commit(0, func() {
-			if n.life == life && p.life == life2 {
+			if n.incarnation == life && p.incarnation == life2 {
 				n.barrier, n.barrierAt = epoch, p.end()
 				n.publish()
 			}
 		})
 	}
 	if o.Open {
-		n.letIn(epoch)
+		n.openToClients(epoch)
 	}
 	n.done = !o.Open || p.open == epoch
 }
 
-// letIn opens a primary to clients.
-func (n *node) letIn(epoch uint64) {
+// openToClients opens a primary to clients.
+func (n *node) openToClients(epoch uint64) {
 	p := &n.pg
 	if p.open == epoch {
 		return

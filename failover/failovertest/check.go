@@ -9,9 +9,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// acknowledged remembers a commit and looks for two histories.
-func (c *cluster) acknowledged(n *node, epoch uint64, r *record) {
-	if epoch < c.forgiven {
+// recordAck records an acknowledged commit, and checks that it conflicts with no other acknowledged commit and that no
+// later primary lacks it.
+func (c *cluster) recordAck(n *node, epoch uint64, r *record) {
+	if epoch < c.forcedEpoch || c.isReplaced(n, epoch, r) {
 		return
 	}
 	if other, ok := c.byLSN[r.lsn]; ok && other != r {
@@ -27,61 +28,67 @@ func (c *cluster) acknowledged(n *node, epoch uint64, r *record) {
 	c.byLSN[r.lsn] = r
 	r.acked = true
 	c.acked = append(c.acked, r)
-	if !floored(c.raft.state, r) {
-		c.checkHeldOne("acknowledged", c.raft.state, r)
+	if !isCoveredByFloor(c.raft.state, r) {
+		c.checkCommitDurability("acknowledged", c.raft.state, r)
 	}
 }
 
-// floored reports whether an operation has made sure of r: it has chosen somebody, and
-// nobody is promoted any more who is below the floor. An old primary may still hear of
-// what a member had flushed before it pledged, and that member be cloned by now.
-func floored(s failover.State, r *record) bool {
+// isCoveredByFloor reports whether an operation has chosen a node and set a floor that includes r. No node without r
+// can then be promoted. This case is needed because an old primary may learn late that a member flushed r before
+// pledging, and that member may have been recloned since.
+func isCoveredByFloor(s failover.State, r *record) bool {
 	op := s.Op
 	return op != nil && (op.To != "" || len(op.Tried) > 0) && r.lsn <= s.Floor.LSN
 }
 
-// checkAcked holds the WAL of n to everything that was acknowledged.
+// checkAcked checks that the WAL of n contains every acknowledged commit.
 func (c *cluster) checkAcked(when string, n *node) {
 	if n == nil {
 		return
 	}
+	data := c.dataOf(n)
 	for _, r := range c.acked {
-		if !n.pg.has(r) {
+		if !data.has(r) {
 			c.fail("lost: %s, %s (WAL to %s) has not commit %d that %s acknowledged at %d:%s in epoch %d",
-				when, n.id, n.pg.position(), r.commit, r.node, r.timeline, r.lsn, r.epoch)
+				when, n.id, data.position(), r.commit, r.node, r.timeline, r.lsn, r.epoch)
 			return
 		}
 	}
 }
 
-// saved checks a state that Raft agreed on, and lets faults aim at it.
-func (c *cluster) saved(prev, next failover.State) {
-	c.forgive(prev, next)
+// onCommit checks a state that Raft has committed, and may schedule a targeted fault.
+func (c *cluster) onCommit(prev, next failover.State) {
+	if c.replacing != nil {
+		c.checkReplacement(prev, next)
+	}
+	c.excuseAcceptedLoss(prev, next)
 	if next.Primary.Epoch < prev.Primary.Epoch || (next.Op != nil && next.Op.Epoch <= next.Primary.Epoch) {
 		c.fail("I1: from epoch %d to %d, operation %+v", prev.Primary.Epoch, next.Primary.Epoch, next.Op)
 	}
 	if prev.Op != nil && next.Op != nil && prev.Op.ID == next.Op.ID && next.Op.Epoch < prev.Op.Epoch {
 		c.fail("I1: operation went back from epoch %d to %d", prev.Op.Epoch, next.Op.Epoch)
 	}
-	if len(next.Epochs) > 0 && next.Sync.Durable.K == 0 && prev.Sync.Durable.K > 0 && next.Settings.Mode != failover.ModeAvailable && (prev.Op == nil || prev.Op.Forced == nil) {
+	becameAsync := len(next.Epochs) > 0 && next.Sync.Durable.K == 0 && prev.Sync.Durable.K > 0
+	asyncAllowed := next.Settings.Mode == failover.ModeAvailable || (prev.Op != nil && prev.Op.Forced != nil)
+	if becameAsync && !asyncAllowed {
 		c.fail("I5: k becomes 0, and the mode does not allow it")
 	}
-	if next.Op != nil && next.Op.Phase == failover.PhasePromote && !chosen(prev, next.Op) {
+	if next.Op != nil && next.Op.Phase == failover.PhasePromote && !isAlreadyChosen(prev, next.Op) {
 		c.checkChoice(prev, c.nodeOf(next.Op.To), next.Op.Epoch)
-		c.checkWanted(next)
+		c.checkChosenNotAbsent(next)
 	}
 	if next.Primary.Epoch > prev.Primary.Epoch {
-		c.openedNow(prev, next)
+		c.checkOpenedEpoch(prev, next)
 	} else if !next.Sync.Durable.Equal(prev.Sync.Durable) {
-		c.checkHeld("after a change of the sync set", next)
+		c.checkDurability("after a change of the sync set", next)
 	}
-	c.count(prev, next)
+	c.countCoverage(prev, next)
 	c.checkRules()
-	c.aim(prev, next)
+	c.scheduleTargetedFault(prev, next)
 }
 
-// count notes what a history came by, for a run that would otherwise prove little.
-func (c *cluster) count(prev, next failover.State) {
+// countCoverage updates the counters by which a test verifies that the histories exercised the rules.
+func (c *cluster) countCoverage(prev, next failover.State) {
 	if next.Op != nil && prev.Op != nil && next.Op.Epoch > prev.Op.Epoch {
 		c.result.Retries++
 	}
@@ -92,46 +99,47 @@ func (c *cluster) count(prev, next failover.State) {
 			c.result.Shrinks++
 		}
 	}
-	if p := c.nodeOf(next.Primary.Node); p != nil && next.Primary.Access == failover.AccessOpen && p.leads(next) && !p.pg.armed {
+	if p := c.nodeOf(next.Primary.Node); p != nil && next.Primary.Access == failover.AccessOpen && p.isCurrentPrimary(next) && !p.pg.syncRequired {
 		c.result.Alone++
 	}
 }
 
-func chosen(s failover.State, op *failover.Operation) bool {
+func isAlreadyChosen(s failover.State, op *failover.Operation) bool {
 	return s.Op != nil && s.Op.Epoch == op.Epoch && s.Op.To == op.To && s.Op.Phase == failover.PhasePromote
 }
 
 func (c *cluster) checkChoice(prev failover.State, to *node, epoch uint64) {
 	c.checkAcked(fmt.Sprintf("chosen for epoch %d", epoch), to)
-	if o := c.opened[prev.Primary.Epoch]; o != nil && to.pg.end() < prev.Floor.LSN && len(prev.Op.Tried) == 0 && epoch != c.forgiven {
+	if o := c.opened[prev.Primary.Epoch]; o != nil && c.dataOf(to).end() < prev.Floor.LSN && len(prev.Op.Tried) == 0 && epoch != c.forcedEpoch {
 		c.fail("I6: %s is chosen at %s, below the floor %s", to.id, to.pg.position(), prev.Floor)
 	}
 }
 
-func (c *cluster) openedNow(prev, next failover.State) {
+func (c *cluster) checkOpenedEpoch(prev, next failover.State) {
 	n := c.nodeOf(next.Primary.Node)
-	c.opened[next.Primary.Epoch] = &opening{node: n, wal: n.pg.wal}
-	if prev.Op != nil {
+	closed := next.Generation.ID != prev.Generation.ID
+	c.opened[next.Primary.Epoch] = &opening{node: n, wal: c.dataOf(n).wal, closed: closed}
+	if prev.Op != nil && !closed {
 		c.result.Operations[prev.Op.Kind]++
 	}
 	c.checkAcked(fmt.Sprintf("opening epoch %d", next.Primary.Epoch), n)
-	c.checkHeld(fmt.Sprintf("opening epoch %d", next.Primary.Epoch), next)
+	c.checkDurability(fmt.Sprintf("opening epoch %d", next.Primary.Epoch), next)
 }
 
-// checkHeld looks past luck: whichever quorum a failover recruits from now on has
-// every acknowledged commit only if K members of the recorded set have it.
-func (c *cluster) checkHeld(when string, s failover.State) {
+// checkDurability checks that K members of the recorded sync set have every acknowledged commit. Only then does every
+// possible failover quorum have the commits, and not just the quorum that this history happens to recruit.
+func (c *cluster) checkDurability(when string, s failover.State) {
 	for _, r := range c.acked {
-		if !c.checkHeldOne(when, s, r) {
+		if !c.checkCommitDurability(when, s, r) {
 			return
 		}
 	}
 }
 
-func (c *cluster) checkHeldOne(when string, s failover.State, r *record) bool {
+func (c *cluster) checkCommitDurability(when string, s failover.State, r *record) bool {
 	held := 0
 	for _, id := range s.Sync.Durable.Members {
-		if c.nodeOf(id).pg.has(r) {
+		if c.dataOf(c.nodeOf(id)).has(r) {
 			held++
 		}
 	}
@@ -141,26 +149,24 @@ func (c *cluster) checkHeldOne(when string, s failover.State, r *record) bool {
 	return held >= s.Sync.Durable.K
 }
 
-// checkOpen is I2, when an agent lets clients in.
+// checkOpen checks I2 when an agent opens its primary to clients.
 func (c *cluster) checkOpen(n *node, epoch uint64) {
-	if o := c.opened[epoch]; o == nil || o.node != n {
+	if o := c.opened[epoch]; o == nil || o.node != n || o.closed {
 		c.fail("I2: %s lets clients in for epoch %d, which it does not hold", n.id, epoch)
 	}
 }
 
-// checkRules is I3: whoever acknowledges on the open primary is met by whoever a
-// failover recruits. PostgreSQL counts the senders that gave themselves a
-// priority, whichever rule they loaded it from, and each asks the k of its own. An
-// operation closes the primary to new sessions only, so it is held to this until the
-// next one opens.
+// checkRules checks I3: every commit quorum of the open primary overlaps every failover quorum. PostgreSQL counts all
+// walsenders that have given themselves a priority, whichever rule they loaded, and each walsender applies its own k.
+// An operation closes the primary only to new sessions, so the check applies until the next primary opens.
 func (c *cluster) checkRules() {
 	s := c.raft.state
 	n := c.nodeOf(s.Primary.Node)
-	if n == nil || !n.leads(s) {
+	if n == nil || !n.isCurrentPrimary(s) {
 		return
 	}
 	p := &n.pg
-	if !p.armed {
+	if !p.syncRequired {
 		c.checkRule(n, "in force", pgcluster.SyncSet{})
 		return
 	}
@@ -177,13 +183,13 @@ func (c *cluster) checkRules() {
 	}
 }
 
-// leads reports whether n runs as the primary of the last epoch that was opened.
-func (n *node) leads(s failover.State) bool {
+// isCurrentPrimary reports whether n runs as the primary of the last opened epoch.
+func (n *node) isCurrentPrimary(s failover.State) bool {
 	return n.led == s.Primary.Epoch && n.pg.running() && !n.pg.standby
 }
 
-// checkRule demands that any quorum meets any K; and K = 0, an acknowledgement by the
-// primary alone, only while no quorum but the primary itself is recorded (I5).
+// checkRule checks that every failover quorum overlaps every K members of the applied rule. It also allows an applied K
+// = 0 only while Raft records K = 0 (I5).
 func (c *cluster) checkRule(n *node, what string, in pgcluster.SyncSet) {
 	durable := c.raft.state.Sync.Durable
 	if durable.K == 0 {
@@ -198,18 +204,18 @@ func (c *cluster) checkRule(n *node, what string, in pgcluster.SyncSet) {
 	}
 }
 
-// checkPledge is I4: who said that it is detached for an epoch gets no WAL from a
-// primary of one before.
+// checkPledge checks I4: a node that has pledged to an epoch receives no WAL from the primary of an earlier epoch.
 func (c *cluster) checkPledge(l *link, b batch) {
 	if !b.cascaded && b.epoch < l.down.detached {
 		c.fail("I4: %s streams from %s of epoch %d though detached for %d", l.down.id, l.up.id, b.epoch, l.down.detached)
 	}
 }
 
-// checkPrefix sees what PostgreSQL cannot: WAL that only looks the same.
+// checkPrefix checks that a standby's WAL is a true prefix of its primary's WAL. PostgreSQL cannot detect different
+// records at the same timeline and LSN.
 func (c *cluster) checkPrefix(l *link) {
 	if l.up.pg.standby || l.down.followed != l.up.led {
-		return // not what it was told to do: it will be told again
+		return // The standby is not following its order, and the controller will repeat the order.
 	}
 	for i, r := range l.down.pg.wal[:min(len(l.down.pg.wal), len(l.up.pg.wal))] {
 		if l.up.pg.wal[i] != r {
@@ -220,35 +226,35 @@ func (c *cluster) checkPrefix(l *link) {
 	}
 }
 
-// whole reports whether a healed cluster serves, with everybody back in place.
-func (c *cluster) whole() bool { return c.calm && c.why() == "" }
+// isRecovered reports whether the faults have ended, the cluster accepts writes, and every node is back in its role.
+func (c *cluster) isRecovered() bool { return c.faultsEnded && c.recoveryBlocker() == "" }
 
-func (c *cluster) why() string {
+func (c *cluster) recoveryBlocker() string {
 	s := c.raft.state
 	p := c.nodeOf(s.Primary.Node)
 	switch {
 	case s.Op != nil || p == nil || s.Primary.Access != failover.AccessOpen:
-		return describe(s)
+		return describeState(s)
 	case p.pg.open != s.Primary.Epoch:
 		return fmt.Sprintf("%s is not open", p.id)
-	case len(c.acked) < c.healed+10:
+	case len(c.acked) < c.ackedAtHeal+10:
 		return "nothing is acknowledged"
-	case s.Sync.Pending != nil || s.Sync.Durable.K != s.K() || !c.complete(s):
+	case s.Sync.Pending != nil || s.Sync.Durable.K != s.K() || !c.isSyncSetComplete(s):
 		return fmt.Sprintf("sync set is %d of %v, pending %v, want k = %d", s.Sync.Durable.K, s.Sync.Durable.Members, s.Sync.Pending, s.K())
-	case c.unserved(s) != "":
-		return string(c.unserved(s)) + " receives nothing from the primary"
+	case c.findDisconnected(s) != "":
+		return string(c.findDisconnected(s)) + " receives nothing from the primary"
 	case len(s.Absent) > 0:
 		return fmt.Sprintf("nodes are left out: %v", s.Absent)
 	case slices.ContainsFunc(s.Members, func(m pgcluster.Member) bool { return m.Leaving }):
 		return "a member has not left"
-	case unsettled(s) != "":
-		return unsettled(s)
+	case describeTrialMismatch(s) != "":
+		return describeTrialMismatch(s)
 	}
-	return ""
+	return describeUnfinished(s)
 }
 
-// unserved returns a member that should receive from the primary and does not.
-func (c *cluster) unserved(s failover.State) pgcluster.NodeID {
+// findDisconnected returns a member that should stream from the primary but does not, or "".
+func (c *cluster) findDisconnected(s failover.State) pgcluster.NodeID {
 	for _, m := range s.Members {
 		n := c.nodeOf(m.ID)
 		if m.ID == s.Primary.Node || !m.Data() || m.Leaving || !n.alive() {
@@ -261,10 +267,10 @@ func (c *cluster) unserved(s failover.State) pgcluster.NodeID {
 	return ""
 }
 
-// complete reports whether the sync set has every eligible standby, but fewer than k from the
-// primary's zone if other zones suffice. With asynchronous commits, standbys from that zone that
-// are still in the set do not count against it.
-func (c *cluster) complete(s failover.State) bool {
+// isSyncSetComplete reports whether the sync set has every eligible standby, but fewer than k from the primary's zone
+// if other zones suffice. With asynchronous commits, standbys from that zone that are still in the set do not count
+// against it.
+func (c *cluster) isSyncSetComplete(s failover.State) bool {
 	p, _ := s.Member(s.Primary.Node)
 	near, far := 0, 0
 	for _, m := range s.Members {
@@ -287,8 +293,8 @@ func (c *cluster) complete(s failover.State) bool {
 	}
 }
 
-// describe is a state in one line of the trace.
-func describe(s failover.State) string {
+// describeState formats a state as one line of the trace.
+func describeState(s failover.State) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s e%d %s sync=%s floor=%s", s.Primary.Node, s.Primary.Epoch, s.Primary.Access, s.Sync.Durable, s.Floor)
 	if s.Sync.Pending != nil {
@@ -297,6 +303,12 @@ func describe(s failover.State) string {
 	if op := s.Op; op != nil {
 		fmt.Fprintf(&b, " | %s %d e%d %s from=%s to=%s in_place=%t sync=%s tried=%v: %s",
 			op.Kind, op.ID, op.Epoch, op.Phase, op.From, op.To, op.InPlace, op.Sync, slices.Clone(op.Tried), op.Reason)
+	}
+	if up := s.Upgrade; up != nil {
+		fmt.Fprintf(&b, " | %s, generation %d, keeper %s, holders %v: %s", up.Stage, s.Generation.ID, up.Keeper, up.Holders, up.Reason)
+	}
+	if s.Backups != nil && s.Backups.Job != nil {
+		fmt.Fprintf(&b, " | job %d (%s) on %s", s.Backups.Job.ID, s.Backups.Job.Kind, s.Backups.Job.Node)
 	}
 	return b.String()
 }

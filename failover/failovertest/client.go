@@ -8,67 +8,66 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// session is a pool's connection to a PostgreSQL. It lives as long as the server,
-// through a promotion too.
+// session is a pool's connection to a PostgreSQL server. It lasts as long as the server runs, and survives a promotion.
 type session struct {
-	life     int                // of the server
-	timeline pgcluster.Timeline // of its server as a primary; 0 before it was asked
-	cut      bool               // its pool went on to another target
+	incarnation int                // The server's incarnation when the session was opened.
+	timeline    pgcluster.Timeline // The server's timeline as a primary, or 0 before the first check.
+	closed      bool               // True once the pool has switched to another primary.
 }
 
-// serves is what the pool asks of a session's server p: see the method of that name
-// there.
-func (s *session) serves(st failover.State, p *postgres) bool {
+// onCurrentTimeline reports whether the session's server p is on the timeline of state st. It models the check that the
+// real pool makes before it uses a session.
+func (s *session) onCurrentTimeline(st failover.State, p *postgres) bool {
 	if s.timeline == 0 && !p.standby {
 		s.timeline = p.lineage.Current()
 	}
 	return s.timeline == st.Lineage.Current()
 }
 
-// write is one client: it asks some node who is open, however old its answer, and reads
-// and writes there over that node's pool. PostgreSQL itself does not refuse: the pool's
-// sessions may write as soon as it is a primary.
-func (c *cluster) write() {
-	from := c.any()
+// runClient runs one client transaction. The client picks a random node, and reads and writes through that node's pool
+// on the primary that the node's possibly stale state names. PostgreSQL itself does not refuse, because pooled sessions
+// can write as soon as the server is a primary.
+func (c *cluster) runClient() {
+	from := c.randomNode()
 	st := from.replica
-	if !from.alive() || !from.awake() || st.Primary.Access != failover.AccessOpen {
+	if !from.alive() || !from.isAwake() || st.Primary.Access != failover.AccessOpen {
 		return
 	}
 	n := c.nodeOf(st.Primary.Node)
-	if n != from && !c.talk(from, n) {
+	if n != from && !c.canConnect(from, n) {
 		return
 	}
-	s := from.session(n)
+	s := from.sessionTo(n)
 	if s == nil {
 		return
 	}
 	p := &n.pg
-	if !s.serves(st, p) {
+	if !s.onCurrentTimeline(st, p) {
 		return
 	}
-	if p.standby || p.stopping > 0 || n.takesNoWAL() || n.lowOnDisk() {
+	if p.standby || p.stopping > 0 || n.isWALStalled() || n.lowOnDisk() {
 		return
 	}
 	c.commits++
-	epoch, life, lsn, seen := n.led, p.life, p.end()+1, p.visible()
+	epoch, life, lsn, seen := n.led, p.incarnation, p.end()+1, p.visibleUnacked()
 	n.commit(c.commits, func() {
-		if p.life != life || s.cut {
+		if p.incarnation != life || s.closed {
 			return
 		}
 		for _, r := range seen {
 			if !r.acked {
 				c.result.Shown++
-				c.acknowledged(n, epoch, r)
+				c.recordAck(n, epoch, r)
 			}
 		}
-		c.acknowledged(n, epoch, p.wal[lsn-1])
+		c.recordAck(n, epoch, p.wal[lsn-1])
 	})
 }
 
-// visible are the last rows that a query shows and that no client was promised yet. Their
-// commits wait no longer: the server died, or the wait was cancelled. What a reader saw
-// counts once a commit that it made afterwards is acknowledged.
-func (p *postgres) visible() []*record {
+// visibleUnacked returns the recent commits that queries can see although no client got an acknowledgement. Their wait
+// ended because the server crashed or the wait was cancelled. Such a commit counts as acknowledged once a reader has
+// seen it and a later commit of that reader is acknowledged.
+func (p *postgres) visibleUnacked() []*record {
 	var rows []*record
 	for _, r := range p.wal[max(0, len(p.wal)-30):] {
 		if r.commit != 0 && !r.acked && !slices.ContainsFunc(p.waiting, func(w waiter) bool { return w.lsn == r.lsn }) {
@@ -78,59 +77,61 @@ func (p *postgres) visible() []*record {
 	return rows
 }
 
-// session returns the live session of n's pool to a node, or a new one, or nil.
-func (n *node) session(to *node) *session {
+// sessionTo returns the live session of n's pool to node to. It opens a session if necessary, and returns nil if it
+// cannot connect.
+func (n *node) sessionTo(to *node) *session {
 	s := n.sessions[to.i]
-	if s != nil && s.life == to.pg.life {
+	if s != nil && s.incarnation == to.pg.incarnation {
 		return s
 	}
 	n.sessions[to.i] = nil
 	p := &to.pg
-	if (n != to && !n.c.talk(n, to)) || to.refuses() || !p.running() || p.stopping > 0 || p.locked {
+	reachable := n == to || n.c.canConnect(n, to)
+	if !reachable || to.refusesConnections() || !p.running() || p.stopping > 0 || p.locked {
 		return nil
 	}
-	s = &session{life: p.life}
+	s = &session{incarnation: p.incarnation}
 	n.sessions[to.i] = s
 	return s
 }
 
-// tend keeps the pool's sessions warm, to standbys too, and ends one now and then.
-func (n *node) tend() {
+// maintainPool keeps a session open to every node, including standbys, and occasionally reconnects.
+func (n *node) maintainPool() {
 	for _, to := range n.c.nodes {
-		if !n.alive() || !n.awake() {
+		if !n.alive() || !n.isAwake() {
 			continue
 		}
 		if n.c.chance(20) {
 			n.sessions[to.i] = nil
 		}
-		n.session(to)
+		n.sessionTo(to)
 	}
 }
 
-// retarget points the pool to the primary of the state that n has applied.
-func (n *node) retarget(old, now failover.Primary) {
+// retargetPool closes the pool's session to the old primary when the primary or its epoch changes.
+func (n *node) retargetPool(old, now failover.Primary) {
 	if was := n.c.nodeOf(old.Node); was != nil && (old.Node != now.Node || old.Epoch != now.Epoch) {
 		if s := n.sessions[was.i]; s != nil {
-			s.cut = true
+			s.closed = true
 			n.sessions[was.i] = nil
 		}
 	}
 }
 
-// forgetPool is the end of n's pool: what its clients wait for, they never hear.
-func (n *node) forgetPool() {
+// closePool closes all sessions of n's pool. Waiting clients never get a response.
+func (n *node) closePool() {
 	for i, s := range n.sessions {
 		if s != nil {
-			s.cut = true
+			s.closed = true
 		}
 		n.sessions[i] = nil
 	}
 }
 
-// lag is how much longer WAL and the answers to it take on the way to n.
+// lag returns the extra network delay for WAL that is sent to n and for n's replies.
 func (n *node) lag() time.Duration {
 	if n.c.now >= n.lagUntil {
 		return 0
 	}
-	return n.c.between(0, n.lagMost)
+	return n.c.between(0, n.maxLag)
 }

@@ -1,25 +1,29 @@
-// Package failovertest runs failover.Decide against a model of a cluster: seeded,
-// single-threaded and in virtual time, so that a failing history replays.
+// Package failovertest runs failover.Decide against a simulated cluster. The simulation is seeded, single-threaded and
+// runs in virtual time, so a failing history can be replayed.
 //
-// The model stands in for everything around the rules and none of it is kinder
-// than the real thing:
+// The model replaces everything around the rules, and is at least as hostile as reality:
 //
-//   - PostgreSQL is a list of WAL records on each node. All records have one size,
-//     so that an LSN is the length of the list and two timelines that fork at one
-//     LSN look alike by number. Each walsender has its own copy of the sync names,
-//     reloaded late; it alone decides, as in SyncRepReleaseWaiters, when a commit
-//     is acknowledged. Each standby has a slot, so no more than one walsender. A
-//     crash keeps commits that were waiting. A standby checks timeline numbers and
-//     LSNs only, as PostgreSQL does.
-//   - The agent obeys the contract of pgcluster.OrderKind one slow step at a time.
-//     It may die between any two; its pledge, its led and its followed epoch do not.
-//   - Raft is an atomic register whose leader changes. A deposed leader goes on
-//     giving orders for a while and fails to save, or so it believes: what it tried
-//     to save may be agreed on without it.
-//   - The network delays, duplicates, loses, reorders and cuts, one way or both.
-//   - Clients write over the pool of any node, by its idea of who is open, however old.
-//     They also read: what a session showed counts once it could commit after that.
+//   - PostgreSQL is a list of WAL records on each node. All records have the same size,
+//     so an LSN is the length of the list, and two timelines that fork at the same LSN
+//     have the same number. Each walsender has its own copy of the sync rule and reloads
+//     it late. As in SyncRepReleaseWaiters, the walsender alone decides when a commit is
+//     acknowledged. Each standby has one slot, and so at most one walsender. Waiting
+//     commits survive a crash. A standby checks only timeline numbers and LSNs.
+//   - The agent follows the contract of pgcluster.OrderKind, one slow step at a time.
+//     It can die between any two steps. Its pledge and its Led and Followed epochs survive.
+//   - Raft is an atomic register with a changing leader. A deposed leader keeps sending
+//     orders for a while. Its saves appear to fail, but may still be committed.
+//   - The network delays, duplicates, drops and reorders messages, and partitions links
+//     in one or both directions.
+//   - Clients write through the pool of any node, to the primary in that node's possibly
+//     stale state. They also read: a row that a session saw counts as acknowledged once
+//     a later commit of the session is acknowledged.
 //
-// Every acknowledged commit is remembered by identity. Check failures name the
-// invariant of package failover, or say "lost", "diverged" or "stuck".
+// With Options.ReplaceData, an operator also restores the cluster, upgrades it, and rolls back, finishes or cancels
+// upgrades. The model then includes the WAL archive, backup jobs, the agent's upgrade steps, and the old version with
+// its logical subscription. The work that needs no order follows each node's own copy of the cluster state, which may
+// be stale.
+//
+// The model tracks every acknowledged commit by identity. A failed check names the invariant of package failover, or
+// says "lost", "diverged" or "stuck".
 package failovertest

@@ -6,20 +6,20 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// nextFault does some harm and plans the next.
+// nextFault injects a random fault and schedules the next fault.
 func (c *cluster) nextFault() {
-	if c.calm {
+	if c.faultsEnded {
 		return
 	}
-	c.fault(c.any())
+	c.injectFault(c.randomNode())
 	if c.chance(4) {
-		c.after(c.between(0, 300*time.Millisecond), c.nextFault) // two at nearly once
+		c.after(c.between(0, 300*time.Millisecond), c.nextFault) // Sometimes two faults nearly coincide.
 		return
 	}
-	c.after(c.between(300*time.Millisecond, 5*time.Second), c.nextFault)
+	c.after(c.between(300*time.Millisecond, c.faultGap), c.nextFault)
 }
 
-func (c *cluster) fault(n *node) {
+func (c *cluster) injectFault(n *node) {
 	switch c.rng.IntN(29) {
 	case 0, 1:
 		n.killPostgres()
@@ -28,13 +28,13 @@ func (c *cluster) fault(n *node) {
 	case 4:
 		c.loseXpd(n)
 	case 5:
-		c.cutOff(n, c.chance(3))
+		c.partition(n, c.chance(3))
 	case 6, 7:
-		c.cutLink(n, c.any(), c.between(300*time.Millisecond, 6*time.Second))
+		c.cutLink(n, c.randomNode(), c.between(300*time.Millisecond, 6*time.Second))
 	case 8:
 		c.elect()
 	case 9, 10, 28:
-		c.wish()
+		c.randomRequest()
 	case 11:
 		c.logf("%s reloads slowly", n.id)
 		n.slowUntil = c.now + 5*time.Second
@@ -44,29 +44,29 @@ func (c *cluster) fault(n *node) {
 		c.powerCycle()
 	case 14, 15:
 		if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
-			c.hurt(p)
+			c.injectSevereFault(p)
 		}
 	case 16, 17, 18:
-		n.lagUntil, n.lagMost = c.now+c.between(time.Second, 10*time.Second), c.between(20*time.Millisecond, 2*time.Second)
-		c.logf("%s gets WAL up to %s late until %s", n.id, n.lagMost.Round(time.Millisecond), n.lagUntil.Round(time.Millisecond))
+		n.lagUntil, n.maxLag = c.now+c.between(time.Second, 10*time.Second), c.between(20*time.Millisecond, 2*time.Second)
+		c.logf("%s gets WAL up to %s late until %s", n.id, n.maxLag.Round(time.Millisecond), n.lagUntil.Round(time.Millisecond))
 	case 19:
-		n.behind = c.now + c.between(time.Second, 8*time.Second)
-		c.logf("%s hears nothing of Raft's log until %s", n.id, n.behind.Round(time.Millisecond))
+		n.raftLagUntil = c.now + c.between(time.Second, 8*time.Second)
+		c.logf("%s hears nothing of Raft's log until %s", n.id, n.raftLagUntil.Round(time.Millisecond))
 	case 21, 22, 23:
 		if c.chance(2) {
 			if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
 				n = p
 			}
 		}
-		n.fallIll()
+		n.injectGrayFailure()
 	case 24:
-		n.wallOff = c.between(0, 20*time.Minute) - 10*time.Minute
-		c.logf("%s: the wall clock is off by %s", n.id, n.wallOff.Round(time.Second))
+		n.wallOffset = c.between(0, 20*time.Minute) - 10*time.Minute
+		c.logf("%s: the wall clock is off by %s", n.id, n.wallOffset.Round(time.Second))
 	case 25:
-		c.flap(n, c.any(), c.now+c.between(time.Second, 8*time.Second))
+		c.flapLink(n, c.randomNode(), c.now+c.between(time.Second, 8*time.Second))
 	case 26:
-		c.lossy = c.now + c.between(time.Second, 8*time.Second)
-		c.logf("messages get lost until %s", c.lossy.Round(time.Millisecond))
+		c.lossyUntil = c.now + c.between(time.Second, 8*time.Second)
+		c.logf("messages get lost until %s", c.lossyUntil.Round(time.Millisecond))
 	case 27:
 		if p := c.nodeOf(c.raft.state.Primary.Node); p != nil {
 			p.cancelWaits()
@@ -83,9 +83,10 @@ func (n *node) killReceiver() {
 	}
 }
 
-// aim hurts whom a change of state matters to, at the moment when it does.
-func (c *cluster) aim(prev, next failover.State) {
-	if c.calm || c.now < 3*time.Second {
+// scheduleTargetedFault sometimes injects a fault shortly after a critical state change, on the node that the change
+// depends on.
+func (c *cluster) scheduleTargetedFault(prev, next failover.State) {
+	if c.faultsEnded || c.now < 3*time.Second || c.sparesOperation(next) {
 		return
 	}
 	var at *node
@@ -93,7 +94,7 @@ func (c *cluster) aim(prev, next failover.State) {
 	case next.Op != nil && (prev.Op == nil || prev.Op.Phase != next.Op.Phase || prev.Op.Epoch != next.Op.Epoch):
 		at = c.nodeOf(next.Op.To)
 		if at == nil || c.chance(3) {
-			at = c.any()
+			at = c.randomNode()
 		}
 		if !c.chance(5) {
 			return
@@ -109,13 +110,13 @@ func (c *cluster) aim(prev, next failover.State) {
 		return
 	}
 	c.after(c.between(0, 400*time.Millisecond), func() {
-		if !c.calm {
-			c.hurt(at)
+		if !c.faultsEnded {
+			c.injectSevereFault(at)
 		}
 	})
 }
 
-func (c *cluster) hurt(n *node) {
+func (c *cluster) injectSevereFault(n *node) {
 	switch c.rng.IntN(6) {
 	case 0, 1:
 		n.killPostgres()
@@ -124,7 +125,7 @@ func (c *cluster) hurt(n *node) {
 	case 3:
 		c.loseXpd(n)
 	case 4:
-		c.cutOff(n, false)
+		c.partition(n, false)
 	case 5:
 		c.elect()
 	}
@@ -147,7 +148,7 @@ func (c *cluster) powerCycle() {
 	}
 }
 
-// cutLink drops what goes from a to b; both ways, mostly.
+// cutLink drops the traffic from a to b for duration d, and usually the reverse direction too.
 func (c *cluster) cutLink(a, b *node, d time.Duration) {
 	if a == b {
 		return
@@ -160,14 +161,14 @@ func (c *cluster) cutLink(a, b *node, d time.Duration) {
 	}
 }
 
-// flap cuts a link again and again, for about as long as it is whole between.
-func (c *cluster) flap(a, b *node, until time.Duration) {
-	if c.calm || c.now >= until {
+// flapLink repeatedly cuts and restores a link, for about equal periods, until the given time.
+func (c *cluster) flapLink(a, b *node, until time.Duration) {
+	if c.faultsEnded || c.now >= until {
 		return
 	}
 	d := c.between(20*time.Millisecond, time.Second)
 	c.cutLink(a, b, d)
-	c.after(2*d, func() { c.flap(a, b, until) })
+	c.after(2*d, func() { c.flapLink(a, b, until) })
 }
 
 func (c *cluster) cutOneWay(a, b *node, d time.Duration) {
@@ -175,13 +176,13 @@ func (c *cluster) cutOneWay(a, b *node, d time.Duration) {
 	c.after(d, func() { c.cut[a.i][b.i]-- })
 }
 
-// cutOff separates a node from all others, or the halves of the cluster.
-func (c *cluster) cutOff(n *node, halves bool) {
+// partition isolates n from all other nodes for a while. If halves is true, a second random node stays on n's side.
+func (c *cluster) partition(n *node, halves bool) {
 	d := c.between(500*time.Millisecond, 8*time.Second)
 	c.logf("%s is cut off for %s, with others %t", n.id, d.Round(time.Millisecond), halves)
 	friend := n
 	if halves {
-		friend = c.any()
+		friend = c.randomNode()
 	}
 	for _, o := range c.nodes {
 		if o == n || o == friend {
@@ -197,13 +198,13 @@ func (c *cluster) cutOff(n *node, halves bool) {
 	}
 }
 
-// heal ends all faults. Cuts and absences that are under way end by themselves.
+// heal stops injecting faults. Current partitions and outages end at their scheduled times.
 func (c *cluster) heal() {
-	c.calm, c.lossy = true, 0
-	c.healed = len(c.acked)
+	c.faultsEnded, c.lossyUntil = true, 0
+	c.ackedAtHeal = len(c.acked)
 	c.logf("no more faults")
 	for _, n := range c.nodes {
-		n.recover()
-		n.hang, n.slowUntil, n.lagUntil, n.behind, n.wallOff = false, 0, 0, 0, 0
+		n.clearGrayFailures()
+		n.hang, n.slowUntil, n.lagUntil, n.raftLagUntil, n.wallOffset = false, 0, 0, 0, 0
 	}
 }

@@ -7,76 +7,75 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// follow brings a node to stream from the upstream: as it is, by rewind, by clone.
+// follow takes the next step toward streaming from the ordered upstream: directly, after a rewind, or after a clone.
 func (n *node) follow() {
 	p, o := &n.pg, &n.order
-	n.void()
+	n.voidCancelledClone()
 	switch {
 	case p.broken || (p.systemID != "" && n.mustClone()):
-		n.task(10*time.Millisecond, 200*time.Millisecond, func() {
+		n.startTask(10*time.Millisecond, 200*time.Millisecond, func() {
 			if p.alive() {
-				n.end(pgcluster.ProcessStopped)
+				n.terminate(pgcluster.ProcessStopped)
 			}
 			n.loseData()
 			n.recloned = true
 		})
 	case p.systemID == "":
 		n.clone(n.c.nodeOf(o.Upstream))
-	case p.mayLead():
+	case p.mayBePrimary():
 		n.fence()
 	case !p.standby:
-		p.standby, p.key, p.upstream = true, false, ""
-	case !fits(o.Lineage, p.position()) && p.alive():
-		n.task(10*time.Millisecond, 200*time.Millisecond, func() {
-			if p.alive() { // it may have died meanwhile, which is reported as such
-				n.end(pgcluster.ProcessStopped)
+		p.standby, p.hasPassword, p.upstream, p.rollbackSlot = true, false, "", 0
+	case !canFollow(o.Lineage, p.position()) && p.alive():
+		n.startTask(10*time.Millisecond, 200*time.Millisecond, func() {
+			if p.alive() { // If the server has crashed in the meantime, keep that state.
+				n.terminate(pgcluster.ProcessStopped)
 			}
 		})
-	case !fits(o.Lineage, p.position()):
+	case !canFollow(o.Lineage, p.position()):
 		n.rewind(n.c.nodeOf(o.Upstream))
-	case p.upstream != o.Upstream || !p.key || n.followed != o.Stamp.Epoch || p.slot != o.Stamp.Epoch:
-		n.task(time.Millisecond, 30*time.Millisecond, n.point)
+	case p.upstream != o.Upstream || !p.hasPassword || n.followed != o.Stamp.Epoch || p.slot != o.Stamp.Epoch:
+		n.startTask(time.Millisecond, 30*time.Millisecond, n.pointToUpstream)
 	case !p.alive():
 		n.start()
 	case p.receiver == nil || p.receiver.up.id != o.Upstream:
 	case o.Sync.K == 0:
 		p.serving = false
-		n.finish()
+		n.finishOrder()
 	case !p.names.Equal(o.Sync):
 		n.reload(o.Sync)
 	case !p.loaded.Equal(o.Sync):
 	case p.slots != o.Stamp.Epoch+1 || !p.serving:
 		n.makeSlots(o.Stamp.Epoch+1, true)
 	default:
-		n.finish()
+		n.finishOrder()
 	}
 }
 
-// void keeps a clone that was asked for and taken back from ever being made.
-func (n *node) void() {
+// voidCancelledClone marks a cancelled reclone as handled, so that it never runs.
+func (n *node) voidCancelledClone() {
 	if o := &n.order; o.Void && n.cloned < o.Clone {
 		n.cloned = o.Clone
 		n.publish()
 	}
 }
 
-// mustClone reports whether the data that are there are to go, once for each order.
+// mustClone reports whether the existing data must be replaced. It returns true at most until one clone has started for
+// the order.
 func (n *node) mustClone() bool {
 	o := &n.order
 	return !n.recloned &&
-		(o.Clone > n.cloned || (o.Reclone && n.followed != o.Stamp.Epoch) || conflicts(n.pg.lineage, o.Lineage))
+		(o.Clone > n.cloned || (o.Reclone && n.followed != o.Stamp.Epoch) || lineagesConflict(n.pg.lineage, o.Lineage))
 }
 
-// fits reports whether WAL that ends at pos needs no rewind. A timeline that the
-// order does not know yet is the upstream's own, since who strays is cloned: it was
-// promoted after the order was given.
-func fits(l pgcluster.Lineage, pos pgcluster.Position) bool {
+// canFollow reports whether WAL that ends at pos needs no rewind to follow lineage l. A timeline that is newer than the
+// order's must come from a promotion of the upstream after the order, because a node on any other timeline is recloned.
+func canFollow(l pgcluster.Lineage, pos pgcluster.Position) bool {
 	return l.Holds(pos) || pos.Timeline > l.Current()
 }
 
-// conflicts reports whether the two histories give one timeline number to two
-// timelines.
-func conflicts(a, b pgcluster.Lineage) bool {
+// lineagesConflict reports whether two lineages use the same number for different timelines.
+func lineagesConflict(a, b pgcluster.Lineage) bool {
 	for _, s := range a {
 		if slices.ContainsFunc(b, func(t pgcluster.Switch) bool { return t.Child == s.Child && t != s }) {
 			return true
@@ -85,63 +84,62 @@ func conflicts(a, b pgcluster.Lineage) bool {
 	return false
 }
 
-// point tells a standby whom to stream from; the walreceiver of before ends.
-func (n *node) point() {
+// pointToUpstream configures the standby's upstream, and ends a walreceiver that uses another upstream or slot.
+func (n *node) pointToUpstream() {
 	p, o := &n.pg, &n.order
 	n.followed, n.recruited = o.Stamp.Epoch, 0
-	p.upstream, p.key, p.slot, p.serving = o.Upstream, true, o.Stamp.Epoch, false
+	p.upstream, p.hasPassword, p.slot, p.serving = o.Upstream, true, o.Stamp.Epoch, false
 	if p.receiver != nil && (p.receiver.up.id != o.Upstream || p.receiver.slot != p.slot) {
 		p.receiver.loseReceiver()
 	}
 }
 
-// clone takes a base backup; until it is whole there is no data directory.
+// clone takes a base backup. The data directory does not exist until the backup is complete.
 func (n *node) clone(up *node) {
 	if !n.canCopy(up) {
 		return
 	}
-	life := up.pg.life
-	n.task(300*time.Millisecond, 2*time.Second, func() {
-		if !n.canCopy(up) || up.pg.life != life {
+	life := up.pg.incarnation
+	n.startTask(300*time.Millisecond, 2*time.Second, func() {
+		if !n.canCopy(up) || up.pg.incarnation != life {
 			return
 		}
-		n.copyOf(up, nil)
+		n.copyFrom(up, nil)
 		n.c.logf("%s cloned %s up to %s", n.id, up.id, n.pg.position())
 	})
 }
 
-// rewind cuts off what the upstream never had. An interrupted one leaves a data
-// directory that is good for nothing.
+// rewind removes the WAL that the upstream never had. An interrupted rewind leaves the data directory unusable.
 func (n *node) rewind(up *node) {
 	if !n.canCopy(up) {
 		return
 	}
-	life := up.pg.life
+	life := up.pg.incarnation
 	n.pg.broken = true
-	n.task(200*time.Millisecond, 1500*time.Millisecond, func() {
-		if !n.canCopy(up) || up.pg.life != life {
+	n.startTask(200*time.Millisecond, 1500*time.Millisecond, func() {
+		if !n.canCopy(up) || up.pg.incarnation != life {
 			n.loseData()
 			return
 		}
-		at := fork(n.pg.position(), n.pg.lineage, up.pg.lineage)
+		at := forkPoint(n.pg.position(), n.pg.lineage, up.pg.lineage)
 		n.c.logf("%s rewinds from %s to %s, to follow %s", n.id, n.pg.position(), at, up.id)
-		n.copyOf(up, n.pg.wal[:min(at, n.pg.end(), up.pg.end())])
+		n.copyFrom(up, n.pg.wal[:min(at, n.pg.end(), up.pg.end())])
 	})
 }
 
-// canCopy reports whether n may copy from up, and be sure that what it gets was
-// written in the epoch of its order: another one has other slots.
+// canCopy reports whether n can copy from up and be sure that the data belongs to its order's epoch. A primary of
+// another epoch has different slots.
 func (n *node) canCopy(up *node) bool {
-	return up != nil && up != n && n.c.talk(n, up) && !up.refuses() && !n.takesNoWAL() && !n.full() && up.pg.running() && !up.pg.standby && up.pg.stopping == 0 &&
-		up.pg.slots == n.order.Stamp.Epoch && up.knows(n)
+	return up != nil && up != n && n.c.canConnect(n, up) && !up.refusesConnections() && !n.isWALStalled() && !n.isDiskFull() && up.pg.running() && !up.pg.standby && up.pg.stopping == 0 &&
+		up.pg.slots == n.order.Stamp.Epoch && up.knowsMember(n)
 }
 
-// copyOf makes a standby of up's data. A rewind keeps its own WAL up to the fork
-// and streams the rest; it answers only when it has what up had.
-func (n *node) copyOf(up *node, kept []*record) {
+// copyFrom makes n a standby with up's data. After a rewind, kept is n's own WAL up to the fork point. The node streams
+// the rest, and accepts queries only once it has all WAL that up had.
+func (n *node) copyFrom(up *node, kept []*record) {
 	n.pg = postgres{
-		systemID: up.pg.systemID, newest: up.pg.newest, standby: true, names: up.pg.names,
-		proc: pgcluster.ProcessStopped, life: n.pg.life + 1, consistent: len(up.pg.wal),
+		systemID: up.pg.systemID, major: up.pg.major, newest: up.pg.newest, standby: true, names: up.pg.names,
+		proc: pgcluster.ProcessStopped, incarnation: n.pg.incarnation + 1, consistent: len(up.pg.wal),
 	}
 	n.led, n.followed = 0, n.order.Stamp.Epoch
 	if kept == nil {
@@ -153,8 +151,8 @@ func (n *node) copyOf(up *node, kept []*record) {
 	n.adoptLineage(up.pg.lineage)
 }
 
-// fork returns where a node's history left that of src, going by the numbers.
-func fork(pos pgcluster.Position, own, src pgcluster.Lineage) pgcluster.LSN {
+// forkPoint returns the LSN at which a node's history diverged from src, judged by timeline numbers alone.
+func forkPoint(pos pgcluster.Position, own, src pgcluster.Lineage) pgcluster.LSN {
 	chain := []pgcluster.Timeline{1}
 	for _, s := range own {
 		chain = append(chain, s.Child)

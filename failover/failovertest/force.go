@@ -7,22 +7,21 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// impatient lets somebody in some histories accept data loss whenever nothing else
-// would go on for the moment.
-func (c *cluster) impatient() {
+// maybeEnableForcedFailovers adds, to some histories, an operator who keeps requesting forced failovers, and a fault
+// that makes one necessary.
+func (c *cluster) maybeEnableForcedFailovers() {
 	if !c.chance(8) {
 		return
 	}
-	c.every(500*time.Millisecond, 2*time.Second, c.askForce)
-	c.after(c.between(6*time.Second, 15*time.Second), c.losePatience)
+	c.every(500*time.Millisecond, 2*time.Second, c.requestForcedFailover)
+	c.after(c.between(6*time.Second, 15*time.Second), c.breakQuorum)
 }
 
-// losePatience takes the primary's host, and PostgreSQL of so many standbys that no
-// quorum is left, for longer than people wait. Raft keeps its majority: without it
-// nothing is decided, whatever people accept.
-func (c *cluster) losePatience() {
+// breakQuorum takes down the primary's host, and PostgreSQL on enough standbys to break the failover quorum, for longer
+// than the operator waits. Raft keeps its majority, which even a forced failover needs.
+func (c *cluster) breakQuorum() {
 	p := c.nodeOf(c.raft.state.Primary.Node)
-	if c.calm || p == nil {
+	if c.faultsEnded || p == nil {
 		return
 	}
 	d := c.between(8*time.Second, 15*time.Second)
@@ -34,45 +33,44 @@ func (c *cluster) losePatience() {
 	}
 }
 
-// keepDown kills a PostgreSQL as often as it is started.
+// keepDown kills n's PostgreSQL whenever it starts, until the given time.
 func (c *cluster) keepDown(n *node, until time.Duration) {
-	if c.now < until && !c.calm {
+	if c.now < until && !c.faultsEnded {
 		n.killPostgres()
 		c.after(200*time.Millisecond, func() { c.keepDown(n, until) })
 	}
 }
 
-// askForce is refused, mostly.
-func (c *cluster) askForce() {
-	if c.calm {
+// requestForcedFailover requests a forced failover, which the rules usually refuse.
+func (c *cluster) requestForcedFailover() {
+	if c.faultsEnded {
 		return
 	}
-	c.ask("failover with data loss", func(s failover.State, v failover.View) (failover.State, error) {
+	c.request("failover with data loss", func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.ForceFailover(s, v, c.policy, "", "asked for")
 	})
 }
 
-// forgive ends the claims that people gave up: to what the node that they had promoted
-// lacks, and to whatever is acknowledged in an older epoch from then on. All else must
-// hold after it as before.
-func (c *cluster) forgive(prev, next failover.State) {
+// excuseAcceptedLoss exempts from the checks the commits that a forced failover gives up: those that the promoted node
+// lacks, and those that an older epoch acknowledges later. All other checks continue to apply.
+func (c *cluster) excuseAcceptedLoss(prev, next failover.State) {
 	op := next.Op
-	if op == nil || op.Phase != failover.PhasePromote || chosen(prev, op) ||
+	if op == nil || op.Phase != failover.PhasePromote || isAlreadyChosen(prev, op) ||
 		op.Forced == nil || op.Forced.Loss == nil || (prev.Op != nil && prev.Op.Forced == op.Forced) {
 		return
 	}
 	to := c.nodeOf(op.To)
 	before := len(c.acked)
 	c.acked = slices.DeleteFunc(c.acked, func(r *record) bool {
-		if to.pg.has(r) {
+		if c.dataOf(to).has(r) {
 			return false
 		}
 		delete(c.byLSN, r.lsn)
 		return true
 	})
 	lost := before - len(c.acked)
-	c.forgiven = op.Epoch
-	c.healed = max(0, c.healed-lost)
+	c.forcedEpoch = op.Epoch
+	c.ackedAtHeal = max(0, c.ackedAtHeal-lost)
 	c.result.Forced++
 	c.result.Lost += lost
 	c.logf("%d commits are given up: %s", lost, op.Forced.Loss)

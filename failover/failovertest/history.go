@@ -10,52 +10,60 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Options choose one history.
+// Options selects one simulated history.
 type Options struct {
 	Seed  uint64
 	Nodes int
-	Trace io.Writer // if set, gets a line for everything that happens
+	Trace io.Writer // If set, receives one line for every event.
+
+	// ReplaceData adds backups, restores, major upgrades and rollbacks to the history.
+	ReplaceData bool
 }
 
-// Result counts what a history went through, so that a test can tell that the
-// faults were not in vain.
+// Result counts the events of a history, so that a test can verify that the faults exercised the rules.
 type Result struct {
-	Forced     int    // failovers that people accepted data loss for
-	Lost       int    // commits that they gave up by it
-	Acked      int    // commits acknowledged to clients
-	Shown      int    // of these, to readers only
-	Epochs     uint64 // of the last primary
-	Retries    int    // chosen nodes that were given up
+	Forced     int    // Failovers with accepted data loss.
+	Lost       int    // Commits that those failovers lost.
+	Acked      int    // Commits that were acknowledged to clients.
+	Shown      int    // The part of Acked that only readers saw.
+	Epochs     uint64 // The epoch of the last primary.
+	Retries    int    // Promotions that were abandoned.
 	Shrinks    int
 	Raises     int
-	Changes    int // that people asked for, and could have
-	Orphans    int // states that were agreed on without their leader's knowledge
-	Alone      int // epochs that were open, for a time, with no standby to wait for
+	Changes    int // Operator requests that the rules accepted.
+	Orphans    int // States that were committed without their leader's knowledge.
+	Alone      int // Committed states in which the open primary had no synchronous standby.
 	Virtual    time.Duration
-	Operations map[failover.Kind]int // that opened a primary
+	Operations map[failover.Kind]int // Operations that opened a primary, by kind.
+
+	// Milestones counts the phases and outcomes of restores and upgrades, by name. It is nil
+	// without Options.ReplaceData.
+	Milestones map[string]int
 }
 
-// How long faults go on, and how long a healed cluster may take to be whole.
+// The duration of fault injection, and the time that the cluster then has to recover.
 const (
 	faultTime = 25 * time.Second
 	healTime  = 150 * time.Second
+
+	replacementFaultTime = 40 * time.Second // Long enough for several restores and upgrades.
+	replacementHealTime  = 10 * time.Minute // A rollback waits for a trial of settings, whose timeouts add up to minutes.
 )
 
-// mostDrift is how far a clock that is no worse than most runs from true time, as a
-// share of it.
-const mostDrift = 1e-3
+// maxDrift is the largest relative drift of a normal clock.
+const maxDrift = 1e-3
 
-// Run plays one history and returns the first broken promise as an error.
+// Run simulates one history and returns the first failed check as an error.
 func Run(o Options) (Result, error) {
 	c := newCluster(o)
 	c.bootstrap()
-	c.every(30*time.Millisecond, 90*time.Millisecond, c.write)
+	c.every(30*time.Millisecond, 90*time.Millisecond, c.runClient)
 	c.after(3*time.Second, c.nextFault)
-	c.runUntil(faultTime, func() bool { return false })
+	c.runUntil(c.faultTime, func() bool { return false })
 	c.heal()
-	c.runUntil(faultTime+healTime, c.whole)
-	if c.err == nil && !c.whole() {
-		c.fail("stuck: not whole %s after the last fault: %s", healTime, c.why())
+	c.runUntil(c.faultTime+c.healTime, c.isRecovered)
+	if c.err == nil && !c.isRecovered() {
+		c.fail("stuck: not whole %s after the last fault: %s", c.healTime, c.recoveryBlocker())
 	}
 	c.checkAcked("at the end", c.nodeOf(c.raft.state.Primary.Node))
 	c.result.Acked = len(c.acked)
@@ -64,7 +72,7 @@ func Run(o Options) (Result, error) {
 	return c.result, c.err
 }
 
-// cluster is one history under way.
+// cluster is the state of one running simulation.
 type cluster struct {
 	rng    *rand.Rand
 	now    time.Duration
@@ -74,30 +82,36 @@ type cluster struct {
 	err    error
 	result Result
 
-	policy failover.Policy
-	nodes  []*node
-	cut    [][]int // cut[a][b] > 0: nothing gets from a to b
-	raft   register
-	calm   bool          // no more faults
-	lossy  time.Duration // until then, messages get lost
+	faultTime time.Duration
+	healTime  time.Duration
+	faultGap  time.Duration // The longest time between two random faults.
+	replacing *replacements // Nil without Options.ReplaceData.
 
-	commits  uint64
-	acked    []*record
-	byLSN    map[pgcluster.LSN]*record // acknowledged, to see two histories
-	opened   map[uint64]*opening
-	healed   int // len(acked) when the faults ended
-	inits    int
-	forgiven uint64 // what is acknowledged in epochs before may be lost: people said so
+	policy      failover.Policy
+	nodes       []*node
+	cut         [][]int // If cut[a][b] > 0, no message gets from a to b.
+	raft        register
+	faultsEnded bool          // True once fault injection has ended.
+	lossyUntil  time.Duration // The network drops messages until this time.
 
-	// Settings that wait for a restart of who was started before they changed.
+	commits     uint64
+	acked       []*record
+	byLSN       map[pgcluster.LSN]*record // Acknowledged commits by LSN, to detect divergence.
+	opened      map[uint64]*opening
+	ackedAtHeal int // The length of acked when the faults ended.
+	inits       int
+	forcedEpoch uint64 // Commits of earlier epochs may be lost, because an operator accepted data loss.
+
+	// Whether a setting was raised or lowered, and when. Servers that started before that time need a restart.
 	higher, lower bool
 	changed       time.Duration
 }
 
-// opening is what a primary had when clients were let in.
+// opening is a primary's WAL at the time when its epoch opened.
 type opening struct {
-	node *node
-	wal  []*record
+	node   *node
+	wal    []*record
+	closed bool // True if the epoch is the commit of a generation, which accepts no clients.
 }
 
 func newCluster(o Options) *cluster {
@@ -110,15 +124,19 @@ func newCluster(o Options) *cluster {
 		result: Result{Operations: make(map[failover.Kind]int)},
 	}
 	c.policy.MaxGap = 40
+	c.faultTime, c.healTime, c.faultGap = faultTime, healTime, 5*time.Second
 	for i := range o.Nodes {
 		n := c.newNode(i)
 		n.voter = true
-		n.sessions, n.heard = make([]*session, o.Nodes), make([]sighting, o.Nodes)
+		n.sessions, n.received = make([]*session, o.Nodes), make([]receivedReport, o.Nodes)
 		c.nodes = append(c.nodes, n)
 		c.cut = append(c.cut, make([]int, o.Nodes))
-		c.raft.state.Members = append(c.raft.state.Members, n.address())
+		c.raft.state.Members = append(c.raft.state.Members, n.asMember())
 	}
-	c.roles()
+	c.randomizeTopology()
+	if o.ReplaceData {
+		c.enableReplacements()
+	}
 	return c
 }
 
@@ -128,7 +146,7 @@ func (c *cluster) newNode(i int) *node {
 		Reports:  map[pgcluster.NodeID]failover.Observation{},
 		Streamed: map[pgcluster.NodeID]time.Duration{},
 	}
-	n.drift = (c.rng.Float64()*2 - 1) * mostDrift
+	n.drift = (c.rng.Float64()*2 - 1) * maxDrift
 	if c.chance(8) {
 		n.drift *= 50
 	}
@@ -146,11 +164,11 @@ func (c *cluster) bootstrap() {
 		c.every(90*time.Millisecond, 110*time.Millisecond, n.tick)
 		c.every(300*time.Millisecond, 600*time.Millisecond, n.heartbeat)
 		c.every(100*time.Millisecond, 300*time.Millisecond, n.catchUp)
-		c.every(250*time.Millisecond, time.Second, n.tend)
+		c.every(250*time.Millisecond, time.Second, n.maintainPool)
 	}
-	c.every(200*time.Millisecond, 400*time.Millisecond, c.elections)
+	c.every(200*time.Millisecond, 400*time.Millisecond, c.checkLeader)
 	c.elect()
-	c.impatient()
+	c.maybeEnableForcedFailovers()
 }
 
 func (c *cluster) nodeOf(id pgcluster.NodeID) *node {
@@ -162,23 +180,23 @@ func (c *cluster) nodeOf(id pgcluster.NodeID) *node {
 	return nil
 }
 
-// reach reports whether a message gets from a to b now.
-func (c *cluster) reach(a, b *node) bool { return a.up && b.up && c.cut[a.i][b.i] == 0 }
+// canSend reports whether a message from a would reach b now.
+func (c *cluster) canSend(a, b *node) bool { return a.up && b.up && c.cut[a.i][b.i] == 0 }
 
-// talk reports whether a connection between a and b can be made.
-func (c *cluster) talk(a, b *node) bool { return c.reach(a, b) && c.reach(b, a) }
+// canConnect reports whether messages pass in both directions between a and b.
+func (c *cluster) canConnect(a, b *node) bool { return c.canSend(a, b) && c.canSend(b, a) }
 
-// drops reports whether the network loses a message.
-func (c *cluster) drops() bool { return c.now < c.lossy && c.chance(10) }
+// dropsMessage randomly decides whether the network loses a message.
+func (c *cluster) dropsMessage() bool { return c.now < c.lossyUntil && c.chance(10) }
 
 func (c *cluster) between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(c.rng.Int64N(int64(hi-lo)+1))
 }
 
-// chance is true once in n.
+// chance returns true with probability 1/n.
 func (c *cluster) chance(n int) bool { return c.rng.IntN(n) == 0 }
 
-func (c *cluster) any() *node { return c.nodes[c.rng.IntN(len(c.nodes))] }
+func (c *cluster) randomNode() *node { return c.nodes[c.rng.IntN(len(c.nodes))] }
 
 func (c *cluster) after(d time.Duration, f func()) {
 	c.events++
@@ -194,7 +212,7 @@ func (c *cluster) every(lo, hi time.Duration, f func()) {
 	c.after(c.between(0, hi), again)
 }
 
-// runUntil runs events up to a time, or until done, which is asked now and then.
+// runUntil runs events until the time end, or until done returns true. It calls done every 500 ms of virtual time.
 func (c *cluster) runUntil(end time.Duration, done func() bool) {
 	asked := c.now
 	for c.err == nil && len(c.queue) > 0 && c.queue.next().at() <= end {
@@ -216,7 +234,7 @@ func (c *cluster) logf(format string, args ...any) {
 	}
 }
 
-// fail keeps the first failure; the history ends with it.
+// fail records the first failure, which ends the history.
 func (c *cluster) fail(format string, args ...any) {
 	if c.err == nil {
 		c.err = fmt.Errorf("at %.3fs: %s", c.now.Seconds(), fmt.Sprintf(format, args...))

@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,53 +23,118 @@ var (
 	seed  = flag.Int64("seed", -1, "replay only this history, and print everything that happens in it")
 	seeds = flag.Uint64("seeds", 0, "play this many histories from -first on, instead of as many as fit -for")
 	first = flag.Uint64("first", 0, "seed of the first history")
-	limit = flag.Duration("for", 20*time.Second, "play histories for so long, on one core")
+	limit = flag.Duration("for", 10*time.Second, "play histories for so long, on one core for each test")
 )
 
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	if *seed >= 0 {
-		replay(t, uint64(*seed))
-		return
-	}
-	r := newRun()
-	r.play()
-	if r.failed != nil {
-		t.Errorf("%s; it replays by\n\tgo test ./failover/failovertest -run TestHistories -seed=%d", r.failed.err, r.failed.seed)
-		replay(t, r.failed.seed)
-	}
-	t.Log(r)
+	r := playHistories(t, false)
 	if r.played >= 100 && (r.Retries == 0 || r.Shrinks == 0 || r.Operations[failover.KindSwitchover] == 0) {
 		t.Error("no retry, no shrink or no switchover in all of it: the faults miss the rules")
 	}
 }
 
+// milestoneSeeds is how many histories, from seed 0 on, are enough to reach all expected milestones.
+const milestoneSeeds = 200
+
+func TestRestoresAndUpgrades(t *testing.T) {
+	t.Parallel()
+	r := playHistories(t, true)
+	for _, name := range slices.Sorted(maps.Keys(r.Milestones)) {
+		t.Logf("%7d  %s", r.Milestones[name], name)
+	}
+	if r.played < milestoneSeeds || t.Failed() {
+		return
+	}
+	for _, name := range listMilestones(r.played >= 25*milestoneSeeds) {
+		if r.Milestones[name] == 0 {
+			t.Errorf("none of %d histories reached %q", r.played, name)
+		}
+	}
+}
+
+// listMilestones returns what a run must reach. Only a long run must reach the rare milestones.
+func listMilestones(rare bool) []string {
+	names := []string{
+		"stage upgraded", "stage given up", "stage undone", "stage finished",
+		"upgrade failed over after its commit", "undo failed over after its commit",
+		"restore abandoned in phase close", "restore restarted its primary", "restore to an abandoned timeline",
+		"restore after restore", "restore after upgrade", "upgrade after restore", "upgrade after undo", "upgrade after upgrade",
+	}
+	for kind, phases := range map[string]string{
+		"restore": "close restore adopt barrier",
+		"upgrade": "prepare checkpoint stop convert link promote barrier",
+		"undo":    "seal drain link promote barrier",
+	} {
+		names = append(names, kind+" opened")
+		for phase := range strings.FieldsSeq(phases) {
+			names = append(names, kind+" in phase "+phase)
+			if rare && kind != "restore" && phase != "promote" && phase != "barrier" {
+				names = append(names, kind+" abandoned in phase "+phase)
+			}
+		}
+	}
+	if rare {
+		names = append(names, "restore after undo", "a node missed an upgrade and its undo")
+	}
+	return names
+}
+
+// playHistories plays the histories that the flags choose, and prints the trace of the first failure.
+func playHistories(t *testing.T, replaceData bool) *run {
+	t.Helper()
+	r := newRun(replaceData)
+	if *seed >= 0 {
+		replay(t, r.options(uint64(*seed)))
+		return r
+	}
+	r.play()
+	if r.failed != nil {
+		t.Errorf("%s; it replays by\n\tgo test ./failover/failovertest -run %s -seed=%d", r.failed.err, t.Name(), r.failed.seed)
+		replay(t, r.options(r.failed.seed))
+	}
+	t.Log(r)
+	return r
+}
+
 // run plays histories until there are enough, on all cores, or until their time is
-// up, on one; or until one fails.
+// up, on one. A timed run stops at the first failure, and a run with -seeds after maxFailures.
 type run struct {
-	began time.Time
-	stop  atomic.Bool
+	replaceData bool
+	limit       time.Duration
+	least       uint64 // histories that are played even if the time is up
+	began       time.Time
+	stop        atomic.Bool
 
 	mu       sync.Mutex
 	next     uint64 // seed
 	underway map[uint64]struct{}
 	played   uint64
 	failed   *failure
+	failures int
 	failovertest.Result
 }
+
+const maxFailures = 20
 
 type failure struct {
 	seed uint64
 	err  error
 }
 
-func newRun() *run {
+func newRun(replaceData bool) *run {
+	r := &run{replaceData: replaceData, limit: *limit, began: time.Now(), next: *first, underway: make(map[uint64]struct{})}
 	if testing.Short() {
-		*limit /= 10
+		r.limit /= 10
+	} else if replaceData {
+		r.least = milestoneSeeds
 	}
-	r := &run{began: time.Now(), next: *first, underway: make(map[uint64]struct{})}
-	r.Operations = make(map[failover.Kind]int)
+	r.Operations, r.Milestones = make(map[failover.Kind]int), make(map[string]int)
 	return r
+}
+
+func (r *run) options(seed uint64) failovertest.Options {
+	return failovertest.Options{Seed: seed, Nodes: nodes(seed), ReplaceData: r.replaceData}
 }
 
 func (r *run) play() {
@@ -88,10 +156,10 @@ func (r *run) play() {
 func (r *run) work() {
 	for !r.stop.Load() {
 		s := r.take()
-		if (*seeds > 0 && s-*first >= *seeds) || (*seeds == 0 && time.Since(r.began) > *limit) {
+		if (*seeds > 0 && s-*first >= *seeds) || (*seeds == 0 && s-*first >= r.least && time.Since(r.began) > r.limit) {
 			return
 		}
-		result, err := failovertest.Run(failovertest.Options{Seed: s, Nodes: nodes(s)})
+		result, err := failovertest.Run(r.options(s))
 		r.add(s, result, err)
 	}
 }
@@ -114,7 +182,10 @@ func (r *run) add(s uint64, h failovertest.Result, err error) {
 	delete(r.underway, s)
 	r.played++
 	if err != nil {
-		r.stop.Store(true)
+		if r.failures++; *seeds == 0 || r.failures >= maxFailures {
+			r.stop.Store(true)
+		}
+		fmt.Fprintf(os.Stderr, "seed %d failed: %v\n", s, err)
 		if r.failed == nil || s < r.failed.seed {
 			r.failed = &failure{s, fmt.Errorf("seed %d, %d nodes: %w", s, nodes(s), err)}
 		}
@@ -133,6 +204,9 @@ func (r *run) add(s uint64, h failovertest.Result, err error) {
 	r.Virtual += h.Virtual
 	for kind, n := range h.Operations {
 		r.Operations[kind] += n
+	}
+	for name, n := range h.Milestones {
+		r.Milestones[name] += n
 	}
 }
 
@@ -177,12 +251,13 @@ func nodes(seed uint64) int {
 	return 3
 }
 
-func replay(t *testing.T, s uint64) {
+func replay(t *testing.T, o failovertest.Options) {
 	t.Helper()
 	var trace bytes.Buffer
-	_, err := failovertest.Run(failovertest.Options{Seed: s, Nodes: nodes(s), Trace: &trace})
+	o.Trace = &trace
+	_, err := failovertest.Run(o)
 	t.Log("\n" + trace.String())
 	if err != nil {
-		t.Errorf("seed %d, %d nodes: %v", s, nodes(s), err)
+		t.Errorf("seed %d, %d nodes: %v", o.Seed, o.Nodes, err)
 	}
 }

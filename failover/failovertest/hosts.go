@@ -6,102 +6,102 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// ills are ways of a host to be neither well nor dead; each ends at its time.
-type ills struct {
-	suspended time.Duration // nothing on the host runs
-	stopped   time.Duration // PostgreSQL answers nothing and sends nothing
-	refusing  time.Duration // its postmaster is stopped: who is connected goes on
-	stuck     time.Duration // its disk takes no WAL
-	filled    time.Duration // its disk is full: PostgreSQL panics when it writes WAL
+// grayFailures holds the end times of the faults that leave a host neither healthy nor dead.
+type grayFailures struct {
+	suspended time.Duration // Nothing on the host runs.
+	stopped   time.Duration // PostgreSQL neither responds nor sends.
+	refusing  time.Duration // The postmaster is stopped, but existing sessions continue.
+	stuck     time.Duration // WAL writes hang.
+	filled    time.Duration // The disk is full, so PostgreSQL panics when it writes WAL.
 
-	lowOnDisk time.Duration // its disk has room for WAL and none for data: clients cannot write
-	refused   bool          // one of them was told so, and it could not write since
+	lowOnDisk time.Duration // The disk has space for WAL but not for data, so client writes fail.
+	refused   bool          // True if a client write has failed during the current lowOnDisk fault.
 
-	since time.Duration // when the last of these began
+	since time.Duration // The start of the latest fault.
 }
 
-// clock is n's own, which runs a little faster or slower than the others'.
+// clock returns n's monotonic time, which drifts from the other nodes' clocks.
 func (n *node) clock() time.Duration { return n.c.now + time.Duration(float64(n.c.now)*n.drift) }
 
-func (n *node) suspended() bool { return n.c.now < n.ills.suspended }
+func (n *node) suspended() bool { return n.c.now < n.gray.suspended }
 
-// silent reports whether PostgreSQL does nothing at all.
-func (n *node) silent() bool { return n.suspended() || n.c.now < n.ills.stopped }
+// isFrozen reports whether PostgreSQL makes no progress at all.
+func (n *node) isFrozen() bool { return n.suspended() || n.c.now < n.gray.stopped }
 
-// refuses reports whether PostgreSQL lets nobody connect.
-func (n *node) refuses() bool { return n.silent() || n.c.now < n.ills.refusing }
+// refusesConnections reports whether PostgreSQL accepts no new connections.
+func (n *node) refusesConnections() bool { return n.isFrozen() || n.c.now < n.gray.refusing }
 
-// takesNoWAL reports whether nothing can be flushed.
-func (n *node) takesNoWAL() bool { return n.silent() || n.c.now < n.ills.stuck }
+// isWALStalled reports whether WAL cannot be flushed.
+func (n *node) isWALStalled() bool { return n.isFrozen() || n.c.now < n.gray.stuck }
 
-// full reports whether PostgreSQL dies of the next WAL that it writes.
-func (n *node) full() bool { return n.c.now < n.ills.filled }
+// isDiskFull reports whether the next WAL write crashes PostgreSQL.
+func (n *node) isDiskFull() bool { return n.c.now < n.gray.filled }
 
-// lowOnDisk reports whether PostgreSQL refuses what clients write.
-func (n *node) lowOnDisk() bool { return n.c.now < n.ills.lowOnDisk }
+// lowOnDisk reports whether client writes fail for lack of disk space.
+func (n *node) lowOnDisk() bool { return n.c.now < n.gray.lowOnDisk }
 
-// awake is what a loop of xpd's asks first: whether anything on the host runs.
-func (n *node) awake() bool { return n.up && !n.suspended() }
+// isAwake reports whether the host is up and not suspended. Every loop of xpd checks this first.
+func (n *node) isAwake() bool { return n.up && !n.suspended() }
 
-func (n *node) fallIll() {
+func (n *node) injectGrayFailure() {
 	d := n.c.between(500*time.Millisecond, 12*time.Second)
-	n.ills.since = n.c.now
+	n.gray.since = n.c.now
 	what := "host is suspended"
 	switch n.c.rng.IntN(6) {
 	case 0:
-		n.ills.suspended = n.c.now + d
-		n.c.after(d, n.wake)
+		n.gray.suspended = n.c.now + d
+		n.c.after(d, n.resume)
 	case 1:
 		what = "PostgreSQL is stopped by a signal"
-		n.ills.stopped = n.c.now + d
+		n.gray.stopped = n.c.now + d
 	case 2:
 		what = "the postmaster is stopped by a signal"
-		n.ills.refusing = n.c.now + d
+		n.gray.refusing = n.c.now + d
 	case 3:
 		what = "the disk takes no WAL"
-		n.ills.stuck = n.c.now + d
+		n.gray.stuck = n.c.now + d
 	case 4:
 		what = "the disk is full"
-		n.ills.filled = n.c.now + d
+		n.gray.filled = n.c.now + d
 		if !n.pg.standby {
 			n.killPostgres()
 		}
 	case 5:
 		what = "the disk has no room for data"
-		n.ills.lowOnDisk = n.c.now + d
+		n.gray.lowOnDisk = n.c.now + d
 	}
 	n.c.logf("%s: %s for %s", n.id, what, d.Round(time.Millisecond))
 }
 
-// wake is what an observer does that finds its clock has jumped: what it slept
-// through is no silence of others.
-func (n *node) wake() {
+// resume models an observer that detects a clock jump after a suspension. The missed time does not count as silence of
+// the other nodes.
+func (n *node) resume() {
 	if n.alive() && !n.suspended() {
 		n.view.Since = n.clock()
 		n.forgetReports()
 	}
 }
 
-// recover ends all ills.
-func (n *node) recover() {
+// clearGrayFailures ends all gray failures of n.
+func (n *node) clearGrayFailures() {
 	if n.suspended() {
-		n.ills.suspended = n.c.now
-		n.wake()
+		n.gray.suspended = n.c.now
+		n.resume()
 	}
-	n.ills = ills{}
+	n.gray = grayFailures{}
 }
 
-// evidence is what the agent finds out about its PostgreSQL.
-func (n *node) evidence(r *pgcluster.Report) {
+// reportHealth adds the agent's observations of PostgreSQL's health to r.
+func (n *node) reportHealth(r *pgcluster.Report) {
 	switch {
 	case n.pg.dying:
 		r.Process, r.Ending = pgcluster.ProcessCrashed, true
 	case n.pg.stopping > 0 && n.recruited != 0:
 		r.Process, r.Ending = pgcluster.ProcessStopped, true
 	}
-	ago := n.c.now - n.ills.since
-	n.ills.refused = n.lowOnDisk() && (n.ills.refused || n.pg.open != 0)
-	if n.ills.refused {
+	ago := n.c.now - n.gray.since
+	n.gray.refused = n.lowOnDisk() && (n.gray.refused || n.pg.open != 0)
+	if n.gray.refused {
 		r.WriteRefused = &pgcluster.Refusal{For: ago, Error: "no space left on device", Disk: true}
 	}
 	if n.lowOnDisk() {
@@ -110,32 +110,32 @@ func (n *node) evidence(r *pgcluster.Report) {
 	if !n.pg.running() {
 		return
 	}
-	if n.silent() {
+	if n.isFrozen() {
 		r.AnsweredAgo = ago
 	}
-	if n.refuses() {
+	if n.refusesConnections() {
 		r.ConnectStalled = ago
 	}
-	if n.takesNoWAL() {
+	if n.isWALStalled() {
 		r.WriteStalled = ago
 	}
 }
 
-// address is the member that n would be.
-func (n *node) address() pgcluster.Member {
+// asMember returns the member entry for n.
+func (n *node) asMember() pgcluster.Member {
 	return pgcluster.Member{ID: n.id, Host: string(n.id), HTTPPort: 1, RaftPort: 2, PGPort: 3}
 }
 
-// addHost adds a host that is no member, and has no vote in Raft.
+// addHost adds a host that is neither a member nor a Raft voter.
 func (c *cluster) addHost() *node {
 	n := c.newNode(len(c.nodes))
 	c.nodes = append(c.nodes, n)
 	for i := range c.cut {
 		c.cut[i] = append(c.cut[i], 0)
 		c.nodes[i].sessions = append(c.nodes[i].sessions, nil)
-		c.nodes[i].heard = append(c.nodes[i].heard, sighting{})
+		c.nodes[i].received = append(c.nodes[i].received, receivedReport{})
 	}
 	c.cut = append(c.cut, make([]int, len(c.nodes)))
-	n.sessions, n.heard = make([]*session, len(c.nodes)), make([]sighting, len(c.nodes))
+	n.sessions, n.received = make([]*session, len(c.nodes)), make([]receivedReport, len(c.nodes))
 	return n
 }

@@ -7,102 +7,113 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// node is a host: PostgreSQL, and an xpd with its agent, observer and Raft member.
+// node is a simulated host: PostgreSQL, and an xpd with its agent, observer and Raft member.
 type node struct {
 	c  *cluster
 	i  int
 	id pgcluster.NodeID
-	up bool // the host
+	up bool // True while the host is powered on.
 
-	voter   bool // in Raft
-	wallOff time.Duration
-	drift   float64 // of the clock, from those of the others
-	ills    ills
+	voter      bool // True if the node votes in Raft.
+	wallOffset time.Duration
+	drift      float64 // The relative drift of the node's clock.
+	gray       grayFailures
 
-	pg        postgres
-	slowUntil time.Duration // reloads are slow
-	hang      bool          // the next promotion hangs
-	lagUntil  time.Duration // WAL arrives late
-	lagMost   time.Duration // by how much
-	behind    time.Duration // until then, a follower does not hear what Raft agreed on
+	pg           postgres
+	slowUntil    time.Duration // Configuration reloads are slow until this time.
+	hang         bool          // True if the next promotion hangs.
+	lagUntil     time.Duration // WAL arrives late until this time.
+	maxLag       time.Duration // The maximum extra delay of WAL.
+	raftLagUntil time.Duration // As a follower, the node receives no Raft entries until this time.
 
 	// Durable state of the agent.
 	pledged   pgcluster.Stamp
 	led       uint64
 	followed  uint64
-	restarted uint64 // number of the last restart order that was carried out
-	cloned    uint64 // number of the last clone that was asked for, and made or taken back
+	restarted uint64 // The ID of the last restart order that was carried out.
+	cloned    uint64 // The ID of the last reclone that was completed or cancelled.
+	files     upgradeFiles
+	copies    []*restoredCopy
 
-	// What the agent forgets when xpd dies.
-	xpd       bool
-	life      int
-	died      time.Duration // the last of them
-	order     pgcluster.Order
-	accepted  int  // orders so far: a task of an older one is dropped
-	busy      bool // a task is under way
-	done      bool
-	recloned  bool // for this order
-	refused   bool // the order was to lead twice in an epoch
-	held      bool // PostgreSQL died by itself: it stays down until the node is told again
-	recruited uint64
-	barrier   uint64
-	barrierAt pgcluster.LSN
-	trying    uint64 // epoch of the barrier under way
-	seq       uint64
-	blank     []pgcluster.Report // for what is reported next
-	last      *pgcluster.Report  // while PostgreSQL answered
+	// Volatile state of the agent, which is lost when xpd dies.
+	xpd            bool
+	incarnation    int
+	died           time.Duration // When xpd last died.
+	order          pgcluster.Order
+	accepted       int  // Counts the accepted orders, so that tasks of older orders are dropped.
+	busy           bool // True while a task is running.
+	done           bool
+	recloned       bool // True once the current order has discarded the data.
+	refused        bool // True if the agent refused to start a primary twice in one epoch.
+	heldDown       bool // True if PostgreSQL crashed and stays down until the next order.
+	recruited      uint64
+	barrier        uint64
+	barrierAt      pgcluster.LSN
+	barrierPending uint64 // The epoch of the running barrier commit.
+	seq            uint64
+	reportPool     []pgcluster.Report // Preallocated reports.
+	last           *pgcluster.Report  // The last report from while PostgreSQL responded.
 
-	detached uint64 // highest epoch that it ever reported to be recruited for
+	attempt    attempt
+	canConvert bool // True if an upgrade's prepare step ran in this incarnation of xpd.
+	upgrade    pgcluster.UpgradeReport
+	backups    *pgcluster.BackupReport // Replaced on every change, never modified.
 
-	// What the observer and the controller know.
-	view    failover.View
-	heard   []sighting // the last report of each node; look takes them over into view
-	phase   phaseKey
-	replica failover.State
-	index   uint64
-	leading uint64 // term that this node believes to lead; 0 if it does not
-	saving  bool
+	detached uint64 // The highest epoch for which the node has ever reported a pledge.
 
-	// The pool, by the number of the node that it connects to.
+	// State of the observer and the controller.
+	view     failover.View
+	received []receivedReport // The last report of each node, which refreshView copies into view.
+	phase    phaseKey
+	replica  failover.State
+	index    uint64
+	leading  uint64 // The term in which this node believes that it leads, or 0.
+	saving   bool
+
+	// The pool's sessions, indexed by the number of the target node.
 	sessions []*session
 }
 
-// sighting is a report as it arrived.
-type sighting struct {
+// receivedReport is a report with its arrival time.
+type receivedReport struct {
 	report *pgcluster.Report
 	at     time.Duration
-	fresh  bool // since the observer last looked
+	fresh  bool // True until refreshView has copied the report.
 }
 
 type phaseKey struct {
 	op, epoch uint64
 	phase     failover.Phase
-	to        pgcluster.NodeID // whose turn it is to be restarted
+	to        pgcluster.NodeID // Distinguishes the nodes of a rolling restart.
 }
 
 // alive reports whether xpd runs.
 func (n *node) alive() bool { return n.up && n.xpd }
 
-// killXpd ends xpd; PostgreSQL lives on.
+// killXpd kills xpd and leaves PostgreSQL running.
 func (n *node) killXpd() {
 	if !n.xpd {
 		return
 	}
 	n.c.logf("%s: xpd dies", n.id)
 	n.xpd = false
-	n.forget()
+	n.resetVolatileState()
 }
 
-func (n *node) forget() {
+func (n *node) resetVolatileState() {
 	if n.busy && n.pg.broken {
 		n.loseData()
 	}
-	n.life++
+	n.incarnation++
 	n.died = n.c.now
 	n.accepted++
-	n.forgetPool()
-	n.order, n.busy, n.done, n.recloned, n.refused, n.held = pgcluster.Order{}, false, false, false, false, false
-	n.recruited, n.barrier, n.barrierAt, n.trying, n.leading, n.saving = 0, 0, 0, 0, 0, false
+	n.closePool()
+	n.order, n.busy, n.done, n.recloned, n.refused, n.heldDown = pgcluster.Order{}, false, false, false, false, false
+	n.recruited, n.barrier, n.barrierAt, n.barrierPending, n.leading, n.saving = 0, 0, 0, 0, 0, false
+	n.attempt, n.canConvert, n.upgrade, n.backups = attempt{}, false, pgcluster.UpgradeReport{}, nil
+	if s := n.files.rollback; s != nil {
+		s.running = false
+	}
 }
 
 func (n *node) startXpd() {
@@ -111,7 +122,7 @@ func (n *node) startXpd() {
 	}
 	n.c.logf("%s: xpd starts", n.id)
 	n.xpd = true
-	n.restore()
+	n.loadSnapshot()
 	n.view.Since = n.clock()
 	n.forgetReports()
 	n.view.Streamed = map[pgcluster.NodeID]time.Duration{}
@@ -119,7 +130,7 @@ func (n *node) startXpd() {
 	n.phase = phaseKey{}
 }
 
-// killHost ends everything on the host. What was flushed stays.
+// killHost kills everything on the host. Flushed data survives.
 func (n *node) killHost() {
 	if !n.up {
 		return
@@ -127,9 +138,9 @@ func (n *node) killHost() {
 	n.c.logf("%s: host lost", n.id)
 	n.xpd = false
 	n.up = false
-	n.forget()
+	n.resetVolatileState()
 	if n.pg.alive() {
-		n.end(pgcluster.ProcessCrashed)
+		n.terminate(pgcluster.ProcessCrashed)
 	}
 }
 
@@ -142,19 +153,19 @@ func (n *node) startHost() {
 	n.startXpd()
 }
 
-// killPostgres is kill -9 of the postmaster. Its backends and walsenders serve on for a
-// moment, while its agent reports its death already.
+// killPostgres models kill -9 of the postmaster. The backends and walsenders keep working for a moment, while the agent
+// already reports the death.
 func (n *node) killPostgres() {
 	if !n.pg.alive() || n.pg.dying {
 		return
 	}
-	life := n.pg.life
+	life := n.pg.incarnation
 	n.pg.dying = true
 	n.c.logf("%s: the postmaster dies", n.id)
 	n.publish()
 	n.c.after(n.c.between(0, 100*time.Millisecond), func() {
-		if n.pg.life == life {
-			n.end(pgcluster.ProcessCrashed)
+		if n.pg.incarnation == life {
+			n.terminate(pgcluster.ProcessCrashed)
 			n.act()
 		}
 	})
@@ -166,12 +177,12 @@ func (n *node) loseData() {
 	if p := n.c.raft.state.Primary; p.Node == n.id && p.Access == failover.AccessOpen {
 		n.c.fail("I7: the data of %s is replaced while it is primary", n.id)
 	}
-	n.pg = postgres{proc: pgcluster.ProcessStopped, life: n.pg.life + 1}
+	n.pg = postgres{proc: pgcluster.ProcessStopped, incarnation: n.pg.incarnation + 1}
 	n.led, n.followed = 0, 0
 }
 
 func (n *node) heartbeat() {
-	if n.pg.running() && !n.pg.standby && n.pg.stopping == 0 && !n.takesNoWAL() {
+	if n.pg.running() && !n.pg.standby && n.pg.stopping == 0 && !n.isWALStalled() {
 		n.append(0)
 	}
 }
@@ -187,20 +198,21 @@ func (n *node) orderStatus() pgcluster.OrderStatus {
 	return s
 }
 
-// report is what the agent says now.
+// report returns the agent's current report.
 func (n *node) report() *pgcluster.Report {
 	p := &n.pg
 	n.seq++
-	if len(n.blank) == 0 {
-		n.blank = make([]pgcluster.Report, 32) // one by one costs more than all else here
+	if len(n.reportPool) == 0 {
+		n.reportPool = make([]pgcluster.Report, 32) // Allocate in batches, because single allocations dominate the run time.
 	}
-	r := &n.blank[0]
-	n.blank = n.blank[1:]
+	r := &n.reportPool[0]
+	n.reportPool = n.reportPool[1:]
 	r.Node, r.Seq, r.SystemID, r.Process, r.Role = n.id, n.seq, p.systemID, p.proc, pgcluster.RoleNone
 	r.Pledged, r.Led, r.Followed, r.Restarted, r.Cloned = n.pledged, n.led, n.followed, n.restarted, n.cloned
 	r.Order = n.orderStatus()
-	n.pending(r)
-	configured(n, r)
+	n.reportPendingSettings(r)
+	reportConfig(n, r)
+	n.reportReplacements(r)
 	if n.refused {
 		r.Order.Error = "led in this epoch already"
 	}
@@ -221,7 +233,7 @@ func (n *node) report() *pgcluster.Report {
 	}
 	if p.running() {
 		r.SyncNames, r.Open = p.shown, p.open
-		if p.loaded.Equal(n.order.Sync) && p.armed == (p.loaded.K > 0) {
+		if p.loaded.Equal(n.order.Sync) && p.syncRequired == (p.loaded.K > 0) {
 			r.Order.SyncSeq = n.order.SyncSeq
 		}
 		r.Barrier, r.BarrierAt = n.barrier, n.barrierAt
@@ -238,13 +250,13 @@ func (n *node) report() *pgcluster.Report {
 		}
 		r.Senders = append(r.Senders, s)
 	}
-	n.evidence(r)
+	n.reportHealth(r)
 	return r
 }
 
-// publish sends a report to every observer; the network decides who gets it.
+// publish sends a report to every observer, subject to network faults.
 func (n *node) publish() {
-	if !n.alive() || !n.awake() {
+	if !n.alive() || !n.isAwake() {
 		return
 	}
 	r := n.lastReport()
@@ -259,15 +271,16 @@ func (n *node) publish() {
 	}
 }
 
-// lastReport is a report of now, or, if PostgreSQL does not answer, of when it did.
+// lastReport returns the current report. If PostgreSQL is unresponsive, its part of the report dates from its last
+// response.
 func (n *node) lastReport() *pgcluster.Report {
 	r := n.report()
-	if n.silent() && n.pg.running() && !n.pg.dying && n.last != nil && n.last.Process == pgcluster.ProcessRunning {
+	if n.isFrozen() && n.pg.running() && !n.pg.dying && n.last != nil && n.last.Process == pgcluster.ProcessRunning {
 		last := *n.last
 		last.Seq, last.Pledged, last.Led, last.Followed, last.Order = r.Seq, r.Pledged, r.Led, r.Followed, r.Order
 		last.Order.SyncSeq = n.last.Order.SyncSeq
-		last.Recruited = r.Recruited
-		n.evidence(&last)
+		last.Recruited, last.Backups, last.Upgrade = r.Recruited, r.Backups, r.Upgrade
+		n.reportHealth(&last)
 		return &last
 	}
 	n.last = r
@@ -276,18 +289,18 @@ func (n *node) lastReport() *pgcluster.Report {
 
 func (n *node) forgetReports() {
 	clear(n.view.Reports)
-	clear(n.heard)
+	clear(n.received)
 }
 
-// observe takes a report in, unless it is older than what is known.
+// observe stores a received report, unless a newer report is already known.
 func (n *node) observe(from *node, r *pgcluster.Report) {
-	if !n.alive() || !n.awake() || (from != n && (!n.c.talk(from, n) || n.c.drops())) {
+	if !n.alive() || !n.isAwake() || (from != n && (!n.c.canConnect(from, n) || n.c.dropsMessage())) {
 		return
 	}
-	if last := n.heard[from.i].report; last != nil && last.Seq > r.Seq {
+	if last := n.received[from.i].report; last != nil && last.Seq > r.Seq {
 		return
 	}
-	n.heard[from.i] = sighting{report: r, at: n.clock(), fresh: true}
+	n.received[from.i] = receivedReport{report: r, at: n.clock(), fresh: true}
 	if r.Node == n.replica.Primary.Node {
 		for _, s := range r.Senders {
 			if s.Streaming {

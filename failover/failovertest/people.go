@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// roles makes clusters differ: witnesses, zones, tags, modes, and hosts that join
-// later. Half of the histories have none of it.
-func (c *cluster) roles() {
+// randomizeTopology varies the cluster with witnesses, zones, tags, modes, and hosts that join later. Half of the
+// histories use the plain default.
+func (c *cluster) randomizeTopology() {
 	s := &c.raft.state
 	if c.chance(2) {
 		return
@@ -25,7 +25,7 @@ func (c *cluster) roles() {
 			m.Witness = true
 			continue
 		case i > 1:
-			c.tag(m)
+			c.randomizeTags(m)
 		}
 		if zoned {
 			m.Zone = []string{"a", "b", "c"}[c.rng.IntN(3)]
@@ -35,22 +35,22 @@ func (c *cluster) roles() {
 		s.Settings.K = 1 + c.rng.IntN(max(1, len(s.Members)-2))
 	}
 	if c.chance(3) {
-		c.addHost() // not a member yet
+		c.addHost() // The host is not a member yet.
 	}
 }
 
-func (c *cluster) tag(m *pgcluster.Member) {
+func (c *cluster) randomizeTags(m *pgcluster.Member) {
 	m.Priority = c.rng.IntN(3)
 	m.NoFailover, m.NoSync = c.chance(8), c.chance(8)
 }
 
-// ask is what a person wants changed, put to whoever believes to lead.
-func (c *cluster) ask(what string, change func(failover.State, failover.View) (failover.State, error)) {
+// request submits an operator's change to every node that believes that it leads.
+func (c *cluster) request(what string, change func(failover.State, failover.View) (failover.State, error)) {
 	for _, n := range c.nodes {
 		if !n.alive() || n.leading == 0 || n.saving {
 			continue
 		}
-		n.look()
+		n.refreshView()
 		next, err := change(n.replica, n.view)
 		if err != nil {
 			c.logf("%s asked of %s: %v", what, n.id, err)
@@ -62,8 +62,8 @@ func (c *cluster) ask(what string, change func(failover.State, failover.View) (f
 	}
 }
 
-// wish asks for something.
-func (c *cluster) wish() {
+// randomRequest submits a random operator request.
+func (c *cluster) randomRequest() {
 	switch c.rng.IntN(17) {
 	case 0, 1, 2:
 		c.switchover()
@@ -71,19 +71,19 @@ func (c *cluster) wish() {
 		c.reconfigure()
 	case 5:
 		until := time.Unix(0, 0).Add(c.now + c.between(time.Second, 5*time.Second))
-		c.ask("pause", func(s failover.State, v failover.View) (failover.State, error) {
+		c.request("pause", func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.SetPause(s, v, c.policy, until, "asked for")
 		})
 	case 6:
-		n := c.any()
-		c.ask("removal of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+		n := c.randomNode()
+		c.request("removal of "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.RemoveMember(s, v, c.policy, n.id)
 		})
 	case 7:
 		for _, n := range c.nodes {
 			if _, ok := c.raft.state.Member(n.id); !ok && !c.raft.state.Removed(n.id) {
-				c.ask("adding "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
-					return failover.AddMember(s, v, c.policy, n.address())
+				c.request("adding "+string(n.id), func(s failover.State, v failover.View) (failover.State, error) {
+					return failover.AddMember(s, v, c.policy, n.asMember())
 				})
 				return
 			}
@@ -91,24 +91,24 @@ func (c *cluster) wish() {
 	case 8:
 		c.retag()
 	case 9:
-		c.askRestart()
+		c.requestRestart()
 	case 10, 11:
-		c.askMaintenance(c.any())
+		c.requestMaintenance(c.randomNode())
 	case 12:
-		c.askReclone(c.any())
+		c.requestReclone(c.randomNode())
 	case 13:
-		c.askFence(c.any())
+		c.requestFence(c.randomNode())
 	case 14, 15, 16:
-		askTrial(c)
+		requestTrial(c)
 	}
 }
 
 func (c *cluster) switchover() {
 	var to pgcluster.NodeID
 	if c.chance(2) {
-		to = c.any().id
+		to = c.randomNode().id
 	}
-	c.ask("switchover to "+string(to), func(s failover.State, v failover.View) (failover.State, error) {
+	c.request("switchover to "+string(to), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.Switchover(s, v, c.policy, to, "asked for")
 	})
 }
@@ -121,18 +121,22 @@ func (c *cluster) reconfigure() {
 	if c.chance(2) {
 		k = 1 + c.rng.IntN(3)
 	}
-	c.ask("settings", func(s failover.State, v failover.View) (failover.State, error) {
-		return failover.Configure(s, v, c.policy, mode, k, nil)
+	c.request("settings", func(s failover.State, v failover.View) (failover.State, error) {
+		var postgres map[string]string
+		if c.replacing != nil {
+			postgres = s.Settings.Postgres // Keep the wal_level that an upgrade needs.
+		}
+		return failover.Configure(s, v, c.policy, mode, k, postgres)
 	})
 }
 
 func (c *cluster) retag() {
-	m, ok := c.raft.state.Member(c.any().id)
+	m, ok := c.raft.state.Member(c.randomNode().id)
 	if !ok {
 		return
 	}
-	c.tag(&m)
-	c.ask("tags of "+string(m.ID), func(s failover.State, v failover.View) (failover.State, error) {
+	c.randomizeTags(&m)
+	c.request("tags of "+string(m.ID), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.ChangeMember(s, v, c.policy, m)
 	})
 }

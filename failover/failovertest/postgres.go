@@ -7,50 +7,52 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// record is one WAL record. Two records are the same only if they are identical:
-// a timeline and an LSN do not tell.
+// record is one WAL record. Records are compared by pointer, because a timeline and an LSN do not identify a record.
 type record struct {
 	timeline pgcluster.Timeline
-	lsn      pgcluster.LSN // its end
-	commit   uint64        // of a client; 0 for everything else
-	acked    bool          // a client was told that it is committed, or was shown it
-	epoch    uint64        // that the writer led
+	lsn      pgcluster.LSN // The end of the record.
+	commit   uint64        // The ID of a client's commit, or 0 for any other record.
+	acked    bool          // True once a client has got the acknowledgement or has read the commit.
+	epoch    uint64        // The epoch of the primary that wrote the record.
 	node     pgcluster.NodeID
 }
 
-// postgres is a data directory and, while proc says so, the server on it.
+// postgres is a data directory and, depending on proc, the server that runs on it.
 type postgres struct {
-	systemID   string // empty without a data directory
+	systemID   string // Empty if there is no data directory.
 	wal        []*record
 	lineage    pgcluster.Lineage
-	newest     pgcluster.Timeline // highest that a local history file names
-	standby    bool               // standby.signal is there
-	clean      bool               // the control file says that it was shut down
-	consistent int                // WAL that is needed before it answers, after a clone or rewind
-	broken     bool               // a rewind was interrupted
+	newest     pgcluster.Timeline // The highest timeline in a local history file.
+	standby    bool               // True if standby.signal exists.
+	clean      bool               // True if the control file records a clean shutdown.
+	consistent int                // The WAL length needed to accept queries after a clone or rewind.
+	broken     bool               // True if a rewind was interrupted.
 
-	proc      pgcluster.Process
-	life      int // changes with every start and end
-	started   time.Duration
-	buffers   string // with which it runs
-	asked     string // that its files had when it was started
-	promoting bool
-	dying     bool          // the postmaster is dead, and what it left behind is not yet
-	stopping  time.Duration // when a fast shutdown began; 0 if none did
+	major        int           // The major version, or 0 before the first upgrade.
+	rollbackSlot pgcluster.LSN // The LSN at which the rollback's failover slot was created, or 0 without the slot.
 
-	names    pgcluster.SyncSet // in the configuration file
-	loaded   pgcluster.SyncSet // by the postmaster, and so by new processes
-	shown    string            // synchronous_standby_names: loaded, as SHOW has it
-	armed    bool              // the checkpointer has told everybody that commits wait
-	reloads  int               // that the postmaster has passed on
-	open     uint64            // epoch that clients are let in for
-	locked   bool              // pools cannot log in: what a crash made visible is not proved yet
-	upstream pgcluster.NodeID
-	key      bool   // the password for the upstream is there
-	slot     uint64 // epoch in the name of the slot to stream through
+	proc             pgcluster.Process
+	incarnation      int // Increases with every start and stop.
+	started          time.Duration
+	buffers          string // The shared_buffers value in effect.
+	requestedBuffers string // The shared_buffers value in the files at the last start.
+	promoting        bool
+	dying            bool          // True while backends outlive the dead postmaster.
+	stopping         time.Duration // When a fast shutdown began, or 0.
 
-	// Of the slots for others: whose epoch is in their names, and whether
-	// replication may log in. Slots stay when it may not, and so do those who hold one.
+	names        pgcluster.SyncSet // The sync rule in the configuration file.
+	loaded       pgcluster.SyncSet // The rule that the postmaster has loaded and new processes inherit.
+	shown        string            // The loaded rule, as SHOW synchronous_standby_names prints it.
+	syncRequired bool              // True once the checkpointer has told the backends that commits must wait.
+	reloads      int               // The number of reloads that the postmaster has signaled.
+	open         uint64            // The epoch in which clients are accepted, or 0.
+	locked       bool              // True while pools cannot log in, because commits that a crash made visible are not replicated yet.
+	upstream     pgcluster.NodeID
+	hasPassword  bool   // True if the password for the upstream is configured.
+	slot         uint64 // The epoch in the name of the slot to stream through.
+
+	// slots is the epoch in the names of this server's slots, and serving is whether replication connections may log
+	// in. Existing slots and their walsenders remain when serving is false.
 	slots   uint64
 	serving bool
 
@@ -71,12 +73,12 @@ func (p *postgres) alive() bool {
 
 func (p *postgres) running() bool { return p.proc == pgcluster.ProcessRunning }
 
-// mayLead reports whether it is a primary, or was told to become one and may do so late.
-func (p *postgres) mayLead() bool { return p.alive() && (!p.standby || p.promoting) }
+// mayBePrimary reports whether the server is a primary, or has a pending promotion that may still complete.
+func (p *postgres) mayBePrimary() bool { return p.alive() && (!p.standby || p.promoting) }
 
 func (p *postgres) end() pgcluster.LSN { return pgcluster.LSN(len(p.wal)) }
 
-// position is the end of the WAL. Its timeline is that of the last record.
+// position returns the end of the WAL, on the timeline of the last record.
 func (p *postgres) position() pgcluster.Position {
 	pos := pgcluster.Position{Timeline: 1, LSN: p.end()}
 	if len(p.wal) > 0 {
@@ -95,7 +97,7 @@ func (n *node) append(commit uint64) pgcluster.LSN {
 	r := &record{timeline: p.lineage.Current(), lsn: p.end() + 1, commit: commit, epoch: n.led, node: n.id}
 	p.wal = append(p.wal, r)
 	for _, l := range p.senders {
-		l.pump()
+		l.sendWAL()
 	}
 	return r.lsn
 }
@@ -103,15 +105,15 @@ func (n *node) append(commit uint64) pgcluster.LSN {
 // commit writes a record and calls released when PostgreSQL would return.
 func (n *node) commit(id uint64, released func()) {
 	lsn := n.append(id)
-	if !n.pg.armed {
+	if !n.pg.syncRequired {
 		released()
 		return
 	}
 	n.pg.waiting = append(n.pg.waiting, waiter{lsn: lsn, released: released})
 }
 
-// cancelWaits has some commits wait no longer: their clients are told that nobody knows,
-// and everybody else sees the rows.
+// cancelWaits cancels the synchronous wait of some commits. Their clients get an unknown outcome, and all other
+// sessions see the rows.
 func (n *node) cancelWaits() {
 	p := &n.pg
 	before := len(p.waiting)
@@ -121,16 +123,15 @@ func (n *node) cancelWaits() {
 	n.c.logf("%s: %d commits are cancelled while they wait", n.id, before-len(p.waiting))
 }
 
-// release acknowledges waiting commits as the walsender of l sees them: it counts
-// the walsenders that have given themselves a priority, and asks its own rule for
-// how many there must be.
-func (n *node) release(l *link) {
-	if !l.counts() || l.rule.K == 0 {
+// releaseWaiters acknowledges waiting commits as the walsender of l would. It counts all walsenders that have given
+// themselves a priority, and takes k from its own copy of the rule.
+func (n *node) releaseWaiters(l *link) {
+	if !l.isSync() || l.rule.K == 0 {
 		return
 	}
 	flushed := make([]pgcluster.LSN, 0, 8)
 	for _, s := range n.pg.senders {
-		if s.counts() {
+		if s.isSync() {
 			flushed = append(flushed, s.flushed)
 		}
 	}
@@ -153,51 +154,51 @@ func (n *node) release(l *link) {
 	}
 }
 
-// reload makes the names in the file the rule in force: first in the postmaster,
-// then in each walsender, each in its own time.
+// reload writes a sync rule to the configuration file. The postmaster applies the rule first, and then each walsender,
+// each after its own delay.
 func (n *node) reload(names pgcluster.SyncSet) {
 	n.pg.names = names
 	n.c.logf("%s writes sync names %q", n.id, names.Names())
-	life := n.pg.life
+	life := n.pg.incarnation
 	n.c.after(n.reloadDelay(), func() {
-		n.loadNames(life)
+		n.reloadPostmaster(life)
 	})
 }
 
-// loadNames is the postmaster's reload. Everybody else hears of it at once and acts on
-// it later.
-func (n *node) loadNames(life int) {
+// reloadPostmaster models the postmaster's reload. It signals the other processes immediately, and they act after a
+// delay.
+func (n *node) reloadPostmaster(life int) {
 	switch {
-	case n.pg.life != life || !n.pg.alive():
+	case n.pg.incarnation != life || !n.pg.alive():
 		return
-	case n.refuses(): // it is stopped
-		n.c.after(n.c.between(100*time.Millisecond, 200*time.Millisecond), func() { n.loadNames(life) })
+	case n.refusesConnections(): // The postmaster is stopped, so retry later.
+		n.c.after(n.c.between(100*time.Millisecond, 200*time.Millisecond), func() { n.reloadPostmaster(life) })
 		return
 	}
 	n.pg.load()
 	n.pg.reloads++
 	n.c.checkRules()
-	n.c.after(n.reloadDelay(), func() { n.arm(life) })
+	n.c.after(n.reloadDelay(), func() { n.reloadCheckpointer(life) })
 	for _, l := range n.pg.senders {
 		n.c.after(n.reloadDelay(), func() { l.reload() })
 	}
 	n.publish()
 }
 
-// load takes over the names in the configuration file.
+// load applies the sync rule from the configuration file.
 func (p *postgres) load() { p.loaded, p.shown = p.names, p.names.Names() }
 
-// arm is the checkpointer's part: backends ask it, and not the rule, whether to wait
-// at all. Those who wait already are let go when nobody has to any more.
-func (n *node) arm(life int) {
+// reloadCheckpointer models the checkpointer's reload. Backends decide whether to wait by the checkpointer's flag and
+// not by the rule. If no standby is required any longer, all waiting commits are released.
+func (n *node) reloadCheckpointer(life int) {
 	p := &n.pg
-	if p.life != life || !p.alive() {
+	if p.incarnation != life || !p.alive() {
 		return
 	}
-	p.armed = p.loaded.K > 0
+	p.syncRequired = p.loaded.K > 0
 	n.c.checkRules()
 	n.publish()
-	if p.armed {
+	if p.syncRequired {
 		return
 	}
 	waiting := p.waiting
@@ -214,57 +215,57 @@ func (n *node) reloadDelay() time.Duration {
 	return n.c.between(0, 40*time.Millisecond)
 }
 
-// start starts the server. A primary has gone through recovery, with everything
-// that was waiting before now visible, when it runs.
+// start starts the server. Once a primary runs, it has finished crash recovery, and all commits that were waiting are
+// visible.
 func (n *node) start() {
 	p := &n.pg
 	p.proc, p.clean, p.promoting, p.stopping, p.open = pgcluster.ProcessStarting, false, false, 0, 0
-	p.life++
+	p.incarnation++
 	p.started = n.c.now
 	loadBuffers(n)
-	n.held = false
+	n.heldDown = false
 	p.load()
 	p.locked = !p.standby
-	p.armed = p.loaded.K > 0
-	p.serving = false // until the slots are those of the epoch
-	life := p.life
+	p.syncRequired = p.loaded.K > 0
+	p.serving = false // Replication stays disabled until the slots belong to the current epoch.
+	life := p.incarnation
 	n.c.logf("%s starts PostgreSQL at %s, standby %t", n.id, p.position(), p.standby)
 	n.c.after(n.c.between(50*time.Millisecond, 600*time.Millisecond), func() {
-		if p.life != life {
+		if p.incarnation != life {
 			return
 		}
-		if !p.standby && n.full() {
-			n.end(pgcluster.ProcessCrashed)
+		if !p.standby && n.isDiskFull() {
+			n.terminate(pgcluster.ProcessCrashed)
 			return
 		}
 		if !p.standby {
 			p.proc = pgcluster.ProcessRunning
 			n.c.checkRules()
-			n.append(0) // the disk is the start's problem
+			n.append(0) // The start has already handled a full disk.
 			n.publish()
 			return
 		}
-		n.answerWhenConsistent()
+		n.markRunningIfConsistent()
 	})
 	n.connectLater()
 }
 
-func (n *node) answerWhenConsistent() {
+func (n *node) markRunningIfConsistent() {
 	if n.pg.proc == pgcluster.ProcessStarting && n.pg.standby && len(n.pg.wal) >= n.pg.consistent {
 		n.pg.proc = pgcluster.ProcessRunning
 		n.publish()
 	}
 }
 
-// end ends the server. Peers learn of it if their network lets them.
-func (n *node) end(proc pgcluster.Process) {
+// terminate stops the server. Its replication peers notice if the network allows.
+func (n *node) terminate(proc pgcluster.Process) {
 	p := &n.pg
 	if p.alive() {
 		n.c.logf("%s: PostgreSQL %s at %s", n.id, proc, p.position())
 	}
 	p.proc, p.promoting, p.dying, p.stopping, p.open, p.waiting = proc, false, false, 0, 0, nil
-	p.life++
-	n.held = proc == pgcluster.ProcessCrashed && (n.held || n.done)
+	p.incarnation++
+	n.heldDown = proc == pgcluster.ProcessCrashed && (n.heldDown || n.done)
 	for _, l := range slices.Clone(p.senders) {
 		l.loseSender()
 	}
@@ -274,11 +275,11 @@ func (n *node) end(proc pgcluster.Process) {
 	n.publish()
 }
 
-// promote makes a standby a primary on the next timeline number that it knows of.
+// promote turns a standby into a primary, on the timeline after the highest that it knows.
 func (n *node) promote() {
 	p := &n.pg
 	p.promoting = true
-	life := p.life
+	life := p.incarnation
 	d := n.c.between(20*time.Millisecond, 300*time.Millisecond)
 	if n.hang {
 		n.hang = false
@@ -286,21 +287,21 @@ func (n *node) promote() {
 		n.c.logf("%s: promotion hangs", n.id)
 	}
 	n.c.after(d, func() {
-		if p.life != life || !p.standby || !p.promoting {
+		if p.incarnation != life || !p.standby || !p.promoting {
 			return
 		}
-		if n.full() {
-			n.end(pgcluster.ProcessCrashed)
+		if n.isDiskFull() {
+			n.terminate(pgcluster.ProcessCrashed)
 			return
 		}
-		if n.takesNoWAL() {
+		if n.isWALStalled() {
 			n.promote()
 			return
 		}
 		if p.receiver != nil {
 			p.receiver.loseReceiver()
 		}
-		p.key, p.upstream, p.promoting, p.standby = false, "", false, false
+		p.hasPassword, p.upstream, p.promoting, p.standby = false, "", false, false
 		p.newest = max(p.newest, p.position().Timeline) + 1
 		p.lineage = append(slices.Clone(p.lineage), pgcluster.Switch{Parent: p.position().Timeline, At: p.end(), Child: p.newest})
 		n.c.logf("%s is promoted to timeline %d at %s", n.id, p.newest, p.end())

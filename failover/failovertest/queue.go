@@ -2,29 +2,29 @@ package failovertest
 
 import "time"
 
-// event is something that will happen. Its time and, to keep those of one moment in
-// order, its number are one figure.
+// event is a scheduled action. The field when packs the time and a sequence number, which orders simultaneous events.
 type event struct {
 	when uint64
 	run  func()
 }
 
-// numberBits are for the number of an event. What is left has room for every time.
+// numberBits is the width of an event's sequence number. The blank constant fails to compile if the remaining bits
+// cannot hold every time.
 const (
-	numberBits = 26
-	_          = uint(1<<(64-numberBits) - 1 - (faultTime + healTime + time.Minute))
+	numberBits = 24
+	_          = uint(1<<(64-numberBits) - 1 - (max(faultTime+healTime, replacementFaultTime+replacementHealTime) + time.Minute))
 )
 
 func (e *event) at() time.Duration { return time.Duration(e.when >> numberBits) }
 
-// queue has the next event last. There are few at a time and most that are pushed
-// happen soon, so that it is faster than a heap.
+// queue is a sorted slice with the next event last. It is faster than a heap, because it holds few events and most new
+// events are due soon.
 type queue []event
 
 func (q *queue) next() *event { return &(*q)[len(*q)-1] }
 
 func (q *queue) push(at time.Duration, number uint64, run func()) {
-	e := event{when: uint64(at)<<numberBits | number, run: run} //nolint:gosec // no time is before the start
+	e := event{when: uint64(at)<<numberBits | number, run: run} //nolint:gosec // Times are never negative.
 	h := append(*q, e)
 	i := len(h) - 1
 	for ; i > 0 && h[i-1].when < e.when; i-- {

@@ -10,14 +10,14 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// register is what Raft agreed on, as nobody in the cluster sees it directly.
+// register is Raft's committed state. Nodes see it only through their own replicas.
 type register struct {
 	index, term uint64
-	settled     uint64 // last term whose leader's barrier was agreed
+	barrierTerm uint64 // The last term whose leader has committed its barrier.
 	state       failover.State
-	leader      int              // -1: none
-	life        int              // of the leader's xpd, when it was elected
-	past        []failover.State // by index
+	leader      int              // The leader's node number, or -1 if there is none.
+	incarnation int              // The incarnation of the leader's xpd at its election.
+	past        []failover.State // Earlier states, by index.
 }
 
 // canLead reports whether n reaches a majority.
@@ -28,17 +28,17 @@ func (c *cluster) canLead(n *node) bool {
 			continue
 		}
 		voters++
-		if o == n || (o.alive() && o.awake() && c.talk(n, o)) {
+		if o == n || (o.alive() && o.isAwake() && c.canConnect(n, o)) {
 			reached++
 		}
 	}
-	return n.voter && n.alive() && n.awake() && reached > voters/2
+	return n.voter && n.alive() && n.isAwake() && reached > voters/2
 }
 
-// elections replaces a leader that has lost its majority, after a while.
-func (c *cluster) elections() {
+// checkLeader eventually replaces a leader that has died or lost its majority.
+func (c *cluster) checkLeader() {
 	if c.raft.leader >= 0 {
-		if n := c.nodes[c.raft.leader]; n.life == c.raft.life && c.canLead(n) {
+		if n := c.nodes[c.raft.leader]; n.incarnation == c.raft.incarnation && c.canLead(n) {
 			return
 		}
 	}
@@ -47,45 +47,45 @@ func (c *cluster) elections() {
 	}
 }
 
-// elect makes somebody leader. The one before believes in itself for a while.
+// elect makes a random node the leader. The previous leader still believes for a while that it leads.
 func (c *cluster) elect() {
-	n := c.any()
+	n := c.randomNode()
 	if !c.canLead(n) {
 		return
 	}
 	if c.raft.leader >= 0 {
-		old, life := c.nodes[c.raft.leader], c.nodes[c.raft.leader].life
+		old, life := c.nodes[c.raft.leader], c.nodes[c.raft.leader].incarnation
 		term := old.leading
 		c.after(c.between(0, 1500*time.Millisecond), func() {
-			if old.life == life && old.leading == term {
+			if old.incarnation == life && old.leading == term {
 				old.leading = 0
 			}
 		})
 	}
 	c.raft.term++
-	c.raft.leader, c.raft.life = n.i, n.life
-	term, life := c.raft.term, n.life
+	c.raft.leader, c.raft.incarnation = n.i, n.incarnation
+	term, life := c.raft.term, n.incarnation
 	c.logf("%s leads term %d", n.id, term)
 	c.after(c.between(5*time.Millisecond, 60*time.Millisecond), func() { n.barrierRaft(term, life) })
 }
 
-// barrierRaft lets n lead once it has seen everything that was agreed before.
+// barrierRaft lets n act as leader once it has applied all committed entries.
 func (n *node) barrierRaft(term uint64, life int) {
 	switch {
-	case n.c.raft.term != term || n.life != life:
+	case n.c.raft.term != term || n.incarnation != life:
 	case !n.c.canLead(n):
 		n.c.after(100*time.Millisecond, func() { n.barrierRaft(term, life) })
 	default:
-		n.leading, n.saving, n.c.raft.settled = term, false, term
+		n.leading, n.saving, n.c.raft.barrierTerm = term, false, term
 		n.apply()
 	}
 }
 
-// apply brings a replica up to date.
+// apply updates n's replica to the committed state.
 func (n *node) apply() {
 	old := n.replica.Primary
 	n.replica, n.index = n.c.raft.state, n.c.raft.index
-	n.retarget(old, n.replica.Primary)
+	n.retargetPool(old, n.replica.Primary)
 	n.trackPhase()
 	n.trackFailovers(old)
 }
@@ -112,17 +112,16 @@ func (n *node) trackPhase() {
 	}
 }
 
-// hear applies what the leader has, unless n is far behind. A leader never is: its
-// barrier saw to that.
-func (n *node) hear(leader *node) {
-	if n.alive() && n.awake() && n.c.talk(leader, n) && (n.c.now >= n.behind || n.leading != 0) {
+// replicateFrom applies the committed state if the leader is reachable and n is not lagging. A leader never lags,
+// because it has passed its barrier.
+func (n *node) replicateFrom(leader *node) {
+	if n.alive() && n.isAwake() && n.c.canConnect(leader, n) && (n.c.now >= n.raftLagUntil || n.leading != 0) {
 		n.apply()
 	}
 }
 
-// restore is what a restarted node knows until it hears from a leader: its last
-// snapshot.
-func (n *node) restore() {
+// loadSnapshot resets a restarted node's replica to its last snapshot, which may be a few entries old.
+func (n *node) loadSnapshot() {
 	if back := n.c.rng.Uint64N(8); n.c.chance(3) && back < n.index {
 		n.index -= back
 	}
@@ -130,25 +129,26 @@ func (n *node) restore() {
 	if n.index < uint64(len(n.c.raft.past)) {
 		n.replica = n.c.raft.past[n.index]
 	}
-	n.retarget(failover.Primary{}, n.replica.Primary)
+	n.retargetPool(failover.Primary{}, n.replica.Primary)
 }
 
-// catchUp is Raft's replication to a follower that missed something.
+// catchUp models Raft's replication to a follower that has missed entries.
 func (n *node) catchUp() {
 	if n.c.raft.leader >= 0 {
-		n.hear(n.c.nodes[n.c.raft.leader])
+		n.replicateFrom(n.c.nodes[n.c.raft.leader])
 	}
 }
 
-// tick is one round of the controller on a node that believes to lead.
+// tick runs one round of the controller on a node that believes that it leads.
 func (n *node) tick() {
-	if !n.alive() || !n.awake() || n.leading == 0 || n.saving {
+	if !n.alive() || !n.isAwake() || n.leading == 0 || n.saving {
 		return
 	}
-	n.look()
+	n.refreshView()
 	next, orders := failover.Decide(n.replica, n.view, n.c.policy)
 	next = failover.AdvanceTrial(next, n.view, n.c.policy)
-	n.c.checkLeftAlone(next, orders)
+	next = failover.AdvanceBackups(next, n.view, n.c.policy)
+	n.c.checkAbsentOrders(next, orders)
 	if unchanged(&n.replica, &next) {
 		n.send(orders, pgcluster.Stamp{Term: n.leading, Index: n.index})
 		return
@@ -156,8 +156,8 @@ func (n *node) tick() {
 	n.save(next, orders)
 }
 
-// unchanged compares two states, and spares reflection what it can: a leader asks after
-// every step. What only grows is compared by its length.
+// unchanged reports whether two states are equal. It avoids reflection where possible, because it runs after every
+// step. Append-only lists are compared by length.
 func unchanged(a, b *failover.State) bool {
 	return len(a.History) == len(b.History) && len(a.Epochs) == len(b.Epochs) && len(a.Audit) == len(b.Audit) &&
 		a.Ops == b.Ops && a.SystemID == b.SystemID && a.Primary == b.Primary && a.Floor == b.Floor &&
@@ -176,28 +176,31 @@ func sameSettings(a, b *failover.Settings) bool {
 	return a.Mode == b.Mode && a.K == b.K && a.Version == b.Version && maps.Equal(a.Postgres, b.Postgres)
 }
 
-// look brings the view up to this moment, by clocks that need not agree.
-func (n *node) look() {
+// refreshView updates the view from the node's own clocks and the received reports.
+func (n *node) refreshView() {
 	n.view.Now = n.clock()
-	n.view.Wall = time.Unix(0, 0).Add(n.clock() + n.wallOff)
-	for i := range n.heard {
-		if h := &n.heard[i]; h.fresh {
+	n.view.Wall = time.Unix(0, 0).Add(n.clock() + n.wallOffset)
+	for i := range n.received {
+		if h := &n.received[i]; h.fresh {
 			n.view.Reports[h.report.Node] = failover.Observation{Report: *h.report, At: h.at}
 			h.fresh = false
 		}
 	}
+	if n.c.replacing != nil {
+		n.forgetFormerMembers()
+	}
 }
 
-// save is a compare-and-set; orders go out only after it succeeded.
+// save commits next with a compare-and-set, and sends the orders only after that succeeds.
 func (n *node) save(next failover.State, orders []pgcluster.Order) {
 	n.saving = true
-	base, term, life := n.index, n.leading, n.life
+	base, term, life := n.index, n.leading, n.incarnation
 	n.c.after(n.c.between(2*time.Millisecond, 30*time.Millisecond), func() {
-		if n.life == life {
+		if n.incarnation == life {
 			n.saving = false
 		}
-		if n.life != life || n.leading != term || !n.holds(term) {
-			n.orphan(base, term, next)
+		if n.incarnation != life || n.leading != term || !n.isLeaderOf(term) {
+			n.maybeCommitOrphan(base, term, next)
 			return
 		}
 		if n.c.raft.index != base {
@@ -206,8 +209,8 @@ func (n *node) save(next failover.State, orders []pgcluster.Order) {
 		}
 		n.c.commitState(n, next)
 		n.apply()
-		if !n.c.calm && n.c.chance(200) {
-			n.c.loseXpd(n) // saved, and nobody was told
+		if !n.c.faultsEnded && n.c.chance(200) {
+			n.c.loseXpd(n) // xpd dies after the commit and before it sends the orders.
 			return
 		}
 		n.send(orders, pgcluster.Stamp{Term: term, Index: n.index})
@@ -215,21 +218,21 @@ func (n *node) save(next failover.State, orders []pgcluster.Order) {
 	})
 }
 
-// holds reports whether n, which believes to lead term, does.
-func (n *node) holds(term uint64) bool {
+// isLeaderOf reports whether n really is the leader of term.
+func (n *node) isLeaderOf(term uint64) bool {
 	r := &n.c.raft
-	return n.awake() && r.leader == n.i && r.life == n.life && r.term == term && n.c.canLead(n)
+	return n.isAwake() && r.leader == n.i && r.incarnation == n.incarnation && r.term == term && n.c.canLead(n)
 }
 
-// orphan is an entry whose leader never learns what became of it. It may be on a majority
-// by then; if so, it is agreed at the latest when the next leader's barrier is.
-func (n *node) orphan(base, term uint64, next failover.State) {
+// maybeCommitOrphan handles an entry whose leader never learns the outcome. The entry may have reached a majority. In
+// that case, it is committed no later than the next leader's barrier.
+func (n *node) maybeCommitOrphan(base, term uint64, next failover.State) {
 	c := n.c
 	if c.chance(2) {
 		return
 	}
 	c.after(c.between(0, time.Second), func() {
-		if c.raft.index != base || c.raft.settled > term {
+		if c.raft.index != base || c.raft.barrierTerm > term {
 			return
 		}
 		c.result.Orphans++
@@ -237,43 +240,43 @@ func (n *node) orphan(base, term uint64, next failover.State) {
 	})
 }
 
-// commitState makes next what was agreed. Nodes that the current leader reaches hear of it.
+// commitState commits next and replicates it to the nodes that the current leader reaches.
 func (c *cluster) commitState(by *node, next failover.State) {
 	prev := c.raft.state
 	c.raft.past = append(c.raft.past, prev)
 	c.raft.index++
 	c.raft.state = next
 	if c.trace != nil {
-		c.logf("%s saves %d: %s", by.id, c.raft.index, describe(next))
+		c.logf("%s saves %d: %s", by.id, c.raft.index, describeState(next))
 	}
-	c.saved(prev, next)
+	c.onCommit(prev, next)
 	leader := c.nodes[c.raft.leader]
 	for _, o := range c.nodes {
 		c.after(c.between(time.Millisecond, 40*time.Millisecond), func() {
-			o.hear(leader)
+			o.replicateFrom(leader)
 		})
 	}
 }
 
-// send gives orders to the network.
+// send sends orders over the simulated network.
 func (n *node) send(orders []pgcluster.Order, s pgcluster.Stamp) {
 	for _, o := range orders {
 		s.Epoch = o.Stamp.Epoch
 		o.Stamp = s
 		n.sendOne(o, n.c.between(time.Millisecond, 20*time.Millisecond))
 		if n.c.chance(25) {
-			n.sendOne(o, n.c.between(0, 3*time.Second)) // late, or twice
+			n.sendOne(o, n.c.between(0, 3*time.Second)) // Send a late duplicate.
 		}
 	}
 }
 
 func (n *node) sendOne(o pgcluster.Order, d time.Duration) {
-	to, life, leaves := n.c.nodeOf(o.Node), n.life, n.c.now+n.c.between(0, min(d, 10*time.Millisecond))
+	to, life, leaves := n.c.nodeOf(o.Node), n.incarnation, n.c.now+n.c.between(0, min(d, 10*time.Millisecond))
 	n.c.after(d, func() {
-		if (n.life != life && n.died < leaves) || (to != n && n.c.drops()) {
+		if (n.incarnation != life && n.died < leaves) || (to != n && n.c.dropsMessage()) {
 			return
 		}
-		if to == n || n.c.reach(n, to) {
+		if to == n || n.c.canSend(n, to) {
 			to.accept(o)
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-func TestUnchanged_looksAtEveryField(t *testing.T) {
+func TestUnchanged_comparesEveryField(t *testing.T) {
 	t.Parallel()
 	if !unchanged(&failover.State{}, &failover.State{}) {
 		t.Error("two empty states differ")

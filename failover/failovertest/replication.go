@@ -7,50 +7,50 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// link is a replication connection: a walsender at up, a walreceiver at down.
-// Either end may be gone before the other knows.
+// link is a replication connection between a walsender on up and a walreceiver on down. Either end can die before the
+// other notices.
 type link struct {
 	c        *cluster
 	up, down *node
-	slot     uint64            // epoch in the name of the slot that the walsender holds
-	rule     pgcluster.SyncSet // as the walsender has loaded it
+	slot     uint64            // The epoch in the name of the walsender's slot.
+	rule     pgcluster.SyncSet // The sync rule that the walsender has loaded.
 
 	streaming bool
-	flushed   pgcluster.LSN // as the walsender was told
-	heard     time.Duration // when the walreceiver last got something
-	patience  time.Duration // how long either end bears silence
-	busy      bool          // a batch or its answer is under way
-	reloads   int           // of the postmaster that the walsender has acted on
+	flushed   pgcluster.LSN // The flush position last reported to the walsender.
+	heard     time.Duration // When the walreceiver last received a message.
+	timeout   time.Duration // How long either end tolerates silence.
+	busy      bool          // True while a batch or its reply is in flight.
+	reloads   int           // The number of postmaster reloads that the walsender has applied.
 
 	senderGone, receiverGone bool
 }
 
-// counts reports whether the walsender takes part in acknowledging.
-func (l *link) counts() bool { return !l.senderGone && l.streaming && l.rule.Has(l.down.id) }
+// isSync reports whether the walsender counts toward acknowledging commits.
+func (l *link) isSync() bool { return !l.senderGone && l.streaming && l.rule.Has(l.down.id) }
 
 func (l *link) reload() {
 	if l.senderGone {
 		return
 	}
-	if l.up.silent() {
+	if l.up.isFrozen() {
 		l.c.after(l.c.between(100*time.Millisecond, 200*time.Millisecond), l.reload)
 		return
 	}
 	l.load()
-	l.up.release(l)
+	l.up.releaseWaiters(l)
 }
 
-// load makes the postmaster's rule the walsender's own.
+// load copies the postmaster's rule to the walsender.
 func (l *link) load() {
 	l.rule, l.reloads = l.up.pg.loaded, l.up.pg.reloads
 	l.c.checkRules()
 }
 
-// connectLater tries to connect a standby to its upstream, again and again.
+// connectLater keeps trying to connect a standby to its upstream.
 func (n *node) connectLater() {
-	life := n.pg.life
+	life := n.pg.incarnation
 	n.c.after(n.c.between(20*time.Millisecond, 200*time.Millisecond), func() {
-		if n.pg.life != life || !n.pg.alive() || !n.pg.standby {
+		if n.pg.incarnation != life || !n.pg.alive() || !n.pg.standby {
 			return
 		}
 		n.connect()
@@ -58,41 +58,40 @@ func (n *node) connectLater() {
 	})
 }
 
-// connect starts streaming if PostgreSQL would: the upstream answers, is of the
-// same system, and by its timeline numbers and LSNs this WAL is part of its own.
+// connect starts streaming if PostgreSQL would: the upstream responds, has the same system ID, and contains this node's
+// WAL according to timeline numbers and LSNs.
 func (n *node) connect() {
 	p := &n.pg
 	up := n.c.nodeOf(p.upstream)
-	if up == nil || up == n || !p.key || p.receiver != nil || !n.c.talk(n, up) || up.refuses() || n.silent() {
+	if up == nil || up == n || !p.hasPassword || p.receiver != nil || !n.c.canConnect(n, up) || up.refusesConnections() || n.isFrozen() {
 		return
 	}
 	if !up.pg.running() || up.pg.stopping > 0 || up.pg.systemID != p.systemID || up.streamsFrom(n) {
 		return
 	}
-	if !up.pg.serving || up.pg.slots != p.slot || !up.knows(n) || up.serves(n) {
+	if !up.pg.serving || up.pg.slots != p.slot || !up.knowsMember(n) || up.hasWalsenderFor(n) {
 		return
 	}
 	p.newest = max(p.newest, up.pg.lineage.Current())
 	if !up.pg.lineage.Holds(p.position()) || p.end() > up.pg.end() {
 		return
 	}
-	l := &link{c: n.c, up: up, down: n, slot: p.slot, rule: up.pg.loaded, reloads: up.pg.reloads, heard: n.c.now, patience: n.c.between(2*time.Second, 6*time.Second)}
+	l := &link{c: n.c, up: up, down: n, slot: p.slot, rule: up.pg.loaded, reloads: up.pg.reloads, heard: n.c.now, timeout: n.c.between(2*time.Second, 6*time.Second)}
 	p.receiver = l
 	up.pg.senders = append(up.pg.senders, l)
 	n.c.logf("%s streams from %s at %s", n.id, up.id, p.position())
 	n.c.checkPrefix(l)
 	n.c.checkRules()
-	l.pump()
+	l.sendWAL()
 }
 
-// serves reports whether a walsender holds the slot of n. It may be one that has not
-// noticed yet that its connection is gone. Without slots PostgreSQL would count both,
-// and one standby would be two of K.
-func (n *node) serves(other *node) bool {
+// hasWalsenderFor reports whether a walsender on n holds the slot of other, even if its connection is already dead.
+// Without slots, PostgreSQL would count both the old and the new walsender, and one standby would count twice toward K.
+func (n *node) hasWalsenderFor(other *node) bool {
 	return slices.ContainsFunc(n.pg.senders, func(l *link) bool { return l.down == other })
 }
 
-// streamsFrom reports whether n gets its WAL from other, over however many hops.
+// streamsFrom reports whether n receives its WAL from other, directly or through cascading.
 func (n *node) streamsFrom(other *node) bool {
 	for m, hops := n, 0; m.pg.receiver != nil && hops < len(n.c.nodes); hops++ {
 		if m = m.pg.receiver.up; m == other {
@@ -102,37 +101,37 @@ func (n *node) streamsFrom(other *node) bool {
 	return false
 }
 
-// pump sends what the walsender has, unless something is on its way already.
-func (l *link) pump() {
+// sendWAL sends the walsender's WAL, unless a batch is already in flight.
+func (l *link) sendWAL() {
 	if l.busy || l.senderGone {
 		return
 	}
 	l.busy = true
 	up := &l.up.pg
 	b := batch{wal: up.wal, lineage: up.lineage, epoch: l.up.led, cascaded: up.standby, reloads: up.reloads}
-	l.c.after(l.delay(), func() { l.arrive(b) })
+	l.c.after(l.delay(), func() { l.deliverBatch(b) })
 }
 
-// delay is the time of a message between the two ends.
+// delay returns a random latency for one message on the link.
 func (l *link) delay() time.Duration {
 	return l.c.between(500*time.Microsecond, 12*time.Millisecond) + l.down.lag()
 }
 
-// batch is WAL on its way, with what the walsender's node was when it left.
+// batch is WAL in flight, with the sending node's state at the time of sending.
 type batch struct {
 	wal      []*record
 	lineage  pgcluster.Lineage
 	epoch    uint64
 	cascaded bool
-	reloads  int // that the walsender was told of when it sent this
+	reloads  int // The number of reloads that had been signaled to the walsender.
 }
 
-func (l *link) arrive(b batch) {
+func (l *link) deliverBatch(b batch) {
 	switch {
 	case l.receiverGone:
 		return
-	case !l.c.reach(l.up, l.down) || l.up.silent() || l.down.takesNoWAL():
-		l.again(func() { l.arrive(b) })
+	case !l.c.canSend(l.up, l.down) || l.up.isFrozen() || l.down.isWALStalled():
+		l.retry(func() { l.deliverBatch(b) })
 		return
 	}
 	n, p := l.down, &l.down.pg
@@ -141,23 +140,23 @@ func (l *link) arrive(b batch) {
 	}
 	l.heard = l.c.now
 	if len(p.wal) < len(b.wal) {
-		if n.full() {
-			n.end(pgcluster.ProcessCrashed)
+		if n.isDiskFull() {
+			n.terminate(pgcluster.ProcessCrashed)
 			return
 		}
 		l.c.checkPledge(l, b)
 		p.wal = append(p.wal, b.wal[len(p.wal):]...)
 		n.adoptLineage(b.lineage)
-		n.answerWhenConsistent()
+		n.markRunningIfConsistent()
 		for _, s := range p.senders {
-			s.pump()
+			s.sendWAL()
 		}
 	}
 	flushed, reloads := p.end(), b.reloads
-	l.c.after(l.delay(), func() { l.answer(flushed, reloads) })
+	l.c.after(l.delay(), func() { l.deliverReply(flushed, reloads) })
 }
 
-// adoptLineage takes over the history of the timeline that the WAL has come to.
+// adoptLineage copies the part of l that leads to the timeline of n's last WAL record.
 func (n *node) adoptLineage(l pgcluster.Lineage) {
 	t := n.pg.position().Timeline
 	n.pg.newest = max(n.pg.newest, t)
@@ -166,14 +165,14 @@ func (n *node) adoptLineage(l pgcluster.Lineage) {
 	}
 }
 
-// answer tells the walsender. It has come round since it sent, and then it reads the
-// configuration, if it was told to, before it reads what arrived.
-func (l *link) answer(flushed pgcluster.LSN, reloads int) {
+// deliverReply delivers the standby's flush position to the walsender. The walsender has run its loop since it sent the
+// batch, so it applies a signaled reload before it reads the reply.
+func (l *link) deliverReply(flushed pgcluster.LSN, reloads int) {
 	switch {
 	case l.senderGone:
 		return
-	case !l.c.reach(l.down, l.up) || l.up.silent() || l.down.silent():
-		l.again(func() { l.answer(flushed, reloads) })
+	case !l.c.canSend(l.down, l.up) || l.up.isFrozen() || l.down.isFrozen():
+		l.retry(func() { l.deliverReply(flushed, reloads) })
 		return
 	}
 	l.busy = false
@@ -182,15 +181,15 @@ func (l *link) answer(flushed pgcluster.LSN, reloads int) {
 	}
 	l.flushed = flushed
 	l.streaming = l.streaming || flushed+5 >= l.up.pg.end()
-	l.up.release(l)
+	l.up.releaseWaiters(l)
 	if l.up.pg.end() > flushed {
-		l.pump()
+		l.sendWAL()
 	}
 }
 
-// again retries what the network did not carry, until an end has had enough.
-func (l *link) again(f func()) {
-	if l.c.now-l.heard > l.patience {
+// retry runs f again after a delay, or closes the link once the timeout has passed.
+func (l *link) retry(f func()) {
+	if l.c.now-l.heard > l.timeout {
 		l.loseReceiver()
 		l.loseSender()
 		return
@@ -198,14 +197,14 @@ func (l *link) again(f func()) {
 	l.c.after(l.c.between(50*time.Millisecond, 150*time.Millisecond), f)
 }
 
-// loseSender ends the walsender; the walreceiver learns of it later.
+// loseSender ends the walsender. The walreceiver notices later.
 func (l *link) loseSender() {
 	if l.senderGone {
 		return
 	}
 	l.senderGone = true
 	l.up.pg.senders = slices.DeleteFunc(l.up.pg.senders, func(o *link) bool { return o == l })
-	l.tell(l.up, l.down, l.loseReceiver)
+	l.notifyPeer(l.up, l.down, l.loseReceiver)
 }
 
 func (l *link) loseReceiver() {
@@ -216,14 +215,15 @@ func (l *link) loseReceiver() {
 	if l.down.pg.receiver == l {
 		l.down.pg.receiver = nil
 	}
-	l.tell(l.down, l.up, l.loseSender)
+	l.notifyPeer(l.down, l.up, l.loseSender)
 }
 
-// tell tells the other end at once if the network is whole, else after a timeout.
-func (l *link) tell(from, to *node, f func()) {
+// notifyPeer runs f when the other end notices the disconnect: promptly if the network works, and otherwise after the
+// timeout.
+func (l *link) notifyPeer(from, to *node, f func()) {
 	d := l.c.between(time.Millisecond, 20*time.Millisecond)
-	if !l.c.reach(from, to) {
-		d = l.patience
+	if !l.c.canSend(from, to) {
+		d = l.timeout
 	}
 	l.c.after(d, f)
 }

@@ -7,23 +7,22 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// askRestart asks for a restart of one node or all. Often there is something that waits
-// for it: a setting of which a standby may not have less than its primary gets higher,
-// or lower, so that the primary is restarted in place, or one does this and one that.
-func (c *cluster) askRestart() {
+// requestRestart requests a restart of one node or all nodes. It often also changes settings that must not be lower on
+// a standby than on the primary. It may raise one, lower one (which restarts the primary in place), or do both.
+func (c *cluster) requestRestart() {
 	c.higher, c.lower, c.changed = c.chance(2), c.chance(2), c.now
 	var id pgcluster.NodeID
 	if c.chance(3) {
-		id = c.any().id
+		id = c.randomNode().id
 	}
-	c.ask("restart of "+string(id), func(s failover.State, v failover.View) (failover.State, error) {
+	c.request("restart of "+string(id), func(s failover.State, v failover.View) (failover.State, error) {
 		return failover.Restart(s, v, c.policy, id, "")
 	})
 }
 
-// pending tells of the settings that wait for a restart since they were changed. A
-// standby keeps what it needs, so of what gets lower only a primary tells.
-func (n *node) pending(r *pgcluster.Report) {
+// reportPendingSettings adds the changed settings that need a restart to r. Only a primary reports a lowered setting,
+// because a standby keeps the higher value that it needs.
+func (n *node) reportPendingSettings(r *pgcluster.Report) {
 	if !n.pg.running() || n.pg.started > n.c.changed {
 		return
 	}
@@ -35,16 +34,16 @@ func (n *node) pending(r *pgcluster.Report) {
 	}
 }
 
-// restart is the agent's work on the order of that name, once for each number.
+// restart carries out OrderRestart, once per restart ID.
 func (n *node) restart() {
 	p, o := &n.pg, n.order
 	switch {
 	case p.systemID == "" || p.broken || !p.standby || n.followed != o.Stamp.Epoch || p.upstream != o.Upstream:
-		// not a standby that could be: it will be told otherwise
+		// The node is not a standby of this upstream, and will get a different order.
 	case n.restarted < o.Restart && p.alive():
-		n.task(10*time.Millisecond, 300*time.Millisecond, func() {
+		n.startTask(10*time.Millisecond, 300*time.Millisecond, func() {
 			if p.standby && p.alive() {
-				n.end(pgcluster.ProcessStopped)
+				n.terminate(pgcluster.ProcessStopped)
 			}
 		})
 	case !p.alive():
@@ -52,6 +51,6 @@ func (n *node) restart() {
 		n.start()
 		n.publish()
 	case p.receiver != nil:
-		n.finish()
+		n.finishOrder()
 	}
 }

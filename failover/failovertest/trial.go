@@ -8,65 +8,66 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// The one setting of the model takes a restart, and PostgreSQL does not start with one value.
+// The model has one PostgreSQL setting. It requires a restart, and one of its values prevents PostgreSQL from starting.
 const (
 	buffers = "shared_buffers"
 	tooMuch = "too much"
 )
 
-// wanted is what the node's files say of the setting.
-func wanted(n *node) string {
+// configuredBuffers returns the setting's value in the node's configuration files.
+func configuredBuffers(n *node) string {
 	if n.replica.Trial == nil && n.replica.Settings.Postgres == nil {
-		return "" // nearly always, and every report asks
+		return "" // Fast path: every report calls this function, and the setting is rarely set.
 	}
 	return n.replica.ConfigOf(n.id).Settings[buffers]
 }
 
-// loadBuffers reads the files as a start does: without what PostgreSQL does not start with.
+// loadBuffers applies the configured value at a start, unless PostgreSQL cannot start with that value.
 func loadBuffers(n *node) {
-	n.pg.asked = wanted(n)
-	if n.pg.asked != tooMuch {
-		n.pg.buffers = n.pg.asked
+	n.pg.requestedBuffers = configuredBuffers(n)
+	if n.pg.requestedBuffers != tooMuch {
+		n.pg.buffers = n.pg.requestedBuffers
 	}
 }
 
-// configured tells how far the node is with the settings.
-func configured(n *node, r *pgcluster.Report) {
+// reportConfig adds the node's configuration version and its refused or pending settings to r.
+func reportConfig(n *node, r *pgcluster.Report) {
 	r.Tries, r.Config = true, n.replica.Settings.Version
-	want := wanted(n)
+	want := configuredBuffers(n)
 	switch {
 	case !n.pg.running():
-	case want == tooMuch && n.pg.asked == tooMuch:
+	case want == tooMuch && n.pg.requestedBuffers == tooMuch:
 		r.Refused = []string{buffers + "=" + tooMuch + ": out of memory"}
 	case want != n.pg.buffers:
 		r.Pending = []string{buffers}
 	}
 }
 
-// askTrial has people try something, let it stay, or take it back.
-func askTrial(c *cluster) {
+// requestTrial makes the operator start, confirm or revert a trial.
+func requestTrial(c *cluster) {
 	switch {
 	case c.raft.state.Trial == nil && !c.chance(4):
 		w := failover.Wish{
 			Set:   map[string]string{buffers: []string{"1GB", "2GB", tooMuch}[c.rng.IntN(3)]},
 			Watch: c.between(0, 2*time.Second), Within: c.between(time.Second, 8*time.Second),
 		}
-		c.ask("trial of "+w.Set[buffers], func(s failover.State, v failover.View) (failover.State, error) {
+		c.request("trial of "+w.Set[buffers], func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.Try(s, v, c.policy, w)
 		})
 	case c.chance(3):
-		c.ask("undoing", func(s failover.State, v failover.View) (failover.State, error) {
+		c.request("undoing", func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.UndoTrial(s, v, c.policy, "asked for")
 		})
 	default:
-		c.ask("confirming", func(s failover.State, v failover.View) (failover.State, error) {
+		c.request("confirming", func(s failover.State, v failover.View) (failover.State, error) {
 			return failover.ConfirmTrial(s, v, c.policy, "asked for")
 		})
 	}
 }
 
-// unsettled says how the setting differs from what people confirmed last, or "".
-func unsettled(s failover.State) string {
+// describeTrialMismatch describes a running trial, or a setting that differs from the last confirmed value. It returns
+// "" if there is neither.
+func describeTrialMismatch(s failover.State) string {
 	if s.Trial != nil {
 		return fmt.Sprintf("settings are tried: %v", s.Trial)
 	}

@@ -12,62 +12,61 @@ import (
 )
 
 const (
-	askWithin = 700 * time.Millisecond
-	askAgain  = 300 * time.Millisecond
+	queryTimeout    = 700 * time.Millisecond
+	queryRetryDelay = 300 * time.Millisecond
 )
 
-// Raft is this node's part of the group, which it is kept out of until Enter.
+// Raft is this node's Raft instance, which does not communicate until Enter is called.
 type Raft interface {
 	State() (failover.State, uint64)
 	Changed(after uint64) <-chan struct{}
-	// Enter lets the node in; the first members make the group. It votes for nobody before
-	// Trust.
+	// Enter connects the node to the Raft group, and bootstraps the group if first is true. The node does not vote
+	// until Trust is called.
 	Enter(first bool) error
 	Trust()
 }
 
-// Options says whose folder it is, and whom to ask. All are needed but Join and Replaced.
+// Options configures a Keeper. All fields except Join and Replaced are required.
 type Options struct {
 	Dir      string
 	Self     pgcluster.Member
-	Members  []pgcluster.Member // at the cluster's first start
+	Members  []pgcluster.Member // The cluster's initial members.
 	Join     bool
-	Replaced string // id of a folder that is lost for good, as people say
+	Replaced string // The ID of a directory that an operator has declared permanently lost.
 
 	Ask    func(ctx context.Context, m pgcluster.Member) (pgcluster.Identity, error)
 	Logger *slog.Logger
 }
 
-// Keeper lets a node into its cluster if its folder is the right one.
+// Keeper admits a node to its cluster only if the node runs with the correct data directory.
 type Keeper struct {
-	o     Options
-	name  string // never changes; "" if there was no room to write it
-	mark  mark   // of Run alone
-	told  bool   // that it waits
-	taken atomic.Bool
-	known atomic.Bool // the cluster knows it
+	o          Options
+	name       string   // The directory's ID, which is immutable. It is "" if the disk was too full to store one.
+	identity   identity // Only Run accesses this field.
+	loggedWait bool     // True once the wait for other nodes has been logged.
+	accepted   atomic.Bool
+	known      atomic.Bool // True if the cluster has recorded this directory.
 }
 
-// Open reads whose folder it is, before anything else is written there. It fails if it is
-// another node's.
+// Open reads or creates the directory's identity file. Call it before anything else writes to the directory. It fails
+// if the directory belongs to another node.
 func Open(o Options) (*Keeper, error) {
-	m, err := readMark(o.Dir, o.Self.ID)
+	m, err := readIdentity(o.Dir, o.Self.ID)
 	if err != nil {
 		return nil, err
 	}
-	k := &Keeper{o: o, name: m.ID, mark: m}
+	k := &Keeper{o: o, name: m.ID, identity: m}
 	k.known.Store(!m.New)
 	return k, nil
 }
 
-// Taken reports whether nothing speaks against the folder. Until then the node pledges
-// nothing and reports to nobody.
-func (k *Keeper) Taken() bool { return k.taken.Load() }
+// Taken reports whether the directory has been accepted. Until then, the node makes no pledges and sends no reports.
+func (k *Keeper) Taken() bool { return k.accepted.Load() }
 
-// Name returns the folder's name once it is taken, "" before.
-func (k *Keeper) Name() string { return k.nameIf(&k.taken) }
+// Name returns the directory's ID once the directory is accepted, and "" before that.
+func (k *Keeper) Name() string { return k.nameIf(&k.accepted) }
 
-// Known returns the folder's name if it has been part of a cluster, "" if it is new.
+// Known returns the directory's ID if the directory has been part of a cluster, or "" if it is new.
 func (k *Keeper) Known() string { return k.nameIf(&k.known) }
 
 func (k *Keeper) nameIf(b *atomic.Bool) string {
@@ -77,14 +76,14 @@ func (k *Keeper) nameIf(b *atomic.Bool) string {
 	return k.name
 }
 
-// Run lets the node in and sees that its folder stays the one that the cluster knows. It
-// returns an error if it is not, and else when ctx ends.
+// Run admits the node and then keeps verifying that its directory is the one that the cluster has recorded. It returns
+// an error on a mismatch, and nil when ctx ends.
 func (k *Keeper) Run(ctx context.Context, r Raft) error {
 	s, _ := r.State()
-	if k.mark.Cluster == "" && !k.mark.New {
-		k.mark.Cluster = s.Cluster()
+	if k.identity.Cluster == "" && !k.identity.New {
+		k.identity.Cluster = s.Cluster()
 	}
-	if k.o.Join && k.mark.New { // whom to ask it learns from whoever adds it
+	if k.o.Join && k.identity.New { // A joining node learns the members from the leader that adds it.
 		if err := r.Enter(false); err != nil {
 			return err
 		}
@@ -92,12 +91,12 @@ func (k *Keeper) Run(ctx context.Context, r Raft) error {
 	for {
 		s, index := r.State()
 		changed := r.Changed(index)
-		if err := k.look(ctx, s, index, r); err != nil {
+		if err := k.checkDir(ctx, s, index, r); err != nil {
 			return err
 		}
 		var again <-chan time.Time
-		if !k.taken.Load() {
-			again = time.After(askAgain)
+		if !k.accepted.Load() {
+			again = time.After(queryRetryDelay)
 		}
 		select {
 		case <-ctx.Done():
@@ -108,15 +107,16 @@ func (k *Keeper) Run(ctx context.Context, r Raft) error {
 	}
 }
 
-// look does what can be done now.
-func (k *Keeper) look(ctx context.Context, s failover.State, index uint64, r Raft) error {
-	if k.taken.Load() {
-		return k.compare(ctx, s, index, r)
+// checkDir runs one check. Until the directory is accepted, it queries the other nodes. Afterwards it compares the
+// directory with the cluster state.
+func (k *Keeper) checkDir(ctx context.Context, s failover.State, index uint64, r Raft) error {
+	if k.accepted.Load() {
+		return k.compareWithState(ctx, s, index, r)
 	}
-	v, err := k.question().judge(k.ask(ctx, k.others(s)))
+	v, err := k.newDirCheck().evaluate(k.queryPeers(ctx, k.peers(s)))
 	if err != nil || v == verdictWait || ctx.Err() != nil {
-		if err == nil && v == verdictWait && !k.told {
-			k.told = true
+		if err == nil && v == verdictWait && !k.loggedWait {
+			k.loggedWait = true
 			k.o.Logger.InfoContext(ctx, "the folder is new: the other nodes must say whether this one had another before", "folder", k.o.Dir)
 		}
 		return err
@@ -124,41 +124,42 @@ func (k *Keeper) look(ctx context.Context, s failover.State, index uint64, r Raf
 	if v != verdictReplaces {
 		r.Trust()
 	}
-	k.taken.Store(true)
+	k.accepted.Store(true)
 	return r.Enter(v == verdictFirst)
 }
 
-// compare goes by what the cluster knows, as far as that has reached this node.
-func (k *Keeper) compare(ctx context.Context, s failover.State, index uint64, r Raft) error {
-	known := s.Folders[k.mark.Node]
+// compareWithState checks the directory against this node's copy of the cluster state. Once the state records the
+// directory, it lets the node vote and updates the identity file.
+func (k *Keeper) compareWithState(ctx context.Context, s failover.State, index uint64, r Raft) error {
+	known := s.Folders[k.identity.Node]
 	if known != k.name || known == "" {
-		if q := k.question(); !k.mark.New && q.outdated(known, index) {
-			return q.refuse(known)
+		if q := k.newDirCheck(); !k.identity.New && q.isSuperseded(known, index) {
+			return q.mismatchError(known)
 		}
 		return nil
 	}
 	r.Trust()
-	if !k.mark.New && k.mark.Cluster == s.Cluster() && k.mark.Since > 0 {
+	if !k.identity.New && k.identity.Cluster == s.Cluster() && k.identity.Since > 0 {
 		return nil
 	}
-	next := k.mark
+	next := k.identity
 	next.New, next.Cluster, next.Since = false, s.Cluster(), index
-	if err := next.write(k.o.Dir); err != nil { // the next change of the state is another chance
+	if err := next.write(k.o.Dir); err != nil { // The next change of the state retries the write.
 		k.o.Logger.WarnContext(ctx, "not recorded that the cluster knows this folder", "error", err)
 		return nil
 	}
-	k.mark = next
+	k.identity = next
 	k.known.Store(true)
 	return nil
 }
 
-func (k *Keeper) question() question {
-	return question{mark: k.mark, dir: k.o.Dir, voters: len(k.o.Members), join: k.o.Join, replaced: k.o.Replaced}
+func (k *Keeper) newDirCheck() dirCheck {
+	return dirCheck{identity: k.identity, dir: k.o.Dir, voters: len(k.o.Members), join: k.o.Join, replaced: k.o.Replaced}
 }
 
-// others returns whom to ask: the members that this folder knows, if it knows this node
-// where it is, and those of the command line.
-func (k *Keeper) others(s failover.State) []pgcluster.Member {
+// peers returns the nodes to query: the members from the command line, plus the members in s if s lists this node at
+// its current address.
+func (k *Keeper) peers(s failover.State) []pgcluster.Member {
 	var all []pgcluster.Member
 	seen := map[string]bool{k.o.Self.HTTPAddr(): true}
 	add := func(members []pgcluster.Member) {
@@ -176,9 +177,10 @@ func (k *Keeper) others(s failover.State) []pgcluster.Member {
 	return all
 }
 
-// ask returns what those say who answer in time. One that knows this folder is enough.
-func (k *Keeper) ask(ctx context.Context, others []pgcluster.Member) []pgcluster.Identity {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+// queryPeers returns the identities of the peers that respond in time. It stops early once a peer confirms this
+// directory.
+func (k *Keeper) queryPeers(ctx context.Context, others []pgcluster.Member) []pgcluster.Identity {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	answers := make(chan pgcluster.Identity, len(others))
@@ -190,7 +192,7 @@ func (k *Keeper) ask(ctx context.Context, others []pgcluster.Member) []pgcluster
 				return
 			}
 			answers <- who
-			if who.Folders[k.mark.Node] == k.name {
+			if who.Folders[k.identity.Node] == k.name {
 				cancel()
 			}
 		})

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// decide has the leader change the agreed state by f, with the line of the audit trail in
-// the same entry of Raft. What the rules refuse is logged, and remembered for a while.
-func (s *server) decide(ctx context.Context, e failover.AuditEntry, f rule) (failover.State, error) {
+// commitChange applies f to the cluster state on the leader, and commits the audit entry e in the same Raft entry. If f
+// refuses the change, the refusal is logged and kept in memory.
+func (s *server) commitChange(ctx context.Context, e failover.AuditEntry, f rule) (failover.State, error) {
 	st, err := s.Change(ctx, func(st failover.State, v failover.View) (failover.State, error) {
 		next, err := f(st, v)
 		if err != nil {
@@ -23,19 +24,20 @@ func (s *server) decide(ctx context.Context, e failover.AuditEntry, f rule) (fai
 		}
 		return failover.WithAudit(st, next, v, e), nil
 	})
-	if refused, ok := errors.AsType[*failover.RefusedError](err); ok {
-		s.refuse(ctx, e, refused.Reason)
+	// pgctl retries a request that came too early, and the retries would evict all other refusals.
+	if refused, ok := errors.AsType[*failover.RefusedError](err); ok && refused.Reason != failover.NotYet {
+		s.recordRefusal(ctx, e, refused.Reason)
 	}
 	return st, err
 }
 
-// entry is the line of the audit trail for a change that is asked for.
-func (a asked[T]) entry(action, reason string) failover.AuditEntry {
-	return failover.AuditEntry{Asker: a.who, Action: action, Reason: reason}
+// auditEntry returns the audit entry for this request.
+func (a changeRequest[T]) auditEntry(action, reason string) failover.AuditEntry {
+	return failover.AuditEntry{Asker: a.requester, Action: action, Reason: reason}
 }
 
-// refuse keeps what somebody asked for and did not have.
-func (s *server) refuse(ctx context.Context, e failover.AuditEntry, why string) {
+// recordRefusal logs a refused request and keeps it for the audit log.
+func (s *server) recordRefusal(ctx context.Context, e failover.AuditEntry, why string) {
 	st, _ := s.State()
 	e.At, e.Epoch, e.Refused = time.Now().UTC(), st.Primary.Epoch, why
 	s.refusals.add(e)
@@ -43,11 +45,11 @@ func (s *server) refuse(ctx context.Context, e failover.AuditEntry, why string) 
 		"name", e.Name, "operator", e.Operator, "from", e.From)
 }
 
-// maxRefusals bounds what a node remembers; the log has them all.
+// maxRefusals limits the refusals that a node keeps in memory. The node's log has all of them.
 const maxRefusals = 100
 
-// refusals are the last changes that this node refused. They are not agreed on: whoever is
-// refused must not be able to fill Raft's log.
+// refusals holds the latest changes that this node refused. They are not replicated, so that a refused client cannot
+// fill the Raft log.
 type refusals struct {
 	mu   sync.Mutex
 	last []failover.AuditEntry
@@ -68,17 +70,11 @@ func (r *refusals) list() []failover.AuditEntry {
 	return slices.Clone(r.last)
 }
 
-type auditJSON struct {
-	Entries []failover.AuditEntry `json:"entries"` // oldest first
-	SeenBy  pgcluster.NodeID      `json:"seen_by"` // whose refusals are among them
-}
-
-// audit lists what people asked for: what was done, as agreed on, and what this node has
-// refused since it started.
-func (s *server) audit(w http.ResponseWriter, r *http.Request) error {
-	limit, err := number(r, "limit", maxHistory)
+// audit serves the audit log: the committed changes, and the requests that this node has refused since it started.
+func (s *server) audit(r *http.Request) (wire.ClusterAudit, error) {
+	limit, err := uintParam(r, "limit", maxHistory)
 	if err != nil {
-		return err
+		return wire.ClusterAudit{}, err
 	}
 	if limit == 0 {
 		limit = defaultHistory
@@ -90,11 +86,11 @@ func (s *server) audit(w http.ResponseWriter, r *http.Request) error {
 	if all == nil {
 		all = []failover.AuditEntry{}
 	}
-	return writeForPeople(w, http.StatusOK, auditJSON{all, s.Self})
+	return wire.ClusterAudit{Entries: all, SeenBy: s.Self}, nil
 }
 
-// named is an action with the node that it is about, if it is about one.
-func named(action, preposition string, id pgcluster.NodeID) string {
+// actionWithNode appends the preposition and the node to action, unless id is empty.
+func actionWithNode(action, preposition string, id pgcluster.NodeID) string {
 	if id == "" {
 		return action
 	}

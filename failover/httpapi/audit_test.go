@@ -82,6 +82,17 @@ func TestAudit_refusalsAreBounded(t *testing.T) {
 	}
 }
 
+func TestAudit_listsRefusalsOfBackupsAndUpgrades(t *testing.T) {
+	t.Parallel()
+	cl := newCluster(t).client(t, "n2")
+	_, backupErr := cl.Backups().Cancel(t.Context(), "")
+	_, upgradeErr := cl.Upgrades().Cancel(t.Context(), "")
+	entries, err := cl.ClusterAudit(t.Context(), 50)
+	if err != nil || len(entries) != 2 || entries[0].Refused == "" || entries[1].Refused == "" {
+		t.Errorf("after %v and %v, the audit log has %+v, %v; want both refusals", backupErr, upgradeErr, entries, err)
+	}
+}
+
 func TestAbsences(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)

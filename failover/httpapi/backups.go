@@ -3,116 +3,75 @@ package httpapi
 import (
 	"context"
 	"crypto/x509"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-//go:embed backups_openapi.json
-var backupOpenAPI []byte
-
-// BackupOpenAPI describes the routes of BackupRoutes.
-func BackupOpenAPI() json.RawMessage { return backupOpenAPI }
-
-// Repositories is this node's way to the backups.
+// Repositories gives this node access to the backup repositories.
 type Repositories interface {
 	List(ctx context.Context, repository int) (pgcluster.Catalog, error)
 	Preview(ctx context.Context, repository int, t pgcluster.RestoreTarget) (pgcluster.RestorePreview, error)
-	// Answer runs pgBackRest for that of a standby, until in ends.
+	// Answer runs the remote pgBackRest process for a standby's pgBackRest, until in ends.
 	Answer(ctx context.Context, process, run string, in io.Reader, out io.Writer) error
 }
 
-// repositoryTimeout is for what asks one.
+// repositoryTimeout limits requests that access a repository.
 const repositoryTimeout = 30 * time.Second
 
-type backupRoutes struct {
-	s    *server
-	here Repositories // nil on a witness
+// backups serves the routes of backups.
+type backups struct{ s *server }
+
+func (b backups) status(*http.Request) (failover.BackupStatus, error) {
+	st, _ := b.s.State()
+	return failover.DescribeBackups(st, b.s.View()), nil
 }
 
-// BackupRoutes returns a function that adds the routes of backups to a router.
-func BackupRoutes(o Options, here Repositories) func(chi.Router) {
-	b := backupRoutes{newServer(o), here}
-	s := b.s
-	return func(r chi.Router) {
-		r.With(s.Guard.Nodes).Post("/v1/node/backup", s.handle(b.answer))
-		r = r.With(problem.Limit(maxBody), s.Guard.Require(access.RoleDBA))
-		r.Get("/v1/cluster/backups/list", s.handle(b.list))
-		r.Post("/v1/cluster/backups/preview", s.handle(b.preview))
-		r = r.With(bounded)
-		r.Get("/v1/cluster/backups", s.handle(func(w http.ResponseWriter, _ *http.Request) error {
-			st, _ := s.State()
-			return writeForPeople(w, http.StatusOK, failover.DescribeBackups(st, s.View()))
-		}))
-		r.Put("/v1/cluster/backups", s.handle(changes(s, b.set)))
-		r.Delete("/v1/cluster/backups", s.handle(changes(s, b.end)))
-		r.Post("/v1/cluster/backups/job", s.handle(changes(s, b.begin)))
-		r.Delete("/v1/cluster/backups/job", s.handle(changes(s, b.cancel)))
-		r.Post("/v1/cluster/backups/kit", s.handle(changes(s, b.kit)))
-	}
-}
-
-// change answers with how backups stand afterwards.
-func (b backupRoutes) change(ctx context.Context, e failover.AuditEntry, f rule) (int, any, error) {
+// change commits f and returns the resulting backup status.
+func (b backups) change(ctx context.Context, e failover.AuditEntry, f rule) (failover.BackupStatus, error) {
 	if err := checkReason(e.Reason); err != nil {
-		return 0, nil, err
+		return failover.BackupStatus{}, err
 	}
-	st, err := b.s.decide(ctx, e, f)
+	st, err := b.s.commitChange(ctx, e, f)
 	out := failover.DescribeBackups(st, b.s.View())
-	out.Runs = nil // what a leader answers is passed on only up to a size
-	return http.StatusOK, out, err
-}
-
-type backupPlanJSON struct {
-	Plan   pgcluster.BackupPlan `json:"plan"`
-	Reason string               `json:"reason"`
+	out.Runs = nil // Omit the runs, because a forwarded response has a size limit.
+	return out, err
 }
 
 const maxCA = 8 << 10
 
-func (b backupRoutes) set(a asked[backupPlanJSON]) (int, any, error) {
+func (b backups) proposePlan(a changeRequest[wire.BackupPlanRequest]) (failover.BackupStatus, error) {
 	for _, r := range a.in.Plan.Repositories {
 		if r.CA != "" && (len(r.CA) > maxCA || strings.Contains(r.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(r.CA))) {
-			return 0, nil, invalid("plan", fmt.Sprintf("want a CA as up to %d kB of certificates in PEM, without a key", maxCA>>10))
+			return failover.BackupStatus{}, invalid("plan", fmt.Sprintf("want a CA as up to %d kB of certificates in PEM, without a key", maxCA>>10))
 		}
 	}
-	return b.change(a.Context(), a.entry(fmt.Sprint("backups to ", a.in.Plan.Repositories), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.ProposeBackups(st, v, b.s.Policy, a.in.Plan, a.why(a.in.Reason))
+	return b.change(a.Context(), a.auditEntry(fmt.Sprint("backups to ", a.in.Plan.Repositories), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+		return failover.ProposeBackups(st, v, b.s.Policy, a.in.Plan, a.historyReason(a.in.Reason))
 	})
 }
 
-func (b backupRoutes) end(a asked[reasonJSON]) (int, any, error) {
-	return b.change(a.Context(), a.entry("end of backups", a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.EndBackups(st, v, b.s.Policy, a.why(a.in.Reason))
+func (b backups) disable(a changeRequest[wire.ReasonRequest]) (failover.BackupStatus, error) {
+	return b.change(a.Context(), a.auditEntry("end of backups", a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+		return failover.EndBackups(st, v, b.s.Policy, a.historyReason(a.in.Reason))
 	})
 }
 
-type jobJSON struct {
-	Kind       pgcluster.JobKind       `json:"kind"`
-	Repository int                     `json:"repository"` // 0 is the first
-	Target     pgcluster.RestoreTarget `json:"target"`
-	Primary    pgcluster.NodeID        `json:"primary"` // a restore names it, to show which cluster is meant
-	Reason     string                  `json:"reason"`
-}
-
-func (b backupRoutes) begin(a asked[jobJSON]) (int, any, error) {
-	job := pgcluster.BackupJob{Kind: a.in.Kind, Repository: max(1, a.in.Repository), Reason: a.why(a.in.Reason)}
+func (b backups) startJob(a changeRequest[wire.BackupJobRequest]) (failover.BackupStatus, error) {
+	job := pgcluster.BackupJob{Kind: a.in.Kind, Repository: max(1, a.in.Repository), Reason: a.historyReason(a.in.Reason)}
 	action := "backup job " + string(job.Kind)
 	if job.Kind == pgcluster.JobRestore {
 		job.Target, action = a.in.Target, "restore to "+a.in.Target.String()
 	}
-	return b.change(a.Context(), a.entry(action, a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+	return b.change(a.Context(), a.auditEntry(action, a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if job.Kind == pgcluster.JobRestore && a.in.Primary != st.Primary.Node {
 			return st, &failover.RefusedError{Reason: fmt.Sprintf("a restore names the primary, and %q is not it", a.in.Primary)}
 		}
@@ -120,84 +79,79 @@ func (b backupRoutes) begin(a asked[jobJSON]) (int, any, error) {
 	})
 }
 
-func (b backupRoutes) cancel(a asked[reasonJSON]) (int, any, error) {
-	return b.change(a.Context(), a.entry("cancel the backup job", a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.CancelBackupJob(st, v, b.s.Policy, a.why(a.in.Reason))
+func (b backups) cancelJob(a changeRequest[wire.ReasonRequest]) (failover.BackupStatus, error) {
+	return b.change(a.Context(), a.auditEntry("cancel the backup job", a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+		return failover.CancelBackupJob(st, v, b.s.Policy, a.historyReason(a.in.Reason))
 	})
 }
 
-type kitJSON struct {
-	Digest string `json:"digest"`
-}
-
-func (b backupRoutes) kit(a asked[kitJSON]) (int, any, error) {
-	return b.change(a.Context(), a.entry("backup kit taken", ""), func(st failover.State, v failover.View) (failover.State, error) {
+func (b backups) recordBundleExport(a changeRequest[wire.KitRequest]) (failover.BackupStatus, error) {
+	return b.change(a.Context(), a.auditEntry("backup kit taken", ""), func(st failover.State, v failover.View) (failover.State, error) {
 		return failover.NoteKit(st, v, b.s.Policy, a.in.Digest)
 	})
 }
 
-// agreed returns the backups, if there are any and this node can ask for them.
-func (b backupRoutes) agreed() (*failover.Backups, error) {
+// requireBackups returns the backup state. It fails if backups are disabled or this node has no access to the
+// repositories.
+func (b backups) requireBackups() (*failover.Backups, error) {
 	st, _ := b.s.State()
 	switch {
 	case st.Backups == nil || st.Backups.Plan == nil:
 		return nil, &failover.RefusedError{Reason: failover.NoBackups}
-	case b.here == nil:
+	case b.s.Repositories == nil:
 		return nil, kindUnavailable.problem("a witness reaches no repository: ask another node")
 	}
 	return st.Backups, nil
 }
 
-func (b backupRoutes) list(w http.ResponseWriter, r *http.Request) error {
-	agreed, err := b.agreed()
+func (b backups) list(r *route.Request) (wire.BackupList, error) {
+	state, err := b.requireBackups()
 	if err != nil {
-		return err
+		return wire.BackupList{}, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), repositoryTimeout)
 	defer cancel()
-	var out struct {
-		Repositories []pgcluster.Holdings `json:"repositories"`
+	out := wire.BackupList{Repositories: make([]pgcluster.Holdings, len(state.Plan.Repositories))}
+	var all sync.WaitGroup // A repository that hangs must not use up the time of the other one.
+	for i, where := range state.Plan.Repositories {
+		all.Go(func() {
+			c, err := b.s.Repositories.List(ctx, i+1)
+			h := pgcluster.Holdings{Repository: where.String(), Backups: append(pgcluster.Catalog{}, c...), Windows: append([]pgcluster.Window{}, c.Windows(pgcluster.GapsOf(where, state.Gaps))...)}
+			if err != nil {
+				h.Error = fmt.Sprintf("on %s: %v", b.s.Self, err)
+			}
+			out.Repositories[i] = h
+		})
 	}
-	for i, where := range agreed.Plan.Repositories {
-		c, err := b.here.List(ctx, i+1)
-		h := pgcluster.Holdings{Repository: where.String(), Backups: append(pgcluster.Catalog{}, c...), Windows: append([]pgcluster.Window{}, c.Windows(pgcluster.GapsOf(where, agreed.Gaps))...)}
-		if err != nil {
-			h.Error = fmt.Sprintf("on %s: %v", b.s.Self, err)
-		}
-		out.Repositories = append(out.Repositories, h)
-	}
-	return problem.WriteJSON(w, http.StatusOK, out)
+	all.Wait()
+	return out, nil
 }
 
-func (b backupRoutes) preview(w http.ResponseWriter, r *http.Request) error {
-	var in jobJSON
-	if err := problem.Decode(w, r, maxBody, &in); err != nil {
-		return err
-	}
-	if _, err := b.agreed(); err != nil {
-		return err
+func (b backups) preview(r *route.Request, in wire.BackupJobRequest) (pgcluster.RestorePreview, error) {
+	if _, err := b.requireBackups(); err != nil {
+		return pgcluster.RestorePreview{}, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), repositoryTimeout)
 	defer cancel()
-	out, err := b.here.Preview(ctx, max(1, in.Repository), in.Target)
+	out, err := b.s.Repositories.Preview(ctx, max(1, in.Repository), in.Target)
 	if err != nil {
-		return &failover.RefusedError{Reason: err.Error()}
+		return pgcluster.RestorePreview{}, &failover.RefusedError{Reason: err.Error()}
 	}
-	return problem.WriteJSON(w, http.StatusOK, out)
+	return out, nil
 }
 
-// answer passes bytes both ways for as long as a backup takes.
-func (b backupRoutes) answer(w http.ResponseWriter, r *http.Request) error {
-	if _, err := b.agreed(); err != nil {
+// servePeer connects a standby's pgBackRest to the local pgBackRest for the duration of a backup.
+func (b backups) servePeer(w http.ResponseWriter, r *http.Request) error {
+	if _, err := b.requireBackups(); err != nil {
 		return err
 	}
-	return bothWays(b.s, w, r, func(in io.Reader, out io.Writer) error {
-		return b.here.Answer(r.Context(), r.URL.Query().Get("process"), r.URL.Query().Get("run"), in, out)
+	return serveDuplex(b.s, w, r, func(in io.Reader, out io.Writer) error {
+		return b.s.Repositories.Answer(r.Context(), r.URL.Query().Get("process"), r.URL.Query().Get("run"), in, out)
 	})
 }
 
-// bothWays gives talk the request and the answer as streams, for as long as it takes.
-func bothWays(s *server, w http.ResponseWriter, r *http.Request, talk func(in io.Reader, out io.Writer) error) error {
+// serveDuplex calls serve with the request and response bodies as a full-duplex stream without deadlines.
+func serveDuplex(s *server, w http.ResponseWriter, r *http.Request, serve func(in io.Reader, out io.Writer) error) error {
 	c := http.NewResponseController(w)
 	for _, err := range []error{c.EnableFullDuplex(), c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Time{})} {
 		if err != nil {
@@ -206,19 +160,19 @@ func bothWays(s *server, w http.ResponseWriter, r *http.Request, talk func(in io
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Connection", "close")
-	if err := talk(r.Body, flushing{w, c}); err != nil && r.Context().Err() == nil {
+	if err := serve(r.Body, flushWriter{w, c}); err != nil && r.Context().Err() == nil {
 		s.Logger.WarnContext(r.Context(), "another node was not served to the end", "route", r.URL.Path, "error", err)
 	}
-	_ = c.SetReadDeadline(time.Now()) // nobody reads the rest
+	_ = c.SetReadDeadline(time.Now()) // Abandon the rest of the request body.
 	return nil
 }
 
-type flushing struct {
+type flushWriter struct {
 	w io.Writer
 	c *http.ResponseController
 }
 
-func (f flushing) Write(p []byte) (int, error) {
+func (f flushWriter) Write(p []byte) (int, error) {
 	n, err := f.w.Write(p)
 	if err != nil {
 		return n, err

@@ -2,68 +2,78 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptrace"
 	"regexp"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 const maxReason = 200
 
-// Headers of a change. Nobody checks them; what is believed of a request that a node
-// has passed on is up to package access.
+// Headers of a change request. Their values are not verified. Package access decides how far a forwarded request is
+// trusted.
 const (
-	// forwardedHeader names the nodes that passed a request on.
+	// forwardedHeader lists the nodes that have forwarded a request.
 	forwardedHeader = "X-Xpd-Forwarded-By"
-	// operatorHeader names who asks, for the history.
+	// operatorHeader names the operator, for the history.
 	operatorHeader = "X-Xpd-Operator"
 )
 
 var operatorName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]{0,63}$`)
 
-// asked is a change that somebody asks for.
-type asked[T any] struct {
+// changeRequest is a decoded request to change the cluster, together with its requester.
+type changeRequest[T any] struct {
 	*http.Request
 
-	in  T
-	who failover.Asker
+	in        T
+	requester failover.Asker
 }
 
-// why is the reason for the history.
-func (a asked[T]) why(reason string) string {
+// historyReason returns reason, or a default, followed by the requester's name.
+func (a changeRequest[T]) historyReason(reason string) string {
 	if reason == "" {
 		reason = "asked for"
 	}
-	if a.who.String() == "" {
+	if a.requester.String() == "" {
 		return reason
 	}
-	return fmt.Sprintf("%s (by %v)", reason, a.who)
+	return fmt.Sprintf("%s (by %v)", reason, a.requester)
 }
 
-// instead returns a function for explained that gives the reason of who asks.
-func (a asked[T]) instead(reason string) func(string) string {
-	return func(string) string { return a.why(reason) }
+// replaceReason returns a function for withEventReason that replaces an event's reason with the requester's reason.
+func (a changeRequest[T]) replaceReason(reason string) func(string) string {
+	return func(string) string { return a.historyReason(reason) }
 }
 
-// changes returns a handler that passes a change on to the leader, unless this node
-// leads: then it has do carry it out, and answers with the status and the body that
-// do returns. An empty body of the request stands for a zero T.
-func changes[T any](s *server, do func(asked[T]) (status int, body any, err error)) handler {
+// changeRoute completes row as a route that changes the cluster state. See changeHandler for when do is called.
+func changeRoute[In, Out any](s *server, do func(changeRequest[In]) (Out, error), row route.Route) route.Route {
+	row.Handler = route.Raw[In, Out](changeHandler(s, cmp.Or(row.Status, http.StatusOK), do))
+	row.Description = strings.TrimSpace("Any node forwards this request to the leader. " + row.Description)
+	row.Params = append(row.Params, route.Header[string](operatorHeader, "The operator's name, for the audit log.").Constrain("maxLength=64"))
+	return row
+}
+
+// changeHandler returns a handler that forwards a change to the leader. If this node leads or cannot forward, the
+// handler calls do and responds with status and the result. An empty request body stands for the zero value of In.
+func changeHandler[In, Out any](s *server, status int, do func(changeRequest[In]) (Out, error)) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		who, err := askerOf(r)
+		who, err := requesterOf(r)
 		if err != nil {
 			return err
 		}
-		a := asked[T]{Request: r, who: who}
+		a := changeRequest[In]{Request: r, requester: who}
 		var raw bytes.Buffer
 		if r.ContentLength != 0 {
 			r.Body = struct {
@@ -78,16 +88,16 @@ func changes[T any](s *server, do func(asked[T]) (status int, body any, err erro
 		if leader != s.Self && leader != "" && s.mayForward(r) {
 			return s.forward(w, r, leader, raw.Bytes())
 		}
-		status, body, err := do(a)
+		body, err := do(a)
 		if err != nil {
 			return err
 		}
-		return writeForPeople(w, status, body)
+		return writeRedacted(w, status, body)
 	}
 }
 
-// askerOf returns who asks for a change.
-func askerOf(r *http.Request) (failover.Asker, error) {
+// requesterOf identifies the requester from the token and the operator header.
+func requesterOf(r *http.Request) (failover.Asker, error) {
 	a := failover.Asker{Operator: r.Header.Get(operatorHeader)}
 	if a.Operator != "" && !operatorName.MatchString(a.Operator) {
 		return a, invalid(operatorHeader, "want up to 64 letters, digits, dots, dashes, underscores or @")
@@ -101,14 +111,13 @@ func askerOf(r *http.Request) (failover.Asker, error) {
 	return a, nil
 }
 
-// mayForward reports whether a request was not passed on yet. If nodes do not believe
-// each other that they are nodes, it must still not go in circles.
+// mayForward reports whether the request has not been forwarded yet. The header check prevents loops even if the nodes
+// do not authenticate each other as nodes.
 func (s *server) mayForward(r *http.Request) bool {
 	return !s.Guard.Forwarded(r) && !slices.Contains(r.Header.Values(forwardedHeader), string(s.Self))
 }
 
-// forward passes a change on to the leader, which judges again whether the client may
-// make it, and answers with what the leader answers.
+// forward sends a change to the leader, which authorizes the client again, and relays the leader's response.
 func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluster.NodeID, body []byte) error {
 	st, _ := s.State()
 	m, known := failover.State{Members: s.members(st)}.Member(leader)
@@ -116,9 +125,9 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 		return fmt.Errorf("leader %s has no address here: %w", leader, failover.ErrNotLeader)
 	}
 	url := s.scheme + m.HTTPAddr() + r.URL.EscapedPath()
-	// The tokens are for the leader: no other node that answers at its address gets them.
+	// Verify the leader's identity, so that no other node at its address receives the tokens.
 	ctx := certs.Expect(r.Context(), leader)
-	req, err := http.NewRequestWithContext(ctx, r.Method, url, bytes.NewReader(body)) //nolint:gosec // to a member; the path has a route here
+	req, err := http.NewRequestWithContext(ctx, r.Method, url, bytes.NewReader(body)) //nolint:gosec // The target is a member, and the path matched a local route.
 	if err != nil {
 		return fmt.Errorf("forward to %s: %w", leader, err)
 	}
@@ -132,11 +141,11 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 		req.Header.Add(forwardedHeader, by)
 	}
 	req.Header.Add(forwardedHeader, string(s.Self))
-	var connected atomic.Bool // with TLS: to the leader, and to nobody else
+	var connected atomic.Bool // With TLS, a connection also proves that the peer is the leader.
 	req = req.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	}))
-	resp, err := s.leaderHTTP.Do(req) //nolint:gosec // likewise
+	resp, err := s.leaderHTTP.Do(req) //nolint:gosec // The target is a member, as above.
 	if err != nil {
 		s.Logger.WarnContext(r.Context(), "leader not reached", "leader", leader, "error", err)
 		if !connected.Load() {
@@ -155,21 +164,21 @@ func (s *server) forward(w http.ResponseWriter, r *http.Request, leader pgcluste
 		}
 	}
 	w.WriteHeader(resp.StatusCode)
-	_, _ = w.Write(answer) // the client has gone: nobody is left to tell
+	_, _ = w.Write(answer) // A write error means that the client has disconnected.
 	return nil
 }
 
-// rule is a change of the agreed state, as package failover makes them.
+// rule is a state transition, such as the request functions of package failover.
 type rule = func(failover.State, failover.View) (failover.State, error)
 
-// explained returns f with the reason of the event that it records replaced by what
-// why makes of it: rules that take no reason leave it to who asks.
-func explained(why func(string) string, f rule) rule {
+// withEventReason wraps f so that why rewrites the reason of the event that f records. It adds the requester's reason
+// to rules that have no reason parameter.
+func withEventReason(why func(string) string, f rule) rule {
 	return func(s failover.State, v failover.View) (failover.State, error) {
 		next, err := f(s, v)
 		was, is := len(s.History), len(next.History)
 		if err == nil && is > 0 && (is != was || !next.History[is-1].At.Equal(s.History[was-1].At)) {
-			next.History[is-1].Reason = why(next.History[is-1].Reason) // of a copy that is not shared yet
+			next.History[is-1].Reason = why(next.History[is-1].Reason) // The new state is not shared yet, so it can be modified.
 		}
 		return next, err
 	}
@@ -180,9 +189,4 @@ func checkReason(reason string) error {
 		return invalid("reason", fmt.Sprintf("at most %d bytes", maxReason))
 	}
 	return nil
-}
-
-// operationJSON is the answer to what takes a while.
-type operationJSON struct {
-	Operation *failover.Operation `json:"operation"`
 }

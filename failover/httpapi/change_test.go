@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -54,8 +55,8 @@ func newAskers(t *testing.T) askers {
 			State:  func() (failover.State, uint64) { return st, 1 },
 			Leader: func() pgcluster.NodeID { return "n2" },
 		})
-		srv.Config.Handler = guard.Require(access.RoleDBA)(s.handle(changes(s, func(a asked[reasonJSON]) (int, any, error) {
-			return http.StatusOK, a.who, nil
+		srv.Config.Handler = guard.Require(access.RoleDBA)(s.handle(changeHandler(s, http.StatusOK, func(a changeRequest[wire.ReasonRequest]) (failover.Asker, error) {
+			return a.requester, nil
 		})))
 		srv.Start()
 		t.Cleanup(srv.Close)
@@ -87,7 +88,7 @@ func (a askers) ask(t *testing.T, url string, header ...string) (status int, who
 	return resp.StatusCode, who
 }
 
-func TestChanges_whoAsked(t *testing.T) {
+func TestChanges_recordRequester(t *testing.T) {
 	t.Parallel()
 	a := newAskers(t)
 	ops := failover.Asker{Name: "ops", Operator: "ann", From: "127.0.0.1"}
@@ -117,7 +118,7 @@ func TestChanges_whoAsked(t *testing.T) {
 }
 
 // The leader judges the token of the client, not that of the node.
-func TestChanges_passedOnWithoutAToken(t *testing.T) {
+func TestChanges_forwardedWithoutToken(t *testing.T) {
 	t.Parallel()
 	a := newAskers(t)
 	a.ops = "xpd_unknown"
@@ -132,7 +133,7 @@ func TestChanges_passedOnWithoutAToken(t *testing.T) {
 
 // Nodes that do not believe each other, as each has another secret, pass a request on,
 // but not in circles.
-func TestChanges_doesNotGoInCircles(t *testing.T) {
+func TestChanges_forwardingDoesNotLoop(t *testing.T) {
 	t.Parallel()
 	a := newAskers(t)
 	status, who := a.ask(t, a.n1.URL, "X-Xpd-Forwarded-By", "n1")

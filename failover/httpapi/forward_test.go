@@ -63,7 +63,7 @@ func TestForward_toTheLeaderOnly(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/cluster/switchover", strings.NewReader(`{}`))
 		r.Header.Set("Content-Type", "application/json")
 		w := httptest.NewRecorder()
-		s.handle(changes(s, s.switchover))(w, r)
+		s.handle(changeHandler(s, http.StatusAccepted, s.switchover))(w, r)
 		if got := asked.Load(); got != want.asked {
 			t.Errorf("%s leads, and n3 answers at its address: it was sent %d requests, want %d", leader, got, want.asked)
 		}

@@ -1,17 +1,18 @@
-// Package httpapi serves the cluster over HTTP: its status and history to people
-// and monitors, what people change, and the routes by which nodes talk to each other.
+// Package httpapi serves the cluster's HTTP API: the status and history for operators and monitoring, the operators'
+// change requests, and the routes between nodes.
 //
-// Any node answers any question from what it knows itself; only a change is passed
-// on to the leader, over one hop. The package decides nothing: status and refusals
-// come from package failover, orders are judged by the agent, and who may ask what by
-// package access.
+// Every node serves reads from its own state. Only changes are forwarded to the leader, in a single hop. The package
+// makes no decisions: package failover computes the status and the refusals, the agent validates orders, and package
+// access authorizes requests.
 package httpapi
 
 import (
 	"context"
+	_ "embed" // for the OpenAPI document
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/go-chi/chi/v5"
@@ -19,49 +20,56 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
+
+//go:embed openapi.gen.json
+var openAPI []byte
 
 // Agent runs this node's PostgreSQL.
 type Agent interface {
 	// Submit returns once the order is durable, or pgcluster.ErrStaleOrder or
 	// pgcluster.ErrWrongSystem.
 	Submit(ctx context.Context, o pgcluster.Order) error
-	// Changed returns the report as soon as its Seq is above after or ctx ends.
+	// Changed returns the report as soon as its Seq exceeds after or ctx ends.
 	Changed(ctx context.Context, after uint64) pgcluster.Report
 }
 
-// Options is what the routes are made of. All fields are required but Transport,
-// Secure and Folder.
+// Options holds the dependencies of the routes. All fields are required, except Transport, Secure, Folder,
+// Repositories and Surveyor.
 type Options struct {
 	Self    pgcluster.NodeID
-	Members []pgcluster.Member // until some are agreed on
+	Members []pgcluster.Member // The initial members, used until the state has members.
 	Policy  failover.Policy
 	Agent   Agent
 	Guard   *access.Guard
 	Logger  *slog.Logger
 
-	// Transport is how the leader is reached, as a node; nil: by plain http.
+	// Transport connects to the leader with this node's credentials. If it is nil, plain HTTP is used.
 	Transport http.RoundTripper
-	Secure    bool // https is spoken between nodes
+	Secure    bool // True if the nodes use HTTPS between them.
 
-	State  func() (s failover.State, index uint64) // as applied on this node
+	State  func() (s failover.State, index uint64) // Returns the state that this node has applied.
 	View   func() failover.View
-	Leader func() pgcluster.NodeID // "" if unknown
-	// Servers is the Raft group as this node knows it.
+	Leader func() pgcluster.NodeID // Returns the Raft leader, or "" if it is unknown.
+	// Servers returns the Raft configuration that this node knows.
 	Servers func() []failover.Server
-	// Change replaces the agreed state by what f makes of it. It returns
-	// failover.ErrNotLeader on a node that does not lead.
+	// Change replaces the cluster state with the result of f. It returns failover.ErrNotLeader on a follower.
 	Change func(ctx context.Context, f func(failover.State, failover.View) (failover.State, error)) (failover.State, error)
-	// Identify asks who answers at the address of m, a member or not.
+	// Identify requests the identity of the node at m's address, which need not be a member.
 	Identify func(ctx context.Context, m pgcluster.Member) (pgcluster.Identity, error)
-	// Lost says for how long each node's PostgreSQL could not be connected to from here.
+	// Lost returns, for each node, how long this node's connections to its PostgreSQL have been failing.
 	Lost func() map[pgcluster.NodeID]time.Duration
-	// RunningSettings asks this node's PostgreSQL what it runs with.
+	// RunningSettings queries the settings that the local PostgreSQL runs with.
 	RunningSettings func(ctx context.Context) ([]pgcluster.RunningSetting, error)
 	Lease           Lease
-	Ready           func() error  // why this node cannot serve requests now, or nil
-	Folder          func() string // the name of this node's data folder, "" while it is new
+	Ready           func() error  // Returns the reason why this node cannot serve requests, or nil.
+	Folder          func() string // Returns the ID of this node's data directory, or "" while the directory is new.
+
+	Repositories Repositories // Nil on a witness.
+	Surveyor     Surveyor     // Nil on a witness.
+	Upgrades     UpgradeSource
 }
 
 const (
@@ -73,12 +81,35 @@ const (
 type server struct {
 	Options
 	leaderHTTP *http.Client
-	scheme     string // of the other nodes' URLs
+	scheme     string // The URL scheme of the other nodes.
 	refusals   refusals
 }
 
-// New returns a function that adds the routes to a router.
-func New(o Options) func(chi.Router) { return newServer(o).routes }
+// Table returns all routes of the cluster.
+func Table(o Options) route.Table {
+	s := newServer(o)
+	return newTable(o, s.listCoreRoutes(), s.listBackupRoutes(), s.listSurveyRoutes(), s.listUpgradeRoutes())
+}
+
+// Health returns a function that adds only the health checks for load balancers to a router. They need no Guard.
+func Health(o Options) func(chi.Router) {
+	return newTable(o, limitRoutes((&server{Options: o}).listHealthRoutes())).Mount
+}
+
+func newTable(o Options, groups ...[]route.Route) route.Table {
+	return route.Table{
+		Routes: slices.Concat(groups...), OpenAPI: openAPI, Guard: o.Guard, Logger: o.Logger, Classify: classify, MaxBody: maxBody,
+		PathParams: []route.Param{route.Path("id", "The name of the node.")}, Errors: describeErrors(),
+	}
+}
+
+// limitRoutes applies the request timeout and the body limit to rows, ahead of the guard.
+func limitRoutes(rows []route.Route) []route.Route {
+	for i := range rows {
+		rows[i].Before = []route.Middleware{withTimeout, problem.Limit(maxBody)}
+	}
+	return rows
+}
 
 func newServer(o Options) *server {
 	if o.Transport == nil {
@@ -87,87 +118,19 @@ func newServer(o Options) *server {
 			IdleConnTimeout: time.Minute,
 		}
 	}
-	s := &server{Options: o, scheme: "http://", leaderHTTP: &http.Client{Transport: o.Transport, CheckRedirect: stay}}
+	s := &server{Options: o, scheme: "http://", leaderHTTP: &http.Client{Transport: o.Transport, CheckRedirect: refuseRedirect}}
 	if o.Secure {
 		s.scheme = "https://"
 	}
 	return s
 }
 
-// stay follows no redirect: a leader makes none, and whoever does must not get the
-// tokens that are passed on.
-func stay(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+// refuseRedirect stops the client from following redirects. A leader never redirects, and the forwarded tokens must not
+// reach any other server.
+func refuseRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
-// Health returns a function that adds the routes of New that load balancers ask. They
-// need no Guard.
-func Health(o Options) func(chi.Router) {
-	return func(r chi.Router) {
-		r.Use(bounded, problem.Limit(maxBody))
-		(&server{Options: o}).health(r)
-	}
-}
-
-// routes lists every route of this package.
-func (s *server) routes(r chi.Router) {
-	r.Use(bounded, problem.Limit(maxBody))
-	r.Group(s.health)
-	r.With(s.Guard.Require(access.RoleDBA, access.RoleNode)).Get("/v1/cluster", s.handle(s.cluster))
-	r.Group(s.forPeople)
-	r.Group(roster{s}.routes)
-	r.Group(s.forNodes)
-}
-
-func (s *server) forPeople(r chi.Router) {
-	r.Use(s.Guard.Require(access.RoleDBA))
-	r.Get("/v1/cluster/plan", s.handle(s.plan))
-	r.Get("/v1/cluster/history", s.handle(s.history))
-	r.Get("/v1/node-view", s.handle(s.nodeView))
-	r.Get("/v1/node-settings", s.handle(s.nodeSettings))
-	r.Post("/v1/cluster/switchover", s.handle(changes(s, s.switchover)))
-	r.Post("/v1/cluster/failover", s.handle(changes(s, s.failover)))
-	r.Post("/v1/cluster/restart", s.handle(changes(s, s.restart)))
-	r.Post("/v1/cluster/pause", s.handle(changes(s, s.pause)))
-	r.Post("/v1/cluster/resume", s.handle(changes(s, s.resume)))
-	r.Get("/v1/cluster/settings", s.handle(s.settings))
-	r.Patch("/v1/cluster/settings", s.handle(changes(s, s.changeSettings)))
-	r.Get("/v1/cluster/trial", s.handle(trials{s}.planTrial))
-	r.Post("/v1/cluster/trial", s.handle(changes(s, trials{s}.try)))
-	r.Delete("/v1/cluster/trial", s.handle(changes(s, trials{s}.undoTrial)))
-	r.Post("/v1/cluster/trial/confirm", s.handle(changes(s, trials{s}.confirmTrial)))
-	r.Post("/v1/cluster/members", s.handle(changes(s, s.addMember)))
-	r.Patch("/v1/cluster/members/{id}", s.handle(changes(s, s.changeMember)))
-	r.Delete("/v1/cluster/members/{id}", s.handle(changes(s, s.removeMember)))
-	r.Post("/v1/cluster/members/{id}/maintenance", s.handle(changes(s, s.beginMaintenance)))
-	r.Delete("/v1/cluster/members/{id}/maintenance", s.handle(changes(s, s.endMaintenance)))
-	r.Post("/v1/cluster/members/{id}/fence", s.handle(changes(s, s.fence)))
-	r.Delete("/v1/cluster/members/{id}/fence", s.handle(changes(s, s.unfence)))
-	r.Get("/v1/cluster/members/{id}/reclone", s.handle(s.planReclone))
-	r.Post("/v1/cluster/members/{id}/reclone", s.handle(changes(s, s.reclone)))
-	r.Delete("/v1/cluster/members/{id}/reclone", s.handle(changes(s, s.cancelReclone)))
-	r.Get("/v1/cluster/audit", s.handle(s.audit))
-}
-
-func (s *server) forNodes(r chi.Router) {
-	r.With(s.Guard.Identity).Get("/v1/node/identity", s.handle(s.identity))
-	r = r.With(s.Guard.Nodes)
-	r.Get("/v1/node/report", s.handle(s.report))
-	r.Post("/v1/node/orders", s.handle(s.order))
-	r.Post("/v1/node/lease", s.handle(s.lease))
-	r.Post("/v1/node/confirm", s.handle(s.confirm))
-	r.Post("/v1/node/address", s.handle(func(w http.ResponseWriter, r *http.Request) error { return move(s, w, r) }))
-}
-
-// health are the routes that everybody may ask.
-func (s *server) health(r chi.Router) {
-	r.Get("/live", s.fit(s.live))
-	r.Get("/ready", s.fit(s.ready))
-	r.Get("/primary", s.fit(s.isPrimary))
-	r.Get("/replica", s.fit(s.isReplica))
-	r.Get("/sync", s.fit(s.isSync))
-}
-
-// bounded ends a request's context after a while.
-func bounded(next http.Handler) http.Handler {
+// withTimeout is middleware that limits a request's context to requestTimeout.
+func withTimeout(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 		defer cancel()

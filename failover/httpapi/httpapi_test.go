@@ -95,6 +95,7 @@ type cluster struct {
 	raft     []failover.Server  // beside n1 and n3
 	left     time.Duration      // of every lease
 	see      func(*failover.View)
+	loaded   uint64 // version of the settings in the reports that changes are judged by
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -130,7 +131,7 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) routes(self pgcluster.NodeID) func(chi.Router) {
-	return httpapi.New(httpapi.Options{
+	return httpapi.Table(httpapi.Options{
 		Self: self, Members: c.members, Policy: failover.DefaultPolicy(), Agent: c.agents[self],
 		Guard: guard(access.Options{NodeToken: token}), Logger: slog.New(slog.DiscardHandler),
 		State:  func() (failover.State, uint64) { return c.state, 9 },
@@ -168,7 +169,7 @@ func (c *cluster) routes(self pgcluster.NodeID) func(chi.Router) {
 			}
 			return c.newcomer, nil
 		},
-	})
+	}).Mount
 }
 
 // guard returns a Guard that logs nothing.
@@ -182,11 +183,11 @@ func (c *cluster) healthy() failover.View {
 	v := failover.View{
 		Now: time.Hour, Wall: time.Date(2026, 11, 21, 0, 0, 0, 0, time.UTC), Reports: map[pgcluster.NodeID]failover.Observation{},
 	}
-	primary := pgcluster.Report{Node: "n1", Process: pgcluster.ProcessRunning, Role: pgcluster.RolePrimary, Open: 4, Tries: true}
+	primary := pgcluster.Report{Node: "n1", Process: pgcluster.ProcessRunning, Role: pgcluster.RolePrimary, Open: 4, Tries: true, Config: c.loaded}
 	for _, id := range []pgcluster.NodeID{"n2", "n3"} {
 		primary.Senders = append(primary.Senders, pgcluster.Sender{Node: id, Streaming: true, SyncPriority: 1})
 		v.Reports[id] = failover.Observation{At: v.Now, Report: pgcluster.Report{
-			Node: id, Process: pgcluster.ProcessRunning, Role: pgcluster.RoleStandby, Followed: 4, Tries: true,
+			Node: id, Process: pgcluster.ProcessRunning, Role: pgcluster.RoleStandby, Followed: 4, Tries: true, Config: c.loaded,
 			Receiver: pgcluster.Receiver{Upstream: "n1", Streaming: true},
 		}}
 	}
@@ -261,7 +262,7 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-func TestSwitchover_isPassedOnToTheLeader(t *testing.T) {
+func TestSwitchover_isForwardedToLeader(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	for _, id := range []pgcluster.NodeID{"n1", "n2", "n3"} {
@@ -298,7 +299,7 @@ func TestSwitchover_needsNoBody(t *testing.T) {
 }
 
 // Each node believes that another one leads: a request must not go round.
-func TestSwitchover_isPassedOnOnce(t *testing.T) {
+func TestSwitchover_isForwardedOnce(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.leads = "n3"
@@ -311,7 +312,7 @@ func TestSwitchover_isPassedOnOnce(t *testing.T) {
 	}
 }
 
-func TestSwitchover_clientKnowsWhatMayHaveBeenDone(t *testing.T) {
+func TestSwitchover_reportsUncertainOutcome(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	c.servers["n1"].Close() // never reached: the next node is asked
@@ -393,36 +394,6 @@ func TestProblems(t *testing.T) {
 		if got := send(t, req).StatusCode; got != http.StatusUnprocessableEntity {
 			t.Errorf("%s: status %d, want 422", query, got)
 		}
-	}
-}
-
-func TestOpenAPI_describesEveryRoute(t *testing.T) {
-	t.Parallel()
-	var doc struct {
-		Paths map[string]map[string]any `json:"paths"`
-	}
-	if err := json.Unmarshal(httpapi.OpenAPI(), &doc); err != nil {
-		t.Fatal(err)
-	}
-	var described, routed []string
-	for path, methods := range doc.Paths {
-		for m := range methods {
-			described = append(described, strings.ToUpper(m)+" "+path)
-		}
-	}
-	r := chi.NewRouter()
-	r.Group(newCluster(t).routes("n1"))
-	err := chi.Walk(r, func(method, route string, _ http.Handler, _ ...func(http.Handler) http.Handler) error {
-		routed = append(routed, method+" "+route)
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	slices.Sort(described)
-	slices.Sort(routed)
-	if diff := cmp.Diff(routed, described); diff != "" {
-		t.Errorf("routes and document differ (-routed +described):\n%s", diff)
 	}
 }
 

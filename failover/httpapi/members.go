@@ -11,60 +11,42 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxMembers bounds the voters of Raft: each of them hears of every decision.
+// maxMembers limits the size of the Raft group, because every decision is replicated to every voter.
 const maxMembers = 9
 
-type addMemberJSON struct {
-	// Member is NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…, as on xpd's command line.
-	Member string `json:"member"`
-	Reason string `json:"reason"`
-}
-
-type changeMemberJSON struct {
-	Tags   []string `json:"tags"` // such as zone=b or nosync=false
-	Reason string   `json:"reason"`
-}
-
-type reasonJSON struct {
-	Reason string `json:"reason"`
-}
-
-type memberAnswer struct {
-	Member memberJSON `json:"member"`
-}
-
-func (s *server) addMember(a asked[addMemberJSON]) (int, any, error) {
+func (s *server) addMember(a changeRequest[wire.AddMemberRequest]) (wire.MemberAnswer, error) {
 	m, err := pgcluster.ParseMember(a.in.Member)
 	if err != nil {
-		return 0, nil, invalid("member", err.Error())
+		return wire.MemberAnswer{}, invalid("member", err.Error())
 	}
 	if err := checkReason(a.in.Reason); err != nil {
-		return 0, nil, err
+		return wire.MemberAnswer{}, err
 	}
-	// Nodes that are no members are asked on a leader only, and only once it is
-	// known that the rules would take them: this is no way to scan a network.
-	rules := explained(a.instead(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+	// Only the leader contacts a non-member, and only after the rules have accepted the request, so that this route
+	// cannot be used to scan a network.
+	rules := withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if len(st.Members) >= maxMembers {
 			return st, &failover.RefusedError{Reason: fmt.Sprintf("there are %d nodes already", maxMembers)}
 		}
 		return failover.AddMember(st, v, s.Policy, m)
 	})
-	entry := a.entry("add "+m.String(), a.in.Reason)
-	if err := s.mayAdd(a.Context(), m, rules); err != nil {
+	entry := a.auditEntry("add "+m.String(), a.in.Reason)
+	if err := s.checkNewMember(a.Context(), m, rules); err != nil {
 		if refused, ok := errors.AsType[*failover.RefusedError](err); ok {
-			s.refuse(a.Context(), entry, refused.Reason)
+			s.recordRefusal(a.Context(), entry, refused.Reason)
 		}
-		return 0, nil, err
+		return wire.MemberAnswer{}, err
 	}
-	st, err := s.decide(a.Context(), entry, rules)
-	return s.memberStatus(http.StatusAccepted, st, m.ID, err)
+	st, err := s.commitChange(a.Context(), entry, rules)
+	return s.memberStatus(st, m.ID, err)
 }
 
-// mayAdd asks who is at the address of a new member, once the rules would take it.
-func (s *server) mayAdd(ctx context.Context, m pgcluster.Member, rules rule) error {
+// checkNewMember runs the rules as a dry run, and then verifies the identity of the node at the new member's address.
+func (s *server) checkNewMember(ctx context.Context, m pgcluster.Member, rules rule) error {
 	st, _ := s.State()
 	if _, err := rules(st, s.View()); err != nil {
 		return err
@@ -72,21 +54,21 @@ func (s *server) mayAdd(ctx context.Context, m pgcluster.Member, rules rule) err
 	if s.Leader() != s.Self {
 		return failover.ErrNotLeader
 	}
-	// A vote that outlived its member would be the newcomer's, who knows nothing yet.
+	// The new node has no log yet, and must not inherit a former member's vote.
 	if slices.ContainsFunc(s.Servers(), func(v failover.Server) bool { return v.ID == m.ID }) {
 		return &failover.RefusedError{Reason: fmt.Sprintf("%s is in the Raft group already: take another name", m.ID)}
 	}
 	who, err := s.Identify(ctx, m)
 	if err != nil {
 		return &failover.RefusedError{Reason: fmt.Sprintf("no xpd with the secret of this cluster answers at %s: "+
-			"start it there with --join first (%v)", m.HTTPAddr(), shortly(err))}
+			"start it there with --join first (%v)", m.HTTPAddr(), rootCause(err))}
 	}
-	return mayJoin(st, m, who)
+	return checkJoinIdentity(st, m, who)
 }
 
-// mayJoin refuses a node that is not who it is said to be, or belongs to another
-// cluster.
-func mayJoin(st failover.State, m pgcluster.Member, who pgcluster.Identity) error {
+// checkJoinIdentity refuses a node that has the wrong name, belongs to another cluster, or is too old for the token
+// registry.
+func checkJoinIdentity(st failover.State, m pgcluster.Member, who pgcluster.Identity) error {
 	switch {
 	case who.Node != m.ID:
 		return &failover.RefusedError{Reason: fmt.Sprintf("%s answers at %s, not %s", who.Node, m.HTTPAddr(), m.ID)}
@@ -102,51 +84,51 @@ func mayJoin(st failover.State, m pgcluster.Member, who pgcluster.Identity) erro
 	return nil
 }
 
-func (s *server) changeMember(a asked[changeMemberJSON]) (int, any, error) {
+func (s *server) changeMember(a changeRequest[wire.ChangeMemberRequest]) (wire.MemberAnswer, error) {
 	if err := checkReason(a.in.Reason); err != nil {
-		return 0, nil, err
+		return wire.MemberAnswer{}, err
 	}
 	if _, err := (pgcluster.Member{}).WithTags(a.in.Tags...); err != nil {
-		return 0, nil, invalid("tags", err.Error())
+		return wire.MemberAnswer{}, invalid("tags", err.Error())
 	}
 	id := memberID(a.Request)
-	entry := a.entry(fmt.Sprintf("tags of %s: %s", id, strings.Join(a.in.Tags, " ")), a.in.Reason)
-	st, err := s.decide(a.Context(), entry, explained(a.instead(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+	entry := a.auditEntry(fmt.Sprintf("tags of %s: %s", id, strings.Join(a.in.Tags, " ")), a.in.Reason)
+	st, err := s.commitChange(a.Context(), entry, withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		m, _ := st.Member(id)
-		m.ID = id // the rules refuse one that is not known
+		m.ID = id // The rules refuse an unknown ID.
 		m, err := m.WithTags(a.in.Tags...)
 		if err != nil {
 			return st, err
 		}
 		return failover.ChangeMember(st, v, s.Policy, m)
 	}))
-	return s.memberStatus(http.StatusOK, st, id, err)
+	return s.memberStatus(st, id, err)
 }
 
-func (s *server) removeMember(a asked[reasonJSON]) (int, any, error) {
+func (s *server) removeMember(a changeRequest[wire.ReasonRequest]) (wire.MemberAnswer, error) {
 	if err := checkReason(a.in.Reason); err != nil {
-		return 0, nil, err
+		return wire.MemberAnswer{}, err
 	}
 	id := memberID(a.Request)
-	entry := a.entry(fmt.Sprintf("remove %s", id), a.in.Reason)
-	st, err := s.decide(a.Context(), entry, explained(a.instead(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+	entry := a.auditEntry(fmt.Sprintf("remove %s", id), a.in.Reason)
+	st, err := s.commitChange(a.Context(), entry, withEventReason(a.replaceReason(a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
 		if m, known := st.Member(id); known && m.Leaving {
-			return st, nil // it was asked for already
+			return st, nil // The removal was already requested.
 		}
 		return failover.RemoveMember(st, v, s.Policy, id)
 	}))
-	return s.memberStatus(http.StatusAccepted, st, id, err)
+	return s.memberStatus(st, id, err)
 }
 
 func memberID(r *http.Request) pgcluster.NodeID { return pgcluster.NodeID(chi.URLParam(r, "id")) }
 
-func (s *server) memberStatus(status int, st failover.State, id pgcluster.NodeID, err error) (int, any, error) {
+func (s *server) memberStatus(st failover.State, id pgcluster.NodeID, err error) (wire.MemberAnswer, error) {
 	m, _ := st.Member(id)
-	return status, memberAnswer{describe(m, s.Servers())}, err
+	return wire.MemberAnswer{Member: describeMember(m, s.Servers())}, err
 }
 
-// shortly returns what is at the root of an error.
-func shortly(err error) error {
+// rootCause returns the innermost error that err wraps.
+func rootCause(err error) error {
 	for errors.Unwrap(err) != nil {
 		err = errors.Unwrap(err)
 	}

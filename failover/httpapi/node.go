@@ -8,37 +8,37 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxWait bounds how long a question for a newer report stays open.
+// maxWait limits the duration of a long poll for a report.
 const maxWait = time.Second
 
-func (s *server) report(w http.ResponseWriter, r *http.Request) error {
-	after, err := number(r, "after", 1<<63)
+func (s *server) report(r *route.Request) (pgcluster.Report, error) {
+	after, err := uintParam(r.Request, "after", 1<<63)
 	if err != nil {
-		return err
+		return pgcluster.Report{}, err
 	}
-	wait, err := number(r, "wait_ms", uint64(maxWait/time.Millisecond))
+	wait, err := uintParam(r.Request, "wait_ms", uint64(maxWait/time.Millisecond))
 	if err != nil {
-		return err
+		return pgcluster.Report{}, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), time.Duration(wait)*time.Millisecond) //nolint:gosec // at most maxWait
+	ctx, cancel := context.WithTimeout(r.Context(), time.Duration(wait)*time.Millisecond) //nolint:gosec // The value is at most maxWait.
 	defer cancel()
-	return problem.WriteJSON(w, http.StatusOK, s.Agent.Changed(ctx, after))
+	return s.Agent.Changed(ctx, after), nil
 }
 
-// identity says who this node is, also to a cluster that it does not belong to yet.
-func (s *server) identity(w http.ResponseWriter, r *http.Request) error {
+// identity serves this node's identity, including to a cluster that the node has not joined yet.
+func (s *server) identity(r *route.Request) (pgcluster.Identity, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), maxWait)
 	defer cancel()
 	report := s.Agent.Changed(ctx, 0)
-	for report.Role == "" && ctx.Err() == nil { // it has not looked at its data directory yet
+	for report.Role == "" && ctx.Err() == nil { // The agent has not inspected its data directory yet.
 		report = s.Agent.Changed(ctx, report.Seq)
 	}
 	if report.Role == "" {
-		return kindUnavailable.problem("the agent has not looked at its data directory yet")
+		return pgcluster.Identity{}, kindUnavailable.problem("the agent has not looked at its data directory yet")
 	}
 	st, index := s.State()
 	who := pgcluster.Identity{
@@ -50,31 +50,34 @@ func (s *server) identity(w http.ResponseWriter, r *http.Request) error {
 	for _, m := range st.Members {
 		who.Members = append(who.Members, m.ID)
 	}
-	return problem.WriteJSON(w, http.StatusOK, who)
+	return who, nil
 }
 
-func (s *server) order(w http.ResponseWriter, r *http.Request) error {
-	var o pgcluster.Order
-	// Unknown fields are refused: an order half understood is not carried out.
-	if err := problem.Decode(w, r, maxBody, &o); err != nil {
-		return err
-	}
-	if o.Node != s.Self {
-		return invalid("node", fmt.Sprintf("this is %s", s.Self))
+// order passes an order to the agent. Decoding rejects unknown fields, so a node never runs an order that it only partly understands.
+func (s *server) order(r *route.Request, o pgcluster.Order) (route.None, error) {
+	if err := s.checkReceiver(o.Node); err != nil {
+		return route.None{}, err
 	}
 	err := s.Agent.Submit(r.Context(), o)
 	switch {
 	case err == nil:
-		w.WriteHeader(http.StatusNoContent)
-		return nil
+		return route.None{}, nil
 	case errors.Is(err, pgcluster.ErrStaleOrder), errors.Is(err, pgcluster.ErrWrongSystem), r.Context().Err() != nil:
-		return err
+		return route.None{}, err
 	}
-	return kindOrderFailed.problem(err.Error()) // shown: only nodes get here
+	return route.None{}, kindOrderFailed.problem(err.Error()) // The error can be exposed, because only nodes call this route.
 }
 
-// number reads a query parameter from 0, which is what a missing one is, to limit.
-func number(r *http.Request, name string, limit uint64) (uint64, error) {
+// checkReceiver rejects a request that is meant for another node.
+func (s *server) checkReceiver(id pgcluster.NodeID) error {
+	if id != s.Self {
+		return invalid("node", fmt.Sprintf("this is %s", s.Self))
+	}
+	return nil
+}
+
+// uintParam parses a query parameter in the range from 0 to limit. A missing parameter is 0.
+func uintParam(r *http.Request, name string, limit uint64) (uint64, error) {
 	raw := r.URL.Query().Get(name)
 	if raw == "" {
 		return 0, nil

@@ -94,7 +94,7 @@ func TestNodes_needTheToken(t *testing.T) {
 		}
 	}
 	r := chi.NewRouter()
-	r.Group(httpapi.New(httpapi.Options{Self: "n1", Agent: c.agents["n1"], Guard: guard(access.Options{}), Logger: slog.New(slog.DiscardHandler)}))
+	r.Group(httpapi.Table(httpapi.Options{Self: "n1", Agent: c.agents["n1"], Guard: guard(access.Options{}), Logger: slog.New(slog.DiscardHandler)}).Mount)
 	srv := httptest.NewServer(r)
 	defer srv.Close()
 	if got := post(t, srv.URL+"/v1/node/orders", "Bearer ", `{"node":"n1"}`).StatusCode; got != http.StatusUnauthorized {

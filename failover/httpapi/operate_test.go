@@ -72,3 +72,34 @@ func TestSettings(t *testing.T) {
 		t.Errorf("fsync=off: %v, want a refusal", err)
 	}
 }
+
+// A client can see on one node that the settings are loaded before the leader has the same reports.
+func TestChanges_waitUntilTheLeaderSeesTheSettingsLoaded(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*client.Client) error{
+		"restart": func(cl *client.Client) error {
+			_, err := cl.RestartCluster(t.Context(), "", "")
+			return err
+		},
+		"trial": func(cl *client.Client) error {
+			_, err := cl.Trials().Begin(t.Context(), failover.Wish{Set: map[string]string{"work_mem": "8MB"}, Within: time.Minute})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t)
+			c.state.Settings.Version = 1
+			views := 0
+			c.see = func(v *failover.View) {
+				if views++; views == 3 {
+					c.loaded = 1
+				}
+				*v = c.healthy()
+			}
+			if err := change(c.client(t, "n1")); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}

@@ -7,11 +7,12 @@ import (
 
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// kind is one sort of trouble that these routes report, next to those of package
-// problem. Package client knows some of them by their type URI.
+// kind is a problem type that these routes add to those of package problem. Package client recognizes some of them by
+// their type URI.
 type kind uint8
 
 const (
@@ -22,7 +23,7 @@ const (
 	kindNoLeader
 	kindUncertain
 	kindUnavailable
-	kindEnd // not a kind: bounds the list for tests
+	kindEnd // Not a kind. It marks the end of the list for tests.
 )
 
 func (k kind) describe() problem.Kind {
@@ -56,8 +57,7 @@ func invalid(field, detail string) *problem.Problem {
 	return &problem.Problem{Kind: problem.Invalid(), Detail: detail, Field: field}
 }
 
-// classify is the one table from errors to HTTP. It returns nil for what it does
-// not know.
+// classify maps errors to HTTP problems. It returns nil for an unknown error.
 func classify(err error) *problem.Problem {
 	if e, ok := errors.AsType[*failover.RefusedError](err); ok {
 		return kindRefused.problem(e.Reason)
@@ -77,7 +77,27 @@ func classify(err error) *problem.Problem {
 	return nil
 }
 
-// handler answers a request, or returns an error before it has written anything.
+// handler writes a response, or returns an error before it has written anything.
 type handler func(http.ResponseWriter, *http.Request) error
 
 func (s *server) handle(h handler) http.HandlerFunc { return problem.Handle(s.Logger, classify, h) }
+
+// clusterProblem is an error in the format of RFC 9457.
+//
+//openapi:name ClusterProblem
+type clusterProblem struct {
+	Type   string `json:"type" jsonschema:"required"`
+	Title  string `json:"title" jsonschema:"required"`
+	Status int    `json:"status" jsonschema:"required"`
+	Detail string `json:"detail,omitempty"`
+	Field  string `json:"field,omitempty"` // The invalid field or parameter.
+}
+
+// describeErrors documents the error response of the cluster's routes.
+func describeErrors() *route.Response {
+	return &route.Response{
+		Component: "ClusterRefusal", Description: "The request failed or was refused.",
+		Content: route.Content{"application/problem+json": clusterProblem{}},
+		Headers: []route.Param{route.Header[int]("Retry-After", "The number of seconds to wait. It is sent with status 429 and 503.")},
+	}
+}

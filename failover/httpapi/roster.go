@@ -13,36 +13,28 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// roster serves admins. It needs no PostgreSQL.
+// roster serves the admin routes of the registry of tokens and console users. The routes work without PostgreSQL.
 type roster struct{ s *server }
 
-func (x roster) routes(r chi.Router) {
-	s := x.s
-	r.Use(s.Guard.Require(access.RoleAdmin))
-	r.Get("/v1/access", s.handle(x.list))
-	r.Post("/v1/access/tokens", s.handle(x.applied(changes(s, x.addToken))))
-	r.Delete("/v1/access/tokens/{id}", s.handle(x.applied(changes(s, x.revokeToken))))
-	r.Put("/v1/access/people/{id}", s.handle(x.applied(changes(s, x.setPerson))))
-	r.Delete("/v1/access/people/{id}", s.handle(x.applied(changes(s, x.removePerson))))
-}
-
-func (x roster) desk(ctx context.Context) (access.Desk, error) {
+func (x roster) adminDesk(ctx context.Context) (access.Desk, error) {
 	admin, _ := access.PrincipalOf(ctx)
 	return x.s.Guard.Desk(admin)
 }
 
-func (x roster) list(w http.ResponseWriter, r *http.Request) error {
-	desk, err := x.desk(r.Context())
+func (x roster) list(r *route.Request) (pgcluster.Holders, error) {
+	desk, err := x.adminDesk(r.Context())
 	if err != nil {
-		return err
+		return pgcluster.Holders{}, err
 	}
-	return problem.WriteJSON(w, http.StatusOK, desk.Holders())
+	return desk.Holders(), nil
 }
 
 func rosterOf(st failover.State) pgcluster.Roster {
@@ -52,13 +44,13 @@ func rosterOf(st failover.State) pgcluster.Roster {
 	return *st.Roster
 }
 
-// change has the cluster agree on what f makes of the roster.
+// change commits the registry that f returns. The argument letsIn is true if the change grants access.
 func (x roster) change(ctx context.Context, e failover.AuditEntry, letsIn bool, f func(access.Desk, pgcluster.Roster) (pgcluster.Roster, error)) error {
-	desk, err := x.desk(ctx)
+	desk, err := x.adminDesk(ctx)
 	if err := cmp.Or(err, checkReason(e.Reason)); err != nil {
 		return err
 	}
-	_, err = x.s.decide(ctx, e, func(st failover.State, v failover.View) (failover.State, error) {
+	_, err = x.s.commitChange(ctx, e, func(st failover.State, v failover.View) (failover.State, error) {
 		next, err := f(desk, rosterOf(st))
 		if err != nil {
 			return st, err
@@ -66,90 +58,77 @@ func (x roster) change(ctx context.Context, e failover.AuditEntry, letsIn bool, 
 		return failover.SetRoster(st, v, next, letsIn)
 	})
 	if p, ok := errors.AsType[*problem.Problem](err); ok && (p.Kind.Status == http.StatusForbidden || p.Kind.Status == http.StatusConflict) {
-		x.s.refuse(ctx, e, p.Detail)
+		x.s.recordRefusal(ctx, e, p.Detail)
 	}
 	return err
 }
 
-type newTokenJSON struct {
-	Name    string    `json:"name"`
-	Roles   []string  `json:"roles"`
-	Person  string    `json:"person"`
-	Expires time.Time `json:"expires"`
-	Reason  string    `json:"reason"`
-}
-
-func (x roster) addToken(a asked[newTokenJSON]) (int, any, error) {
+func (x roster) addToken(a changeRequest[wire.NewTokenRequest]) (pgcluster.NewToken, error) {
 	var made pgcluster.NewToken
 	action := fmt.Sprintf("make the token %s with the roles %s", a.in.Name, strings.Join(a.in.Roles, ","))
-	err := x.change(a.Context(), a.entry(action, a.in.Reason), true, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), true, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
 		r, made, err = d.AddToken(r, pgcluster.Holder{Name: a.in.Name, Roles: a.in.Roles, Person: a.in.Person, Expires: a.in.Expires})
 		return r, err
 	})
-	return http.StatusCreated, made, err
+	return made, err
 }
 
-func (x roster) revokeToken(a asked[reasonJSON]) (int, any, error) {
+func (x roster) revokeToken(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
 	var gone pgcluster.Holder
 	name := holderName(a.Request)
-	err := x.change(a.Context(), a.entry("revoke the token "+name, a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+	err := x.change(a.Context(), a.auditEntry("revoke the token "+name, a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
 		r, gone, err = d.RevokeToken(r, name)
 		return r, err
 	})
-	return http.StatusOK, gone, err
+	return gone, err
 }
 
-type personJSON struct {
-	Roles  []string `json:"roles"`
-	Reason string   `json:"reason"`
-}
-
-func (x roster) setPerson(a asked[personJSON]) (int, any, error) {
+func (x roster) setPerson(a changeRequest[wire.PersonRequest]) (pgcluster.Holder, error) {
 	if a.in.Roles == nil {
-		return 0, nil, invalid("roles", "is required; [] shuts the person out")
+		return pgcluster.Holder{}, invalid("roles", "is required; [] shuts the person out")
 	}
 	var set pgcluster.Holder
 	name := holderName(a.Request)
 	action := fmt.Sprintf("give %s the roles %s", name, cmp.Or(strings.Join(a.in.Roles, ","), "(none)"))
-	err := x.change(a.Context(), a.entry(action, a.in.Reason), len(a.in.Roles) > 0, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+	err := x.change(a.Context(), a.auditEntry(action, a.in.Reason), len(a.in.Roles) > 0, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
 		r, set, err = d.SetPerson(r, name, a.in.Roles)
 		return r, err
 	})
-	return http.StatusOK, set, err
+	return set, err
 }
 
-func (x roster) removePerson(a asked[reasonJSON]) (int, any, error) {
+func (x roster) removePerson(a changeRequest[wire.ReasonRequest]) (pgcluster.Holder, error) {
 	var left pgcluster.Holder
 	name := holderName(a.Request)
-	err := x.change(a.Context(), a.entry("give "+name+" everybody's roles", a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
+	err := x.change(a.Context(), a.auditEntry("give "+name+" everybody's roles", a.in.Reason), false, func(d access.Desk, r pgcluster.Roster) (_ pgcluster.Roster, err error) {
 		r, left, err = d.RemovePerson(r, name)
 		return r, err
 	})
-	return http.StatusOK, left, err
+	return left, err
 }
 
 func holderName(r *http.Request) string {
 	name := chi.URLParam(r, "id")
-	if plain, err := url.PathUnescape(name); err == nil && r.URL.RawPath != "" { // else the router has unescaped it
+	if plain, err := url.PathUnescape(name); err == nil && r.URL.RawPath != "" { // Without RawPath, the router has already unescaped the name.
 		return plain
 	}
 	return name
 }
 
-// applied holds back the answer to a change that the leader has made until this node has it too,
-// so that the token works, or no longer does, in the caller's next request.
-func (x roster) applied(next handler) handler {
-	const patience, step = time.Second, 2 * time.Millisecond
-	return func(w http.ResponseWriter, r *http.Request) error {
+// awaitApplied is middleware that delays a successful response until this node has applied the leader's change. The
+// caller's next request then sees the new or revoked token.
+func (x roster) awaitApplied(next http.Handler) http.Handler {
+	const timeout, step = time.Second, 2 * time.Millisecond
+	return x.s.handle(func(w http.ResponseWriter, r *http.Request) error {
 		leader := x.s.Leader()
-		if o, heard := x.s.View().Reports[leader]; heard && !o.Report.Roster { // it would say that there is no such route
+		if o, heard := x.s.View().Reports[leader]; heard && !o.Report.Roster { // An older leader would respond that the route does not exist.
 			return failover.TooOldForRoster(leader)
 		}
 		version := func() uint64 { st, _ := x.s.State(); return rosterOf(st).Version }
 		before := version()
 		w.Header().Set("Cache-Control", "no-store")
-		return next(held{w, func() {
-			for end := time.Now().Add(patience); version() == before && time.Now().Before(end); {
+		next.ServeHTTP(delayedWriter{w, func() {
+			for end := time.Now().Add(timeout); version() == before && time.Now().Before(end); {
 				select {
 				case <-r.Context().Done():
 					return
@@ -157,25 +136,26 @@ func (x roster) applied(next handler) handler {
 				}
 			}
 		}}, r)
-	}
+		return nil
+	})
 }
 
-// held waits before it tells of a success.
-type held struct {
+// delayedWriter calls wait before it writes a success status.
+type delayedWriter struct {
 	http.ResponseWriter
 
 	wait func()
 }
 
-func (h held) WriteHeader(status int) {
+func (h delayedWriter) WriteHeader(status int) {
 	if status < http.StatusMultipleChoices {
 		h.wait()
 	}
 	h.ResponseWriter.WriteHeader(status)
 }
 
-// DropReplaced takes tokens out of the roster whose names the leader's token file has, until ctx
-// ends. They count for nothing anyway, and must not count again once the name has left the file.
+// DropReplaced removes tokens from the registry whose names also appear in the leader's token file, until ctx ends. The
+// file overrides such tokens, and they must not become valid again when the name is removed from the file.
 func DropReplaced(ctx context.Context, o Options) error {
 	poll.Every(ctx, time.Second, 1, func(ctx context.Context) {
 		st, _ := o.State()

@@ -78,7 +78,7 @@ func newGate(t *testing.T) *gate {
 func (g *gate) want(status int, token, request, body, text string) string {
 	g.t.Helper()
 	routes := chi.NewRouter()
-	routes.Group(httpapi.New(g.o))
+	routes.Group(httpapi.Table(g.o).Mount)
 	method, path, _ := strings.Cut(request, " ")
 	r, w := httptest.NewRequestWithContext(g.t.Context(), method, path, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+token)
@@ -135,7 +135,7 @@ func TestRoster_tokens(t *testing.T) {
 	g.want(200, "root", revoke+"root", "", "")
 }
 
-func TestRoster_people(t *testing.T) {
+func TestRoster_consoleUsers(t *testing.T) {
 	t.Parallel()
 	const ann = " /v1/access/people/Ann%2Fb@shop.example"
 	g := newGate(t)
@@ -178,7 +178,7 @@ func TestRoster_waitsForOlderNodes(t *testing.T) {
 }
 
 // A name in both counts as the file has it, and is out once the file has it no more.
-func TestRoster_fileGoesFirst(t *testing.T) {
+func TestRoster_tokenFileTakesPrecedence(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const audit = "GET /v1/cluster/audit"

@@ -1,41 +1,23 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/failover/wire"
+	"github.com/xpd-platform/xpd/internal/poll"
 )
 
-// settingsJSON is what people have chosen for the whole cluster.
-type settingsJSON struct {
-	Mode     failover.Mode     `json:"mode"`
-	K        int               `json:"k"` // 0: half of the nodes
-	Postgres map[string]string `json:"postgres"`
-	Version  uint64            `json:"version"`
-
-	KInForce int              `json:"k_in_force"` // what commits wait for now
-	KWanted  int              `json:"k_wanted"`   // what K comes to
-	Nodes    []nodeConfigJSON `json:"nodes"`      // that have PostgreSQL, as this node sees them
-}
-
-// nodeConfigJSON is how far the settings have got on a node.
-type nodeConfigJSON struct {
-	Node    pgcluster.NodeID `json:"node"`
-	Silent  bool             `json:"silent,omitempty"` // the rest may be out of date
-	Version uint64           `json:"version"`          // that its PostgreSQL has loaded
-	Pending []string         `json:"pending_restart,omitempty"`
-	Refused []string         `json:"refused,omitempty"` // NAME=VALUE: and why
-}
-
-func (s *server) settingsOf(st failover.State) settingsJSON {
-	out := settingsJSON{
+func (s *server) settingsOf(st failover.State) wire.ClusterSettings {
+	out := wire.ClusterSettings{
 		Mode: st.Settings.Mode, K: st.Settings.K, Postgres: st.Settings.Postgres, Version: st.Settings.Version,
-		KInForce: st.Sync.Durable.K, KWanted: st.K(), Nodes: []nodeConfigJSON{},
+		KInForce: st.Sync.Durable.K, KWanted: st.K(), Nodes: []wire.NodeApplied{},
 	}
 	v := s.View()
 	for _, m := range st.Members {
@@ -43,7 +25,7 @@ func (s *server) settingsOf(st failover.State) settingsJSON {
 			continue
 		}
 		o, seen := v.Reports[m.ID]
-		out.Nodes = append(out.Nodes, nodeConfigJSON{
+		out.Nodes = append(out.Nodes, wire.NodeApplied{
 			Node: m.ID, Silent: !seen || v.Now-o.At >= s.Policy.Silence,
 			Version: o.Report.Config, Pending: o.Report.Pending, Refused: o.Report.Refused,
 		})
@@ -57,38 +39,45 @@ func (s *server) settingsOf(st failover.State) settingsJSON {
 	return out
 }
 
-func (s *server) settings(w http.ResponseWriter, _ *http.Request) error {
+func (s *server) settings(*http.Request) (wire.ClusterSettings, error) {
 	st, _ := s.State()
-	return writeForPeople(w, http.StatusOK, s.settingsOf(st))
+	return s.settingsOf(st), nil
 }
 
-// settingsChange changes what it names and leaves the rest.
-type settingsChange struct {
-	Mode     *failover.Mode     `json:"mode"`
-	K        *int               `json:"k"`
-	Postgres map[string]*string `json:"postgres"` // nil: not set any more
-	Reason   string             `json:"reason"`
+// settingsTimeout limits how long a request waits for the nodes to load the latest settings.
+const settingsTimeout = 3 * time.Second
+
+// awaitSettings waits until the reports on this node show the latest settings as loaded. Each node
+// collects the reports separately, so a client can learn this from another node before the leader does.
+func (s *server) awaitSettings(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	defer cancel()
+	// After a timeout, the rules refuse the request and name the node.
+	_ = poll.Until(ctx, 20*time.Millisecond, func(context.Context) (bool, error) {
+		st, _ := s.State()
+		return !failover.SettingsPending(st, s.View(), s.Policy), nil
+	})
 }
 
-func (s *server) changeSettings(a asked[settingsChange]) (int, any, error) {
+func (s *server) changeSettings(a changeRequest[wire.SettingsChange]) (wire.ClusterSettings, error) {
 	if err := checkReason(a.in.Reason); err != nil {
-		return 0, nil, err
+		return wire.ClusterSettings{}, err
 	}
 	why := func(changes string) string {
-		if a.in.Reason == "" && a.who.String() == "" {
+		if a.in.Reason == "" && a.requester.String() == "" {
 			return changes
 		}
-		return fmt.Sprintf("%s: %s", changes, a.why(a.in.Reason))
+		return fmt.Sprintf("%s: %s", changes, a.historyReason(a.in.Reason))
 	}
-	st, err := s.decide(a.Context(), a.entry("settings "+a.in.String(), a.in.Reason), explained(why, func(st failover.State, v failover.View) (failover.State, error) {
-		next := a.in.applied(st.Settings)
+	st, err := s.commitChange(a.Context(), a.auditEntry("settings "+describeChange(a.in), a.in.Reason), withEventReason(why, func(st failover.State, v failover.View) (failover.State, error) {
+		next := applyChange(a.in, st.Settings)
 		return failover.Configure(st, v, s.Policy, next.Mode, next.K, next.Postgres)
 	}))
-	return http.StatusOK, s.settingsOf(st), err
+	return s.settingsOf(st), err
 }
 
-// String lists what is changed, in a line.
-func (c settingsChange) String() string {
+// describeChange lists the changed settings on one line.
+func describeChange(c wire.SettingsChange) string {
 	var out []string
 	if c.Mode != nil {
 		out = append(out, "mode="+string(*c.Mode))
@@ -101,12 +90,12 @@ func (c settingsChange) String() string {
 		if v := c.Postgres[name]; v != nil {
 			value = *v
 		}
-		out = append(out, fmt.Sprintf("%s=%q", name, shown(name, value)))
+		out = append(out, fmt.Sprintf("%s=%q", name, redactSetting(name, value)))
 	}
 	return strings.Join(out, " ")
 }
 
-func (c settingsChange) applied(to failover.Settings) failover.Settings {
+func applyChange(c wire.SettingsChange, to failover.Settings) failover.Settings {
 	if c.Mode != nil {
 		to.Mode = *c.Mode
 	}
@@ -118,7 +107,7 @@ func (c settingsChange) applied(to failover.Settings) failover.Settings {
 		switch {
 		case value == nil:
 			delete(to.Postgres, name)
-		case *value != "" && *value == shown(name, to.Postgres[name]): // what was read is written back: its key stays
+		case *value != "" && *value == redactSetting(name, to.Postgres[name]): // The client wrote back the redacted value, so keep the stored secret.
 		case to.Postgres == nil:
 			to.Postgres = map[string]string{name: *value}
 		default:

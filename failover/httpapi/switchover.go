@@ -1,23 +1,16 @@
 package httpapi
 
 import (
-	"net/http"
-
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/failover/wire"
 )
 
-type switchoverJSON struct {
-	To     pgcluster.NodeID `json:"to"`
-	Reason string           `json:"reason"`
-}
-
-func (s *server) switchover(a asked[switchoverJSON]) (int, any, error) {
+func (s *server) switchover(a changeRequest[wire.SwitchoverRequest]) (wire.OperationAnswer, error) {
 	if err := checkReason(a.in.Reason); err != nil {
-		return 0, nil, err
+		return wire.OperationAnswer{}, err
 	}
-	st, err := s.decide(a.Context(), a.entry(named("switchover", "to", a.in.To), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
-		return failover.Switchover(st, v, s.Policy, a.in.To, a.why(a.in.Reason))
+	st, err := s.commitChange(a.Context(), a.auditEntry(actionWithNode("switchover", "to", a.in.To), a.in.Reason), func(st failover.State, v failover.View) (failover.State, error) {
+		return failover.Switchover(st, v, s.Policy, a.in.To, a.historyReason(a.in.Reason))
 	})
-	return http.StatusAccepted, operationJSON{st.Op}, err
+	return wire.OperationAnswer{Operation: st.Op}, err
 }

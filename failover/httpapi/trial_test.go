@@ -17,29 +17,29 @@ func TestTrial(t *testing.T) {
 	c.see = func(v *failover.View) { *v = c.healthy() }
 	cl := c.client(t, "n3")
 	cl.Operator("bob")
-	before, err := client.SettingsTrial(t.Context(), cl)
+	before, err := cl.Trials().Status(t.Context())
 	if err != nil || before.Trial != nil || before.Canary != "n2" || before.Refused != "" || before.SeenBy != "n3" {
-		t.Errorf("SettingsTrial() = %+v, %v", before, err)
+		t.Errorf("Trials().Status() = %+v, %v", before, err)
 	}
 	w := failover.Wish{Set: map[string]string{"work_mem": "8MB"}, Watch: time.Second, Within: time.Minute, Reason: "more sorts"}
-	trial, err := client.TrySettings(t.Context(), cl, w)
+	trial, err := cl.Trials().Begin(t.Context(), w)
 	if err != nil || trial.Canary != "n2" || trial.Watch != w.Watch || trial.Within != w.Within || trial.Reason != "more sorts (by bob)" {
-		t.Errorf("TrySettings() = %+v, %v", trial, err)
+		t.Errorf("Trials().Begin() = %+v, %v", trial, err)
 	}
-	if now, err := client.SettingsTrial(t.Context(), cl); err != nil || now.Trial == nil || now.Refused == "" {
-		t.Errorf("SettingsTrial() = %+v, %v, want the trial", now, err)
+	if now, err := cl.Trials().Status(t.Context()); err != nil || now.Trial == nil || now.Refused == "" {
+		t.Errorf("Trials().Status() = %+v, %v, want the trial", now, err)
 	}
-	err = client.ConfirmSettings(t.Context(), cl, "")
+	err = cl.Trials().Confirm(t.Context(), "")
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusConflict {
-		t.Errorf("ConfirmSettings() before all nodes have them = %v, want a refusal", err)
+		t.Errorf("Trials().Confirm() before all nodes have them = %v, want a refusal", err)
 	}
-	back, err := client.UndoSettings(t.Context(), cl, "no")
+	back, err := cl.Trials().Undo(t.Context(), "no")
 	if err != nil || back == nil || back.Phase != failover.TrialBack || back.Why != "no (by bob)" {
-		t.Errorf("UndoSettings() = %+v, %v", back, err)
+		t.Errorf("Trials().Undo() = %+v, %v", back, err)
 	}
 	w.Within = 48 * time.Hour
-	_, err = client.TrySettings(t.Context(), cl, w)
+	_, err = cl.Trials().Begin(t.Context(), w)
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Field != "confirm_within_seconds" {
-		t.Errorf("TrySettings() for two days = %v, want a problem with that", err)
+		t.Errorf("Trials().Begin() for two days = %v, want a problem with that", err)
 	}
 }

@@ -1,28 +1,26 @@
-// Package lease bounds how old an answer may be that this node gives from what it
-// knows of the primary.
+// Package lease implements the node lease, which limits how stale a response can be that a node serves from its cached
+// knowledge of the primary.
 //
-// Every node holds a lease of one epoch, renewed several times within its length.
-// The leader of Raft grants it, after it has made sure that it still leads. Without
-// a leader the primary renews its own by asking the standbys that its commits wait
-// for: while k of them have pledged nothing above its epoch, too few are left to
-// make another primary. The other nodes then renew out of the primary's lease.
+// Every node holds a lease for one epoch and renews it several times per lease period. The Raft leader grants leases
+// after it has verified its leadership. Without a leader, the primary renews its own lease through its synchronous
+// standbys: while k of them have pledged to no higher epoch, too few remain to promote another primary. The other nodes
+// then renew from the remainder of the primary's lease.
 //
-// Time is counted by CLOCK_BOOTTIME, which goes on while the host is suspended, from
-// before the question: no clock is compared with another's. Writes do not rest on
-// the lease but on the quorum of standbys, with one exception: while the primary
-// acknowledges alone (k = 0), there is no quorum, and writes wait for the lease too.
-// A failover never waits for a lease to end.
+// The lease is measured with CLOCK_BOOTTIME, which keeps running while the host is suspended, and starts before the
+// request is sent. Clocks of different hosts are never compared. Write safety depends on the quorum of standbys and not
+// on the lease, with one exception: with k = 0 there is no quorum, so writes also require the lease. A failover never
+// waits for a lease to expire.
 //
 // # Why k confirmations are enough
 //
-// The primary counts confirmations by the rule that its own PostgreSQL has in force, not by
-// the rule of the agreed state, which it may be the last to hear of. For the rule in force
-// (S, k) and the one that a failover recruits q by (R), package failover keeps
-// k + q > |S ∪ R| at all times (I3). So with k of S not pledged, at most |S ∪ R| - k < q of
-// R can be. Pledges only grow: a standby that has not pledged when it answers had not when
-// it was asked. The old primary itself, stopped and pledged, counts for everybody, so it
-// looks at its own pledge first. A failover that was forced, which accepts that data is
-// lost, may pass all this by.
+// The primary counts confirmations by the rule that its own PostgreSQL applies, because its copy of the cluster state
+// may be outdated. Let (S, k) be the applied rule, and let a failover recruit q members of R. Package failover
+// maintains k + q > |S ∪ R| at all times (I3). If k members of S have not pledged, then at most |S ∪ R| - k < q
+// members of R can have pledged.
+//
+// Pledges only increase, so a standby that has not pledged when it responds had not pledged when the request was sent.
+// A pledge by the stopped old primary can replace all other pledges, so the primary checks its own pledge first. A
+// forced failover, which accepts data loss, can bypass these guarantees.
 //
 // The package does not decide which node is primary and does not close PostgreSQL.
 package lease

@@ -198,7 +198,7 @@ func TestKeeper_renewsAtTheLeader(t *testing.T) {
 	})
 }
 
-func TestKeeper_isolatedNodeLosesIt(t *testing.T) {
+func TestKeeper_isolatedNodeLosesLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -276,7 +276,7 @@ func TestKeeper_refusesToRenewByQuorum(t *testing.T) {
 }
 
 // For what time an answer is on its way, it grants nothing.
-func TestKeeper_countsFromTheQuestion(t *testing.T) {
+func TestKeeper_countsFromRequestTime(t *testing.T) {
 	t.Parallel()
 	const slow = 200 * time.Millisecond
 	for name, leader := range map[string]pgcluster.NodeID{"of the leader": "n2", "of the quorum": ""} {
@@ -301,7 +301,7 @@ func TestKeeper_countsFromTheQuestion(t *testing.T) {
 }
 
 // While the primary's lease runs out, nobody gets a longer one from it.
-func TestKeeper_passesOnWhatIsLeft(t *testing.T) {
+func TestKeeper_grantsRemainderOfOwnLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -347,7 +347,7 @@ func TestKeeper_newEpoch(t *testing.T) {
 }
 
 // With k = 0 nothing but the lease protects what is written.
-func TestKeeper_writesNeedItWhileThePrimaryIsAlone(t *testing.T) {
+func TestKeeper_writesNeedLeaseWithoutSyncStandby(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

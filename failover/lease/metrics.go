@@ -28,11 +28,11 @@ func newMetrics(reg prometheus.Registerer, left func() float64) *metrics {
 	return m
 }
 
-func (m *metrics) renewed(s pgcluster.GrantSource) {
+func (m *metrics) countRenewal(s pgcluster.GrantSource) {
 	switch s {
 	case pgcluster.GrantLeader, pgcluster.GrantPrimary, pgcluster.GrantQuorum:
 		m.renewals.WithLabelValues(string(s), "renewed").Inc()
 	}
 }
 
-func (m *metrics) failed() { m.renewals.WithLabelValues("none", "failed").Inc() }
+func (m *metrics) countFailure() { m.renewals.WithLabelValues("none", "failed").Inc() }

@@ -8,48 +8,48 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// renew makes one attempt: at the leader if it is known and answers soon, else at
-// every node, and by quorum if the primary is here.
+// renew makes one renewal attempt. It asks the leader first. If the leader is unknown, fails or is slow, it asks all
+// other nodes and, on the primary, also tries a quorum of standbys.
 func (k *Keeper) renew(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, attempt)
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	leader := k.o.Leader()
 	err := errors.New("no leader is known")
 	if leader != "" {
-		if err = k.askLeader(ctx, leader); err == nil {
+		if err = k.renewFromLeader(ctx, leader); err == nil {
 			return nil
 		}
 	}
-	rest := k.askAll(ctx, leader)
+	rest := k.renewFromPeers(ctx, leader)
 	if rest == nil {
 		return nil
 	}
-	k.metrics.failed()
+	k.metrics.countFailure()
 	return errors.Join(err, rest)
 }
 
-func (k *Keeper) askLeader(ctx context.Context, leader pgcluster.NodeID) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (k *Keeper) renewFromLeader(ctx context.Context, leader pgcluster.NodeID) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	asked := k.o.Now()
-	g, err := k.ask(ctx, leader)
+	g, err := k.requestGrant(ctx, leader)
 	if err == nil {
-		k.take(asked, g)
+		k.applyGrant(asked, g)
 	}
 	return err
 }
 
-func (k *Keeper) ask(ctx context.Context, id pgcluster.NodeID) (pgcluster.Grant, error) {
+func (k *Keeper) requestGrant(ctx context.Context, id pgcluster.NodeID) (pgcluster.Grant, error) {
 	if id == k.o.Self {
 		return k.Grant(ctx)
 	}
 	return k.o.Nodes.Lease(ctx, id)
 }
 
-// askAll asks every other member but one for what it grants, and the standbys for
-// their confirmation. It takes what comes and returns once a leader has granted or all
-// have answered: with an error if the lease is no longer than before.
-func (k *Keeper) askAll(ctx context.Context, but pgcluster.NodeID) error {
+// renewFromPeers requests a grant from every other member except skip, and confirmations from the standbys. It applies
+// each grant as it arrives, and returns once a leader has granted or all nodes have responded. It returns an error if
+// no grant extended the lease.
+func (k *Keeper) renewFromPeers(ctx context.Context, skip pgcluster.NodeID) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
@@ -58,7 +58,7 @@ func (k *Keeper) askAll(ctx context.Context, but pgcluster.NodeID) error {
 	}
 	asked := k.o.Now()
 	s, _ := k.o.State()
-	answers := make(chan answer, len(s.Members)+1) // room for all: nobody waits for a reader that has gone
+	answers := make(chan answer, len(s.Members)+1) // Buffered for all senders, so that none blocks after an early return.
 	asking := 0
 	start := func(ask func() (pgcluster.Grant, error)) {
 		asking++
@@ -68,11 +68,11 @@ func (k *Keeper) askAll(ctx context.Context, but pgcluster.NodeID) error {
 		}()
 	}
 	for _, m := range s.Members {
-		if m.ID != but && m.ID != k.o.Self { // of its own it has no more than it has
-			start(func() (pgcluster.Grant, error) { return k.ask(ctx, m.ID) })
+		if m.ID != skip && m.ID != k.o.Self { // A node cannot extend its lease by asking itself.
+			start(func() (pgcluster.Grant, error) { return k.requestGrant(ctx, m.ID) })
 		}
 	}
-	start(func() (pgcluster.Grant, error) { return k.byQuorum(ctx) })
+	start(func() (pgcluster.Grant, error) { return k.grantByQuorum(ctx) })
 	granted := false
 	var errs []error
 	for range asking {
@@ -81,9 +81,9 @@ func (k *Keeper) askAll(ctx context.Context, but pgcluster.NodeID) error {
 			errs = append(errs, a.err)
 			continue
 		}
-		granted = k.take(asked, a.grant) || granted
+		granted = k.applyGrant(asked, a.grant) || granted
 		if a.grant.Source == pgcluster.GrantLeader {
-			return nil // the rest sees ctx end
+			return nil // The deferred cancel ends the other requests.
 		}
 	}
 	if granted {
@@ -92,14 +92,13 @@ func (k *Keeper) askAll(ctx context.Context, but pgcluster.NodeID) error {
 	return errors.Join(append(errs, errors.New("no node granted more"))...)
 }
 
-// byQuorum returns a grant if this node has the primary and k of the standbys that
-// its commits wait for have pledged nothing above its epoch. The package comment
-// says why that is enough.
-func (k *Keeper) byQuorum(ctx context.Context) (pgcluster.Grant, error) {
+// grantByQuorum returns a grant if this node is the primary and k of its synchronous standbys have pledged to no higher
+// epoch. The package comment explains why that is enough.
+func (k *Keeper) grantByQuorum(ctx context.Context) (pgcluster.Grant, error) {
 	r := k.o.Report()
 	s, _ := k.o.State()
-	if !leads(r) || s.Primary.Node != k.o.Self || s.Primary.Epoch != r.Led {
-		return pgcluster.Grant{}, errNone
+	if !isOpenPrimary(r) || s.Primary.Node != k.o.Self || s.Primary.Epoch != r.Led {
+		return pgcluster.Grant{}, errNoGrant
 	}
 	rule, ok := pgcluster.ParseSyncSet(r.SyncNames)
 	if !ok || rule.K == 0 {

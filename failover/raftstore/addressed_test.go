@@ -7,7 +7,7 @@ import (
 )
 
 // A node that has got the address of a member does not vote in that one's name, too.
-func TestAddressed_takesNoAnswerOfAnotherNode(t *testing.T) {
+func TestAddressedTransport_rejectsResponseFromWrongNode(t *testing.T) {
 	t.Parallel()
 	n3, own := serve(listen(t, "127.0.0.1:0")), serve(listen(t, "127.0.0.1:0"))
 	defer n3.Close()
@@ -19,7 +19,7 @@ func TestAddressed_takesNoAnswerOfAnotherNode(t *testing.T) {
 			rpc.Respond(&raft.RequestVoteResponse{RPCHeader: raft.RPCHeader{ID: []byte("n3")}, Granted: true}, nil)
 		}
 	}()
-	a := addressed{patient{NetworkTransport: own}, &detours{}}
+	a := addressedTransport{gatedTransport{NetworkTransport: own}, &addrOverrides{}}
 	for _, id := range []raft.ServerID{"n2", "n3"} {
 		if err := a.RequestVote(id, n3.LocalAddr(), &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}); (err == nil) != (id == "n3") {
 			t.Errorf("the vote of n3, asked of %s: %v", id, err)

@@ -23,32 +23,31 @@ import (
 
 const addressesFile = "addresses.json"
 
-// detour is where people say that a member is now, before the group could agree on it.
-type detour struct {
-	From string           `json:"from"` // the Raft address that was agreed on
+// addrOverride is a member's new address, supplied by an operator before Raft could commit the change.
+type addrOverride struct {
+	From string           `json:"from"` // The member's Raft address in the cluster state.
 	To   pgcluster.Member `json:"to"`
 }
 
-// Readdress has a node that is not running look for members at their addresses, until the group
-// has agreed on new ones. Neither log nor group is touched, so that an ordinary election follows,
-// and nothing that was agreed on can be lost.
+// Readdress makes a stopped node contact members at the given addresses until Raft has committed new addresses. It
+// changes neither the log nor the Raft configuration, so a normal election follows and no committed entry can be lost.
 func Readdress(dir string, members []pgcluster.Member, logger *slog.Logger) error {
-	return withFolder(dir, logger, func(db *raftboltdb.BoltStore, snaps raft.SnapshotStore, _ hclog.Logger) error {
+	return withRaftDir(dir, logger, func(db *raftboltdb.BoltStore, snaps raft.SnapshotStore, _ hclog.Logger) error {
 		r, err := replay(db, snaps)
 		if err != nil {
 			return err
 		}
-		var all []detour
+		var all []addrOverride
 		for _, m := range members {
 			if old, known := r.State.Member(m.ID); known && old.RaftAddr() != m.RaftAddr() {
-				all = append(all, detour{From: old.RaftAddr(), To: m})
+				all = append(all, addrOverride{From: old.RaftAddr(), To: m})
 			}
 		}
-		return writeDetours(dir, all)
+		return writeOverrides(dir, all)
 	})
 }
 
-func writeDetours(dir string, all []detour) error {
+func writeOverrides(dir string, all []addrOverride) error {
 	path := filepath.Join(dir, addressesFile)
 	if len(all) == 0 {
 		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
@@ -63,16 +62,16 @@ func writeDetours(dir string, all []detour) error {
 	return atomicfile.Replace(path, b, 0o644)
 }
 
-// detours are those of a node that runs.
-type detours struct {
+// addrOverrides holds the address overrides of a running node.
+type addrOverrides struct {
 	dir string
 
 	mu  sync.Mutex
-	all []detour
+	all []addrOverride
 }
 
-func readDetours(dir string) (*detours, error) {
-	d := &detours{dir: dir}
+func readOverrides(dir string) (*addrOverrides, error) {
+	d := &addrOverrides{dir: dir}
 	path := filepath.Join(dir, addressesFile)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,8 +86,8 @@ func readDetours(dir string) (*detours, error) {
 	return d, nil
 }
 
-// to returns where id is, whom the group knows at target.
-func (d *detours) to(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
+// resolve returns the overridden address of server id, or target if there is no override.
+func (d *addrOverrides) resolve(id raft.ServerID, target raft.ServerAddress) raft.ServerAddress {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, e := range d.all {
@@ -99,43 +98,44 @@ func (d *detours) to(id raft.ServerID, target raft.ServerAddress) raft.ServerAdd
 	return target
 }
 
-// settle forgets the detours to those who are gone, or whose new address both state and group have.
-func (d *detours) settle(s failover.State, group func() []failover.Server) {
+// prune drops the overrides of removed members, and of members whose new address is in both the state and the Raft
+// configuration.
+func (d *addrOverrides) prune(s failover.State, group func() []failover.Server) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(d.all), func(e detour) bool {
+	left := slices.DeleteFunc(slices.Clone(d.all), func(e addrOverride) bool {
 		m, member := s.Member(e.To.ID)
-		there := func(v failover.Server) bool { return v.ID == m.ID && v.Addr == m.RaftAddr() }
-		return s.Removed(e.To.ID) || member && m.RaftAddr() != e.From && slices.ContainsFunc(group(), there)
+		matches := func(v failover.Server) bool { return v.ID == m.ID && v.Addr == m.RaftAddr() }
+		return s.Removed(e.To.ID) || member && m.RaftAddr() != e.From && slices.ContainsFunc(group(), matches)
 	})
-	if len(left) < len(d.all) && writeDetours(d.dir, left) == nil { // else at the next look
+	if len(left) < len(d.all) && writeOverrides(d.dir, left) == nil { // If the write fails, the next call retries it.
 		d.all = left
 	}
 }
 
-// Readdressed returns the members that are looked for where Readdress has said.
+// Readdressed returns the members that still have an address override from Readdress.
 func (s *Store) Readdressed() []pgcluster.Member {
-	s.detours.mu.Lock()
-	defer s.detours.mu.Unlock()
+	s.overrides.mu.Lock()
+	defer s.overrides.mu.Unlock()
 	var members []pgcluster.Member
-	for _, e := range s.detours.all {
+	for _, e := range s.overrides.all {
 		members = append(members, e.To)
 	}
 	return members
 }
 
-// Remembered returns the members by the last entry that this node had when it was opened. State
-// knows nothing of that before a leader has said that it counts.
+// Remembered returns the members according to the last log entry at the time of Open. State does not reflect that entry
+// until a leader confirms that it is committed.
 func (s *Store) Remembered() []pgcluster.Member { return s.remembered }
 
-// addressed is a transport that takes detours, and takes no node's answer for another's: one that
-// has got the address of a member would be counted twice.
-type addressed struct {
-	patient
-	detours *detours
+// addressedTransport applies address overrides and rejects responses from the wrong node. A node that has taken over
+// another member's address would otherwise be counted twice.
+type addressedTransport struct {
+	gatedTransport
+	overrides *addrOverrides
 }
 
-func answeredBy(id raft.ServerID, h raft.RPCHeader, err error) error {
+func checkResponder(id raft.ServerID, h raft.RPCHeader, err error) error {
 	if err == nil && len(h.ID) > 0 && raft.ServerID(h.ID) != id {
 		return fmt.Errorf("%s answers at the address of %s", h.ID, id)
 	}
@@ -143,30 +143,30 @@ func answeredBy(id raft.ServerID, h raft.RPCHeader, err error) error {
 }
 
 // AppendEntries implements raft.Transport.
-func (a addressed) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	err := a.patient.AppendEntries(id, a.detours.to(id, target), args, resp)
-	return answeredBy(id, resp.RPCHeader, err)
+func (a addressedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	err := a.gatedTransport.AppendEntries(id, a.overrides.resolve(id, target), args, resp)
+	return checkResponder(id, resp.RPCHeader, err)
 }
 
 // RequestVote implements raft.Transport.
-func (a addressed) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	err := a.patient.RequestVote(id, a.detours.to(id, target), args, resp)
-	return answeredBy(id, resp.RPCHeader, err)
+func (a addressedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	err := a.gatedTransport.RequestVote(id, a.overrides.resolve(id, target), args, resp)
+	return checkResponder(id, resp.RPCHeader, err)
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (a addressed) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	err := a.patient.RequestPreVote(id, a.detours.to(id, target), args, resp)
-	return answeredBy(id, resp.RPCHeader, err)
+func (a addressedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	err := a.gatedTransport.RequestPreVote(id, a.overrides.resolve(id, target), args, resp)
+	return checkResponder(id, resp.RPCHeader, err)
 }
 
-// InstallSnapshot implements raft.Transport. The answer names nobody, but a snapshot is only sent
-// to one that has answered AppendEntries.
-func (a addressed) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return a.patient.InstallSnapshot(id, a.detours.to(id, target), args, resp, data)
+// InstallSnapshot implements raft.Transport. The response has no server ID to check, but Raft sends a snapshot only to
+// a peer that has responded to AppendEntries.
+func (a addressedTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	return a.gatedTransport.InstallSnapshot(id, a.overrides.resolve(id, target), args, resp, data)
 }
 
 // TimeoutNow implements raft.Transport.
-func (a addressed) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return a.patient.TimeoutNow(id, a.detours.to(id, target), args, resp)
+func (a addressedTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	return a.gatedTransport.TimeoutNow(id, a.overrides.resolve(id, target), args, resp)
 }

@@ -14,23 +14,23 @@ var (
 	errUntrusted = errors.New("this node does not vote before it knows what the others have agreed on")
 )
 
-// ballot is where Raft remembers its votes. It takes none of a node that may have voted
-// before and does not know it: Raft gives no vote that it cannot store.
-type ballot struct {
+// voteGuard wraps the store in which Raft records its votes. It refuses to record a vote while the node may have voted
+// before and lost the record. Raft casts no vote that it cannot store.
+type voteGuard struct {
 	raft.StableStore
 	untrusted *atomic.Bool
 }
 
 // SetUint64 implements raft.StableStore.
-func (b ballot) SetUint64(key []byte, value uint64) error {
+func (b voteGuard) SetUint64(key []byte, value uint64) error {
 	if b.untrusted.Load() && bytes.Equal(key, []byte("LastVoteTerm")) {
 		return errUntrusted
 	}
 	return b.StableStore.SetUint64(key, value)
 }
 
-// Enter lets a node that was opened with Options.Held speak to the others. If first is
-// true and nothing is known yet, the group is made, by each first member the same.
+// Enter lets a node that was opened with Options.Held communicate with the other nodes. If first is true and the node
+// has no Raft state, Enter bootstraps the group. Every initial member bootstraps the same configuration.
 func (s *Store) Enter(first bool) error {
 	if first && s.fresh {
 		if err := s.raft.BootstrapCluster(s.group).Error(); err != nil {
@@ -41,5 +41,5 @@ func (s *Store) Enter(first bool) error {
 	return nil
 }
 
-// Trust lets a node vote that was opened with Options.Held.
+// Trust allows a node that was opened with Options.Held to vote.
 func (s *Store) Trust() { s.untrusted.Store(false) }

@@ -17,43 +17,41 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// command is one replicated log entry. Kind is a wire value: never renumber.
-// Times in State were chosen by the proposer, because Apply must give the same
-// result on every node.
+// command is one replicated log entry. The values of Kind are stored and must never be renumbered. The proposer sets
+// all times in State, because Apply must give the same result on every node.
 type command struct {
 	Kind  commandKind    `json:"kind"`
-	Base  uint64         `json:"base"` // index of the state that the proposer decided on
+	Base  uint64         `json:"base"` // The index of the state that the proposer started from.
 	State failover.State `json:"state"`
 
-	// What State leaves out, with kindSaveChange: a state remembers far more than
-	// one change of it adds.
-	History change[failover.Event]      `json:"history,omitzero"`
-	Epochs  change[failover.Epoch]      `json:"epochs,omitzero"`
-	Audit   change[failover.AuditEntry] `json:"audit,omitzero"`
+	// With kindSaveChange, these lists are omitted from State and sent as deltas, because they are long and change
+	// little.
+	History listDelta[failover.Event]      `json:"history,omitzero"`
+	Epochs  listDelta[failover.Epoch]      `json:"epochs,omitzero"`
+	Audit   listDelta[failover.AuditEntry] `json:"audit,omitzero"`
 
-	// Roster is there only where it changes. So it weighs on no failover, and outlives the entries of
-	// a leader that knows none. An older node skips it like any field that it does not know.
+	// Roster is set only in entries that change it. It therefore adds no cost to a failover, and survives entries from
+	// an older leader that does not support it. An older node ignores it like any unknown field.
 	Roster *pgcluster.Roster `json:"roster,omitempty"`
 }
 
 type commandKind uint8
 
 const (
-	kindSaveState  commandKind = 1 // State is all of it; not written any more
+	kindSaveState  commandKind = 1 // State is complete. Only older releases wrote this kind.
 	kindSaveChange commandKind = 2
 )
 
-// change is what became of a list that forgets its oldest elements and is added to
-// at its end.
-type change[T any] struct {
+// listDelta is the change to a list that drops elements at the front and appends at the end.
+type listDelta[T any] struct {
 	Drop int `json:"drop,omitempty"`
 	Keep int `json:"keep,omitempty"`
 	Add  []T `json:"add,omitempty"`
 }
 
-// changeOf returns the change from was to is.
-func changeOf[T any](was, is []T) change[T] {
-	c := change[T]{Drop: len(was)}
+// diffList returns the delta that turns was into is.
+func diffList[T any](was, is []T) listDelta[T] {
+	c := listDelta[T]{Drop: len(was)}
 	if len(is) > 0 {
 		if i := slices.IndexFunc(was, func(e T) bool { return reflect.DeepEqual(e, is[0]) }); i >= 0 {
 			c.Drop = i
@@ -66,8 +64,8 @@ func changeOf[T any](was, is []T) change[T] {
 	return c
 }
 
-// of returns the list that was has become. It shares nothing with was.
-func (c change[T]) of(was []T) ([]T, error) {
+// apply returns the result of applying the delta to was, as a new slice.
+func (c listDelta[T]) apply(was []T) ([]T, error) {
 	if c.Drop < 0 || c.Keep < 0 || c.Drop+c.Keep > len(was) {
 		return nil, fmt.Errorf("keeps %d elements from %d on of %d", c.Keep, c.Drop, len(was))
 	}
@@ -77,13 +75,13 @@ func (c change[T]) of(was []T) ([]T, error) {
 	return slices.Concat(was[c.Drop:c.Drop+c.Keep], c.Add), nil
 }
 
-// newCommand returns the entry that makes st the state that follows base.
+// newCommand returns the log entry that replaces base with st.
 func newCommand(base versioned, st failover.State) command {
 	c := command{
 		Kind: kindSaveChange, Base: base.Index,
-		History: changeOf(base.State.History, st.History),
-		Epochs:  changeOf(base.State.Epochs, st.Epochs),
-		Audit:   changeOf(base.State.Audit, st.Audit),
+		History: diffList(base.State.History, st.History),
+		Epochs:  diffList(base.State.Epochs, st.Epochs),
+		Audit:   diffList(base.State.Audit, st.Audit),
 	}
 	if st.Roster != base.State.Roster {
 		c.Roster = st.Roster
@@ -93,47 +91,47 @@ func newCommand(base versioned, st failover.State) command {
 	return c
 }
 
-// complete returns c.State with what it leaves out, given the state it is based on.
-func (c command) complete(base failover.State) (failover.State, error) {
+// fullState reconstructs the complete state from c and the state that c is based on.
+func (c command) fullState(base failover.State) (failover.State, error) {
 	st := c.State
 	st.Roster = cmp.Or(c.Roster, base.Roster)
 	if c.Kind == kindSaveState {
 		return st, nil
 	}
 	var errs [3]error
-	st.History, errs[0] = c.History.of(base.History)
-	st.Epochs, errs[1] = c.Epochs.of(base.Epochs)
-	st.Audit, errs[2] = c.Audit.of(base.Audit)
+	st.History, errs[0] = c.History.apply(base.History)
+	st.Epochs, errs[1] = c.Epochs.apply(base.Epochs)
+	st.Audit, errs[2] = c.Audit.apply(base.Audit)
 	return st, errors.Join(errs[:]...)
 }
 
-// versioned is a state and the log index that wrote it. Its state is shared
-// between readers and never changed in place.
+// versioned is a state together with the log index that wrote it. Readers share the state, so it is never modified in
+// place.
 type versioned struct {
 	Index uint64         `json:"index"`
 	State failover.State `json:"state"`
 }
 
-// snapshot is how a versioned is stored.
+// snapshot is the stored form of a versioned.
 type snapshot struct {
 	versioned
 
 	Roster *pgcluster.Roster `json:"roster,omitempty"`
 }
 
-// fsm holds the state that was applied last. Its zero value is not ready.
+// fsm holds the last applied state. Create it with newFSM.
 type fsm struct {
 	mu      sync.Mutex
 	cur     versioned
-	changed chan struct{} // closed and replaced with every change of cur
+	changed chan struct{} // Closed and replaced whenever cur changes.
 
-	roster atomic.Pointer[pgcluster.Roster] // of cur, which every request asks for
+	roster atomic.Pointer[pgcluster.Roster] // The roster of cur, readable without the lock because every request needs it.
 }
 
 func newFSM() *fsm { return &fsm{changed: make(chan struct{})} }
 
-// Apply returns nil or an error as its response. It panics on an entry that it
-// cannot read: a node that skips a committed entry has diverged for good.
+// Apply implements raft.FSM. Its response is nil or an error. It panics on an unreadable entry, because a node that
+// skips a committed entry diverges permanently.
 func (f *fsm) Apply(l *raft.Log) any {
 	var c command
 	if err := json.Unmarshal(l.Data, &c); err != nil {
@@ -147,15 +145,15 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 }
 
-// saveState returns any, not error: a nil error in an any is what Raft's callers
-// compare with.
+// saveState applies c if c is based on the current state. It returns any instead of error, because its result is Raft's
+// untyped response.
 func (f *fsm) saveState(index uint64, c command) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if c.Base != f.cur.Index {
 		return failover.ErrStale
 	}
-	st, err := c.complete(f.cur.State)
+	st, err := c.fullState(f.cur.State)
 	if err != nil {
 		panic(fmt.Sprintf("raftstore: entry %d: %v", index, err))
 	}
@@ -163,7 +161,7 @@ func (f *fsm) saveState(index uint64, c command) any {
 	return nil
 }
 
-// set replaces the state and wakes those that wait for it. f.mu is held.
+// set replaces the state and wakes all waiters. The caller holds f.mu.
 func (f *fsm) set(v versioned) {
 	f.cur = v
 	f.roster.Store(v.State.Roster)
@@ -177,9 +175,8 @@ func (f *fsm) current() versioned {
 	return f.cur
 }
 
-// after returns a channel that is closed once the state is newer than the one
-// with index.
-func (f *fsm) after(index uint64) <-chan struct{} {
+// changedAfter returns a channel that is closed once the state's index exceeds index.
+func (f *fsm) changedAfter(index uint64) <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.cur.Index > index {
@@ -202,7 +199,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	v.State.Roster = cmp.Or(v.Roster, f.cur.State.Roster) // a snapshot of an older node has none
+	v.State.Roster = cmp.Or(v.Roster, f.cur.State.Roster) // A snapshot from an older release has no roster.
 	f.set(v.versioned)
 	return nil
 }
@@ -210,7 +207,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 // Persist implements raft.FSMSnapshot.
 func (v versioned) Persist(sink raft.SnapshotSink) error {
 	if err := json.NewEncoder(sink).Encode(snapshot{v, v.State.Roster}); err != nil {
-		_ = sink.Cancel() // the first error says more
+		_ = sink.Cancel() // The write error is the more useful one.
 		return fmt.Errorf("write snapshot: %w", err)
 	}
 	return sink.Close()

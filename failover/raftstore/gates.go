@@ -7,74 +7,71 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// patient is a transport that does not try to replicate to a peer that is away.
-// Raft waits longer after every failed attempt, up to 10 s, also after the peer
-// is back: meanwhile the loss of another node would leave no majority to commit
-// with. Here heartbeats, which Raft repeats twice a second, find out when the
-// peer is back, and the one attempt that waits for that goes on at once.
-type patient struct {
+// gatedTransport suspends replication to unreachable peers. Raft backs off for up to 10 s after failed attempts, and
+// keeps waiting even after the peer is back. The loss of another node in that time would leave no majority for commits.
+// Instead, this transport blocks the attempt until a heartbeat, which Raft retries twice a second, succeeds.
+type gatedTransport struct {
 	*raft.NetworkTransport
 	gates *gates
-	disk  *disk // a leader that cannot store is not heard, and does not stand for election
+	disk  *diskMonitor // Suppresses heartbeats and candidacy while the disk cannot store entries.
 }
 
 // AppendEntries implements raft.Transport.
-func (p patient) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (p gatedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !isHeartbeat(args) {
-		p.disk.lull.await(id, args, p.gates.done)
+		p.disk.throttle.await(id, args, p.gates.done)
 		p.gates.await(id, args.Term)
 	}
-	if p.disk.stalled() {
+	if p.disk.isStalled() {
 		return errStalled
 	}
 	sent := time.Now()
 	err := p.NetworkTransport.AppendEntries(id, target, args, resp)
-	p.disk.lull.note(id, args, err == nil && resp.Success && time.Since(sent) < nearPeer)
-	p.gates.note(id, args.Term, err == nil)
+	p.disk.throttle.record(id, args, err == nil && resp.Success && time.Since(sent) < promptResponse)
+	p.gates.record(id, args.Term, err == nil)
 	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (p patient) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if p.disk.refuses() {
+func (p gatedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	if p.disk.recentlyFailed() {
 		return errRefused
 	}
 	return p.NetworkTransport.RequestPreVote(id, target, args, resp)
 }
 
-// isHeartbeat tells a heartbeat as Raft's own transport does.
+// isHeartbeat recognizes a heartbeat in the same way as Raft's own transport.
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// gates holds back replication to peers that are away.
+// gates blocks replication to unreachable peers.
 type gates struct {
 	done chan struct{}
 
-	mu   sync.Mutex
-	away map[raft.ServerID]gate
-	gone map[raft.ServerID]bool // removed, and not heard since: nobody is held back
+	mu          sync.Mutex
+	unreachable map[raft.ServerID]gate
+	removed     map[raft.ServerID]bool // Removed peers that have not responded since. Requests to them are never blocked.
 }
 
-// gate is closed while a peer is away, in the latest term that noticed.
+// gate blocks requests to one unreachable peer. Its term is the latest term that tried to reach the peer.
 type gate struct {
 	term uint64
 	open chan struct{}
 }
 
 func newGates() *gates {
-	return &gates{done: make(chan struct{}), away: map[raft.ServerID]gate{}, gone: map[raft.ServerID]bool{}}
+	return &gates{done: make(chan struct{}), unreachable: map[raft.ServerID]gate{}, removed: map[raft.ServerID]bool{}}
 }
 
-// await returns when peer id is there, when this node replicates to it in a later
-// term, or after release.
+// await blocks until peer id is reachable, this node replicates to the peer in a later term, or release is called.
 func (g *gates) await(id raft.ServerID, term uint64) {
 	g.mu.Lock()
-	at, away := g.away[id]
+	at, away := g.unreachable[id]
 	if away && term > at.term {
-		close(at.open) // what waits there has lost its leadership
+		close(at.open) // Release the waiter from the earlier term, whose leadership has ended.
 		at = gate{term: term, open: make(chan struct{})}
-		g.away[id] = at
+		g.unreachable[id] = at
 	}
 	g.mu.Unlock()
 	if !away {
@@ -86,36 +83,35 @@ func (g *gates) await(id raft.ServerID, term uint64) {
 	}
 }
 
-// note records whether peer id answered.
-func (g *gates) note(id raft.ServerID, term uint64, there bool) {
+// record notes whether peer id responded, and opens or closes its gate.
+func (g *gates) record(id raft.ServerID, term uint64, responded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	at, away := g.away[id]
-	if there {
-		delete(g.gone, id)
+	at, away := g.unreachable[id]
+	if responded {
+		delete(g.removed, id)
 	}
 	switch {
-	case there && away:
+	case responded && away:
 		close(at.open)
-		delete(g.away, id)
-	case !there && !away && !g.gone[id]:
-		g.away[id] = gate{term: term, open: make(chan struct{})}
+		delete(g.unreachable, id)
+	case !responded && !away && !g.removed[id]:
+		g.unreachable[id] = gate{term: term, open: make(chan struct{})}
 	}
 }
 
-// forget lets through what waits for peer id, which is a peer no more, and holds nothing
-// back again until it answers: Raft makes one more attempt at a removed peer before it
-// gives up, and goes on sending heartbeats until that has ended.
+// forget releases the requests that wait for the removed peer id, and blocks none until the peer responds again. Raft
+// makes one last attempt to replicate to a removed peer, and keeps sending heartbeats until that attempt ends.
 func (g *gates) forget(id raft.ServerID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.gone[id] = true
-	if at, away := g.away[id]; away {
+	g.removed[id] = true
+	if at, away := g.unreachable[id]; away {
 		close(at.open)
-		delete(g.away, id)
+		delete(g.unreachable, id)
 	}
 }
 
-// release opens all gates for good. Raft must not be shut down before: it waits for
-// what is held back here.
+// release opens all gates permanently. Call it before shutting Raft down, because the shutdown waits for blocked
+// requests.
 func (g *gates) release() { close(g.done) }

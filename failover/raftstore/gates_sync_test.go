@@ -24,22 +24,22 @@ func TestGates(t *testing.T) {
 
 		pass("first", 1)
 		expect("nothing is known", "first", true)
-		g.note("n3", 1, false)
-		g.note("n2", 1, true)
+		g.record("n3", 1, false)
+		g.record("n2", 1, true)
 		pass("second", 1)
 		expect("another node is away", "second", true)
 
-		g.note("n2", 1, false)
-		g.note("n2", 1, false)
+		g.record("n2", 1, false)
+		g.record("n2", 1, false)
 		pass("third", 1)
 		expect("the node is away", "third", false)
 		pass("newer", 2)
 		expect("a later term is here", "third", true)
 		expect("the node is still away", "newer", false)
-		g.note("n2", 2, true)
+		g.record("n2", 2, true)
 		expect("the node is back", "newer", true)
 
-		g.note("n2", 2, false)
+		g.record("n2", 2, false)
 		pass("last", 2)
 		expect("the node is away again", "last", false)
 		g.release()
@@ -54,13 +54,13 @@ func TestGates_forget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGates()
 		const id, term = "n2", 1
-		g.note(id, term, false)
+		g.record(id, term, false)
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
-			g.await(id, term)       // held back
-			g.note(id, term, false) // the attempt failed
-			g.await(id, term)       // the last one, at a peer that is none
+			g.await(id, term)         // held back
+			g.record(id, term, false) // the attempt failed
+			g.await(id, term)         // the last one, at a peer that is none
 		}()
 		synctest.Wait()
 		select {
@@ -78,8 +78,8 @@ func TestGates_forget(t *testing.T) {
 		}
 
 		// Added again, and there, it is a peer like any other.
-		g.note(id, term, true)
-		g.note(id, term, false)
+		g.record(id, term, true)
+		g.record(id, term, false)
 		held := make(chan struct{})
 		go func() { defer close(held); g.await(id, term) }()
 		synctest.Wait()

@@ -15,11 +15,11 @@ import (
 )
 
 // A peer that is away is not replicated to before a heartbeat found it.
-func TestPatient(t *testing.T) {
+func TestGatedTransport(t *testing.T) {
 	t.Parallel()
 	peer := raft.ServerAddress(fmt.Sprintf("127.0.0.1:%d", pgtest.FreePorts(t, 1)[0])) // nobody is there now
 
-	p := patient{gates: newGates(), disk: newDisk(), NetworkTransport: serve(listen(t, "127.0.0.1:0"))}
+	p := gatedTransport{gates: newGates(), disk: newDiskMonitor(), NetworkTransport: serve(listen(t, "127.0.0.1:0"))}
 	defer p.Close()
 	append1 := func(a raft.AppendEntriesRequest) error {
 		a.RPCHeader = raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("here")}
@@ -78,14 +78,14 @@ func listen(t *testing.T, addr string) net.Listener {
 }
 
 func serve(l net.Listener) *raft.NetworkTransport {
-	return newTransport(newStream(l, l.Addr().String(), nil, nil), hclog.NewNullLogger())
+	return newTransport(newStreamLayer(l, l.Addr().String(), nil, nil), hclog.NewNullLogger())
 }
 
 // Replication in a pipeline can wait for ever, see newTransport.
 func TestTransport_hasNoPipeline(t *testing.T) {
 	t.Parallel()
 	l := listen(t, "127.0.0.1:0")
-	p := patient{gates: newGates(), disk: newDisk(), NetworkTransport: serve(l)}
+	p := gatedTransport{gates: newGates(), disk: newDiskMonitor(), NetworkTransport: serve(l)}
 	defer p.Close()
 	pipeline, err := p.AppendEntriesPipeline("n2", raft.ServerAddress(l.Addr().String()))
 	if !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
@@ -94,10 +94,10 @@ func TestTransport_hasNoPipeline(t *testing.T) {
 }
 
 // A peer that keeps its connection must not keep a goroutine here.
-func TestTransport_closesWhatOthersOpened(t *testing.T) {
+func TestTransport_closesInboundConnections(t *testing.T) {
 	t.Parallel()
 	l := listen(t, "127.0.0.1:0")
-	s := newStream(l, l.Addr().String(), nil, nil)
+	s := newStreamLayer(l, l.Addr().String(), nil, nil)
 	peer, err := new(net.Dialer).DialContext(t.Context(), "tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)

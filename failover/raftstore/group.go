@@ -10,13 +10,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Fresh reports whether this node's Raft began with nothing when it was opened: what
-// Options.Members says was of interest.
+// Fresh reports whether this node had no Raft state when it was opened, in which case Options.Members applied.
 func (s *Store) Fresh() bool { return s.fresh }
 
-// Servers returns the Raft group as this node last heard of it, voters and others.
+// Servers returns the latest Raft configuration that this node knows, including non-voters.
 func (s *Store) Servers() []failover.Server {
-	conf := s.raft.GetConfiguration() // from memory: it never fails
+	conf := s.raft.GetConfiguration() // This reads from memory and never fails.
 	if conf.Error() != nil {
 		return nil
 	}
@@ -27,39 +26,38 @@ func (s *Store) Servers() []failover.Server {
 	return out
 }
 
-// ChangeGroup adds, promotes, moves or removes one server; doing so again changes nothing.
-// It fails with failover.ErrNotLeader on a node that does not lead, and with
-// failover.ErrUncertain if leadership or ctx ended first.
+// ChangeGroup adds, promotes, moves or removes one server, and is idempotent. It returns failover.ErrNotLeader on a
+// follower, and failover.ErrUncertain if leadership or ctx ended first.
 func (s *Store) ChangeGroup(ctx context.Context, c failover.GroupChange) error {
 	id, addr := raft.ServerID(c.Server.ID), raft.ServerAddress(c.Server.Addr)
 	var f raft.IndexFuture
 	switch c.Step {
-	case failover.GroupAdd, failover.GroupMove: // a voter stays one
+	case failover.GroupAdd, failover.GroupMove: // AddNonvoter does not demote an existing voter.
 		f = s.raft.AddNonvoter(id, addr, 0, enqueueTimeout)
 	case failover.GroupPromote:
 		f = s.raft.AddVoter(id, addr, 0, enqueueTimeout)
 	case failover.GroupRemove:
 		f = s.raft.RemoveServer(id, 0, enqueueTimeout)
 	case failover.GroupLeave:
-		fallthrough // the caller hands leadership over
+		fallthrough // The caller must transfer leadership instead.
 	default:
 		return fmt.Errorf("change Raft group: invalid step %q", c.Step)
 	}
-	if err := wait(ctx, f); err != nil {
+	if err := awaitFuture(ctx, f); err != nil {
 		return fmt.Errorf("change Raft group: %s %s: %w", c.Step, c.Server.ID, err)
 	}
 	if c.Step == failover.GroupRemove {
 		s.gates.forget(id)
 	}
 	if c.Step == failover.GroupRemove || c.Step == failover.GroupMove {
-		// A change of the group moves the index of no state machine, and Raft refuses a
-		// snapshot that is older than the group. A barrier moves it.
-		_ = wait(ctx, s.raft.Barrier(enqueueTimeout))
+		// A configuration change does not advance the FSM's index, and Raft refuses a snapshot that is older than the
+		// configuration. A barrier advances the index.
+		_ = awaitFuture(ctx, s.raft.Barrier(enqueueTimeout))
 	}
 	return nil
 }
 
-// TransferLeadership makes to the leader, or fails within the time of an election.
+// TransferLeadership makes node to the leader, or fails within the election timeout.
 func (s *Store) TransferLeadership(ctx context.Context, to pgcluster.NodeID) error {
 	for _, v := range s.Servers() {
 		if v.ID != to {
@@ -68,7 +66,7 @@ func (s *Store) TransferLeadership(ctx context.Context, to pgcluster.NodeID) err
 		if !v.Voter {
 			return fmt.Errorf("transfer leadership: %s does not vote yet", to)
 		}
-		if err := wait(ctx, s.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(v.Addr))); err != nil {
+		if err := awaitFuture(ctx, s.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(v.Addr))); err != nil {
 			return fmt.Errorf("transfer leadership to %s: %w", to, err)
 		}
 		return nil

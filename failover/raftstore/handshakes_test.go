@@ -24,7 +24,7 @@ func TestHandshakes_areBounded(t *testing.T) {
 	enter := func(from string) (outside net.Conn, inside *pendingConn) {
 		outside, server := net.Pipe()
 		t.Cleanup(func() { _ = outside.Close() })
-		return outside, l.enter(at{server, from}, &TLS{Server: &tls.Config{}})
+		return outside, l.add(at{server, from}, &TLS{Server: &tls.Config{}})
 	}
 	_, node := enter("192.0.2.1:1") // is the oldest, but comes alone
 	inside := []*pendingConn{node}

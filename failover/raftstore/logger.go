@@ -12,22 +12,22 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger returns the logger that Raft wants, writing to l.
+// raftLogger returns an hclog.Logger for Raft that writes to l.
 func raftLogger(l *slog.Logger) hclog.Logger {
 	out := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Output: io.Discard})
 	out.RegisterSink(&slogSink{l: l, last: map[string]time.Time{}})
 	return out
 }
 
-// repeatAfter is how soon the same line about the same peer is logged again: Raft
-// complains of a peer that is away twice a second.
+// repeatAfter is the minimum time between identical log lines about the same peer. Raft reports an unreachable peer
+// twice a second.
 const repeatAfter = time.Minute
 
 type slogSink struct {
 	l *slog.Logger
 
 	mu   sync.Mutex
-	last map[string]time.Time // by message and peer; both are few
+	last map[string]time.Time // Keyed by message and peer, of which there are few.
 }
 
 // Accept implements hclog.SinkAdapter. hclog and slog share the key, value form.
@@ -60,8 +60,8 @@ func peerOf(args []any) string {
 	return ""
 }
 
-// slogLevel ranks Raft's lines one lower: what it calls an error, such as a peer
-// that does not answer, it handles by itself, and its progress is detail here.
+// slogLevel maps Raft's log levels one level down. Raft handles its own errors, such as an unresponsive peer, and its
+// progress messages are only details here.
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:

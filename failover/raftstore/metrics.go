@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
-// register exports gauges that are read from Raft when they are collected.
-func register(reg prometheus.Registerer, r *raft.Raft) {
+// registerMetrics exports gauges that are read from Raft when they are collected.
+func registerMetrics(reg prometheus.Registerer, r *raft.Raft) {
 	f := promauto.With(reg)
 	gauge := func(name, help string, value func() float64) {
 		f.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)

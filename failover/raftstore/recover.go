@@ -16,20 +16,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Remains is what a node that is not running still knows of its group.
+// Remains is the Raft state on the disk of a stopped node.
 type Remains struct {
-	State failover.State // with every entry applied that reached this node, committed or not
-	Index uint64         // of the last entry: of several survivors, the highest (Term, Index) knows most
-	Term  uint64         // of the last entry
+	State failover.State // The state after applying every local entry, whether committed or not.
+	Index uint64         // The index of the last entry. The survivor with the highest (Term, Index) is the most up to date.
+	Term  uint64         // The term of the last entry.
 
-	changed uint64 // index of the entry that wrote State
+	stateIndex uint64 // The index of the entry that wrote State.
 }
 
-// Inspect reads the Raft folder of a node that is not running and changes nothing
-// that matters.
+// Inspect reads the Raft directory of a stopped node, without changing its log or snapshots.
 func Inspect(dir string, logger *slog.Logger) (Remains, error) {
 	var r Remains
-	err := withFolder(dir, logger, func(db *raftboltdb.BoltStore, snaps raft.SnapshotStore, _ hclog.Logger) error {
+	err := withRaftDir(dir, logger, func(db *raftboltdb.BoltStore, snaps raft.SnapshotStore, _ hclog.Logger) error {
 		var err error
 		r, err = replay(db, snaps)
 		return err
@@ -37,17 +36,16 @@ func Inspect(dir string, logger *slog.Logger) (Remains, error) {
 	return r, err
 }
 
-// Recover makes voters the whole Raft group of a node that is not running, which
-// must be one of them, when the majority of the old group is lost for good. Whatever
-// only the lost nodes knew is lost with them: the caller asks people first. Every
-// survivor that is to go on is given the same voters before any of them starts.
+// Recover replaces the Raft configuration of a stopped node with voters, which must include the node. Use it when the
+// majority of the old group is permanently lost. Entries that only the lost nodes had are lost too, so the caller must
+// get an operator's confirmation. Every remaining node must be given the same voters before any of them starts.
 func Recover(node pgcluster.NodeID, dir string, voters []pgcluster.Member, logger *slog.Logger) error {
 	conf, _, err := Options{Node: node, Members: voters}.configuration()
 	if err != nil {
 		return err
 	}
-	return withFolder(dir, logger, func(db *raftboltdb.BoltStore, snaps raft.SnapshotStore, hl hclog.Logger) error {
-		_, trans := raft.NewInmemTransport("") // encodes addresses; nothing is sent
+	return withRaftDir(dir, logger, func(db *raftboltdb.BoltStore, snaps raft.SnapshotStore, hl hclog.Logger) error {
+		_, trans := raft.NewInmemTransport("") // The transport only encodes addresses and sends nothing.
 		if err := raft.RecoverCluster(raftConfig(node, hl), newFSM(), db, db, snaps, trans, conf); err != nil {
 			return fmt.Errorf("recover Raft: %w", err)
 		}
@@ -55,8 +53,8 @@ func Recover(node pgcluster.NodeID, dir string, voters []pgcluster.Member, logge
 	})
 }
 
-// withFolder opens the Raft folder that no other process may have open.
-func withFolder(dir string, logger *slog.Logger, do func(*raftboltdb.BoltStore, raft.SnapshotStore, hclog.Logger) error) (err error) {
+// withRaftDir opens the log and the snapshots in dir and calls do. No other process may have the directory open.
+func withRaftDir(dir string, logger *slog.Logger, do func(*raftboltdb.BoltStore, raft.SnapshotStore, hclog.Logger) error) (err error) {
 	hl := raftLogger(logger)
 	path := filepath.Join(dir, "raft.db")
 	if _, err := os.Stat(path); err != nil {
@@ -74,7 +72,7 @@ func withFolder(dir string, logger *slog.Logger, do func(*raftboltdb.BoltStore, 
 	return do(db, snaps, hl)
 }
 
-// replay returns what the newest snapshot and the log after it come to.
+// replay applies the newest snapshot and all later log entries, and returns the result.
 func replay(db *raftboltdb.BoltStore, snaps raft.SnapshotStore) (Remains, error) {
 	f := newFSM()
 	var r Remains
@@ -102,10 +100,10 @@ func replay(db *raftboltdb.BoltStore, snaps raft.SnapshotStore) (Remains, error)
 			return r, fmt.Errorf("read Raft log: entry %d: %w", i, err)
 		}
 		if entry.Type == raft.LogCommand {
-			_ = f.Apply(&entry) // one that was decided on a stale state changes nothing
+			_ = f.Apply(&entry) // An entry that is based on a stale state changes nothing.
 		}
 		r.Index, r.Term = entry.Index, entry.Term
 	}
-	r.State, r.changed = f.current().State, f.current().Index
+	r.State, r.stateIndex = f.current().State, f.current().Index
 	return r, nil
 }

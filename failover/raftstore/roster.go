@@ -2,17 +2,17 @@ package raftstore
 
 import "github.com/xpd-platform/xpd/pgcluster"
 
-// Roster returns who is let in, nil if nobody has said so or s is not open yet.
+// Roster returns the registry of tokens and console users. It returns nil if there is no registry or if s is nil.
 //
-// A node that starts applies its log only once a leader tells it how far that counts. Until then the
-// log's last roster holds: a DBA must get in while there is no majority, and who was shut out must
-// stay out. If that entry never counts, an admin has asked for it all the same.
+// A starting node applies its log only once a leader has sent the commit index. Until then, Roster returns the last
+// registry in the log, because a DBA must be able to log in without a Raft majority and revoked access must stay
+// revoked. Even if that entry is never committed, an admin did request it.
 func (s *Store) Roster() *pgcluster.Roster {
 	if s == nil {
 		return nil
 	}
 	if logged := s.logged.Load(); logged != nil {
-		if s.fsm.current().Index < logged.changed {
+		if s.fsm.current().Index < logged.stateIndex {
 			return logged.State.Roster
 		}
 		s.logged.Store(nil)

@@ -7,7 +7,7 @@ import (
 )
 
 // A node that starts alone hears from nobody which entries of its log count.
-func TestStore_Snapshot_isKnownToWhoStartsAlone(t *testing.T) {
+func TestStore_Snapshot_isAppliedWithoutLeader(t *testing.T) {
 	t.Parallel()
 	g := startGroup(t)
 	g.wantEverywhere(state(1), g.save(state(1)))

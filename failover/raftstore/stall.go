@@ -9,77 +9,77 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// stallBound is how long the disk may take to store entries before a leader falls
-// silent. It is well above what a busy disk takes.
-const stallBound = 2 * time.Second
+// diskStallTimeout is how long a log write may take before the leader stops sending heartbeats. It is well above the
+// latency of a busy disk.
+const diskStallTimeout = 2 * time.Second
 
-// refusedRest is how long a node leaves elections to the others after its disk refused
-// entries. They notice within three heartbeats that nobody leads.
-const refusedRest = 5 * heartbeat
+// electionHoldoff is how long a node does not stand for election after a failed log write. The other nodes notice the
+// missing leader within three heartbeats.
+const electionHoldoff = 5 * heartbeat
 
 var (
 	errStalled = errors.New("this node's Raft disk does not answer")
 	errRefused = errors.New("this node's Raft disk refuses entries")
 )
 
-// disk knows how the log's disk does. Its times are nanoseconds after start.
-type disk struct {
-	start   time.Time
-	since   atomic.Int64 // when the log began to wait for it, 0 while nothing waits
-	refused atomic.Int64 // when it refused entries, 0 if it has stored any since
+// diskMonitor tracks the health of the Raft log's disk. Its times are nanoseconds since start.
+type diskMonitor struct {
+	start        time.Time
+	writeStarted atomic.Int64 // When the current write started, or 0 if no write is running.
+	failedAt     atomic.Int64 // When a write last failed, or 0 if a write has succeeded since.
 
-	lull lull // ends with what is stored
+	throttle idleThrottle // Released by every write.
 }
 
-func newDisk() *disk { return &disk{start: time.Now()} }
+func newDiskMonitor() *diskMonitor { return &diskMonitor{start: time.Now()} }
 
-// stalled reports whether entries have waited for too long. Such a leader decides
-// nothing any more, but its heartbeats, which need no disk, would keep the others
-// from electing one that can.
-func (d *disk) stalled() bool { return d.past(&d.since, stallBound) }
+// isStalled reports whether a write has run for longer than diskStallTimeout. A leader in that state cannot commit, but
+// its heartbeats need no disk and would prevent the election of another leader.
+func (d *diskMonitor) isStalled() bool { return d.hasElapsed(&d.writeStarted, diskStallTimeout) }
 
-// refuses reports whether the disk refused entries lately, as a full one does. A leader
-// gives up then, but its election timer runs ahead of the others', which heard of it a moment
-// before: it would win again and again, and decide nothing.
-func (d *disk) refuses() bool { return d.refused.Load() > 0 && !d.past(&d.refused, refusedRest) }
+// recentlyFailed reports whether a write has failed within electionHoldoff, as on a full disk. The leader then steps
+// down, but its election timer is ahead of the followers' timers. Without the holdoff, it would win every election and
+// never commit.
+func (d *diskMonitor) recentlyFailed() bool {
+	return d.failedAt.Load() > 0 && !d.hasElapsed(&d.failedAt, electionHoldoff)
+}
 
-func (d *disk) past(since *atomic.Int64, bound time.Duration) bool {
+func (d *diskMonitor) hasElapsed(since *atomic.Int64, bound time.Duration) bool {
 	at := since.Load()
 	return at > 0 && time.Since(d.start)-time.Duration(at) >= bound
 }
 
-func (d *disk) now() int64 { return max(1, int64(time.Since(d.start))) }
+func (d *diskMonitor) now() int64 { return max(1, int64(time.Since(d.start))) }
 
-// store runs f, which stores entries.
-func (d *disk) store(f func() error) error {
-	d.since.Store(d.now())
-	defer d.since.Store(0)
+// trackWrite runs f, which writes log entries, and records its start and its result.
+func (d *diskMonitor) trackWrite(f func() error) error {
+	d.writeStarted.Store(d.now())
+	defer d.writeStarted.Store(0)
 	err := f()
 	if err != nil {
-		d.refused.Store(d.now())
+		d.failedAt.Store(d.now())
 		return fmt.Errorf("%w: %w", errRefused, err)
 	}
-	d.refused.Store(0)
+	d.failedAt.Store(0)
 	return nil
 }
 
-// watched is a log that tells its disk when it stores. Raft stores from one
-// goroutine.
-type watched struct {
+// monitoredLog is a log store that reports its writes to a diskMonitor. Raft writes from a single goroutine.
+type monitoredLog struct {
 	raft.LogStore
-	disk *disk
+	disk *diskMonitor
 }
 
 // StoreLog implements raft.LogStore.
-func (w watched) StoreLog(l *raft.Log) error {
-	w.disk.lull.storing(l.Index)
-	return w.disk.store(func() error { return w.LogStore.StoreLog(l) })
+func (w monitoredLog) StoreLog(l *raft.Log) error {
+	w.disk.throttle.beforeStore(l.Index)
+	return w.disk.trackWrite(func() error { return w.LogStore.StoreLog(l) })
 }
 
 // StoreLogs implements raft.LogStore.
-func (w watched) StoreLogs(l []*raft.Log) error {
+func (w monitoredLog) StoreLogs(l []*raft.Log) error {
 	if len(l) > 0 {
-		w.disk.lull.storing(l[len(l)-1].Index)
+		w.disk.throttle.beforeStore(l[len(l)-1].Index)
 	}
-	return w.disk.store(func() error { return w.LogStore.StoreLogs(l) })
+	return w.disk.trackWrite(func() error { return w.LogStore.StoreLogs(l) })
 }

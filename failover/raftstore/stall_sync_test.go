@@ -23,21 +23,21 @@ func (l slowLog) StoreLogs([]*raft.Log) error {
 	return nil
 }
 
-func TestPatient_fallsSilentWhileItsDiskStalls(t *testing.T) {
+func TestGatedTransport_stopsHeartbeatsWhileDiskStalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := newDisk()
-		log := watched{slowLog{stored: make(chan struct{})}, d}
+		d := newDiskMonitor()
+		log := monitoredLog{slowLog{stored: make(chan struct{})}, d}
 		// There is no transport below: what is sent panics.
-		p := patient{gates: newGates(), disk: d}
+		p := gatedTransport{gates: newGates(), disk: d}
 		send := func() error {
 			return p.AppendEntries("n2", "", &raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
 		}
 		time.Sleep(time.Minute) // an idle disk does not stall
 		ended := make(chan error, 1)
 		go func() { ended <- log.StoreLogs(nil) }()
-		time.Sleep(stallBound - time.Millisecond)
-		if d.stalled() {
+		time.Sleep(diskStallTimeout - time.Millisecond)
+		if d.isStalled() {
 			t.Error("a busy disk counts as stalled")
 		}
 		time.Sleep(time.Millisecond)
@@ -48,7 +48,7 @@ func TestPatient_fallsSilentWhileItsDiskStalls(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Fatal(err)
 		}
-		if d.stalled() {
+		if d.isStalled() {
 			t.Error("a disk that is well again counts as stalled")
 		}
 	})
@@ -68,35 +68,35 @@ type done struct{ err error }
 func (d done) Error() error { return d.err }
 
 // A disk that reports an error may have the entry all the same, and it may win an election.
-func TestWait_refusedEntryIsUncertain(t *testing.T) {
+func TestAwaitFuture_refusedEntryIsUncertain(t *testing.T) {
 	t.Parallel()
-	refused := watched{&fullLog{err: syscall.EIO}, newDisk()}.StoreLogs(nil)
-	if err := wait(t.Context(), done{refused}); !errors.Is(err, failover.ErrUncertain) || !errors.Is(err, syscall.EIO) {
+	refused := monitoredLog{&fullLog{err: syscall.EIO}, newDiskMonitor()}.StoreLogs(nil)
+	if err := awaitFuture(t.Context(), done{refused}); !errors.Is(err, failover.ErrUncertain) || !errors.Is(err, syscall.EIO) {
 		t.Errorf("wait() = %v, want it uncertain, and why", err)
 	}
 }
 
-func TestPatient_leavesElectionsToOthersWhileItsDiskIsFull(t *testing.T) {
+func TestGatedTransport_skipsElectionsWhileDiskIsFull(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := newDisk()
+		d := newDiskMonitor()
 		full := &fullLog{err: syscall.ENOSPC}
-		log := watched{full, d}
-		p := patient{gates: newGates(), disk: d} // without a transport: what is sent panics
-		if d.refuses() {
+		log := monitoredLog{full, d}
+		p := gatedTransport{gates: newGates(), disk: d} // without a transport: what is sent panics
+		if d.recentlyFailed() {
 			t.Error("a disk that was never asked refuses")
 		}
 		for range 2 {
 			if err := log.StoreLogs(nil); !errors.Is(err, syscall.ENOSPC) {
 				t.Fatal(err)
 			}
-			time.Sleep(refusedRest - time.Millisecond)
+			time.Sleep(electionHoldoff - time.Millisecond)
 			if err := p.RequestPreVote("n2", "", &raft.RequestPreVoteRequest{}, nil); !errors.Is(err, errRefused) {
 				t.Errorf("RequestPreVote() = %v, want %v", err, errRefused)
 			}
 		}
 		time.Sleep(time.Millisecond)
-		if d.refuses() {
+		if d.recentlyFailed() {
 			t.Error("the node never tries again, though nobody else may be able to lead")
 		}
 		if err := log.StoreLogs(nil); err == nil {
@@ -106,7 +106,7 @@ func TestPatient_leavesElectionsToOthersWhileItsDiskIsFull(t *testing.T) {
 		if err := log.StoreLogs(nil); err != nil {
 			t.Fatal(err)
 		}
-		if d.refuses() {
+		if d.recentlyFailed() {
 			t.Error("a disk that has room again counts as refusing")
 		}
 	})

@@ -24,29 +24,29 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Options says where a node's Raft lives. All fields but Join, Held and TLS are required.
+// Options configures a node's Raft instance. All fields except Join, Held and TLS are required.
 type Options struct {
 	Node       pgcluster.NodeID
-	Members    []pgcluster.Member // the first voters, the same on each of them; of no interest later
-	Join       bool               // be no voter at first, but wait to be added to a group
-	Held       bool               // speak to nobody before Enter, and vote for nobody before Trust
-	Dir        string             // made if it is missing
-	ListenAddr string             // the others reach it as the member's RaftAddr
-	TLS        *TLS               // nil: every caller at ListenAddr is believed to be a node
+	Members    []pgcluster.Member // The initial voters, identical on each of them. Only the first start uses them to bootstrap.
+	Join       bool               // Do not bootstrap, but wait to be added to an existing group.
+	Held       bool               // Do not communicate before Enter, and do not vote before Trust.
+	Dir        string             // Created if it does not exist.
+	ListenAddr string             // The bind address. Other nodes connect to the member's RaftAddr.
+	TLS        *TLS               // If nil, every client of ListenAddr is trusted as a node.
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer
 }
 
-// Bounds of Raft. A follower that hears nothing for heartbeat to twice that starts
-// an election; a leader that reaches no majority for lease gives up.
+// Raft's timeouts and limits. A follower starts an election after one to two heartbeat periods without contact. A
+// leader steps down after leaderLease without a majority.
 const (
 	heartbeat      = time.Second
-	lease          = 500 * time.Millisecond
+	leaderLease    = 500 * time.Millisecond
 	commitInterval = 10 * time.Millisecond
 	rpcTimeout     = time.Second
 	enqueueTimeout = time.Second
 
-	// The state is rewritten whole, so a few entries replace a long log.
+	// Each entry rewrites the state, so a short log is enough.
 	snapshotEvery   = 256
 	snapshotTrail   = 128
 	snapshotCheck   = 30 * time.Second
@@ -56,35 +56,33 @@ const (
 	fileLockTimeout = 2 * time.Second
 )
 
-// Store is this node's part of the Raft group. Its methods may be called by
-// several goroutines at once.
+// Store is this node's member of the Raft group. It is safe for concurrent use.
 type Store struct {
 	raft  *raft.Raft
 	fsm   *fsm
 	gates *gates
 	fresh bool
-	group raft.Configuration // of the first voters
+	group raft.Configuration // The initial voters.
 	close func() error
 
-	detours    *detours
+	overrides  *addrOverrides
 	remembered []pgcluster.Member
-	logged     atomic.Pointer[Remains] // at Open, until as much is applied
+	logged     atomic.Pointer[Remains] // The log's content at Open, kept until the FSM has caught up with it.
 
-	stream    *stream
+	stream    *streamLayer
 	untrusted *atomic.Bool
 
-	barrier atomic.Uint64 // term of the last Barrier that was passed
-	touch   touch
+	barrier atomic.Uint64 // The term of the last successful Barrier.
+	contact leaderContact
 }
 
-// Open starts this node's Raft, on a folder that no other process has open. Raft
-// takes part in elections from now on; the caller must call Run, which also frees
-// what Open took.
+// Open starts this node's Raft instance in a directory that no other process has open. The node takes part in elections
+// immediately. The caller must call Run, which also releases the resources.
 func Open(o Options) (_ *Store, err error) {
 	var opened closers
 	defer func() {
 		if err != nil {
-			_ = opened.close() // err says more
+			_ = opened.close() // The original error is the more useful one.
 		}
 	}()
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
@@ -102,7 +100,7 @@ func Open(o Options) (_ *Store, err error) {
 		return nil, fmt.Errorf("open Raft log (is another xpd running on %s?): %w", o.Dir, err)
 	}
 	opened.add(db.Close)
-	logs := watched{db, newDisk()}
+	logs := monitoredLog{db, newDiskMonitor()}
 	cache, err := raft.NewLogCache(cachedEntries, logs)
 	if err != nil {
 		return nil, fmt.Errorf("cache Raft log: %w", err)
@@ -111,22 +109,22 @@ func Open(o Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open Raft snapshots: %w", err)
 	}
-	detours, err := readDetours(o.Dir)
+	overrides, err := readOverrides(o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	remains, _ := replay(db, snaps) // Raft may get past what this does not, or else says so
+	remains, _ := replay(db, snaps) // Ignore errors: Raft either tolerates the problem or reports it itself.
 	l, err := new(net.ListenConfig).Listen(context.Background(), "tcp", o.ListenAddr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for Raft: %w", err)
 	}
-	layer := newStream(l, string(self), o.TLS, o.Logger)
+	layer := newStreamLayer(l, string(self), o.TLS, o.Logger)
 	layer.held.Store(o.Held)
-	votes := ballot{db, new(atomic.Bool)}
+	votes := voteGuard{db, new(atomic.Bool)}
 	votes.untrusted.Store(o.Held)
-	trans := patient{gates: newGates(), disk: logs.disk, NetworkTransport: newTransport(layer, logger)}
+	trans := gatedTransport{gates: newGates(), disk: logs.disk, NetworkTransport: newTransport(layer, logger)}
 	opened.add(trans.Close)
-	opened.add(func() error { trans.CloseStreams(); return nil }) // Close keeps idle ones open
+	opened.add(func() error { trans.CloseStreams(); return nil }) // Close leaves idle connections open.
 
 	rc := raftConfig(o.Node, logger)
 	fresh, err := o.bootstrap(rc, conf, cache, db, snaps, trans)
@@ -134,14 +132,14 @@ func Open(o Options) (_ *Store, err error) {
 		return nil, err
 	}
 	f := newFSM()
-	r, err := raft.NewRaft(rc, f, cache, votes, snaps, addressed{trans, detours})
+	r, err := raft.NewRaft(rc, f, cache, votes, snaps, addressedTransport{trans, overrides})
 	if err != nil {
 		return nil, fmt.Errorf("start Raft: %w", err)
 	}
-	register(o.Registry, r)
+	registerMetrics(o.Registry, r)
 	s := &Store{
 		raft: r, fsm: f, gates: trans.gates, fresh: fresh, group: conf, close: opened.close,
-		stream: layer, untrusted: votes.untrusted, detours: detours, remembered: remains.State.Members,
+		stream: layer, untrusted: votes.untrusted, overrides: overrides, remembered: remains.State.Members,
 	}
 	s.logged.Store(&remains)
 	return s, nil
@@ -164,9 +162,9 @@ func (o Options) configuration() (raft.Configuration, raft.ServerAddress, error)
 	return conf, self, nil
 }
 
-// bootstrap writes the first configuration into an empty log, and reports whether it
-// was empty. Every first voter writes the same one, so it does not matter which is
-// first; a node that joins a group writes none and gets that of the leader.
+// bootstrap writes the initial configuration into an empty log, and reports whether the log was empty. All initial
+// voters write the same configuration, so their start order does not matter. A joining node writes none and receives
+// the leader's configuration.
 func (o Options) bootstrap(rc *raft.Config, conf raft.Configuration, logs raft.LogStore, stable raft.StableStore, snaps raft.SnapshotStore, trans raft.Transport) (fresh bool, err error) {
 	exists, err := raft.HasExistingState(logs, stable, snaps)
 	if err != nil {
@@ -181,7 +179,7 @@ func (o Options) bootstrap(rc *raft.Config, conf raft.Configuration, logs raft.L
 	return true, nil
 }
 
-// closers close what was opened, last first.
+// closers is a list of cleanup functions that run in reverse order.
 type closers []func() error
 
 func (c *closers) add(f func() error) { *c = append(*c, f) }
@@ -194,8 +192,8 @@ func (c *closers) close() error {
 	return errors.Join(errs...)
 }
 
-// Snapshot makes what is applied now what this node knows as soon as it is opened again:
-// of entries in the log Raft learns only from a leader that they count.
+// Snapshot saves the applied state, so that it is available immediately after the next Open. Entries in the log are
+// applied only after a leader confirms that they are committed.
 func (s *Store) Snapshot() error {
 	if err := s.raft.Snapshot().Error(); err != nil {
 		return fmt.Errorf("snapshot: %w", err)
@@ -203,19 +201,19 @@ func (s *Store) Snapshot() error {
 	return nil
 }
 
-// Run blocks until ctx ends and then leaves the group cleanly: a leader hands
-// over first, so that the others need no election timeout.
+// Run blocks until ctx ends and then shuts Raft down. A leader first transfers leadership, so that the other nodes need
+// not wait for an election timeout.
 func (s *Store) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-poll.Tick(touchEvery):
-			s.touch.see(time.Now(), s.Leader() != "")
-			s.detours.settle(s.fsm.current().State, s.Servers)
+		case <-poll.Tick(contactCheckInterval):
+			s.contact.observe(time.Now(), s.Leader() != "")
+			s.overrides.prune(s.fsm.current().State, s.Servers)
 		}
 	}
 	if s.raft.State() == raft.Leader {
-		_ = s.raft.LeadershipTransfer().Error() // bounded; alone, there is nobody to hand over to
+		_ = s.raft.LeadershipTransfer().Error() // The transfer has a timeout, and fails harmlessly in a single-node group.
 	}
 	s.gates.release()
 	err := s.raft.Shutdown().Error()
@@ -225,22 +223,23 @@ func (s *Store) Run(ctx context.Context) error {
 	return nil
 }
 
-// State returns the state that was applied last on this node, and the index that
-// Save wants as its base. Readers share the state: it must not be changed.
+// State returns the last state that this node applied, and its index for use as the base in Save. The state is shared
+// and must not be modified.
 func (s *Store) State() (failover.State, uint64) {
 	v := s.fsm.current()
 	return v.State, v.Index
 }
 
-// Changed returns a channel that is closed as soon as a state newer than after,
-// an index that State returned, was applied on this node.
-func (s *Store) Changed(after uint64) <-chan struct{} { return s.fsm.after(after) }
+// Changed returns a channel that is closed once this node has applied a state newer than after, which is an index from
+// State.
+func (s *Store) Changed(after uint64) <-chan struct{} { return s.fsm.changedAfter(after) }
 
-// Save makes st the state if the current one still has index base, and returns
-// its index; it is applied here when Save returns. It fails with
-// failover.ErrStale if it has not, with failover.ErrNotLeader on a node that does
-// not lead, and with failover.ErrUncertain if leadership or ctx ended first: then
-// a later Save with the same base tells.
+// Save replaces the state with st if the current state still has index base, and returns the new index. The state is
+// applied on this node when Save returns.
+//
+// Save returns failover.ErrStale if the index has changed, failover.ErrNotLeader on a follower, and
+// failover.ErrUncertain if leadership or ctx ended first. In the last case, another Save with the same base reveals the
+// outcome.
 func (s *Store) Save(ctx context.Context, base uint64, st failover.State) (uint64, error) {
 	on := s.fsm.current()
 	if on.Index != base {
@@ -251,7 +250,7 @@ func (s *Store) Save(ctx context.Context, base uint64, st failover.State) (uint6
 		return 0, fmt.Errorf("encode state: %w", err)
 	}
 	f := s.raft.Apply(entry, enqueueTimeout)
-	if err := wait(ctx, f); err != nil {
+	if err := awaitFuture(ctx, f); err != nil {
 		return 0, fmt.Errorf("save state: %w", err)
 	}
 	if err, refused := f.Response().(error); refused {
@@ -260,26 +259,25 @@ func (s *Store) Save(ctx context.Context, base uint64, st failover.State) (uint6
 	return f.Index(), nil
 }
 
-// Barrier waits until every entry that was committed before is applied on this
-// node, and returns the term that it leads in. It fails with
-// failover.ErrNotLeader on a node that does not lead.
+// Barrier waits until this node has applied all committed entries, and returns the term in which it leads. It returns
+// failover.ErrNotLeader on a follower.
 func (s *Store) Barrier(ctx context.Context) (uint64, error) {
 	term := s.raft.CurrentTerm()
-	if err := wait(ctx, s.raft.Barrier(enqueueTimeout)); err != nil {
+	if err := awaitFuture(ctx, s.raft.Barrier(enqueueTimeout)); err != nil {
 		return 0, fmt.Errorf("raft barrier: %w", err)
 	}
 	if s.raft.CurrentTerm() != term {
-		// Which of the terms the barrier passed in is not known.
+		// It is unknown in which term the barrier succeeded.
 		return 0, fmt.Errorf("raft barrier: the term changed: %w", failover.ErrNotLeader)
 	}
 	s.barrier.Store(term)
 	return term, nil
 }
 
-// wait returns the result of f in terms of package failover.
-func wait(ctx context.Context, f raft.Future) error {
+// awaitFuture waits for f and translates Raft's errors into those of package failover.
+func awaitFuture(ctx context.Context, f raft.Future) error {
 	done := make(chan error, 1)
-	go func() { done <- f.Error() }() // ends with f, at the latest when Raft shuts down
+	go func() { done <- f.Error() }() // The goroutine ends with f, at the latest when Raft shuts down.
 	select {
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", failover.ErrUncertain, ctx.Err())
@@ -288,24 +286,24 @@ func wait(ctx context.Context, f raft.Future) error {
 		case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 			return failover.ErrNotLeader
 		case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown),
-			errors.Is(err, errRefused): // it may be on the disk all the same, and win the next election
+			errors.Is(err, errRefused): // The entry may be on disk anyway, and be committed after the next election.
 			return fmt.Errorf("%w: %w", failover.ErrUncertain, err)
 		}
 		return err
 	}
 }
 
-// LeaderCh tells when this node becomes leader (true) and stops to be (false).
-// Only the latest change waits, so a true may follow a true. It is for one reader.
+// LeaderCh delivers true when this node becomes leader and false when it loses leadership. Only the latest change is
+// buffered, so true can follow true. The channel supports one reader.
 func (s *Store) LeaderCh() <-chan bool { return s.raft.LeaderCh() }
 
-// Leader returns the leader that this node heard of lately, or "".
+// Leader returns the current leader as far as this node knows, or "".
 func (s *Store) Leader() pgcluster.NodeID {
 	_, id := s.raft.LeaderWithID()
 	return pgcluster.NodeID(id)
 }
 
-// Term returns the Raft term that this node is in, leading or not.
+// Term returns this node's current Raft term.
 func (s *Store) Term() uint64 { return s.raft.CurrentTerm() }
 
 func raftConfig(node pgcluster.NodeID, logger hclog.Logger) *raft.Config {
@@ -313,12 +311,12 @@ func raftConfig(node pgcluster.NodeID, logger hclog.Logger) *raft.Config {
 	c.LocalID = raft.ServerID(node)
 	c.HeartbeatTimeout = heartbeat
 	c.ElectionTimeout = heartbeat
-	c.LeaderLeaseTimeout = lease
+	c.LeaderLeaseTimeout = leaderLease
 	c.CommitTimeout = commitInterval
 	c.SnapshotThreshold = snapshotEvery
 	c.SnapshotInterval = snapshotCheck
 	c.TrailingLogs = snapshotTrail
-	// A removed node says so and serves nothing; that is decided above Raft.
+	// A removed node keeps running. The layers above Raft report the removal and stop serving.
 	c.ShutdownOnRemove = false
 	c.Logger = logger
 	return c

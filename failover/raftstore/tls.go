@@ -15,24 +15,24 @@ import (
 	"time"
 )
 
-// TLS is how the members of a group know each other. Both sides demand that the other
-// one is a node, and go by the certificates of the moment.
+// TLS configures mutual TLS between Raft members. Both sides require a node certificate, and each handshake uses the
+// current certificates.
 type TLS struct {
 	Server *tls.Config
-	Client func() *tls.Config // for one connection; gets the name of the host that is dialled
-	// Hold has an accepted connection closed as soon as peer, what it has shown, would not
-	// let it in any more, until release is called. Nil: it stays as long as both ends like.
+	Client func() *tls.Config // Returns a new config for each connection. The dialer sets its ServerName.
+	// Hold closes an accepted connection as soon as the peer's certificates would no longer be accepted, until release
+	// is called. If Hold is nil, established connections are not checked again.
 	Hold func(conn net.Conn, peer []*x509.Certificate) (release func())
 }
 
-// Bounds of connections that have not shown a certificate.
+// Limits for connections that have not presented a certificate yet.
 const (
-	handshakeTimeout = 2 * time.Second
-	maxHandshakes    = 256
-	refusalsTold     = time.Second // between two lines of the log
+	handshakeTimeout   = 2 * time.Second
+	maxHandshakes      = 256
+	refusalLogInterval = time.Second // The minimum time between log lines about refused connections.
 )
 
-// dial makes the handshake on a connection to address.
+// dial performs the client handshake on the connection k to address.
 func (t *TLS) dial(ctx context.Context, k net.Conn, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -42,78 +42,77 @@ func (t *TLS) dial(ctx context.Context, k net.Conn, address string) (net.Conn, e
 	conf.ServerName = host
 	c := tls.Client(k, conf)
 	if err := c.HandshakeContext(ctx); err != nil {
-		_ = k.Close() // which a handshake that took too long has done already
+		_ = k.Close() // A handshake that timed out has closed the connection already.
 		return nil, fmt.Errorf("dial %s: %w", address, err)
 	}
 	return c, nil
 }
 
-// handshakes holds accepted connections until they have shown a certificate. When there are
-// too many, it closes the oldest of the source with the most of them: a handshake between
-// nodes takes milliseconds, so other callers can keep nodes out neither by waiting nor by
-// coming in numbers.
+// handshakes tracks accepted connections until their TLS handshake ends. Above maxHandshakes, it closes the oldest
+// connection of the source that has the most. A handshake between nodes takes milliseconds, so other clients cannot
+// lock nodes out by stalling or by opening many connections.
 type handshakes struct {
 	logger *slog.Logger
 
 	mu         sync.Mutex
-	waiting    []*pendingConn // longest first
+	waiting    []*pendingConn // Oldest first.
 	logged     time.Time
 	suppressed int
 }
 
-// pendingConn is an accepted connection that makes its handshake when it is first read:
-// in the goroutine that serves it, so that Accept waits for none.
+// pendingConn is an accepted connection that performs its handshake on the first Read. The handshake thus runs in the
+// connection's own goroutine and never blocks Accept.
 type pendingConn struct {
 	*tls.Conn
-	tls        *TLS
-	raw        net.Conn
-	from       string
-	handshakes *handshakes
-	greet      func() error
+	tls           *TLS
+	raw           net.Conn
+	from          string
+	handshakes    *handshakes
+	handshakeOnce func() error
 
 	mu      sync.Mutex
-	release func() // nil: it is not held
+	release func() // Ends TLS.Hold. It is nil if Hold was not called.
 	closed  bool
 }
 
-func (l *handshakes) enter(raw net.Conn, t *TLS) *pendingConn {
-	g := &pendingConn{Conn: tls.Server(raw, t.Server), tls: t, raw: raw, from: sourceOf(raw), handshakes: l}
-	g.greet = sync.OnceValue(g.handshake)
-	l.mu.Lock()
-	l.waiting = append(l.waiting, g)
-	var gone *pendingConn
-	if len(l.waiting) > maxHandshakes {
-		i := l.oldest()
-		gone = l.waiting[i]
-		l.waiting = slices.Delete(l.waiting, i, i+1)
+func (h *handshakes) add(raw net.Conn, t *TLS) *pendingConn {
+	g := &pendingConn{Conn: tls.Server(raw, t.Server), tls: t, raw: raw, from: sourceOf(raw), handshakes: h}
+	g.handshakeOnce = sync.OnceValue(g.handshake)
+	h.mu.Lock()
+	h.waiting = append(h.waiting, g)
+	var evicted *pendingConn
+	if len(h.waiting) > maxHandshakes {
+		i := h.evictionIndex()
+		evicted = h.waiting[i]
+		h.waiting = slices.Delete(h.waiting, i, i+1)
 	}
-	l.mu.Unlock()
-	if gone != nil {
-		_ = gone.raw.Close() // its server learns of it
+	h.mu.Unlock()
+	if evicted != nil {
+		_ = evicted.raw.Close() // The goroutine that serves the connection sees the error.
 	}
 	return g
 }
 
-// oldest returns the first of the source that has the most.
-func (l *handshakes) oldest() (first int) {
+// evictionIndex returns the index of the oldest connection from the source with the most connections.
+func (h *handshakes) evictionIndex() (first int) {
 	from := make(map[string]int)
-	for _, g := range l.waiting {
+	for _, g := range h.waiting {
 		from[g.from]++
 	}
-	for i, g := range l.waiting {
-		if from[g.from] > from[l.waiting[first].from] {
+	for i, g := range h.waiting {
+		if from[g.from] > from[h.waiting[first].from] {
 			first = i
 		}
 	}
 	return first
 }
 
-// sourceOf returns what is counted as one source: an address, or the network of one host
-// in IPv6, where everybody has 2^64 addresses.
+// sourceOf returns the key under which a connection is counted: its IPv4 address, or its IPv6 /64 network, because one
+// IPv6 host can use 2^64 addresses.
 func sourceOf(conn net.Conn) string {
 	at, err := netip.ParseAddrPort(conn.RemoteAddr().String())
 	if err != nil {
-		return "" // no address: they count as one
+		return "" // All connections without an IP address count as one source.
 	}
 	a := at.Addr().Unmap().WithZone("")
 	if a.Is4() {
@@ -122,66 +121,66 @@ func sourceOf(conn net.Conn) string {
 	return netip.PrefixFrom(a, 64).Masked().String()
 }
 
-func (l *handshakes) leave(g *pendingConn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if i := slices.Index(l.waiting, g); i >= 0 {
-		l.waiting = slices.Delete(l.waiting, i, i+1)
+func (h *handshakes) remove(g *pendingConn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if i := slices.Index(h.waiting, g); i >= 0 {
+		h.waiting = slices.Delete(h.waiting, i, i+1)
 	}
 }
 
-// refused logs why a connection is closed, but not each of very many.
-func (l *handshakes) refused(from net.Addr, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.logged) < refusalsTold {
-		l.suppressed++
+// logRefusal logs a failed handshake, at most once per refusalLogInterval.
+func (h *handshakes) logRefusal(from net.Addr, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.logged) < refusalLogInterval {
+		h.suppressed++
 		return
 	}
-	l.logger.Warn("connection to the Raft port refused: it did not show that a node of this cluster opened it",
-		"from", from.String(), "error", err, "more", l.suppressed)
-	l.logged, l.suppressed = time.Now(), 0
+	h.logger.Warn("connection to the Raft port refused: it did not show that a node of this cluster opened it",
+		"from", from.String(), "error", err, "more", h.suppressed)
+	h.logged, h.suppressed = time.Now(), 0
 }
 
-func (g *pendingConn) handshake() error {
-	defer g.handshakes.leave(g)
+func (c *pendingConn) handshake() error {
+	defer c.handshakes.remove(c)
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	if err := g.HandshakeContext(ctx); err != nil {
-		g.handshakes.refused(g.RemoteAddr(), err)
-		// Raft's transport says nothing of a connection that just ends.
+	if err := c.HandshakeContext(ctx); err != nil {
+		c.handshakes.logRefusal(c.RemoteAddr(), err)
+		// Return EOF, which Raft's transport does not log.
 		return io.EOF
 	}
-	if g.tls.Hold == nil {
+	if c.tls.Hold == nil {
 		return nil
 	}
-	release := g.tls.Hold(g.raw, g.ConnectionState().PeerCertificates)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.closed {
+	release := c.tls.Hold(c.raw, c.ConnectionState().PeerCertificates)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
 		release()
 		return io.EOF
 	}
-	g.release = release
+	c.release = release
 	return nil
 }
 
 // Read implements net.Conn.
-func (g *pendingConn) Read(b []byte) (int, error) {
-	if err := g.greet(); err != nil {
+func (c *pendingConn) Read(b []byte) (int, error) {
+	if err := c.handshakeOnce(); err != nil {
 		return 0, err
 	}
-	return g.Conn.Read(b)
+	return c.Conn.Read(b)
 }
 
 // Close implements net.Conn.
-func (g *pendingConn) Close() error {
-	g.handshakes.leave(g)
-	g.mu.Lock()
-	if g.release != nil && !g.closed {
-		g.release()
+func (c *pendingConn) Close() error {
+	c.handshakes.remove(c)
+	c.mu.Lock()
+	if c.release != nil && !c.closed {
+		c.release()
 	}
-	g.closed = true
-	g.mu.Unlock()
-	return g.Conn.Close()
+	c.closed = true
+	c.mu.Unlock()
+	return c.Conn.Close()
 }

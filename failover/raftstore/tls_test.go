@@ -169,7 +169,7 @@ func TestTLS_foreignNodeStaysOut(t *testing.T) {
 	s.wantEverywhere(state(1), index)
 }
 
-func TestTLS_strangers(t *testing.T) {
+func TestTLS_unauthenticatedClients(t *testing.T) {
 	t.Parallel()
 	dir, foreign := t.TempDir(), t.TempDir()
 	makeCerts(t, dir, false)
@@ -217,7 +217,7 @@ func TestTLS_strangers(t *testing.T) {
 }
 
 // A connection that says nothing is not waited for, and keeps no other out.
-func TestTLS_silentStranger(t *testing.T) {
+func TestTLS_stalledHandshake(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	makeCerts(t, dir, false)

@@ -13,51 +13,50 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// stream listens where this node was told to and goes by the name under which
-// the other members know it, which may be a host name. It closes the connections
-// that it made and accepted when it is closed: Raft's transport leaves those that
-// others opened for as long as the others keep them.
-type stream struct {
+// streamLayer implements raft.StreamLayer. It listens on the bind address but advertises the member's address, which
+// may be a host name. Close also closes all dialed and accepted connections, because Raft's transport leaves inbound
+// connections open until the peer closes them.
+type streamLayer struct {
 	net.Listener
 	name       memberAddr
-	tls        *TLS // nil: plain TCP
+	tls        *TLS // Nil means plain TCP.
 	handshakes handshakes
-	held       atomic.Bool // nobody is spoken to
+	held       atomic.Bool // While true, all connections are refused.
 
 	mu     sync.Mutex
-	conns  map[*kept]struct{}
+	conns  map[*trackedConn]struct{}
 	closed bool
 }
 
-func newStream(l net.Listener, name string, t *TLS, logger *slog.Logger) *stream {
-	return &stream{
+func newStreamLayer(l net.Listener, name string, t *TLS, logger *slog.Logger) *streamLayer {
+	return &streamLayer{
 		Listener: l, name: memberAddr(name), tls: t, handshakes: handshakes{logger: logger},
-		conns: make(map[*kept]struct{}),
+		conns: make(map[*trackedConn]struct{}),
 	}
 }
 
-// Addr returns the name for the others, not the address that is listened on.
-func (s *stream) Addr() net.Addr { return s.name }
+// Addr returns the advertised address, not the bind address.
+func (s *streamLayer) Addr() net.Addr { return s.name }
 
 // Accept implements net.Listener.
-func (s *stream) Accept() (net.Conn, error) {
+func (s *streamLayer) Accept() (net.Conn, error) {
 	c, err := s.Listener.Accept()
 	for err == nil && s.held.Load() {
-		_ = c.Close() // they try again
+		_ = c.Close() // The peer will retry.
 		c, err = s.Listener.Accept()
 	}
 	if err != nil {
 		return nil, err
 	}
-	k, err := s.keep(c)
+	k, err := s.track(c)
 	if err != nil || s.tls == nil {
 		return k, err
 	}
-	return s.handshakes.enter(k, s.tls), nil
+	return s.handshakes.add(k, s.tls), nil
 }
 
 // Dial implements raft.StreamLayer.
-func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	if s.held.Load() {
 		return nil, errHeld
 	}
@@ -68,7 +67,7 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	k, err := s.keep(c)
+	k, err := s.track(c)
 	if err != nil || s.tls == nil {
 		return k, err
 	}
@@ -76,53 +75,52 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 }
 
 // Close implements net.Listener.
-func (s *stream) Close() error {
+func (s *streamLayer) Close() error {
 	err := s.Listener.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
 	for k := range s.conns {
-		_ = k.Conn.Close() // its user learns of it
+		_ = k.Conn.Close() // The connection's user sees the error.
 	}
 	clear(s.conns)
 	return err
 }
 
-func (s *stream) keep(c net.Conn) (net.Conn, error) {
+func (s *streamLayer) track(c net.Conn) (net.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, errors.Join(net.ErrClosed, c.Close())
 	}
-	k := &kept{Conn: c, of: s}
+	k := &trackedConn{Conn: c, owner: s}
 	s.conns[k] = struct{}{}
 	return k, nil
 }
 
-// kept is a connection that its stream closes too.
-type kept struct {
+// trackedConn is a connection that its streamLayer closes on shutdown.
+type trackedConn struct {
 	net.Conn
-	of *stream
+	owner *streamLayer
 }
 
 // Close implements net.Conn.
-func (k *kept) Close() error {
-	k.of.mu.Lock()
-	delete(k.of.conns, k)
-	k.of.mu.Unlock()
+func (k *trackedConn) Close() error {
+	k.owner.mu.Lock()
+	delete(k.owner.conns, k)
+	k.owner.mu.Unlock()
 	return k.Conn.Close()
 }
 
-// memberAddr is a net.Addr that is not resolved before it is dialled.
+// memberAddr is a net.Addr whose host name stays unresolved until it is dialed.
 type memberAddr string
 
 func (memberAddr) Network() string  { return "tcp" }
 func (a memberAddr) String() string { return string(a) }
 
-// newTransport speaks Raft over s, one request to a peer after the other. Raft would
-// rather send several at once, but then a sender waits for ever for room behind an
-// answer of a newer term, whose reader has left; so Shutdown never ends either. One
-// small state at a time gains nothing from it.
+// newTransport returns a Raft transport over s with pipelining disabled. With pipelining, a response with a newer term
+// ends the reader, the sender then blocks forever on the full pipeline, and Shutdown hangs. Pipelining gains nothing
+// for one small state at a time.
 func newTransport(s raft.StreamLayer, logger hclog.Logger) *raft.NetworkTransport {
 	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: s, MaxPool: connsPerPeer, MaxRPCsInFlight: 1, Timeout: rpcTimeout, Logger: logger,

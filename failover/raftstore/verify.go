@@ -9,16 +9,15 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// Verify returns nil if this node leads at a moment after the call, as a majority
-// confirms, and State shows all that was saved before. It fails with
-// failover.ErrNotLeader on a node that does not lead or has passed no Barrier in its
-// term yet, and with failover.ErrUncertain if leadership or ctx ended first.
+// Verify returns nil if a majority confirms this node's leadership after the call, and State reflects all earlier
+// saves. It returns failover.ErrNotLeader on a follower or before the term's first Barrier, and failover.ErrUncertain
+// if leadership or ctx ended first.
 func (s *Store) Verify(ctx context.Context) error {
 	term := s.raft.CurrentTerm()
 	if s.raft.State() != raft.Leader || s.barrier.Load() != term {
 		return fmt.Errorf("verify leadership: %w", failover.ErrNotLeader)
 	}
-	if err := wait(ctx, s.raft.VerifyLeader()); err != nil {
+	if err := awaitFuture(ctx, s.raft.VerifyLeader()); err != nil {
 		return fmt.Errorf("verify leadership: %w", err)
 	}
 	if s.raft.CurrentTerm() != term {

@@ -9,19 +9,20 @@ import (
 
 const (
 	endedKind = "sessions ended"
-	// endedFresh is for how long ended sessions are news. The history has not forgotten them by then.
-	endedFresh = 10 * time.Minute
+	// endedMaxAge is the age up to which terminated sessions are recorded. The history still holds the event at that
+	// age, which prevents duplicates.
+	endedMaxAge = 10 * time.Minute
 )
 
-// noteEnded records which sessions a standby has ended so that writes could go on, once no
-// operation waits for the entry.
-func noteEnded(d *draft) {
+// recordEndedSessions records the sessions that a standby terminated to unblock writes. It does nothing during an
+// operation, so that the extra Raft entry does not delay the operation.
+func recordEndedSessions(d *draft) {
 	if d.s.Op != nil {
 		return
 	}
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
-		if !ok || r.Ended == nil || r.Wall.Sub(r.Ended.At).Abs() > endedFresh {
+		if !ok || r.Ended == nil || r.Wall.Sub(r.Ended.At).Abs() > endedMaxAge {
 			continue
 		}
 		reason := fmt.Sprintf("writes waited for its replay, which a query held up; ended at %s: %s",

@@ -7,9 +7,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// noteFolders records which data folder each member runs with. A node whose folder is
-// another one than that says so only once people have confirmed that the old one is lost.
-func (d *draft) noteFolders() {
+// recordDataDirs records the ID of each member's data directory. A node reports a different ID only after an operator
+// has confirmed that the old directory is lost.
+func (d *draft) recordDataDirs() {
 	for _, m := range d.s.Members {
 		r, ok := d.v.report(m.ID, d.p)
 		known := d.s.Folders[m.ID]

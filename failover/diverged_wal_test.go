@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestStep_setAside(t *testing.T) {
+func TestStep_recordsDivergedWAL(t *testing.T) {
 	t.Parallel()
 	older := pgcluster.SetAside{At: noon, From: pgcluster.Position{Timeline: 1, LSN: 90}, To: 100, Bytes: 10, Path: "/a"}
 	newer := older

@@ -15,19 +15,19 @@ func TestCalm_endsInTime(t *testing.T) {
 	p := failover.DefaultPolicy()
 	const stallShows = 1250 * time.Millisecond // in an agent's report
 	for name, tt := range map[string]struct{ ends, counts time.Duration }{
-		"a silent node":          {overdue + calmPoll, p.Silence},
-		"an unheard primary":     {unheard + calmPoll, p.Heard},
-		"refused writes":         {calmPoll, p.Unwritable},
-		"refused connections":    {stallShows + calmPoll, p.Refused},
-		"a stalled disk, a hang": {stallShows + calmPoll, p.Hung},
+		"a silent node":          {overdueAfter + idlePoll, p.Silence},
+		"an unheard primary":     {maxHealthySilence + idlePoll, p.Heard},
+		"refused writes":         {idlePoll, p.Unwritable},
+		"refused connections":    {stallShows + idlePoll, p.Refused},
+		"a stalled disk, a hang": {stallShows + idlePoll, p.Hung},
 	} {
-		if tt.ends+calmInterval > tt.counts {
-			t.Errorf("%s counts after %v, and is looked at slowly for %v", name, tt.counts, tt.ends+calmInterval)
+		if tt.ends+idleInterval > tt.counts {
+			t.Errorf("%s counts after %v, and is looked at slowly for %v", name, tt.counts, tt.ends+idleInterval)
 		}
 	}
 }
 
-func TestCalm(t *testing.T) {
+func TestIdle(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(s *failover.State, standby *failover.Observation){
 		"":               nil,
@@ -38,8 +38,8 @@ func TestCalm(t *testing.T) {
 		},
 		"a late report":   func(_ *failover.State, o *failover.Observation) { o.At = -time.Hour },
 		"no stream":       func(_ *failover.State, o *failover.Observation) { o.Report.Receiver.Streaming = false },
-		"a quiet primary": func(_ *failover.State, o *failover.Observation) { o.Report.Receiver.HeardAgo = unheard },
-		"no answer":       func(_ *failover.State, o *failover.Observation) { o.Report.AnsweredAgo = unheard },
+		"a quiet primary": func(_ *failover.State, o *failover.Observation) { o.Report.Receiver.HeardAgo = maxHealthySilence },
+		"no answer":       func(_ *failover.State, o *failover.Observation) { o.Report.AnsweredAgo = maxHealthySilence },
 		"a stall":         func(_ *failover.State, o *failover.Observation) { o.Report.ConnectStalled = time.Second },
 		"a refusal":       func(_ *failover.State, o *failover.Observation) { o.Report.WriteRefused = &pgcluster.Refusal{} },
 	} {
@@ -54,7 +54,7 @@ func TestCalm(t *testing.T) {
 		}
 		o := newObserver(Options{})
 		o.reports["n1"], o.reports["n2"] = primary, standby
-		if got := o.calm(s); got != (change == nil) {
+		if got := o.isIdle(s); got != (change == nil) {
 			t.Errorf("calm with %q: %t", name, got)
 		}
 	}

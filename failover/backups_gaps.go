@@ -1,0 +1,117 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+const (
+	// repairReason marks the backups that the scheduler starts because a check found missing files.
+	repairReason = "files are missing from the repository"
+	// maxRepairsPerHour keeps a program that deletes WAL continuously from causing continuous full backups.
+	maxRepairsPerHour = 3
+)
+
+// noteGaps records the WAL that nodes have discarded or could not supply.
+func (x *scheduler) noteGaps() {
+	if x.b.Plan == nil {
+		return
+	}
+	for _, m := range x.d.s.dataMembers() {
+		r, _ := x.report(m.ID)
+		for _, repository := range r.Repositories {
+			x.noteGap(m.ID, repository.Gap)
+		}
+		x.noteGap(m.ID, r.Gap) // Nodes of older releases report only this gap.
+	}
+}
+
+// noteGap records a gap unless it is known, and extends a gap that is still growing.
+func (x *scheduler) noteGap(node pgcluster.NodeID, gap pgcluster.Gap) {
+	known := slices.ContainsFunc(x.b.Gaps, func(g pgcluster.Gap) bool { return (g.Only == "" || g.Only == gap.Only) && !gap.To.After(g.To) })
+	repository := 1 + slices.IndexFunc(x.b.Plan.Repositories, func(r pgcluster.Repository) bool { return r.Place() == gap.Only })
+	if gap.To.IsZero() || known || (gap.Only != "" && repository == 0) {
+		return
+	}
+	for _, run := range x.b.Runs { // A successful backup shows that the WAL up to its end was archived.
+		succeeded := run.Kind.BacksUp() && run.Error == "" && (repository == 0 || run.Repository == repository)
+		if succeeded && run.Ended.Before(gap.To) && run.Ended.After(gap.From) {
+			gap.From = run.Ended
+		}
+	}
+	gaps := slices.Clone(x.b.Gaps)
+	if i := slices.IndexFunc(gaps, func(g pgcluster.Gap) bool { return g.Only == gap.Only && !gap.From.After(g.To) }); i >= 0 {
+		gap.From = gaps[i].From
+		gaps = slices.Delete(gaps, i, i+1)
+	} else {
+		where := "the repository"
+		if repository > 0 {
+			where = x.b.Plan.Repositories[repository-1].String()
+		}
+		x.recordEvent("WAL gap", node, fmt.Sprintf("%s lacks WAL of the time after %s", where, explain.Time(gap.From)))
+	}
+	gaps = append(gaps, gap)
+	x.b.Gaps = gaps[max(0, len(gaps)-maxGaps):]
+}
+
+// noteChecks keeps the newest check of each repository's WAL archive, whichever node made it.
+func (x *scheduler) noteChecks() {
+	if x.b.Plan == nil {
+		x.b.Checks = nil
+		return
+	}
+	var checks []pgcluster.ArchiveCheck
+	for i, where := range x.b.Plan.Repositories {
+		previous := x.b.lastCheck(i + 1)
+		check, node := previous, pgcluster.NodeID("")
+		for _, m := range x.d.s.dataMembers() {
+			if r, _ := x.report(m.ID); r.Repositories[i].Check.Place == where.Place() && r.Repositories[i].Check.At.After(check.At) {
+				check, node = r.Repositories[i].Check, m.ID
+			}
+		}
+		if check.At.IsZero() {
+			continue
+		}
+		checks = append(checks, check)
+		_, good := x.b.Last(i+1, pgcluster.JobFull, pgcluster.JobIncremental)
+		recorded := x.b.LastGap(i + 1).To.After(good.Began)
+		if check.Broken() && check.Missing.File != previous.Missing.File && !recorded {
+			x.recordEvent("WAL gap", node, fmt.Sprintf("%s: %s", where, explain.DescribeMissing(check.Missing)))
+		}
+	}
+	x.b.Checks = checks
+}
+
+// lastCheck returns the latest check of a repository of the plan, or the zero value.
+func (b Backups) lastCheck(repository int) pgcluster.ArchiveCheck {
+	for _, c := range b.Checks {
+		if c.Place == b.Plan.Repositories[repository-1].Place() {
+			return c
+		}
+	}
+	return pgcluster.ArchiveCheck{}
+}
+
+// isBroken reports whether no backup in a repository leads to the present, according to a check
+// that started after the last successful backup.
+func (b Backups) isBroken(repository int) bool {
+	_, good := b.Last(repository, pgcluster.JobFull, pgcluster.JobIncremental)
+	check := b.lastCheck(repository)
+	return check.Broken() && !good.Ended.After(check.At)
+}
+
+// needsRepair reports whether to take a backup now because files are missing. That backup is a full
+// one, because whatever removed WAL may also have removed files that an incremental backup relies on.
+func (x *scheduler) needsRepair(repository int) bool {
+	recent := 0
+	for _, r := range x.b.Runs {
+		if r.Repository == repository && r.Reason == repairReason && x.d.v.Wall.Sub(r.Ended) < time.Hour {
+			recent++
+		}
+	}
+	return x.b.isBroken(repository) && recent < maxRepairsPerHour && !x.inBackoff(repository, pgcluster.JobFull, pgcluster.JobIncremental)
+}

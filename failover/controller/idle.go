@@ -1,0 +1,52 @@
+package controller
+
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+// While the cluster is idle and healthy, the controller polls and decides less often. Nodes still report every change
+// immediately. A value that merely grows, such as a silence or a stall, ends the idle mode long before it can cause a
+// failover (TestCalm_endsInTime).
+const (
+	idlePoll          = 500 * time.Millisecond // Replaces longPoll while idle.
+	idleInterval      = 250 * time.Millisecond // Replaces interval while idle.
+	alertPoll         = 100 * time.Millisecond // Used while a failover may depend on the standbys' next reports.
+	alertWindow       = 3 * time.Second
+	overdueAfter      = idlePoll + 150*time.Millisecond
+	maxHealthySilence = 750 * time.Millisecond // A healthy primary with a running xpd responds more often than this.
+)
+
+// isIdle reports whether no change is in progress and every node has recently reported that it is healthy.
+func (o *observer) isIdle(s failover.State) bool {
+	if s.Op != nil || s.Sync.Pending != nil || s.Primary.Access != failover.AccessOpen {
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := time.Since(o.start)
+	for _, m := range s.Members {
+		seen, ok := o.reports[m.ID]
+		if !ok || now-seen.At > overdueAfter || !m.Witness && !isHealthy(seen.Report) {
+			return false
+		}
+	}
+	return true
+}
+
+// isNewlyOverdue reports whether the report of node id is overdue, and younger than alertWindow.
+func (o *observer) isNewlyOverdue(id pgcluster.NodeID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	seen, ok := o.reports[id]
+	age := time.Since(o.start) - seen.At
+	return ok && age > overdueAfter && age < alertWindow
+}
+
+func isHealthy(r pgcluster.Report) bool {
+	hears := r.Role == pgcluster.RolePrimary || r.Receiver.Streaming && r.Receiver.HeardAgo < maxHealthySilence
+	return hears && r.Running() && r.Order.Done && r.WriteRefused == nil && r.AnsweredAgo < maxHealthySilence &&
+		max(r.ConnectStalled, r.WriteStalled, r.DataStalled) == 0
+}
