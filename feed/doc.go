@@ -1,10 +1,10 @@
-// Package feed says what a feed is: a file that names where another system's data is, how to read
-// it, where it goes, and when.
+// Package feed parses and validates feed definitions. A feed is a scheduled import. Its YAML file specifies where
+// another system's data is, how to read it, where to store it, and when.
 //
 //	source ──files──► convert ──parts──► loader ──► events, assignments, attributes, a table
 //	                                        └─────► SQL after the load
 //
-// httpapi serves how feeds stand, and trial runs one against a temporary database.
+// Package httpapi serves the feed routes, and package trial tests a feed against a temporary database.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The exported names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package feed

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Feed is what its file says.
-type Feed struct { //nolint:recvcheck // only Parse changes one
+// Feed is a parsed feed definition. docs/data/feeds.md describes its fields.
+type Feed struct { //nolint:recvcheck // only Parse modifies a Feed
 	Name    string `yaml:"name"`
 	From    From   `yaml:"from"`
 	Read    Read   `yaml:"read"`
-	Columns Pairs  `yaml:"columns"` // formulas, by the names of the columns that they make
+	Columns Pairs  `yaml:"columns"` // computed columns: CEL formulas by column name
 	Where   string `yaml:"where"`
 	To      To     `yaml:"to"`
-	After   string `yaml:"after"` // SQL
+	After   string `yaml:"after"` // SQL to run after a load
 
 	Schedule   Schedule `yaml:"schedule"`
 	Retries    *int     `yaml:"retries"`
@@ -22,11 +22,11 @@ type Feed struct { //nolint:recvcheck // only Parse changes one
 
 	Test Test `yaml:"test"`
 
-	Text  string         `yaml:"-"` // of the file
-	lines map[string]int // of its fields
+	Text  string         `yaml:"-"` // source text of the definition
+	lines map[string]int // line number of each field, by path
 }
 
-// From says where the files are.
+// From describes the source of a feed's data.
 type From struct {
 	Address string `yaml:"address"`
 	CA      string `yaml:"ca"`
@@ -37,15 +37,17 @@ type From struct {
 	Headers Pairs     `yaml:"headers"`
 	Body    string    `yaml:"body"`
 	Next    string    `yaml:"next"`
-	Expect  Pairs     `yaml:"expect"` // values that each page has, by their paths
+	Expect  Pairs     `yaml:"expect"` // values that every page must have, by path
 	Start   time.Time `yaml:"start"`
 	Overlap Span      `yaml:"overlap"`
+
+	Pagination `yaml:",inline"`
 }
 
-// Kind is a kind of source.
+// Kind is the type of a feed's source.
 type Kind string
 
-// Kinds.
+// The supported types of source.
 const (
 	Folder Kind = "folder"
 	SFTP   Kind = "sftp"
@@ -53,7 +55,7 @@ const (
 	HTTP   Kind = "http"
 )
 
-// Kind returns "" for an address that is none.
+// Kind returns the type of the source, or "" if the address is not recognized.
 func (f From) Kind() Kind {
 	for start, kind := range map[string]Kind{"/": Folder, "sftp://": SFTP, "s3://": S3, "http://": HTTP, "https://": HTTP} {
 		if strings.HasPrefix(f.Address, start) {
@@ -63,7 +65,7 @@ func (f From) Kind() Kind {
 	return ""
 }
 
-// Uses reports whether a request has the placeholder of that name.
+// Uses reports whether the address, body or headers contain the named placeholder.
 func (f From) Uses(name string) bool {
 	for _, text := range f.templates() {
 		for _, m := range Placeholder.FindAllStringSubmatch(text, -1) {
@@ -83,7 +85,7 @@ func (f From) templates() []string {
 	return all
 }
 
-// Read says what files leave open.
+// Read holds the parsing options that cannot be detected reliably from the files.
 type Read struct {
 	Rows        string   `yaml:"rows"`
 	Sheet       string   `yaml:"sheet"`
@@ -96,7 +98,7 @@ type Read struct {
 	Optional    []string `yaml:"optional"` // columns that a file may lack
 }
 
-// To has one of its fields.
+// To is the destination of a feed's rows. Exactly one field is set.
 type To struct {
 	Events      *Events      `yaml:"events"`
 	Assignments *Assignments `yaml:"assignments"`
@@ -104,13 +106,14 @@ type To struct {
 	Table       *Table       `yaml:"table"`
 }
 
-// Units says whom a line is about.
+// Units specifies the unit that each line refers to.
 type Units struct {
-	Unit     string `yaml:"unit"` // a column
+	Unit     string `yaml:"unit"` // column with the unit ID
 	UnitType string `yaml:"unit_type"`
 }
 
-// Events names columns, but for Type, Currency and Amounts.
+// Events maps source columns to events. Its strings are column names, except for the literal values Type, Currency and
+// Amounts.
 type Events struct {
 	Units `yaml:",inline"`
 
@@ -132,7 +135,8 @@ type Events struct {
 	OwnRefunds     bool   `yaml:"own_refunds"`
 }
 
-// Assignments names columns, but for Experiment.
+// Assignments maps source columns to assignments. Treatment and AssignedAt are column names, and Experiment is an
+// experiment's key.
 type Assignments struct {
 	Units `yaml:",inline"`
 
@@ -142,37 +146,40 @@ type Assignments struct {
 	NoExposure bool   `yaml:"no_exposure"`
 }
 
-// Attributes has the type of each.
+// Attributes maps source columns to unit attributes. Values gives the type of each attribute.
 type Attributes struct {
 	Units `yaml:",inline"`
 
 	Values Pairs `yaml:"values"`
 }
 
-// Table is one in the feeds' schema.
+// Table describes a destination table in the PostgreSQL schema of the feeds.
 type Table struct {
 	Name    string   `yaml:"name"`
-	Columns Pairs    `yaml:"columns"` // with their types
+	Columns Pairs    `yaml:"columns"` // column types by name
 	Key     []string `yaml:"key"`
+	// Snapshot is true if the files at the source are the full content of the table. If it is nil, the rows
+	// of removed files stay, as with false, and the feed warns about them.
+	Snapshot *bool `yaml:"snapshot"`
 }
 
-// Test says what a sample must come to.
+// Test specifies sample files and the results that loading them must produce.
 type Test struct {
 	Files      []string `yaml:"files"`
 	Treatments []string `yaml:"treatments"`
-	Before     string   `yaml:"before"` // SQL
+	Before     string   `yaml:"before"` // SQL to run before the load
 	Rows       *int64   `yaml:"rows"`
 	Rejects    *int64   `yaml:"rejects"`
 	Checks     []Check  `yaml:"checks"`
 }
 
-// Check is a query with the rows that it must give.
+// Check is a test query and its expected rows.
 type Check struct {
 	Query string     `yaml:"query"`
 	Gives [][]string `yaml:"gives"`
 }
 
-// String says where rows go.
+// String describes the destination.
 func (t To) String() string {
 	switch {
 	case t.Events != nil:
@@ -187,7 +194,7 @@ func (t To) String() string {
 	return ""
 }
 
-// Unit returns the column with the ids of units, if there is one.
+// Unit returns the name of the column with the unit IDs, or "" for a table.
 func (t To) Unit() string {
 	switch {
 	case t.Events != nil:
@@ -200,14 +207,19 @@ func (t To) Unit() string {
 	return ""
 }
 
-// Overwrites reports whether a row takes the place of one from another file, so that their order matters.
-func (t To) Overwrites() bool { return t.Attributes != nil || t.Table != nil && len(t.Table.Key) > 0 }
+// Overwrites reports whether a row can replace a row from another file, in which case the order of the files matters.
+func (t To) Overwrites() bool {
+	return t.Attributes != nil || t.Table != nil && len(t.Table.Key) > 0 && !t.IsSnapshot()
+}
 
-// Schema and Role are the feeds' own in PostgreSQL.
+// IsSnapshot reports whether the destination is a table that holds only the rows of the current files.
+func (t To) IsSnapshot() bool { return t.Table != nil && t.Table.Snapshot != nil && *t.Table.Snapshot }
+
+// Schema and Role are the PostgreSQL schema and role that are reserved for feeds.
 const (
 	Schema = "feeds"
 	Role   = "xpd_feed"
 )
 
-// KeyName returns what one of its keys is called in the file of keys.
+// KeyName returns the name of one of the feed's credentials in the credentials file.
 func (f Feed) KeyName(part string) string { return "feed." + f.Name + "." + part }

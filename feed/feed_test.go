@@ -32,7 +32,8 @@ func TestParse_namesLineAndCause(t *testing.T) {
 	for _, tt := range [][3]string{
 		{"name: orders", "name: My Orders", "line 1: name: the name of a feed is"},
 		{"    unit:", "    user:", "line 5: to.events.user: there is no such field here, but: unit, unit_type, occurred_at"},
-		{"    unit:", "\tunit:", "line 5: found character that cannot start any token; indent by blanks"},
+		{"    unit:", "\tunit:", "line 5: is indented with a tab"},
+		{"    unit:", "    @unit:", "line 5: found character that cannot start any token; indent by blanks"},
 		{"    amounts: major\n", "", "line 4: to.events.amounts: is missing: major if"},
 		{"EUR", "currency", "line 9: to.events.currency: want a code such as EUR; a column is named by currency_column"},
 		{"every 5m", "often", `line 10: schedule: want "every 5m"`},
@@ -79,7 +80,7 @@ func TestSchedule(t *testing.T) {
 	}
 }
 
-func TestRejects_stayTextAndComeBack(t *testing.T) {
+func TestRejects_roundTripAsText(t *testing.T) {
 	t.Parallel()
 	var file bytes.Buffer
 	err := feed.WriteRejects(&file, []client.FeedReject{

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/feed/wire"
 	"github.com/xpd-platform/xpd/internal/sheet"
 	"github.com/xpd-platform/xpd/tabular"
 )
@@ -19,8 +19,9 @@ func rejectColumns() []string {
 	return []string{"reject_id", "reject_file", "reject_line", "reject_reason", "reject_raw"}
 }
 
-// WriteRejects writes CSV for a spreadsheet, with the columns of all their files behind its own.
-func WriteRejects(out io.Writer, all []client.FeedReject) error {
+// WriteRejects writes rejected rows as CSV for a spreadsheet. The reject_* columns come first, followed by the columns
+// of all source files.
+func WriteRejects(out io.Writer, all []wire.FeedReject) error {
 	header := rejectColumns()
 	own := len(header)
 	for _, r := range all {
@@ -31,7 +32,7 @@ func WriteRejects(out io.Writer, all []client.FeedReject) error {
 		}
 	}
 	w := csv.NewWriter(out)
-	_ = w.Write(sheet.EscapeFormulas(slices.Clone(header))) // Error tells
+	_ = w.Write(sheet.EscapeFormulas(slices.Clone(header))) // w.Error reports write errors below.
 	for _, r := range all {
 		line := make([]string, len(header))
 		if copy(line, []string{strconv.FormatInt(r.ID, 10), r.File, strconv.FormatInt(r.Line, 10), r.Reason}); len(r.Cells) == 0 {
@@ -46,8 +47,9 @@ func WriteRejects(out io.Writer, all []client.FeedReject) error {
 	return w.Error()
 }
 
-// ReadRejects reads such a file as it was saved again, but for the lines that have no cells.
-func ReadRejects(in io.Reader) ([]client.FeedReject, error) {
+// ReadRejects reads a file from WriteRejects after a user has edited it. It skips rows whose source cells are all
+// empty.
+func ReadRejects(in io.Reader) ([]wire.FeedReject, error) {
 	own := rejectColumns()
 	t, err := tabular.Open(in, tabular.Options{Columns: own[:1]})
 	if err != nil {
@@ -59,7 +61,7 @@ func ReadRejects(in io.Reader) ([]client.FeedReject, error) {
 		return nil, fmt.Errorf("want a file that xpd feed rejects has written: %w", err)
 	}
 	names := sheet.UnescapeFormulas(slices.Clone(t.Header))
-	var all []client.FeedReject
+	var all []wire.FeedReject
 	for {
 		row, err := t.Next()
 		if errors.Is(err, io.EOF) {
@@ -69,7 +71,7 @@ func ReadRejects(in io.Reader) ([]client.FeedReject, error) {
 		} else if len(row.Fields) != len(names) {
 			return nil, fmt.Errorf("line %d has not the %d fields of the header, or a quote that is open", row.Line, len(names))
 		}
-		var r client.FeedReject
+		var r wire.FeedReject
 		if r.ID, err = strconv.ParseInt(tabular.Trim(row.Fields[id]), 10, 64); err != nil {
 			return nil, fmt.Errorf("line %d: %s must stay the number that it was", row.Line, own[0])
 		}
@@ -84,11 +86,12 @@ func ReadRejects(in io.Reader) ([]client.FeedReject, error) {
 	}
 }
 
-var rounded = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)
+var roundedNumber = regexp.MustCompile(`^\d([.,]\d+)?E\+\d+$`)
 
-// CheckMended returns an error for the first cell that has changed as a spreadsheet changes ids.
-func CheckMended(kept, mended []client.FeedReject) error {
-	byID := make(map[int64]client.FeedReject, len(kept))
+// CheckMended compares the stored rejected rows, kept, with the user's corrected rows, mended. It returns an error for
+// the first ID that a spreadsheet seems to have damaged by dropping leading zeros or by rounding.
+func CheckMended(kept, mended []wire.FeedReject) error {
+	byID := make(map[int64]wire.FeedReject, len(kept))
 	for _, r := range kept {
 		byID[r.ID] = r
 	}
@@ -99,7 +102,7 @@ func CheckMended(kept, mended []client.FeedReject) error {
 			if j < 0 || m.Cells[j] == old || old == "" || strings.Trim(old, "0123456789") != "" {
 				continue
 			}
-			if cell := m.Cells[j]; cell != "" && cell == strings.TrimLeft(old, "0") || rounded.MatchString(cell) {
+			if cell := m.Cells[j]; cell != "" && cell == strings.TrimLeft(old, "0") || roundedNumber.MatchString(cell) {
 				return fmt.Errorf("%s of reject %d was %s and is %s, as a spreadsheet makes it: open the file with that column as text", was.Names[i], m.ID, old, cell)
 			}
 		}

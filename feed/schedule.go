@@ -8,14 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/robfig/cron/v3"
 )
 
-// Span is a length of time, which may be written in days.
+// Span is a duration that can also be written in days.
 type Span time.Duration
 
-// Never is a Span that does not end.
+// Never is an infinite Span.
 const Never = Span(math.MaxInt64)
 
 const day = 24 * time.Hour
@@ -42,8 +40,8 @@ func (s *Span) set(text string) error {
 	return nil
 }
 
-// Schedule says when a feed runs. The zero value: when somebody asks.
-type Schedule struct { //nolint:recvcheck // only Parse changes one
+// Schedule determines when a feed runs. With the zero value, the feed runs only on request.
+type Schedule struct { //nolint:recvcheck // only Parse modifies a Schedule
 	text string
 	next func(after time.Time) time.Time
 }
@@ -55,7 +53,7 @@ func (s Schedule) String() string {
 	return s.text
 }
 
-// Next returns the zero time if there is none.
+// Next returns the first scheduled time after the given time, or the zero time for a manual schedule.
 func (s Schedule) Next(after time.Time) time.Time {
 	if s.next == nil {
 		return time.Time{}
@@ -63,7 +61,7 @@ func (s Schedule) Next(after time.Time) time.Time {
 	return s.next(after).UTC()
 }
 
-// Longest returns the longest time between two runs, of those in a year from then on.
+// Longest returns the longest interval between two consecutive runs within about a year after from.
 func (s Schedule) Longest(from time.Time) time.Duration {
 	var longest time.Duration
 	for at, n := s.Next(from), 0; !at.IsZero() && at.Sub(from) < 370*day && n < 2000; n++ {
@@ -73,7 +71,7 @@ func (s Schedule) Longest(from time.Time) time.Duration {
 	return longest
 }
 
-var errSchedule = errors.New(`want "every 5m", a time of each day such as "03:00 Europe/Berlin", five fields of cron such as "0 6 * * 1-5 UTC", or "manual"`)
+var errSchedule = errors.New(`want "every 5m", a time of each day such as "03:00 Europe/Berlin", five fields of cron such as "0 6 * * 1-5 UTC", a macro such as "@daily", or "manual"`)
 
 func (s *Schedule) set(text string) error {
 	s.text = text
@@ -88,7 +86,7 @@ func (s *Schedule) set(text string) error {
 		s.next = func(after time.Time) time.Time { return after.Truncate(time.Duration(every)).Add(time.Duration(every)) }
 		return nil
 	}
-	fields, zone := strings.Fields(strings.TrimPrefix(strings.TrimPrefix(text, "daily "), "at ")), time.UTC
+	fields, zone := expandCronMacro(strings.Fields(strings.TrimPrefix(strings.TrimPrefix(text, "daily "), "at "))), time.UTC
 	if n := len(fields); n == 2 || n == 6 {
 		var err error
 		if zone, err = time.LoadLocation(fields[n-1]); err != nil || zone == time.Local {
@@ -97,27 +95,12 @@ func (s *Schedule) set(text string) error {
 		fields = fields[:n-1]
 	}
 	if clock, err := time.Parse("15:04", strings.Join(fields, " ")); err == nil {
-		s.next = daily(clock, zone)
-		return nil
+		fields = []string{strconv.Itoa(clock.Minute()), strconv.Itoa(clock.Hour()), "*", "*", "*"}
 	}
 	if len(fields) != 5 {
 		return errSchedule
 	}
-	times, err := cron.ParseStandard("CRON_TZ=" + zone.String() + " " + strings.Join(fields, " "))
-	if err != nil || times.Next(time.Unix(0, 0)).IsZero() {
-		return errSchedule
-	}
-	s.next = times.Next
-	return nil
-}
-
-// daily comes once a day, also when clocks skip or repeat that hour, which cron does not.
-func daily(clock time.Time, zone *time.Location) func(time.Time) time.Time {
-	return func(after time.Time) time.Time {
-		for y, m, d := after.In(zone).Date(); ; d++ {
-			if at := time.Date(y, m, d, clock.Hour(), clock.Minute(), 0, 0, zone); at.After(after) {
-				return at
-			}
-		}
-	}
+	var err error
+	s.next, err = parseCron(fields, zone)
+	return err
 }

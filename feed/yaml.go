@@ -3,23 +3,23 @@ package feed
 import (
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// MaxBytes bounds the file of a feed.
+// MaxBytes is the maximum size of a feed definition.
 const MaxBytes = 128 << 10
 
-// Mistake is something wrong in the file of a feed.
-type Mistake struct { //nolint:errname // people read it
-	Line   int // 0: none in particular
+// Mistake is a validation error in a feed definition.
+type Mistake struct { //nolint:errname // the name is exported and stays for compatibility
+	Line   int // 0 if the error has no specific line
 	Field  string
 	Reason string
 }
@@ -35,7 +35,8 @@ func (m *Mistake) Error() string {
 	return text
 }
 
-// Wrong returns a Mistake at a field, or at the nearest one around it that the file has.
+// Wrong returns a *Mistake for a field. If the definition omits the field, the error has the line of the nearest
+// enclosing field.
 func (f Feed) Wrong(field, format string, args ...any) error {
 	at := field
 	for f.lines[at] == 0 && strings.Contains(at, ".") {
@@ -44,48 +45,41 @@ func (f Feed) Wrong(field, format string, args ...any) error {
 	return &Mistake{f.lines[at], field, fmt.Sprintf(format, args...)}
 }
 
-var syntax = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
-
-// Parse returns a feed with its defaults, or a *Mistake. Formulas are for package convert to judge.
+// Parse parses and validates a feed definition, and applies the defaults. The error is a *Mistake. Package convert
+// validates the formulas.
 func Parse(text string) (Feed, error) {
 	if len(text) > MaxBytes {
 		return Feed{}, &Mistake{Reason: fmt.Sprintf("the file of a feed has at most %d bytes", MaxBytes)}
 	}
-	var root yaml.Node
-	d := yaml.NewDecoder(strings.NewReader(text))
-	if err := d.Decode(&root); errors.Is(err, io.EOF) {
+	docs, err := yamlfile.ParseAll([]byte(text))
+	switch syntax, isSyntax := errors.AsType[*yamlfile.Error](err); {
+	case len(docs) > 1 && docs[1].Content[0].Tag != "!!null":
+		return Feed{}, &Mistake{Line: docs[1].Line, Reason: "a file has one feed"}
+	case len(docs) > 0: // A syntax error after the feed's document is ignored.
+	case !isSyntax:
 		return Feed{}, &Mistake{Reason: "the file is empty: xpd feed new NAME writes one to begin with"}
-	} else if err != nil {
-		m := syntax.FindStringSubmatch(err.Error())
-		if m == nil {
-			return Feed{}, &Mistake{Reason: err.Error()}
-		}
-		line, _ := strconv.Atoi(m[1])
-		return Feed{}, &Mistake{Line: line, Reason: m[2] + `; indent by blanks, and put a text that has ": " or begins with a sign in 'quotes'`}
-	}
-	if next := new(yaml.Node); d.Decode(next) == nil && next.Content[0].Tag != "!!null" {
-		return Feed{}, &Mistake{Line: next.Line, Reason: "a file has one feed"}
+	case syntax.HasAdvice:
+		return Feed{}, &Mistake{Line: syntax.Line, Reason: syntax.Err.Error()}
+	default:
+		return Feed{}, &Mistake{Line: syntax.Line, Reason: syntax.Err.Error() + `; indent by blanks, and put a text that has ": " or begins with a sign in 'quotes'`}
 	}
 	f := Feed{Text: strings.ToValidUTF8(text, ""), lines: map[string]int{}}
 	if f.Text != text || strings.ContainsRune(text, 0) {
 		return Feed{}, &Mistake{Reason: "save the file as UTF-8"}
 	}
-	if err := f.decode(root.Content[0], reflect.ValueOf(&f).Elem(), ""); err != nil {
+	if err := f.decode(docs[0].Content[0], reflect.ValueOf(&f).Elem(), ""); err != nil {
 		return Feed{}, err
 	}
-	err := f.check()
+	err = f.check()
 	return f, err
 }
 
-// scalar is a value that reads itself from text.
+// scalar is a value that parses itself from text.
 type scalar interface{ set(text string) error }
 
-// decode does what the library would, but names the field of a mistake, and what there is instead.
+// decode decodes n into v. Unlike the YAML library's errors, its errors name the field and the valid alternatives.
 func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
-	if n.Tag == "!!null" {
+	if n = yamlfile.Resolve(n); n.Tag == "!!null" {
 		return nil
 	}
 	if v.Kind() == reflect.Pointer {
@@ -99,7 +93,7 @@ func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 		}
 		return nil
 	case *Pairs:
-		return f.each(n, field, func(name string, value *yaml.Node, field string) error {
+		return f.forEachField(n, field, func(name string, value *yaml.Node, field string) error {
 			*to = append(*to, Pair{Name: name})
 			return f.decode(value, reflect.ValueOf(&(*to)[len(*to)-1].Value).Elem(), field)
 		})
@@ -121,17 +115,35 @@ func (f *Feed) decode(n *yaml.Node, v reflect.Value, field string) error {
 		for i, item := range n.Content {
 			errs = append(errs, f.decode(item, v.Index(i), field))
 		}
-		return firstOf(errs...)
+		return firstError(errs...)
 	case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 		return f.decodeFields(n, v, field)
-	case n.Decode(v.Addr().Interface()) != nil:
-		return f.Wrong(field, "want %s", wanted(v.Kind()))
+	case decodeValue(n, v) != nil:
+		return f.Wrong(field, "want %s", describeKind(v.Kind()))
 	}
 	return nil
 }
 
-func wanted(k reflect.Kind) string {
-	if text, ok := map[reflect.Kind]string{ //nolint:exhaustive // those that a feed has
+// decodeValue decodes a single value. The type of the field decides how the value is read, so quotes make no difference.
+func decodeValue(n *yaml.Node, v reflect.Value) error {
+	plain := &yaml.Node{Kind: yaml.ScalarNode, Value: strings.TrimSpace(n.Value)}
+	if n.Kind != yaml.ScalarNode || v.Kind() == reflect.String || plain.ShortTag() == "!!null" {
+		return n.Decode(v.Addr().Interface())
+	}
+	if to, ok := reflect.TypeAssert[*time.Time](v.Addr()); ok {
+		// These forms of ISO 8601 are not timestamps for the YAML library.
+		for _, layout := range []string{"2006-01-02T15:04", "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", time.RFC3339} {
+			if t, err := time.Parse(layout, strings.Replace(plain.Value, " ", "T", 1)); err == nil {
+				*to = t
+				return nil
+			}
+		}
+	}
+	return plain.Decode(v.Addr().Interface())
+}
+
+func describeKind(k reflect.Kind) string {
+	if text, ok := map[reflect.Kind]string{ //nolint:exhaustive // only the kinds that Feed uses
 		reflect.String: "a text; put one that begins with { or [ in 'quotes'", reflect.Bool: "true or false",
 		reflect.Slice: "a list, such as [a, b]", reflect.Struct: "a day or a time, such as 2026-01-31",
 	}[k]; ok {
@@ -142,54 +154,52 @@ func wanted(k reflect.Kind) string {
 
 func (f *Feed) decodeFields(n *yaml.Node, v reflect.Value, field string) error {
 	var names []string
-	var places [][]int
+	var indexes [][]int
 	for _, s := range reflect.VisibleFields(v.Type()) {
 		if name := s.Tag.Get("yaml"); name != "" && name != "-" && !s.Anonymous {
-			names, places = append(names, name), append(places, s.Index)
+			names, indexes = append(names, name), append(indexes, s.Index)
 		}
 	}
-	return f.each(n, field, func(name string, value *yaml.Node, field string) error {
+	return f.forEachField(n, field, func(name string, value *yaml.Node, field string) error {
 		i := slices.Index(names, name)
 		if i < 0 {
 			return f.Wrong(field, "there is no such field here, but: %s", strings.Join(names, ", "))
 		}
-		return f.decode(value, v.FieldByIndex(places[i]), field)
+		return f.decode(value, v.FieldByIndex(indexes[i]), field)
 	})
 }
 
-func (f *Feed) each(n *yaml.Node, field string, do func(name string, value *yaml.Node, field string) error) error {
+func (f *Feed) forEachField(n *yaml.Node, field string, do func(name string, value *yaml.Node, field string) error) error {
 	if n.Kind != yaml.MappingNode {
 		return &Mistake{n.Line, field, "want lines of NAME: VALUE here, with a blank after the colon"}
 	}
-	seen := map[string]bool{}
-	for pair := range slices.Chunk(n.Content, 2) {
-		name := pair[0].Value
-		inner := strings.TrimPrefix(field+"."+name, ".")
-		if f.lines[inner] = pair[0].Line; seen[name] {
+	duplicate := yamlfile.FindDuplicate(n)
+	for key, value := range yamlfile.Fields(n) {
+		inner := strings.TrimPrefix(field+"."+key.Value, ".")
+		if f.lines[inner] = key.Line; key == duplicate {
 			return f.Wrong(inner, "is given twice")
 		}
-		seen[name] = true
-		if err := do(name, pair[1], inner); err != nil {
+		if err := do(key.Value, value, inner); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func firstOf(errs ...error) error {
+func firstError(errs ...error) error {
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		return errs[i]
 	}
 	return nil
 }
 
-// Pairs keep the order of the file.
+// Pairs is a YAML mapping that preserves the order of its entries.
 type Pairs []Pair
 
 // Pair is a name with its value.
 type Pair struct{ Name, Value string }
 
-// Names returns those of all.
+// Names returns the names in order.
 func (p Pairs) Names() []string {
 	names := make([]string, len(p))
 	for i, pair := range p {
@@ -198,7 +208,7 @@ func (p Pairs) Names() []string {
 	return names
 }
 
-// Share is a part of 1.
+// Share is a fraction between 0 and 1, which is written as a percentage.
 type Share float64
 
 func (s *Share) set(text string) error {

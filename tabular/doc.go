@@ -1,11 +1,10 @@
-// Package tabular reads the rows of a table from the files in which people keep
-// one: text with any usual separator, encoding and line ends, JSON, XML,
-// Parquet, workbooks, and all of them compressed. What a file is it sees from its
-// content, never from its name. The header is the first row that has the columns
-// which the caller looks for, so that titles above it do no harm.
+// Package tabular reads table rows from common file formats: delimited text with any usual separator, encoding and line
+// ending, JSON, XML, Parquet and Excel workbooks, each optionally compressed. It detects the format from the content,
+// never from the file name. The header is the first row that has the columns which the caller expects, so title rows
+// above the header are skipped.
 //
-// It holds a few rows at a time whatever the size of the file, but for workbooks.
-// What the cells mean is the caller's affair.
+// The readers stream, so memory does not grow with the file. A file that exceeds one of the limits in
+// docs/data/file-formats.md is refused with an error that names the limit. The caller interprets the cells.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package tabular

@@ -15,50 +15,51 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// decoding turns text into UTF-8. Its name is empty as long as it had nothing to do.
-type decoding struct {
+// charsetReader converts text to UTF-8. Its name is that of the source encoding, and stays empty while no conversion is
+// needed.
+type charsetReader struct {
 	in   *bufio.Reader
-	out  io.Reader // nil as long as all was ASCII
+	out  io.Reader // nil while all input has been ASCII
 	name string
 }
 
 const windowBytes = 16 << 10
 
-// Text returns in as UTF-8, in whichever of the usual encodings it was saved.
+// Text detects the encoding of in and returns a reader that yields UTF-8.
 func Text(in io.Reader) (io.Reader, error) {
-	return newDecoding(bufio.NewReaderSize(in, windowBytes), "")
+	return newCharsetReader(bufio.NewReaderSize(in, windowBytes), "")
 }
 
-// newDecoding recognises the encoding, unless it is given.
-func newDecoding(in *bufio.Reader, given string) (*decoding, error) {
-	d := &decoding{in: in}
+// newCharsetReader uses the given encoding, or detects the encoding if given is empty.
+func newCharsetReader(in *bufio.Reader, given string) (*charsetReader, error) {
+	d := &charsetReader{in: in}
 	head, err := in.Peek(4)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	switch {
 	case given != "":
-		return d, d.use(given)
+		return d, d.useEncoding(given)
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
-		_, _ = in.Discard(3) // what was peeked at is there
+		_, _ = in.Discard(3) // Discarding peeked bytes cannot fail.
 		d.out = in
 	case bytes.HasPrefix(head, []byte("\xff\xfe")), len(head) == 4 && head[0] != 0 && head[1] == 0 && head[3] == 0:
-		d.utf16(unicode.LittleEndian)
+		d.useUTF16(unicode.LittleEndian)
 	case bytes.HasPrefix(head, []byte("\xfe\xff")), len(head) == 4 && head[0] == 0 && head[1] != 0 && head[2] == 0:
-		d.utf16(unicode.BigEndian)
+		d.useUTF16(unicode.BigEndian)
 	}
 	return d, nil
 }
 
-func (d *decoding) utf16(order unicode.Endianness) {
+func (d *charsetReader) useUTF16(order unicode.Endianness) {
 	d.name = "UTF-16"
 	d.out = transform.NewReader(d.in, unicode.UTF16(order, unicode.UseBOM).NewDecoder())
 }
 
-// use decodes by the encoding called name.
-func (d *decoding) use(name string) error {
+// useEncoding selects the encoding with the given name.
+func (d *charsetReader) useEncoding(name string) error {
 	if strings.EqualFold(strings.ReplaceAll(name, "-", ""), "utf16") {
-		d.utf16(unicode.LittleEndian)
+		d.useUTF16(unicode.LittleEndian)
 		return nil
 	}
 	e, err := htmlindex.Get(name)
@@ -74,9 +75,9 @@ func (d *decoding) use(name string) error {
 	return nil
 }
 
-// Read decides between UTF-8 and Windows-1252 where the first letter is that is no
-// ASCII, however far down.
-func (d *decoding) Read(p []byte) (int, error) {
+// Read passes ASCII through, and chooses between UTF-8 and Windows-1252 at the first non-ASCII byte, however late that
+// occurs.
+func (d *charsetReader) Read(p []byte) (int, error) {
 	if d.out != nil {
 		return d.out.Read(p)
 	}
@@ -90,7 +91,7 @@ func (d *decoding) Read(p []byte) (int, error) {
 	}
 	if ascii == 0 {
 		d.out = d.in
-		if !mostlyUTF8(window) {
+		if !isMostlyUTF8(window) {
 			d.name = "Windows-1252"
 			d.out = transform.NewReader(d.in, charmap.Windows1252.NewDecoder())
 		}
@@ -101,10 +102,10 @@ func (d *decoding) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// mostlyUTF8 lets single bytes be broken, which then spoil their own row and no more.
-func mostlyUTF8(text []byte) bool {
+// isMostlyUTF8 tolerates occasional invalid bytes, which then affect only their own row.
+func isMostlyUTF8(text []byte) bool {
 	good, bad := 0, 0
-	for len(text) > 0 && utf8.FullRune(text) { // the window may end within one
+	for len(text) > 0 && utf8.FullRune(text) { // The window may end in the middle of a character.
 		r, size := utf8.DecodeRune(text)
 		if r == utf8.RuneError && size == 1 {
 			bad++

@@ -36,7 +36,7 @@ func allOf(file []byte, o tabular.Options) string {
 	}
 }
 
-func TestOpen_rowsWithin(t *testing.T) {
+func TestOpen_rowsAtPath(t *testing.T) {
 	t.Parallel()
 	const soap = `<s:Envelope xmlns:s="http://schemas.xmlsoap.org/soap/envelope/"><s:Body>%s</s:Body></s:Envelope>`
 	for _, tt := range []struct{ name, rows, file, want string }{
@@ -47,8 +47,12 @@ func TestOpen_rowsWithin(t *testing.T) {
 		{"XML", "order", "<all>\n<order id='1'><to><city> A &amp; B </city></to></order>\n<order id='2'/></all>", "id|to.city\n2 1|A & B\n3 2|"},
 		{
 			"lines in orders", "order/line", `<all><order id="1"><by>ann</by><line n="2"/><line n="3"/></order><order id="2"><line n="4"/></order></all>`,
-			"n|order.id|order.by\n1 2|1|ann\n1 3|1|ann\n1 4|2|",
+			"n|order.id|order.by\n1 2|1|ann\n2 3|1|ann\n3 4|2|",
 		},
+		{"XML on one line", "o", `<os><o id="1"/><o id="2"/><o id="3"/></os>`, "id\n1 1\n2 2\n3 3"},
+		{"XML with CR line ends", "o", "<os>\r<o id='1'/>\r<o id='2'/>\r</os>", "id\n1 1\n2 2"},
+		{"XML with some shared lines", "o", "<os>\n<o id='1'/><o id='2'/>\n<o id='3'/>\n\n\n<o id='4'/></os>", "id\n2 1\n3 2\n4 3\n6 4"},
+		{"an XML row that starts where another ends", "o", "<os><o>\n<id>1</id>\n</o><o>\n<id>2</id>\n</o></os>", "id\n1 1\n3 2"},
 		{"declared encoding", "a", "<?xml version='1.0' encoding='ISO-8859-2'?><r><a><n>\xa3\xf3d\xbc</n></a></r>", "n\n1 Łódź"},
 		{"SOAP", "m:Item", fmt.Sprintf(soap, `<m:Item xmlns:m="x"><m:id>7</m:id></m:Item>`), "id\n1 7"},
 		{"a fault", "Item", fmt.Sprintf(soap, `<s:Fault><faultstring>wrong password</faultstring></s:Fault>`), "is a fault of SOAP: wrong password"},
@@ -106,7 +110,7 @@ func TestOpen_parquet(t *testing.T) {
 	t.Parallel()
 	const want = `id|total|wide|at|day|score|note|tags
 1 18446744073709551615|-19.99|-0.005|2026-01-31T08:00:00.000005Z|2026-01-31|0.1|ü|["a","b"]
-2 2|0.00|0.000|2026-01-31T08:00:00.000005Z|1970-01-01|||`
+2 2|0.00|0.000|2026-01-31T08:00:00.000005Z|1970-01-01|||[]`
 	file := parquetFile(t)
 	packer, err := zstd.NewWriter(nil)
 	if err != nil {
@@ -120,7 +124,7 @@ func TestOpen_parquet(t *testing.T) {
 }
 
 // A node reads what others put into a folder.
-func TestOpen_spoiltParquetIsAnError(t *testing.T) {
+func TestOpen_corruptParquetIsAnError(t *testing.T) {
 	t.Parallel()
 	file, r, refused := parquetFile(t), rand.New(rand.NewPCG(1, 2)), 0
 	for range 300 {

@@ -2,236 +2,220 @@ package tabular
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-)
 
-// sampleObjects are read to learn which columns there are: an object leaves out what
-// it does not have.
-const sampleObjects = 1000
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
+)
 
 const notObject = "is no JSON object"
 
-// objectReader reads objects as rows, whose columns are the names in them.
-type objectReader struct {
-	read   func() (object, error)
-	places map[string]int
-	names  []string
-	sample []object // read already
-	err    error    // what came after them
-}
-
-// object is one with its names in their order.
-type object struct {
-	Row
-
-	names, values []string
-}
-
-type jsonReader struct {
-	lines  *recordReader // of JSON lines
-	values *json.Decoder // or of an array, or of objects that span lines
-	array  bool
-	line   int64
-	whole  []string // see Options.Objects
-}
-
-// openJSON reads JSON lines, an array of objects, or objects one after the other.
+// openJSON reads JSON Lines, a list of objects, or consecutive objects.
 func (t *Table) openJSON(text *bufio.Reader, head string, o Options) error {
-	r := &jsonReader{whole: o.Objects}
 	first, _, _ := strings.Cut(strings.TrimSpace(head), "\n")
-	switch {
-	case strings.HasPrefix(first, "[") || o.Rows != "":
-		r.values, r.array = json.NewDecoder(text), true
-		if o.Rows != "" {
-			if err := descend(r.values, o.Rows); err != nil {
-				return err
-			}
-		}
-		switch start, err := r.values.Token(); {
-		case err != nil:
-			return errOr(err, io.ErrUnexpectedEOF)
-		case start == nil:
-			return fmt.Errorf("%w: %s is null", ErrNoRows, o.Rows)
-		case start != json.Delim('['):
-			return fmt.Errorf("has no list at %s", o.Rows)
-		}
-	case json.Valid([]byte(first)):
-		r.lines = newRecordReader(text, ',')
-	default:
-		r.values = json.NewDecoder(text)
+	if o.Rows == "" && !strings.HasPrefix(first, "[") && json.Valid([]byte(first)) {
+		r := &jsonLinesReader{lines: newRecordReader(text, ','), flattener: newFlattener(o)}
+		r.lines.maxLine = limit.Value
+		return t.openObjects(r.read, o)
 	}
-	return t.openObjects(r.read, o)
+	records := &jsonRecords{in: newJSONDecoder(text), path: o.Rows}
+	wantsParent := slices.ContainsFunc(o.namedColumns(), func(name string) bool { return strings.HasPrefix(name, unnamedParent) })
+	records.documents = !strings.HasPrefix(first, "[") && (o.Rows == "" || wantsParent)
+	return t.openRecords(records.read, o)
 }
 
-// openObjects learns the header from the first of them.
-func (t *Table) openObjects(read func() (object, error), o Options) error {
-	r := &objectReader{read: read, places: map[string]int{}}
-	for range sampleObjects {
-		o, err := r.read()
-		if err != nil {
-			r.err = err
-			break
-		}
-		r.learn(o.names)
-		r.sample = append(r.sample, o)
-	}
-	switch {
-	case len(r.sample) == 0:
-		return errOr(r.err, ErrNoRows)
-	case len(r.names) == 0:
-		return fmt.Errorf("has no objects with values in them: %w", errOr(r.err, io.ErrUnexpectedEOF))
-	}
-	r.learn(o.Objects) // which may come later
-	for _, name := range o.Later {
-		if _, err := find(r.names, name); err != nil {
-			r.learn([]string{name})
-		}
-	}
-	t.Header, t.rows = r.names, r
-	return nil
+// jsonLinesReader reads one object from each line. A line without a valid object makes only that row bad.
+type jsonLinesReader struct {
+	lines     *recordReader
+	flattener *flattener
 }
 
-// learn adds the names that are no columns yet.
-func (r *objectReader) learn(names []string) {
-	for _, name := range names {
-		if _, known := r.places[name]; !known {
-			r.places[name] = len(r.names)
-			r.names = append(r.names, name)
-		}
-	}
-}
-
-func errOr(err, other error) error {
-	if err == nil || errors.Is(err, io.EOF) {
-		return other
-	}
-	return err
-}
-
-func (r *objectReader) next() (Row, error) {
-	var o object
-	switch {
-	case len(r.sample) > 0:
-		o, r.sample = r.sample[0], r.sample[1:]
-	case r.err != nil:
-		return Row{}, r.err
-	default:
-		var err error
-		if o, err = r.read(); err != nil {
-			return Row{}, err
-		}
-	}
-	if o.Bad != "" {
-		return o.Row, nil
-	}
-	o.Fields = make([]string, len(r.names))
-	for i, name := range o.names {
-		if place, known := r.places[name]; known {
-			o.Fields[place] = o.values[i]
-		}
-	}
-	return o.Row, nil
-}
-
-// read returns the next object. A line that holds none is bad by itself; elsewhere
-// nobody knows where the next object begins.
-func (r *jsonReader) read() (object, error) {
-	if r.lines != nil {
-		l, err := r.lines.take()
-		if err != nil {
-			return object{}, err
-		}
-		o := object{Row: Row{Line: r.lines.line, Last: r.lines.line, Raw: l.text}}
-		if strings.TrimSpace(l.text) != "" && (l.tooLong || o.parse([]byte(l.text), r.whole) != nil) {
-			o.Bad = notObject
-		}
-		return o, nil
-	}
-	if r.array && !r.values.More() {
-		if _, err := r.values.Token(); err != nil { // the closing bracket, if the file is whole
-			return object{}, errOr(err, io.ErrUnexpectedEOF)
-		}
-		return object{}, io.EOF
-	}
-	var raw json.RawMessage
-	if err := r.values.Decode(&raw); err != nil {
-		if _, wrong := errors.AsType[*json.SyntaxError](err); wrong {
-			err = fmt.Errorf("object %d is no JSON: %w", r.line+1, err)
-		} else if r.array {
-			err = errOr(err, io.ErrUnexpectedEOF)
-		}
+func (r *jsonLinesReader) read() (object, error) {
+	l, err := r.lines.takeLine()
+	if err != nil {
 		return object{}, err
 	}
-	r.line++
-	o := object{Row: Row{Line: r.line, Last: r.line, Raw: string(raw)}}
-	if o.parse(raw, r.whole) != nil {
-		o.Bad = notObject
+	o := object{Row: Row{Line: r.lines.line, Last: r.lines.line, Raw: l.text}}
+	text := strings.Trim(l.text, " \t\r")
+	switch err = checkDepth(text, 0); {
+	case err != nil, Trim(text) == "":
+	case !json.Valid([]byte(text)):
+		syntax := json.Unmarshal([]byte(text), new(any))
+		o.Bad = fmt.Sprintf("%s: %v%s", notObject, syntax, explainSyntax(syntax))
+	default:
+		err = r.flattener.fillRow(&o, text, nil)
+	}
+	if err != nil {
+		return object{}, fmt.Errorf("line %d %w", o.Line, err)
 	}
 	return o, nil
 }
 
-// parse takes in the members of an object; those of an inner one get its name and a
-// point before theirs. An inner one of whole is a member, too.
-func (o *object) parse(text []byte, whole []string) error {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	start, err := d.Token()
-	if err != nil || start != json.Delim('{') {
-		return errors.Join(err, errors.New(notObject))
-	}
-	if err := o.members(d, "", whole); err != nil {
-		return err
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("goes on after its end")
-	}
-	return nil
+// record is a JSON value that is read into memory as a whole: a row, or a parent of rows.
+type record struct {
+	text   string
+	prefix string // the prefix for its column names, if the record is a parent
+	path   string // the path to the rows in the record; empty if the record is a row
 }
 
-func (o *object) members(d *json.Decoder, prefix string, whole []string) error {
-	for d.More() {
-		name, err := d.Token()
-		if err != nil {
-			return err
-		}
-		full := prefix + fmt.Sprint(name)
-		var raw json.RawMessage
-		if err := d.Decode(&raw); err != nil {
-			return err
-		}
-		if raw[0] == '{' {
-			inner := json.NewDecoder(bytes.NewReader(raw))
-			_, _ = inner.Token() // the bracket that was just seen
-			if err := o.members(inner, full+".", whole); err != nil {
-				return err
-			}
-			if !slices.Contains(whole, full) {
-				continue
-			}
-		}
-		if slices.Contains(o.names, full) {
-			return fmt.Errorf("%s occurs twice", full)
-		}
-		o.names, o.values = append(o.names, full), append(o.values, cell(raw))
+// jsonRecords streams the elements of the first list on a path, from each document of a stream.
+type jsonRecords struct {
+	in        *jsonDecoder
+	path      string
+	documents bool // each document is a record itself
+
+	inList bool
+	list   record // the prefix and path for the elements of the open list
+	found  bool   // a document had the path
+	absent error  // why the first document lacked the path
+}
+
+func (r *jsonRecords) read() (record, error) {
+	if r.documents {
+		text, err := r.in.readValue()
+		return record{text, unnamedParent, r.path}, err
 	}
-	_, err := d.Token()
+	for !r.inList || !r.in.hasMore() {
+		r.inList = false
+		if err := r.in.skipTo(0); err != nil {
+			return record{}, err
+		}
+		err := r.openList()
+		switch {
+		case errors.Is(err, io.EOF) && !r.found && r.absent != nil:
+			return record{}, r.absent
+		case errors.Is(err, errAbsent):
+			r.absent = errOr(r.absent, err)
+		case err != nil:
+			return record{}, err
+		default:
+			r.found = true
+		}
+	}
+	text, err := r.in.readValue()
+	return record{text, r.list.prefix, r.list.path}, err
+}
+
+// openList reads the next document up to the first list on the path. A null counts as an empty list.
+func (r *jsonRecords) openList() error {
+	prefix, path := unnamedParent, r.path
+	for {
+		token, err := r.in.readToken()
+		switch {
+		case err != nil, token == nil:
+			return err
+		case token == json.Delim('['):
+			r.inList, r.list = true, record{prefix: prefix, path: path}
+			return nil
+		case path == "" && r.path == "":
+			return errors.New("has more data after its list of rows: remove that data, or put each list in its own file")
+		case path == "":
+			return fmt.Errorf("has no list at %s", r.path)
+		case token != json.Delim('{'):
+			return fmt.Errorf("%w %s", errAbsent, path)
+		}
+		var name string
+		if name, path, err = seekMember(r.in, path); err != nil {
+			return err
+		}
+		prefix = name + "."
+	}
+}
+
+// flattener turns JSON objects into columns. A member of an inner object becomes a column such as customer.id.
+type flattener struct {
+	whole []string // Options.Objects, normalized with normalizeSpelling
+	seen  map[string]struct{}
+	bytes int // total length of the names in seen
+}
+
+func newFlattener(o Options) *flattener {
+	f := &flattener{seen: map[string]struct{}{}}
+	for _, name := range o.Objects {
+		f.whole = append(f.whole, normalizeSpelling(name))
+	}
+	return f
+}
+
+// keepsWhole reports whether an object with this name is a column by itself.
+func (f *flattener) keepsWhole(name string) bool {
+	return len(f.whole) > 0 && slices.Contains(f.whole, normalizeSpelling(name))
+}
+
+var errDuplicateName = errors.New("occurs twice")
+
+// fillRow sets the columns of a row from valid JSON and from its parents. A row that is not an object or has a
+// duplicate name is marked as bad. An error means that the row exceeds a limit.
+func (f *flattener) fillRow(o *object, text string, parents []parent) error {
+	if text[0] != '{' {
+		o.Bad = notObject
+		return nil
+	}
+	f.reset()
+	err := f.addMembers(o, text, "", "")
+	for _, p := range parents {
+		for i := 0; i < len(p.names) && err == nil; i++ {
+			err = f.addColumn(o, p.names[i], p.values[i], p.numeric[i])
+		}
+		if p.Bad != "" {
+			o.Bad = p.Bad
+		}
+	}
+	return markDuplicate(o, err)
+}
+
+func markDuplicate(o *object, err error) error {
+	if errors.Is(err, errDuplicateName) {
+		o.Bad, err = err.Error(), nil
+	}
 	return err
 }
 
-// cell returns a value as a CSV file would hold it.
-func cell(raw json.RawMessage) string {
-	var text string
-	switch {
-	case string(raw) == "null":
-		return ""
-	case json.Unmarshal(raw, &text) == nil:
-		return text
+func (f *flattener) reset() {
+	if f.bytes = 0; len(f.seen) > 1000 { // Clearing costs time in proportion to the largest size.
+		f.seen = map[string]struct{}{}
 	}
-	return string(raw)
+	clear(f.seen)
+}
+
+// addMembers adds the members of a valid object, except for the column omit.
+func (f *flattener) addMembers(o *object, text, prefix, omit string) error {
+	for rest := text[1:]; ; {
+		var name, value string
+		if name, rest = cutValue(rest); name == "" {
+			return nil
+		}
+		value, rest = cutValue(rest)
+		name = prefix + cellOfJSON(name)
+		if f.bytes += len(name); f.bytes > limit.Value {
+			return limit.ValueError()
+		}
+		if value[0] == '{' {
+			if err := f.addMembers(o, value, name+".", omit); err != nil {
+				return err
+			}
+		}
+		if omit != "" && name == omit || value[0] == '{' && !f.keepsWhole(name) {
+			continue
+		}
+		if err := f.addColumn(o, name, cellOfJSON(value), isJSONNumber(value)); err != nil {
+			return err
+		}
+	}
+}
+
+func (f *flattener) addColumn(o *object, name, cell string, numeric bool) error {
+	if _, seen := f.seen[name]; seen {
+		return fmt.Errorf("the name %.100q %w", name, errDuplicateName)
+	}
+	if len(o.names) == limit.Columns {
+		return limit.ColumnsError()
+	}
+	f.seen[name] = struct{}{}
+	o.names, o.values, o.numeric = append(o.names, name), append(o.values, cell), append(o.numeric, numeric)
+	return nil
 }

@@ -7,36 +7,39 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-// maxRecord bounds a record, which may span lines, in bytes.
+// maxRecord is the maximum size in bytes of a record, which may span several lines.
 const maxRecord = 64 << 10
 
 const badQuote = "has a quote that is open or misplaced"
 
-// recordReader splits text into records: a line, or more if a quoted field spans
-// them. Unlike encoding/csv it bounds them: a quote that is never closed spoils its
-// own line and not the rest of the file.
+// recordReader splits text into records. A record is one line, or several if a quoted field spans them. Unlike
+// encoding/csv, it limits the size of a record, so an unclosed quote invalidates only its own line and not the rest of
+// the file.
 type recordReader struct {
 	in        *bufio.Reader
 	separator rune
-	ahead     []physicalLine // read while looking for a closing quote
+	ahead     []physicalLine // lines that were read ahead in search of a closing quote
 	line      int64
+	maxLine   int // longer lines are cut off and marked
 }
 
 type physicalLine struct {
 	text    string
-	tooLong bool // text is only its beginning
+	tooLong bool // text is truncated
 }
 
 func newRecordReader(r io.Reader, separator rune) *recordReader {
-	return &recordReader{in: bufio.NewReaderSize(r, maxRecord), separator: separator}
+	return &recordReader{in: bufio.NewReaderSize(r, maxRecord), separator: separator, maxLine: maxRecord}
 }
 
-// next returns io.EOF after the last record. Empty lines are skipped.
+// next returns the next record, or io.EOF. It skips empty lines.
 func (r *recordReader) next() (Row, error) {
-	for {
-		first, err := r.take()
+	for range limit.EmptyRows + 1 {
+		first, err := r.takeLine()
 		if err != nil {
 			return Row{}, err
 		}
@@ -50,22 +53,23 @@ func (r *recordReader) next() (Row, error) {
 		case !strings.Contains(first.text, `"`):
 			rec.Fields = strings.Split(first.text, string(r.separator))
 		default:
-			if err := r.quoted(&rec); err != nil {
+			if err := r.readQuoted(&rec); err != nil {
 				return Row{}, err
 			}
 		}
 		return rec, nil
 	}
+	return Row{}, limit.EmptyRowsError()
 }
 
-// quoted reads a record with quotes, which goes on in the next lines as long as a
-// quote is open. If no end makes it well formed, its first line is bad by itself.
-func (r *recordReader) quoted(rec *Row) error {
+// readQuoted completes a record that contains quotes, reading more lines while a quote is open. If the record is
+// malformed, only its first line is marked as bad.
+func (r *recordReader) readQuoted(rec *Row) error {
 	text, lines := []byte(rec.Raw), 0
-	for open := quotes(rec.Raw); open%2 == 1; {
-		more, err := r.peek(lines)
+	for open := countQuotes(rec.Raw); open%2 == 1; {
+		more, err := r.peekLine(lines)
 		if errors.Is(err, io.EOF) {
-			more, err = physicalLine{tooLong: true}, nil // as good as one that has no room
+			more, err = physicalLine{tooLong: true}, nil // Treat the end of the file like an oversized record.
 		}
 		if err != nil {
 			return err
@@ -75,10 +79,10 @@ func (r *recordReader) quoted(rec *Row) error {
 			return nil
 		}
 		text = append(append(text, '\n'), more.text...)
-		open += quotes(more.text)
+		open += countQuotes(more.text)
 		lines++
 	}
-	fields, ok := r.parse(string(text))
+	fields, ok := r.parseFields(string(text))
 	if !ok {
 		rec.Bad = badQuote
 		return nil
@@ -90,11 +94,11 @@ func (r *recordReader) quoted(rec *Row) error {
 	return nil
 }
 
-func quotes(s string) int { return strings.Count(s, `"`) }
+func countQuotes(s string) int { return strings.Count(s, `"`) }
 
-// parse returns false if text is not exactly one record. Blanks between a separator
-// and a quote are left out if that makes it one.
-func (r *recordReader) parse(text string) ([]string, bool) {
+// parseFields splits text into fields, and returns false if text is not exactly one record. If necessary, it ignores
+// spaces between a separator and a quote.
+func (r *recordReader) parseFields(text string) ([]string, bool) {
 	for _, trim := range []bool{false, r.separator != '\t'} {
 		c := csv.NewReader(strings.NewReader(text))
 		c.FieldsPerRecord, c.Comma, c.TrimLeadingSpace = -1, r.separator, trim
@@ -109,21 +113,25 @@ func (r *recordReader) parse(text string) ([]string, bool) {
 	return nil, false
 }
 
-// take returns the next line and counts it.
-func (r *recordReader) take() (physicalLine, error) {
-	l, err := r.peek(0)
-	if err != nil {
+// takeLine consumes the next line and increments the line number.
+func (r *recordReader) takeLine() (physicalLine, error) {
+	if len(r.ahead) == 0 {
+		l, err := r.readLine()
+		if err == nil {
+			r.line++
+		}
 		return l, err
 	}
+	l := r.ahead[0]
 	r.ahead = r.ahead[1:]
 	r.line++
 	return l, nil
 }
 
-// peek returns the line that comes i lines after the next one.
-func (r *recordReader) peek(i int) (physicalLine, error) {
+// peekLine returns the line that comes i lines after the next line, without consuming anything.
+func (r *recordReader) peekLine(i int) (physicalLine, error) {
 	for len(r.ahead) <= i {
-		l, err := r.read()
+		l, err := r.readLine()
 		if err != nil {
 			return l, err
 		}
@@ -132,14 +140,12 @@ func (r *recordReader) peek(i int) (physicalLine, error) {
 	return r.ahead[i], nil
 }
 
-// read returns the next line of the input without its end. Of one that is too
-// long it keeps the beginning.
-func (r *recordReader) read() (physicalLine, error) {
+// readLine reads a line from the input, without its line ending. An overlong line is truncated.
+func (r *recordReader) readLine() (physicalLine, error) {
 	text, err := r.in.ReadSlice('\n')
 	l := physicalLine{text: string(text)}
-	for errors.Is(err, bufio.ErrBufferFull) {
-		l.tooLong = true
-		_, err = r.in.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		l, err = r.readLongLine(l.text)
 	}
 	if errors.Is(err, io.EOF) && len(l.text) > 0 {
 		err = nil
@@ -149,4 +155,22 @@ func (r *recordReader) read() (physicalLine, error) {
 	}
 	l.text = strings.TrimSuffix(strings.TrimSuffix(l.text, "\n"), "\r")
 	return l, nil
+}
+
+// readLongLine reads the rest of a line that is longer than the buffer.
+func (r *recordReader) readLongLine(start string) (physicalLine, error) {
+	var line strings.Builder
+	line.WriteString(start)
+	for size := len(start); ; {
+		text, err := r.in.ReadSlice('\n')
+		if size += len(text); size > limit.Value {
+			return physicalLine{}, fmt.Errorf("line %d %w", r.line+int64(len(r.ahead))+1, limit.ValueError())
+		}
+		if size <= r.maxLine {
+			line.Write(text)
+		}
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return physicalLine{text: line.String(), tooLong: size > r.maxLine}, err
+		}
+	}
 }

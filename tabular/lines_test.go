@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
 // readRecords returns what a reader makes of text, in a short form: line number,
@@ -85,7 +87,7 @@ func TestRecordReader_bounded(t *testing.T) {
 		largest, kept := 0, 0
 		for range 2000 {
 			rec, err := r.next()
-			if errors.Is(err, io.EOF) {
+			if _, refused := errors.AsType[*limit.Error](err); refused || errors.Is(err, io.EOF) {
 				break
 			}
 			if err != nil {

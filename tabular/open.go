@@ -9,43 +9,53 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-// maxPacked is how many archives may lie in each other.
-const maxPacked = 3
+// maxArchiveDepth limits the nesting of archives and compressed streams.
+const maxArchiveDepth = 3
 
-// ErrMarkup is for XML of which nobody has said where its rows are.
+// ErrMarkup is returned for HTML or XML if Options.Rows does not name the row element.
 var ErrMarkup = errors.New("is a web page or XML: save the table as CSV")
 
-// File is an input of which Open reads archives and workbooks in place. It must be at its
-// beginning. Of another input Open keeps a copy on the disk for them.
+// File is an input with random access, from which Open reads ZIP archives, workbooks and Parquet files directly. Its
+// offset must be 0. For other inputs in these formats, Open makes a temporary copy on disk.
 type File interface {
 	io.Reader
 	io.ReaderAt
 	Stat() (os.FileInfo, error)
 }
 
-// Open reads up to the end of the header.
+// Open detects the format of in and reads through the header.
 func Open(in io.Reader, o Options) (*Table, error) {
-	t := &Table{}
+	t := &Table{meter: meter{canceled: o.Canceled}}
 	if err := t.open(in, o, 0); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
 }
 
-// open finds out what in is, and unpacks it.
-func (t *Table) open(in io.Reader, o Options, packed int) error {
-	if packed > maxPacked {
-		return errors.New("has archives within archives: unpack it first")
+// open detects the format of in and decompresses it if necessary. The argument depth is the number of enclosing
+// archives.
+func (t *Table) open(in io.Reader, o Options, depth int) (err error) {
+	defer recoverPanic(&err)
+	if depth > maxArchiveDepth {
+		return &limit.Error{Name: "nested archives", Value: fmt.Sprintf("%d levels", maxArchiveDepth), Advice: "unpack the file first"}
 	}
-	buffered := bufio.NewReaderSize(in, maxRecord)
+	stream := t.limitUnpacked(in)
+	if depth == 0 {
+		stream = meteredReader{in, &t.meter}
+	}
+	buffered := bufio.NewReaderSize(stream, maxRecord)
 	head, err := buffered.Peek(8)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
@@ -56,35 +66,37 @@ func (t *Table) open(in io.Reader, o Options, packed int) error {
 		if err != nil {
 			return err
 		}
-		return t.open(plain, o, packed+1)
+		return t.open(plain, o, depth+1)
 	case bytes.HasPrefix(head, []byte("BZh")):
-		return t.open(bzip2.NewReader(buffered), o, packed+1)
+		return t.open(bzip2.NewReader(buffered), o, depth+1)
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
-		plain, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(128<<20))
+		plain, err := zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(limit.Window))
 		if err != nil {
 			return err
 		}
-		t.closeAll = append(t.closeAll, plain.IOReadCloser().Close)
-		return t.open(plain, o, packed+1)
+		t.closers = append(t.closers, plain.IOReadCloser().Close)
+		return t.open(plain, o, depth+1)
 	case bytes.HasPrefix(head, []byte("PAR1")):
-		f, err := t.whole(in, buffered)
+		f, err := t.ensureRandomAccess(in, buffered, depth)
 		if err != nil {
 			return err
 		}
-		return t.openParquet(f)
+		return t.openParquet(f, o)
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")), bytes.HasPrefix(head, []byte("PK\x05\x06")):
-		return t.openZip(in, buffered, o, packed)
+		return t.openZip(in, buffered, o, depth)
 	}
-	if name := foreign(head); name != "" {
+	if name := describeUnsupported(head); name != "" {
 		return errors.New("is " + name)
 	}
 	return t.openText(buffered, o)
 }
 
-// foreign names what begins like a format that is not read, with the way out.
-func foreign(head []byte) string {
+// describeUnsupported recognizes an unsupported format by its first bytes, and returns its name with advice. It returns
+// "" for other input.
+func describeUnsupported(head []byte) string {
 	for _, f := range []struct{ magic, name string }{
 		{"\xd0\xcf\x11\xe0", "an old Excel workbook (.xls), or one with a password: save it as .xlsx without a password, or as CSV"},
+		{"PARE\x15", "an encrypted Parquet file: export it without encryption"},
 		{"%PDF", "a PDF: export the table as CSV"},
 		{"\xfd7zXZ", "packed by xz: unpack it first"},
 		{"7z\xbc\xaf", "packed by 7-Zip: unpack it first"},
@@ -97,28 +109,30 @@ func foreign(head []byte) string {
 	return ""
 }
 
-// sized is a file whose every part can be read.
-type sized struct {
+// sizedFile is a file with random access and a known size.
+type sizedFile struct {
 	io.ReaderAt
 
 	size int64
 }
 
-// openZip reads a workbook, or the one file of an archive.
-func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, packed int) error {
-	f, err := t.whole(in, buffered)
+// openZip reads a workbook, or the only file in a ZIP archive.
+func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, depth int) error {
+	f, err := t.ensureRandomAccess(in, buffered, depth)
 	if err != nil {
 		return err
 	}
-	archive, err := zip.NewReader(f, f.size)
+	budget := &budgetedFile{f, limit.Directory, limit.SizeError("the directory of a ZIP archive", limit.Directory, "put one file in each archive")}
+	archive, err := zip.NewReader(budget, f.size)
 	if err != nil {
 		return err
 	}
+	budget.left = math.MaxInt64
 	var files []*zip.File
 	for _, entry := range archive.File {
 		switch {
 		case entry.Name == "xl/workbook.xml":
-			return t.openWorkbook(io.NewSectionReader(f, 0, f.size), o)
+			return t.openWorkbook(archive, o)
 		case entry.Name == "content.xml":
 			return errors.New("is an OpenDocument file: save it as .xlsx or CSV")
 		case entry.FileInfo().IsDir(), strings.HasPrefix(entry.Name, "__MACOSX/"), strings.HasPrefix(path.Base(entry.Name), "."):
@@ -140,44 +154,51 @@ func (t *Table) openZip(in io.Reader, buffered io.Reader, o Options, packed int)
 	if err != nil {
 		return err
 	}
-	t.closeAll = append(t.closeAll, plain.Close)
-	return t.open(plain, o, packed+1)
+	t.closers = append(t.closers, plain.Close)
+	return t.open(plain, o, depth+1)
 }
 
-// whole returns in itself if it is a file, and else a copy of what buffered has, which
-// Close removes.
-func (t *Table) whole(in, buffered io.Reader) (sized, error) {
+// ensureRandomAccess returns in if it is a regular file. Otherwise it copies buffered to a temporary file, which Close
+// removes.
+func (t *Table) ensureRandomAccess(in, buffered io.Reader, depth int) (sizedFile, error) {
 	if f, ok := in.(File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
-			return sized{f, info.Size()}, nil
+			return sizedFile{meteredFile{f, &t.meter}, info.Size()}, nil
 		}
 	}
-	f, err := os.CreateTemp("", "xpd-import-*")
+	f, err := t.createTemp()
 	if err != nil {
-		return sized{}, err
+		return sizedFile{}, err
 	}
-	t.closeAll = append(t.closeAll, func() error { return errors.Join(f.Close(), os.Remove(f.Name())) })
+	if depth > 0 {
+		buffered = io.LimitReader(buffered, limit.Copy+1)
+	}
 	size, err := io.Copy(f, buffered)
-	return sized{f, size}, err
+	if depth > 0 && size > limit.Copy {
+		err = copyLimitError()
+	}
+	return sizedFile{meteredFile{f, &meter{canceled: t.meter.canceled}}, size}, err // Reads of the copy do not count as input.
 }
 
-// openText reads JSON, XML or separated fields.
+// openText reads JSON, XML or delimited text.
 func (t *Table) openText(in *bufio.Reader, o Options) error {
-	start, _ := in.Peek(200) // an error comes again
-	if m := declared.FindSubmatch(start); m != nil && o.Encoding == "" {
+	start, _ := in.Peek(200) // A later read reports any error.
+	if m := xmlEncodingPattern.FindSubmatch(start); m != nil && o.Encoding == "" {
 		o.Encoding = string(m[1])
 	}
 	var err error
-	if t.decoding, err = newDecoding(in, o.Encoding); err != nil {
+	if t.charset, err = newCharsetReader(in, o.Encoding); err != nil {
 		return err
 	}
-	text := bufio.NewReaderSize(t.decoding, maxRecord)
+	text := bufio.NewReaderSize(t.charset, maxRecord)
 	peeked, err := text.Peek(maxRecord)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	head := string(peeked)
 	switch start := Trim(head); {
+	case start == "" && len(head) == maxRecord:
+		return &limit.Error{Name: "blank space before the header", Value: "64 KiB", Advice: "remove the empty lines"}
 	case start == "":
 		return fmt.Errorf("%w; its first line must name the columns", ErrNoRows)
 	case start[0] == '{', start[0] == '[':
@@ -188,16 +209,16 @@ func (t *Table) openText(in *bufio.Reader, o Options) error {
 		return ErrMarkup
 	case !strings.Contains(head, "\n") && strings.Contains(head, "\r"):
 		head = strings.ReplaceAll(head, "\r", "\n")
-		text = bufio.NewReaderSize(oldMac{text}, maxRecord)
+		text = bufio.NewReaderSize(crReader{text}, maxRecord)
 	}
-	return t.openSeparated(text, head, o)
+	return t.openDelimited(text, head, o)
 }
 
-// oldMac ends lines by LF that ended by CR alone.
-type oldMac struct{ in io.Reader }
+// crReader converts the CR line endings of classic Mac OS to LF.
+type crReader struct{ in io.Reader }
 
 // Read implements io.Reader.
-func (m oldMac) Read(p []byte) (int, error) {
+func (m crReader) Read(p []byte) (int, error) {
 	n, err := m.in.Read(p)
 	for i, c := range p[:n] {
 		if c == '\r' {
@@ -207,18 +228,20 @@ func (m oldMac) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// openSeparated finds the separator with which the header has the columns.
-func (t *Table) openSeparated(text *bufio.Reader, head string, o Options) error {
-	separators, skip, err := separatorsOf(head, o.Separator)
+var textBeforeJSON = regexp.MustCompile("^\\s*((//|#|/\\*|```).*\\n\\s*)+[[{]")
+
+// openDelimited reads delimited text. It chooses the separator that yields the most expected columns in the header.
+func (t *Table) openDelimited(text *bufio.Reader, head string, o Options) error {
+	separators, skip, err := separatorCandidates(head, o.Separator)
 	if err != nil {
 		return err
 	}
-	best, separator := header{found: -1}, separators[0]
+	best, separator := headerCandidate{found: -1}, separators[0]
 	for _, s := range separators {
-		// The end of head may be within a row, which is no header then.
+		// head may end in the middle of a row, which then does not match as a header.
 		r := newRecordReader(strings.NewReader(head), s)
 		for range skip {
-			_, _ = r.next() // what is skipped was just read
+			_, _ = r.next() // separatorCandidates has already seen this line.
 		}
 		h, err := findHeader(r.next, o.Columns)
 		if err != nil {
@@ -228,8 +251,11 @@ func (t *Table) openSeparated(text *bufio.Reader, head string, o Options) error 
 			best, separator = h, s
 		}
 	}
+	if best.found == 0 && len(o.Columns) > 0 && textBeforeJSON.MatchString(head) {
+		return errors.New("has a comment or a Markdown fence before its JSON: remove everything before the first bracket")
+	}
 	rows := newRecordReader(text, separator)
-	t.rows = rows
+	t.rows, t.quoted.separator = rows, string(separator)
 	for range skip + best.row {
 		if _, err := rows.next(); err != nil {
 			return err
@@ -244,17 +270,17 @@ func (t *Table) openSeparated(text *bufio.Reader, head string, o Options) error 
 	}
 	t.Header, t.firstLine = first.Fields, first.Line
 	if IsExport(t.Header) {
-		t.rows = unescaping{rows}
+		t.rows = unescapingReader{rows}
 	}
-	if separator != ',' && !slices.Contains([]string{string(separator), nameOf(separator)}, o.Separator) {
-		t.remarks = append(t.remarks, "fields are separated by "+nameOf(separator)+"s")
+	if separator != ',' && !slices.Contains([]string{string(separator), separatorName(separator)}, o.Separator) {
+		t.remarks = append(t.remarks, "fields are separated by "+separatorName(separator)+"s")
 	}
 	return nil
 }
 
-// separatorsOf returns those that are possible, the likeliest first, and how many rows
-// speak of nothing else.
-func separatorsOf(head, given string) (all []rune, skip int, err error) {
+// separatorCandidates returns the possible separators, most likely first, and the number of lines to skip, which is 1
+// for a "sep=" line.
+func separatorCandidates(head, given string) (all []rune, skip int, err error) {
 	if line, _, _ := strings.Cut(head, "\n"); len(line) > len("sep=") && strings.EqualFold(line[:len("sep=")], "sep=") {
 		skip = 1
 		all = []rune{[]rune(line[len("sep="):])[0]}
@@ -263,7 +289,7 @@ func separatorsOf(head, given string) (all []rune, skip int, err error) {
 	switch {
 	case given != "":
 		for _, s := range usual {
-			if given == nameOf(s) {
+			if given == separatorName(s) {
 				return []rune{s}, skip, nil
 			}
 		}
@@ -277,7 +303,7 @@ func separatorsOf(head, given string) (all []rune, skip int, err error) {
 	return usual, 0, nil
 }
 
-func nameOf(separator rune) string {
+func separatorName(separator rune) string {
 	switch separator {
 	case ',':
 		return "comma"

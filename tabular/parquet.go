@@ -1,178 +1,320 @@
 package tabular
 
 import (
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"math/big"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
-	"unicode/utf8"
 
-	"github.com/google/uuid"
-	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/format"
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
+	"github.com/xpd-platform/xpd/tabular/internal/parquetfile"
 )
 
-// parquetReader reads the rows of a Parquet file as the text that a CSV file would hold.
+// parquetReader reads the rows of a Parquet file as the text that a CSV file would hold. Lists and maps become JSON.
 type parquetReader struct {
-	in      *parquet.GenericReader[any]
-	columns []parquetColumn
-	room    []parquet.Row
-	ahead   []parquet.Row
-	line    int64
+	root   *parquetNode
+	groups []parquetfile.RowGroup // row groups that have not been started
+	left   int64                  // rows that remain in the current group
+	line   int64
+	width  int
+	bytes  int64 // total size of the rows read so far
+	meter  *meter
+
+	row      Row
+	rowBytes int
+	json     []byte // the nested value that is being assembled
+	nested   int    // number of open elements that are JSON columns
 }
 
-type parquetColumn struct {
-	text func(parquet.Value) string
-	list bool
-}
+var errLevels = errors.New("its columns do not have the same rows")
 
-func (t *Table) openParquet(f sized) (err error) {
-	defer spoilt(&err)
-	file, err := parquet.OpenFile(f, f.size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+func (t *Table) openParquet(f sizedFile, o Options) error {
+	file, err := parquetfile.Open(f, f.size)
 	if err != nil {
-		return fmt.Errorf("is a Parquet file that is cut off or spoilt: %w", err)
+		return t.meter.explainParquet(err)
 	}
-	r := &parquetReader{in: parquet.NewGenericReader[any](file), room: make([]parquet.Row, 256)}
-	t.closeAll = append(t.closeAll, r.in.Close)
-	var add func(c *parquet.Column)
-	add = func(c *parquet.Column) {
-		if c.Leaf() {
-			r.columns = append(r.columns, parquetColumn{textOf(c.Type()), c.MaxRepetitionLevel() > 0})
-			t.Header = append(t.Header, strings.NewReplacer(".list.element", "", ".list.item", "").Replace(strings.Join(c.Path(), ".")))
-		}
-		for _, inner := range c.Columns() {
-			add(inner)
-		}
+	t.closers, t.Typed = append(t.closers, file.Close), true
+	r := &parquetReader{groups: file.Groups, meter: &t.meter}
+	if err := r.prepare(file, o, f.size); err != nil {
+		return t.meter.explainParquet(err)
 	}
-	add(file.Root())
-	t.rows, t.Typed = r, true
+	if r.hasRowsIn(o.Rows) {
+		r.root.field, r.width = 0, 1
+		return t.openRecords(func() (record, error) { return r.readRecord(o.Rows) }, o)
+	}
+	r.root.addColumns(&t.Header, o.namedColumns())
+	t.rows, r.width = r, len(t.Header)
 	return nil
 }
 
-// spoilt makes an error of the panics with which the library meets some wrong bytes.
-func spoilt(err *error) {
-	if cause := recover(); cause != nil {
-		*err = fmt.Errorf("is a Parquet file that is spoilt: %v", cause)
+// explainParquet says whether an error means that the file is damaged.
+func (m *meter) explainParquet(err error) error {
+	if _, exceeded := errors.AsType[*limit.Error](err); exceeded || m.checkCanceled() != nil {
+		return err
 	}
+	if errors.Is(err, parquetfile.ErrUnsupported) {
+		return fmt.Errorf("is a Parquet file that xpd cannot read: %w; export it again with standard types and options", err)
+	}
+	return fmt.Errorf("is a Parquet file that is cut off or spoilt: %w", err)
 }
 
-func (r *parquetReader) next() (_ Row, err error) {
-	defer spoilt(&err)
-	if len(r.ahead) == 0 {
-		n, err := r.in.ReadRows(r.room)
-		if n == 0 || err != nil && !errors.Is(err, io.EOF) {
-			return Row{}, parquetEnd(err, r.line == r.in.NumRows())
+// prepare checks the metadata, selects the columns and creates their cursors.
+func (r *parquetReader) prepare(file *parquetfile.File, o Options, size int64) (err error) {
+	if r.root, err = parseParquetSchema(file.Schema); err != nil {
+		return err
+	}
+	largest, err := r.checkGroups(size)
+	if err != nil {
+		return err
+	}
+	named := o.namedColumns()
+	isNamed := func(column string) bool { return hasColumn(named, column) }
+	isNeeded := func(n *parquetNode) bool { return n.hasName(isNamed) || o.Needed != nil && n.hasName(o.Needed) }
+	if o.Needed != nil && largest > limit.Pages/2 && !r.hasRowsIn(o.Rows) && slices.ContainsFunc(r.root.children, isNeeded) {
+		r.root.keepChildren(isNeeded)
+	}
+	isUnreadable := func(leaf *parquetNode) bool { return leaf.unreadable }
+	for _, n := range r.root.children {
+		if i := slices.IndexFunc(n.leaves, isUnreadable); i >= 0 && isNeeded(n) {
+			return fmt.Errorf("the logical type of the column %.200s %w", n.leaves[i].path, parquetfile.ErrUnsupported)
 		}
-		r.ahead = r.room[:n]
 	}
-	r.line++
-	row := Row{Line: r.line, Last: r.line, Fields: make([]string, len(r.columns))}
-	for i, values := range r.ahead[0].Range {
-		row.Fields[i] = r.columns[i].cell(values)
+	r.root.keepChildren(func(n *parquetNode) bool { return !slices.ContainsFunc(n.leaves, isUnreadable) })
+	if len(r.root.leaves) == 0 {
+		return fmt.Errorf("the logical type of its columns %w", parquetfile.ErrUnsupported)
 	}
-	r.ahead, row.Raw = r.ahead[1:], strings.Join(row.Fields, ",")
-	return row, nil
+	for _, n := range r.root.leaves {
+		if n.column, err = file.NewColumn(n.leaf); err != nil {
+			return n.wrapError(err)
+		}
+	}
+	return nil
 }
 
-func parquetEnd(err error, whole bool) error {
-	if whole && errors.Is(err, io.EOF) {
-		return io.EOF
+// checkGroups returns the unpacked size of the largest row group. Parquet can store any number of
+// equal rows in a few bytes, so each row counts as one unpacked byte for the compression ratio.
+func (r *parquetReader) checkGroups(size int64) (largest int64, err error) {
+	var rows int64
+	for _, g := range r.groups {
+		if g.Rows < 0 || len(g.Chunks) != len(r.root.leaves) {
+			return 0, errors.New("a row group does not match the schema")
+		}
+		rows += min(g.Rows, limit.Unpacked+1)
+		if err := limit.CheckUnpacked(rows, size); err != nil {
+			return 0, err
+		}
+		var bytes int64
+		for _, c := range g.Chunks {
+			bytes += min(max(c.Metadata.UnpackedBytes, 0), limit.Unpacked)
+		}
+		largest = max(largest, bytes)
 	}
-	return fmt.Errorf("is a Parquet file that is spoilt: %w", errOr(err, io.ErrUnexpectedEOF))
+	return largest, nil
 }
 
-// cell writes a list as JSON.
-func (c parquetColumn) cell(values []parquet.Value) string {
-	var all []string
-	for _, v := range values {
-		if v.IsNull() {
+// hasRowsIn reports whether a path starts with a nested column, whose list then provides the rows.
+func (r *parquetReader) hasRowsIn(path string) bool {
+	return path != "" && slices.ContainsFunc(r.root.children, func(n *parquetNode) bool {
+		_, ok := cutPath(path, n.name)
+		return ok && (n.shape != shapeLeaf || n.repeated)
+	})
+}
+
+// readRecord returns the next row as the parent of nested rows.
+func (r *parquetReader) readRecord(path string) (record, error) {
+	row, err := r.next()
+	if err != nil {
+		return record{}, err
+	}
+	return record{row.Fields[0], unnamedParent, path}, checkDepth(row.Fields[0], 0)
+}
+
+func (r *parquetReader) next() (Row, error) {
+	err := r.startGroup()
+	if err == nil && r.left == 0 {
+		return Row{}, io.EOF
+	}
+	if err == nil {
+		err = r.readRow()
+	}
+	if err != nil {
+		return Row{}, r.meter.explainParquet(err)
+	}
+	return r.row, nil
+}
+
+// startGroup starts the next row group with rows, if the present one is finished.
+func (r *parquetReader) startGroup() error {
+	for ; r.left == 0 && len(r.groups) > 0; r.groups = r.groups[1:] {
+		if r.left = r.groups[0].Rows; r.left == 0 {
 			continue
 		}
-		if !c.list {
-			return c.text(v)
-		}
-		all = append(all, c.text(v))
-	}
-	if all == nil {
-		return ""
-	}
-	text, _ := json.Marshal(all) // of strings: cannot fail
-	return string(text)
-}
-
-func textOf(t parquet.Type) func(parquet.Value) string {
-	logical := t.LogicalType()
-	if logical == nil {
-		return plainText
-	}
-	switch l := logical.Value.(type) {
-	case *format.DecimalType:
-		return func(v parquet.Value) string { return decimalText(v, l.Scale) }
-	case *format.DateType:
-		return func(v parquet.Value) string { return time.Unix(int64(v.Int32())*86400, 0).UTC().Format(time.DateOnly) }
-	case *format.TimestampType:
-		layout, unit := "2006-01-02 15:04:05.999999999", l.Unit.Value.Duration() // of a clock somewhere
-		if l.IsAdjustedToUTC {
-			layout = time.RFC3339Nano
-		}
-		each := int64(time.Second / unit)
-		return func(v parquet.Value) string {
-			return time.Unix(v.Int64()/each, v.Int64()%each*int64(unit)).UTC().Format(layout)
-		}
-	case *format.UUIDType:
-		return func(v parquet.Value) string { return uuid.UUID(v.ByteArray()).String() }
-	case *format.IntType:
-		if !l.IsSigned && l.BitWidth == 64 {
-			return func(v parquet.Value) string { return strconv.FormatUint(v.Uint64(), 10) }
-		} else if !l.IsSigned {
-			return func(v parquet.Value) string { return strconv.FormatUint(uint64(v.Uint32()), 10) }
+		for _, n := range r.root.leaves {
+			if err := n.column.Start(r.groups[0].Chunks[n.index]); err != nil {
+				return n.wrapError(err)
+			}
 		}
 	}
-	return plainText
+	return nil
 }
 
-func plainText(v parquet.Value) string {
-	switch v.Kind() {
-	case parquet.Boolean:
-		return strconv.FormatBool(v.Boolean())
-	case parquet.Int32:
-		return strconv.Itoa(int(v.Int32()))
-	case parquet.Int64:
-		return strconv.FormatInt(v.Int64(), 10)
-	case parquet.Int96: // how Spark and Hive write times: nanoseconds of a Julian day
-		const epoch = 2440588
-		t := v.Int96()
-		return time.Unix((int64(t[2])-epoch)*86400, int64(t[1])<<32|int64(t[0])).UTC().Format(time.RFC3339Nano)
-	case parquet.Float:
-		return floatText(float64(v.Float()), 32)
-	case parquet.Double:
-		return floatText(v.Double(), 64)
-	case parquet.ByteArray, parquet.FixedLenByteArray:
+func (r *parquetReader) readRow() error {
+	r.line, r.left, r.rowBytes = r.line+1, r.left-1, 0
+	r.row = Row{Line: r.line, Last: r.line, Fields: make([]string, r.width), Numeric: make([]bool, r.width)}
+	if err := r.readNode(r.root); err != nil {
+		return err
 	}
-	if !utf8.Valid(v.ByteArray()) {
-		return hex.EncodeToString(v.ByteArray())
+	for _, n := range r.root.leaves {
+		if n.column.Repetition != 0 || n.column.Done != (r.left == 0) {
+			return errLevels
+		}
+		if len(n.list) > 0 {
+			r.row.Fields[n.listField], n.list = "["+string(n.list[1:])+"]", nil
+		}
 	}
-	return string(v.ByteArray())
+	r.row.Raw = strings.Join(r.row.Fields, ",")
+	r.bytes += int64(r.rowBytes)
+	return limit.CheckUnpacked(r.bytes, r.bytes) // Only the size is limited, not the ratio.
 }
 
-// floatText takes NaN for what data frames mean by it: nothing.
-func floatText(v float64, bits int) string {
-	return strings.TrimPrefix(strconv.FormatFloat(v, 'f', -1, bits), "NaN")
+// readNode reads all occurrences of an element in its parent, and fills the element's column.
+func (r *parquetReader) readNode(n *parquetNode) error {
+	if n.field < 0 || n.shape == shapeLeaf && !n.repeated {
+		return r.readOccurrences(n)
+	}
+	start := len(r.json)
+	r.nested++
+	err := r.readOccurrences(n)
+	if text := string(r.json[start:]); text != "null" {
+		r.row.Fields[n.field] = text
+	}
+	if r.nested--; r.nested == 0 {
+		r.json = r.json[:0]
+	}
+	return err
 }
 
-func decimalText(v parquet.Value, scale int32) string {
-	n := new(big.Int)
-	if slices.Contains([]parquet.Kind{parquet.Int32, parquet.Int64}, v.Kind()) {
-		n.SetString(plainText(v), 10)
-	} else if b := v.ByteArray(); n.SetBytes(b).Sign() != 0 && b[0]&0x80 != 0 { // two's complement
-		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+func (r *parquetReader) readOccurrences(n *parquetNode) error {
+	first := n.leaves[0].column
+	absent := first.Definition < n.definition
+	if !n.repeated && absent {
+		r.writeJSON("null")
+		return r.skipAbsent(n)
+	} else if !n.repeated {
+		return r.readValue(n)
 	}
-	digits := int(min(max(scale, 0), 100))
-	return new(big.Rat).SetFrac(n, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil)).FloatString(digits)
+	opening, closing := "[", "]"
+	if n.shape == shapeEntry {
+		opening, closing = "{", "}"
+	}
+	r.writeJSON(opening)
+	defer r.writeJSON(closing)
+	if absent {
+		return r.skipAbsent(n)
+	}
+	for {
+		if err := r.readValue(n); err != nil || first.Repetition != n.repetition {
+			return err
+		}
+		r.writeJSON(",")
+	}
 }
+
+// skipAbsent consumes the entry that each leaf has for a null or for an empty list.
+func (r *parquetReader) skipAbsent(n *parquetNode) error {
+	for _, leaf := range n.leaves {
+		if leaf.column.Done || leaf.column.Definition >= n.definition {
+			return errLevels
+		}
+		if leaf.listField >= 0 && !n.repeated && n.repetition > 0 { // The null keeps the later values in their places.
+			leaf.list = append(leaf.list, ",null"...)
+		}
+		if err := r.advanceLeaf(leaf, len("null")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readValue reads one occurrence of an element that is present.
+func (r *parquetReader) readValue(n *parquetNode) error {
+	switch n.shape {
+	case shapeLeaf:
+		return r.readLeaf(n)
+	case shapeWrapper:
+		return r.readNode(n.children[0])
+	case shapeEntry:
+		return r.readEntry(n)
+	case shapeObject:
+	}
+	r.writeJSON("{")
+	for i, child := range n.children {
+		if r.nested > 0 {
+			if i > 0 {
+				r.json = append(r.json, ',')
+			}
+			r.json, r.rowBytes = append(appendJSONString(r.json, child.name), ':'), r.rowBytes+len(child.name)+len(`{"":}`)
+		}
+		if err := r.readNode(child); err != nil {
+			return err
+		}
+	}
+	r.writeJSON("}")
+	return nil
+}
+
+// readEntry reads a key and its value. A map is always inside a column that needs JSON.
+func (r *parquetReader) readEntry(n *parquetNode) error {
+	start := len(r.json)
+	if err := r.readNode(n.children[0]); err != nil {
+		return err
+	}
+	if key := string(r.json[start:]); !strings.HasPrefix(key, `"`) {
+		r.json = appendJSONString(r.json[:start], key)
+	}
+	if r.writeJSON(":"); len(n.children) == 1 {
+		r.writeJSON("null")
+		return nil
+	}
+	return r.readNode(n.children[1])
+}
+
+func (r *parquetReader) readLeaf(n *parquetNode) error {
+	if n.column.Done || n.column.Definition != n.definition {
+		return errLevels
+	}
+	if len(n.column.Value) > n.maxBytes {
+		return n.wrapError(limit.ValueError())
+	}
+	text := n.typ.format(n.column.Value)
+	if n.field >= 0 && !n.repeated {
+		r.row.Fields[n.field], r.row.Numeric[n.field] = text, n.typ.kind == kindNumber && text != ""
+	}
+	if r.nested > 0 {
+		r.json = n.typ.appendJSON(r.json, text)
+	}
+	if n.listField >= 0 {
+		n.list = n.typ.appendJSON(append(n.list, ','), text)
+	}
+	return r.advanceLeaf(n, len(text))
+}
+
+// advanceLeaf moves past an entry whose text has a length, and enforces the limit on the size of a row.
+func (r *parquetReader) advanceLeaf(n *parquetNode, length int) error {
+	if r.rowBytes += length + 1; r.rowBytes > limit.Value || len(r.json) > limit.Value {
+		return n.wrapError(limit.ValueError())
+	}
+	if err := n.column.Advance(); err != nil {
+		return n.wrapError(err)
+	}
+	return nil
+}
+
+func (r *parquetReader) writeJSON(text string) {
+	if r.nested > 0 {
+		r.json = append(r.json, text...)
+	}
+}
+
+func (n *parquetNode) wrapError(err error) error { return fmt.Errorf("column %.200s: %w", n.path, err) }

@@ -7,81 +7,125 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-// Options say what is looked for, and what the caller knows better than the file
-// shows.
+// Options names the expected columns and overrides the automatic detection.
 type Options struct {
-	Columns   []string // that the header has
-	Later     []string // that may first come far down in JSON or XML, or never
-	Objects   []string // names in JSON whose objects are columns by themselves, too, in every file
-	Separator string   // of the fields; "": recognised
-	Encoding  string   // such as windows-1252 or utf-16; "": recognised
-	Sheet     string   // of a workbook; "": the first with the columns
-	Rows      string   // where they are in JSON, such as data.orders; in XML the name of their element
+	Columns   []string // columns that identify the header row
+	Later     []string // optional columns, which may first occur late in a JSON or XML file
+	Objects   []string // JSON members that become a column as a whole object, in addition to being flattened
+	Separator string   // field separator; "" to detect it
+	Encoding  string   // such as windows-1252 or utf-16; "" to detect it
+	Sheet     string   // workbook sheet; "" for the first sheet with the columns, preferring visible sheets
+	Rows      string   // path to the rows in JSON, such as data.orders, or the name of the row element in XML
+
+	// Canceled is called regularly if it is set. An error stops the reading. Pass a context's Err method.
+	Canceled func() error
+	// Needed reports whether the caller reads a column besides those named above. If Needed is set,
+	// a Parquet file with large row groups is read without its other columns.
+	Needed func(column string) bool
 }
 
-// ErrNoRows is for a file that has not even a header.
+// namedColumns returns all columns that the options name.
+func (o Options) namedColumns() []string { return slices.Concat(o.Columns, o.Later, o.Objects) }
+
+// ErrNoRows is returned for a file that does not even have a header.
 var ErrNoRows = errors.New("is empty")
 
 // Row is one row below the header.
 type Row struct {
-	Line   int64    // where it begins, from 1; the number of a row in a workbook or a JSON array
-	Last   int64    // where it ends
-	Raw    string   // as it is in the file
-	Fields []string // none if it could not be read
-	Bad    string   // why it could not be read
+	Line   int64    // first line, from 1; in a workbook or a JSON array, the row number
+	Last   int64    // last line
+	Raw    string   // the row's text in the file
+	Fields []string // nil if the row could not be parsed
+	Bad    string   // why the row could not be parsed, or ""
+
+	// Numeric marks the fields that the file stores as numbers. Such a field has a point as its
+	// decimal mark in every locale. Numeric may be shorter than Fields; use IsNumeric.
+	Numeric []bool
+	// Omitted marks the columns of Options.Later that a JSON or XML row does not have at all, as opposed to
+	// having them null or empty. Omitted is nil if there are none.
+	Omitted []bool
 }
 
-// Table is an open file past its header.
+// IsNumeric reports whether the file stores field i as a number and not as text.
+func (r Row) IsNumeric(i int) bool { return i < len(r.Numeric) && r.Numeric[i] }
+
+// Size estimates the memory that the row occupies, in bytes.
+func (r Row) Size() int {
+	size := len(r.Raw)
+	for _, f := range r.Fields {
+		size += len(f) + stringOverhead
+	}
+	return size
+}
+
+// stringOverhead is the size of a string without its bytes.
+const stringOverhead = 16
+
+// Table is an open file, positioned after its header.
 type Table struct {
 	Header   []string
-	Workbook bool // cells may hold the serial number of a time, if they lack its format
-	Date1904 bool // which counts from 1904
-	Typed    bool // numbers were numbers in the file, and have a point before their fraction
+	Workbook bool // the file is a workbook, so cells without a date format may hold serial dates
+	Date1904 bool // serial dates count from 1904
+	Typed    bool // the file has a schema with column types; Row.Numeric marks numbers in every format
 
 	rows      rowReader
-	ahead     []Row // read before they were asked for
-	blank     int64
+	ahead     []Row // rows that Peek has read ahead
+	blankRows int64
 	remarks   []string
-	decoding  *decoding
-	closeAll  []func() error
+	charset   *charsetReader
+	closers   []func() error
 	firstLine int64
+	meter     meter
+	quoted    quotedRows
 }
 
-// rowReader returns io.EOF after the last row. Rows may be blank.
+// rowReader is the reader of one format. Its next method returns io.EOF after the last row, and may return blank rows.
 type rowReader interface {
 	next() (Row, error)
 }
 
-// Next returns the next row that has something in it, and io.EOF after the last.
+// Next returns the next non-blank row, or io.EOF.
 func (t *Table) Next() (Row, error) {
 	if len(t.ahead) > 0 {
 		r := t.ahead[0]
 		t.ahead = t.ahead[1:]
 		return r, nil
 	}
-	return t.read()
+	return t.readRow()
 }
 
-func (t *Table) read() (Row, error) {
-	for {
+func (t *Table) readRow() (_ Row, err error) {
+	defer recoverPanic(&err)
+	for range limit.EmptyRows + 1 {
+		if err := t.meter.checkCanceled(); err != nil {
+			return Row{}, err
+		}
 		r, err := t.rows.next()
 		if err != nil {
 			return r, err
 		}
-		if r.Bad == "" && blank(r.Fields) {
-			t.blank++
+		if r.Bad == "" && isBlank(r.Fields) {
+			t.blankRows++
 			continue
 		}
+		if t.firstLine > 0 && r.Line == t.firstLine+1 && isUnderline(r.Fields) {
+			t.remarks = append(t.remarks, fmt.Sprintf("line %d has only dashes and is skipped", r.Line))
+			continue
+		}
+		t.quoted.inspectRow(r)
 		return r, nil
 	}
+	return Row{}, limit.EmptyRowsError()
 }
 
 // Peek returns the row that comes i rows after the next one, or io.EOF.
 func (t *Table) Peek(i int) (Row, error) {
 	for len(t.ahead) <= i {
-		r, err := t.read()
+		r, err := t.readRow()
 		if err != nil {
 			return Row{}, err
 		}
@@ -90,40 +134,52 @@ func (t *Table) Peek(i int) (Row, error) {
 	return t.ahead[i], nil
 }
 
-// Column returns the place of the column called name: as it is written, or else in
-// other letter case or with other blanks.
-func (t *Table) Column(name string) (int, error) { return find(t.Header, name) }
+// Column returns the index of the named column. It prefers an exact match, and otherwise ignores case, spaces and
+// punctuation.
+func (t *Table) Column(name string) (int, error) { return findColumn(t.Header, name) }
 
-// Remarks tell how the file was read so far, as far as it is not a plain one.
+// Remarks returns notes and warnings about anything unusual in the file so far, such as its encoding or skipped rows.
 func (t *Table) Remarks() []string {
 	all := slices.Clone(t.remarks)
-	if t.decoding != nil && t.decoding.name != "" {
-		all = append(all, "text is "+t.decoding.name)
+	if t.charset != nil && t.charset.name != "" {
+		all = append(all, "text is "+t.charset.name)
 	}
 	if t.firstLine > 1 {
 		all = append(all, fmt.Sprintf("the header is line %d", t.firstLine))
 	}
-	if t.blank > 0 {
-		all = append(all, fmt.Sprintf("empty rows were skipped (%d)", t.blank))
+	if t.blankRows > 0 {
+		all = append(all, fmt.Sprintf("empty rows were skipped (%d)", t.blankRows))
+	}
+	if s, ok := t.rows.(*sheetReader); ok && s.uncalculated > 0 {
+		all = append(all, fmt.Sprintf("formulas have no saved result (%d): open the workbook in a spreadsheet program and save it again", s.uncalculated))
+	}
+	if q := t.quoted; q.lines > 0 {
+		all = append(all, fmt.Sprintf("quoted fields contain lines that look like rows (%d), first in lines %d to %d: "+
+			"if these lines are rows, remove the stray quotes and load the file again", q.lines, q.first, q.last))
 	}
 	return all
 }
 
-// Close lets go of the file.
+// Close releases the decompressors and temporary files. It does not close the caller's input.
 func (t *Table) Close() error {
 	var errs []error
-	for _, c := range slices.Backward(t.closeAll) {
+	for _, c := range slices.Backward(t.closers) {
 		errs = append(errs, c())
 	}
-	t.closeAll = nil
+	t.closers = nil
 	return errors.Join(errs...)
 }
 
-func blank(fields []string) bool {
+func isBlank(fields []string) bool {
 	return !slices.ContainsFunc(fields, func(f string) bool { return Trim(f) != "" })
 }
 
-// Trim cuts blanks off both ends, also those that no eye can see.
+// isUnderline reports whether the cells of a row with several columns contain nothing but dashes.
+func isUnderline(fields []string) bool {
+	return len(fields) > 1 && !slices.ContainsFunc(fields, func(f string) bool { return strings.Trim(Trim(f), "-–") != "" })
+}
+
+// Trim removes leading and trailing whitespace, including zero-width characters and NUL.
 func Trim(s string) string {
 	if s == "" || s[0] > ' ' && s[0] < 0x7f && s[len(s)-1] > ' ' && s[len(s)-1] < 0x7f {
 		return s
@@ -133,9 +189,9 @@ func Trim(s string) string {
 	})
 }
 
-// find returns the place of name in a header.
-func find(header []string, name string) (int, error) {
-	for _, form := range []func(string) string{nil, Trim, letters} {
+// findColumn returns the index of name in a header. See [Table.Column].
+func findColumn(header []string, name string) (int, error) {
+	for _, form := range []func(string) string{nil, Trim, keepAlphanumeric} {
 		same := func(s string) bool { return s == name }
 		if form != nil {
 			same = func(s string) bool { return form(s) != "" && strings.EqualFold(form(s), form(name)) }
@@ -152,8 +208,16 @@ func find(header []string, name string) (int, error) {
 	return 0, fmt.Errorf("there is no column %q, but: %s", name, strings.Join(header, ", "))
 }
 
-// letters returns what is left of "Assigned at" and assigned_at alike.
-func letters(s string) string {
+// hasColumn reports whether findColumn would match name in a header, once or several times.
+func hasColumn(header []string, name string) bool {
+	key := keepAlphanumeric(name)
+	return slices.ContainsFunc(header, func(s string) bool {
+		return s == name || Trim(s) != "" && strings.EqualFold(Trim(s), Trim(name)) || key != "" && strings.EqualFold(keepAlphanumeric(s), key)
+	})
+}
+
+// keepAlphanumeric removes everything but letters and digits, so that "Assigned at" can match assigned_at.
+func keepAlphanumeric(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsNumber(r) {
 			return r
@@ -162,21 +226,21 @@ func letters(s string) string {
 	}, s)
 }
 
-// headerRows is how many rows may come before the header, which has many in files
-// that people make for people.
-const headerRows = 30
+// maxHeaderRows is the number of leading rows that are searched for the header. Hand-made files often have titles above
+// it.
+const maxHeaderRows = 30
 
-// header is where a header seems to be.
-type header struct {
-	row   int // from 0
-	found int // columns of those that are looked for
+// headerCandidate is a row that may be the header.
+type headerCandidate struct {
+	row   int // zero-based row index
+	found int // number of expected columns in the row
 	width int
 }
 
-// findHeader looks for the first row with the most of the columns.
-func findHeader(next func() (Row, error), columns []string) (header, error) {
-	best := header{found: -1}
-	for i := range headerRows {
+// findHeader returns the first of the rows that contain the most expected columns.
+func findHeader(next func() (Row, error), columns []string) (headerCandidate, error) {
+	best := headerCandidate{found: -1}
+	for i := range maxHeaderRows {
 		r, err := next()
 		if errors.Is(err, io.EOF) {
 			break
@@ -184,9 +248,12 @@ func findHeader(next func() (Row, error), columns []string) (header, error) {
 		if err != nil {
 			return best, err
 		}
-		h := header{row: i, width: len(r.Fields)}
+		if r.Bad == "" && isBlank(r.Fields) {
+			continue
+		}
+		h := headerCandidate{row: i, width: len(r.Fields)}
 		for _, c := range columns {
-			if _, err := find(r.Fields, c); err == nil || strings.Contains(err.Error(), "twice") {
+			if hasColumn(r.Fields, c) {
 				h.found++
 			}
 		}

@@ -162,7 +162,7 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-func TestOpen_given(t *testing.T) {
+func TestOpen_explicitOptions(t *testing.T) {
 	t.Parallel()
 	o := tabular.Options{Columns: []string{"id", "größe"}, Separator: "tab", Encoding: "iso-8859-2"}
 	got, err := read(t, strings.NewReader("id\tgr\xf6\xdfe\n1,5\t\xb1\n"), o)

@@ -1,41 +1,58 @@
 package tabular
 
 import (
-	"cmp"
-	"encoding/csv"
+	"archive/zip"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/xuri/excelize/v2"
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
 )
 
-// openWorkbook opens the first sheet that has the columns, or else the one with the
-// most of them.
-func (t *Table) openWorkbook(in io.Reader, o Options) error {
-	book, err := excelize.OpenReader(in)
+// maxSheets bounds the sheets of a workbook.
+const maxSheets = 10_000
+
+// workbook streams an .xlsx file (ECMA-376). Excelize is not used here, because it holds the whole
+// file in memory and does not report the types of cells while it streams rows.
+type workbook struct {
+	table   *Table
+	parts   map[string]*zip.File // by lower-case name
+	sheets  []sheetEntry
+	dates   []bool // for each cell style, whether it shows a date or time
+	strings sharedStrings
+
+	unpacked int64 // decompressed size of all parts so far, so that many small parts cannot evade the limits
+}
+
+type sheetEntry struct {
+	name, relation, part string
+	hidden               bool
+}
+
+// openWorkbook opens the first sheet that has all expected columns, or else the sheet with the most of them. Visible
+// sheets come before hidden sheets.
+func (t *Table) openWorkbook(archive *zip.Reader, o Options) error {
+	b := &workbook{table: t, parts: map[string]*zip.File{}, strings: newSharedStrings(t)}
+	for _, f := range archive.File {
+		b.parts[strings.ToLower(strings.ReplaceAll(f.Name, `\`, "/"))] = f
+	}
+	t.Workbook = true
+	if err := b.readIndex(); err != nil {
+		return fmt.Errorf("read the workbook: %w", err)
+	}
+	sheets, err := b.selectSheets(o.Sheet)
 	if err != nil {
-		return fmt.Errorf("read the workbook: %w", err)
+		return err
 	}
-	t.closeAll = append(t.closeAll, book.Close)
-	props, err := book.GetWorkbookProps()
-	if err != nil {
-		return fmt.Errorf("read the workbook: %w", err)
-	}
-	t.Workbook, t.Date1904 = true, props.Date1904 != nil && *props.Date1904
-	if err := markDates(book); err != nil {
-		return fmt.Errorf("read the workbook: %w", err)
-	}
-	names := book.GetSheetList()
-	if o.Sheet != "" {
-		names = []string{o.Sheet}
-	}
-	best, name := header{found: -1}, ""
-	for _, n := range names {
-		sheet, err := openSheet(book, n)
+	best, chosen := headerCandidate{found: -1}, sheetEntry{}
+	for _, entry := range sheets {
+		sheet, err := b.openSheet(entry)
 		if err != nil {
 			return err
 		}
@@ -44,21 +61,41 @@ func (t *Table) openWorkbook(in io.Reader, o Options) error {
 			return err
 		}
 		if h.width > 0 && h.found > best.found {
-			best, name = h, n
+			best, chosen = h, entry
+		}
+		if best.found == len(o.Columns) {
+			break
 		}
 	}
-	if name == "" {
+	if best.found < 0 {
 		return errors.New("has no sheet with rows in it")
 	}
-	return t.beginSheet(book, name, best)
+	return t.beginSheet(b, chosen, best)
 }
 
-func (t *Table) beginSheet(book *excelize.File, name string, h header) error {
-	sheet, err := openSheet(book, name)
+// selectSheets returns the sheet with a name, or all sheets if the name is empty, the visible ones first.
+func (b *workbook) selectSheets(name string) ([]sheetEntry, error) {
+	if name == "" {
+		visible := slices.DeleteFunc(slices.Clone(b.sheets), func(s sheetEntry) bool { return s.hidden })
+		hidden := slices.DeleteFunc(slices.Clone(b.sheets), func(s sheetEntry) bool { return !s.hidden })
+		return append(visible, hidden...), nil
+	}
+	var names []string
+	for _, s := range b.sheets {
+		if strings.EqualFold(s.name, name) {
+			return []sheetEntry{s}, nil
+		}
+		names = append(names, s.name)
+	}
+	return nil, fmt.Errorf("read the workbook: sheet %s does not exist; its sheets are %.1000s", name, strings.Join(names, ", "))
+}
+
+func (t *Table) beginSheet(b *workbook, entry sheetEntry, h headerCandidate) error {
+	sheet, err := b.openSheet(entry)
 	if err != nil {
 		return err
 	}
-	t.closeAll = append(t.closeAll, sheet.close)
+	t.closers = append(t.closers, sheet.close)
 	t.rows = sheet
 	for range h.row {
 		if _, err := sheet.next(); err != nil {
@@ -70,83 +107,133 @@ func (t *Table) beginSheet(book *excelize.File, name string, h header) error {
 		return err
 	}
 	t.Header, t.firstLine, sheet.width = first.Fields, first.Line, len(first.Fields)
-	sheet.exact, sheet.from1904 = IsExport(t.Header), t.Date1904
-	t.remarks = append(t.remarks, fmt.Sprintf("the sheet is %q", name))
+	sheet.exact = IsExport(t.Header)
+	remark := fmt.Sprintf("the sheet is %q", entry.name)
+	if entry.hidden {
+		remark += ", which is hidden"
+	}
+	t.remarks = append(t.remarks, remark)
 	return nil
 }
 
-// sheetReader reads a sheet row by row.
-type sheetReader struct {
-	rows     *excelize.Rows
-	shown    *excelize.Rows // the same, for what kind of cell each is: stored values do not tell
-	from1904 bool
-	line     int64
-	width    int // of the header; 0 while that is looked for
-	inexact  *regexp.Regexp
-	exact    bool // no spreadsheet has written it: what looks like a long number may be an id
+// partReader reads one file of the archive, and adds its size to that of the workbook when it is closed.
+type partReader struct {
+	*xmlDecoder
+
+	close func() error
 }
 
-func openSheet(book *excelize.File, name string) (*sheetReader, error) {
-	rows, err := book.Rows(name)
-	if err != nil {
-		return nil, fmt.Errorf("read the workbook: %w; its sheets are %s", err, strings.Join(book.GetSheetList(), ", "))
+func (b *workbook) openPart(name string) (partReader, error) {
+	f := b.parts[strings.ToLower(name)]
+	if f == nil {
+		return partReader{}, fmt.Errorf("the part %.100s is missing: save the workbook again", name)
 	}
-	shown, err := book.Rows(name)
+	in, err := f.Open()
 	if err != nil {
-		return nil, fmt.Errorf("read the workbook: %w", errors.Join(err, rows.Close()))
+		return partReader{}, err
 	}
-	return &sheetReader{rows: rows, shown: shown, inexact: regexp.MustCompile(`^-?\d*\.\d+(E-?\d+)?$`)}, nil
+	unpacked := &unpackedReader{in: in, meter: &b.table.meter, bytes: b.unpacked}
+	return partReader{newXMLDecoder(unpacked), func() error {
+		b.unpacked = unpacked.bytes
+		return in.Close()
+	}}, nil
 }
 
-func (s *sheetReader) close() error { return errors.Join(s.rows.Close(), s.shown.Close()) }
+// visitPart calls visit for each child of the root element of a part.
+func (b *workbook) visitPart(name string, visit func(*xmlDecoder, xml.StartElement) error) (err error) {
+	part, err := b.openPart(name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, part.close()) }()
+	if _, err := part.nextElement(""); err != nil {
+		return errOr(err, io.ErrUnexpectedEOF)
+	}
+	return part.eachChild(func(start xml.StartElement) error { return visit(part.xmlDecoder, start) })
+}
 
-func (s *sheetReader) next() (Row, error) {
-	if !s.rows.Next() || !s.shown.Next() {
-		if err := errors.Join(s.rows.Error(), s.shown.Error()); err != nil {
-			return Row{}, fmt.Errorf("read the workbook: %w", err)
+// visitMetadata is visitPart for a part whose content is kept in memory.
+func (b *workbook) visitMetadata(name string, visit func(*xmlDecoder, xml.StartElement) error) error {
+	if f := b.parts[strings.ToLower(name)]; f != nil && f.UncompressedSize64 > limit.Metadata {
+		return limit.SizeError("the metadata of a workbook", limit.Metadata, "copy the table into a new workbook, or save it as CSV")
+	}
+	return b.visitPart(name, visit)
+}
+
+// readIndex reads everything but the sheets.
+func (b *workbook) readIndex() error {
+	if err := b.visitMetadata("xl/workbook.xml", b.readWorkbookElement); err != nil {
+		return err
+	}
+	styles, shared, targets := "xl/styles.xml", "xl/sharedStrings.xml", map[string]string{}
+	err := b.visitMetadata("xl/_rels/workbook.xml.rels", func(_ *xmlDecoder, e xml.StartElement) error {
+		target := strings.ReplaceAll(attributeOf(e, "Target"), `\`, "/")
+		if !strings.HasPrefix(target, "/") {
+			target = "/xl/" + target
 		}
-		return Row{}, io.EOF
+		switch target = path.Clean(target)[1:]; path.Base(attributeOf(e, "Type")) {
+		case "styles":
+			styles = target
+		case "sharedStrings":
+			shared = target
+		case "worksheet":
+			targets[attributeOf(e, "Id")] = target
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	s.line++
-	// Cells as they are stored: their formats would cut digits off.
-	fields, err := s.rows.Columns(excelize.Options{RawCellValue: true})
-	shown, errShown := s.shown.Columns()
-	if err := errors.Join(err, errShown); err != nil {
-		return Row{}, fmt.Errorf("read row %d of the workbook: %w", s.line, err)
+	for i, s := range b.sheets {
+		b.sheets[i].part = targets[s.relation]
 	}
-	for i, f := range fields {
-		fields[i] = s.seen(f)
-		if i < len(shown) && shown[i] != f {
-			fields[i] = cmp.Or(typed(f, shown[i], s.from1904), fields[i])
+	b.sheets = slices.DeleteFunc(b.sheets, func(s sheetEntry) bool { return s.part == "" }) // Drop sheets that are not worksheets, such as charts.
+	if b.parts[strings.ToLower(styles)] != nil {
+		if err := b.readStyles(styles); err != nil {
+			return err
 		}
 	}
-	if s.width > 0 { // rows end at their last cell, and notes may stand beside the table
-		fields = append(fields, make([]string, max(0, s.width-len(fields)))...)[:s.width]
+	if b.parts[strings.ToLower(shared)] == nil {
+		return nil
 	}
-	return Row{Line: s.line, Last: s.line, Raw: joined(fields), Fields: fields}, nil
+	return b.visitPart(shared, b.strings.readItem)
 }
 
-// seen returns a number as people see it: with 15 digits, where the file has 17 of its
-// binary form, such as 19.989999999999998 for 19.99.
-func (s *sheetReader) seen(cell string) string {
-	if s.exact || len(cell) < 17 || !s.inexact.MatchString(cell) {
-		return cell
+func (b *workbook) readWorkbookElement(d *xmlDecoder, e xml.StartElement) error {
+	switch e.Name.Local {
+	case "workbookPr":
+		if value := attributeOf(e, "date1904"); value == "1" || value == "true" {
+			b.table.Date1904 = true
+		}
+	case "sheets":
+		return d.eachChild(func(e xml.StartElement) error {
+			if len(b.sheets) == maxSheets {
+				return &limit.Error{Name: "the number of sheets", Value: strconv.Itoa(maxSheets), Advice: "copy the table into a new workbook"}
+			}
+			state := attributeOf(e, "state")
+			b.sheets = append(b.sheets, sheetEntry{
+				name: attributeOf(e, "name"), relation: attributeOf(e, "id"), hidden: state == "hidden" || state == "veryHidden",
+			})
+			return nil
+		})
 	}
-	v, err := strconv.ParseFloat(cell, 64)
-	if err != nil {
-		return cell
-	}
-	if v, err = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 15, 64), 64); err != nil {
-		return cell
-	}
-	return strconv.FormatFloat(v, 'f', -1, 64)
+	return nil
 }
 
-// joined returns fields as a line of CSV.
-func joined(fields []string) string {
-	var text strings.Builder
-	w := csv.NewWriter(&text)
-	_ = w.Write(fields) // to memory: cannot fail
-	w.Flush()
-	return strings.TrimSuffix(text.String(), "\n")
+// readStyles finds the cell styles that show a number as a date or time.
+func (b *workbook) readStyles(part string) error {
+	literal, custom := regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`), map[int]bool{}
+	return b.visitMetadata(part, func(d *xmlDecoder, list xml.StartElement) error {
+		return d.eachChild(func(e xml.StartElement) error {
+			id, _ := strconv.Atoi(attributeOf(e, "numFmtId")) // The default, 0, is the format General.
+			switch list.Name.Local {
+			case "numFmts":
+				custom[id] = isDateFormat(id, strings.ToLower(attributeOf(e, "formatCode")), literal)
+			case "cellXfs":
+				isDate, known := custom[id]
+				b.dates = append(b.dates, isDate || !known && isDateFormat(id, "", literal))
+			}
+			return nil
+		})
+	})
 }

@@ -6,53 +6,27 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/xuri/excelize/v2"
+	"unicode/utf16"
 )
 
-// dateMark is what markDates has a date shown as.
-const dateMark = "date"
-
-// markDates has each number with the format of a date or a time shown as dateMark, and takes all
-// other formats away. Excelize tells the format of a cell only once the whole sheet is in memory.
-func markDates(book *excelize.File) error {
-	mark, err := book.NewStyle(&excelize.Style{CustomNumFmt: new(`"` + dateMark + `"`)})
-	if err != nil {
-		return err
-	}
-	styles := book.Styles.CellXfs.Xf
-	marked, codes := styles[mark].NumFmtID, map[int]string{}
-	for _, f := range book.Styles.NumFmts.NumFmt {
-		codes[f.NumFmtID] = f.FormatCode
-	}
-	literal := regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^]]*]`)
-	for i, style := range styles {
-		styles[i].NumFmtID = nil
-		if id := style.NumFmtID; id != nil && isDateFormat(*id, strings.ToLower(codes[*id]), literal) {
-			styles[i].NumFmtID = marked
-		}
-	}
-	return nil
-}
-
-// isDateFormat goes by the code of a format, or by the number of one that is built in (ECMA-376,
-// part 1, 18.8.30). Hours in brackets are a span of time.
+// isDateFormat reports whether a number format shows a date or time. It uses the format code or, for a built-in format,
+// the ID (ECMA-376, part 1, 18.8.30). Bracketed units such as [h] indicate a duration, not a time.
 func isDateFormat(id int, code string, literal *regexp.Regexp) bool {
 	if code == "" {
-		return id >= 14 && id <= 22 || id >= 27 && id <= 36 || id == 45 || id == 47 || id >= 50 && id <= 58
+		isCommonDate := id >= 14 && id <= 22 || id == 45 || id == 47
+		isAsianDate := id >= 27 && id <= 36 || id >= 50 && id <= 58
+		return isCommonDate || isAsianDate
 	}
 	span := strings.Contains(code, "[h") || strings.Contains(code, "[m]") || strings.Contains(code, "[mm]") || strings.Contains(code, "[s")
 	return !span && code != "standard" && strings.ContainsAny(literal.ReplaceAllString(code, ""), "ymdhs")
 }
 
-// typed returns the text of a cell that is stored as a number and is none, or "".
-func typed(stored, shown string, from1904 bool) string {
+// formatSerialDate returns the date or time that a workbook stores as a number of days, or "" if
+// the number is out of range.
+func formatSerialDate(stored string, from1904 bool) string {
 	const pastLastDay = 2_958_466
-	if shown == "TRUE" || shown == "FALSE" {
-		return shown
-	}
 	days, err := strconv.ParseFloat(stored, 64)
-	if shown != dateMark || err != nil || !(days >= 0 && days < pastLastDay) {
+	if err != nil || !(days >= 0 && days < pastLastDay) {
 		return ""
 	}
 	epoch := time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)
@@ -61,7 +35,7 @@ func typed(stored, shown string, from1904 bool) string {
 	}
 	whole, part := math.Modf(days)
 	seconds := part * 24 * 60 * 60
-	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // digits were cut off
+	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // Compensate for truncated digits.
 		seconds = near
 	}
 	at := epoch.AddDate(0, 0, int(whole)).Add(time.Duration(math.Round(seconds*1000)) * time.Millisecond)
@@ -72,4 +46,45 @@ func typed(stored, shown string, from1904 bool) string {
 		return at.Format(time.DateOnly)
 	}
 	return at.Format("2006-01-02 15:04:05.999")
+}
+
+// roundToDisplayed returns a number as people see it: with 15 digits, where the file has the 17
+// digits of its binary form, such as 19.989999999999998 for 19.99.
+func roundToDisplayed(cell string) string {
+	if len(cell) < 17 || !strings.Contains(cell, ".") || strings.Contains(cell, "+") {
+		return cell
+	}
+	v, err := strconv.ParseFloat(cell, 64)
+	if err != nil || math.Abs(v) >= 1e15 {
+		return cell
+	}
+	if v, err = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 15, 64), 64); err != nil {
+		return cell
+	}
+	return strconv.FormatFloat(v, 'f', -1, 64)
+}
+
+// unescapeCellText decodes sequences such as _x000D_, by which a workbook stores the characters
+// that XML forbids (ECMA-376, part 1, 22.9.2.19).
+func unescapeCellText(text string) string {
+	const length = len("_x000D_")
+	if !strings.Contains(text, "_x") {
+		return text
+	}
+	var out strings.Builder
+	var units []uint16 // Consecutive sequences can form a surrogate pair.
+	for text != "" {
+		if len(text) >= length && strings.HasPrefix(text, "_x") && text[length-1] == '_' {
+			if unit, err := strconv.ParseUint(text[2:length-1], 16, 16); err == nil {
+				units, text = append(units, uint16(unit)), text[length:]
+				continue
+			}
+		}
+		if len(units) > 0 {
+			out.WriteString(string(utf16.Decode(units)))
+		}
+		out.WriteByte(text[0])
+		units, text = units[:0], text[1:]
+	}
+	return out.String() + string(utf16.Decode(units))
 }

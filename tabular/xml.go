@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"bytes"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -10,39 +11,42 @@ import (
 	"strings"
 )
 
-const maxDepth = 100
+// Bounds on the columns that one element collects. A row that is affected is rejected.
+const (
+	maxElementNames = 1000
+	maxElementBytes = 4 * maxRecord
+)
 
-// xmlReader reads each element of one name as a row. Its columns are its attributes and the
-// elements in it, with a point between the names of inner ones, and what the elements around it
-// have said before it, such as order.id.
+// xmlReader reads each element with a given name as a row. The columns are the element's attributes and descendants,
+// with dots between nested names. The row also gets the values that its ancestors had before the row began, such as
+// order.id.
 type xmlReader struct {
-	in    *xml.Decoder
-	name  string
-	open  []element
-	inRow int      // the depth of the row that is open; 0: none
-	seen  []string // the first names of elements that have others in them
+	in       *xmlDecoder
+	name     string
+	open     []element
+	rowDepth int      // depth of the open row element, or 0
+	seen     []string // the first few names of elements with values, for error messages
+	last     int64    // the position of the previous row
 }
 
 type element struct {
-	name   string
-	line   int64
-	text   []byte
-	parent bool
-	rows   bool // were in it, to which alone it speaks
-	object      // what it has said so far, by names below its own
+	name        string
+	line        int64
+	text        []byte
+	hasChildren bool
+	hasRows     bool // the element contains rows, so its values are not passed to its parent
+	object           // the values collected so far, by relative name
+
+	attributes int  // number of leading names that are attributes
+	bytes      int  // total length of the names and values
+	overflow   bool // values were dropped
 }
 
-// declared finds an encoding that cannot be seen from the bytes.
-var declared = regexp.MustCompile(`^<\?xml[^>]*encoding=["']([^"'Uu][^"']*)["']`)
-
-func newXMLDecoder(text io.Reader) *xml.Decoder {
-	d := xml.NewDecoder(text)
-	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil } // it is UTF-8 by now
-	return d
-}
+// xmlEncodingPattern matches an XML declaration with an encoding that cannot be detected from the bytes.
+var xmlEncodingPattern = regexp.MustCompile(`^<\?xml[^>]*encoding=["']([^"'Uu][^"']*)["']`)
 
 func (t *Table) openXML(text io.Reader, o Options) error {
-	x := &xmlReader{in: newXMLDecoder(text), name: lastName(o.Rows)}
+	x := &xmlReader{in: newXMLDecoder(text), name: localName(o.Rows)}
 	err := t.openObjects(x.read, o)
 	if errors.Is(err, ErrNoRows) {
 		return fmt.Errorf("%w: it has no element %s, but: %s", err, x.name, strings.Join(x.seen, ", "))
@@ -50,8 +54,8 @@ func (t *Table) openXML(text io.Reader, o Options) error {
 	return err
 }
 
-// lastName is that of an element without those around it, and without its namespace.
-func lastName(path string) string { return path[strings.LastIndexAny(path, "/:")+1:] }
+// localName returns an element's name without its ancestors and namespace prefix.
+func localName(path string) string { return path[strings.LastIndexAny(path, "/:")+1:] }
 
 func (x *xmlReader) read() (object, error) {
 	for {
@@ -61,55 +65,82 @@ func (x *xmlReader) read() (object, error) {
 		}
 		switch token := token.(type) {
 		case xml.StartElement:
-			if err := x.begin(token); err != nil {
+			if err := x.startElement(token); err != nil {
 				return object{}, err
 			}
 		case xml.CharData:
-			if n := len(x.open); n > 0 && !x.open[n-1].parent && len(x.open[n-1].text) <= maxRecord {
-				x.open[n-1].text = append(x.open[n-1].text, token...)
+			if n := len(x.open); n > 0 && !x.open[n-1].hasChildren {
+				x.open[n-1].appendText(token)
 			}
 		case xml.EndElement:
-			if o, isRow, err := x.end(); isRow || err != nil {
+			if o, isRow, err := x.endElement(); isRow || err != nil {
 				return o, err
 			}
 		}
 	}
 }
 
-func (x *xmlReader) begin(start xml.StartElement) error {
-	line, _ := x.in.InputPos()
-	e := element{name: start.Name.Local, line: int64(line)}
+func (x *xmlReader) startElement(start xml.StartElement) error {
+	e := element{name: start.Name.Local, line: x.in.line()}
 	switch n := len(x.open); {
 	case n == 0 && strings.EqualFold(e.name, "html"):
 		return errors.New("is a web page, such as one to sign in, and no data")
-	case n >= maxDepth:
-		return fmt.Errorf("line %d: elements lie more than %d deep", line, maxDepth)
 	case n > 0:
-		x.open[n-1].parent = true
+		x.open[n-1].hasChildren = true
 	}
-	for _, a := range start.Attr {
-		if a.Name.Space != "xmlns" && a.Name.Local != "xmlns" && a.Name.Local != "nil" {
-			e.say(a.Name.Local, a.Value)
-		}
-	}
-	if x.open = append(x.open, e); x.inRow == 0 && strings.EqualFold(e.name, x.name) {
-		x.inRow = len(x.open)
+	e.addAttributes(start.Attr)
+	if x.open = append(x.open, e); x.rowDepth == 0 && strings.EqualFold(e.name, x.name) {
+		x.rowDepth = len(x.open)
 	}
 	return nil
 }
 
-// say notes a value. Those of a name that comes again follow the first, each on its line.
-func (e *element) say(name, value string) {
-	const most = 1000
-	switch i := slices.Index(e.names, name); {
-	case i >= 0 && len(e.values[i]) <= maxRecord:
+// addValue records a value. The values of a repeated name are joined with newlines.
+func (e *element) addValue(name, value string) {
+	if e.overflow {
+		return
+	}
+	i := slices.Index(e.names, name)
+	if i >= 0 && i < e.attributes { // A child element takes the name, and the attribute becomes @name.
+		e.names[i], i = "@"+name, -1
+	}
+	if e.bytes += len(value) + 1; i < 0 {
+		e.bytes += len(name)
+	}
+	switch {
+	case e.bytes > maxElementBytes, i < 0 && len(e.names) == maxElementNames, i >= 0 && len(e.values[i]) > maxRecord:
+		e.overflow = true
+	case i >= 0:
 		e.values[i] += "\n" + value
-	case i < 0 && len(e.names) < most:
+	default:
 		e.names, e.values = append(e.names, name), append(e.values, value)
 	}
 }
 
-func (x *xmlReader) end() (_ object, isRow bool, err error) {
+// addAttributes adds attributes by their local names. Beside an attribute type, xsi:type becomes @type.
+func (e *element) addAttributes(all []xml.Attr) {
+	for _, a := range all {
+		if a.Name.Space == "xmlns" || a.Name.Local == "xmlns" || a.Name.Local == "nil" {
+			continue
+		}
+		name := a.Name.Local
+		if a.Name.Space != "" && slices.ContainsFunc(all, func(b xml.Attr) bool { return b.Name == xml.Name{Local: name} }) {
+			name = "@" + name
+		}
+		e.addValue(name, a.Value)
+	}
+	e.attributes = len(e.names)
+}
+
+func (e *element) appendText(text []byte) {
+	if len(e.text)+len(text) > maxElementBytes {
+		e.overflow = e.overflow || len(bytes.TrimSpace(text)) > 0
+		return
+	}
+	e.text = append(e.text, text...)
+}
+
+func (x *xmlReader) endElement() (_ object, isRow bool, err error) {
 	depth := len(x.open)
 	e := x.open[depth-1]
 	x.open = x.open[:depth-1]
@@ -117,41 +148,47 @@ func (x *xmlReader) end() (_ object, isRow bool, err error) {
 		x.seen = append(x.seen, e.name)
 	}
 	switch {
-	case depth == x.inRow:
-		x.inRow = 0
-		return x.row(e), true, nil
+	case depth == x.rowDepth:
+		x.rowDepth = 0
+		return x.buildRow(e), true, nil
 	case e.name == "Fault" && depth == 3 && x.open[0].name == "Envelope":
 		return object{}, false, fmt.Errorf("is a fault of SOAP: %.300s", strings.Join(e.values, " "))
 	case depth == 1:
 		return object{}, false, nil
 	}
 	outer := &x.open[depth-2]
-	if !e.parent {
-		outer.say(e.name, strings.TrimSpace(string(e.text)))
+	if !e.hasChildren {
+		outer.addValue(e.name, strings.TrimSpace(string(e.text)))
 	}
-	for i, name := range e.names {
-		if !e.rows {
-			outer.say(e.name+"."+name, e.values[i])
-		}
+	if !e.hasRows {
+		outer.addColumnsOf(&e)
 	}
 	return object{}, false, nil
 }
 
-func (x *xmlReader) row(e element) object {
-	if !e.parent && len(e.text) > 0 {
-		e.say(e.name, strings.TrimSpace(string(e.text)))
+// addColumnsOf adds the columns of another element, prefixed with that element's name.
+func (e *element) addColumnsOf(other *element) {
+	for i := 0; i < len(other.names) && !e.overflow; i++ {
+		e.addValue(other.name+"."+other.names[i], other.values[i])
+	}
+	e.overflow = e.overflow || other.overflow
+}
+
+func (x *xmlReader) buildRow(e element) object {
+	if !e.hasChildren && len(e.text) > 0 {
+		e.addValue(e.name, strings.TrimSpace(string(e.text)))
 	}
 	for i := range x.open {
 		outer := &x.open[i]
-		outer.rows = true
-		for i, name := range outer.names {
-			e.say(outer.name+"."+name, outer.values[i])
-		}
+		outer.hasRows = true
+		e.addColumnsOf(outer)
 	}
-	last, _ := x.in.InputPos()
-	e.Line, e.Last, e.Raw = e.line, int64(last), strings.Join(e.values, ",")
-	if len(e.Raw) > maxRecord {
-		e.Raw, e.Bad = e.Raw[:1000], fmt.Sprintf("is longer than %d bytes", maxRecord)
+	// Rows that share a line are numbered consecutively, because the position identifies a row.
+	x.last = max(e.line, x.last+1)
+	e.Line, e.Last, e.Raw = x.last, max(x.last, x.in.line()), strings.Join(e.values, ",")
+	if len(e.Raw) > maxRecord || e.overflow {
+		e.Raw = strings.Clone(e.Raw[:min(len(e.Raw), 1000)])
+		e.Bad = fmt.Sprintf("is longer than %d bytes or has more than %d columns, including the values of the enclosing elements", maxRecord, maxElementNames)
 	}
 	return e.object
 }

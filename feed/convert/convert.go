@@ -1,9 +1,8 @@
-// Package convert makes rows of the lines of a feed's files, by the readers of xpd import and the
-// feed's formulas.
+// Package convert turns the lines of a feed's files into rows, using the parsers of xpd import and the feed's formulas.
 //
-// It goes through the lines three times, and holds one part of them at a time: to see what their
-// cells leave open, to count what would be rejected, and to hand them out in parts. The same lines
-// always give the same parts, so that a load can go on where another one ended.
+// It reads the lines in three passes, and holds only one part (a batch of lines) in memory. The first pass detects the
+// cell formats, the second counts the rejected lines, and the third produces the parts. The same lines always yield the
+// same parts, so an interrupted load can resume.
 package convert
 
 import (
@@ -20,19 +19,25 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// Converter reads the files of one feed, one at a time.
+// Converter converts the files of one feed, one file at a time.
 type Converter struct {
-	feed    feed.Feed
-	reading reading
-	slots   []slot
-	where   *formula
-	out     []int // the slots of the target's columns
+	feed       feed.Feed
+	cellParser cellParser
+	slots      []slot
+	where      *formula
+	out        []int // the slot of each target column
+
+	canceled func() error // stops the readers; see SetContext
 }
 
-// slot is a column of the file, something about the file, or what a formula makes.
+// slot is a named value of a line: a source column, a property of the file such as file.name, or the result of a
+// formula.
 type slot struct {
 	name    string
 	formula *formula
+	inputs  []int // the slots that the formula reads
+
+	optional bool // read.optional lists the column
 }
 
 const (
@@ -40,25 +45,26 @@ const (
 	fileModified = "file.modified"
 )
 
-// Compile returns a *feed.Mistake for a formula that is wrong.
+// Compile returns the Converter of a feed. The error for an invalid formula is a *feed.Mistake.
 func Compile(f feed.Feed) (*Converter, error) {
 	c := &Converter{feed: f}
-	c.reading.clock.Zone, _ = cells.Zone(f.Read.TimeZone) // Parse has tried it
-	c.reading.clock.Order = cells.Order(f.Read.DateOrder)
-	env, err := c.reading.language()
+	c.cellParser.clock.Zone, _ = cells.Zone(f.Read.TimeZone) // feed.Parse has validated the zone.
+	c.cellParser.clock.Order = cells.Order(f.Read.DateOrder)
+	env, err := c.cellParser.newCELEnv()
 	if err != nil {
 		return nil, fmt.Errorf("set up the language of formulas: %w", err)
 	}
 	for _, column := range f.Columns {
-		made, err := compile(env, column.Value, c.slotOf)
+		var inputs []int
+		made, err := compile(env, column.Value, c.trackInputs(&inputs))
 		if err != nil {
 			return nil, f.Wrong("columns."+column.Name, "%v", err)
 		}
-		c.slots = append(c.slots, slot{column.Name, &made})
+		c.slots = append(c.slots, slot{name: column.Name, formula: &made, inputs: inputs})
 	}
 	if f.Where != "" {
-		where, err := compile(env, f.Where, c.slotOf)
-		if err == nil && !where.gives.IsAssignableType(cel.BoolType) {
+		where, err := compile(env, f.Where, c.resolveSlot)
+		if err == nil && !where.resultType.IsAssignableType(cel.BoolType) {
 			err = errors.New(`want a condition, such as status != "test"`)
 		}
 		if err != nil {
@@ -66,28 +72,29 @@ func Compile(f feed.Feed) (*Converter, error) {
 		}
 		c.where = &where
 	}
-	for _, name := range newTarget(f, &c.reading).columns() {
-		slot, _ := c.slotOf(name)
+	for _, name := range newTarget(f, &c.cellParser).columns() {
+		slot, _ := c.resolveSlot(name)
 		c.out = append(c.out, slot)
 	}
 	return c, nil
 }
 
-// slotOf returns the last formula of that name so far, or else the file's column.
-func (c *Converter) slotOf(name string) (int, *cel.Type) {
+// resolveSlot returns the index and type of the latest slot with the given name, so a formula shadows a source column.
+// It adds a slot for a source column that has none yet.
+func (c *Converter) resolveSlot(name string) (int, *cel.Type) {
 	for i, s := range slices.Backward(c.slots) {
 		if s.name == name && s.formula != nil {
-			return i, s.formula.gives
+			return i, s.formula.resultType
 		} else if s.name == name {
 			return i, cel.StringType
 		}
 	}
-	c.slots = append(c.slots, slot{name: name})
+	c.slots = append(c.slots, slot{name: name, optional: name != fileName && name != fileModified && c.isOptional(name)})
 	return len(c.slots) - 1, cel.StringType
 }
 
-// wanted returns the columns that files have to have, or may have.
-func (c *Converter) wanted() []string {
+// sourceColumns returns the required and optional columns that the feed reads from files.
+func (c *Converter) sourceColumns() []string {
 	var names []string
 	for _, s := range c.slots {
 		if s.formula == nil && s.name != fileName && s.name != fileModified {
@@ -97,53 +104,55 @@ func (c *Converter) wanted() []string {
 	return names
 }
 
-// cursor works out the target's columns, line after line.
+// cursor computes the target's columns for one line at a time.
 type cursor struct {
 	*Converter
 
-	shape  *Shape
-	places []int // of each slot in a line; -1: none
-	values slots
-	fields []string
+	shape   *Shape
+	indexes []int // each slot's index in Line.Cells, or -1
+	values  slotValues
+	fields  []string
 }
 
 func (c *cursor) bind(shape *Shape) error {
 	header := tabular.Table{Header: shape.Names}
-	c.shape, c.places = shape, make([]int, len(c.slots))
-	c.values, c.fields = make(slots, len(c.slots)), make([]string, len(c.out))
-	wanted := c.wanted()
+	c.shape, c.indexes = shape, make([]int, len(c.slots))
+	c.values, c.fields = make(slotValues, len(c.slots)), make([]string, len(c.out))
+	wanted := c.sourceColumns()
 	for i, s := range c.slots {
-		c.places[i] = -1
+		c.indexes[i] = -1
 		if s.formula != nil || !slices.Contains(wanted, s.name) {
 			continue
 		}
 		place, err := header.Column(s.name)
 		switch {
 		case err == nil:
-			c.places[i] = place
+			c.indexes[i] = place
 		case strings.HasSuffix(err.Error(), "twice"):
 			return err
-		case !slices.Contains(c.feed.Read.Optional, s.name):
-			return fmt.Errorf("%.600w; read.optional names columns that may be missing, read.rows a list within JSON", err)
+		case !s.optional:
+			return missingColumnError{fmt.Errorf("%.600w; read.optional names columns that may be missing, read.rows a list within JSON", err)}
 		}
 	}
 	return nil
 }
 
-var errPassedOver = errors.New("where leaves it out")
+var errFilteredOut = errors.New("where leaves it out")
 
-// read fills c.fields as far as it can, and returns the reason to reject the line.
+// read fills c.fields as far as possible. It returns the reason to reject the line, errFilteredOut if the where
+// condition excludes the line, or nil.
 func (c *cursor) read(l Line) error {
 	clear(c.fields)
 	if l.Bad != "" {
 		return errors.New(l.Bad)
 	}
+	c.recordNumbers(l)
 	for i, s := range c.slots {
 		switch {
 		case s.formula != nil:
 			c.values[i] = s.formula.eval(&c.values)
-		case c.places[i] >= 0:
-			c.values[i] = types.String(l.Cells[c.places[i]])
+		case c.indexes[i] >= 0:
+			c.values[i] = c.readCell(l, c.indexes[i])
 		case s.name == fileName:
 			c.values[i] = types.String(l.Shape.File)
 		case s.name == fileModified:
@@ -156,7 +165,7 @@ func (c *cursor) read(l Line) error {
 	if c.where != nil {
 		switch holds := c.where.eval(&c.values); holds {
 		case types.False:
-			return errPassedOver
+			return errFilteredOut
 		case types.True:
 		default:
 			reason = fmt.Errorf("where: %v", holds)
@@ -164,21 +173,24 @@ func (c *cursor) read(l Line) error {
 	}
 	for i, slot := range c.out {
 		var err error
-		if c.fields[i], err = cellOf(c.values[slot]); err != nil && reason == nil {
+		if c.fields[i], err = formatCell(c.values[slot]); err != nil && reason == nil {
 			reason = fmt.Errorf("%s: %w", c.slots[slot].name, err)
 		}
+		c.restoreNumber(l, i)
 	}
 	return reason
 }
 
-// inFeedsWords names the fields of a feed where the readers name flags of xpd import.
-func inFeedsWords(text string) string {
+// rewordForFeed replaces the flags of xpd import in a parser's message with the corresponding fields of a feed
+// definition.
+func rewordForFeed(text string) string {
 	if !strings.Contains(text, "--") && !strings.HasSuffix(text, "as CSV") && !strings.HasSuffix(text, "as text") {
 		return text
 	}
 	text = strings.NewReplacer(
 		"--time-zone", "read.time_zone", "--date-order", "read.date_order", "--decimal-mark", "read.decimal_mark", "--currency", "currency",
 		"--event-id-column or --occurred-at-column", "id, or add them up by sum_lines",
+		"--item-column", "to.events.item", "--whole-amounts", "to.events.amounts",
 		"--items-total-column, or what purchases are called by --purchase-type", "items_total",
 		tabular.ErrMarkup.Error(), "is a web page, or XML: then name the element of a row by read.rows",
 	).Replace(text)

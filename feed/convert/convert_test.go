@@ -123,7 +123,7 @@ func TestRealShop(t *testing.T) {
 	t.Parallel()
 	file, err := os.ReadFile("../../../shared/data/online_retail.csv.gz")
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("the shop's orders are not beside the checkout")
+		t.Skipf("this test needs a public data set: %v", err)
 	}
 	plan, err := survey(t, `
 read: {time_zone: Europe/London}

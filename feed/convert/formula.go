@@ -10,24 +10,25 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
 )
 
-// formula is one of CEL, in which each name stands for a slot of the line.
+// formula is a compiled CEL expression whose variables refer to the slots of a line.
 type formula struct {
-	program cel.Program
-	gives   *cel.Type
+	program    cel.Program
+	resultType *cel.Type
 }
 
-// maxCost bounds a formula that goes through lists, in units of CEL.
+// maxCost limits the CEL evaluation cost of a formula that iterates over lists.
 const maxCost = 1_000_000
 
-// compile asks slot for the number and type of each name.
+// compile compiles a formula. It calls slot to get the index and type of each variable.
 func compile(env *cel.Env, text string, slot func(name string) (int, *cel.Type)) (formula, error) {
 	f, err := compileAs(env, text, slot, false)
-	if err != nil { // CEL has no number(a) * 100, only * 100.0
+	if err != nil { // CEL rejects number(a) * 100, so retry with integer literals as doubles.
 		if widened, errWide := compileAs(env, text, slot, true); errWide == nil {
 			return widened, nil
 		}
@@ -38,16 +39,16 @@ func compile(env *cel.Env, text string, slot func(name string) (int, *cel.Type))
 func compileAs(env *cel.Env, text string, slot func(name string) (int, *cel.Type), widen bool) (formula, error) {
 	tree, issues := env.Parse(text)
 	if issues.Err() != nil {
-		return formula{}, mistakeIn(issues)
+		return formula{}, explainCELError(issues)
 	}
-	r := renamer{slot: slot, widen: widen, spared: map[int64]bool{}, declared: map[int]bool{}}
+	r := renamer{slot: slot, widen: widen, skipped: map[int64]bool{}, declared: map[int]bool{}}
 	ast.PreOrderVisit(tree.NativeRep().Expr(), ast.NewExprVisitor(r.visit))
 	env, err := env.Extend(r.variables...)
 	if err != nil {
 		return formula{}, err
 	}
 	if tree, issues = env.Check(tree); issues.Err() != nil {
-		return formula{}, mistakeIn(issues)
+		return formula{}, explainCELError(issues)
 	}
 	options := []cel.ProgramOption{cel.EvalOptions(cel.OptOptimize)}
 	if len(r.bound) > 0 {
@@ -57,7 +58,7 @@ func compileAs(env *cel.Env, text string, slot func(name string) (int, *cel.Type
 	return formula{program, tree.OutputType()}, err
 }
 
-func mistakeIn(issues *cel.Issues) error {
+func explainCELError(issues *cel.Issues) error {
 	first := issues.Errors()[0]
 	text := fmt.Sprintf("at character %d: %s", first.Location.Column()+1, strings.TrimSuffix(first.Message, " (in container '')"))
 	switch {
@@ -71,38 +72,42 @@ func mistakeIn(issues *cel.Issues) error {
 	return errors.New(text)
 }
 
-// renamer gives columns names that cannot clash with those of CEL, such as type.
+// renamer rewrites column references to generated variable names, which cannot clash with CEL's own names such as type.
 type renamer struct {
 	slot      func(name string) (int, *cel.Type)
 	widen     bool
-	bound     []string       // by macros such as map
-	spared    map[int64]bool // regex in regex.replace(…)
+	bound     []string       // variables bound by macros such as map
+	skipped   map[int64]bool // IDs of expressions to keep, such as regex in regex.replace(…)
 	declared  map[int]bool
 	variables []cel.EnvOption
 }
 
 func (r *renamer) visit(e ast.Expr) {
-	switch e.Kind() { //nolint:exhaustive // the rest has no names
+	switch e.Kind() { //nolint:exhaustive // other kinds contain no names
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
 		r.bound = append(r.bound, c.IterVar(), c.IterVar2(), c.AccuVar())
 	case ast.CallKind:
 		r.visitCall(e, e.AsCall())
 	case ast.IdentKind, ast.SelectKind:
-		name := dotted(e)
-		if root, _, _ := strings.Cut(name, "."); name != "" && !slices.Contains(r.bound, root) && !r.spared[e.ID()] {
+		name := dottedName(e)
+		if root, _, _ := strings.Cut(name, "."); name != "" && !slices.Contains(r.bound, root) && !r.skipped[e.ID()] {
 			r.rename(e, name)
 		}
 	}
 }
 
 func (r *renamer) visitCall(e ast.Expr, call ast.CallExpr) {
-	if call.IsMemberFunction() && dotted(call.Target()) == "regex" {
-		r.spared[call.Target().ID()] = true
+	if call.IsMemberFunction() && dottedName(call.Target()) == "regex" {
+		r.skipped[call.Target().ID()] = true
 	}
 	switch args := call.Args(); call.FunctionName() {
+	case overloads.TypeConvertString:
+		if len(args) == 1 && !call.IsMemberFunction() {
+			e.SetKindCase(ast.NewExprFactory().NewCall(e.ID(), plainString, args...))
+		}
 	case operators.Index:
-		if name, ok := args[1].AsLiteral().(types.String); ok && dotted(args[0]) == "row" {
+		if name, ok := args[1].AsLiteral().(types.String); ok && dottedName(args[0]) == "row" {
 			r.rename(e, string(name))
 		}
 	case operators.Add, operators.Subtract, operators.Multiply, operators.Divide, operators.Equals, operators.NotEquals, operators.Conditional:
@@ -114,10 +119,10 @@ func (r *renamer) visitCall(e ast.Expr, call ast.CallExpr) {
 	}
 }
 
-// dotted returns a.b.c as it is written, and "" for any other expression.
-func dotted(e ast.Expr) string {
+// dottedName returns the text of an identifier or a selection such as a.b.c, and "" for any other expression.
+func dottedName(e ast.Expr) string {
 	if e.Kind() == ast.SelectKind && !e.AsSelect().IsTestOnly() {
-		if outer := dotted(e.AsSelect().Operand()); outer != "" {
+		if outer := dottedName(e.AsSelect().Operand()); outer != "" {
 			return outer + "." + e.AsSelect().FieldName()
 		}
 	}
@@ -133,11 +138,11 @@ func (r *renamer) rename(e ast.Expr, name string) {
 	e.SetKindCase(ast.NewExprFactory().NewIdent(e.ID(), variable))
 }
 
-// slots are the values of one line.
-type slots []ref.Val
+// slotValues holds the slot values of one line, as a CEL activation.
+type slotValues []ref.Val
 
 // ResolveName implements interpreter.Activation.
-func (s *slots) ResolveName(variable string) (any, bool) {
+func (s *slotValues) ResolveName(variable string) (any, bool) {
 	slot, err := strconv.Atoi(strings.TrimPrefix(variable, "_"))
 	if err != nil {
 		return nil, false
@@ -146,9 +151,9 @@ func (s *slots) ResolveName(variable string) (any, bool) {
 }
 
 // Parent implements interpreter.Activation.
-func (*slots) Parent() interpreter.Activation { return nil }
+func (*slotValues) Parent() interpreter.Activation { return nil }
 
-func (f formula) eval(s *slots) ref.Val {
+func (f formula) eval(s *slotValues) ref.Val {
 	out, _, err := f.program.Eval(s)
 	if err != nil {
 		return types.WrapErr(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,29 +21,37 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// reading is how cells are read as numbers and times.
-type reading struct {
+// cellParser parses cells as numbers and times, and implements the custom CEL functions.
+type cellParser struct {
 	mark  cells.Mark
 	clock cells.Clock
+
+	// These describe the current line. See numbers.go.
+	numbers  []string           // cells that the file stores as numbers, and whose text is ambiguous
+	literals map[float64]string // numbers from json() that have more decimal places than arithmetic keeps
 }
 
-func (r *reading) language() (*cel.Env, error) {
+func (cp *cellParser) newCELEnv() (*cel.Env, error) {
 	text, anything := []*cel.Type{cel.StringType}, []*cel.Type{cel.DynType}
 	return cel.NewEnv(ext.Strings(), cel.OptionalTypes(), ext.Regex(), cel.CrossTypeNumericComparisons(true),
-		cel.Function("number", cel.Overload("to_number", anything, cel.DoubleType, cel.UnaryBinding(r.number))),
+		cel.Function("number", cel.Overload("to_number", anything, cel.DoubleType, cel.UnaryBinding(cp.number))),
 		cel.Function("round", cel.Overload("round", []*cel.Type{cel.DoubleType, cel.IntType}, cel.DoubleType, cel.BinaryBinding(round))),
-		cel.Function("sum", cel.Overload("sum", []*cel.Type{cel.ListType(cel.DynType)}, cel.DoubleType, cel.UnaryBinding(r.sum))),
-		cel.Function("id", cel.Overload("to_id", text, cel.StringType, cel.UnaryBinding(mendID))),
-		cel.Function("time", cel.Overload("to_time", text, cel.TimestampType, cel.UnaryBinding(r.time))),
-		cel.Function("json", cel.Overload("from_json", text, cel.DynType, cel.UnaryBinding(fromJSON))),
+		cel.Function("sum", cel.Overload("sum", []*cel.Type{cel.ListType(cel.DynType)}, cel.DoubleType, cel.UnaryBinding(cp.sum))),
+		cel.Function("id", cel.Overload("to_id", text, cel.StringType, cel.UnaryBinding(repairID))),
+		cel.Function("time", cel.Overload("to_time", text, cel.TimestampType, cel.UnaryBinding(cp.time))),
+		cel.Function("json", cel.Overload("from_json", text, cel.DynType, cel.UnaryBinding(cp.parseJSON))),
+		cel.Function(plainString, cel.Overload("to_plain_string", anything, cel.StringType, cel.UnaryBinding(formatPlain))),
 	)
 }
 
-// decimal also takes a currency beside the number.
-func (r *reading) decimal(cell string) (cells.Decimal, error) {
-	d, err := cells.ParseDecimal(cell, r.mark)
+// parseDecimal parses a number, which may have a currency symbol before or after it.
+func (cp *cellParser) parseDecimal(cell string) (cells.Decimal, error) {
+	if slices.Contains(cp.numbers, cell) {
+		return cells.ParseDecimal(cell, cells.Point)
+	}
+	d, err := cells.ParseDecimal(cell, cp.mark)
 	if errors.Is(err, cells.ErrNotNumber) {
-		d, err = cells.ParseDecimal(strings.Trim(cell, "€£$¥ \u00a0"), r.mark)
+		d, err = cells.ParseDecimal(strings.Trim(cell, "€£$¥ \u00a0"), cp.mark)
 	}
 	if errors.Is(err, cells.ErrNotNumber) {
 		err = fmt.Errorf("%.40q is no number", cell)
@@ -50,12 +59,12 @@ func (r *reading) decimal(cell string) (cells.Decimal, error) {
 	return d, err
 }
 
-func (r *reading) number(v ref.Val) ref.Val {
+func (cp *cellParser) number(v ref.Val) ref.Val {
 	cell, ok := v.(types.String)
 	if !ok {
 		return v.ConvertToType(types.DoubleType)
 	}
-	d, err := r.decimal(string(cell))
+	d, err := cp.parseDecimal(string(cell))
 	if err != nil {
 		return types.WrapErr(err)
 	}
@@ -66,10 +75,10 @@ func (r *reading) number(v ref.Val) ref.Val {
 	return types.Double(n)
 }
 
-func (r *reading) sum(list ref.Val) ref.Val {
+func (cp *cellParser) sum(list ref.Val) ref.Val {
 	var sum types.Double
 	for it := list.(traits.Lister).Iterator(); it.HasNext() == types.True; {
-		item := r.number(it.Next())
+		item := cp.number(it.Next())
 		n, ok := item.(types.Double)
 		if !ok {
 			return item
@@ -79,7 +88,7 @@ func (r *reading) sum(list ref.Val) ref.Val {
 	return sum
 }
 
-// round goes by the digits that people see: 1.005 is 1.01.
+// round rounds the decimal representation and not the binary value, so 1.005 becomes 1.01.
 func round(v, digits ref.Val) ref.Val {
 	exact, ok := new(big.Rat).SetString(numberText(float64(v.(types.Double))))
 	if n := digits.(types.Int); ok && n >= 0 && n <= 9 {
@@ -89,8 +98,9 @@ func round(v, digits ref.Val) ref.Val {
 	return types.NewErr("round takes a finite number, and 0 to 9 digits")
 }
 
-// mendID undoes what a data frame does to whole numbers, unless that has lost digits.
-func mendID(v ref.Val) ref.Val {
+// repairID removes the ".0" that a data frame appends to integer IDs, unless the ID is so long that it may have lost
+// digits.
+func repairID(v ref.Val) ref.Val {
 	id := tabular.Trim(string(v.(types.String)))
 	if i := strings.LastIndexAny(id, ".,"); i > 0 && i <= 15 && strings.Trim(id[:i], "0123456789") == "" && (id[i+1:] == "0" || id[i+1:] == "00") {
 		return types.String(id[:i])
@@ -98,23 +108,100 @@ func mendID(v ref.Val) ref.Val {
 	return types.String(id)
 }
 
-func (r *reading) time(v ref.Val) ref.Val {
-	t, err := r.clock.Parse(tabular.Trim(string(v.(types.String))))
+func (cp *cellParser) time(v ref.Val) ref.Val {
+	t, err := cp.clock.Parse(tabular.Trim(string(v.(types.String))))
 	if err != nil {
 		return types.WrapErr(err)
 	}
 	return types.Timestamp{Time: t}
 }
 
-func fromJSON(v ref.Val) ref.Val {
-	var value any
-	if json.Unmarshal([]byte(v.(types.String)), &value) != nil {
-		return types.NewErr("%.40q is no JSON", v)
+// maxExact is the magnitude from which a double cannot hold every integer.
+const maxExact = 1 << 53
+
+// maxJSONValues bounds the values in a cell, because a decoded value takes far more memory than its text.
+const maxJSONValues = 500_000
+
+// decodeJSON decodes one JSON value, and keeps its numbers as json.Number.
+func decodeJSON(text string) (value any, err error) {
+	if len(text) > maxJSONValues && strings.Count(text, ",")+strings.Count(text, "{")+strings.Count(text, "[") > maxJSONValues {
+		return nil, fmt.Errorf("exceeds the limit on JSON values in a cell (%d): load the column as text", maxJSONValues)
 	}
-	return types.DefaultTypeAdapter.NativeToValue(value)
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	if d.Decode(&value) != nil || strings.Trim(text[d.InputOffset():], " \t\r\n") != "" {
+		return nil, fmt.Errorf("%.40q is no JSON", text)
+	}
+	return value, nil
 }
 
-// numberText leaves out the digits that only binary fractions have: 3 times 1.1 is 3.3.
+func (cp *cellParser) parseJSON(v ref.Val) ref.Val {
+	value, err := decodeJSON(string(v.(types.String)))
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	return types.DefaultTypeAdapter.NativeToValue(cp.convertNumbers(value))
+}
+
+// convertNumbers replaces each json.Number in a decoded value.
+func (cp *cellParser) convertNumbers(value any) any {
+	switch value := value.(type) {
+	case []any:
+		for i, item := range value {
+			value[i] = cp.convertNumbers(item)
+		}
+	case map[string]any:
+		for name, member := range value {
+			value[name] = cp.convertNumbers(member)
+		}
+	case json.Number:
+		return cp.convertNumber(string(value))
+	}
+	return value
+}
+
+// convertNumber returns a double, so that any two numbers can be multiplied or divided. An integer
+// that a double cannot hold is an ID, and keeps its digits as an int, a uint or a string.
+func (cp *cellParser) convertNumber(literal string) any {
+	v, _ := strconv.ParseFloat(literal, 64) // An overflow gives an infinity, which no column accepts.
+	if math.Abs(v) >= maxExact && !strings.ContainsAny(literal, ".eE") {
+		if n, err := strconv.ParseInt(literal, 10, 64); err == nil {
+			return n
+		} else if n, err := strconv.ParseUint(literal, 10, 64); err == nil {
+			return n
+		}
+		return literal
+	}
+	if len(literal) > 10 || strings.ContainsAny(literal, "eE") {
+		cp.noteLiteral(v)
+	}
+	return v
+}
+
+// noteLiteral keeps the decimal places that numberText would drop. More than 15 digits are the
+// noise of another program's arithmetic, as in 19.990000000000002.
+func (cp *cellParser) noteLiteral(v float64) {
+	short, _ := strconv.ParseFloat(strconv.FormatFloat(v, 'g', 15, 64), 64)
+	if rounded, _ := strconv.ParseFloat(numberText(v), 64); short != v || rounded == v {
+		return
+	}
+	if cp.literals == nil {
+		cp.literals = map[float64]string{}
+	}
+	cp.literals[v] = strconv.FormatFloat(v, 'f', -1, 64)
+}
+
+// plainString replaces CEL's string(), which writes 14000000 as 1.4e+07.
+const plainString = "@string"
+
+func formatPlain(v ref.Val) ref.Val {
+	if n, ok := v.(types.Double); ok && math.Abs(float64(n)) < maxExact {
+		return types.String(strconv.FormatFloat(float64(n), 'f', -1, 64))
+	}
+	return v.ConvertToType(types.StringType)
+}
+
+// numberText formats v without floating-point noise, so 3 * 1.1 is 3.3.
 func numberText(v float64) string {
 	places := 9
 	if whole := math.Abs(v); whole >= 1e6 {
@@ -125,7 +212,7 @@ func numberText(v float64) string {
 		text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
 	}
 	if point := strings.IndexByte(text, '.'); point >= 0 && len(text)-point == 4 {
-		text += "0" // or the point might part thousands
+		text += "0" // With three decimals, the point could be read as a thousands separator.
 	}
 	if text == "-0" {
 		return "0"
@@ -133,14 +220,17 @@ func numberText(v float64) string {
 	return text
 }
 
-// cellOf writes a value as a file would have it.
-func cellOf(v ref.Val) (string, error) {
+// formatCell formats a CEL value as the text of a cell.
+func formatCell(v ref.Val) (string, error) {
 	switch v := v.(type) {
 	case types.String:
 		return string(v), nil
 	case types.Double:
 		if math.IsNaN(float64(v)) || math.IsInf(float64(v), 0) {
 			return "", errors.New("comes to no finite number")
+		}
+		if math.Abs(float64(v)) >= maxExact { // The exponent shows that the last digits are not exact.
+			return strconv.FormatFloat(float64(v), 'e', -1, 64), nil
 		}
 		return numberText(float64(v)), nil
 	case types.Int, types.Uint, types.Bool:

@@ -1,63 +1,188 @@
 package convert
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/tabular"
 )
 
-// maxOrders bounds those of one file, which are in memory together.
+// maxOrders limits the orders of one file, because all of them are held in memory.
 const maxOrders = 1_000_000
 
-// orders adds up the lines of each order, wherever they stand in a file. A purchase says what its
-// whole order comes to, so an order with a rejected line is rejected as a whole: or that line, given
-// back, would take the place of the others. A nil *orders does nothing.
-type orders struct {
-	of     *events
-	places map[orderKey]int
-	sums   []experiment.Event // in the order of their first lines
-	lines  map[string]int64   // that were taken, by order
-	spoilt map[string]string  // why, by order
+// orderSums adds up the lines of each order, wherever they are in a file. A purchase event carries the total of its
+// whole order. An order with a rejected line is therefore rejected entirely, because a retry of that line alone would
+// replace the total of the other lines. The methods that Plan calls do nothing on a nil *orderSums.
+type orderSums struct {
+	target   *eventTarget
+	indexes  map[orderKey]int
+	sums     []experiment.Event // in the order of their first lines
+	shared   []sharedAmounts    // parallel to sums
+	lines    map[string]int64   // number of accepted lines, by order ID
+	rejected map[string]string  // reason for the rejection, by order ID
 }
 
-type orderKey struct{ order, unit, currency string }
+type orderKey struct {
+	order, unit, currency string
+	load                  int64 // keeps retried lines of different files apart
+}
 
-func (o *orders) take(l Line, fields []string, events []experiment.Event, rejected error) error {
+func newOrderKey(l Line, e experiment.Event) orderKey {
+	return orderKey{e.Order, e.Unit.ID, e.Currency, l.Shape.Met.UnixMicro()}
+}
+
+// sharedAmounts are the amounts that every line repeats from its order, and that therefore count once.
+// An amount is nil if each line has its own.
+type sharedAmounts struct{ total, discounts *int64 }
+
+// findSharedAmounts returns the amounts of a line that come from the columns of its order.
+func (o *orderSums) findSharedAmounts(l Line, e experiment.Event) (shared sharedAmounts) {
+	how := &o.target.mapping
+	if !strings.Contains(how.ItemsTotalColumn, ".") && !strings.Contains(how.DiscountsColumn, ".") {
+		return shared
+	}
+	parents := findParents(l, how.OrderColumn, how.ItemsTotalColumn, how.DiscountsColumn)
+	orderParent, totalParent, discountsParent := parents[0], parents[1], parents[2]
+	isShared := func(parent string) bool { return parent != "" && (orderParent == "" || parent == orderParent) }
+	if isShared(totalParent) {
+		shared.total = e.ItemsTotal
+	}
+	if isShared(discountsParent) || isBesideOrderID(how.DiscountsColumn, how.OrderColumn) && !isBesideOrderID(how.ItemsTotalColumn, how.OrderColumn) {
+		shared.discounts = e.Discounts
+	}
+	return shared
+}
+
+// findParents returns, for each column, the name of the JSON or Parquet parent that the column comes from,
+// or "". The text of a JSON line has only the line's own members, so a prefix that the text lacks names a parent.
+func findParents(l Line, columns ...string) []string {
+	parents := make([]string, len(columns))
+	var members map[string]json.RawMessage
+	for i, column := range columns {
+		if !strings.Contains(column, ".") {
+			continue
+		}
+		place := slices.Index(l.Shape.Names, column)
+		if place < 0 {
+			var err error
+			if place, err = (&tabular.Table{Header: l.Shape.Names}).Column(column); err != nil {
+				continue
+			}
+		}
+		name, _, _ := strings.Cut(l.Shape.Names[place], ".")
+		if name == "_parent" || (members != nil || json.Unmarshal([]byte(l.Raw), &members) == nil) && lacksMember(members, name) {
+			parents[i] = name
+		}
+	}
+	return parents
+}
+
+// lacksMember reports whether a JSON object exists, and has no member from which columns with this prefix come.
+func lacksMember(members map[string]json.RawMessage, prefix string) bool {
+	for member := range members {
+		if name, _, _ := strings.Cut(member, "."); strings.EqualFold(name, prefix) {
+			return false
+		}
+	}
+	return members != nil
+}
+
+// isBesideOrderID reports whether a column, such as order.discount, belongs to the object that the order
+// column identifies, such as order.id. XML lines do not show otherwise which columns come from a parent.
+func isBesideOrderID(column, orderColumn string) bool {
+	i, j := strings.LastIndexByte(column, '.'), strings.LastIndexByte(orderColumn, '.')
+	return i > 0 && j > 0 && strings.EqualFold(column[:i], orderColumn[:j]) &&
+		slices.Contains([]string{"id", "no", "number"}, strings.ToLower(orderColumn[j+1:]))
+}
+
+// keepIfEqual returns a if both amounts are equal, and nil otherwise.
+func keepIfEqual(a, b *int64) *int64 {
+	if a == nil || b == nil || *a != *b {
+		return nil
+	}
+	return a
+}
+
+// buildPurchase returns sum i, without an ID, with its shared amounts counted once.
+func (o *orderSums) buildPurchase(i int) experiment.Event {
+	e := o.sums[i]
+	e.ItemsTotal, e.Discounts = cmp.Or(o.shared[i].total, e.ItemsTotal), cmp.Or(o.shared[i].discounts, e.Discounts)
+	return e
+}
+
+// deriveID returns the event ID of sum i. The ID depends on the plain sums of the lines, even for shared
+// amounts, so that an order keeps the ID under which an earlier release stored the order.
+func (o *orderSums) deriveID(i int) experiment.EventID {
+	e := &o.sums[i]
+	id, _ := experiment.ParseEventID(o.target.mapping.ID(client.ImportedEvent{ // The ID is always a valid UUID.
+		Unit: e.Unit.ID, Type: e.Type, OccurredAt: e.OccurredAt, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order,
+	}))
+	return id
+}
+
+// VisitOrderLines calls visit with each valid line that has an order ID, and with the ID of the event
+// that Parts returns for the line. With sum_lines, all lines of an order have the same event ID.
+func (p *Plan) VisitOrderLines(ctx context.Context, visit func(Line, experiment.EventID)) error {
+	_, err := p.forEachLine(ctx, func(l Line, reason error) error {
+		var part Part
+		valid := reason == nil && p.target.add(&part, l, p.cursor.fields, p.now) == nil
+		if !valid || len(part.Events) == 0 || part.Events[0].Order == "" {
+			return nil
+		}
+		e := part.Events[0]
+		if o := p.orders; o != nil {
+			if e.Order = o.target.order(p.cursor.fields); o.rejected[e.Order] != "" {
+				return nil
+			}
+			e.ID = o.deriveID(o.indexes[newOrderKey(l, e)])
+		}
+		visit(l, e.ID)
+		return nil
+	})
+	return err
+}
+
+func (o *orderSums) addLine(l Line, fields []string, events []experiment.Event, rejected error) error {
 	if o == nil {
 		return nil
 	}
-	order := strings.Clone(o.of.order(fields)) // so that the line can go
+	order := strings.Clone(o.target.order(fields)) // Clone so that the line's memory can be freed.
 	switch {
-	case len(o.sums)+len(o.spoilt) >= maxOrders:
+	case len(o.sums)+len(o.rejected) >= maxOrders:
 		return fmt.Errorf("has more than %d orders, whose lines cannot be added up at once: have it written in several files", maxOrders)
-	case rejected != nil && order != "" && o.spoilt[order] == "":
-		o.spoilt[order] = fmt.Sprintf("line %d of the same order is rejected", l.No)
+	case rejected != nil && order != "" && o.rejected[order] == "":
+		o.rejected[order] = fmt.Sprintf("line %d of the same order is rejected", l.No)
 	}
 	if rejected != nil || events[0].Order == "" {
-		return nil //nolint:nilerr // it is the line's reason, and no failure
+		return nil //nolint:nilerr // a rejected line does not fail the load
 	}
 	e := events[0]
 	e.Order, e.Unit.ID = order, strings.Clone(e.Unit.ID)
 	o.lines[order]++
-	key := orderKey{order, e.Unit.ID, e.Currency}
-	i, known := o.places[key]
+	key, shared := newOrderKey(l, e), o.findSharedAmounts(l, e)
+	i, known := o.indexes[key]
 	if !known {
-		o.places[key], o.sums = len(o.sums), append(o.sums, e)
+		o.indexes[key], o.sums, o.shared = len(o.sums), append(o.sums, e), append(o.shared, shared)
 		return nil
 	}
+	o.shared[i] = sharedAmounts{keepIfEqual(o.shared[i].total, shared.total), keepIfEqual(o.shared[i].discounts, shared.discounts)}
 	sum := &o.sums[i]
-	sum.ItemsTotal, sum.Discounts = plus(sum.ItemsTotal, e.ItemsTotal), plus(sum.Discounts, e.Discounts)
+	sum.ItemsTotal, sum.Discounts = addAmounts(sum.ItemsTotal, e.ItemsTotal), addAmounts(sum.Discounts, e.Discounts)
 	if e.OccurredAt.Before(sum.OccurredAt) {
 		sum.OccurredAt = e.OccurredAt
 	}
 	return nil
 }
 
-// plus stops growing far beyond what an event may have, before it could wrap.
-func plus(a, b *int64) *int64 {
+// addAmounts adds two optional amounts. The sum saturates far above the limit for an event, so it cannot overflow.
+func addAmounts(a, b *int64) *int64 {
 	const far = 1000 * experiment.MaxAmount
 	switch {
 	case a == nil:
@@ -68,44 +193,44 @@ func plus(a, b *int64) *int64 {
 	return new(min(max(*a+*b, -far), far))
 }
 
-// close returns how many lines are rejected for the sake of their orders.
-func (o *orders) close(now time.Time) (rejected int64) {
+// finish validates the sums, and returns the number of valid lines that are rejected together with their orders.
+func (o *orderSums) finish(now time.Time) (rejected int64) {
 	if o == nil {
 		return 0
 	}
-	for _, e := range o.sums {
-		if err := e.Validate(now); err != nil && o.spoilt[e.Order] == "" {
-			o.spoilt[e.Order] = "the sum of its order: " + err.Error()
+	for i := range o.sums {
+		e := o.buildPurchase(i)
+		if err := e.Validate(now); err != nil && o.rejected[e.Order] == "" {
+			o.rejected[e.Order] = "the sum of its order: " + err.Error()
 		}
 	}
-	for order := range o.spoilt {
+	for order := range o.rejected {
 		rejected += o.lines[order]
 	}
 	return rejected
 }
 
-// whole returns a purchase for each order that is not spoilt.
-func (o *orders) whole() []experiment.Event {
+// purchases returns a purchase event for each order that was not rejected.
+func (o *orderSums) purchases() []experiment.Event {
 	if o == nil {
 		return nil
 	}
 	all := make([]experiment.Event, 0, len(o.sums))
-	for _, e := range o.sums {
-		if o.spoilt[e.Order] != "" {
+	for i := range o.sums {
+		e := o.buildPurchase(i)
+		if o.rejected[e.Order] != "" {
 			continue
 		}
-		e.ID, _ = experiment.ParseEventID(o.of.how.ID(client.ImportedEvent{ // which is a UUID
-			Unit: e.Unit.ID, Type: e.Type, OccurredAt: e.OccurredAt, ItemsTotal: e.ItemsTotal, Discounts: e.Discounts, Currency: e.Currency, OrderID: e.Order,
-		}))
-		o.of.detach(&e)
+		e.ID = o.deriveID(i)
+		o.target.detachRefund(&e)
 		all = append(all, e)
 	}
 	return all
 }
 
-// refunds returns how many will name an order.
-func (o *orders) refunds() (n int) {
-	if o == nil || o.of.ownRefunds {
+// countRefunds returns the number of refunds that will refer to an order.
+func (o *orderSums) countRefunds() (n int) {
+	if o == nil || o.target.ownRefunds {
 		return 0
 	}
 	for _, e := range o.sums {

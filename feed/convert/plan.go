@@ -12,127 +12,134 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// Part is what is stored in one transaction. One of its kinds of rows may be there.
+// Part is a batch that is stored in one transaction. At most one of Events, Assignments, Attributes and Table is set.
 type Part struct {
 	Lines          int64
-	After, Through int64 // the numbers of the line before it, and of its last
+	After, Through int64 // the part covers the line numbers in (After, Through]
 	Rejects        []Reject
-	Corrected      int64 // for whoever stores it to say
+	Corrected      int64 // unused: the store counts corrections
 
 	Events      []experiment.Event
 	Assignments []experiment.ImportedAssignment
 	Attributes  []experiment.UnitAttributes
 	Table       [][]*string // nil is NULL
-	From        []Line      // of each row but events
+	Omitted     [][]bool    // for a table with a key: the columns of each row that keep their stored value; nil if no column is optional
+	From        []Line      // source line of each row, except for events
 }
 
-// Rows returns how many it has.
+// Rows returns the number of rows in the part.
 func (p *Part) Rows() int { return len(p.Events) + len(p.From) }
 
-// Reject is a line that is left out.
+// Reject is a rejected line and the reason.
 type Reject struct {
 	Line
 
 	Reason string
-	Order  string // with whose other lines it is added up
+	Order  string // order ID, if the feed sums the lines of orders
 }
 
-// Plan is what an input will come to.
+// Plan is the result of validating an Input. Its Parts method produces the rows.
 type Plan struct {
 	Lines, Rejected int64
-	Sample          []Reject // the first ones
+	Sample          []Reject // the first rejected lines
 	Remarks         []string
 
 	cursor cursor
 	target target
 	in     Input
 	now    time.Time
-	orders *orders // nil: lines are not added up
+	orders *orderSums // nil unless the feed sets sum_lines
+
+	sampleBytes int
 }
 
 const sampleRejects = 1000
 
-var errEnough = errors.New("has seen enough")
+var errDetectionDone = errors.New("has seen enough")
 
-// Survey reads all lines, of which none may be later than now. Its error says why none can be loaded.
+// Survey validates all lines of an input and returns the plan to load them. Lines with a time after now are rejected.
+// An error means that no line can be loaded.
 func (c *Converter) Survey(ctx context.Context, in Input, now time.Time) (*Plan, error) {
-	p := &Plan{cursor: cursor{Converter: c}, target: newTarget(c.feed, &c.reading), in: in, now: now}
+	p := &Plan{cursor: cursor{Converter: c}, target: newTarget(c.feed, &c.cellParser), in: in, now: now}
 	if e := c.feed.To.Events; e != nil && e.SumLines {
-		p.orders = &orders{of: p.target.(*events), places: map[orderKey]int{}, spoilt: map[string]string{}, lines: map[string]int64{}}
+		p.orders = &orderSums{target: p.target.(*eventTarget), indexes: map[orderKey]int{}, rejected: map[string]string{}, lines: map[string]int64{}}
 	}
-	if begun, err := p.look(ctx); err != nil || !begun {
+	if begun, err := p.detectFormats(ctx); err != nil || !begun {
 		return p, err
 	}
 	var scratch Part
-	var passedOver int64
-	remarks, err := p.each(ctx, func(l Line, reason error) error {
+	var filteredOut int64
+	remarks, err := p.forEachLine(ctx, func(l Line, reason error) error {
 		p.Lines++
 		scratch = Part{Events: scratch.Events[:0]}
 		if reason == nil {
 			reason = p.target.add(&scratch, l, p.cursor.fields, now)
 		}
-		if errors.Is(reason, errPassedOver) {
-			passedOver++
+		if errors.Is(reason, errFilteredOut) {
+			filteredOut++
 			return nil
 		} else if reason != nil {
-			if p.Rejected++; len(p.Sample) < sampleRejects {
-				p.Sample = append(p.Sample, Reject{Line: l, Reason: p.say(reason)})
+			if p.Rejected++; p.reserveSample(l) {
+				p.Sample = append(p.Sample, Reject{Line: p.cursor.prepareReject(l), Reason: p.formatReason(reason)})
 			}
 		}
-		return p.orders.take(l, p.cursor.fields, scratch.Events, reason)
+		return p.orders.addLine(l, p.cursor.fields, scratch.Events, reason)
 	})
 	if err != nil {
 		return nil, err
 	}
-	p.Rejected += p.orders.close(now)
+	p.Rejected += p.orders.finish(now)
 	for _, text := range append(remarks, p.target.remarks()...) {
-		p.Remarks = append(p.Remarks, inFeedsWords(text))
+		p.Remarks = append(p.Remarks, rewordForFeed(text))
 	}
-	if n := p.orders.refunds(); n > 0 {
+	if n := p.orders.countRefunds(); n > 0 {
 		p.Remarks = append(p.Remarks, fmt.Sprintf("refunds (%d) come off the orders that they name, and count nowhere without those: if they have numbers of their own, say own_refunds: true", n))
 	}
-	if passedOver > 0 {
-		p.Remarks = append(p.Remarks, fmt.Sprintf("where has left out %d of %d lines", passedOver, p.Lines))
+	p.Remarks = append(p.Remarks, c.warnOfUnusedOptional()...)
+	if filteredOut > 0 {
+		p.Remarks = append(p.Remarks, fmt.Sprintf("where has left out %d of %d lines", filteredOut, p.Lines))
 	}
 	return p, nil
 }
 
-// look lets the target see what cells leave open, and returns false if there is no line.
-func (p *Plan) look(ctx context.Context) (begun bool, err error) {
-	p.Remarks, err = p.each(ctx, func(l Line, reason error) error {
+// detectFormats passes lines to the target until the target has detected the cell formats. It returns false if there
+// are no lines.
+func (p *Plan) detectFormats(ctx context.Context) (begun bool, err error) {
+	p.Remarks, err = p.forEachLine(ctx, func(l Line, reason error) error {
 		if !begun {
 			begun = true
-			p.cursor.begin(l.Shape)
+			p.cursor.configureParser(l.Shape)
 			if err := p.target.begin(l.Shape); err != nil {
 				return err
 			}
 		}
-		if reason == nil && p.target.look(p.cursor.fields) {
-			return errEnough
+		if reason == nil && p.target.observe(p.cursor.fields) {
+			return errDetectionDone
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errEnough) || !begun {
+	if err != nil && !errors.Is(err, errDetectionDone) || !begun {
 		return false, err
 	}
-	if p.Remarks, err = nil, p.target.settle(); err != nil {
-		return false, errors.New(inFeedsWords(err.Error()))
+	if p.Remarks, err = nil, p.target.finalize(); err != nil {
+		return false, errors.New(rewordForFeed(err.Error()))
 	}
 	return true, nil
 }
 
-// begin reads cells as that kind of file has them.
-func (c *Converter) begin(s *Shape) {
-	r := &c.reading
+// configureParser sets the decimal mark and the date system according to the type of file.
+func (c *Converter) configureParser(s *Shape) {
+	r := &c.cellParser
 	r.mark = map[string]cells.Mark{"point": cells.Point, "comma": cells.Comma}[c.feed.Read.DecimalMark]
-	if s.typed {
+	if s.typed && r.mark == cells.MarkUnknown {
 		r.mark = cells.Point
 	}
 	r.clock.Workbook, r.clock.Date1904 = s.workbook, s.date1904
 }
 
-// each calls do with the cursor at each line.
-func (p *Plan) each(ctx context.Context, do func(l Line, reason error) error) ([]string, error) {
+// forEachLine reads each line into the cursor and calls do with the result of cursor.read.
+func (p *Plan) forEachLine(ctx context.Context, do func(l Line, reason error) error) ([]string, error) {
+	defer p.cursor.SetContext(ctx)()
 	return p.in(func(l Line) error {
 		if l.Shape != p.cursor.shape && l.Bad == "" {
 			if err := p.cursor.bind(l.Shape); err != nil {
@@ -146,24 +153,25 @@ func (p *Plan) each(ctx context.Context, do func(l Line, reason error) error) ([
 	})
 }
 
-// Parts gives do each, of up to size lines or orders, but for those before the one called first.
-// The last one may be empty. Parts count from 0, and belong to do.
+// Parts calls do for each part of up to size lines or orders. Parts are numbered from 0, and those before first are
+// skipped. The last part may be empty. do may keep the part.
 func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part *Part, last bool) error) error {
-	no, part := 0, &Part{}
-	room := func() (err error) {
-		if int(part.Lines) >= size || part.Rows() >= size {
+	no, part, bytes := 0, &Part{}, 0
+	flushIfFull := func() (err error) {
+		if int(part.Lines) >= size || part.Rows() >= size || bytes > maxPartBytes {
 			if no >= first {
 				err = do(no, part, false)
 			}
-			no, part = no+1, &Part{After: part.Through, Through: part.Through}
+			no, part, bytes = no+1, &Part{After: part.Through, Through: part.Through}, 0
 		}
 		return err
 	}
 	if p.Lines > 0 {
-		_, err := p.each(ctx, func(l Line, reason error) error {
-			err := room()
-			if part.Lines, part.Through = part.Lines+1, l.No; !errors.Is(reason, errPassedOver) {
-				p.put(part, l, reason)
+		_, err := p.forEachLine(ctx, func(l Line, reason error) error {
+			err := flushIfFull()
+			bytes += l.estimateSize()
+			if part.Lines, part.Through = part.Lines+1, l.No; !errors.Is(reason, errFilteredOut) {
+				p.addLine(part, l, reason)
 			}
 			return err
 		})
@@ -171,8 +179,8 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 			return err
 		}
 	}
-	for _, e := range p.orders.whole() {
-		if err := room(); err != nil {
+	for _, e := range p.orders.purchases() {
+		if err := flushIfFull(); err != nil {
 			return err
 		}
 		part.Events = append(part.Events, e)
@@ -180,35 +188,37 @@ func (p *Plan) Parts(ctx context.Context, size, first int, do func(no int, part 
 	return do(no, part, true)
 }
 
-// say names the column of units as the feed does.
-func (p *Plan) say(reason error) string {
-	text := inFeedsWords(reason.Error())
+// formatReason returns the reason for a rejection in the feed's terms, including the feed's name for the unit column.
+func (p *Plan) formatReason(reason error) string {
+	text := rewordForFeed(reason.Error())
 	if rest, ok := strings.CutPrefix(text, "unit.id"); ok {
 		return p.cursor.feed.To.Unit() + rest
 	}
 	return text
 }
 
-// put adds a line's rows to a part, or the line to its rejects.
-func (p *Plan) put(part *Part, l Line, reason error) {
+// addLine adds a line's rows to a part, or adds the line to the part's rejects.
+func (p *Plan) addLine(part *Part, l Line, reason error) {
 	n := len(part.Events)
 	if reason == nil {
-		reason = p.target.add(part, l, p.cursor.fields, p.now)
+		if reason = p.target.add(part, l, p.cursor.fields, p.now); reason == nil {
+			p.cursor.markOmitted(part, l)
+		}
 	}
 	var order string
 	if p.orders != nil {
-		order = p.orders.of.order(p.cursor.fields)
+		order = p.orders.target.order(p.cursor.fields)
 		if reason == nil && part.Events[n].Order != "" {
 			part.Events = part.Events[:n]
-			if why := p.orders.spoilt[order]; why != "" {
+			if why := p.orders.rejected[order]; why != "" {
 				reason = errors.New(why)
 			}
 		}
 	}
-	if e, ok := p.target.(*events); ok && len(part.Events) > n {
-		e.detach(&part.Events[n])
+	if e, ok := p.target.(*eventTarget); ok && len(part.Events) > n {
+		e.detachRefund(&part.Events[n])
 	}
 	if reason != nil {
-		part.Rejects = append(part.Rejects, Reject{l, p.say(reason), tabular.Trim(order)})
+		part.Rejects = append(part.Rejects, Reject{p.cursor.prepareReject(l), p.formatReason(reason), tabular.Trim(order)})
 	}
 }

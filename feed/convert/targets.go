@@ -15,127 +15,129 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// target makes rows of one kind from the fields that it names.
+// target converts the fields of a line, in the order of columns, to rows for one kind of destination.
 type target interface {
-	surveyor
+	formatDetector
 
 	columns() []string
 	add(to *Part, l Line, fields []string, now time.Time) error // an error is the reason to reject the line
 }
 
-type surveyor interface {
+// formatDetector detects cell formats, such as the date order, from the first lines of a file.
+type formatDetector interface {
 	begin(s *Shape) error
-	look(fields []string) (enough bool)
-	settle() error
+	observe(fields []string) (enough bool)
+	finalize() error
 	remarks() []string
 }
 
-// allProperties is the column with all of an event's, as JSON.
+// allProperties is the name of the column that holds all properties of an event as JSON.
 const allProperties = "properties"
 
-func newTarget(f feed.Feed, r *reading) target {
+func newTarget(f feed.Feed, r *cellParser) target {
 	switch to := f.To; {
 	case to.Events != nil:
 		return newEvents(f, r)
 	case to.Assignments != nil:
 		a := to.Assignments
-		return &assignments{names: named(a.Unit, a.Treatment, a.AssignedAt), how: csvimport.Assignments{
-			Experiment: a.Experiment, UnitType: a.UnitType, UnitColumn: a.Unit, TreatmentColumn: a.Treatment, AssignedAtColumn: a.AssignedAt, Reading: readingOf(f),
+		return &assignmentTarget{names: uniqueNames(a.Unit, a.Treatment, a.AssignedAt), mapping: csvimport.Assignments{
+			Experiment: a.Experiment, UnitType: a.UnitType, UnitColumn: a.Unit, TreatmentColumn: a.Treatment, AssignedAtColumn: a.AssignedAt, Reading: importOptions(f),
 		}}
 	case to.Attributes != nil:
-		return &attributes{Attributes: to.Attributes, reading: r, exact: f.Read.ExactIDs}
+		return &attributeTarget{Attributes: to.Attributes, cellParser: r, exact: f.Read.ExactIDs}
 	}
-	return &table{Table: f.To.Table, reading: r, exact: f.Read.ExactIDs}
+	return &tableTarget{Table: f.To.Table, cellParser: r, exact: f.Read.ExactIDs}
 }
 
-func readingOf(f feed.Feed) csvimport.Reading {
+func importOptions(f feed.Feed) csvimport.Reading {
 	return csvimport.Reading{TimeZone: f.Read.TimeZone, DateOrder: f.Read.DateOrder, DecimalMark: f.Read.DecimalMark, ExactIDs: f.Read.ExactIDs}
 }
 
-// named returns each that is not empty once.
-func named(all ...string) []string {
+// uniqueNames returns the non-empty names, sorted and without duplicates.
+func uniqueNames(all ...string) []string {
 	return slices.Compact(slices.DeleteFunc(slices.Sorted(slices.Values(all)), func(name string) bool { return name == "" }))
 }
 
-// imported surveys as xpd import does.
-type imported[R any] struct{ parser csvimport.Parser[R] }
+// importDetector detects formats with a parser of xpd import.
+type importDetector[R any] struct{ parser csvimport.Parser[R] }
 
-func (i *imported[R]) look(fields []string) bool { return i.parser.Look(fields) }
-func (i *imported[R]) settle() error             { return i.parser.Settle() }
-func (i *imported[R]) remarks() []string         { return i.parser.Remarks() }
+func (i *importDetector[R]) observe(fields []string) bool { return i.parser.Look(fields) }
+func (i *importDetector[R]) finalize() error              { return i.parser.Settle() }
+func (i *importDetector[R]) remarks() []string            { return i.parser.Remarks() }
 
 func (s *Shape) header(names []string) csvimport.Header {
 	return csvimport.Header{Names: names, Workbook: s.workbook, Date1904: s.date1904}
 }
 
-type events struct {
-	imported[client.ImportedEvent]
+type eventTarget struct {
+	importDetector[client.ImportedEvent]
 
-	how     csvimport.Events
-	names   []string
-	reading *reading
+	mapping    csvimport.Events
+	names      []string
+	cellParser *cellParser
 
-	sums, ownRefunds bool
+	sumLines, ownRefunds bool
 }
 
-func newEvents(f feed.Feed, r *reading) *events {
+func newEvents(f feed.Feed, r *cellParser) *eventTarget {
 	e := f.To.Events
 	how := csvimport.Events{
 		UnitType: e.UnitType, UnitColumn: e.Unit, IDColumn: e.ID, OccurredAtColumn: e.OccurredAt, Type: e.Type, TypeColumn: e.TypeColumn, ValueColumn: e.Value,
 		ItemsTotalColumn: e.ItemsTotal, DiscountsColumn: e.Discounts, Currency: e.Currency, CurrencyColumn: e.CurrencyColumn, OrderColumn: e.Order, ItemColumn: e.Item,
-		PropertyColumns: slices.DeleteFunc(slices.Clone(e.Properties), func(name string) bool { return name == allProperties }), Reading: readingOf(f),
+		PropertyColumns: slices.DeleteFunc(slices.Clone(e.Properties), func(name string) bool { return name == allProperties }), Reading: importOptions(f),
 	}
 	if how.WholeAmounts = e.Amounts; e.Type+e.TypeColumn == "" {
 		how.Type = experiment.EventPurchase // so that a line without a total is rejected
 	}
 	names := []string{e.Unit, e.ID, e.OccurredAt, e.TypeColumn, e.Value, e.ItemsTotal, e.Discounts, e.CurrencyColumn, e.Order, e.Item}
-	return &events{how: how, names: named(append(names, e.Properties...)...), sums: e.SumLines, ownRefunds: e.OwnRefunds, reading: r}
+	return &eventTarget{mapping: how, names: uniqueNames(append(names, e.Properties...)...), sumLines: e.SumLines, ownRefunds: e.OwnRefunds, cellParser: r}
 }
 
-func (e *events) columns() []string { return e.names }
+func (e *eventTarget) columns() []string { return e.names }
 
-func (e *events) begin(s *Shape) (err error) {
-	if s.typed {
-		e.how.DecimalMark = "point"
+func (e *eventTarget) begin(s *Shape) (err error) {
+	if s.typed && e.mapping.DecimalMark == "" {
+		e.mapping.DecimalMark = "point"
 	}
-	e.parser, err = e.how.Parser(s.header(e.names))
+	e.parser, err = e.mapping.Parser(s.header(e.names))
 	return err
 }
 
-// remarks has none on lines that say the same where they are added up.
-func (e *events) remarks() []string {
+// remarks returns the parser's notes, except those that do not apply to feeds. For example, duplicate lines are
+// expected if lines are summed.
+func (e *eventTarget) remarks() []string {
 	return slices.DeleteFunc(e.parser.Remarks(), func(text string) bool {
-		return e.sums && strings.Contains(text, "counts once") || strings.HasPrefix(text, "the first purchase") || strings.HasPrefix(text, "events have the")
+		return e.sumLines && strings.Contains(text, "counts once") || strings.HasPrefix(text, "the first purchase") || strings.HasPrefix(text, "events have the")
 	})
 }
 
-func (e *events) cell(fields []string, column string) string {
+func (e *eventTarget) cell(fields []string, column string) string {
 	if i := slices.Index(e.names, column); i >= 0 && i < len(fields) {
 		return tabular.Trim(fields[i])
 	}
 	return ""
 }
 
-func (e *events) order(fields []string) string { return e.cell(fields, e.how.OrderColumn) }
+func (e *eventTarget) order(fields []string) string { return e.cell(fields, e.mapping.OrderColumn) }
 
-func (e *events) add(to *Part, _ Line, fields []string, now time.Time) error {
-	if err := e.checkMinor(fields); err != nil {
+func (e *eventTarget) add(to *Part, _ Line, fields []string, now time.Time) error {
+	if err := e.checkMinorUnits(fields); err != nil {
 		return err
 	}
 	parsed, err := e.parser.Parse(fields)
 	if err != nil {
-		if strings.HasPrefix(err.Error(), "a purchase needs") && e.how.ItemsTotalColumn != "" {
-			return errors.New(e.how.ItemsTotalColumn + " is empty")
+		if strings.HasPrefix(err.Error(), "a purchase needs") && e.mapping.ItemsTotalColumn != "" {
+			return errors.New(e.mapping.ItemsTotalColumn + " is empty")
 		}
 		return err
 	}
-	in := parsed[0] // of a log, as this is, each line is one
+	in := parsed[0] // With a type or a type column, each line yields exactly one event.
 	event := experiment.Event{
-		Unit: experiment.Unit{Type: e.how.UnitType, ID: in.Unit}, Type: in.Type, OccurredAt: in.OccurredAt.UTC(), Value: in.Value,
+		Unit: experiment.Unit{Type: e.mapping.UnitType, ID: in.Unit}, Type: in.Type, OccurredAt: in.OccurredAt.UTC(), Value: in.Value,
 		ItemsTotal: in.ItemsTotal, Discounts: in.Discounts, Currency: in.Currency, Properties: in.Properties, Sender: experiment.SenderServer,
 	}
-	if event.Order, _ = experiment.AdmitOrder(in.OrderID); e.sums && in.ItemsTotal != nil && event.Order == "" {
-		return errors.New(e.how.OrderColumn + " is empty")
+	if event.Order, _ = experiment.AdmitOrder(in.OrderID); e.sumLines && in.ItemsTotal != nil && event.Order == "" {
+		return errors.New(e.mapping.OrderColumn + " is empty")
 	}
 	if event.ID, err = experiment.ParseEventID(in.ID); err == nil {
 		err = event.Validate(now)
@@ -146,48 +148,49 @@ func (e *events) add(to *Part, _ Line, fields []string, now time.Time) error {
 	return err
 }
 
-// detach has a refund that has a number of its own count by itself.
-func (e *events) detach(event *experiment.Event) {
+// detachRefund clears the order ID of a refund if the feed sets own_refunds, so that the refund counts on its own.
+func (e *eventTarget) detachRefund(event *experiment.Event) {
 	if e.ownRefunds && event.ItemsTotal != nil && *event.ItemsTotal < 0 {
 		event.Order = ""
 	}
 }
 
-// checkMinor refuses 19.99 where amounts are said to be cents: an import would take it for euros.
-func (e *events) checkMinor(fields []string) error {
-	if e.how.WholeAmounts != "minor" {
+// checkMinorUnits rejects an amount such as 19.99 if the feed declares minor units. The import parser would read that
+// amount as major units.
+func (e *eventTarget) checkMinorUnits(fields []string) error {
+	if e.mapping.WholeAmounts != "minor" {
 		return nil
 	}
-	for _, column := range []string{e.how.ItemsTotalColumn, e.how.DiscountsColumn} {
+	for _, column := range []string{e.mapping.ItemsTotalColumn, e.mapping.DiscountsColumn} {
 		cell := e.cell(fields, column)
-		if a, err := cells.ParseAmount(cell, e.reading.mark, ""); err == nil && !a.Whole() && !a.Zero() {
+		if a, err := cells.ParseAmount(cell, e.cellParser.mark, ""); err == nil && !a.Whole() && !a.Zero() {
 			return fmt.Errorf("%s: %s has a fraction, and amounts are said to be minor", column, cell)
 		}
 	}
 	return nil
 }
 
-type assignments struct {
-	imported[client.ImportedAssignment]
+type assignmentTarget struct {
+	importDetector[client.ImportedAssignment]
 
-	how   csvimport.Assignments
-	names []string
+	mapping csvimport.Assignments
+	names   []string
 }
 
-func (a *assignments) columns() []string { return a.names }
+func (a *assignmentTarget) columns() []string { return a.names }
 
-func (a *assignments) begin(s *Shape) (err error) {
-	a.parser, err = a.how.Parser(s.header(a.names))
+func (a *assignmentTarget) begin(s *Shape) (err error) {
+	a.parser, err = a.mapping.Parser(s.header(a.names))
 	return err
 }
 
-func (a *assignments) add(to *Part, l Line, fields []string, now time.Time) error {
+func (a *assignmentTarget) add(to *Part, l Line, fields []string, now time.Time) error {
 	parsed, err := a.parser.Parse(fields)
 	if err != nil {
 		return err
 	}
 	in := parsed[0]
-	row := experiment.ImportedAssignment{Unit: experiment.Unit{Type: a.how.UnitType, ID: in.Unit}, Treatment: in.Treatment, At: in.AssignedAt.UTC()}
+	row := experiment.ImportedAssignment{Unit: experiment.Unit{Type: a.mapping.UnitType, ID: in.Unit}, Treatment: in.Treatment, At: in.AssignedAt.UTC()}
 	if err := row.Validate(now); err != nil {
 		return err
 	}

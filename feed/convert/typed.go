@@ -17,35 +17,37 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// declared is the surveyor of columns whose types the feed names: it has nothing to find out.
-type declared struct{}
+// noDetection is the formatDetector of destinations whose column types the feed declares.
+type noDetection struct{}
 
-func (declared) begin(*Shape) error { return nil }
-func (declared) look([]string) bool { return true }
-func (declared) settle() error      { return nil }
-func (declared) remarks() []string  { return nil }
+func (noDetection) begin(*Shape) error    { return nil }
+func (noDetection) observe([]string) bool { return true }
+func (noDetection) finalize() error       { return nil }
+func (noDetection) remarks() []string     { return nil }
 
-// typed returns a cell as PostgreSQL reads a value of that type, or "" if it has none.
-func (r *reading) typed(cell, kind string) (string, error) {
+// normalize converts a cell to PostgreSQL's input syntax for the type kind. It returns "" for an absent value.
+func (cp *cellParser) normalize(cell, kind string) (string, error) {
 	cell = tabular.Trim(cell)
 	switch {
 	case !utf8.ValidString(cell) || strings.ContainsRune(cell, 0):
 		return "", errors.New("has bytes that are no text")
+	case cell == tabular.Uncalculated:
+		return "", cells.ErrUncalculated
 	case kind == "text":
 		return cell, nil
 	case cells.IsAbsent(cell):
 		return "", nil
 	case kind == "integer", kind == "number":
-		return r.typedNumber(cell, kind == "integer")
+		return cp.normalizeNumber(cell, kind == "integer")
 	case kind == "bool":
 		if yes, ok := cells.Bool(cell); ok || cell == "1" || cell == "0" {
 			return strconv.FormatBool(yes || cell == "1"), nil
 		}
 		return "", fmt.Errorf("%.40q is neither true nor false", cell)
 	case kind == "json":
-		return typedJSON(cell)
+		return normalizeJSON(cell)
 	}
-	clock, layout := r.clock, time.RFC3339Nano
+	clock, layout := cp.clock, time.RFC3339Nano
 	if kind == "date" {
 		if layout = time.DateOnly; clock.Zone == nil {
 			clock.Zone = time.UTC
@@ -58,8 +60,11 @@ func (r *reading) typed(cell, kind string) (string, error) {
 	return t.Format(layout), err
 }
 
-func (r *reading) typedNumber(cell string, whole bool) (string, error) {
-	d, err := r.decimal(cell)
+// roundedDigits is the length from which spreadsheets save an integer rounded, as in 1.23457E+11.
+const roundedDigits = 12
+
+func (cp *cellParser) normalizeNumber(cell string, whole bool) (string, error) {
+	d, err := cp.parseDecimal(cell)
 	if err != nil {
 		return "", err
 	}
@@ -73,16 +78,17 @@ func (r *reading) typedNumber(cell string, whole bool) (string, error) {
 	if _, err := strconv.ParseInt(digits, 10, 64); err != nil || strings.Trim(fraction, "0") != "" {
 		return "", fmt.Errorf("%.40q is no whole number of 64 bits", cell)
 	}
+	if len(digits) >= roundedDigits && strings.ContainsAny(cell, ".,") && strings.Contains(strings.ToUpper(cell), "E+") {
+		return "", fmt.Errorf("%.40q is a rounded number that may have lost digits: export the column as text, or give it the type number", cell)
+	}
 	return digits, nil
 }
 
-// typedJSON writes it anew, as PostgreSQL takes no half characters.
-func typedJSON(cell string) (string, error) {
-	d := json.NewDecoder(strings.NewReader(cell))
-	d.UseNumber()
-	var value any
-	if !json.Valid([]byte(cell)) || d.Decode(&value) != nil {
-		return "", fmt.Errorf("%.40q is no JSON", cell)
+// normalizeJSON re-encodes a JSON cell, because PostgreSQL rejects unpaired surrogates.
+func normalizeJSON(cell string) (string, error) {
+	value, err := decodeJSON(cell)
+	if err != nil {
+		return "", err
 	}
 	text, err := json.Marshal(value)
 	if bytes.Contains(text, []byte(`\u0000`)) {
@@ -91,17 +97,17 @@ func typedJSON(cell string) (string, error) {
 	return string(text), err
 }
 
-type attributes struct {
+type attributeTarget struct {
 	*feed.Attributes
-	declared
+	noDetection
 
-	reading *reading
-	exact   bool
+	cellParser *cellParser
+	exact      bool
 }
 
-func (a *attributes) columns() []string { return append(a.Values.Names(), a.Unit) }
+func (a *attributeTarget) columns() []string { return append(a.Values.Names(), a.Unit) }
 
-func (a *attributes) add(to *Part, l Line, fields []string, _ time.Time) (err error) {
+func (a *attributeTarget) add(to *Part, l Line, fields []string, _ time.Time) (err error) {
 	id := fields[len(fields)-1]
 	if !a.exact {
 		if id, err = cells.ID(id); err != nil {
@@ -121,9 +127,9 @@ func (a *attributes) add(to *Part, l Line, fields []string, _ time.Time) (err er
 	return nil
 }
 
-func (a *attributes) value(cell, kind string) (v experiment.Value, err error) {
-	const most = 1024 // as of one that comes with a request
-	switch text, err := a.reading.typed(cell, kind); {
+func (a *attributeTarget) value(cell, kind string) (v experiment.Value, err error) {
+	const most = 1024 // same limit as for an attribute in a request
+	switch text, err := a.cellParser.normalize(cell, kind); {
 	case err != nil, text == "":
 		return v, err
 	case len(text) > most:
@@ -133,7 +139,7 @@ func (a *attributes) value(cell, kind string) (v experiment.Value, err error) {
 	case kind == "bool":
 		return experiment.BoolValue(text == "true"), nil
 	default:
-		if strings.Contains(text, ".") { // 5.0 and 5 are one segment
+		if strings.Contains(text, ".") { // 5.0 and 5 must be the same value.
 			text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
 		}
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -144,21 +150,21 @@ func (a *attributes) value(cell, kind string) (v experiment.Value, err error) {
 	}
 }
 
-type table struct {
+type tableTarget struct {
 	*feed.Table
-	declared
+	noDetection
 
-	reading *reading
-	exact   bool
+	cellParser *cellParser
+	exact      bool
 }
 
-func (t *table) columns() []string { return t.Columns.Names() }
+func (t *tableTarget) columns() []string { return t.Columns.Names() }
 
-func (t *table) add(to *Part, l Line, fields []string, _ time.Time) error {
-	const maxKey = 1000 // well below what an index takes
+func (t *tableTarget) add(to *Part, l Line, fields []string, _ time.Time) error {
+	const maxKey = 1000 // well below PostgreSQL's limit for an index entry
 	row, keyBytes := make([]*string, len(fields)), 0
 	for i, column := range t.Columns {
-		text, err := t.reading.typed(fields[i], column.Value)
+		text, err := t.cellParser.normalize(fields[i], column.Value)
 		if err != nil {
 			return fmt.Errorf("%s: %w", column.Name, err)
 		}

@@ -1,174 +1,159 @@
-// Package httpapi serves how the feeds stand, and changes them.
+// Package httpapi serves the routes that list and change feeds.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The exported names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package httpapi
 
 import (
 	"cmp"
-	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
+	_ "embed" // for the OpenAPI document
 	"errors"
 	"log/slog"
-	"net/http"
 	"strconv"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	experimentapi "github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/loader"
+	"github.com/xpd-platform/xpd/feed/wire"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// OpenAPI describes the routes.
-func OpenAPI() json.RawMessage { return openAPI }
-
 const (
-	maxBody   = 8 * feed.MaxBytes
-	maxMended = 32 << 20
-	timeout   = 25 * time.Second
+	maxBody      = 8 * feed.MaxBytes
+	maxRetryBody = 32 << 20
+	timeout      = 25 * time.Second
 )
 
-type server struct {
-	store loader.Store
-	log   *slog.Logger
-}
+type server struct{ store loader.Store }
 
-// Routes returns a function that adds them to a router.
-func Routes(store loader.Store, guard *access.Guard, log *slog.Logger) func(chi.Router) {
-	s := server{store, log}
-	return func(r chi.Router) {
-		read := r.With(guard.Require(access.RoleDBA, access.RoleExperimenter))
-		read.Get("/v1/feeds", s.handle(s.list))
-		read.Get("/v1/feeds/{key}", s.handle(s.get))
-		read.Get("/v1/feeds/{key}/rejects", s.handle(s.rejects))
-		r = r.With(guard.Require(access.RoleDBA))
-		r.Put("/v1/feeds/{key}", s.handle(s.apply))
-		r.Delete("/v1/feeds/{key}", s.handle(func(q request) (any, error) { return nil, store.Remove(q.Context(), q.name) }))
-		r.Post("/v1/feeds/{key}/run", s.handle(change(s, store.Run)))
-		r.Post("/v1/feeds/{key}/resume", s.handle(change(s, store.Resume)))
-		r.Post("/v1/feeds/{key}/pause", s.handle(change(s, func(ctx context.Context, name string, _ struct{}) error { return store.Pause(ctx, name) })))
-		r.Post("/v1/feeds/{key}/give-back", s.handle(s.giveBack))
+// Table returns the routes of feeds.
+func Table(store loader.Store, guard *access.Guard, logger *slog.Logger) route.Table {
+	s := server{store}
+	readers, dba := route.Roles(access.RoleDBA, access.RoleExperimenter), route.Roles(access.RoleDBA)
+	return route.Table{
+		OpenAPI: openAPI, Guard: guard, Logger: logger, Classify: classify, Timeout: timeout, MaxBody: maxBody,
+		PathParams: []route.Param{route.Path("key", "The name of the feed.").CheckWith(checkName)},
+		OnChange: func(r *route.Request) {
+			logger.InfoContext(r.Context(), "a feed was changed", "feed", r.Param("key"), "how", problem.Route(r.Request), "by", r.Caller())
+		},
+		Routes: []route.Route{{
+			Pattern: "GET /v1/feeds", ID: "listFeeds", Summary: "List the feeds with their last and next runs",
+			Access: readers, Handler: route.NoBody(s.list),
+		}, {
+			Pattern: "GET /v1/feeds/{key}", ID: "getFeed", Summary: "Read a feed with its definition and its latest source files",
+			Access: readers, Handler: route.NoBody(s.get),
+		}, {
+			Pattern: "PUT /v1/feeds/{key}", ID: "applyFeed", Summary: "Create or change a feed",
+			Access: dba, Handler: route.JSON(s.apply),
+			// The body is required, but a missing body is reported as an empty definition.
+			OptionalBody: true, Body: &route.Body{Content: route.Content{route.MediaJSON: wire.FeedText{}}},
+		}, {
+			Pattern: "DELETE /v1/feeds/{key}", ID: "removeFeed", Summary: "Remove a feed, without deleting the rows that it has loaded",
+			Access: dba, Handler: route.NoBody(s.remove),
+		}, {
+			Pattern: "POST /v1/feeds/{key}/run", ID: "runFeed", Summary: "Request a run, which can reload a time range",
+			Access: dba, Handler: route.JSON(s.run), OptionalBody: true,
+		}, {
+			Pattern: "POST /v1/feeds/{key}/pause", ID: "pauseFeed", Summary: "Pause a feed",
+			Access: dba, Handler: route.JSON(s.pause), OptionalBody: true,
+		}, {
+			Pattern: "POST /v1/feeds/{key}/resume", ID: "resumeFeed", Summary: "Resume a feed that is paused, stopped or failing",
+			Access: dba, Handler: route.JSON(s.resume), OptionalBody: true,
+		}, {
+			Pattern: "GET /v1/feeds/{key}/rejects", ID: "listFeedRejects", Summary: "List rejected lines, up to 1,000 or about 8 MiB at a time",
+			Access: readers, Handler: route.NoBody(s.listRejects),
+			Params: []route.Param{route.Query[int64]("after", "The ID of the last line of the previous page.")},
+		}, {
+			Pattern: "POST /v1/feeds/{key}/give-back", ID: "giveBackFeedRejects", Summary: "Retry corrected lines, or all rejected lines unchanged",
+			Access: dba, Handler: route.JSON(s.retryRejects), OptionalBody: true, MaxBody: maxRetryBody,
+		}},
 	}
 }
 
-type request struct {
-	*http.Request
-
-	w    http.ResponseWriter
-	name string
-}
-
-// decode takes no body for an empty one.
-func (q request) decode(limit int64, v any) error {
-	if q.ContentLength == 0 {
-		return nil
+func checkName(name string) error {
+	if name == "" {
+		return nil // The store handles an empty name.
 	}
-	return problem.Decode(q.w, q.Request, limit, v)
+	return problem.WrapInvalid(feed.CheckName(name))
 }
-
-func (s server) handle(do func(request) (any, error)) http.HandlerFunc {
-	return problem.Handle(s.log, classify, func(w http.ResponseWriter, r *http.Request) error {
-		ctx, cancel := context.WithTimeout(r.Context(), timeout)
-		defer cancel()
-		name := chi.URLParam(r, "key")
-		if err := feed.CheckName(name); err != nil && name != "" {
-			return invalid(err)
-		}
-		answer, err := do(request{r.WithContext(ctx), w, name})
-		if err != nil {
-			return err
-		}
-		if r.Method != http.MethodGet {
-			who, _ := access.PrincipalOf(ctx)
-			s.log.InfoContext(ctx, "a feed was changed", "feed", name, "how", problem.Route(r), "by", who.Name)
-		}
-		if answer == nil {
-			w.WriteHeader(http.StatusNoContent)
-			return nil
-		}
-		return problem.WriteJSON(w, http.StatusOK, answer)
-	})
-}
-
-func invalid(err error) error { return &problem.Problem{Kind: problem.Invalid(), Detail: err.Error()} }
 
 func classify(err error) *problem.Problem {
 	if errors.Is(err, loader.ErrNoFeed) {
-		return &problem.Problem{Kind: experimentapi.Classify(experiment.ErrNotFound).Kind, Detail: loader.ErrNoFeed.Error()}
+		return &problem.Problem{Kind: problem.NotFound(), Detail: loader.ErrNoFeed.Error()}
 	}
 	if refusal, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return &problem.Problem{Kind: problem.Invalid(), Detail: "the feed " + refusal.Reason}
 	}
-	return experimentapi.Classify(err)
+	return nil
 }
 
-func (s server) list(q request) (any, error) {
-	all, err := s.store.List(q.Context(), "")
-	return client.FeedList{Feeds: all}, err
+func (s server) list(r *route.Request) (wire.FeedList, error) {
+	all, err := s.store.List(r.Context(), "")
+	return wire.FeedList{Feeds: all}, err
 }
 
-func (s server) get(q request) (any, error) { return s.store.Get(q.Context(), q.name) }
-
-func change[In any](s server, do func(ctx context.Context, name string, in In) error) func(request) (any, error) {
-	return func(q request) (any, error) {
-		var in In
-		if err := q.decode(maxBody, &in); err != nil {
-			return nil, err
-		}
-		if err := do(q.Context(), q.name, in); err != nil {
-			return nil, err
-		}
-		return s.get(q)
-	}
+func (s server) get(r *route.Request) (wire.Feed, error) {
+	return s.store.Get(r.Context(), r.Param("key"))
 }
 
-func (s server) apply(q request) (any, error) {
-	return change(s, func(ctx context.Context, name string, in client.FeedText) error {
-		f, err := feed.Parse(in.Text)
-		if err == nil {
-			_, err = convert.Compile(f)
-		}
-		if err == nil && f.Name != name {
-			err = f.Wrong("name", "the path has another")
-		}
-		if err != nil {
-			return invalid(err)
-		}
-		return s.store.Apply(ctx, f)
-	})(q)
-}
-
-func (s server) rejects(q request) (any, error) {
-	after, err := strconv.ParseInt(cmp.Or(q.URL.Query().Get("after"), "0"), 10, 64)
+// finishChange returns err if the change failed, and the feed's status otherwise.
+func (s server) finishChange(r *route.Request, err error) (wire.Feed, error) {
 	if err != nil {
-		return nil, invalid(errors.New("after: want the id of a reject"))
+		return wire.Feed{}, err
 	}
-	all, err := s.store.Rejects(q.Context(), q.name, after)
-	return client.FeedRejects{Rejects: all}, err
+	return s.get(r)
 }
 
-func (s server) giveBack(q request) (any, error) {
-	var in client.FeedRejects
-	if err := q.decode(maxMended, &in); err != nil {
-		return nil, err
+func (s server) apply(r *route.Request, in wire.FeedText) (wire.Feed, error) {
+	f, err := feed.Parse(in.Text)
+	if err == nil {
+		_, err = convert.Compile(f)
 	}
-	if len(in.Rejects) > client.MaxGivenBack {
-		return nil, invalid(errors.New("rejects: want at most " + strconv.Itoa(client.MaxGivenBack) + " at once"))
+	if err == nil && f.Name != r.Param("key") {
+		err = f.Wrong("name", "the path has another")
 	}
-	taken, err := s.store.GiveBack(q.Context(), q.name, in.Rejects)
 	if err != nil {
-		return nil, err
+		return wire.Feed{}, problem.WrapInvalid(err)
 	}
-	now, err := s.store.Get(q.Context(), q.name)
-	return client.FeedGiven{Taken: taken, Feed: now}, err
+	return s.finishChange(r, s.store.Apply(r.Context(), f))
+}
+
+func (s server) remove(r *route.Request) (route.None, error) {
+	return route.None{}, s.store.Remove(r.Context(), r.Param("key"))
+}
+
+func (s server) run(r *route.Request, in wire.FeedRange) (wire.Feed, error) {
+	return s.finishChange(r, s.store.Run(r.Context(), r.Param("key"), in))
+}
+
+func (s server) pause(r *route.Request, _ struct{}) (wire.Feed, error) {
+	return s.finishChange(r, s.store.Pause(r.Context(), r.Param("key")))
+}
+
+func (s server) resume(r *route.Request, in wire.FeedResumption) (wire.Feed, error) {
+	return s.finishChange(r, s.store.Resume(r.Context(), r.Param("key"), in))
+}
+
+func (s server) listRejects(r *route.Request) (wire.FeedRejects, error) {
+	after, err := strconv.ParseInt(cmp.Or(r.URL.Query().Get("after"), "0"), 10, 64)
+	if err != nil {
+		return wire.FeedRejects{}, problem.WrapInvalid(errors.New("after: want the id of a reject"))
+	}
+	all, err := s.store.Rejects(r.Context(), r.Param("key"), after)
+	return wire.FeedRejects{Rejects: all}, err
+}
+
+func (s server) retryRejects(r *route.Request, in wire.FeedRejects) (wire.FeedGiven, error) {
+	if len(in.Rejects) > wire.MaxGivenBack {
+		return wire.FeedGiven{}, problem.WrapInvalid(errors.New("rejects: want at most " + strconv.Itoa(wire.MaxGivenBack) + " at once"))
+	}
+	taken, err := s.store.GiveBack(r.Context(), r.Param("key"), in.Rejects)
+	status, err := s.finishChange(r, err)
+	return wire.FeedGiven{Taken: taken, Feed: status}, err
 }

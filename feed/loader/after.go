@@ -12,14 +12,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// afterLimit bounds the SQL of a feed, whose transaction keeps vacuum from its work.
-const afterLimit = 30 * time.Minute
+// afterTimeout limits a feed's post-load SQL, whose open transaction blocks vacuum.
+const afterTimeout = 30 * time.Minute
 
-// after runs the feed's SQL, if something was loaded since it last did.
-func (r *run) after(ctx context.Context) error {
-	rows, err := collect[struct {
+// runAfterSQL runs the feed's post-load SQL if anything was loaded since the SQL last ran.
+func (r *run) runAfterSQL(ctx context.Context) error {
+	rows, err := queryRows[struct {
 		State state
 		Seen  int64
 	}](ctx, r.o.Store.DB, `SELECT state, coalesce((SELECT loads FROM feeds._after WHERE feed = id), 0) FROM feed WHERE id = $1`, r.id)
@@ -27,13 +28,13 @@ func (r *run) after(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(rows) == 0:
-		return errOvertaken
+		return errSuperseded
 	case rows[0].State.Stopped != "":
 		return stopError{errors.New("it was stopped")}
-	case r.After == "" || rows[0].Seen >= rows[0].State.Loads:
+	case r.After == "" || r.unpublished || rows[0].Seen >= rows[0].State.Loads:
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, afterLimit, fmt.Errorf("it has taken more than %s", afterLimit))
+	ctx, cancel := context.WithTimeoutCause(ctx, afterTimeout, fmt.Errorf("it has taken more than %s", afterTimeout))
 	defer cancel()
 	for tries := 1; ; tries++ {
 		err = r.runSQL(ctx, rows[0].State.Loads)
@@ -41,10 +42,10 @@ func (r *run) after(ctx context.Context) error {
 			return nil
 		}
 		answer, answered := errors.AsType[*pgconn.PgError](err)
-		if tries == 5 || errors.Is(err, errEnded) || answered && answer.Severity == "ERROR" {
+		if tries == 5 || errors.Is(err, errTransactionEnded) || answered && answer.Severity == "ERROR" {
 			return fmt.Errorf("after: %w", Locate(r.After, err))
 		}
-		select { // the primary may be moving
+		select { // A failover may be in progress.
 		case <-ctx.Done():
 			return fmt.Errorf("after: %w", context.Cause(ctx))
 		case <-time.After(time.Second):
@@ -52,7 +53,8 @@ func (r *run) after(ctx context.Context) error {
 	}
 }
 
-// Locate adds to an error of PostgreSQL in which line of the SQL it is, and its hint.
+// Locate rewrites a PostgreSQL error to include the line of sql at which it occurred, and its hint. It returns other
+// errors unchanged.
 func Locate(sql string, err error) error {
 	answer, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
@@ -68,7 +70,7 @@ func Locate(sql string, err error) error {
 	return errors.New(strings.TrimSuffix(text+"; "+answer.Hint, "; "))
 }
 
-var errEnded = errors.New("it runs in one transaction, which it must not end: leave out COMMIT and ROLLBACK")
+var errTransactionEnded = errors.New("it runs in one transaction, which it must not end: leave out COMMIT and ROLLBACK")
 
 func (r *run) runSQL(ctx context.Context, loads int64) error {
 	conn, err := r.o.Session(ctx)
@@ -81,9 +83,10 @@ func (r *run) runSQL(ctx context.Context, loads int64) error {
 			return err
 		}
 		if conn.PgConn().TxStatus() != 'T' {
-			return errEnded
+			return errTransactionEnded
 		}
-		// Last, so that nothing in the SQL can commit it early; one that comes second is taken back.
+		// Record the progress last, so that the feed's SQL cannot commit it early. If a concurrent run has already
+		// recorded it, roll back.
 		const note = `INSERT INTO feeds._after AS a VALUES ($1, $2) ON CONFLICT (feed) DO UPDATE SET loads = $2 WHERE a.loads < $2`
 		tag, err := tx.Exec(ctx, note, r.id, loads)
 		if err == nil && tag.RowsAffected() == 0 {
@@ -93,7 +96,7 @@ func (r *run) runSQL(ctx context.Context, loads int64) error {
 	})
 }
 
-// grantsSQL lists those that are missing: one that is given again has every session plan anew.
+// grantsSQL lists only the missing grants, because repeating a grant invalidates the cached plans of every session.
 const grantsSQL = `
 SELECT format('GRANT CONNECT, TEMPORARY ON DATABASE %I TO %I', current_database(), $1::text) WHERE NOT has_database_privilege($1, current_database(), 'TEMPORARY')
 UNION ALL
@@ -106,17 +109,17 @@ WHERE tableowner = current_user AND CASE WHEN schemaname = 'feeds' OR schemaname
 		'assignment', 'assignment_conflict', 'exposure', 'exclusion', 'event', 'segment', 'segment_unit')
 	THEN NOT has_table_privilege($1, format('%I.%I', schemaname, tablename), 'SELECT') END`
 
-// Session opens one of the feeds' role, which it makes if need be. It is a session of its own and
-// no SET ROLE, which the SQL could take back.
+// Session connects as the feed role, after creating the role and its grants if necessary. It opens a separate
+// connection, because the feed's SQL could undo SET ROLE.
 func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
-	if err := o.makeRole(ctx); err != nil {
+	if err := o.ensureRole(ctx); err != nil {
 		return nil, fmt.Errorf("make the role %s: %w", feed.Role, err)
 	}
-	err := o.Store.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `LOCK feeds._after IN SHARE UPDATE EXCLUSIVE MODE`); err != nil { // two grants at once fail
+	err := pgtx.Write(ctx, o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `LOCK feeds._after IN SHARE UPDATE EXCLUSIVE MODE`); err != nil { // Concurrent grants would fail.
 			return err
 		}
-		rows, _ := tx.Query(ctx, grantsSQL, feed.Role) // its error is that of the rows
+		rows, _ := tx.Query(ctx, grantsSQL, feed.Role) // CollectRows returns the error.
 		grants, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		if err == nil {
 			_, err = tx.Exec(ctx, strings.Join(grants, ";"))
@@ -143,8 +146,8 @@ func (o Options) Session(ctx context.Context) (*pgx.Conn, error) {
 	return conn, nil
 }
 
-func (o Options) makeRole(ctx context.Context) error {
-	known, err := collect[struct{ Name string }](ctx, o.Store.DB, `SELECT rolname::text FROM pg_roles WHERE rolname = $1`, feed.Role)
+func (o Options) ensureRole(ctx context.Context) error {
+	known, err := queryRows[struct{ Name string }](ctx, o.Store.DB, `SELECT rolname::text FROM pg_roles WHERE rolname = $1`, feed.Role)
 	if err != nil || len(known) > 0 {
 		return err
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/feed/source"
@@ -50,7 +49,7 @@ func (d twice) Do(ctx context.Context, fn func(context.Context, *pgx.Conn) error
 
 func newBed(t *testing.T) *bed {
 	t.Helper()
-	b := &bed{t: t, pool: pgtest.New(t), dir: t.TempDir()}
+	b := &bed{t: t, pool: apitest.NewDB(t), dir: t.TempDir()}
 	b.Store = loader.Store{DB: pgtest.DB{Pool: b.pool}, Now: func() time.Time { return time.Now().Add(time.Duration(b.ahead.Load())) }}
 	b.node = apitest.Serve(t, b.pool, func(o *api.Options) { o.DB = twice{pgtest.DB{Pool: b.pool}} })
 	return b
@@ -67,7 +66,7 @@ func (b *bed) must(err error) {
 func (b *bed) start() (*loader.Runner, func()) {
 	r := loader.New(loader.Options{
 		Store: loader.Store{DB: twice{pgtest.DB{Pool: b.pool}}, Now: b.Now},
-		Rows:  pgstore.FeedingOf(b.node.Store), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
+		Rows:  b.node.Store.Feeding(), Here: func() bool { return true }, Tick: 10 * time.Millisecond, PartLines: 2,
 		Open: func(o source.Options) (loader.Source, error) {
 			o.Dir, o.Patience, o.Keys = b.dir, time.Minute, func(string) string { return "" }
 			return source.Open(o)
@@ -88,12 +87,12 @@ func (b *bed) start() (*loader.Runner, func()) {
 
 func (b *bed) apply(text string) {
 	b.t.Helper()
-	for field, usual := range map[string]string{"from:": "{address: " + b.dir + "/*.csv, settle: 0s}", "schedule:": "manual", "max_rejects:": "50%"} {
+	for field, usual := range map[string]string{"from:": "{address: " + b.dir + "/*.csv, settle: 0s}", "schedule:": "manual", "max_rejects:": "50%", "read:": "{time_zone: UTC}"} {
 		if !strings.Contains(text, field) {
 			text += "\n" + field + " " + usual
 		}
 	}
-	f, err := feed.Parse("name: f\nread: {time_zone: UTC}\n" + text)
+	f, err := feed.Parse("name: f\n" + text)
 	b.must(err)
 	b.must(b.Apply(b.t.Context(), f))
 }
@@ -134,6 +133,12 @@ func (b *bed) query(sql string) (text string) {
 	b.t.Helper()
 	b.must(b.pool.QueryRow(b.t.Context(), `SELECT coalesce(string_agg(q::text, ' '), '') FROM (`+sql+`) q`).Scan(&text))
 	return strings.NewReplacer("(", "", ")", "").Replace(text)
+}
+
+func (b *bed) execute(sql string, args ...any) {
+	b.t.Helper()
+	_, err := b.pool.Exec(b.t.Context(), sql, args...)
+	b.must(err)
 }
 
 func (b *bed) expect(sql, want string) {

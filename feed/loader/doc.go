@@ -1,12 +1,12 @@
-// Package loader keeps the feeds in PostgreSQL, and runs them on one node.
+// Package loader stores feeds in PostgreSQL and runs them on the primary's node. It uses these tables:
 //
-//	feed         its file, and how it stands
-//	feed_file    each file that it has met, and how many of its parts are stored
-//	feed_reject  lines that were left out
-//	feeds._after up to which load its SQL has run
+//	feed                each feed's definition and state
+//	feed_file           each file that a feed has found, and the number of its stored parts
+//	feed_reject         rejected lines
+//	feeds._after        the last load for which a feed's post-load SQL has run
+//	feeds._snapshot_ID  the staging table of a snapshot feed
 //
-// A part is stored in the transaction that raises feed_file.parts from its number to the next. So
-// whoever runs a feed, after whatever death, finds what is left to do in these tables, and two that
-// run it at once cannot both store a part. The same holds for the SQL after the load, with a count
-// of its own, since it runs in a session of another role.
+// Each part (a batch of lines) is stored exactly once, in the transaction that increments feed_file.parts. After a
+// crash, any node can therefore find the remaining work in these tables, and two concurrent runs cannot both store a
+// part. The post-load SQL has the same guarantee. It has its own counter because it runs in a session of another role.
 package loader

@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/source"
+	"github.com/xpd-platform/xpd/feed/wire"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
@@ -28,21 +29,34 @@ type file struct {
 	Began       time.Time
 	Parts       int
 	State       string
-	Counts      client.FeedCounts
+	Counts      wire.FeedCounts
 	Remarks     []string
 }
 
 const fileColumns = `name, stamp, modified, sum, load, reading, began, parts, state, counts, remarks`
 
-func (f file) settled() bool { return f.State == "loaded" || f.State == "skipped" }
+func (f file) isDone() bool { return f.State == "loaded" || f.State == "skipped" }
 
-// unsettledOf returns what is known of each that has to be looked at, which may be nothing.
-func (r *run) unsettledOf(ctx context.Context, listed []source.File) (map[string]file, error) {
+// reloadMark, followed by a checksum, is appended to file.Reading when content that was loaded before is to be loaded
+// again. The mark lets a reload continue as a reload after a failover.
+const reloadMark = " reload "
+
+// awaitsReload reports whether the content with this checksum is being loaded again on request.
+func (f file) awaitsReload(sum string) bool {
+	if !strings.Contains(f.Reading, reloadMark) { // a node of release e40197a4 only clears the stamp and the checksum
+		return f.Stamp+f.Sum == "" && f.State == "loaded"
+	}
+	return strings.HasSuffix(f.Reading, reloadMark+sum)
+}
+
+// queryPendingFiles returns the listed files that are not known to be loaded or skipped under their current stamp. Each
+// value is the file's stored record, or the zero value for a new file.
+func (r *run) queryPendingFiles(ctx context.Context, listed []source.File) (map[string]file, error) {
 	names, stamps := make([]string, len(listed)), make([]string, len(listed))
 	for i, f := range listed {
 		names[i], stamps[i] = f.Name, f.Stamp
 	}
-	rows, err := collect[struct {
+	rows, err := queryRows[struct {
 		Name  string
 		Known *file
 	}](ctx, r.o.Store.DB, `
@@ -58,89 +72,107 @@ func (r *run) unsettledOf(ctx context.Context, listed []source.File) (map[string
 	return all, err
 }
 
-// load stores a file, or what is left of it, unless it has only been touched.
-func (r *run) load(ctx context.Context, from Source, listed source.File, was file) error {
+// loadFile stores a file, or resumes a partial load. was is the file's previous record. If only the file's stamp or
+// name has changed, loadFile just updates the record.
+func (r *run) loadFile(ctx context.Context, from Source, listed source.File, was file) error {
 	f := file{
 		Name: listed.Name, Stamp: listed.Stamp, Modified: listed.Modified, Load: uuid.New(), Began: r.o.Store.Now(), State: "refused",
-		Reading: fmt.Sprintf("%x %d", sha256.Sum256([]byte(r.Text)), r.o.PartLines),
+		Reading: r.fingerprintReading(),
 	}
 	copied, err := from.Fetch(ctx, listed)
 	if err != nil && (errors.Is(err, source.ErrMoving) || was.State == "loading" || listed.Stamp == "") {
 		return err
+	} else if err != nil && was.isDone() && hasSameSizeAndTime(was.Stamp, listed.Stamp) {
+		return nil // only the permissions of a loaded file have changed
 	} else if err != nil {
-		return r.refuse(ctx, f, was, nil, err) // so that it can be skipped
+		return r.refuseFile(ctx, f, was, nil, err) // Record the file so that a user can skip it.
 	}
 	defer copied.Close()
 	f.Sum = copied.Sum()
-	if was.Sum == f.Sum && was.settled() {
-		return r.change(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {
+	if was.Sum == f.Sum && was.isDone() {
+		return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {
 			_, err := tx.Exec(ctx, `UPDATE feed_file SET stamp = $4, modified = $5 WHERE feed = $1 AND name = $2 AND sum = $3`, r.id, f.Name, f.Sum, f.Stamp, f.Modified)
 			return err
 		})
 	}
-	if renamed, err := r.rename(ctx, f, was); renamed || err != nil {
+	if renamed, err := r.detectRename(ctx, f, was); renamed || err != nil {
 		return err
 	}
-	goesOn := was.Sum == f.Sum && was.Reading == f.Reading && was.State == "loading"
-	if goesOn {
+	reload := r.reloading || was.awaitsReload(f.Sum)
+	if reload {
+		f.Reading += reloadMark + f.Sum
+	}
+	resumes := was.Sum == f.Sum && was.Reading == f.Reading && was.State == "loading"
+	if resumes {
 		f = was
 	}
 	plan, err := r.converter.Survey(ctx, r.converter.File(f.Name, f.Modified, copied.Pages), f.Began)
+	if err == nil {
+		err = r.checkEmptyFile(ctx, f.Name, copied.Pages, plan)
+	}
 	switch {
 	case err != nil:
-		return r.refuse(ctx, f, was, nil, err)
-	case r.tooMany(plan.Rejected, plan):
-		return r.refuse(ctx, f, was, plan, r.stop(plan.Rejected, plan, plan.Sample, "so nothing of it is loaded"))
+		return r.refuseFile(ctx, f, was, nil, err)
+	case r.exceedsMaxRejects(plan.Rejected, plan):
+		return r.refuseFile(ctx, f, was, plan, r.newStopError(plan.Rejected, plan, plan.Sample, "so nothing of it is loaded"))
 	case plan.Lines == 0 && r.From.Uses("since"):
 		return nil
-	case !goesOn:
-		f.State, f.Remarks = "loading", slices.Concat(copied.Remarks, plan.Remarks, r.outOfOrder(f))
-		if err := r.begin(ctx, f, was, nil); err != nil {
+	case !resumes:
+		f.State, f.Remarks = "loading", slices.Concat(copied.Remarks, plan.Remarks, r.warnIfOutOfOrder(f, reload))
+		if err := r.registerFile(ctx, f, was, nil); err != nil {
 			return err
 		}
 	}
-	return r.storeAll(ctx, f, plan, r.again || was.Stamp+was.Sum == "" && was.State == "loaded")
+	return r.storeParts(ctx, f, plan, reload)
 }
 
-// rename follows a file that has only got another name, and returns false for any other.
-func (r *run) rename(ctx context.Context, f, was file) (bool, error) {
+// fingerprintReading identifies how a file is divided into parts. A load resumes only under the same fingerprint.
+func (r *run) fingerprintReading() string {
+	const readers = 2 // Release e40197a4 gave XML rows other positions, and did not end parts at a size.
+	return fmt.Sprintf("%x %d %d", sha256.Sum256([]byte(r.Text)), r.o.PartLines, readers)
+}
+
+// detectRename reports whether f is a loaded file under a new name, and if so renames its records.
+func (r *run) detectRename(ctx context.Context, f, was file) (bool, error) {
 	if was.Name != "" || f.Stamp == "" {
 		return false, nil
 	}
-	alike, err := collect[struct{ Name string }](ctx, r.o.Store.DB,
-		`SELECT name FROM feed_file WHERE feed = $1 AND sum = $2 AND stamp = $3 AND modified = $4 AND state = 'loaded'`, r.id, f.Sum, f.Stamp, f.Modified)
+	alike, err := queryRows[struct{ Name string }](ctx, r.o.Store.DB,
+		`SELECT name FROM feed_file WHERE feed = $1 AND sum = $2 AND modified = $3 AND state = 'loaded'`, r.id, f.Sum, f.Modified)
 	for _, old := range alike {
 		if _, there := r.listed[old.Name]; there {
 			continue
 		}
-		return true, r.change(ctx, func(ctx context.Context, tx pgx.Tx, _ *state) error {
+		return true, r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
+			st.Published = 0
 			var b pgx.Batch
-			b.Queue(`UPDATE feed_file SET name = $3 WHERE feed = $1 AND name = $2`, r.id, old.Name, f.Name)
+			b.Queue(`UPDATE feed_file SET name = $3, stamp = $4 WHERE feed = $1 AND name = $2`, r.id, old.Name, f.Name, f.Stamp)
 			b.Queue(`UPDATE feed_reject SET file = $3 WHERE feed = $1 AND file = $2`, r.id, old.Name, f.Name)
-			if err := tx.SendBatch(ctx, &b).Close(); err != nil || !r.replaces() {
+			if err := tx.SendBatch(ctx, &b).Close(); err != nil || !r.replacesFileRows() {
 				return err
 			}
-			return r.table().rename(ctx, tx, old.Name, f.Name)
+			return r.table().renameFile(ctx, tx, old.Name, f.Name)
 		})
 	}
 	return false, err
 }
 
-// outOfOrder remarks on a file whose rows may replace newer ones.
-func (r *run) outOfOrder(f file) []string {
+// warnIfOutOfOrder returns a remark if the file's rows may replace rows from files with later names.
+func (r *run) warnIfOutOfOrder(f file, reload bool) []string {
+	correctsOrders := r.To.Events != nil && r.To.Events.Order != "" && !reload
 	for name, loaded := range r.listed {
-		if loaded && name > f.Name && (r.To.Overwrites() || r.To.Events != nil && r.To.Events.SumLines) {
+		if loaded && name > f.Name && (r.To.Overwrites() || correctsOrders) {
 			return []string{"it comes after files with later names, and what it says replaces what they did"}
 		}
 	}
 	return nil
 }
 
-func (r *run) tooMany(rejected int64, plan *convert.Plan) bool {
+func (r *run) exceedsMaxRejects(rejected int64, plan *convert.Plan) bool {
 	return float64(rejected) > float64(*r.MaxRejects)*float64(plan.Lines)*(1+1e-9)
 }
 
-func (r *run) stop(rejected int64, plan *convert.Plan, first []convert.Reject, then string) error {
+func (r *run) newStopError(rejected int64, plan *convert.Plan, first []convert.Reject, then string) error {
 	text := fmt.Sprintf("%s of %s are rejected, more than max_rejects (%g%%), %s",
 		words.Count(rejected), words.Counted(plan.Lines, "line"), float32(100**r.MaxRejects), then)
 	if len(first) > 0 {
@@ -149,49 +181,50 @@ func (r *run) stop(rejected int64, plan *convert.Plan, first []convert.Reject, t
 	return stopError{errors.New(text)}
 }
 
-// refuse registers a file of which nothing is loaded, with the first of its rejects, and returns why.
-func (r *run) refuse(ctx context.Context, f, was file, plan *convert.Plan, why error) error {
+// refuseFile records that nothing of a file is loaded, together with a sample of its rejects, and returns why.
+func (r *run) refuseFile(ctx context.Context, f, was file, plan *convert.Plan, why error) error {
 	if ctx.Err() != nil {
 		return why
 	}
 	var sample []convert.Reject
 	if f.State, f.Parts = "refused", 0; plan != nil {
-		f.Counts, f.Remarks, sample = client.FeedCounts{Lines: plan.Lines, Rejected: plan.Rejected}, plan.Remarks, plan.Sample
+		f.Counts, f.Remarks, sample = wire.FeedCounts{Lines: plan.Lines, Rejected: plan.Rejected}, plan.Remarks, plan.Sample
 	}
-	if err := r.begin(ctx, f, was, sample); err != nil {
+	if err := r.registerFile(ctx, f, was, sample); err != nil {
 		return err
 	}
 	return why
 }
 
-const beginSQL = `
+const registerFileSQL = `
 INSERT INTO feed_file (feed, ` + fileColumns + `) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, 0, $9, $10, $11)
 ON CONFLICT (feed, name) DO UPDATE
 SET (stamp, modified, sum, load, reading, began, parts, state, counts, remarks) = ($3, $4, $5, $6, $7, $8, 0, $9, $10, $11)
 WHERE feed_file.load IN ($6, $12)`
 
-// begin registers a file in the place of what was known of it, unless another has done that meanwhile.
-func (r *run) begin(ctx context.Context, f, was file, sample []convert.Reject) error {
-	return r.change(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
-		tag, err := tx.Exec(ctx, beginSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, cleanAll(f.Remarks), was.Load)
+// registerFile replaces the file's previous record, was, with f. It returns errSuperseded if another run has replaced
+// the record first.
+func (r *run) registerFile(ctx context.Context, f, was file, sample []convert.Reject) error {
+	return r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error {
+		tag, err := tx.Exec(ctx, registerFileSQL, r.id, f.Name, f.Stamp, f.Modified, f.Sum, f.Load, f.Reading, f.Began, f.State, f.Counts, sanitizeAll(f.Remarks), was.Load)
 		if err != nil {
 			return fmt.Errorf("register it: %w", err)
 		} else if tag.RowsAffected() == 0 || st.Running == nil {
-			return errOvertaken
+			return errSuperseded
 		}
 		st.Running.File = f.Name
 		const forget = `DELETE FROM feed_reject WHERE feed = $1 AND file = $2 AND (sum = '' OR $3 = 'loading' AND (sum = $4 OR $5))`
-		if _, err := tx.Exec(ctx, forget, r.id, f.Name, f.State, f.Sum, r.replaces()); err != nil {
+		if _, err := tx.Exec(ctx, forget, r.id, f.Name, f.State, f.Sum, r.replacesFileRows()); err != nil {
 			return err
 		}
 		unloaded := f
 		unloaded.Sum = ""
-		return keepRejects(ctx, tx, r.id, unloaded, sample)
+		return storeRejects(ctx, tx, r.id, unloaded, sample)
 	})
 }
 
-// storeAll makes each part while the one before is being stored.
-func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan, again bool) error {
+// storeParts stores the remaining parts of a file. It converts each part while the previous part is being stored.
+func (r *run) storeParts(ctx context.Context, f file, plan *convert.Plan, reload bool) error {
 	stored := make(chan error, 1)
 	stored <- nil
 	err := plan.Parts(ctx, r.o.PartLines, f.Parts, func(no int, part *convert.Part, last bool) error {
@@ -199,7 +232,7 @@ func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan, again bo
 			stored <- nil
 			return err
 		}
-		go func() { stored <- r.store(ctx, part, again, registration{r, f, plan, no, part, last}.around) }()
+		go func() { stored <- r.storePart(ctx, part, reload, partRecorder{r, f, plan, no, part, last}.storeOnce) }()
 		return nil
 	})
 	if failed := <-stored; failed != nil {
@@ -208,8 +241,8 @@ func (r *run) storeAll(ctx context.Context, f file, plan *convert.Plan, again bo
 	return err
 }
 
-// registration is that of one part.
-type registration struct {
+// partRecorder records the progress of a file in the transaction that stores one of its parts.
+type partRecorder struct {
 	run  *run
 	file file
 	plan *convert.Plan
@@ -218,44 +251,62 @@ type registration struct {
 	last bool
 }
 
-func (g registration) around(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
+// storeOnce is a storeHook that stores the part and updates the file's record, unless the part is already stored.
+func (g partRecorder) storeOnce(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error {
 	r, f := g.run, g.file
-	err := tx.QueryRow(ctx, `SELECT parts, counts FROM feed_file WHERE feed = $1 AND name = $2 AND load = $3`, r.id, f.Name, f.Load).Scan(&f.Parts, &f.Counts)
+	err := tx.QueryRow(ctx, `SELECT parts, counts, remarks FROM feed_file WHERE feed = $1 AND name = $2 AND load = $3`, r.id, f.Name, f.Load).
+		Scan(&f.Parts, &f.Counts, &f.Remarks)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows), err == nil && f.Parts < g.no:
-		return errOvertaken
+		return errSuperseded
 	case err != nil, f.Parts > g.no:
 		return err
-	case r.replaces() && f.Sum != fmt.Sprintf("%x", sha256.Sum256(nil)): // not a byte is what a failed export leaves
-		if err := r.table().clear(ctx, tx, f.Name, g.part, g.last); err != nil {
+	case r.To.IsSnapshot(), r.replacesFileRows() && !f.isBlank(): // a snapshot of only blank files is not published
+		if err := r.table().deleteStaleRows(ctx, tx, f.Name, g.part, g.last); err != nil {
 			return err
 		}
 	}
-	counts, rejects, err := account(g.part, store)
+	result, err := store()
 	if err != nil {
 		return err
 	}
-	if before := f.Counts.Rejected; !r.tooMany(before, g.plan) && r.tooMany(before+counts.Rejected, g.plan) { // by what only the database knows
-		st.Stopped = clean(f.Name + ": " + r.stop(before+counts.Rejected, g.plan, rejects[len(rejects)-1:], "and the lines before are loaded").Error())
+	counts, rejects := countOutcomes(g.part, result)
+	if before := f.Counts.Rejected; !r.exceedsMaxRejects(before, g.plan) && r.exceedsMaxRejects(before+counts.Rejected, g.plan) { // The database's own rejections have exceeded max_rejects.
+		st.Stopped = sanitize(f.Name + ": " + r.newStopError(before+counts.Rejected, g.plan, rejects[len(rejects)-1:], "and the lines before are loaded").Error())
 	}
-	if err := keepRejects(ctx, tx, r.id, f, rejects[:min(int64(len(rejects)), max(0, keptRejects-f.Counts.Rejected))]); err != nil {
+	if err := storeRejects(ctx, tx, r.id, f, rejects[:min(int64(len(rejects)), max(0, maxStoredRejects-f.Counts.Rejected))]); err != nil {
 		return err
 	}
-	add(&f.Counts, counts)
-	if st.count(counts, r.o.Store.Now()); g.last {
+	addCounts(&f.Counts, counts)
+	if st.recordPart(counts, r.o.Store.Now()); g.last {
 		f.State = "loaded"
 		st.Running.Files++
 	}
-	_, err = tx.Exec(ctx, `UPDATE feed_file SET parts = parts + 1, counts = $3, state = $4 WHERE feed = $1 AND name = $2`, r.id, f.Name, f.Counts, f.State)
+	_, err = tx.Exec(ctx, `UPDATE feed_file SET parts = parts + 1, counts = $3, state = $4, remarks = $5 WHERE feed = $1 AND name = $2`,
+		r.id, f.Name, f.Counts, f.State, appendRemarks(f.Remarks, result.Remarks))
 	return err
 }
 
-// account stores a part, and returns what has become of its lines.
-func account(part *convert.Part, store func() (experiment.ImportResult, error)) (client.FeedCounts, []convert.Reject, error) {
-	result, err := store()
+// maxRemarks bounds the remarks of one file. Every part can add some.
+const maxRemarks = 20
+
+func appendRemarks(remarks, more []string) []string {
+	for _, text := range more {
+		if len(remarks) < maxRemarks && !slices.Contains(remarks, text) {
+			remarks = append(remarks, text)
+		}
+	}
+	return sanitizeAll(remarks)
+}
+
+// countOutcomes returns the counts and all rejected lines of a stored part.
+func countOutcomes(part *convert.Part, result experiment.ImportResult) (wire.FeedCounts, []convert.Reject) {
 	rejects := slices.Clone(part.Rejects)
 	for _, r := range result.Rejected {
 		rejects = append(rejects, convert.Reject{Line: part.From[r.Row], Reason: r.Reason})
 	}
-	return client.FeedCounts{Lines: part.Lines, Rows: int64(result.Inserted), Present: int64(result.Present), Rejected: int64(len(rejects)), Corrected: part.Corrected}, rejects, err
+	return wire.FeedCounts{
+		Lines: part.Lines, Rows: int64(result.Inserted), Present: int64(result.Present), Rejected: int64(len(rejects)),
+		Corrected: int64(result.Corrected), Moved: int64(result.Moved),
+	}, rejects
 }

@@ -56,7 +56,7 @@ func TestParts_onceAcrossDeathsAndRivals(t *testing.T) {
 	b.expect(`SELECT n FROM feeds.seen ORDER BY n`, "1 62")
 }
 
-func TestFiles_touchedChangedAndAgain(t *testing.T) {
+func TestFiles_touchedChangedAndReloaded(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.start()
@@ -96,7 +96,7 @@ func TestFile_waitsWhileItIsWritten(t *testing.T) {
 	b.await("the file", func(f client.Feed) bool { return f.LastLoad != nil })
 }
 
-func TestRejects_stopAndComeBack(t *testing.T) {
+func TestRejects_stopTheFeedAndCanBeRetried(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	r, _ := b.start()
@@ -129,7 +129,7 @@ func TestRejects_stopAndComeBack(t *testing.T) {
 	b.expect(totals, "1,700 2,100 3,700 4,900 5,300")
 }
 
-func TestAfter_readsXpdAndWritesItsOwn(t *testing.T) {
+func TestAfter_readsXpdTablesAndWritesFeedSchema(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.start()

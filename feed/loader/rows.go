@@ -8,22 +8,23 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// around is pgstore.Around with the state of the feed.
-type around func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error
+// storeHook wraps the call that stores a part, inside the part's transaction. It is pgstore.Around with the feed's
+// state.
+type storeHook func(ctx context.Context, tx pgx.Tx, st *state, store func() (experiment.ImportResult, error)) error
 
-// store stores a part where the feed's rows go; again says that somebody has its file run again.
-func (r *run) store(ctx context.Context, part *convert.Part, again bool, register around) (err error) {
-	if err := r.prepare(ctx); err != nil {
-		return err
-	}
-	if part.Corrected, err = r.correct(ctx, part.Events, again); err != nil {
+// storePart stores a part in the feed's destination. reload is true if a user has asked to load the file again.
+func (r *run) storePart(ctx context.Context, part *convert.Part, reload bool, register storeHook) error {
+	if err := r.prepareDestination(ctx); err != nil {
 		return err
 	}
 	within := func(ctx context.Context, tx pgx.Tx, store func() (experiment.ImportResult, error)) error {
-		return r.edit(ctx, tx, func(st *state) error {
+		return r.editState(ctx, tx, func(st *state) error {
 			if st.Stopped != "" {
 				return stopError{errors.New("it was stopped")}
 			}
@@ -32,14 +33,18 @@ func (r *run) store(ctx context.Context, part *convert.Part, again bool, registe
 	}
 	switch to := r.To; {
 	case len(part.Events) > 0:
-		return r.o.Rows.Events(ctx, part.Events, within)
+		file := pgstore.EventFile{IDs: experiment.IDsFromContent, Reload: reload}
+		if to.Events.ID != "" {
+			file.IDs = experiment.IDsFromColumn
+		}
+		return r.o.Rows.StoreFileEvents(ctx, file, part.Events, within)
 	case len(part.Attributes) > 0:
 		return r.o.Rows.Attributes(ctx, part.Attributes, within)
 	case len(part.Assignments) > 0:
 		a := to.Assignments
 		return r.o.Rows.Assignments(ctx, experiment.AssignmentImport{Experiment: a.Experiment, UnitType: a.UnitType, Exposed: !a.NoExposure, Rows: part.Assignments}, within)
 	}
-	return r.o.Store.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+	return pgtx.Write(ctx, r.o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
 		return within(ctx, tx, func() (experiment.ImportResult, error) {
 			if len(part.Table) == 0 {
 				return experiment.ImportResult{}, nil
@@ -49,13 +54,13 @@ func (r *run) store(ctx context.Context, part *convert.Part, again bool, registe
 	})
 }
 
-func (r *run) prepare(ctx context.Context) (err error) {
+func (r *run) prepareDestination(ctx context.Context) (err error) {
 	switch {
 	case r.prepared:
 	case r.To.Attributes != nil:
 		err = r.o.Rows.NameAttributes(ctx, r.To.Attributes.Values.Names())
 	case r.To.Table != nil:
-		if err = r.o.Store.transact(ctx, r.table().ensure); err != nil {
+		if err = pgtx.Write(ctx, r.o.Store.DB, r.ensureTables); err != nil {
 			err = fmt.Errorf("%s: %w", r.To, err)
 		}
 	}
@@ -63,7 +68,21 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// replaces reports whether a file that comes again takes the place of all that it had.
-func (r *run) replaces() bool { return r.To.Table != nil && len(r.To.Table.Key) == 0 }
+func (r *run) ensureTables(ctx context.Context, tx pgx.Tx) error {
+	if err := (table{r.To.Table, r.Name}).ensure(ctx, tx); err != nil || !r.To.IsSnapshot() {
+		return err
+	}
+	return r.table().ensure(ctx, tx)
+}
 
-func (r *run) table() table { return table{r.To.Table, r.Name} }
+// replacesFileRows reports whether a new version of a file replaces all rows of the previous version, as in a table
+// without a key.
+func (r *run) replacesFileRows() bool { return r.To.Table != nil && len(r.table().Key) == 0 }
+
+// table returns the table that receives the rows of files. For a snapshot feed, that is the staging table.
+func (r *run) table() table {
+	if r.To.IsSnapshot() {
+		return table{&feed.Table{Name: stagingName(r.id), Columns: r.To.Table.Columns}, r.Name}
+	}
+	return table{r.To.Table, r.Name}
+}

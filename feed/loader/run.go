@@ -5,142 +5,153 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/source"
+	"github.com/xpd-platform/xpd/feed/wire"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// run is one of a feed, as that stood when it began.
+// run is one execution of a feed. It uses the definition and state that the feed had when the run began.
 type run struct {
-	*parsed
+	*definition
 
 	id        int32
-	was       state
+	initial   state
 	o         Options
-	seen      sightings
+	seen      fileObservations
 	converter *convert.Converter
-	prepared  bool // where its rows go
+	prepared  bool // the destination is ready for rows
 
-	until   time.Time
-	again   bool            // it asks HTTP for a range of the past
-	listed  map[string]bool // whether each file at the source was loaded before
-	at      string          // the file
-	waiting int
+	until       time.Time
+	reloading   bool            // the run is reloading a past range of an HTTP source
+	listed      map[string]bool // whether each file at the source was loaded before
+	currentFile string          // name of the file being loaded
+	waiting     int
+
+	warnings    []string
+	unpublished bool // the table of a snapshot feed waits for a complete export
 }
 
-// errOvertaken says that somebody has changed, paused or stopped the feed, or runs it elsewhere.
-var errOvertaken = errors.New("the run is no longer wanted")
+// errSuperseded means that the feed was changed, paused or stopped, or that another run has taken over.
+var errSuperseded = errors.New("the run is no longer wanted")
 
-// stopError is a failure that no retry mends.
+// stopError is a failure that retries cannot fix, so it stops the feed.
 type stopError struct{ error }
 
-// edit changes the state of the feed that this run is of.
-func (r *run) edit(ctx context.Context, tx pgx.Tx, change func(*state) error) error {
-	err := edit(ctx, tx, r.Name, func(now *row) error {
+// editState changes the feed's state in tx. It returns errSuperseded if the feed was changed, paused or removed.
+func (r *run) editState(ctx context.Context, tx pgx.Tx, change func(*state) error) error {
+	err := editFeed(ctx, tx, r.Name, func(now *feedRow) error {
 		if now.ID != r.id || now.Text != r.Text || now.State.Paused {
-			return errOvertaken
+			return errSuperseded
 		}
 		return change(&now.State)
 	})
 	if errors.Is(err, ErrNoFeed) {
-		return errOvertaken
+		return errSuperseded
 	}
 	return err
 }
 
-func (r *run) change(ctx context.Context, change func(ctx context.Context, tx pgx.Tx, st *state) error) error {
-	return r.o.Store.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		return r.edit(ctx, tx, func(st *state) error { return change(ctx, tx, st) })
+func (r *run) writeState(ctx context.Context, change func(ctx context.Context, tx pgx.Tx, st *state) error) error {
+	return pgtx.Write(ctx, r.o.Store.DB, func(ctx context.Context, tx pgx.Tx) error {
+		return r.editState(ctx, tx, func(st *state) error { return change(ctx, tx, st) })
 	})
 }
 
-// do leaves a run open that is cut off, and whoever comes next goes on with it.
-func (r *run) do(ctx context.Context) {
+// execute performs the run and records its outcome. An interrupted run stays open in the feed's state, so that the next
+// runner continues it.
+func (r *run) execute(ctx context.Context) {
 	began := r.o.Store.Now().UTC()
 	r.until = began.Truncate(time.Second)
-	failure := r.change(ctx, func(_ context.Context, _ pgx.Tx, st *state) error {
-		st.Running = cmp.Or(st.Running, &client.FeedRun{Began: began})
+	failure := r.writeState(ctx, func(_ context.Context, _ pgx.Tx, st *state) error {
+		st.Running = cmp.Or(st.Running, &wire.FeedRun{Began: began})
 		return nil
 	})
 	if failure == nil {
-		failure = r.work(ctx)
+		failure = r.loadFeed(ctx)
 	}
-	if ctx.Err() != nil || errors.Is(failure, errOvertaken) || failure != nil && !r.o.Here() {
+	if ctx.Err() != nil || errors.Is(failure, errSuperseded) || failure != nil && !r.o.Here() {
 		return
 	}
 	if failure != nil {
-		r.o.Logger.WarnContext(ctx, "a feed has failed; xpd feed list says why", "feed", r.Name, "file", r.at)
+		r.o.Logger.WarnContext(ctx, "a feed has failed; xpd feed list says why", "feed", r.Name, "file", r.currentFile)
 	}
-	if err := r.change(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error { return r.close(ctx, tx, st, failure) }); err != nil && ctx.Err() == nil {
+	if len(r.warnings) > 0 && (r.initial.Last == nil || r.initial.Last.Warning == "") {
+		r.o.Logger.WarnContext(ctx, "a feed has a warning about its source; xpd feed list shows the warning", "feed", r.Name)
+	}
+	if err := r.writeState(ctx, func(ctx context.Context, tx pgx.Tx, st *state) error { return r.recordOutcome(ctx, tx, st, failure) }); err != nil && ctx.Err() == nil {
 		r.o.Logger.WarnContext(ctx, "the end of a feed's run is not noted", "feed", r.Name, "error", err)
 	}
 }
 
-func (r *run) close(ctx context.Context, tx pgx.Tx, st *state, failure error) error {
+func (r *run) recordOutcome(ctx context.Context, tx pgx.Tx, st *state, failure error) error {
 	if st.Running == nil {
-		return nil // an earlier try has
+		return nil // An earlier attempt of this transaction has committed.
 	}
 	if failure != nil {
-		text := cmp.Or(st.Stopped, clean(failure.Error()))
+		text := cmp.Or(st.Stopped, sanitize(failure.Error()))
 		if _, stop := errors.AsType[stopError](failure); stop {
 			st.Stopped = text
 		}
 		failure = errors.New(text)
-	} else if st.Through = r.until; st.Again == r.was.Again {
-		st.Again = client.FeedRange{}
+	} else if st.Through = r.until; st.Again == r.initial.Again {
+		st.Again = wire.FeedRange{}
 	}
 	now := r.o.Store.Now().UTC()
-	st.Running.File, st.Running.Waiting, st.Answered = r.at, r.waiting, r.was.Asked
-	if st.end(r.Feed, now, failure); st.Stopped != "" {
-		st.Answered = st.Asked // or they would wait for ever
+	st.Running.File, st.Running.Waiting, st.Answered = r.currentFile, r.waiting, r.initial.Asked
+	st.Running.Warning = sanitize(strings.Join(r.warnings, ". Also, "))
+	if st.endRun(r.Feed, now, failure); st.Stopped != "" {
+		st.Answered = st.Asked // Otherwise clients would wait forever for their requested runs.
 	}
 	var b pgx.Batch
-	b.Queue(`DELETE FROM feed_reject WHERE feed = $1 AND at < $2`, r.id, now.Add(-keptFor))
-	if r.From.Uses("since") { // nobody asks for these again
-		b.Queue(`DELETE FROM feed_file WHERE feed = $1 AND began < $2`, r.id, now.Add(-keptFor))
+	b.Queue(`DELETE FROM feed_reject WHERE feed = $1 AND at < $2`, r.id, now.Add(-retention))
+	if r.From.Uses("since") { // Old time windows are never fetched again.
+		b.Queue(`DELETE FROM feed_file WHERE feed = $1 AND began < $2`, r.id, now.Add(-retention))
 	}
 	return tx.SendBatch(ctx, &b).Close()
 }
 
-func (r *run) work(ctx context.Context) (err error) {
-	defer func() { // libraries read what others have written, and the node has more to do than this
+func (r *run) loadFeed(ctx context.Context) (err error) {
+	defer func() { // A parser that panics on untrusted input must not crash the node.
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("reading has failed in an unforeseen way: %v", cause)
 		}
 	}()
-	if r.mistake != nil {
-		return fmt.Errorf("this node does not understand its file, perhaps as it is older than the one that took it: %w", r.mistake)
+	if r.parseErr != nil {
+		return fmt.Errorf("this node does not understand its file, perhaps as it is older than the one that took it: %w", r.parseErr)
 	}
 	if r.converter, err = convert.Compile(r.Feed); err != nil {
 		return err
 	}
-	if err := r.takeBack(ctx); err != nil {
+	defer r.converter.SetContext(ctx)()
+	if err := r.retryRejects(ctx); err != nil {
 		return err
 	}
-	if !r.was.Again.From.IsZero() {
-		if err := r.loadAll(ctx, r.was.Again.From, cmp.Or(r.was.Again.To, r.until), fmt.Sprint(" again, by request ", r.was.Asked)); err != nil {
+	if !r.initial.Again.From.IsZero() {
+		if err := r.loadAll(ctx, r.initial.Again.From, cmp.Or(r.initial.Again.To, r.until), fmt.Sprint(" again, by request ", r.initial.Asked)); err != nil {
 			return err
 		}
 	}
 	since := r.From.Start
-	if !r.was.Through.IsZero() {
-		since = r.was.Through.Add(-time.Duration(r.From.Overlap))
+	if !r.initial.Through.IsZero() {
+		since = r.initial.Through.Add(-time.Duration(r.From.Overlap))
 	}
 	if err := r.loadAll(ctx, since, r.until, ""); err != nil {
 		return err
 	}
-	r.at = ""
-	return r.after(ctx)
+	return r.runAfterSQL(ctx)
 }
 
-// loadAll loads what is new or changed, in the order of the names, and none after one that fails.
+// loadAll loads the new and changed files in name order, and stops at the first failure.
 func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string) error {
-	from, err := r.o.Open(source.Options{Feed: r.Feed, Since: since, Until: until, Count: r.converter.Count})
+	from, err := r.o.Open(source.Options{Feed: r.Feed, Since: since, Until: until, Count: r.converter.Count, Progress: r.recordPages(ctx)})
 	if err != nil {
 		return err
 	}
@@ -152,23 +163,36 @@ func (r *run) loadAll(ctx context.Context, since, until time.Time, suffix string
 	for i := range listed {
 		listed[i].Name += suffix
 	}
-	known, err := r.unsettledOf(ctx, listed)
+	present := slices.Concat(listed, listUnmarked(from))
+	known, err := r.findUnloaded(ctx, present)
 	if err != nil {
 		return err
 	}
-	r.again, r.listed = suffix != "", make(map[string]bool, len(listed))
-	for _, f := range listed {
+	r.reloading, r.listed = suffix != "", make(map[string]bool, len(present))
+	for _, f := range present {
 		_, toDo := known[f.Name]
 		r.listed[f.Name] = !toDo
 	}
+	r.warnOfUnmarked(listUnmarked(from), known)
+	if err := r.loadFiles(ctx, from, listed, known); err != nil {
+		return err
+	}
+	if r.currentFile = ""; r.To.IsSnapshot() {
+		return r.publishSnapshot(ctx, from, listed)
+	}
+	return r.warnOfMissing(ctx, present)
+}
+
+// loadFiles loads the listed files that have an entry in known.
+func (r *run) loadFiles(ctx context.Context, from Source, listed []source.File, known map[string]file) (err error) {
 	for _, f := range listed {
 		was, toDo := known[f.Name]
 		if !toDo {
 			continue
 		}
-		r.at, err = f.Name, source.ErrMoving
-		if r.seen.settled(f, r.From.Settle, r.o.Store.Now()) {
-			err = r.load(ctx, from, f, was)
+		r.currentFile, err = f.Name, source.ErrMoving
+		if r.seen.isStable(f, r.From.Settle, r.o.Store.Now()) {
+			err = r.loadFile(ctx, from, f, was)
 		}
 		switch {
 		case errors.Is(err, source.ErrMoving):

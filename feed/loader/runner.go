@@ -2,7 +2,6 @@ package loader
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync/atomic"
@@ -14,25 +13,26 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/source"
-	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/task"
 )
 
-// Source is what a run reads, as a *source.Source is.
+// Source lists and fetches a feed's files. *source.Source implements it.
 type Source interface {
 	List(ctx context.Context) ([]source.File, error)
 	Fetch(ctx context.Context, f source.File) (*source.Copy, error)
 	Close()
 }
 
-// Options is what a Runner is made of. All are required but PartLines.
+// Options configures a Runner. All fields except PartLines are required.
 type Options struct {
 	Store Store
 	Rows  pgstore.Feeding
-	Here  func() bool // this node runs the feeds
+	Here  func() bool // Here reports whether this node has the primary.
 	Tick  time.Duration
-	// Open is given what the feed and its run know, and adds what the host does.
+	// Open opens a feed's source. It receives the options of the feed and the run, and adds the host's options, such as
+	// credentials.
 	Open func(source.Options) (Source, error)
-	// Connect opens a session on the primary as a role that has no password; as a superuser for "".
+	// Connect opens a session on the primary as a role that has no password. An empty role means a superuser.
 	Connect   func(ctx context.Context, role string) (*pgx.Conn, error)
 	PartLines int
 
@@ -40,137 +40,100 @@ type Options struct {
 	Registry prometheus.Registerer
 }
 
-// atOnce bounds the feeds that run at the same time.
-const atOnce = 4
+// maxConcurrentRuns limits the number of feeds that run at the same time.
+const maxConcurrentRuns = 4
 
 // Runner runs the feeds that are due.
 type Runner struct {
-	o       Options
-	last    atomic.Pointer[[]entry] // none while another node does the work
-	workers map[int32]*worker
+	o     Options
+	last  atomic.Pointer[[]entry] // empty while another node runs the feeds
+	feeds map[int32]*knownFeed
+	runs  task.Workers[int32, *run]
 }
 
-// worker is what a node remembers of one file of a feed.
-type worker struct {
-	*parsed
+// knownFeed is what a node remembers between the runs of a feed, until the feed's definition changes.
+type knownFeed struct {
+	*definition
 
-	seen sightings
-	stop func()        // its run, and waits for that
-	done chan struct{} // nil: it does not run
+	seen fileObservations
 }
 
 // New returns a Runner without touching the database.
 func New(o Options) *Runner {
 	if o.PartLines == 0 {
-		o.PartLines = 5000 // whoever stores one of its units waits for about a tenth of a second
+		o.PartLines = 5000 // A part of this size blocks other writes to its units for about 0.1 s.
 	}
-	r := &Runner{o: o, workers: map[int32]*worker{}}
+	r := &Runner{o: o, feeds: map[int32]*knownFeed{}}
 	r.last.Store(new([]entry))
-	o.Registry.MustRegister(newFigures(r))
+	o.Registry.MustRegister(newMetrics(r))
 	return r
 }
 
-// Troubles names the feeds that somebody should see to, and why, on the node that runs them.
-func (r *Runner) Troubles() []string {
-	var all []string
-	for _, e := range *r.last.Load() {
-		if _, why := e.judge(r.o.Store.Now()); why != "" {
-			all = append(all, fmt.Sprintf("%s (%s)", e.Name, why))
-		}
-	}
-	return all
+// Task returns the background task that runs the feeds.
+func (r *Runner) Task() task.Task {
+	return task.Task{Name: "feeds", Interval: r.o.Tick, RestFactor: 1, Step: r.step, Stop: r.stop, Findings: r.listFindings}
 }
 
-// Run works until ctx ends.
-func (r *Runner) Run(ctx context.Context) error {
-	defer r.follow(ctx, nil)
-	failing := false
-	poll.Every(ctx, r.o.Tick, 1, func(ctx context.Context) {
-		if !r.o.Here() {
-			r.follow(ctx, nil)
-			return
-		}
-		for _, w := range r.workers { // first, so that what is read next has how their runs ended
-			w.reap()
-		}
-		rows, err := collect[row](ctx, r.o.Store.DB, `SELECT id, name, text, state FROM feed ORDER BY name`)
-		if err == nil {
-			r.follow(ctx, rows)
-		} else if !failing && ctx.Err() == nil {
-			r.o.Logger.WarnContext(ctx, "feeds do not run now", "error", err)
-		}
-		failing = err != nil
-	})
-	return nil
+// Run runs the task by itself until ctx ends.
+func (r *Runner) Run(ctx context.Context) error { return task.Run(ctx, r.Task(), r.o.Here, r.o.Logger) }
+
+// step reads the feeds and updates the runs. A run stores its own errors in the feed's state.
+func (r *Runner) step(ctx context.Context) error {
+	r.runs.RemoveFinished() // This comes first, so that the query sees the outcome of every removed run.
+	rows, err := queryRows[feedRow](ctx, r.o.Store.DB, `SELECT id, name, text, state FROM feed ORDER BY name`)
+	if err == nil {
+		r.syncRuns(ctx, rows)
+	}
+	return err
 }
 
-func (w *worker) reap() {
-	select {
-	case <-w.done:
-		w.stop()
-	default:
-	}
+func (r *Runner) stop() {
+	r.runs.StopAll()
+	clear(r.feeds)
+	r.last.Store(new([]entry))
 }
 
-// follow has those of rows run that are due, and no other.
-func (r *Runner) follow(ctx context.Context, rows []row) {
-	running, now := 0, r.o.Store.Now()
-	for id, w := range r.workers {
-		i := slices.IndexFunc(rows, func(r row) bool { return r.ID == id && r.Text == w.Text })
-		if w.done != nil && (i < 0 || rows[i].State.Paused) {
-			w.stop()
-		}
-		if i < 0 {
-			delete(r.workers, id)
-		} else if w.done != nil {
-			running++
-		}
-	}
+// syncRuns stops the runs of feeds that were paused, changed or removed, and starts the runs that are due.
+func (r *Runner) syncRuns(ctx context.Context, rows []feedRow) {
+	now, previous := r.o.Store.Now(), r.feeds
+	r.feeds = make(map[int32]*knownFeed, len(rows))
 	all := make([]entry, len(rows))
 	for i, row := range rows {
-		if r.workers[row.ID] == nil {
-			r.workers[row.ID] = &worker{parsed: parse(row.Name, row.Text, now), seen: sightings{}}
+		known := previous[row.ID]
+		if known == nil || known.Text != row.Text {
+			known = &knownFeed{parseDefinition(row.Name, row.Text, now), fileObservations{}}
 		}
-		all[i] = entry{row.ID, r.workers[row.ID].parsed, row.State}
+		r.feeds[row.ID], all[i] = known, entry{row.ID, known.definition, row.State}
 	}
+	r.runs.StopUnless(func(active *run) bool {
+		return slices.ContainsFunc(all, func(e entry) bool { return e.definition == active.definition && !e.Paused })
+	})
 	r.last.Store(&all)
 	for _, e := range slices.SortedStableFunc(slices.Values(all), func(a, b entry) int { return a.Next.Compare(b.Next) }) {
-		if w := r.workers[e.id]; w.done == nil && running < atOnce && e.due(now) {
-			running++
-			w.start(ctx, &run{o: r.o, parsed: e.parsed, id: e.id, was: e.state, seen: w.seen})
+		if _, running := r.runs.Get(e.id); !running && r.runs.Len() < maxConcurrentRuns && e.isDue(now) {
+			next := &run{o: r.o, definition: e.definition, id: e.id, initial: e.state, seen: r.feeds[e.id].seen}
+			r.runs.Start(ctx, e.id, next, next.execute)
 		}
 	}
 }
 
-func (w *worker) start(ctx context.Context, r *run) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	w.done, w.stop = done, func() {
-		cancel()
-		<-done
-		w.done = nil
-	}
-	go func() {
-		defer close(done)
-		r.do(ctx)
-	}()
-}
+// fileObservations records, by file name, when each file that may still be growing was first seen with its current
+// stamp.
+type fileObservations map[string]fileObservation
 
-// sightings say since when files that may still be written to have been as they are.
-type sightings map[string]sighting
-
-type sighting struct {
+type fileObservation struct {
 	stamp string
 	since time.Time
 }
 
-// settled trusts a file's own time if that is old enough, and else this host's clock: the source's may be ahead.
-func (s sightings) settled(f source.File, settle *feed.Span, now time.Time) bool {
+// isStable reports whether a file has been unchanged for the settle period. It accepts either the file's modification
+// time or this host's own observation, because the source's clock may be ahead.
+func (s fileObservations) isStable(f source.File, settle *feed.Span, now time.Time) bool {
 	if settle == nil || *settle == 0 {
 		return true
 	}
 	if s[f.Name].stamp != f.Stamp {
-		s[f.Name] = sighting{f.Stamp, now}
+		s[f.Name] = fileObservation{f.Stamp, now}
 	}
 	if max(now.Sub(f.Modified), now.Sub(s[f.Name].since)) < time.Duration(*settle) {
 		return false

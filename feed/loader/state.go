@@ -4,54 +4,61 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/wire"
+	"github.com/xpd-platform/xpd/internal/backoff"
 )
 
-// state is how a feed stands, as it is stored.
+// state is the status of a feed, which is stored as JSON in the table feed.
 type state struct {
 	Paused  bool      `json:"paused,omitempty"`
-	Stopped string    `json:"stopped,omitempty"` // why
-	Begun   time.Time `json:"begun"`             // or resumed: it was not late before
+	Stopped string    `json:"stopped,omitempty"` // reason why the feed was stopped
+	Begun   time.Time `json:"begun"`             // when the feed was created or resumed; lateness counts from here
 
-	Next     time.Time         `json:"next,omitzero"`
-	Asked    int64             `json:"asked"`
-	Answered int64             `json:"answered"`
-	Again    client.FeedRange  `json:"again,omitzero"` // of HTTP
-	Running  *client.FeedRun   `json:"running,omitempty"`
-	Last     *client.FeedRun   `json:"last,omitempty"`
-	LastLoad *client.FeedRun   `json:"last_load,omitempty"`
-	LastData time.Time         `json:"last_data,omitzero"`
-	Failures int               `json:"failures,omitempty"` // in a row
-	Through  time.Time         `json:"through,omitzero"`   // HTTP was asked up to here
-	Loads    int64             `json:"loads"`              // parts that the SQL has to see
-	Total    client.FeedCounts `json:"total"`
+	Next     time.Time       `json:"next,omitzero"`
+	Asked    int64           `json:"asked"`
+	Answered int64           `json:"answered"`
+	Again    wire.FeedRange  `json:"again,omitzero"` // range of an HTTP source to reload
+	Running  *wire.FeedRun   `json:"running,omitempty"`
+	Last     *wire.FeedRun   `json:"last,omitempty"`
+	LastLoad *wire.FeedRun   `json:"last_load,omitempty"`
+	LastData time.Time       `json:"last_data,omitzero"`
+	Failures int             `json:"failures,omitempty"` // consecutive failed runs
+	Through  time.Time       `json:"through,omitzero"`   // an HTTP source has been fetched up to this time
+	Loads    int64           `json:"loads"`              // counts the changes that the post-load SQL has to process
+	Total    wire.FeedCounts `json:"total"`
+
+	Published int64 `json:"published,omitempty"` // the value of Loads when the table of a snapshot feed was last updated
 }
 
-func (s *state) halted() bool { return s.Paused || s.Stopped != "" }
+func (s *state) isHalted() bool { return s.Paused || s.Stopped != "" }
 
-func (s *state) due(now time.Time) bool {
-	return s.Running != nil && !s.Paused || !s.halted() && (s.Asked > s.Answered || !s.Next.IsZero() && !now.Before(s.Next))
+func (s *state) isDue(now time.Time) bool {
+	unfinished := s.Running != nil && !s.Paused
+	requested := s.Asked > s.Answered
+	scheduled := !s.Next.IsZero() && !now.Before(s.Next)
+	return unfinished || !s.isHalted() && (requested || scheduled)
 }
 
-func add(sum *client.FeedCounts, more client.FeedCounts) {
+func addCounts(sum *wire.FeedCounts, more wire.FeedCounts) {
 	sum.Lines, sum.Rows, sum.Present, sum.Rejected = sum.Lines+more.Lines, sum.Rows+more.Rows, sum.Present+more.Present, sum.Rejected+more.Rejected
-	sum.Corrected += more.Corrected
+	sum.Corrected, sum.Moved = sum.Corrected+more.Corrected, sum.Moved+more.Moved
 }
 
-// count notes a part that is stored.
-func (s *state) count(c client.FeedCounts, now time.Time) {
-	s.Running = cmp.Or(s.Running, &client.FeedRun{Began: now})
-	add(&s.Running.FeedCounts, c)
-	add(&s.Total, c)
+// recordPart adds the counts of a stored part.
+func (s *state) recordPart(c wire.FeedCounts, now time.Time) {
+	s.Running = cmp.Or(s.Running, &wire.FeedRun{Began: now})
+	addCounts(&s.Running.FeedCounts, c)
+	addCounts(&s.Total, c)
 	if s.Loads++; c.Lines > 0 {
 		s.LastData = now
 	}
 }
 
-// end closes the run, and says when the next one is.
-func (s *state) end(f feed.Feed, now time.Time, failure error) {
+// endRun closes the current run and schedules the next run or retry.
+func (s *state) endRun(f feed.Feed, now time.Time, failure error) {
 	run := s.Running
+	run.FetchedPages, run.FetchedRows = 0, 0
 	run.Ended, s.Running, s.Last, s.Next = now, nil, run, f.Schedule.Next(now)
 	if run.Lines > 0 {
 		s.LastLoad = run
@@ -64,7 +71,7 @@ func (s *state) end(f feed.Feed, now time.Time, failure error) {
 	} else {
 		run.Error = failure.Error()
 		if tries := s.Failures % (*f.Retries + 1); tries < *f.Retries {
-			sooner = 30 * time.Second << min(tries, 6)
+			sooner = backoff.Delay(tries+1, 30*time.Second, 32*time.Minute)
 		}
 		s.Failures++
 	}
@@ -73,7 +80,7 @@ func (s *state) end(f feed.Feed, now time.Time, failure error) {
 	}
 }
 
-// lateAfter is how long nothing new may come.
+// lateAfter returns how long a feed may go without new data before it counts as late.
 func lateAfter(f feed.Feed, from time.Time) time.Duration {
 	longest := f.Schedule.Longest(from)
 	if f.Late != 0 || longest == 0 {
@@ -82,31 +89,33 @@ func lateAfter(f feed.Feed, from time.Time) time.Duration {
 	return max(longest, 24*time.Hour) + 2*time.Hour
 }
 
-// entry is a feed as it is stored.
+// entry is a stored feed: its ID, definition and state.
 type entry struct {
 	id int32
-	*parsed
+	*definition
 	state
 }
 
-// parsed is the file of a feed. One that a later xpd has taken may have a mistake for this one.
-type parsed struct {
+// definition is a parsed feed definition. parseErr is set if this node cannot parse a definition that a newer xpd has
+// accepted.
+type definition struct {
 	feed.Feed
 
-	late    time.Duration
-	mistake error
+	late     time.Duration
+	parseErr error
 }
 
-func parse(name, text string, now time.Time) *parsed {
+func parseDefinition(name, text string, now time.Time) *definition {
 	f, err := feed.Parse(text)
 	if err != nil {
-		return &parsed{feed.Feed{Name: name, Text: text, Retries: new(0)}, time.Duration(feed.Never), err}
+		return &definition{feed.Feed{Name: name, Text: text, Retries: new(0)}, time.Duration(feed.Never), err}
 	}
-	return &parsed{f, lateAfter(f, now), nil}
+	return &definition{f, lateAfter(f, now), nil}
 }
 
-// judge returns the state in a word, and why somebody should see to it, without anything that a file says.
-func (e entry) judge(now time.Time) (word, trouble string) {
+// evaluate returns the feed's state as one word and, if the feed needs attention, the reason. The reason never quotes
+// the content of a file.
+func (e entry) evaluate(now time.Time) (word, trouble string) {
 	quiet := e.Begun
 	if e.LastData.After(quiet) {
 		quiet = e.LastData
@@ -128,15 +137,15 @@ func (e entry) judge(now time.Time) (word, trouble string) {
 	return "waiting", ""
 }
 
-func (e entry) status(now time.Time) client.Feed {
-	s := client.Feed{
+func (e entry) status(now time.Time) wire.Feed {
+	s := wire.Feed{
 		Name: e.Name, From: e.From.Address, To: e.To.String(), Schedule: e.Schedule.String(),
 		Running: e.Running, LastRun: e.Last, LastLoad: e.LastLoad, Asked: e.Asked, Answered: e.Answered,
 	}
-	if s.State, s.Trouble = e.judge(now); e.Stopped != "" {
+	if s.State, s.Trouble = e.evaluate(now); e.Stopped != "" {
 		s.Trouble = "stopped: " + e.Stopped
 	}
-	if !e.halted() {
+	if !e.isHalted() {
 		s.NextRun = e.Next
 	}
 	return s

@@ -8,44 +8,43 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/feed/source"
+	"github.com/xpd-platform/xpd/feed/wire"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 )
 
-// maxFeeds bounds those of a cluster.
+// maxFeeds limits the number of feeds in a cluster.
 const maxFeeds = 200
 
-// ErrNoFeed is for a name that none has.
+// ErrNoFeed means that no feed has the given name.
 var ErrNoFeed = errors.New("there is no feed of that name: xpd feed list shows those that there are")
 
-// Store is what people ask of feeds, on any node. What cannot be done is an *experiment.InvalidError.
+// Store reads and changes feeds, on any node. An invalid request returns an *experiment.InvalidError.
 type Store struct {
 	DB  pgstore.DB
 	Now func() time.Time
+	// Forbidden returns the directories that no feed may read, besides those of the operating system. It may be nil.
+	Forbidden func() []string
 }
 
-func refuse(format string, args ...any) error {
+func newInvalidError(format string, args ...any) error {
 	return &experiment.InvalidError{Field: "feed", Reason: fmt.Sprintf(format, args...)}
 }
 
-func (s Store) transact(ctx context.Context, fn func(ctx context.Context, tx pgx.Tx) error) error {
-	return s.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error { return fn(ctx, tx) })
-	})
-}
-
-// row is one of the table feed.
-type row struct {
+// feedRow is a row of the table feed.
+type feedRow struct {
 	ID         int32
 	Name, Text string
 	State      state
 }
 
-// edit always writes, and so its commit waits for the standbys, also where it finds all done.
-func edit(ctx context.Context, tx pgx.Tx, name string, change func(*row) error) error {
-	r := row{Name: name}
+// editFeed locks a feed's row, applies change and writes the row. It writes even if nothing has changed, so that the
+// commit always waits for the standbys.
+func editFeed(ctx context.Context, tx pgx.Tx, name string, change func(*feedRow) error) error {
+	r := feedRow{Name: name}
 	err := tx.QueryRow(ctx, `SELECT id, text, state FROM feed WHERE name = $1 FOR NO KEY UPDATE`, name).Scan(&r.ID, &r.Text, &r.State)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return ErrNoFeed
@@ -59,31 +58,31 @@ func edit(ctx context.Context, tx pgx.Tx, name string, change func(*row) error) 
 	return err
 }
 
-func (s Store) edit(ctx context.Context, name string, change func(ctx context.Context, tx pgx.Tx, r *row) error) error {
-	return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		return edit(ctx, tx, name, func(r *row) error { return change(ctx, tx, r) })
+func (s Store) edit(ctx context.Context, name string, change func(ctx context.Context, tx pgx.Tx, r *feedRow) error) error {
+	return pgtx.Write(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) error {
+		return editFeed(ctx, tx, name, func(r *feedRow) error { return change(ctx, tx, r) })
 	})
 }
 
-// collect returns the rows of a query.
-func collect[T any](ctx context.Context, db pgstore.DB, sql string, args ...any) (all []T, err error) {
+// queryRows returns the rows of a query, scanned into T by position.
+func queryRows[T any](ctx context.Context, db pgstore.DB, sql string, args ...any) (all []T, err error) {
 	err = db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		rows, _ := c.Query(ctx, sql, args...) // its error is that of the rows
+		rows, _ := c.Query(ctx, sql, args...) // CollectRows returns the error.
 		all, err = pgx.CollectRows(rows, pgx.RowToStructByPos[T])
 		return err
 	})
 	return all, err
 }
 
-// List returns all, or the one with a name.
-func (s Store) List(ctx context.Context, name string) ([]client.Feed, error) {
-	rows, err := collect[struct {
-		row
+// List returns all feeds or, if name is not empty, only the named feed.
+func (s Store) List(ctx context.Context, name string) ([]wire.Feed, error) {
+	rows, err := queryRows[struct {
+		feedRow
 		Rejects int64
 	}](ctx, s.DB, `SELECT id, name, text, state, (SELECT count(*) FROM feed_reject WHERE feed = f.id) FROM feed f WHERE $1 IN ('', name) ORDER BY name`, name)
-	all := make([]client.Feed, len(rows))
+	all := make([]wire.Feed, len(rows))
 	for i, r := range rows {
-		all[i] = entry{r.ID, parse(r.Name, r.Text, s.Now()), r.State}.status(s.Now())
+		all[i] = entry{r.ID, parseDefinition(r.Name, r.Text, s.Now()), r.State}.status(s.Now())
 		if all[i].Rejects = r.Rejects; name != "" {
 			all[i].Text = r.Text
 		}
@@ -91,82 +90,102 @@ func (s Store) List(ctx context.Context, name string) ([]client.Feed, error) {
 	return all, err
 }
 
-// Get returns one with its latest files.
-func (s Store) Get(ctx context.Context, name string) (client.Feed, error) {
+// Get returns a feed with its latest files.
+func (s Store) Get(ctx context.Context, name string) (wire.Feed, error) {
 	all, err := s.List(ctx, name)
 	if err != nil {
-		return client.Feed{}, err
+		return wire.Feed{}, err
 	} else if len(all) == 0 || name == "" {
-		return client.Feed{}, ErrNoFeed
+		return wire.Feed{}, ErrNoFeed
 	}
-	files, err := collect[file](ctx, s.DB, `SELECT `+fileColumns+` FROM feed_file WHERE feed = (SELECT id FROM feed WHERE name = $1) ORDER BY began DESC, name DESC LIMIT 20`, name)
+	files, err := queryRows[file](ctx, s.DB, `SELECT `+fileColumns+` FROM feed_file WHERE feed = (SELECT id FROM feed WHERE name = $1) ORDER BY began DESC, name DESC LIMIT 20`, name)
 	for _, f := range files {
-		all[0].Files = append(all[0].Files, client.FeedFile{FeedCounts: f.Counts, Name: f.Name, State: f.State, Began: f.Began.UTC(), Remarks: f.Remarks})
+		all[0].Files = append(all[0].Files, wire.FeedFile{FeedCounts: f.Counts, Name: f.Name, State: f.State, Began: f.Began.UTC(), Remarks: f.Remarks})
 	}
 	return all[0], err
 }
 
-// Apply makes or changes one. Unless it is as it was, it goes on if it had stopped, and runs if it has a schedule.
+// Apply creates or updates a feed. A changed definition restarts a stopped feed, and requests a run if the feed has a
+// schedule.
 func (s Store) Apply(ctx context.Context, f feed.Feed) error {
-	return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
+	if s.Forbidden != nil {
+		if err := source.CheckDirectory(ctx, f.From, s.Forbidden()); err != nil {
+			return newInvalidError("cannot read from %s: %v", f.From.Address, err)
+		}
+	}
+	return pgtx.Write(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) error {
 		const insert = `INSERT INTO feed (name, text, state) SELECT $1, '', $2 WHERE (SELECT count(*) FROM feed) < $3 ON CONFLICT DO NOTHING`
 		if _, err := tx.Exec(ctx, insert, f.Name, state{Begun: s.Now()}, maxFeeds); err != nil {
 			return err
 		}
-		err := edit(ctx, tx, f.Name, func(r *row) error {
-			if r.Text == f.Text {
-				return nil
-			}
-			was, st := parse(r.Name, r.Text, s.Now()), &r.State
-			if was.After != f.After && st.Loads > 0 {
-				st.Loads++
-			}
-			if !was.From.Start.Equal(f.From.Start) {
-				st.Through = time.Time{}
-			}
-			if r.Text, st.Stopped, st.Failures, st.Next = f.Text, "", 0, f.Schedule.Next(s.Now()); !st.Next.IsZero() {
-				st.Asked++
-			}
-			return nil
-		})
+		err := editFeed(ctx, tx, f.Name, func(r *feedRow) error { return s.replaceDefinition(ctx, tx, r, f) })
 		if errors.Is(err, ErrNoFeed) {
-			return refuse("would be one more than the %d that a cluster may have", maxFeeds)
+			return newInvalidError("would be one more than the %d that a cluster may have", maxFeeds)
 		}
 		return err
 	})
 }
 
-// Remove forgets one, if there is one.
+func (s Store) replaceDefinition(ctx context.Context, tx pgx.Tx, r *feedRow, f feed.Feed) error {
+	if r.Text == f.Text {
+		return nil
+	}
+	was, st := parseDefinition(r.Name, r.Text, s.Now()), &r.State
+	if was.After != f.After && st.Loads > 0 {
+		st.Loads++
+	}
+	if !was.From.Start.Equal(f.From.Start) {
+		st.Through = time.Time{}
+	}
+	if r.Text, st.Stopped, st.Failures, st.Next = f.Text, "", 0, f.Schedule.Next(s.Now()); !st.Next.IsZero() {
+		st.Asked++
+	}
+	if snapshotTableName(was.Feed) == snapshotTableName(f) {
+		return nil
+	}
+	return resetSnapshot(ctx, tx, r.ID)
+}
+
+// Remove deletes a feed. An unknown name is not an error.
 func (s Store) Remove(ctx context.Context, name string) error {
-	return s.transact(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `WITH gone AS (DELETE FROM feed WHERE name = $1 RETURNING id) DELETE FROM feeds._after WHERE feed IN (SELECT id FROM gone)`, name)
-		return err
+	return pgtx.Write(ctx, s.DB, func(ctx context.Context, tx pgx.Tx) error {
+		var id int32
+		err := tx.QueryRow(ctx, `DELETE FROM feed WHERE name = $1 RETURNING id`, name).Scan(&id)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if _, err := tx.Exec(ctx, `DELETE FROM feeds._after WHERE feed = $1`, id); err != nil {
+			return err
+		}
+		return dropStagingTable(ctx, tx, id)
 	})
 }
 
-// Pause lets no more of it be stored.
+// Pause pauses a feed. A run in progress stores no further parts.
 func (s Store) Pause(ctx context.Context, name string) error {
-	return s.edit(ctx, name, func(_ context.Context, _ pgx.Tx, r *row) error {
+	return s.edit(ctx, name, func(_ context.Context, _ pgx.Tx, r *feedRow) error {
 		r.State.Paused = true
 		return nil
 	})
 }
 
-// Resume also asks for a run.
-func (s Store) Resume(ctx context.Context, name string, how client.FeedResumption) error {
-	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *row) error {
+// Resume restarts a paused or stopped feed and requests a run.
+func (s Store) Resume(ctx context.Context, name string, how wire.FeedResumption) error {
+	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *feedRow) error {
 		st := &r.State
 		if how.Skip {
 			if st.Last == nil || st.Last.File == "" {
-				return refuse("has not failed at a file, so there is none to skip")
+				return newInvalidError("has not failed at a file, so there is none to skip")
 			}
 			if _, err := tx.Exec(ctx, `UPDATE feed_file SET state = 'skipped' WHERE feed = $1 AND name = $2 AND state <> 'loaded'`, r.ID, st.Last.File); err != nil {
 				return err
 			}
-			if st.Again == (client.FeedRange{}) {
+			if st.Again == (wire.FeedRange{}) {
 				st.Through = st.Last.Began.Truncate(time.Second)
 			}
-			st.Again = client.FeedRange{}
+			st.Again = wire.FeedRange{}
 		}
 		if st.Paused {
 			st.Begun = s.Now()
@@ -176,34 +195,37 @@ func (s Store) Resume(ctx context.Context, name string, how client.FeedResumptio
 	})
 }
 
-func (r *row) ask() error {
-	if r.State.halted() {
-		return refuse("is paused or stopped: xpd feed resume %s lets it run", r.Name)
+func (r *feedRow) requestRun() error {
+	if r.State.isHalted() {
+		return newInvalidError("is paused or stopped: xpd feed resume %s lets it run", r.Name)
 	}
 	r.State.Asked++
 	return nil
 }
 
-// Run asks for one, which loads again what was changed at the source in a range of time.
-func (s Store) Run(ctx context.Context, name string, again client.FeedRange) error {
-	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *row) error {
-		if err := r.ask(); err != nil || again == (client.FeedRange{}) {
+// Run requests a run. If again is not empty, the run also reloads the data that changed at the source in that time
+// range.
+func (s Store) Run(ctx context.Context, name string, again wire.FeedRange) error {
+	return s.edit(ctx, name, func(ctx context.Context, tx pgx.Tx, r *feedRow) error {
+		if err := r.requestRun(); err != nil || again == (wire.FeedRange{}) {
 			return err
 		}
-		f := parse(r.Name, r.Text, s.Now())
+		f := parseDefinition(r.Name, r.Text, s.Now())
 		switch {
 		case again.From.IsZero() || again.From.After(s.Now()) || !again.To.IsZero() && !again.From.Before(again.To):
-			return refuse("can run a range again that begins in the past, and before its end")
+			return newInvalidError("can run a range again that begins in the past, and before its end")
 		case f.To.Overwrites() && !again.To.IsZero():
-			return refuse("has rows that take each other's place, and old ones would stay: leave out the end of the range")
+			return newInvalidError("has rows that take each other's place, and old ones would stay: leave out the end of the range")
 		case f.From.Uses("since"):
 			r.State.Again = again
 			return nil
 		}
-		const forget = `UPDATE feed_file SET stamp = '', sum = '' WHERE feed = $1 AND modified >= $2 AND ($3 OR modified < $4) AND state <> 'skipped'`
+		const forget = `
+			UPDATE feed_file SET stamp = '', sum = '', reading = CASE WHEN state = 'loaded' AND sum <> '' THEN '` + reloadMark + `' || sum ELSE reading END
+			WHERE feed = $1 AND modified >= $2 AND ($3 OR modified < $4) AND state <> 'skipped'`
 		tag, err := tx.Exec(ctx, forget, r.ID, again.From, again.To.IsZero(), again.To)
 		if err == nil && tag.RowsAffected() == 0 {
-			return refuse("has met no file that was changed at its source in that time")
+			return newInvalidError("has met no file that was changed at its source in that time")
 		}
 		return err
 	})

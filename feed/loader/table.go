@@ -17,8 +17,8 @@ import (
 	"github.com/xpd-platform/xpd/feed/convert"
 )
 
-// table is one that a feed fills. It is xpd's, not the feeds' role's, which could else give it a
-// trigger that runs with xpd's rights.
+// table is a destination table of a feed. xpd's role owns the table, because the feed role could otherwise add a
+// trigger that runs with xpd's privileges.
 type table struct {
 	*feed.Table
 
@@ -40,8 +40,8 @@ func (t table) key() []string {
 	return t.Key
 }
 
-// list quotes names, each after a prefix.
-func list(prefix string, names []string) string {
+// quoteColumns returns a comma-separated list of quoted names, each with the given prefix.
+func quoteColumns(prefix string, names []string) string {
 	all := make([]string, len(names))
 	for i, name := range names {
 		all[i] = prefix + pgx.Identifier{name}.Sanitize()
@@ -55,7 +55,7 @@ SELECT c.relkind = 'r' AND pg_get_userbyid(c.relowner) = current_user,
 	ARRAY(SELECT attname::text FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey) WHERE indrelid = c.oid AND indisprimary)
 FROM pg_class c WHERE c.oid = to_regclass($1)`
 
-// ensure makes the table, or gives it the columns that are new.
+// ensure creates the table, or adds the missing columns.
 func (t table) ensure(ctx context.Context, tx pgx.Tx) error {
 	var ours bool
 	var types map[string]string
@@ -74,23 +74,23 @@ func (t table) ensure(ctx context.Context, tx pgx.Tx) error {
 	var added []string
 	for _, c := range t.Columns {
 		if has, known := types[c.Name]; !known {
-			added = append(added, list("", []string{c.Name})+" "+sqlType(c.Value))
+			added = append(added, quoteColumns("", []string{c.Name})+" "+sqlType(c.Value))
 		} else if has != sqlType(c.Value) {
 			return fmt.Errorf("has %s as %s: choose another name for a column of a new type, and run the range again", c.Name, has)
 		}
 	}
 	if missing {
 		_, err = tx.Exec(ctx, `CREATE TABLE `+t.name()+` (`+strings.Join(added, ", ")+
-			`, _feed text NOT NULL, _file text NOT NULL, _line bigint NOT NULL, _loaded timestamptz NOT NULL, PRIMARY KEY (`+list("", t.key())+`))`)
+			`, _feed text NOT NULL, _file text NOT NULL, _line bigint NOT NULL, _loaded timestamptz NOT NULL, PRIMARY KEY (`+quoteColumns("", t.key())+`))`)
 	} else if len(added) > 0 {
 		_, err = tx.Exec(ctx, `ALTER TABLE `+t.name()+` ADD `+strings.Join(added, ", ADD "))
 	}
 	return err
 }
 
-// clear deletes what an earlier content of a file had in those lines of a part that have no row now.
-// So a file is replaced part by part, and readers never find it gone.
-func (t table) clear(ctx context.Context, tx pgx.Tx, file string, part *convert.Part, last bool) error {
+// deleteStaleRows deletes the rows of an earlier version of a file that are in the part's line range and have no new
+// row. A file is therefore replaced part by part, and readers never find all its rows missing.
+func (t table) deleteStaleRows(ctx context.Context, tx pgx.Tx, file string, part *convert.Part, last bool) error {
 	kept, through := make([]int64, len(part.From)), part.Through
 	for i, l := range part.From {
 		kept[i] = l.No
@@ -103,12 +103,30 @@ func (t table) clear(ctx context.Context, tx pgx.Tx, file string, part *convert.
 	return err
 }
 
-func (t table) rename(ctx context.Context, tx pgx.Tx, from, to string) error {
+func (t table) renameFile(ctx context.Context, tx pgx.Tx, from, to string) error {
 	_, err := tx.Exec(ctx, `UPDATE `+t.name()+` SET _file = $3 WHERE _feed = $1 AND _file = $2`, t.feed, from, to)
 	return err
 }
 
-// insert lets the last of the rows with one key count. One that was given back replaces none that came after it.
+// listOmitted reports for each row of a part whether the row's line lacks a column.
+func listOmitted(part *convert.Part, column int) []bool {
+	omitted := make([]bool, len(part.Omitted))
+	for i, row := range part.Omitted {
+		omitted[i] = row[column]
+	}
+	return omitted
+}
+
+// selectLastMentioned returns SQL for a column's value in the last row of a key that has the column.
+// If every row of the key omits the column, the value is the stored one.
+func (t table) selectLastMentioned(column, omitted string) string {
+	return fmt.Sprintf(`CASE WHEN bool_and(%[2]s) OVER (PARTITION BY %[3]s) THEN (SELECT stored.%[1]s FROM %[4]s stored WHERE (%[5]s) = (%[6]s))
+		ELSE first_value(%[1]s) OVER (PARTITION BY %[3]s ORDER BY %[2]s, _no DESC) END`,
+		column, omitted, quoteColumns("", t.Key), t.name(), quoteColumns("stored.", t.Key), quoteColumns("typed.", t.Key))
+}
+
+// insert upserts the rows of a part. Of rows with the same key, the last row wins. A retried reject never replaces a
+// row that was loaded after it.
 func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part, now time.Time) (experiment.ImportResult, error) {
 	n := len(part.Table)
 	files, lines, times, late := make([]string, n), make([]int64, n), make([]time.Time, n), false
@@ -123,19 +141,29 @@ func (t table) insert(ctx context.Context, tx pgx.Tx, part *convert.Part, now ti
 		}
 		args = append(args, column)
 		arrays += fmt.Sprintf(", $%d::text[]", len(args))
-		values += fmt.Sprintf("%s::%s AS %[1]s, ", list("", []string{c.Name}), sqlType(c.Value))
+		values += fmt.Sprintf("%s::%s AS %[1]s, ", quoteColumns("", []string{c.Name}), sqlType(c.Value))
 	}
 	names := t.Columns.Names()
+	inputs, merged := quoteColumns("", names), make([]string, len(names))
+	for j, name := range names {
+		merged[j] = quoteColumns("", []string{name})
+		if omitted := listOmitted(part, j); slices.Contains(omitted, true) {
+			flag := fmt.Sprint("_omitted_", j)
+			args = append(args, omitted)
+			arrays, inputs, values = arrays+fmt.Sprintf(", $%d::bool[]", len(args)), inputs+", "+flag, values+flag+", "
+			merged[j] = t.selectLastMentioned(merged[j], flag)
+		}
+	}
 	all := append(slices.Clone(names), "_feed", "_file", "_line", "_loaded")
 	tag, err := tx.Exec(ctx, `
-		INSERT INTO `+t.name()+` AS was (`+list("", all)+`)
-		SELECT DISTINCT ON (`+list("", t.key())+`) `+list("", all)+`
+		INSERT INTO `+t.name()+` AS was (`+quoteColumns("", all)+`)
+		SELECT DISTINCT ON (`+quoteColumns("", t.key())+`) `+strings.Join(merged, ", ")+`, _feed, _file, _line, _loaded
 		FROM (
 			SELECT `+values+`$1::text AS _feed, _file, _line, _loaded, _no
-			FROM unnest(`+arrays+`) WITH ORDINALITY told (_file, _line, _loaded, `+list("", names)+`, _no)
+			FROM unnest(`+arrays+`) WITH ORDINALITY told (_file, _line, _loaded, `+inputs+`, _no)
 		) typed
-		ORDER BY `+list("", t.key())+`, _no DESC
-		ON CONFLICT (`+list("", t.key())+`) DO UPDATE SET (`+list("", all)+`) = ROW (`+list("excluded.", all)+`)
-		WHERE ROW (`+list("was.", names)+`) IS DISTINCT FROM ROW (`+list("excluded.", names)+`) AND (NOT $2 OR was._loaded <= excluded._loaded)`, args...)
+		ORDER BY `+quoteColumns("", t.key())+`, _no DESC
+		ON CONFLICT (`+quoteColumns("", t.key())+`) DO UPDATE SET (`+quoteColumns("", all)+`) = ROW (`+quoteColumns("excluded.", all)+`)
+		WHERE ROW (`+quoteColumns("was.", names)+`) IS DISTINCT FROM ROW (`+quoteColumns("excluded.", names)+`) AND (NOT $2 OR was._loaded <= excluded._loaded)`, args...)
 	return experiment.ImportResult{Inserted: int(tag.RowsAffected()), Present: n - int(tag.RowsAffected())}, err
 }

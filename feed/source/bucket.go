@@ -25,11 +25,11 @@ func newBucket(o Options) (*bucket, error) {
 		return nil, err
 	}
 	b := &bucket{Bucket: named}
-	b.look(newPattern(named.Folder, from.Marker))
+	b.setPattern(newPattern(named.Folder, from.Marker))
 	return b, b.Open(o.Keys, from.CA)
 }
 
-func (b *bucket) look(at pattern) {
+func (b *bucket) setPattern(at pattern) {
 	b.pattern, b.Folder = at, strings.TrimSuffix(at.root, "/")
 	b.prefix = strings.TrimPrefix(b.Folder+"/", "/")
 }
@@ -42,15 +42,15 @@ func (b *bucket) list(ctx context.Context, alive func()) ([]File, error) {
 			return nil, b.Explain(object.Err, "s3:ListBucket")
 		}
 		if alive(); len(all) >= maxFiles {
-			return nil, errTooMany
+			return nil, errTooManyFiles
 		}
 		all = append(all, File{Name: strings.TrimPrefix(object.Key, b.prefix), Stamp: object.ETag, Modified: object.LastModified, size: object.Size})
 	}
-	if folder := b.single() + "/"; slices.ContainsFunc(all, func(f File) bool { return f.Name == folder }) { // as Spark's orders.parquet is
-		b.look(newPattern(b.prefix+folder, b.marker))
+	if folder := b.singleName() + "/"; slices.ContainsFunc(all, func(f File) bool { return f.Name == folder }) { // The name is a directory, as with Spark's orders.parquet.
+		b.setPattern(newPattern(b.prefix+folder, b.marker))
 		return b.list(ctx, alive)
 	}
-	return b.choose(all), ctx.Err()
+	return b.selectFiles(all), ctx.Err()
 }
 
 func (b *bucket) fetch(ctx context.Context, f File, to *Copy) error {

@@ -4,23 +4,25 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 )
 
-// pattern says which files below a folder are meant.
+// pattern selects files below a root directory.
 type pattern struct {
 	root   string
-	parts  []string // of their paths; ** is any folders
+	parts  []string // glob for each path segment; ** matches any number of directories
 	marker string
 }
 
-// newPattern takes a name with an ending for a file, which may be yet to come, and any other for a folder.
-func newPattern(whole, marker string) pattern {
-	parts := strings.Split(whole, "/")
+// newPattern parses a path that may contain globs. A path without globs names a file, which need not exist yet, if it
+// has an extension, and a directory otherwise.
+func newPattern(fullPath, marker string) pattern {
+	parts := strings.Split(fullPath, "/")
 	i := slices.IndexFunc(parts, func(part string) bool { return strings.ContainsAny(part, "*[") })
 	if last := len(parts) - 1; i < 0 && path.Ext(parts[last]) != "" && parts[last] != "." {
 		i = last
 	} else if i < 0 {
-		return pattern{whole, []string{"**", "*"}, marker}
+		return pattern{fullPath, []string{"**", "*"}, marker}
 	}
 	p := pattern{strings.Join(parts[:i], "/"), parts[i:], marker}
 	if i == 1 && p.root == "" {
@@ -32,45 +34,57 @@ func newPattern(whole, marker string) pattern {
 	return p
 }
 
-// single returns the name of the one file that is meant, which may turn out to be a folder; or "".
-func (p pattern) single() string {
+// singleName returns the file name if the pattern is one literal name, and "" otherwise. The name may turn out to be a
+// directory.
+func (p pattern) singleName() string {
 	if len(p.parts) > 1 || strings.ContainsAny(p.parts[0], "*[") {
 		return ""
 	}
 	return p.parts[0]
 }
 
-// matches reports whether a path is that of a file that is meant, or, if it is a folder's, may lead to one.
+// matches reports whether the path segments parts match pattern or, if folder is set, whether that directory can
+// contain a match.
 func matches(pattern, parts []string, folder bool) bool {
 	switch {
 	case len(parts) == 0:
 		return folder == (len(pattern) > 0)
-	case len(pattern) == 0, passedOver(parts[0]) && parts[0] != pattern[0]:
+	case len(pattern) == 0, isIgnoredName(parts[0]) && parts[0] != pattern[0]:
 		return false
 	case pattern[0] == "**":
 		return matches(pattern[1:], parts, folder) || matches(pattern, parts[1:], folder)
 	}
-	ok, _ := path.Match(pattern[0], parts[0]) // a wrong pattern finds none
+	ok, _ := path.Match(pattern[0], parts[0]) // A malformed pattern matches nothing.
 	return ok && matches(pattern[1:], parts[1:], folder)
 }
 
-// passedOver knows what programs call files that are being written, or are about others.
-func passedOver(name string) bool {
+// isIgnoredName reports whether name is typical of a hidden, temporary or metadata file.
+func isIgnoredName(name string) bool {
 	return name == "" || strings.ContainsRune("._~", rune(name[0])) || strings.EqualFold(name, "Thumbs.db") ||
 		slices.Contains([]string{".tmp", ".part", ".partial", ".filepart", ".crdownload", ".lock"}, strings.ToLower(path.Ext(name)))
 }
 
-// choose returns those of all files below the root that are meant, and have their marker.
-func (p pattern) choose(all []File) []File {
-	there := make(map[string]bool, len(all))
+// selectFiles returns the data files that match the pattern, and flags those without a current marker.
+func (p pattern) selectFiles(all []File) []File {
+	modified := make(map[string]time.Time, len(all))
 	for _, f := range all {
-		there[f.Name] = true
+		modified[f.Name] = f.Modified
 	}
-	return slices.DeleteFunc(all, func(f File) bool {
-		if !matches(p.parts, strings.Split(f.Name, "/"), false) {
-			return true
-		}
-		marked := there[f.Name+p.marker] || there[strings.TrimSuffix(f.Name, path.Ext(f.Name))+p.marker] || there[path.Join(path.Dir(f.Name), p.marker)]
-		return p.marker != "" && (!marked || strings.HasSuffix(f.Name, p.marker))
+	all = slices.DeleteFunc(all, func(f File) bool {
+		return !matches(p.parts, strings.Split(f.Name, "/"), false) || p.marker != "" && strings.HasSuffix(f.Name, p.marker)
+	})
+	for i, f := range all {
+		all[i].unmarked = p.marker != "" && !p.hasCurrentMarker(f, modified)
+	}
+	return all
+}
+
+// hasCurrentMarker reports whether a marker was written after the file. An older marker belongs to an
+// earlier upload. Equal times count, because SFTP and S3 give times in whole seconds.
+func (p pattern) hasCurrentMarker(f File, modified map[string]time.Time) bool {
+	names := []string{f.Name + p.marker, strings.TrimSuffix(f.Name, path.Ext(f.Name)) + p.marker, path.Join(path.Dir(f.Name), p.marker)}
+	return slices.ContainsFunc(names, func(name string) bool {
+		written, exists := modified[name]
+		return exists && !written.Before(f.Modified)
 	})
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/remote"
 )
 
-// server are the folders of one that speaks SFTP.
-type server struct {
+// sftpFS is the fileSystem of an SFTP server.
+type sftpFS struct {
 	o          Options
 	user, host string
 
@@ -36,7 +36,7 @@ func newSFTP(o Options) (*tree, error) {
 	if err != nil || at <= 0 || u.Hostname() == "" {
 		return nil, errors.New("want sftp://USER@HOST:PORT/FOLDER, where /~/FOLDER is below the user's own")
 	}
-	s := &server{o: o, user: authority[:at], host: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "22"))}
+	s := &sftpFS{o: o, user: authority[:at], host: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "22"))}
 	if plain, err := url.PathUnescape(s.user); err == nil {
 		s.user = plain
 	}
@@ -46,9 +46,10 @@ func newSFTP(o Options) (*tree, error) {
 	return newTree(s, "/"+folder, o.Feed.From.Marker), nil
 }
 
-// do connects again if the server has hung up meanwhile, as many do while a file is being loaded.
-func (s *server) do(ctx context.Context, work func() error) error {
-	if s.client != nil && s.cutOff(ctx, func() error { _, err := s.client.Getwd(); return err }) != nil {
+// do runs work on a live connection. It reconnects if necessary, because many servers close the connection while a file
+// is being loaded.
+func (s *sftpFS) do(ctx context.Context, work func() error) error {
+	if s.client != nil && s.runCancelable(ctx, func() error { _, err := s.client.Getwd(); return err }) != nil {
 		s.close()
 	}
 	if s.client == nil {
@@ -56,18 +57,18 @@ func (s *server) do(ctx context.Context, work func() error) error {
 			return fmt.Errorf("%s: %w", s.host, err)
 		}
 	}
-	return s.cutOff(ctx, work)
+	return s.runCancelable(ctx, work)
 }
 
-func (s *server) cutOff(ctx context.Context, work func() error) error {
+func (s *sftpFS) runCancelable(ctx context.Context, work func() error) error {
 	conn := s.conn
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // which work notices
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // Closing the connection interrupts work.
 	return work()
 }
 
-// connect asks for each kind of host key in turn: a fingerprint does not say of which it is.
-func (s *server) connect(ctx context.Context) error {
-	auth, err := s.auth()
+// connect tries each type of host key in turn, because a fingerprint does not reveal the key's type.
+func (s *sftpFS) connect(ctx context.Context) error {
+	auth, err := s.authMethods()
 	if err != nil {
 		return err
 	}
@@ -79,9 +80,9 @@ func (s *server) connect(ctx context.Context) error {
 			return remote.Advise(err)
 		}
 		known := false
-		err = s.cutOff(ctx, func() error {
-			return s.greet(&ssh.ClientConfig{User: s.user, Auth: auth, HostKeyAlgorithms: kinds, HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
-				if shown, known = cmp.Or(shown, ssh.FingerprintSHA256(key)), s.knows(key); !known {
+		err = s.runCancelable(ctx, func() error {
+			return s.handshake(&ssh.ClientConfig{User: s.user, Auth: auth, HostKeyAlgorithms: kinds, HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
+				if shown, known = cmp.Or(shown, ssh.FingerprintSHA256(key)), s.isKnownHostKey(key); !known {
 					return errors.New("another key")
 				}
 				return nil
@@ -91,7 +92,7 @@ func (s *server) connect(ctx context.Context) error {
 			return nil
 		}
 		s.close()
-		if known && strings.Contains(err.Error(), "unable to authenticate") { // the library has no type for it
+		if known && strings.Contains(err.Error(), "unable to authenticate") { // The library has no error type for this.
 			return fmt.Errorf("it does not let %s in: correct %s or %s", s.user, s.o.Feed.KeyName("password"), s.o.Feed.KeyName("ssh_key"))
 		} else if known {
 			return err
@@ -109,13 +110,14 @@ func (s *server) connect(ctx context.Context) error {
 	return fmt.Errorf("its key is not the one that from.host_key names; if its owner confirms it, write host_key: %s", shown)
 }
 
-// knows takes fingerprints, and lines of known_hosts or ssh-keyscan.
-func (s *server) knows(key ssh.PublicKey) bool {
+// isKnownHostKey reports whether from.host_key lists key, as a fingerprint or as a line from known_hosts or
+// ssh-keyscan.
+func (s *sftpFS) isKnownHostKey(key ssh.PublicKey) bool {
 	named := strings.Fields(s.o.Feed.From.HostKey)
 	return slices.Contains(named, ssh.FingerprintSHA256(key)) || slices.Contains(named, base64.StdEncoding.EncodeToString(key.Marshal()))
 }
 
-func (s *server) greet(config *ssh.ClientConfig) error {
+func (s *sftpFS) handshake(config *ssh.ClientConfig) error {
 	conn, channels, requests, err := ssh.NewClientConn(s.conn, s.host, config)
 	if err != nil {
 		return err
@@ -124,13 +126,13 @@ func (s *server) greet(config *ssh.ClientConfig) error {
 	return err
 }
 
-func (s *server) auth() ([]ssh.AuthMethod, error) {
+func (s *sftpFS) authMethods() ([]ssh.AuthMethod, error) {
 	var all []ssh.AuthMethod
 	name := s.o.Feed.KeyName
 	if file := s.o.Keys("ssh_key"); file != "" {
 		text, err := os.ReadFile(file)
 		if err != nil {
-			return nil, fmt.Errorf("%s must be the path of a private key that xpd can read: %w", name("ssh_key"), plainly(err))
+			return nil, fmt.Errorf("%s must be the path of a private key that xpd can read: %w", name("ssh_key"), explainFileError(err))
 		}
 		signer, err := ssh.ParsePrivateKey(text)
 		if _, locked := errors.AsType[*ssh.PassphraseMissingError](err); locked {
@@ -152,16 +154,16 @@ func (s *server) auth() ([]ssh.AuthMethod, error) {
 	return all, nil
 }
 
-func (s *server) readDir(name string) ([]fs.FileInfo, error) { return s.client.ReadDir(name) }
-func (s *server) stat(name string) (fs.FileInfo, error)      { return s.client.Stat(name) }
-func (s *server) open(name string) (io.ReadCloser, error)    { return s.client.Open(name) }
+func (s *sftpFS) readDir(name string) ([]fs.FileInfo, error) { return s.client.ReadDir(name) }
+func (s *sftpFS) stat(name string) (fs.FileInfo, error)      { return s.client.Stat(name) }
+func (s *sftpFS) open(name string) (io.ReadCloser, error)    { return s.client.Open(name) }
 
-func (s *server) close() {
+func (s *sftpFS) close() {
 	if s.conn != nil {
-		_ = s.conn.Close() // nothing was written
+		_ = s.conn.Close() // The connection was only read from.
 	}
 	if s.client != nil {
-		_ = s.client.Close() // waits for its goroutine
+		_ = s.client.Close() // Close waits for the client's goroutine.
 	}
 	s.conn, s.client = nil, nil
 }

@@ -20,44 +20,50 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// File is one at a source, or all pages of an answer.
+// File is a file at a source, or all pages of an HTTP response.
 type File struct {
 	Name     string
-	Stamp    string // changes with the content; "": only the content can tell
+	Stamp    string // changes with the content; "" if only the content can reveal a change
 	Modified time.Time
 
-	size int64
+	size     int64
+	unmarked bool // its marker is missing or older than the file
 }
 
-// ErrMoving is for a file that went or changed since it was listed.
+// ErrMoving means that a file has changed or disappeared since it was listed.
 var ErrMoving = errors.New("it is still being written, or gone")
 
-// Options is what a source is opened with.
+// Options configures a Source.
 type Options struct {
 	Feed      feed.Feed
 	Keys      func(part string) string
-	Dir       string        // for copies
-	Forbidden []string      // folders that are nobody's source
-	Patience  time.Duration // with a source that says nothing
+	Dir       string        // directory for temporary copies
+	Forbidden []string      // directories that no feed may read
+	Patience  time.Duration // timeout for a source that makes no progress
 
-	Since, Until time.Time                                 // of HTTP
-	Count        func(page *io.SectionReader) (int, error) // its lines
+	Since, Until time.Time                                 // time window of an HTTP source
+	Count        func(page *io.SectionReader) (int, error) // returns the number of lines in a page
+
+	// Progress, if set, is called after each page of an HTTP response but the last, with the totals so far.
+	Progress func(pages, rows int)
 }
 
-type lister interface {
+type backend interface {
 	list(ctx context.Context, alive func()) ([]File, error)
 	fetch(ctx context.Context, f File, to *Copy) error
 	close()
 }
 
-// Source has not connected before it is used. None of its errors holds a key.
+// Source reads a feed's files. It connects on first use. Its errors never contain credentials.
 type Source struct {
 	o       Options
-	of      lister
+	backend backend
 	secrets []string
+
+	unmarked []File
 }
 
-// Open returns an error for an address that is none.
+// Open returns the Source of a feed, or an error if the address is invalid.
 func Open(o Options) (s *Source, err error) {
 	s = &Source{o: o}
 	keys := o.Keys
@@ -70,27 +76,27 @@ func Open(o Options) (s *Source, err error) {
 	}
 	switch o.Feed.From.Kind() {
 	case feed.Folder:
-		s.of = newTree(local{o.Forbidden}, o.Feed.From.Address, o.Feed.From.Marker)
+		s.backend = newTree(localFS{o.Forbidden}, o.Feed.From.Address, o.Feed.From.Marker)
 	case feed.SFTP:
-		s.of, err = newSFTP(o)
+		s.backend, err = newSFTP(o)
 	case feed.S3:
-		s.of, err = newBucket(o)
+		s.backend, err = newBucket(o)
 	case feed.HTTP:
-		s.of, err = newPages(o)
+		s.backend, err = newHTTPSource(o)
 	}
 	return s, err
 }
 
-// hide takes the keys that were used out of a text, as a server may repeat them.
-func (s *Source) hide(text string) string {
+// redact removes the credentials that were used from text, because a server may echo them.
+func (s *Source) redact(text string) string {
 	for _, key := range s.secrets {
 		text = strings.ReplaceAll(text, key, "…")
 	}
 	return text
 }
 
-// watched does work until that has shown no sign of life for too long.
-func (s *Source) watched(ctx context.Context, work func(ctx context.Context, alive func()) error) error {
+// withStallTimeout runs work, and cancels it if it does not call alive within Options.Patience. It redacts the error.
+func (s *Source) withStallTimeout(ctx context.Context, work func(ctx context.Context, alive func()) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(s.o.Patience, func() {
@@ -103,36 +109,40 @@ func (s *Source) watched(ctx context.Context, work func(ctx context.Context, ali
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	default:
-		return errors.New(s.hide(err.Error()))
+		return errors.New(s.redact(err.Error()))
 	}
 }
 
-// maxFiles bounds those at a source, all of which each run lists.
+// maxFiles limits the files at a source, because every run lists all of them.
 const maxFiles = 200_000
 
-var errTooMany = fmt.Errorf("there are more than %d files: move old ones away, or name fewer", maxFiles)
+var errTooManyFiles = fmt.Errorf("there are more than %d files: move old ones away, or name fewer", maxFiles)
 
-// List returns the files by their names.
+// List returns the files in name order, except those that wait for a marker.
 func (s *Source) List(ctx context.Context) (all []File, err error) {
-	err = s.watched(ctx, func(ctx context.Context, alive func()) error {
-		all, err = s.of.list(ctx, alive)
+	err = s.withStallTimeout(ctx, func(ctx context.Context, alive func()) error {
+		all, err = s.backend.list(ctx, alive)
 		return err
 	})
 	slices.SortFunc(all, func(a, b File) int { return strings.Compare(a.Name, b.Name) })
-	return all, err
+	s.unmarked = slices.DeleteFunc(slices.Clone(all), func(f File) bool { return !f.unmarked })
+	return slices.DeleteFunc(all, func(f File) bool { return f.unmarked }), err
 }
 
-// Fetch returns a copy, which the caller closes.
+// Unmarked returns the files that the last call of List left out, because their marker is missing or older than the file.
+func (s *Source) Unmarked() []File { return s.unmarked }
+
+// Fetch downloads a file. The caller must close the copy.
 func (s *Source) Fetch(ctx context.Context, f File) (*Copy, error) {
 	c, err := NewCopy(s.o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	err = s.watched(ctx, func(ctx context.Context, alive func()) error {
-		if c.alive = alive; f.size > c.room {
-			return c.tooLarge()
+	err = s.withStallTimeout(ctx, func(ctx context.Context, alive func()) error {
+		if c.alive = alive; f.size > c.maxSize {
+			return c.newTooLargeError()
 		}
-		return s.of.fetch(ctx, f, c)
+		return s.backend.fetch(ctx, f, c)
 	})
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -140,24 +150,25 @@ func (s *Source) Fetch(ctx context.Context, f File) (*Copy, error) {
 	return c, nil
 }
 
-// Close ends its connections.
-func (s *Source) Close() { s.of.close() }
+// Close closes the source's connections.
+func (s *Source) Close() { s.backend.close() }
 
-// MaxBytes bounds a file as it is stored, and all pages of an answer together.
+// MaxBytes limits the size of a file before decompression, and the total size of the pages of an HTTP response.
 const MaxBytes = 4 << 30
 
-// Copy is a file on this host that has no name, and so goes with the process.
+// Copy is a local copy of a source file. Its temporary file is unlinked, so it disappears when the process exits.
 type Copy struct {
 	Pages   []*io.SectionReader
 	Remarks []string
 
-	file       *os.File
-	sum        hash.Hash
-	size, room int64
-	alive      func()
+	file          *os.File
+	sum           hash.Hash
+	size, maxSize int64
+	alive         func()
 }
 
-// NewCopy returns one without pages. It leaves half of what is free on the disk, which may be PostgreSQL's.
+// NewCopy returns an empty Copy in dir. The copy may use at most half of the free disk space, because PostgreSQL may
+// share the disk.
 func NewCopy(dir string) (*Copy, error) {
 	file, err := os.CreateTemp(dir, "feed-*")
 	if err != nil {
@@ -167,17 +178,17 @@ func NewCopy(dir string) (*Copy, error) {
 	if err := errors.Join(os.Remove(file.Name()), syscall.Fstatfs(int(file.Fd()), &disk)); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
-	return &Copy{file: file, sum: sha256.New(), room: min(MaxBytes, int64(disk.Bavail)*disk.Bsize/2), alive: func() {}}, nil //nolint:gosec // no disk is as large
+	return &Copy{file: file, sum: sha256.New(), maxSize: min(MaxBytes, int64(disk.Bavail)*disk.Bsize/2), alive: func() {}}, nil //nolint:gosec // no disk is large enough to overflow
 }
 
-func (c *Copy) tooLarge() error {
-	return fmt.Errorf("is larger than %s, which is %s or half of what is free on the node's disk: have it packed, or written in several files", words.Size(c.room), words.Size(MaxBytes))
+func (c *Copy) newTooLargeError() error {
+	return fmt.Errorf("is larger than %s, which is %s or half of what is free on the node's disk: have it packed, or written in several files", words.Size(c.maxSize), words.Size(MaxBytes))
 }
 
 // Write implements io.Writer.
 func (c *Copy) Write(p []byte) (int, error) {
-	if c.size += int64(len(p)); c.size > c.room {
-		return 0, c.tooLarge()
+	if c.size += int64(len(p)); c.size > c.maxSize {
+		return 0, c.newTooLargeError()
 	}
 	c.alive()
 	c.sum.Write(p)
@@ -192,8 +203,8 @@ func (c *Copy) Add(page io.Reader) error {
 	return err
 }
 
-// Sum stands for the content.
+// Sum returns the SHA-256 checksum of the content, in hexadecimal.
 func (c *Copy) Sum() string { return hex.EncodeToString(c.sum.Sum(nil)) }
 
-// Close gives the room back.
+// Close frees the copy's disk space.
 func (c *Copy) Close() error { return c.file.Close() }

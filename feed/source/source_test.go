@@ -137,7 +137,7 @@ func TestPages(t *testing.T) {
 		"/away\nnext: next":                      "its next page is on localhost:1, which does not get this feed's keys",
 		"/soap\nstart: 2026-01-01\nbody: <a k='{{key.token}}'>{{since.date}} {{until.unix}}</a>": "POST text/xml; charset=utf-8 <a k='hush &amp; &lt;hush&gt;'>2026-01-01 1800000000</a>",
 		"/fault" + key: "answers 500 Internal Server Error: bad key …", "/download" + key: "answer key:", "/cut": "unexpected EOF",
-		"/same?page={{page}}": "page 2 is the same as the first: see how the server wants to be asked for the next",
+		"/same?page={{page}}": "request the oldest rows first",
 		"/?k={{key.other}}":   "write feed.a.other = … into each host's file of keys",
 	} {
 		if got := read(t, server.URL+from); !strings.HasSuffix(got, want) {

@@ -13,11 +13,13 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/xpd-platform/xpd/feed"
 )
 
-// folders are this host's or a server's.
-type folders interface {
-	// do runs work until ctx ends. After that work may still be running.
+// fileSystem is a local or an SFTP file system.
+type fileSystem interface {
+	// do runs work and returns when work or ctx ends. After ctx ends, work may still be running.
 	do(ctx context.Context, work func() error) error
 	readDir(name string) ([]fs.FileInfo, error)
 	stat(name string) (fs.FileInfo, error)
@@ -26,29 +28,29 @@ type folders interface {
 }
 
 type tree struct {
-	folders
+	fileSystem
 	pattern
 
-	paths map[string]string // by names, which are UTF-8
+	paths map[string]string // actual path by File.Name, which is sanitized to UTF-8
 }
 
-func newTree(in folders, whole, marker string) *tree {
-	return &tree{folders: in, pattern: newPattern(whole, marker)}
+func newTree(in fileSystem, whole, marker string) *tree {
+	return &tree{fileSystem: in, pattern: newPattern(whole, marker)}
 }
 
 func (t *tree) list(ctx context.Context, alive func()) ([]File, error) {
 	w := &walk{tree: t, alive: alive, paths: map[string]string{}}
 	err := t.do(ctx, func() error {
-		if info, err := t.stat(path.Join(t.root, t.single())); err == nil && t.single() != "" && info.IsDir() {
-			t.pattern = newPattern(path.Join(t.root, t.single())+"/", t.marker)
+		if info, err := t.stat(path.Join(t.root, t.singleName())); err == nil && t.singleName() != "" && info.IsDir() {
+			t.pattern = newPattern(path.Join(t.root, t.singleName())+"/", t.marker)
 		}
-		return w.below("")
+		return w.visitDir("")
 	})
 	if err != nil {
 		return nil, err
 	}
 	t.paths = w.paths
-	return t.choose(w.files), nil
+	return t.selectFiles(w.files), nil
 }
 
 type walk struct {
@@ -58,28 +60,28 @@ type walk struct {
 	paths map[string]string
 }
 
-func (w *walk) below(folder string) error {
+func (w *walk) visitDir(folder string) error {
 	t := w.tree
 	entries, err := t.readDir(path.Join(t.root, folder))
 	if err != nil {
-		return fmt.Errorf("list %s: %w", path.Join(t.root, folder), plainly(err))
+		return fmt.Errorf("list %s: %w", path.Join(t.root, folder), explainFileError(err))
 	}
 	w.alive()
 	for _, e := range entries {
 		name := path.Join(folder, e.Name())
-		if e.Mode()&fs.ModeSymlink != 0 { // to a file; folders might lead in circles
+		if e.Mode()&fs.ModeSymlink != 0 { // Follow links only to files, because links to directories can form cycles.
 			if e, err = t.stat(path.Join(t.root, name)); err != nil || e.IsDir() {
 				continue
 			}
 		}
 		switch {
 		case len(w.files) >= maxFiles:
-			return errTooMany
+			return errTooManyFiles
 		case e.Mode().IsRegular():
-			f := File{Name: strings.ToValidUTF8(name, "?"), Stamp: stampOf(e), Modified: e.ModTime(), size: e.Size()}
+			f := File{Name: strings.ToValidUTF8(name, "?"), Stamp: fileStamp(e), Modified: e.ModTime(), size: e.Size()}
 			w.files, w.paths[f.Name] = append(w.files, f), path.Join(t.root, name)
 		case e.IsDir() && e.Name() != "lost+found" && matches(t.parts, strings.Split(name, "/"), true):
-			if err := w.below(name); err != nil {
+			if err := w.visitDir(name); err != nil {
 				return err
 			}
 		}
@@ -87,9 +89,17 @@ func (w *walk) below(folder string) error {
 	return nil
 }
 
-func stampOf(info fs.FileInfo) string { return fmt.Sprint(info.Size(), " ", info.ModTime().UnixNano()) }
+// fileStamp includes the inode change time of a local file, which reveals a replacement that keeps the size and the
+// modification time. The loader relies on the order of the fields.
+func fileStamp(info fs.FileInfo) string {
+	stamp := fmt.Sprint(info.Size(), " ", info.ModTime().UnixNano())
+	if inode, ok := info.Sys().(*syscall.Stat_t); ok {
+		return fmt.Sprint(stamp, " ", inode.Ctim.Nano())
+	}
+	return stamp
+}
 
-func plainly(err error) error {
+func explainFileError(err error) error {
 	if inner, ok := errors.AsType[*fs.PathError](err); ok {
 		err = inner.Err
 	}
@@ -106,10 +116,10 @@ func (t *tree) fetch(ctx context.Context, f File, to *Copy) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return ErrMoving
 		} else if err != nil {
-			return plainly(err)
+			return explainFileError(err)
 		}
 		defer in.Close()
-		// The limit also hides a WriteTo that asks for the size, for which some servers take the file away.
+		// LimitReader also hides the file's WriteTo, whose size request makes some servers remove the file.
 		if err := to.Add(bufio.NewReaderSize(io.LimitReader(in, f.size+1), 1<<20)); err != nil {
 			return err
 		}
@@ -120,11 +130,12 @@ func (t *tree) fetch(ctx context.Context, f File, to *Copy) error {
 	})
 }
 
-// local are this host's folders, but for those with its secrets: a reject shows what a file holds.
-type local struct{ forbidden []string }
+// localFS is this host's file system, without the directories that hold secrets. A feed could otherwise expose a file's
+// content through its rejected lines.
+type localFS struct{ forbidden []string }
 
-// do leaves work behind that a network file system has made hang.
-func (local) do(ctx context.Context, work func() error) error {
+// do abandons work when ctx ends, because a network file system can hang.
+func (localFS) do(ctx context.Context, work func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- work() }()
 	select {
@@ -135,29 +146,53 @@ func (local) do(ctx context.Context, work func() error) error {
 	}
 }
 
-func (l local) resolve(name string) (string, error) {
+func (l localFS) resolve(name string) (string, error) {
 	resolved, err := filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("%w on the primary's host: all hosts must share it", fs.ErrNotExist)
 	} else if err != nil {
 		return "", err
 	}
+	return resolved, l.checkAllowed(resolved)
+}
+
+// checkAllowed returns an error if no feed may read a path, whose symbolic links are resolved.
+func (l localFS) checkAllowed(resolved string) error {
 	for _, folder := range slices.Concat(l.forbidden, []string{"/etc", "/proc", "/sys", "/run"}) {
 		whole, _ := filepath.Abs(folder)
 		if linked, err := filepath.EvalSymlinks(whole); err == nil {
 			whole = linked
 		}
 		if below, err := filepath.Rel(whole, resolved); folder != "" && err == nil && filepath.IsLocal(below) {
-			return "", fmt.Errorf("no feed reads from %s, which is the host's or the node's own: name another folder", whole)
+			return fmt.Errorf("no feed reads from %s, which is the host's or the node's own: name another folder", whole)
 		}
 	}
 	if strings.Contains(resolved, "/.") {
-		return "", errors.New("no feed reads hidden files or folders")
+		return errors.New("no feed reads hidden files or folders")
 	}
-	return resolved, nil
+	return nil
 }
 
-func (l local) readDir(name string) ([]fs.FileInfo, error) {
+// CheckDirectory returns an error if the source is a local directory that no feed may read. The
+// directory need not exist yet. Every run checks again, because links can change.
+func CheckDirectory(ctx context.Context, from feed.From, forbidden []string) error {
+	if from.Kind() != feed.Folder {
+		return nil
+	}
+	l := localFS{forbidden}
+	return l.do(ctx, func() error {
+		p := newPattern(from.Address, "")
+		existing, rest := path.Join(p.root, p.singleName()), ""
+		for ; existing != path.Dir(existing); existing, rest = path.Dir(existing), path.Join(path.Base(existing), rest) {
+			if resolved, err := filepath.EvalSymlinks(existing); err == nil {
+				return l.checkAllowed(path.Join(resolved, rest))
+			}
+		}
+		return l.checkAllowed(path.Join(existing, rest))
+	})
+}
+
+func (l localFS) readDir(name string) ([]fs.FileInfo, error) {
 	resolved, err := l.resolve(name)
 	if err != nil {
 		return nil, err
@@ -165,16 +200,16 @@ func (l local) readDir(name string) ([]fs.FileInfo, error) {
 	entries, err := os.ReadDir(resolved)
 	all := make([]fs.FileInfo, 0, len(entries))
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil { // or it is gone by now
+		if info, err := e.Info(); err == nil { // The file may have been deleted in the meantime.
 			all = append(all, info)
 		}
 	}
 	return all, err
 }
 
-func (local) stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
+func (localFS) stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
 
-func (l local) open(name string) (io.ReadCloser, error) {
+func (l localFS) open(name string) (io.ReadCloser, error) {
 	resolved, err := l.resolve(name)
 	if err != nil {
 		return nil, err
@@ -182,4 +217,4 @@ func (l local) open(name string) (io.ReadCloser, error) {
 	return os.Open(resolved)
 }
 
-func (local) close() {}
+func (localFS) close() {}

@@ -8,7 +8,7 @@ import (
 //go:embed examples
 var examples embed.FS
 
-// Example returns the file of a feed to events, assignments, attributes or table, and its sample.
+// Example returns an example feed definition and its sample CSV. to is events, assignments, attributes or table.
 func Example(name, to string) (text, sample string, err error) {
 	var parts [4]string
 	for i, file := range []string{"from.yaml", to + ".yaml", "when.yaml", to + ".csv"} {

@@ -11,8 +11,9 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// show returns the first rows without their empty columns, and what all purchases come to.
-func (t trial) show(ctx context.Context, n int) (rows [][]string, totals []string, err error) {
+// previewRows returns a header and the first n loaded rows, and the purchase totals by currency. For events, it omits
+// empty columns.
+func (t trial) previewRows(ctx context.Context, n int) (rows [][]string, totals []string, err error) {
 	const ofUnit = ` JOIN unit u ON u.key = unit_key `
 	var sql string
 	switch to := t.f.To; {
@@ -45,7 +46,7 @@ func (t trial) show(ctx context.Context, n int) (rows [][]string, totals []strin
 		return nil, nil, err
 	}
 	for _, sum := range sums[1:] {
-		count, _ := strconv.ParseInt(sum[1], 10, 64) // as PostgreSQL writes them
+		count, _ := strconv.ParseInt(sum[1], 10, 64) // PostgreSQL returns valid integers here.
 		minor, _ := strconv.ParseInt(sum[2], 10, 64)
 		totals = append(totals, fmt.Sprintf("%s, with refunds taken off %s", words.Counted(count, "purchase"), words.Money(minor, sum[0])))
 	}

@@ -1,4 +1,4 @@
-// Package trial runs a feed as a cluster would, on samples and a temporary database.
+// Package trial tests a feed by running it as a cluster would, on sample files and a temporary database.
 package trial
 
 import (
@@ -18,37 +18,39 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/pgtest"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/loader"
 	"github.com/xpd-platform/xpd/feed/source"
+	"github.com/xpd-platform/xpd/feed/wire"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/migrations"
 )
 
-// Result is what has come of the samples.
+// Result is the outcome of a feed test.
 type Result struct {
-	Run      client.FeedRun      `json:"run"`
-	Files    []client.FeedFile   `json:"files"`
-	Rows     [][]string          `json:"rows"`    // the first ones, below the names of their columns
-	Totals   []string            `json:"totals"`  // of purchases, by currency
-	Rejects  []client.FeedReject `json:"rejects"` // the first ones
-	Failures []string            `json:"failures"`
+	Run      wire.FeedRun      `json:"run"`
+	Files    []wire.FeedFile   `json:"files"`
+	Rows     [][]string        `json:"rows"`    // the column names, followed by the first rows
+	Totals   []string          `json:"totals"`  // purchase totals by currency
+	Rejects  []wire.FeedReject `json:"rejects"` // the first rejected lines
+	Failures []string          `json:"failures"`
 }
 
-// Run loads the files of f.Test in their order, shows so many rows, and compares with what that says.
+// Run loads the files of f.Test in order and checks the test's expectations. The result includes at most the given
+// number of rows.
 func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 	db, err := pgtest.Open(ctx, pgtest.Schema{})
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, db.Close()) }() //nolint:contextcheck // also after ctx has ended
-	if err := pgstore.Migrate(ctx, db.Pool.Config().ConnConfig); err != nil {
+	defer func() { err = errors.Join(err, db.Close()) }() //nolint:contextcheck // must also run after ctx has ended
+	if err := migrations.Apply(ctx, db.Pool.Config().ConnConfig); err != nil {
 		return r, err
 	}
-	store, o, err := assemble(db.Pool, samples(f.Test.Files))
+	store, o, err := newStoreAndOptions(db.Pool, samples(f.Test.Files))
 	if err != nil {
 		return r, err
 	}
@@ -65,13 +67,13 @@ func Run(ctx context.Context, f feed.Feed, rows int) (r Result, err error) {
 		if err := t.load(ctx); err != nil {
 			return err
 		}
-		return t.look(ctx, rows)
+		return t.checkExpectations(ctx, rows)
 	})
 	err = g.Wait()
 	return r, err
 }
 
-func assemble(pool *pgxpool.Pool, from samples) (*pgstore.Store, loader.Options, error) {
+func newStoreAndOptions(pool *pgxpool.Pool, from samples) (*pgstore.Store, loader.Options, error) {
 	o := loader.Options{
 		Store: loader.Store{DB: database{pool}, Now: time.Now}, Here: func() bool { return true }, Tick: 20 * time.Millisecond,
 		Open: func(source.Options) (loader.Source, error) { return from, nil },
@@ -85,11 +87,11 @@ func assemble(pool *pgxpool.Pool, from samples) (*pgstore.Store, loader.Options,
 	store, err := pgstore.New(pgstore.Options{
 		DB: o.Store.DB, ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return o.Connect(ctx, "") }, Now: time.Now, Logger: o.Logger, Registry: o.Registry,
 	})
-	o.Rows = pgstore.FeedingOf(store)
+	o.Rows = store.Feeding()
 	return store, o, err
 }
 
-// database is a primary that never changes.
+// database implements pgstore.DB on a single PostgreSQL server.
 type database struct{ pool *pgxpool.Pool }
 
 // Do implements pgstore.DB.
@@ -102,7 +104,7 @@ func (d database) Read(ctx context.Context, fn func(context.Context, *pgx.Conn) 
 	return d.pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return fn(ctx, c.Conn()) })
 }
 
-// samples are a source of these files, wherever they are.
+// samples is a loader.Source that reads the listed local files.
 type samples []string
 
 // List implements loader.Source.
@@ -173,7 +175,7 @@ func (t trial) load(ctx context.Context) error {
 		return err
 	}
 	if t.f.Schedule.Next(time.Now()).IsZero() {
-		if err := s.Run(ctx, t.f.Name, client.FeedRange{}); err != nil {
+		if err := s.Run(ctx, t.f.Name, wire.FeedRange{}); err != nil {
 			return err
 		}
 	}
@@ -183,14 +185,15 @@ func (t trial) load(ctx context.Context) error {
 			return false, err
 		}
 		if t.result.Run, t.result.Files = *now.LastRun, now.Files; now.LastLoad != nil {
-			t.result.Run.FeedCounts = now.LastLoad.FeedCounts // a second run may have been quick
+			t.result.Run.FeedCounts = now.LastLoad.FeedCounts // A second, empty run may already have finished.
 		}
 		t.result.Rejects, err = s.Rejects(ctx, t.f.Name, 0)
 		return true, err
 	})
 }
 
-// query runs SQL as the feed's own is run, and returns the names of the columns and the rows, as text.
+// query runs SQL in the same kind of session as the feed's post-load SQL. It returns the column names, followed by the
+// rows as text.
 func (t trial) query(ctx context.Context, sql string) ([][]string, error) {
 	conn, err := t.o.Session(ctx)
 	if err != nil {
@@ -214,14 +217,14 @@ func (t trial) query(ctx context.Context, sql string) ([][]string, error) {
 	return all, nil
 }
 
-func (t trial) look(ctx context.Context, rows int) (err error) {
+func (t trial) checkExpectations(ctx context.Context, rows int) (err error) {
 	r, test := t.result, t.f.Test
 	fail := func(format string, args ...any) { r.Failures = append(r.Failures, fmt.Sprintf(format, args...)) }
 	if r.Run.Error != "" {
 		fail("%s", r.Run.Error)
 		return nil
 	}
-	if r.Rows, r.Totals, err = t.show(ctx, rows); err != nil {
+	if r.Rows, r.Totals, err = t.previewRows(ctx, rows); err != nil {
 		return err
 	}
 	if test.Rows != nil && *test.Rows != r.Run.Rows {

@@ -10,29 +10,29 @@ import (
 	"unicode"
 )
 
-// Order is that of the numbers in a date whose year is not the first.
+// Order is the order of day, month and year in a date that does not start with a four-digit year.
 type Order string
 
-// The orders, as people give them.
+// Date orders, as users specify them.
 const (
 	DayFirst   Order = "dmy"
 	MonthFirst Order = "mdy"
-	YearFirst  Order = "ymd" // for years of two digits
+	YearFirst  Order = "ymd" // for two-digit years
 )
 
-// ErrNotTime is returned for a cell that has no time.
+// ErrNotTime is returned for a cell that is not a time.
 var ErrNotTime = errors.New("must be a time such as 2026-01-31T15:04:05Z")
 
-// Clock reads times. It knows what cells leave open, as far as its fields say it.
+// Clock parses dates and times. Its fields resolve what a cell leaves ambiguous.
 type Clock struct {
-	Zone     *time.Location // of times without an offset; nil: unknown
-	Order    Order          // of dates such as 03/04/2026; "": unknown
-	Workbook bool           // small numbers are days since 1900
-	Date1904 bool           // or since 1904
+	Zone     *time.Location // for times without an offset; nil if unknown
+	Order    Order          // for dates such as 03/04/2026; "" if unknown
+	Workbook bool           // small numbers are serial dates: days since 1900
+	Date1904 bool           // serial dates count from 1904 instead
 }
 
-// Parse returns a *DoubtError for a time with two readings, and ErrNotTime for what is
-// none.
+// Parse parses a date or time. It returns a *DoubtError if the cell is ambiguous, and ErrNotTime if the cell is not a
+// time.
 func (c Clock) Parse(cell string) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339Nano, cell); err == nil {
 		return t, nil
@@ -40,8 +40,8 @@ func (c Clock) Parse(cell string) (time.Time, error) {
 	if cell == "" {
 		return time.Time{}, ErrNotTime
 	}
-	if whole, rest := digits(cell); whole != "" && (rest == "" || rest[0] == '.' && isDigits(rest[1:])) {
-		return c.number(cell, whole)
+	if whole, rest := cutDigits(cell); whole != "" && (rest == "" || rest[0] == '.' && isDigits(rest[1:])) {
+		return c.parseNumeric(cell, whole)
 	}
 	body, zone, err := cutZone(strings.Map(func(r rune) rune {
 		if unicode.IsSpace(r) {
@@ -56,18 +56,18 @@ func (c Clock) Parse(cell string) (time.Time, error) {
 	if named, ok := cutMonthName(body); ok {
 		date, clock = named[0], named[1]
 	}
-	day, err := c.date(cell, date)
+	day, err := c.parseDate(cell, date)
 	if err != nil {
 		return time.Time{}, err
 	}
-	sinceMidnight, err := timeOfDay(clock)
+	sinceMidnight, err := parseTimeOfDay(clock)
 	if err != nil {
 		return time.Time{}, err
 	}
-	return c.in(zone, day.Add(sinceMidnight), cell)
+	return c.applyZone(zone, day.Add(sinceMidnight), cell)
 }
 
-// cutDate splits a date from the time of day, which a blank or a T parts.
+// cutDate splits s into the date and the time of day, at a space or a T.
 func cutDate(s string) (date, clock string) {
 	i := strings.IndexAny(s, " Tt")
 	if i < 0 {
@@ -76,8 +76,8 @@ func cutDate(s string) (date, clock string) {
 	return strings.TrimSuffix(s[:i], ","), s[i+1:]
 }
 
-// in takes what the clock on the wall showed for a moment in a zone.
-func (c Clock) in(zone *time.Location, wall time.Time, cell string) (time.Time, error) {
+// applyZone interprets a wall-clock time in zone, or in c.Zone if zone is nil.
+func (c Clock) applyZone(zone *time.Location, wall time.Time, cell string) (time.Time, error) {
 	if zone == nil {
 		zone = c.Zone
 	}
@@ -90,12 +90,12 @@ func (c Clock) in(zone *time.Location, wall time.Time, cell string) (time.Time, 
 	return time.Date(wall.Year(), wall.Month(), wall.Day(), wall.Hour(), wall.Minute(), wall.Second(), wall.Nanosecond(), zone), nil
 }
 
-// maxSerial is the last day of the year 9999 in a workbook.
+// maxSerial is the serial date of the last day of the year 9999.
 const maxSerial = 2_958_465
 
-// number reads Unix time, whose unit shows from how many digits it has, dates without
-// marks, and the days of spreadsheets.
-func (c Clock) number(cell, whole string) (time.Time, error) {
+// parseNumeric parses a Unix time, whose unit follows from the number of digits, a date without separators, or a
+// spreadsheet's serial date.
+func (c Clock) parseNumeric(cell, whole string) (time.Time, error) {
 	n, err := strconv.ParseInt(whole, 10, 64)
 	if err != nil {
 		return time.Time{}, ErrNotTime
@@ -103,7 +103,7 @@ func (c Clock) number(cell, whole string) (time.Time, error) {
 	fraction := cell[len(whole):]
 	switch len(whole) {
 	case 9, 10:
-		nanos, _ := strconv.ParseFloat("0"+fraction, 64) // digits, as the caller knows
+		nanos, _ := strconv.ParseFloat("0"+fraction, 64) // The caller has checked the digits.
 		return time.Unix(n, int64(math.Round(nanos*1e6))*1e3).UTC(), nil
 	case 13:
 		return time.UnixMilli(n).UTC(), nil
@@ -115,7 +115,7 @@ func (c Clock) number(cell, whole string) (time.Time, error) {
 		if err != nil || fraction != "" {
 			return time.Time{}, ErrNotTime
 		}
-		return c.in(nil, wall, cell)
+		return c.applyZone(nil, wall, cell)
 	}
 	if n < 1 || n > maxSerial || !c.Workbook && (n < 20_000 || n > 80_000) {
 		return time.Time{}, ErrNotTime
@@ -129,14 +129,14 @@ func (c Clock) number(cell, whole string) (time.Time, error) {
 		epoch = time.Date(1904, 1, 1, 0, 0, 0, 0, time.UTC)
 	}
 	seconds := (days - float64(n)) * 24 * 60 * 60
-	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // digits were cut off
+	if near := math.Round(seconds); math.Abs(near-seconds) < 0.1 { // Compensate for truncated digits.
 		seconds = near
 	}
 	sinceMidnight := time.Duration(math.Round(seconds*1000)) * time.Millisecond
-	return c.in(nil, epoch.AddDate(0, 0, int(n)).Add(sinceMidnight), cell)
+	return c.applyZone(nil, epoch.AddDate(0, 0, int(n)).Add(sinceMidnight), cell)
 }
 
-// cutZone splits an offset or UTC off the end. It returns nil if there is none.
+// cutZone removes a trailing offset or UTC designator. The location is nil if there is none.
 func cutZone(cell string) (string, *time.Location, error) {
 	s := strings.TrimSpace(cell)
 	if i := strings.LastIndexAny(s, "+-"); i > 0 && strings.Contains(s[:i], ":") {
@@ -172,8 +172,7 @@ func cutZone(cell string) (string, *time.Location, error) {
 	}
 }
 
-// cutMonthName finds a date with the English name of its month, and returns it in
-// numbers with the time of day.
+// cutMonthName parses a date with an English month name. It returns the date in ISO form, and the time of day.
 func cutMonthName(body string) ([2]string, bool) {
 	if strings.IndexFunc(body, unicode.IsLetter) < 0 {
 		return [2]string{}, false
@@ -181,7 +180,7 @@ func cutMonthName(body string) ([2]string, bool) {
 	words := strings.FieldsFunc(body, func(r rune) bool { return r == ' ' || r == ',' })
 	if len(words) > 1 && !strings.ContainsAny(words[0], "0123456789") {
 		if _, err := time.Parse("Jan", words[0][:min(3, len(words[0]))]); err != nil {
-			words = words[1:] // the day of the week
+			words = words[1:] // Skip the day of the week.
 		}
 	}
 	for n := 1; n <= min(3, len(words)); n++ {
@@ -195,8 +194,8 @@ func cutMonthName(body string) ([2]string, bool) {
 	return [2]string{}, false
 }
 
-// date reads three numbers.
-func (c Clock) date(cell, text string) (time.Time, error) {
+// parseDate parses a date that consists of three numbers.
+func (c Clock) parseDate(cell, text string) (time.Time, error) {
 	var parts [3]int
 	marks := strings.FieldsFunc(text, func(r rune) bool { return r >= '0' && r <= '9' })
 	numbers := strings.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' })
@@ -212,7 +211,7 @@ func (c Clock) date(cell, text string) (time.Time, error) {
 	order := YearFirst
 	if len(numbers[0]) < 4 {
 		var err error
-		if order, err = c.orderOf(cell, parts, marks[0] == ".", len(numbers[2]) == 4); err != nil {
+		if order, err = c.inferOrder(cell, parts, marks[0] == ".", len(numbers[2]) == 4); err != nil {
 			return time.Time{}, err
 		}
 	}
@@ -234,9 +233,9 @@ func (c Clock) date(cell, text string) (time.Time, error) {
 	return t, nil
 }
 
-// orderOf finds the order of a date that does not begin with its year: dates with points
-// have the day first, and no month is above 12.
-func (c Clock) orderOf(cell string, parts [3]int, points, fullYear bool) (Order, error) {
+// inferOrder determines the order of a date that does not start with a four-digit year. Dates with dots have the day
+// first, and a number above 12 cannot be the month.
+func (c Clock) inferOrder(cell string, parts [3]int, points, fullYear bool) (Order, error) {
 	switch {
 	case fullYear && parts[0] > 12, fullYear && points:
 		return DayFirst, nil
@@ -260,14 +259,13 @@ func (c Clock) orderOf(cell string, parts [3]int, points, fullYear bool) (Order,
 	}
 }
 
-// OrderShown returns the order that a cell proves by a number above 12, and "" if it
-// proves none.
+// OrderShown returns the date order that a cell proves through a number above 12, or "".
 func OrderShown(cell string) Order {
 	numbers := strings.FieldsFunc(cell, func(r rune) bool { return r < '0' || r > '9' })
 	if len(numbers) < 3 || len(numbers[0]) > 2 || len(numbers[1]) > 2 || len(numbers[2]) != 4 {
 		return ""
 	}
-	first, _ := strconv.Atoi(numbers[0]) // one or two digits, both
+	first, _ := strconv.Atoi(numbers[0]) // Both numbers have one or two digits.
 	second, _ := strconv.Atoi(numbers[1])
 	switch {
 	case first > 12 && second <= 12:
@@ -278,8 +276,8 @@ func OrderShown(cell string) Order {
 	return ""
 }
 
-// timeOfDay reads the time after a date; there may be none.
-func timeOfDay(text string) (time.Duration, error) {
+// parseTimeOfDay parses the optional time after a date.
+func parseTimeOfDay(text string) (time.Duration, error) {
 	text = strings.TrimSuffix(strings.ReplaceAll(strings.ToUpper(strings.TrimSpace(text)), ".M", "M"), ".")
 	if text == "" {
 		return 0, nil
@@ -292,10 +290,10 @@ func timeOfDay(text string) (time.Duration, error) {
 	return 0, ErrNotTime
 }
 
-// Zone returns the one with a name or an offset, and nil for "".
+// Zone returns the time zone for a name or an offset, and nil for "".
 func Zone(name string) (*time.Location, error) {
 	if name == "" {
-		return nil, nil //nolint:nilnil // a time without a zone stays in doubt
+		return nil, nil //nolint:nilnil // nil means that the zone is unknown
 	}
 	if at, err := time.Parse("-07:00", name); err == nil {
 		return at.Location(), nil

@@ -1,16 +1,15 @@
-// Package cells reads what people and spreadsheets write into the cells of a table:
-// ids, yes and no, numbers, amounts of money and times. What has one reading it takes
-// as that, exactly. What has two it refuses with a *DoubtError that names both, unless
-// the caller has said which one is meant.
+// Package cells parses the values that people and spreadsheets write into table cells: IDs, booleans, numbers, amounts
+// of money and times. An unambiguous value is parsed exactly. An ambiguous value is rejected with a *DoubtError that
+// names both interpretations, unless the caller has chosen one.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package cells
 
-// DoubtError says that a cell can be read in two ways, and what decides.
+// DoubtError reports an ambiguous cell, and how to resolve the ambiguity.
 type DoubtError struct {
-	Text     string // of the cell
-	Readings string // such as "3 April or 4 March"
-	Decide   string // what the caller has to say, as a flag
+	Text     string // the cell's text
+	Readings string // the interpretations, such as "3 April or 4 March"
+	Decide   string // the command-line flag that resolves the ambiguity
 }
 
 func (e *DoubtError) Error() string {

@@ -10,8 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Currency returns the code that a cell stands for, such as EUR for eur and €. It
-// leaves a word that it does not know as it is, in capitals.
+// Currency returns the currency code for a cell, such as EUR for eur and €. It returns an unknown word in upper case.
 func Currency(cell string) (string, error) {
 	symbol := strings.ToUpper(strings.TrimSuffix(cell, "."))
 	switch symbol {
@@ -41,16 +40,19 @@ func Currency(cell string) (string, error) {
 	return symbol, nil
 }
 
-// Amount is money as a cell has it.
+// Amount is an amount of money as written in a cell.
 type Amount struct {
 	Decimal
 
 	Currency string
 }
 
-// ParseAmount reads a number with or without a currency before or after it. The currency
-// that is given may be empty; then the cell must name it.
+// ParseAmount parses a number with an optional currency before or after it. If currency is empty, the result has the
+// cell's currency, if any.
 func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
+	if err := checkSingleNumber(cell); err != nil {
+		return Amount{}, err
+	}
 	number, symbol := cutSymbol(cell)
 	if number == "" {
 		return Amount{}, ErrNotNumber
@@ -60,7 +62,7 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 		switch {
 		case err != nil && currency == "":
 			return Amount{}, err
-		case err != nil: // such as $, which the given one says more of
+		case err != nil: // The given currency resolves an ambiguous symbol such as $.
 		case len(named) != 3:
 			return Amount{}, ErrNotNumber
 		case currency != "" && named != currency:
@@ -70,8 +72,8 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 		}
 	}
 	d, err := ParseDecimal(number, mark)
-	if _, doubt := errors.AsType[*DoubtError](err); doubt && words.CurrencyDigits(currency) != 3 {
-		// No money has three digits behind its mark, so it is between thousands.
+	if _, ambiguous := errors.AsType[*DoubtError](err); ambiguous && words.CurrencyDigits(currency) != 3 {
+		// This currency does not have three decimal places, so the mark is a thousands separator.
 		if mark = Comma; strings.Contains(number, ",") {
 			mark = Point
 		}
@@ -81,7 +83,7 @@ func ParseAmount(cell string, mark Mark, currency string) (Amount, error) {
 	return Amount{Decimal: d, Currency: currency}, err
 }
 
-// cutSymbol splits the number from what stands before or after it.
+// cutSymbol separates the number from the currency symbol before or after it.
 func cutSymbol(cell string) (number, symbol string) {
 	first, last := strings.IndexFunc(cell, unicode.IsDigit), strings.LastIndexFunc(cell, unicode.IsDigit)
 	if first < 0 {
@@ -91,7 +93,7 @@ func cutSymbol(cell string) (number, symbol string) {
 	var n, s strings.Builder
 	for i, r := range cell {
 		switch {
-		case i >= first && i < last+size, strings.ContainsRune("+-−()", r), r == '.' && i+1 == first && !unicode.IsLetter(before(cell, i)):
+		case i >= first && i < last+size, strings.ContainsRune("+-−()", r), r == '.' && i+1 == first && !unicode.IsLetter(runeBefore(cell, i)):
 			n.WriteRune(r)
 		case r == '.' || r == ',' || unicode.IsSpace(r):
 		default:
@@ -101,25 +103,25 @@ func cutSymbol(cell string) (number, symbol string) {
 	return n.String(), s.String()
 }
 
-func before(s string, i int) rune {
+func runeBefore(s string, i int) rune {
 	r, _ := utf8.DecodeLastRuneInString(s[:i])
 	return r
 }
 
-// Whole reports whether the cell has no fraction, but for the single 0 that a data
-// frame adds to whole numbers.
+// Whole reports whether the amount was written without a fraction. The ".0" that data frames append to integers does
+// not count as a fraction.
 func (a Amount) Whole() bool {
 	return a.Scale == 0 || a.Scale == 1 && strings.HasSuffix(a.Digits, "0")
 }
 
-// Minor returns the amount in minor units of currency. A number without a fraction has
-// them already, unless major.
+// Minor returns the amount in minor units of currency, such as cents. A number without a fraction is taken to be in
+// minor units already, unless major is true.
 func (a Amount) Minor(currency string, major bool) (int64, error) {
 	places := words.CurrencyDigits(currency)
 	if a.Whole() && !major {
 		places = 0
 	}
-	n, ok := a.times(places)
+	n, ok := a.scaleToInt(places)
 	if !ok {
 		return 0, fmt.Errorf("is no amount of %s, which has %d digits after the point", currency, places)
 	}

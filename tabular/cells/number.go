@@ -4,46 +4,48 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-	"unicode"
 )
 
-// Mark is what separates the fraction of a number.
+// Mark is a decimal separator.
 type Mark byte
 
-// The marks, as people give them.
+// Decimal separators.
 const (
 	MarkUnknown Mark = 0
 	Point       Mark = '.'
 	Comma       Mark = ','
 )
 
-// ErrNotNumber is returned for a cell that has no number.
+// ErrNotNumber is returned for a cell that is not a number.
 var ErrNotNumber = errors.New("is no number")
 
-// Decimal is a number as it is written: an exact fraction of a power of ten.
+// Decimal is an exact decimal number.
 type Decimal struct {
 	Negative bool
-	Digits   string // of the number without its mark, at least one
-	Scale    int    // how many of them are the fraction
-	Mark     Mark   // that the cell proves
+	Digits   string // all digits, without separators; at least one
+	Scale    int    // number of digits in the fraction
+	Mark     Mark   // the decimal separator that the cell implies, if any
 }
 
-// ParseDecimal reads a number with any marks between its thousands. 1.234 and 1,234 can
-// be read in two ways: by mark, or else it returns a *DoubtError.
+// ParseDecimal parses a number with optional thousands separators. Numbers such as 1.234 and 1,234 are ambiguous. For
+// these, mark decides, and MarkUnknown results in a *DoubtError.
 func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 	var d Decimal
+	if err := checkSingleNumber(cell); err != nil {
+		return d, err
+	}
 	s := strings.Map(func(r rune) rune {
 		switch {
-		case r == '\'' || r == '’' || unicode.IsSpace(r):
-			return -1 // between thousands
+		case isGroupSeparator(r):
+			return -1 // Drop thousands separators.
 		case r == '−':
 			return '-'
-		case r >= '０' && r <= '９', r == '．': // full width
+		case r >= '０' && r <= '９', r == '．': // full-width characters
 			return r - '０' + '0'
 		}
 		return r
 	}, cell)
-	if inner, ok := strings.CutPrefix(s, "("); ok && strings.HasSuffix(inner, ")") { // accounting
+	if inner, ok := strings.CutPrefix(s, "("); ok && strings.HasSuffix(inner, ")") { // Accountants write negative numbers in parentheses.
 		s, d.Negative = strings.TrimSuffix(inner, ")"), true
 	}
 	if len(s) > 0 && (s[0] == '-' || s[0] == '+') {
@@ -52,10 +54,10 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 		d.Negative, s = true, rest
 	}
 	mantissa, exponent, hasExponent := strings.Cut(strings.ToUpper(s), "E")
-	if last := strings.LastIndexAny(mantissa, ".,"); hasExponent && last >= 0 { // nobody parts thousands there
+	if last := strings.LastIndexAny(mantissa, ".,"); hasExponent && last >= 0 { // Scientific notation has no thousands separators.
 		mark = Mark(mantissa[last])
 	}
-	found, err := markOf(mantissa, mark)
+	found, err := findDecimalMark(mantissa, mark)
 	if err != nil {
 		return d, &DoubtError{Text: cell, Readings: err.Error(), Decide: "--decimal-mark point or comma"}
 	}
@@ -63,8 +65,10 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 	if found == MarkUnknown {
 		whole, fraction = mantissa, ""
 	}
-	whole, group := ungroup(whole)
-	if whole == "" && fraction == "" || !isDigits(whole) || !isDigits(fraction) || group != MarkUnknown && group == found {
+	whole, group := stripThousands(whole)
+	isEmpty := whole == "" && fraction == ""
+	marksConflict := group != MarkUnknown && group == found
+	if isEmpty || !isDigits(whole) || !isDigits(fraction) || marksConflict {
 		return d, ErrNotNumber
 	}
 	d.Digits, d.Scale, d.Mark = whole+fraction, len(fraction), found
@@ -72,14 +76,24 @@ func ParseDecimal(cell string, mark Mark) (Decimal, error) {
 		d.Mark = Point + Comma - group
 	}
 	if hasExponent {
-		return d.shifted(exponent)
+		return d.applyExponent(exponent)
 	}
 	return d, nil
 }
 
-// markOf finds the mark of the fraction: the last one, if it is not between thousands. If
-// it may be either, its error has both readings.
-func markOf(s string, known Mark) (Mark, error) {
+// Disambiguate respells a number that has a point as its decimal mark, so that ParseDecimal reads
+// the same value with every Mark: 1.125 becomes 1.1250. Other numbers stay unchanged.
+func Disambiguate(number string) string {
+	whole, rest := cutDigits(strings.TrimPrefix(number, "-"))
+	if len(rest) == len(".125") && rest[0] == '.' && isDigits(rest[1:]) && whole != "" && len(whole) <= 3 && whole[0] != '0' {
+		return number + "0"
+	}
+	return number
+}
+
+// findDecimalMark returns the last point or comma, unless that is a thousands separator. If s is ambiguous, the error's
+// text has both interpretations.
+func findDecimalMark(s string, known Mark) (Mark, error) {
 	last := strings.LastIndexAny(s, ".,")
 	if last < 0 {
 		return MarkUnknown, nil
@@ -88,7 +102,7 @@ func markOf(s string, known Mark) (Mark, error) {
 	other := Point + Comma - m
 	before := s[:last]
 	switch {
-	case strings.IndexByte(before, byte(m)) >= 0: // occurs twice: between thousands
+	case strings.IndexByte(before, byte(m)) >= 0: // A repeated mark is a thousands separator.
 		return MarkUnknown, nil
 	case strings.IndexByte(before, byte(other)) >= 0:
 		return m, nil
@@ -102,9 +116,9 @@ func markOf(s string, known Mark) (Mark, error) {
 	return 0, errors.New(before + "." + s[last+1:] + " or " + before + s[last+1:])
 }
 
-// ungroup leaves the marks between thousands out, and says which they were. It returns "!"
-// if they stand elsewhere.
-func ungroup(s string) (string, Mark) {
+// stripThousands removes the thousands separators and returns which separator was used. It returns "!", which is not a
+// number, if the separators are misplaced.
+func stripThousands(s string) (string, Mark) {
 	i := strings.IndexAny(s, ".,")
 	if i < 0 {
 		return s, MarkUnknown
@@ -122,12 +136,12 @@ func ungroup(s string) (string, Mark) {
 }
 
 func isDigits(s string) bool {
-	_, rest := digits(s)
+	_, rest := cutDigits(s)
 	return rest == ""
 }
 
-// shifted moves the mark by an exponent.
-func (d Decimal) shifted(exponent string) (Decimal, error) {
+// applyExponent multiplies d by 10 to the power of exponent.
+func (d Decimal) applyExponent(exponent string) (Decimal, error) {
 	n, err := strconv.Atoi(exponent)
 	if err != nil || n > 400 || n < -400 {
 		return d, ErrNotNumber
@@ -142,7 +156,7 @@ func (d Decimal) shifted(exponent string) (Decimal, error) {
 	return d, nil
 }
 
-// String returns d with a point before its fraction.
+// String formats d with a decimal point.
 func (d Decimal) String() string {
 	s := d.Digits[:len(d.Digits)-d.Scale]
 	if s == "" {
@@ -157,14 +171,14 @@ func (d Decimal) String() string {
 	return s
 }
 
-// Float returns the nearest number that computers have.
+// Float returns the nearest float64.
 func (d Decimal) Float() (float64, error) { return strconv.ParseFloat(d.String(), 64) }
 
 // Zero reports whether d is 0.
 func (d Decimal) Zero() bool { return strings.Trim(d.Digits, "0") == "" }
 
-// times returns d times 10 to the power of places, if that is a whole number.
-func (d Decimal) times(places int) (int64, bool) {
+// scaleToInt returns d times 10 to the power of places, if the result is an integer that fits an int64.
+func (d Decimal) scaleToInt(places int) (int64, bool) {
 	digits := d.Digits
 	if cut := d.Scale - places; cut > 0 {
 		if strings.Trim(digits[len(digits)-cut:], "0") != "" {

@@ -10,8 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// IsAbsent reports whether a cell says that there is nothing: it is empty, or has one of
-// the words for that which databases, spreadsheets and people write.
+// IsAbsent reports whether a cell is empty or has a common placeholder for a missing value, such as NULL or N/A.
 func IsAbsent(cell string) bool {
 	if len(cell) > len("#N/A") {
 		return false
@@ -23,9 +22,8 @@ func IsAbsent(cell string) bool {
 	return false
 }
 
-// ID returns the id that a cell stands for. It refuses what only looks like one: a
-// number that a spreadsheet has rounded or parted into thousands, or a data frame has given a
-// fraction, and words for nothing.
+// ID returns the ID in a cell. It rejects placeholders for missing values, and numeric IDs that other software has
+// corrupted: a spreadsheet by rounding or by adding thousands separators, or a data frame by appending ".0".
 func ID(cell string) (string, error) {
 	id := tabular.Trim(cell)
 	if id == "" {
@@ -35,25 +33,28 @@ func ID(cell string) (string, error) {
 	case "NULL", `\N`, "N/A", "#N/A":
 		return "", fmt.Errorf("%s stands for no id", id)
 	}
+	if err := checkIntactID(id); err != nil {
+		return "", err
+	}
 	if id[len(id)-1] < '0' || id[len(id)-1] > '9' {
 		return id, nil
 	}
-	if plain := ungrouped(id); plain != "" {
+	if plain := ungroupedID(id); plain != "" {
 		return "", errors.New(id + " is " + plain + " after a spreadsheet has parted its thousands: export it again with the column as text")
 	}
 	if !strings.ContainsAny(id, ".,eE") {
 		return id, nil
 	}
-	whole, rest := digits(id)
+	whole, rest := cutDigits(id)
 	if whole == "" {
 		return id, nil
 	}
 	fraction := ""
 	if rest[0] == '.' || rest[0] == ',' {
-		fraction, rest = digits(rest[1:])
+		fraction, rest = cutDigits(rest[1:])
 	}
 	if exponent, ok := strings.CutPrefix(strings.ToUpper(rest), "E+"); ok {
-		if _, rest := digits(exponent); rest == "" {
+		if _, rest := cutDigits(exponent); rest == "" {
 			return "", fmt.Errorf("%s was an id before a spreadsheet made a rounded number of it: export it again with the column as text", id)
 		}
 	}
@@ -63,10 +64,10 @@ func ID(cell string) (string, error) {
 	return id, nil
 }
 
-// ungrouped returns a number such as 1,001 or 1 001 without its marks, and "" for anything else,
-// such as an IP address.
-func ungrouped(id string) string {
-	plain, rest := digits(id)
+// ungroupedID returns a number such as 1,001 or 1 001 without its thousands separators. It returns "" for anything
+// else, including IP addresses.
+func ungroupedID(id string) string {
+	plain, rest := cutDigits(id)
 	mark, _ := utf8.DecodeRuneInString(rest)
 	if plain == "" || len(plain) > 3 || plain[0] == '0' || !strings.ContainsRune(",. '’\u00a0\u202f", mark) {
 		return ""
@@ -83,8 +84,8 @@ func ungrouped(id string) string {
 	return plain
 }
 
-// digits splits s behind its leading ASCII digits.
-func digits(s string) (string, string) {
+// cutDigits splits s after its leading ASCII digits.
+func cutDigits(s string) (string, string) {
 	i := 0
 	for i < len(s) && s[i] >= '0' && s[i] <= '9' {
 		i++
@@ -92,8 +93,8 @@ func digits(s string) (string, string) {
 	return s[:i], s[i:]
 }
 
-// Bool reads yes and no, also in the words of spreadsheets in other languages; 1 and 0
-// are numbers.
+// Bool parses a boolean, including the words that spreadsheets use in other languages. It does not accept 1 and 0,
+// which are numbers.
 func Bool(cell string) (yes, ok bool) {
 	if len(cell) > len("verdadeiro") {
 		return false, false
@@ -107,7 +108,7 @@ func Bool(cell string) (yes, ok bool) {
 	return false, false
 }
 
-// IsTotal reports whether a cell has a word that begins a row of totals.
+// IsTotal reports whether a cell is the label of a totals row.
 func IsTotal(cell string) bool {
 	if len(cell) > 16 {
 		return false

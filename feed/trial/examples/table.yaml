@@ -10,6 +10,7 @@ to:
       returned_at: time
       reason: text
     key: [return_id] # a later row takes the place of an earlier one
+    # snapshot: true # the files are the full table, so rows that they no longer have are deleted
 
 # Runs once all new files are loaded. It reads xpd's tables, and writes in the schema feeds.
 after: |

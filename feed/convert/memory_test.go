@@ -1,0 +1,160 @@
+package convert_test
+
+import (
+	"archive/zip"
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"runtime/metrics"
+	"testing"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/xpd-platform/xpd/feed/convert"
+)
+
+// writeRows writes a format string for each row between a head and a tail. The format gets the row's number.
+func writeRows(head, row, tail string) func(io.Writer, int) error {
+	return func(out io.Writer, rows int) error {
+		w := bufio.NewWriter(out)
+		fmt.Fprint(w, head)
+		for i := range rows {
+			fmt.Fprintf(w, row, i)
+		}
+		fmt.Fprint(w, tail)
+		return w.Flush()
+	}
+}
+
+func writeParquetRows(out io.Writer, rows int) error {
+	type row struct {
+		ID   int64   `parquet:"id"`
+		Kg   float64 `parquet:"kg"`
+		Name string  `parquet:"name,plain"`
+	}
+	w := parquet.NewGenericWriter[row](out, parquet.Compression(&parquet.Snappy), parquet.MaxRowsPerRowGroup(1<<20), parquet.PageBufferSize(1<<20))
+	for i := range rows {
+		if _, err := w.Write([]row{{int64(i), 1.125, fmt.Sprint("user-", i)}}); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+// writeWorkbookRows gives each row its own shared string.
+func writeWorkbookRows(out io.Writer, rows int) error {
+	const header = `<row><c t="str"><v>id</v></c><c t="str"><v>kg</v></c><c t="str"><v>name</v></c></row>`
+	w := zip.NewWriter(out)
+	for name, write := range map[string]func(io.Writer, int) error{
+		"xl/workbook.xml":            writeRows(`<workbook><sheets><sheet name="S" id="r"/></sheets></workbook>`, "", ""),
+		"xl/_rels/workbook.xml.rels": writeRows(`<r><Relationship Id="r" Type="x/worksheet" Target="s.xml"/></r>`, "", ""),
+		"xl/sharedStrings.xml":       writeRows("<sst>", "<si><t>user-%d</t></si>", "</sst>"),
+		"xl/s.xml": writeRows("<worksheet><sheetData>"+header,
+			`<row><c><v>%[1]d</v></c><c><v>1.125</v></c><c t="s"><v>%[1]d</v></c></row>`, "</sheetData></worksheet>"),
+	} {
+		part, err := w.Create(name)
+		if err != nil {
+			return err
+		}
+		n := rows
+		if filepath.Base(name)[0] == 'w' { // The index has no rows.
+			n = 0
+		}
+		if err := write(part, n); err != nil {
+			return err
+		}
+	}
+	return w.Close()
+}
+
+// watchMemory returns a function that returns the most memory that the process has held since.
+func watchMemory() (stop func() uint64) {
+	debug.FreeOSMemory()
+	done, result := make(chan struct{}), make(chan uint64)
+	go func() {
+		samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+		tick := time.NewTicker(5 * time.Millisecond)
+		defer tick.Stop()
+		for peak := uint64(0); ; {
+			metrics.Read(samples)
+			peak = max(peak, samples[0].Value.Uint64()-samples[1].Value.Uint64())
+			select {
+			case <-done:
+				result <- peak
+				return
+			case <-tick.C:
+			}
+		}
+	}()
+	return func() uint64 {
+		close(done)
+		return <-result
+	}
+}
+
+// BenchmarkMemory reports the peak memory while a feed reads a file and converts it to parts. It fails at 256 MiB.
+func BenchmarkMemory(b *testing.B) {
+	const object = `{"id":%[1]d,"kg":1.125,"name":"user-%[1]d"}`
+	for _, format := range []struct {
+		name, path string
+		write      func(io.Writer, int) error
+	}{
+		{"csv", "", writeRows("id,kg,name\n", "%[1]d,1.25,user-%[1]d\n", "")},
+		{"jsonl", "", writeRows("", object+"\n", "")},
+		{"json", "rows", writeRows(`{"rows":[`, object+",", "{}]}")},
+		{"xml", "r", writeRows("<all>", `<r id="%[1]d" kg="1.25"><name>user-%[1]d</name></r>`, "</all>")},
+		{"parquet", "", writeParquetRows},
+		{"xlsx", "", writeWorkbookRows},
+	} {
+		for _, rows := range []int{1_000_000, 10_000_000} {
+			if format.name == "xlsx" && rows > 1<<20 { // the limit of Excel
+				continue
+			}
+			b.Run(fmt.Sprintf("%s/%d", format.name, rows), func(b *testing.B) {
+				file, err := os.Create(filepath.Join(b.TempDir(), "rows"))
+				if err != nil {
+					b.Fatal(err)
+				}
+				defer file.Close()
+				err = format.write(file, rows)
+				size, errSize := file.Seek(0, io.SeekCurrent)
+				if err := errors.Join(err, errSize); err != nil {
+					b.Fatal(err)
+				}
+				c := compileFeed(b, fmt.Sprintf("read: {rows: %q}\nto: {table: {name: t, columns: {id: integer, kg: number, name: text}}}", format.path))
+				stop := watchMemory()
+				for b.Loop() {
+					convertAll(b, c, io.NewSectionReader(file, 0, size), rows)
+				}
+				peak := stop()
+				b.ReportMetric(float64(peak)/(1<<20), "peak-MiB")
+				b.ReportMetric(float64(size)/(1<<20), "file-MiB")
+				if peak >= 256<<20 {
+					b.Errorf("the peak is %d MiB", peak>>20)
+				}
+			})
+		}
+	}
+}
+
+func convertAll(b *testing.B, c *convert.Converter, file *io.SectionReader, rows int) {
+	b.Helper()
+	plan, err := c.Survey(b.Context(), c.File("rows", time.Time{}, []*io.SectionReader{file}), time.Now())
+	if err != nil {
+		b.Fatal(err)
+	}
+	var previous *convert.Part // The loader stores one part while it converts the next.
+	err = plan.Parts(b.Context(), 5000, 0, func(_ int, p *convert.Part, _ bool) error {
+		previous = p
+		rows -= previous.Rows()
+		return nil
+	})
+	if err != nil || rows != 0 {
+		b.Fatalf("%d rows are missing: %v", rows, err)
+	}
+}

@@ -1,0 +1,105 @@
+package convert
+
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/types"
+
+	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
+)
+
+// Formulas see every cell as a string, even a cell that the file stores as a number. That matters only for numbers such
+// as 1.125, which as text could mean 1125. The cursor therefore records those numbers for each line, and the cellParser
+// recognizes them wherever a formula passes them on.
+
+// isAmbiguousNumber reports whether cell i is stored as a number whose text has two interpretations.
+func (l Line) isAmbiguousNumber(i int) bool {
+	return i >= 0 && i < len(l.Numeric) && l.Numeric[i] && cells.Disambiguate(l.Cells[i]) != l.Cells[i]
+}
+
+// recordNumbers records a line's ambiguous numbers in the cellParser. It skips a number that also occurs as text in the
+// line, and readCell gives that number an unambiguous spelling instead.
+func (c *cursor) recordNumbers(l Line) {
+	r := &c.cellParser
+	clear(r.literals)
+	r.numbers = r.numbers[:0]
+	for _, place := range c.indexes {
+		if l.isAmbiguousNumber(place) {
+			r.numbers = append(r.numbers, l.Cells[place])
+		}
+	}
+	for _, place := range c.indexes {
+		if len(r.numbers) > 0 && place >= 0 && !l.isAmbiguousNumber(place) {
+			r.numbers = slices.DeleteFunc(r.numbers, func(n string) bool { return n == tabular.Trim(l.Cells[place]) })
+		}
+	}
+}
+
+// readCell returns a cell as formulas see it.
+func (c *cursor) readCell(l Line, place int) types.String {
+	cell := l.Cells[place]
+	if l.isAmbiguousNumber(place) && !slices.Contains(c.cellParser.numbers, cell) {
+		cell = cells.Disambiguate(cell)
+	}
+	return types.String(cell)
+}
+
+// restoreNumber corrects field i of the target, after the field was formatted from its slot.
+func (c *cursor) restoreNumber(l Line, i int) {
+	slot := c.out[i]
+	if v, ok := c.values[slot].(types.Double); ok && c.cellParser.literals[float64(v)] != "" {
+		c.fields[i] = c.cellParser.literals[float64(v)]
+	} else if place := c.indexes[slot]; l.isAmbiguousNumber(place) && !c.isNumberField(i) {
+		c.fields[i] = l.Cells[place]
+	} else if c.feed.To.Events != nil && slices.Contains(c.cellParser.numbers, c.fields[i]) && c.isNumberField(i) {
+		c.fields[i] = cells.Disambiguate(c.fields[i]) // The event parser does not use the cellParser.
+	}
+}
+
+// isNumberField reports whether the target parses field i as a number.
+func (c *Converter) isNumberField(i int) bool {
+	var kind string
+	switch to := c.feed.To; {
+	case to.Events != nil:
+		return slices.Contains([]string{to.Events.Value, to.Events.ItemsTotal, to.Events.Discounts}, c.slots[c.out[i]].name)
+	case to.Table != nil:
+		kind = to.Table.Columns[i].Value
+	case to.Attributes != nil && i < len(to.Attributes.Values):
+		kind = to.Attributes.Values[i].Value
+	}
+	return kind == "number" || kind == "integer"
+}
+
+// isTextColumn reports whether the target reads a column of the file directly, and only as text.
+func (c *cursor) isTextColumn(place int) (text bool) {
+	for i, slot := range c.out {
+		if c.indexes[slot] == place {
+			if c.isNumberField(i) {
+				return false
+			}
+			text = true
+		}
+	}
+	return text
+}
+
+// maxRejectedRaw bounds the original text that is stored with a rejected line.
+const maxRejectedRaw = 64 << 10
+
+// prepareReject returns a line as it is stored. Stored cells have no types, so the numbers are
+// spelled in a way that a retry reads correctly.
+func (c *cursor) prepareReject(l Line) Line {
+	if len(l.Raw) > maxRejectedRaw {
+		l.Raw = strings.Clone(l.Raw[:maxRejectedRaw])
+	}
+	stored := l
+	stored.Cells, stored.Numeric = slices.Clone(l.Cells), nil
+	for place, cell := range l.Cells {
+		if l.isAmbiguousNumber(place) && !c.isTextColumn(place) {
+			stored.Cells[place] = cells.Disambiguate(cell)
+		}
+	}
+	return stored
+}

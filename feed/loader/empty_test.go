@@ -1,0 +1,85 @@
+package loader_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"os"
+	"strings"
+	"testing"
+)
+
+const selectNumbers = `SELECT n FROM feeds.t ORDER BY n`
+
+func TestFileWithoutTheRowElement_deletesNoRows(t *testing.T) {
+	t.Parallel()
+	const xml, renamed = "<r><o><n>1</n></o></r>", "<r><order><n>2</n></order></r>"
+	for name, tt := range map[string]struct{ to, rows, first, second, empty, want string }{
+		"renamed element":     {snapshot, "o", xml, renamed, "<r/>", "no element o"},
+		"error document":      {snapshot, "o", xml, "<Error><Code>Denied</Code></Error>", "<r></r>", "no element o"},
+		"renamed list":        {snapshot, "o.l", `{"o":[{"l":[{"n":1}]}]}`, `{"o":[{"lines":[{"n":2}]}]}`, `{"o":[]}`, "no object has a list called l"},
+		"table without a key": {numbers, "o", xml, renamed, "<r/>", "no element o"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t)
+			b.start()
+			b.apply(tt.to + "\nread: {rows: " + tt.rows + "}")
+			b.put("a.csv", tt.first)
+			b.run()
+			b.put("a.csv", tt.second)
+			for range 2 {
+				b.says(b.run().LastRun.Error, tt.want)
+				b.expect(selectNumbers, "1")
+			}
+			b.put("a.csv", tt.empty)
+			b.says(b.run().LastRun.Error, "")
+			b.expect(selectNumbers, "")
+
+			// A new file can remove rows only from a snapshot.
+			b.put("b.csv", tt.second)
+			if failure := b.run().LastRun.Error; strings.Contains(failure, tt.want) != (tt.to == snapshot) {
+				t.Errorf("a new file without rows: error %q", failure)
+			}
+		})
+	}
+}
+
+func TestBlankFile_keepsTheRowsOfATableWithoutAKey(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.start()
+	b.apply(numbers)
+	b.put("a.csv", "n 1")
+	b.run()
+	b.put("a.csv", "")
+	b.says(b.run().LastRun.Error, "")
+	b.expect(selectNumbers, "1")
+}
+
+func TestSnapshot_withBlankFiles(t *testing.T) {
+	t.Parallel()
+	var compressed bytes.Buffer
+	if err := gzip.NewWriter(&compressed).Close(); err != nil {
+		t.Fatal(err)
+	}
+	for name, blank := range map[string][]byte{"zero bytes": nil, "a line break": []byte("\n"), "gzip": compressed.Bytes()} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t)
+			b.start()
+			b.apply(snapshot)
+			b.put("a.csv", "n 1")
+			b.put("b.csv", "n 2")
+			b.run()
+			b.must(os.WriteFile(b.dir+"/b.csv", blank, 0o600))
+			b.says(findWarning(b.run()), "")
+			b.expect(selectNumbers, "1")
+			b.must(os.WriteFile(b.dir+"/a.csv", blank, 0o600))
+			b.says(findWarning(b.run()), "the source has no file with content")
+			b.expect(selectNumbers, "1")
+			b.put("c.csv", "n 3")
+			b.run()
+			b.expect(selectNumbers, "3")
+		})
+	}
+}

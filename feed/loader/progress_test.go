@@ -1,0 +1,42 @@
+package loader_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/client"
+)
+
+func TestHTTP_showsPageProgressAndLoadsNothingOfAShortResponse(t *testing.T) {
+	t.Parallel()
+	release := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Total-Count", "3")
+		if r.URL.RawQuery == "1" {
+			fmt.Fprint(w, `[{"n":1},{"n":2}]`)
+			return
+		}
+		select {
+		case <-release:
+			fmt.Fprint(w, `[]`)
+		case <-r.Context().Done():
+		}
+	}))
+	t.Cleanup(server.Close)
+	b := newBed(t)
+	b.start()
+	b.apply("to: {table: {name: t, columns: {n: integer}}}\nretries: 0\nfrom: " + server.URL + "?{{page}}")
+	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
+	b.await("the first page", func(f client.Feed) bool {
+		return strings.Contains(strings.Join(f.Remarks(), "\n"), "pages fetched: 1, rows fetched: 2")
+	})
+	close(release)
+	last := b.over(nil).LastRun
+	b.says(last.Error, "fetched 2 rows, but the source reports 3 in X-Total-Count")
+	if last.Lines != 0 {
+		t.Errorf("the run loaded %d lines, want 0", last.Lines)
+	}
+}

@@ -1,0 +1,149 @@
+package loader_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/feed"
+)
+
+const snapshot = "to: {table: {name: t, columns: {n: integer}, snapshot: true}}\n"
+
+func (b *bed) remove(names ...string) {
+	b.t.Helper()
+	for _, name := range names {
+		b.must(os.Remove(filepath.Join(b.dir, name)))
+	}
+}
+
+// findWarning returns the warning that xpd feed list and the console show, or "".
+func findWarning(f client.Feed) string {
+	for _, remark := range f.Remarks() {
+		if strings.HasPrefix(remark, "warning: ") {
+			return remark
+		}
+	}
+	return ""
+}
+
+func TestMissingFiles_warnUntilTheFeedDecides(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.start()
+	b.apply(numbers)
+	b.put("part-a.csv", "n 1 2")
+	b.says(findWarning(b.run()), "")
+	b.must(os.Rename(b.dir+"/part-a.csv", b.dir+"/part-b.csv"))
+	b.says(findWarning(b.run()), "")
+	b.remove("part-b.csv")
+	b.put("part-c.csv", "n 2 1")
+	for range 2 {
+		b.says(findWarning(b.run()), "the source no longer has 1 loaded file, such as part-b.csv")
+	}
+	b.apply(strings.Replace(snapshot, "true", "false", 1))
+	b.says(findWarning(b.run()), "")
+	b.expect(`SELECT n FROM feeds.t ORDER BY n`, "1 1 2 2")
+	b.apply(snapshot)
+	b.says(findWarning(b.run()), "")
+	b.expect(`SELECT n FROM feeds.t ORDER BY n`, "1 2")
+}
+
+func TestSnapshot_replacesTheTableAtOnce(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	_, kill := b.start()
+	b.apply(snapshot + counted)
+	b.put("a.csv", "n 1 2 x")
+	b.run()
+	// The trigger records the size of the table at the end of every transaction that changes the table.
+	b.execute(`
+		CREATE TABLE sizes (n bigint);
+		CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO sizes SELECT count(*) FROM feeds.t; RETURN NULL; END $$;
+		CREATE CONSTRAINT TRIGGER note AFTER INSERT OR DELETE ON feeds.t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()`)
+	b.remove("a.csv")
+	b.put("b.csv", "n"+strings.Repeat(" 7", 20))
+	b.put("c.csv", "wrong 8")
+	b.must(b.Run(t.Context(), "f", client.FeedRange{}))
+	b.await("some parts", func(f client.Feed) bool { return f.Running != nil && f.Running.Rows > 0 || f.Answered >= f.Asked })
+	kill()
+	b.start()
+	b.says(b.over(nil).LastRun.Error, "c.csv")
+	b.expect(`SELECT n FROM feeds.t ORDER BY n`, "1 2")
+
+	b.put("c.csv", "n 8")
+	if f := b.run(); f.Rejects != 0 || len(f.Files) != 2 {
+		t.Errorf("the feed still knows the removed file or its rejected row: %+v", f)
+	}
+	b.expect(`SELECT DISTINCT n FROM sizes`, "21")
+	b.remove("b.csv")
+	b.run()
+	b.run()
+	b.expect(`SELECT n FROM feeds.seen`, "2 21 1")
+	b.must(os.Rename(b.dir+"/c.csv", b.dir+"/d.csv"))
+	b.run()
+	b.expect(`SELECT _file, n FROM feeds.t`, "d.csv,8")
+
+	b.must(b.Remove(t.Context(), "f"))
+	b.expect(`SELECT tablename FROM pg_tables WHERE schemaname = 'feeds' ORDER BY tablename COLLATE "C"`, "_after seen t")
+}
+
+func TestSnapshot_waitsForACompleteExport(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.start()
+	b.apply(snapshot + "from: {address: " + b.dir + ", marker: _SUCCESS}")
+	runAndExpect := func(rows, warning string) {
+		t.Helper()
+		b.says(findWarning(b.run()), warning)
+		b.expect(`SELECT n FROM feeds.t ORDER BY n`, rows)
+	}
+	b.put("a.csv", "n 1")
+	b.put("b.csv", "n 2")
+	b.put("_SUCCESS", "")
+	runAndExpect("1 2", "")
+	b.put("c.csv", "n 3")
+	future := time.Now().Add(time.Hour)
+	b.must(os.Chtimes(b.dir+"/c.csv", future, future))
+	b.remove("a.csv")
+	runAndExpect("1 2", "the marker _SUCCESS is missing or older than the file for 1 file, such as c.csv")
+	b.remove("b.csv", "c.csv", "_SUCCESS")
+	runAndExpect("1 2", "the source has no file with content")
+	b.must(os.WriteFile(b.dir+"/d.csv", nil, 0o600))
+	b.put("_SUCCESS", "")
+	runAndExpect("1 2", "the source has no file with content")
+	b.put("d.csv", "n")
+	b.put("_SUCCESS", "")
+	runAndExpect("", "")
+}
+
+func TestSnapshot_withKey(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.start()
+	b.apply("to: {table: {name: t, columns: {k: text, n: integer}, key: k, snapshot: true}}")
+	const rows = `SELECT k, n FROM feeds.t ORDER BY k`
+	b.put("a.csv", "k,n ann,1 ben,1 cem,1")
+	b.put("b.csv", "k,n ann,2 dan,x")
+	b.run()
+	b.expect(rows, "ann,2 ben,1 cem,1")
+	b.put("a.csv", "k,n ann,3 cem,")
+	b.run()
+	b.expect(rows, "ann,2 cem,")
+	rejects, err := b.Rejects(t.Context(), "f", 0)
+	b.must(err)
+	rejects[0].Cells[1] = "4"
+	_, err = b.GiveBack(t.Context(), "f", rejects)
+	b.over(err)
+	b.expect(rows, "ann,2 cem, dan,4")
+	b.remove("b.csv")
+	b.run()
+	b.expect(rows, "ann,3 cem,")
+
+	_, err = feed.Parse("name: f\nschedule: manual\nfrom: {address: 'http://127.0.0.1/?{{since}}', start: 2026-01-01}\n" + snapshot)
+	b.says(fmt.Sprint(err), "to.table.snapshot: cannot be used with {{since}}")
+}

@@ -1,0 +1,251 @@
+package source
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/backoff"
+	"github.com/xpd-platform/xpd/internal/remote"
+	"github.com/xpd-platform/xpd/tabular"
+)
+
+const (
+	maxPages   = 100_000
+	maxRetries = 6 // per page, when the server is busy or limits the rate
+)
+
+// httpSource is a source with a single file, which consists of all pages of an HTTP response.
+type httpSource struct {
+	o      Options
+	from   feed.From
+	client *http.Client
+
+	ignoresNext bool // The feed sets from.next to none.
+
+	canceled func() error // Interrupts the parsing of a page during fetch.
+}
+
+// pagePosition identifies the page to request.
+type pagePosition struct {
+	page, offset int
+	cursor       string
+	link         *url.URL // if set, replaces the feed's address
+}
+
+// statusError is a response with a status other than 2xx.
+type statusError struct {
+	error
+
+	status int
+}
+
+func newHTTPSource(o Options) (*httpSource, error) {
+	transport, err := remote.Transport(o.Feed.From.CA)
+	if err != nil {
+		return nil, err
+	}
+	p := &httpSource{o: o, from: o.Feed.From, client: &http.Client{Transport: transport}}
+	if p.from.Next == feed.NotReported {
+		p.from.Next, p.ignoresNext = "", true
+	}
+	p.client.CheckRedirect = p.checkRedirect
+	return p, nil
+}
+
+// checkRedirect allows a redirect to another host, such as a download server, but removes the headers, which may hold
+// credentials. It refuses to send a request body to another host.
+func (p *httpSource) checkRedirect(next *http.Request, before []*http.Request) error {
+	if len(before) >= 10 {
+		return errors.New("it redirects in circles")
+	}
+	if sameServer(next.URL, before[0].URL) {
+		return nil
+	}
+	if next.Body != nil {
+		return fmt.Errorf("it redirects to %s: name that, if it is to get the request", next.URL.Host)
+	}
+	clear(next.Header)
+	return nil
+}
+
+func sameServer(a, b *url.URL) bool { return a.Scheme == b.Scheme && strings.EqualFold(a.Host, b.Host) }
+
+// list returns the single file. The name depends only on the start of the time window, so that an interrupted run
+// restarts the same file.
+func (p *httpSource) list(context.Context, func()) ([]File, error) {
+	name := "answer"
+	if p.from.Uses("since") {
+		name = "since " + p.o.Since.UTC().Format(time.RFC3339)
+	}
+	return []File{{Name: name, Modified: p.o.Until}}, nil
+}
+
+// download requests one page, with retries if the server is busy, and appends the body to a copy.
+func (p *httpSource) download(ctx context.Context, at pagePosition, to *Copy) (*http.Response, error) {
+	for waits := 0; ; waits++ {
+		req, err := p.newRequest(ctx, at)
+		if err != nil {
+			return nil, err
+		}
+		resp, err := p.client.Do(req)
+		if withAddress, ok := errors.AsType[*url.Error](err); ok {
+			return nil, fmt.Errorf("%s: %w", req.URL.Host, remote.Advise(withAddress.Err))
+		} else if err != nil {
+			return nil, err
+		}
+		to.alive()
+		if resp.StatusCode == http.StatusNotFound && at.page > 1 && p.from.Uses("page") { // Some servers mark the end with a 404.
+			return resp, errors.Join(resp.Body.Close(), to.Add(strings.NewReader("")))
+		}
+		if resp.StatusCode/100 == 2 {
+			return resp, errors.Join(to.Add(resp.Body), resp.Body.Close())
+		}
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // A partial body is enough for the error message.
+		_ = resp.Body.Close()
+		busy := resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= http.StatusBadGateway && (at.page > 1 || resp.Header.Get("Retry-After") != "")
+		if !busy || waits == maxRetries {
+			return nil, &statusError{p.explainStatus(resp, body), resp.StatusCode}
+		}
+		if err := wait(ctx, retryAfter(resp, waits), to.alive); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func retryAfter(resp *http.Response, waits int) time.Duration {
+	const most = 5 * time.Minute
+	header := resp.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseFloat(header, 64); err == nil {
+		return time.Duration(min(seconds, most.Seconds()) * float64(time.Second))
+	}
+	if at, err := http.ParseTime(header); err == nil {
+		return min(max(time.Until(at), time.Second), most)
+	}
+	return backoff.Delay(waits+1, time.Second, most)
+}
+
+func wait(ctx context.Context, d time.Duration, alive func()) error {
+	for ; d > 0; d -= time.Second {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(d, time.Second)):
+			alive()
+		}
+	}
+	return nil
+}
+
+func (p *httpSource) explainStatus(resp *http.Response, body []byte) error {
+	text := fmt.Sprintf("%s answers %d %s", resp.Request.URL.Host, resp.StatusCode, http.StatusText(resp.StatusCode))
+	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden { // Omit the body, which may quote part of a credential.
+		return fmt.Errorf("%s: correct the keys %s, or the headers that send them", text, p.o.Feed.KeyName("…"))
+	}
+	if bytes.HasPrefix(bytes.TrimSpace(body), []byte("<")) {
+		fault, _ := tabular.Find(bytes.NewReader(body), "faultstring") // Only a SOAP fault has these elements, and an HTML page does not.
+		reason, _ := tabular.Find(bytes.NewReader(body), "Text")
+		body = []byte(cmp.Or(fault, reason))
+	}
+	if words := strings.Join(strings.Fields(string(body)), " "); words != "" && len(words) <= 500 { // Never truncate, because only whole credentials are redacted.
+		text += ": " + words
+	}
+	return errors.New(text)
+}
+
+func (p *httpSource) newRequest(ctx context.Context, at pagePosition) (*http.Request, error) {
+	var errs []error
+	fill := func(template string, escape func(string) string) string {
+		return feed.Placeholder.ReplaceAllStringFunc(template, func(found string) string {
+			m := feed.Placeholder.FindStringSubmatch(found)
+			value, err := p.placeholderValue(m[1], m[2], at)
+			errs = append(errs, err)
+			return escape(value)
+		})
+	}
+	address := fill(p.addressTemplate(at), func(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") })
+	if at.link != nil {
+		address = at.link.String()
+	}
+	method, kind, escape := detectBodyFormat(p.from.Body)
+	req, err := http.NewRequestWithContext(ctx, method, strings.ReplaceAll(address, " ", "%20"), strings.NewReader(fill(p.from.Body, escape)))
+	if err != nil || req.URL.Host == "" {
+		return nil, errors.New("want an address such as https://HOST/PATH?page={{page}}")
+	}
+	if req.Header.Set("User-Agent", "xpd"); kind != "" {
+		req.Header.Set("Content-Type", kind)
+	}
+	if user := p.o.Keys("user"); user != "" {
+		req.SetBasicAuth(user, p.o.Keys("password"))
+	}
+	for _, h := range p.from.Headers {
+		req.Header.Set(h.Name, fill(h.Value, func(s string) string { return s }))
+	}
+	return req, errors.Join(errs...)
+}
+
+var cursorParameter = regexp.MustCompile(`([?&])[^?&=]+=\{\{ *cursor *\}\}(&|$)`)
+
+// addressTemplate omits the query parameter of a last-row cursor from the first request, because servers such as
+// Stripe's reject an empty ID.
+func (p *httpSource) addressTemplate(at pagePosition) string {
+	if _, _, lastRow := p.from.LastRowCursor(); !lastRow || at.cursor != "" {
+		return p.from.Address
+	}
+	return strings.TrimRight(cursorParameter.ReplaceAllString(p.from.Address, "$1"), "?&")
+}
+
+// detectBodyFormat returns the HTTP method and content type for a body template, and the function that escapes values
+// in it.
+func detectBodyFormat(body string) (method, contentType string, escape func(string) string) {
+	switch body = strings.TrimSpace(body); {
+	case body == "":
+		return http.MethodGet, "", nil
+	case body[0] == '<':
+		return http.MethodPost, "text/xml; charset=utf-8", func(s string) string {
+			var text strings.Builder
+			_ = xml.EscapeText(&text, []byte(s)) // Writing to memory cannot fail.
+			return text.String()
+		}
+	case body[0] == '{' || body[0] == '[':
+		return http.MethodPost, "application/json", func(s string) string {
+			text, _ := json.Marshal(s) // Encoding a string cannot fail.
+			return string(text[1 : len(text)-1])
+		}
+	}
+	return http.MethodPost, "application/x-www-form-urlencoded", url.QueryEscape
+}
+
+func (p *httpSource) placeholderValue(name, part string, at pagePosition) (string, error) {
+	t := p.o.Until.UTC()
+	switch name {
+	case "key":
+		if key := p.o.Keys(part); key != "" {
+			return key, nil
+		}
+		return "", fmt.Errorf("write %s = … into each host's file of keys", p.o.Feed.KeyName(part))
+	case "page":
+		return strconv.Itoa(p.pageNumber(at)), nil
+	case "offset":
+		return strconv.Itoa(at.offset), nil
+	case "cursor":
+		return at.cursor, nil
+	case "since":
+		t = p.o.Since.UTC()
+	}
+	return map[string]string{"": t.Format(time.RFC3339), "date": t.Format(time.DateOnly), "unix": strconv.FormatInt(t.Unix(), 10)}[part], nil
+}
+
+func (p *httpSource) close() { p.client.CloseIdleConnections() }

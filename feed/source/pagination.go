@@ -1,0 +1,315 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/xpd-platform/xpd/feed"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/tabular"
+)
+
+// paginator fetches all pages of one response, and verifies that none is missing.
+type paginator struct {
+	*httpSource
+
+	to       *Copy
+	at       pagePosition // The page to request next.
+	reported reported
+	seen     map[digest]bool // The rows of each page so far.
+
+	fetchedPages int
+	fetchedRows  int
+	lastRows     int    // The number of rows on the latest page that had any.
+	opener       byte   // The first character of the first page, if that page is JSON or XML.
+	root         string // The root element of the first page, if that page is XML.
+	unusedNext   nextPage
+}
+
+// response is one fetched page.
+type response struct {
+	*http.Response
+
+	body *io.SectionReader
+}
+
+func (r response) open() *io.SectionReader { return io.NewSectionReader(r.body, 0, r.body.Size()) }
+
+func (p *httpSource) fetch(ctx context.Context, _ File, to *Copy) error {
+	p.canceled = ctx.Err
+	w := &paginator{httpSource: p, to: to, at: pagePosition{page: 1, cursor: p.from.FirstCursor}, seen: map[digest]bool{}}
+	for ; w.at.page <= maxPages; w.at.page++ {
+		r, err := p.fetchPage(ctx, w.at, to)
+		var more bool
+		switch {
+		case err == nil:
+			more, err = w.readPage(ctx, r)
+		case w.at.page == 1:
+			return err
+		case w.isPastEnd(err):
+			err = nil
+		}
+		if err != nil {
+			return fmt.Errorf("page %d: %w", p.pageNumber(w.at), err)
+		}
+		if !more {
+			return w.verifyComplete(ctx)
+		}
+		if p.o.Progress != nil {
+			p.o.Progress(w.fetchedPages, w.fetchedRows)
+		}
+	}
+	return fmt.Errorf("the source has more than %s pages: request larger pages", words.Count(maxPages))
+}
+
+// fetchPage appends the page at a position to a copy.
+func (p *httpSource) fetchPage(ctx context.Context, at pagePosition, to *Copy) (response, error) {
+	answer, err := p.download(ctx, at, to) //nolint:bodyclose // download closes the body.
+	if err != nil {
+		return response{}, err
+	}
+	return response{answer, to.Pages[len(to.Pages)-1]}, nil
+}
+
+// pageNumber returns the value of {{page}} at a position.
+func (p *httpSource) pageNumber(at pagePosition) int {
+	if p.from.FirstPage != nil {
+		return at.page - 1 + *p.from.FirstPage
+	}
+	return at.page
+}
+
+// isNumbered reports whether the client, and not the server, determines the address of the next page.
+func (p *httpSource) isNumbered() bool {
+	return p.from.Next == "" && (p.from.Uses("page") || p.from.Uses("offset"))
+}
+
+// isPastEnd reports whether err is a server's refusal to serve a page after the end that the server has reported.
+func (w *paginator) isPastEnd(err error) bool {
+	refused, ok := errors.AsType[*statusError](err)
+	if !ok || !w.reported.isComplete(w.fetchedPages, w.fetchedRows) {
+		return false
+	}
+	switch refused.status {
+	case http.StatusBadRequest, http.StatusNotFound, http.StatusRequestedRangeNotSatisfiable, http.StatusUnprocessableEntity:
+		return true
+	}
+	return false
+}
+
+// readPage counts a page, moves w.at to the next page, and reports whether there is a next page.
+func (w *paginator) readPage(ctx context.Context, r response) (more bool, err error) {
+	if w.at.page == 1 {
+		w.noteFormat(r)
+	}
+	if err := w.checkExpected(r); err != nil {
+		return false, err
+	}
+	if pastEnd, err := w.checkPageError(r); pastEnd || err != nil {
+		return false, err
+	}
+	hadMore := w.reported.hasMore
+	if err := w.readReported(r); err != nil {
+		return false, err
+	}
+	var next string
+	if !w.isNumbered() {
+		if next, err = w.findNext(r); err != nil {
+			return false, err
+		}
+	}
+	if r.body.Size() == 0 && next == "" {
+		return false, w.checkEmptyBody(ctx, r)
+	}
+	if w.at.page == 1 && next == "" && !w.isNumbered() && w.reported.total.source == "" {
+		w.fetchedPages = 1 // A download without pagination can be large, so its rows are not counted here.
+		return false, nil
+	}
+	rows, err := w.summarizeRows(r)
+	if err != nil {
+		return false, err
+	}
+	if rows.count == 0 && w.reported.hasMore.source == "" { // Such a page does not revoke the previous page's report.
+		w.reported.hasMore = hadMore
+	}
+	return w.acceptPage(r, next, rows)
+}
+
+func (w *paginator) noteFormat(r response) {
+	w.opener = findOpener(r)
+	if names := findEnvelope(r); len(names) > 0 {
+		w.root = names[0]
+	}
+}
+
+// acceptPage counts a page unless it repeats an earlier page, and reports whether there is a next page.
+func (w *paginator) acceptPage(r response, next string, rows rowSummary) (more bool, err error) {
+	more = (next != "" || w.isNumbered()) && !w.reported.isLastPage(w.fetchedPages+1)
+	if (more || w.isNumbered()) && rows.count > 0 && w.seen[rows.digest] {
+		return false, w.dropRepeatedPage()
+	}
+	w.countPage(rows)
+	if !more {
+		return false, nil
+	}
+	return w.advance(r, next, rows.count)
+}
+
+func (w *paginator) countPage(rows rowSummary) {
+	w.fetchedPages++
+	w.fetchedRows += rows.count
+	if rows.count > 0 {
+		w.seen[rows.digest], w.lastRows = true, rows.count
+	}
+}
+
+func (p *httpSource) checkExpected(r response) error {
+	for _, want := range p.from.Expect {
+		if got, err := tabular.Find(r.open(), want.Name); got != want.Value && r.body.Size() > 0 {
+			return errors.Join(fmt.Errorf("%s is %.100q, not %q", want.Name, got, want.Value), err)
+		}
+	}
+	return nil
+}
+
+// findNext returns the cursor or the URL of the next page, or "" if the page names none.
+func (w *paginator) findNext(r response) (next string, err error) {
+	if w.ignoresNext {
+		return "", nil
+	}
+	if w.from.Next == "" {
+		if next = findNextLink(r.Header.Values("Link")); next == "" && w.at.page == 1 {
+			w.unusedNext = w.detectNextPage(r)
+		}
+		return next, nil
+	}
+	if list, field, ok := w.from.LastRowCursor(); ok {
+		return w.findLastRowCursor(r, list, field)
+	}
+	if next, err = findValue(r, w.from.Next); next == "false" {
+		next = ""
+	}
+	if next == "" && w.at.page == 1 {
+		w.to.Remarks = append(w.to.Remarks, "it is one page, which has nothing at "+w.from.Next+": if there should be more, correct from.next")
+	}
+	return next, err
+}
+
+// advance moves w.at past a page with the given number of rows, and reports whether another page follows.
+func (w *paginator) advance(r response, next string, rows int) (more bool, err error) {
+	w.at.offset += rows
+	if w.isNumbered() || next == w.at.cursor { // With a constant cursor, the server keeps track of the position.
+		return rows > 0, nil
+	}
+	if w.at.cursor = next; w.from.Uses("cursor") {
+		return true, nil
+	}
+	first := r.Request
+	for first.Response != nil {
+		first = first.Response.Request
+	}
+	link, err := first.URL.Parse(next)
+	if err != nil || !strings.ContainsAny(next, "/?") {
+		return false, fmt.Errorf("%s is no address: write {{cursor}} where the request is to have it", w.from.Next)
+	}
+	if !strings.EqualFold(link.Hostname(), first.URL.Hostname()) {
+		return false, fmt.Errorf("its next page is on %s, which does not get this feed's keys", link.Host)
+	}
+	link.Scheme, link.Host = first.URL.Scheme, first.URL.Host // A server behind a proxy may not know its public address.
+	w.at.link = link
+	return true, nil
+}
+
+// dropRepeatedPage ends the pagination of a server that repeats an earlier page for every request past the end.
+func (w *paginator) dropRepeatedPage() error {
+	w.to.Pages = w.to.Pages[:len(w.to.Pages)-1]
+	switch {
+	case w.reported.isComplete(w.fetchedPages, w.fetchedRows):
+	case w.at.page == 2 && w.from.Next == "":
+		return errors.New("the page is the same as the first page, so nothing was loaded. Check the name of the pagination parameter in the request. " +
+			"If new rows shift the pages during a run, request the oldest rows first")
+	case w.at.page == 2 && w.from.Uses("cursor") && isPageURL(w.at.cursor):
+		return fmt.Errorf("the page is the same as the first page, because %s is a URL and not a cursor. Remove {{cursor}} from the request, so that xpd follows the URL", w.from.Next)
+	default:
+		w.to.Remarks = append(w.to.Remarks, fmt.Sprintf("pagination ended at page %d, which repeats the rows of an earlier page. If the source has more rows, check the pagination settings under from", w.pageNumber(w.at)))
+	}
+	return nil
+}
+
+// checkEmptyBody returns an error if a response without a body stands for a lost page, and not for the end.
+func (w *paginator) checkEmptyBody(ctx context.Context, r response) error {
+	const lost = "the response is empty (HTTP %d), but %s, so rows are missing. If the next run fails too, check the server"
+	if w.at.page == 1 {
+		w.fetchedPages = 1
+	}
+	if !w.isNumbered() {
+		isDocument := w.o.Feed.Read.Rows != "" || w.opener == '[' || w.opener == '<' || w.opener == '{' && w.from.Next != ""
+		if isDocument && r.StatusCode != http.StatusNoContent && (w.at.page > 1 || w.from.Next != "") && !w.reported.isComplete(w.fetchedPages, w.fetchedRows) {
+			return fmt.Errorf(lost, r.StatusCode, "the page should contain rows or mark the end")
+		}
+		return nil
+	}
+	if w.reported.total.source != "" && w.fetchedRows <= w.reported.total.value || !w.from.Uses("page") && w.lastRows == 0 {
+		return nil // Either the total reveals a lost page, or the offset of the following page is unknown.
+	}
+	if _, found := w.probePage(ctx, pagePosition{page: w.at.page + 1, offset: w.at.offset + w.lastRows}); found {
+		return fmt.Errorf(lost, r.StatusCode, "the following page has rows")
+	}
+	return ctx.Err()
+}
+
+// probePage requests a page that is not loaded, and reports whether the page has rows that differ from every fetched
+// page. Servers refuse a page that does not exist in many ways, so every failure counts as a page without rows.
+func (w *paginator) probePage(ctx context.Context, at pagePosition) (rowSummary, bool) {
+	scratch, err := NewCopy(w.o.Dir)
+	if err != nil {
+		return rowSummary{}, false
+	}
+	defer scratch.Close()
+	scratch.alive = w.to.alive
+	r, err := w.fetchPage(ctx, at, scratch)
+	if err != nil || w.checkExpected(r) != nil || w.opener != 0 && findOpener(r) != w.opener {
+		return rowSummary{}, false
+	}
+	rows, err := w.summarizeRows(r)
+	return rows, err == nil && rows.count > 0 && !w.seen[rows.digest]
+}
+
+// verifyComplete returns an error if the source has more rows than were fetched.
+func (w *paginator) verifyComplete(ctx context.Context) error {
+	advice := "Check the pagination settings under from"
+	guessesFirstPage := w.from.Uses("page") && w.from.FirstPage == nil
+	if guessesFirstPage {
+		advice = "If the source numbers its pages from 0, set from.first_page to 0. Otherwise check the pagination settings under from"
+	}
+	const short = "fetched %s, but the source reports %s in %s, so nothing was loaded. %s, or set from.%s to %s to ignore that value"
+	switch r := w.reported; {
+	case w.unusedNext.source != "" && !r.isComplete(w.fetchedPages, w.fetchedRows):
+		return w.unusedNext.newError()
+	case w.fetchedRows < r.total.value:
+		return fmt.Errorf(short, words.Counted(w.fetchedRows, "row"), words.Count(r.total.value), r.total.source, advice, "total", feed.NotReported)
+	case w.fetchedPages < r.pageCount.value:
+		return fmt.Errorf(short, words.Counted(w.fetchedPages, "page"), words.Count(r.pageCount.value), r.pageCount.source, advice, "page_count", feed.NotReported)
+	case r.hasMore.value == 1:
+		advice = "If the cursor is the ID of the last row, set from.next to a path such as data[-1].id. Otherwise check the pagination settings under from"
+		return fmt.Errorf(short, words.Counted(w.fetchedPages, "page"), "more", r.hasMore.source, advice, "has_more", feed.NotReported)
+	case guessesFirstPage && (r.total.value == 0 || r.total.value != w.fetchedRows) && w.hasPageZero(ctx):
+		return errors.New("page 0 has rows that the pages from 1 lack, so nothing was loaded. Set from.first_page to 0, or to 1 to ignore page 0")
+	}
+	return ctx.Err()
+}
+
+// hasPageZero reports whether the source has a page 0 with its own rows. Many servers treat page 0 as page 1, and rows
+// may have arrived during the run, so page 0 is also compared with a fresh page 1.
+func (w *paginator) hasPageZero(ctx context.Context) bool {
+	zero, found := w.probePage(ctx, pagePosition{page: 0})
+	if !found {
+		return false
+	}
+	one, _ := w.probePage(ctx, pagePosition{page: 1})
+	return !zero.overlaps(one)
+}

@@ -1,0 +1,130 @@
+package tabular
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
+)
+
+// unnamedParent is the prefix for the columns of a parent that is not in a named list, such as a
+// line of JSON Lines.
+const unnamedParent = "_parent."
+
+// recordRows turns records into rows. If a record is a parent, such as an order, each element of its
+// nested list becomes a row that also has the parent's columns.
+type recordRows struct {
+	next      func() (record, error)
+	flattener *flattener
+
+	parents []parent // the outermost first
+	line    int64
+	found   bool   // a parent had the path
+	missing string // the first path that a parent lacked
+}
+
+// parent is an object whose nested list is being read.
+type parent struct {
+	object // its columns, without the list
+
+	rest string // the unread elements of the list
+	list record // the prefix and path for the elements
+}
+
+func (t *Table) openRecords(next func() (record, error), o Options) error {
+	r := &recordRows{next: next, flattener: newFlattener(o)}
+	err := t.openObjects(r.read, o)
+	if errors.Is(err, ErrNoRows) && !r.found && r.missing != "" {
+		return fmt.Errorf("%w: no object has a list called %s", err, r.missing)
+	}
+	return err
+}
+
+func (r *recordRows) read() (object, error) {
+	for {
+		rec, err := r.nextRecord()
+		if err != nil {
+			return object{}, r.addPosition(err)
+		}
+		if rec.path != "" && rec.text[0] == '{' {
+			if err := r.enterParent(rec); err != nil {
+				return object{}, r.addPosition(err)
+			}
+			continue
+		}
+		o := object{Row: Row{Line: r.line + 1, Last: r.line + 1, Raw: strings.Clone(rec.text)}}
+		if err := r.flattener.fillRow(&o, rec.text, r.parents); err != nil {
+			return object{}, r.addPosition(err)
+		}
+		r.line++
+		return o, nil
+	}
+}
+
+// addPosition adds the object's number to errors that concern one object.
+func (r *recordRows) addPosition(err error) error {
+	if _, wrong := errors.AsType[*json.SyntaxError](err); wrong {
+		return fmt.Errorf("object %d is no JSON: %w%s", r.line+1, err, explainSyntax(err))
+	}
+	if _, exceeded := errors.AsType[*limit.Error](err); exceeded {
+		return fmt.Errorf("at object %d, the file %w", r.line+1, err)
+	}
+	return err
+}
+
+// nextRecord returns the next element of the innermost list, or io.EOF.
+func (r *recordRows) nextRecord() (record, error) {
+	for len(r.parents) > 0 {
+		p := &r.parents[len(r.parents)-1]
+		rec := p.list
+		if rec.text, p.rest = cutValue(p.rest); rec.text != "" {
+			return rec, nil
+		}
+		r.parents = r.parents[:len(r.parents)-1]
+	}
+	return r.next()
+}
+
+// enterParent starts to read the first list on the record's path. A parent without the list has no rows.
+func (r *recordRows) enterParent(rec record) error {
+	value, name, path := rec.text, "", rec.path
+	for value != "" && value[0] == '{' && path != "" {
+		value, name, path = findMember(value, path)
+	}
+	switch {
+	case value == "":
+		if r.missing == "" {
+			r.missing = rec.path
+		}
+		return nil
+	case value == "null":
+		r.found = true
+		return nil
+	case value[0] != '[':
+		return fmt.Errorf("has no list at %s", rec.path)
+	}
+	r.found = true
+	p := parent{rest: value[1:], list: record{prefix: name + ".", path: path}}
+	column := rec.prefix + strings.TrimSuffix(strings.TrimSuffix(rec.path, path), ".")
+	r.flattener.reset()
+	err := markDuplicate(&p.object, r.flattener.addMembers(&p.object, rec.text, rec.prefix, column))
+	r.parents = append(r.parents, p)
+	return err
+}
+
+// findMember returns the member of a valid object with which a path starts, and the rest of the
+// path. The value is empty if the object has no such member.
+func findMember(text, path string) (value, name, below string) {
+	for rest := text[1:]; ; {
+		if name, rest = cutValue(rest); name == "" {
+			return "", "", ""
+		}
+		value, rest = cutValue(rest)
+		name = cellOfJSON(name)
+		if below, ok := cutPath(path, name); ok {
+			return value, name, below
+		}
+	}
+}

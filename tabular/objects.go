@@ -1,0 +1,143 @@
+package tabular
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
+)
+
+// Limits on the sample of leading objects from which the header is inferred. One object is not enough, because objects
+// can omit columns. The sample ends at whichever limit comes first.
+const (
+	sampleObjects = 1000
+	sampleBytes   = 16 << 20
+)
+
+// objectReader converts objects to rows. The names in the objects become the columns.
+type objectReader struct {
+	read    func() (object, error)
+	indexes map[string]int
+	names   []string
+	bytes   int            // total length of names
+	later   map[string]int // indexes of the columns that the sample lacks, by foldName
+	sample  []object       // sampled objects that have not been returned yet
+	err     error          // the error that ended the sample
+
+	spellings map[string]int // indexes of the columns that accept other spellings, by normalizeSpelling
+	watched   []int          // indexes of the columns in Options.Later
+}
+
+// object is a flattened JSON object or XML element, with its names in file order.
+type object struct {
+	Row
+
+	names, values []string
+	numeric       []bool // for each value; nil in XML
+}
+
+func (o *object) size() int {
+	size := len(o.Raw)
+	for i, name := range o.names {
+		size += len(name) + len(o.values[i]) + 2*stringOverhead
+	}
+	return size
+}
+
+// openObjects infers the header from a sample of the first objects.
+func (t *Table) openObjects(read func() (object, error), o Options) error {
+	r := &objectReader{read: read, indexes: map[string]int{}, later: map[string]int{}}
+	for bytes := 0; len(r.sample) < sampleObjects && bytes < sampleBytes; {
+		next, err := r.read()
+		if _, exceeded := errors.AsType[*limit.Error](err); exceeded {
+			return err
+		} else if err != nil {
+			r.err = err
+			break
+		}
+		if r.addColumns(next.names); len(r.names) > limit.Columns || r.bytes > limit.Value {
+			return limit.ColumnsError()
+		}
+		r.sample, bytes = append(r.sample, next), bytes+next.size()
+	}
+	switch {
+	case len(r.sample) == 0:
+		return errOr(r.err, ErrNoRows)
+	case len(r.names) == 0:
+		return fmt.Errorf("has no objects with values in them: %w", errOr(r.err, io.ErrUnexpectedEOF))
+	}
+	r.addColumns(o.Objects) // These columns may first occur after the sample.
+	r.mergeSpellings(o)
+	for _, name := range slices.Concat(o.Later, r.listNullColumns(o.Columns)) {
+		if !hasColumn(r.names, name) {
+			r.later[foldName(name)] = len(r.names)
+			r.addColumns([]string{name})
+		}
+	}
+	r.watchColumns(o.Later)
+	t.Header, t.rows = r.names, r
+	return nil
+}
+
+// foldName returns the same key for names that differ only in case, spaces and punctuation.
+func foldName(name string) string { return strings.ToLower(keepAlphanumeric(name)) }
+
+// addColumns adds the names that are not columns yet.
+func (r *objectReader) addColumns(names []string) {
+	for _, name := range names {
+		if _, known := r.indexes[name]; !known {
+			r.indexes[name] = len(r.names)
+			r.names, r.bytes = append(r.names, name), r.bytes+len(name)
+		}
+	}
+}
+
+func errOr(err, other error) error {
+	if err == nil || errors.Is(err, io.EOF) {
+		return other
+	}
+	return err
+}
+
+func (r *objectReader) next() (Row, error) {
+	var o object
+	switch {
+	case len(r.sample) > 0:
+		o, r.sample[0] = r.sample[0], object{}
+		r.sample = r.sample[1:]
+	case r.err != nil:
+		return Row{}, r.err
+	default:
+		var err error
+		if o, err = r.read(); err != nil {
+			return Row{}, err
+		}
+	}
+	if o.Bad != "" || len(o.names) == 0 {
+		return o.Row, nil
+	}
+	o.Fields = make([]string, len(r.names))
+	if o.numeric != nil {
+		o.Numeric = make([]bool, len(r.names))
+	}
+	for i, name := range o.names {
+		index, known := r.indexes[name]
+		if !known {
+			index, known = r.findSpelling(&o, name)
+		}
+		if !known && len(r.later) > 0 {
+			index, known = r.later[foldName(name)]
+		}
+		if !known {
+			continue
+		}
+		if o.Fields[index] = o.values[i]; o.numeric != nil {
+			o.Numeric[index] = o.numeric[i]
+		}
+	}
+	o.Omitted = r.findOmitted(o)
+	return o.Row, nil
+}

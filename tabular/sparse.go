@@ -1,0 +1,122 @@
+package tabular
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// JSON and XML have no header. Which columns a file has therefore depends on its rows, and the
+// functions in this file keep that dependence from turning into a schema error or a lost value.
+
+// isInside reports whether a column, such as customer.id or customer_id, names a member of parent.
+func isInside(column, parent string) bool {
+	key := foldName(parent)
+	for i, r := range column {
+		if key != "" && !unicode.IsLetter(r) && !unicode.IsNumber(r) && foldName(column[:i]) == key {
+			return true
+		}
+	}
+	return false
+}
+
+// listNullColumns returns the columns that the sample lacks only because their parent is always null,
+// as customer.id in a file of guest orders.
+func (r *objectReader) listNullColumns(columns []string) []string {
+	isAlwaysNull := func(name string) bool {
+		hasMembers := slices.ContainsFunc(r.names, func(other string) bool { return strings.HasPrefix(other, name+".") })
+		return !hasMembers && !slices.ContainsFunc(r.sample, func(o object) bool {
+			i := slices.Index(o.names, name)
+			return i >= 0 && o.values[i] != ""
+		})
+	}
+	return slices.DeleteFunc(slices.Clone(columns), func(column string) bool {
+		return hasColumn(r.names, column) || !slices.ContainsFunc(r.names, func(name string) bool { return isInside(column, name) && isAlwaysNull(name) })
+	})
+}
+
+// watchColumns makes the reader report in Row.Omitted which of these columns each object lacks.
+func (r *objectReader) watchColumns(columns []string) {
+	for _, column := range columns {
+		if index, err := findColumn(r.names, column); err == nil {
+			r.watched = append(r.watched, index)
+		}
+	}
+}
+
+// findOmitted returns Row.Omitted for an object whose fields are set.
+func (r *objectReader) findOmitted(o object) (omitted []bool) {
+	for _, index := range r.watched {
+		if o.Fields[index] != "" || o.hasEmptyValueFor(r.names[index]) {
+			continue
+		}
+		if omitted == nil {
+			omitted = make([]bool, len(r.names))
+		}
+		omitted[index] = true
+	}
+	return omitted
+}
+
+// hasEmptyValueFor reports whether the object gives the column, or the column's parent, as null or empty.
+func (o *object) hasEmptyValueFor(column string) bool {
+	for i, name := range o.names {
+		if o.values[i] == "" && (foldName(name) == foldName(column) || isNestedIn(column, name) && !o.hasMembersOf(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasMembersOf reports whether the object has a column below parent. An XML element without text can have attributes.
+func (o *object) hasMembersOf(parent string) bool {
+	return slices.ContainsFunc(o.names, func(name string) bool { return strings.HasPrefix(name, parent+".") })
+}
+
+// isNestedIn is stricter than isInside: a dot must follow the parent. A null in the field plan must not
+// delete the value of an unrelated field plan_name.
+func isNestedIn(column, parent string) bool {
+	for i, r := range column {
+		if r == '.' && foldName(column[:i]) == foldName(parent) {
+			return true
+		}
+	}
+	return false
+}
+
+// SearchColumns returns those of the columns that the file has, even if they first occur after the rows
+// from which the header was learned. Pass the result as Options.Later to read such columns.
+//
+// Call SearchColumns instead of Next. It may read the file to its end.
+func (t *Table) SearchColumns(columns []string) (found []string, err error) {
+	defer recoverPanic(&err)
+	missing := map[string][]string{} // keyed by foldName
+	for _, column := range columns {
+		if hasColumn(t.Header, column) {
+			found = append(found, column)
+		} else {
+			missing[foldName(column)] = append(missing[foldName(column)], column)
+		}
+	}
+	r, hasObjects := t.rows.(*objectReader)
+	for hasObjects && r.err == nil && len(missing) > 0 {
+		if err := t.meter.checkCanceled(); err != nil {
+			return nil, err
+		}
+		o, err := r.read()
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		for _, name := range o.names {
+			if _, known := r.indexes[name]; !known {
+				found = append(found, missing[foldName(name)]...)
+				delete(missing, foldName(name))
+			}
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,173 @@
+package tabular
+
+import (
+	"encoding/csv"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/tabular/internal/limit"
+)
+
+// Uncalculated is the field for a workbook formula that has no saved result. An empty field would
+// mean that the row has no value. Like the errors of a spreadsheet, Uncalculated is neither a number nor an ID.
+const Uncalculated = "#UNCALCULATED!"
+
+// sheetReader reads a sheet row by row.
+type sheetReader struct {
+	partReader
+
+	book  *workbook
+	line  int64 // number of the last returned row
+	ahead Row   // the next row in the file, which omits empty rows; Line is 0 until it is read
+	width int   // number of header columns; 0 during the search for the header
+	exact bool  // the file is an xpd export, so numbers are not rounded; a long number may be an ID
+
+	uncalculated int64 // formulas below the header that have no saved result
+}
+
+func (b *workbook) openSheet(entry sheetEntry) (*sheetReader, error) {
+	part, err := b.openPart(entry.part)
+	if err != nil {
+		return nil, fmt.Errorf("read the workbook: %w", err)
+	}
+	return &sheetReader{partReader: part, book: b}, nil
+}
+
+func (s *sheetReader) next() (Row, error) {
+	if s.ahead.Line == 0 {
+		if err := s.readRow(); errors.Is(err, io.EOF) {
+			return Row{}, io.EOF
+		} else if err != nil {
+			return Row{}, fmt.Errorf("read row %d of the workbook: %w", s.line+1, err)
+		}
+	}
+	if s.line++; s.line < s.ahead.Line {
+		return Row{Line: s.line, Last: s.line}, nil
+	}
+	row := s.ahead
+	s.ahead = Row{}
+	if len(row.Fields) > 0 && len(row.Fields) < s.width { // A row ends at its last cell.
+		row.Fields = append(row.Fields, make([]string, s.width-len(row.Fields))...)
+	}
+	row.Last, row.Raw = row.Line, formatCSVLine(row.Fields)
+	return row, nil
+}
+
+// readRow reads the next row element into s.ahead.
+func (s *sheetReader) readRow() error {
+	start, err := s.nextElement("row")
+	if err != nil {
+		return err
+	}
+	number, _ := strconv.ParseInt(attributeOf(start, "r"), 10, 64) // The attribute is optional.
+	row, column, bytes := Row{Line: max(number, s.line+1)}, -1, 0
+	err = s.eachChild(func(e xml.StartElement) error {
+		if e.Name.Local != "c" {
+			return nil
+		}
+		if column = columnIndex(attributeOf(e, "r"), column+1); column >= limit.Columns {
+			return limit.ColumnsError()
+		}
+		if s.width > 0 && column >= s.width { // Ignore notes to the right of the table.
+			return nil
+		}
+		text, numeric, err := s.readCell(e)
+		if err != nil || text == "" {
+			return err
+		}
+		if bytes += len(text); bytes > limit.Value {
+			return limit.ValueError()
+		}
+		for len(row.Fields) <= column {
+			row.Fields, row.Numeric = append(row.Fields, ""), append(row.Numeric, false)
+		}
+		row.Fields[column], row.Numeric[column] = text, numeric
+		return nil
+	})
+	s.ahead = row
+	return err
+}
+
+// columnIndex returns 2 for the cell reference C7, and fallback for a reference without letters.
+func columnIndex(reference string, fallback int) int {
+	n := 0
+	for _, c := range strings.ToUpper(reference) {
+		if c < 'A' || c > 'Z' || n > limit.Columns {
+			break
+		}
+		n = n*26 + int(c-'A') + 1
+	}
+	if n == 0 {
+		return fallback
+	}
+	return n - 1
+}
+
+// readCell returns the stored value of a cell. The display format would cut off digits.
+func (s *sheetReader) readCell(cell xml.StartElement) (text string, numeric bool, err error) {
+	var hasFormula, hasEmptyText bool
+	err = s.eachChild(func(e xml.StartElement) (err error) {
+		switch e.Name.Local {
+		case "f":
+			hasFormula = true
+		case "v":
+			text, err = s.readText()
+			hasEmptyText = text == "" && attributeOf(cell, "t") == "str"
+		case "is":
+			text, err = readRichText(s.xmlDecoder)
+			hasEmptyText = text == ""
+		}
+		return err
+	})
+	if err == nil && hasFormula && text == "" && !hasEmptyText {
+		if s.width > 0 {
+			s.uncalculated++
+		}
+		return Uncalculated, false, nil
+	}
+	if err != nil || text == "" {
+		return "", false, err
+	}
+	switch attributeOf(cell, "t") {
+	case "", "n":
+		text, numeric = s.formatNumber(strings.TrimSpace(text), attributeOf(cell, "s"))
+	case "s":
+		text, err = s.book.strings.get(strings.TrimSpace(text))
+	case "b":
+		if yes, err := strconv.ParseBool(strings.TrimSpace(text)); err == nil {
+			text = strings.ToUpper(strconv.FormatBool(yes))
+		}
+	default:
+		text = unescapeCellText(text)
+	}
+	return text, numeric, err
+}
+
+func (s *sheetReader) formatNumber(stored, style string) (text string, numeric bool) {
+	if i, _ := strconv.Atoi(style); i >= 0 && i < len(s.book.dates) && s.book.dates[i] {
+		if date := formatSerialDate(stored, s.book.table.Date1904); date != "" {
+			return date, false
+		}
+	}
+	if s.exact {
+		return stored, true
+	}
+	return roundToDisplayed(stored), true
+}
+
+// formatCSVLine returns fields as a line of CSV.
+func formatCSVLine(fields []string) string {
+	line := strings.Join(fields, ",")
+	if strings.Count(line, ",") < max(len(fields), 1) && !strings.ContainsAny(line, "\"\r\n") {
+		return line
+	}
+	var text strings.Builder
+	w := csv.NewWriter(&text)
+	_ = w.Write(fields) // Writing to memory cannot fail.
+	w.Flush()
+	return strings.TrimSuffix(text.String(), "\n")
+}
