@@ -2,27 +2,33 @@ package pipeline
 
 import "time"
 
-// Addition asks for a sink.
+// Addition is a request to add or replace a sink.
+//
+//openapi:name SinkAddition
+//openapi:schema {"required": ["to"]}
 type Addition struct {
 	Sink
 
-	From    *time.Time `json:"from,omitempty"`    // of what is there, it gets only what was stored since
-	Replace bool       `json:"replace,omitempty"` // one of that name goes on from where it is
-	Force   bool       `json:"force,omitempty"`   // also if it does not answer now
+	From    *time.Time `json:"from,omitempty"`    // Backfill only the rows that were stored at or after this time.
+	Replace bool       `json:"replace,omitempty"` // Redefine an existing sink of this name, which keeps its offset.
+	Force   bool       `json:"force,omitempty"`   // Add the sink even if it is unreachable.
 }
 
-// Replay asks for the rows as they are now once more.
+// Replay is a request to send the current rows to a sink again.
+//
+//openapi:inline
 type Replay struct {
-	From *time.Time `json:"from,omitempty"` // only those that were stored since
+	From *time.Time `json:"from,omitempty"` // Send only the rows that were stored at or after this time.
 }
 
-// Wait is for a sink to get all that was committed when it began. The zero value is ready.
+// Wait tracks whether a sink has received all changes that were committed when the wait began. The zero value is ready
+// to use.
 type Wait struct {
 	generation, position int64
-	exact                bool // position is past all that is waited for
+	exact                bool // position is known to cover all awaited changes
 }
 
-// Over takes how the sinks stand, and reports whether one of them has it all.
+// Over reports whether the sink s has caught up. Call it repeatedly with the latest status of all sinks.
 func (w *Wait) Over(all Sinks, s Status) bool {
 	if all.Place == nil {
 		return false
@@ -30,7 +36,8 @@ func (w *Wait) Over(all Sinks, s Status) bool {
 	if w.generation != all.Place.Generation {
 		*w = Wait{generation: all.Place.Generation, position: s.Place.Position + s.LagRows}
 	}
-	// What had no position yet may get a later one than was counted, but in the same step as that one.
+	// The first target is an estimate, because changes that had no position yet may get later positions than were
+	// counted. They are all numbered in one step, so the head position covers them once it has reached the estimate.
 	if !w.exact && all.Place.Position >= w.position {
 		w.position, w.exact = all.Place.Position, true
 	}

@@ -1,13 +1,14 @@
-// Package pipeline says what leaves for other systems, and where to. Package outbox beside it takes
-// the changes out of PostgreSQL in order; the other packages there each write to one kind of sink.
+// Package pipeline defines the export of row changes to other systems (change data capture): the tables, the records
+// and the sinks. Package outbox reads the changes from PostgreSQL in order, and each kind of sink has its own
+// subpackage.
 //
-// A sink gets versions of rows. Of those with one table, generation and key, the one with the
-// greatest position counts, unless it says that the row was deleted. Two with the same position as
-// well are duplicates, and either will do. What a sink shows at a place is that rule for the records
-// up to its position.
+// A sink receives versions of rows. Among the versions with the same table, generation and key, the version with the
+// highest position is current, unless it marks the row as deleted. Two versions that also have the same position are
+// duplicates, and either can be used. A sink's state at an offset (Place) results from applying this rule to the
+// records up to that offset.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md. Those of tables and
-// columns stay; columns may be added at the end.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md. The names of tables and
+// columns are stable, but columns may be added at the end.
 package pipeline
 
 import (
@@ -21,8 +22,10 @@ import (
 	"time"
 )
 
-// Place is a moment in the life of all that is stored. Positions count changes of rows. A
-// generation begins with the first sink, and whenever changes are taken back, as by a restore.
+// Place is an offset in the stream of row changes. The position counts changes. A new generation begins with the
+// first sink, and whenever changes are reverted, for example by a restore.
+//
+//openapi:name SinkPlace
 type Place struct {
 	Generation int64 `json:"generation"`
 	Position   int64 `json:"position"`
@@ -30,10 +33,10 @@ type Place struct {
 
 func (p Place) String() string { return fmt.Sprintf("%d/%d", p.Generation, p.Position) }
 
-// Type is that of a column. A value is nil, or of the Go type named here.
+// Type is the type of a column. A value is either nil or has the Go type noted at its constant.
 type Type int
 
-// Types.
+// The column types.
 const (
 	Text    Type = iota // string; UUIDs too
 	Integer             // int64
@@ -43,42 +46,42 @@ const (
 	JSON                // string that holds JSON
 )
 
-// Column is one of a table.
+// Column describes a column of an exported table.
 type Column struct {
 	Name string
 	Type Type
 }
 
-// Table is a kind of row.
+// Table describes an exported table.
 type Table struct {
 	Name    string
-	Columns []Column // Common first
+	Columns []Column // starts with the Common columns
 }
 
-// Common is how many columns every table begins with. Their values are never nil.
+// Common is the number of leading columns that all tables share. Their values are never nil.
 const Common = 5
 
-func table(name string, columns ...Column) *Table {
+func newTable(name string, columns ...Column) *Table {
 	common := [Common]Column{{"generation", Integer}, {"position", Integer}, {"key", Text}, {"deleted", Bool}, {"changed_at", Time}}
 	return &Table{name, append(common[:], columns...)}
 }
 
-// Tables returns all, those that others refer to first. The version of a deleted row has the
-// common columns, and those that its key is made of.
+// Tables returns all exported tables, with referenced tables first. The record of a deleted row has values only for the
+// common columns and the columns that make up its key.
 func Tables() []*Table {
 	unit, run, experiment, no := Column{"unit_key", Text}, Column{"run_id", Integer}, Column{"experiment", Text}, Column{"run", Integer}
 	version, imported := Column{"version", Integer}, Column{"imported_at", Time}
 	change := []Column{version, {"definition", JSON}, {"made_at", Time}, {"author", Text}, {"reason", Text}}
 	return []*Table{
-		table("definitions", append([]Column{{"experiment_id", Integer}, experiment, no, {"state", Text}}, change...)...),
-		table("targets", append([]Column{{"kind", Text}, {"target", Text}}, change...)...),
-		table("units", unit, Column{"unit_type", Text}, Column{"unit_id", Text}),
-		table("sign_ins", unit, Column{"person", Text}),
-		table("exclusions", unit, Column{"reason", Text}, Column{"excluded_at", Time}),
-		table("assignments", unit, run, experiment, no, Column{"treatment_no", Integer}, Column{"treatment", Text}, version, Column{"assigned_at", Time}, imported),
-		table("exposures", unit, run, experiment, no, Column{"exposed_at", Time}, imported),
-		table("conflicts", unit, run, experiment, no, Column{"overridden", Bool}, imported),
-		table("events", Column{"event_id", Text}, unit, Column{"type", Text}, Column{"occurred_at", Time}, Column{"received_at", Time},
+		newTable("definitions", append([]Column{{"experiment_id", Integer}, experiment, no, {"state", Text}}, change...)...),
+		newTable("targets", append([]Column{{"kind", Text}, {"target", Text}}, change...)...),
+		newTable("units", unit, Column{"unit_type", Text}, Column{"unit_id", Text}),
+		newTable("sign_ins", unit, Column{"person", Text}),
+		newTable("exclusions", unit, Column{"reason", Text}, Column{"excluded_at", Time}),
+		newTable("assignments", unit, run, experiment, no, Column{"treatment_no", Integer}, Column{"treatment", Text}, version, Column{"assigned_at", Time}, imported),
+		newTable("exposures", unit, run, experiment, no, Column{"exposed_at", Time}, imported),
+		newTable("conflicts", unit, run, experiment, no, Column{"overridden", Bool}, imported),
+		newTable("events", Column{"event_id", Text}, unit, Column{"type", Text}, Column{"occurred_at", Time}, Column{"received_at", Time},
 			Column{"value", Float}, Column{"items_total", Integer}, Column{"discounts", Integer}, Column{"currency", Text}, Column{"order_id", Text},
 			Column{"properties", JSON}, Column{"sender", Integer}),
 	}
@@ -86,20 +89,20 @@ func Tables() []*Table {
 
 // Record is a version of a row.
 type Record struct {
-	Table  *Table // tell tables apart by their names
+	Table  *Table // compare tables by name, not by pointer
 	Values []any  // one for each column
 }
 
-// Position returns that of r.
+// Position returns the record's position in the change stream.
 func (r Record) Position() int64 { n, _ := r.Values[1].(int64); return n }
 
-// Key returns what names the row in its table.
+// Key returns the key that identifies the row within its table.
 func (r Record) Key() string { s, _ := r.Values[2].(string); return s }
 
-// Deleted reports whether the row has ceased to be.
+// Deleted reports whether the record marks the row as deleted.
 func (r Record) Deleted() bool { b, _ := r.Values[3].(bool); return b }
 
-// Current returns the rows that a sink with these records shows at a place, by table and key.
+// Current returns the live rows at an offset, by table and key, for a sink that has received these records.
 func Current(records []Record, at Place) map[string]map[string]Record {
 	tables := map[string]map[string]Record{}
 	for _, r := range records {
@@ -119,7 +122,7 @@ func Current(records []Record, at Place) map[string]map[string]Record {
 	return tables
 }
 
-// Value returns that of a column, or nil.
+// Value returns the value of the named column, or nil.
 func (r Record) Value(column string) any {
 	if i := slices.IndexFunc(r.Table.Columns, func(c Column) bool { return c.Name == column }); i >= 0 {
 		return r.Values[i]
@@ -154,30 +157,31 @@ func (r Record) AppendJSON(to []byte) ([]byte, error) {
 	return append(to, '}'), nil
 }
 
-// Batch is what a sink gets at once. It may have no records, and then only says how far the sink is.
+// Batch is the unit of delivery to a sink. A batch without records only advances the sink's offset.
 type Batch struct {
-	// ID is fit for a file's name. A batch that comes again has the same, and the same rows; a later one
-	// of a generation sorts after an earlier one.
+	// ID is safe to use as a file name. A redelivered batch has the same ID and the same rows. Within a generation,
+	// later batches have IDs that sort later.
 	ID      string
-	Day     time.Time // on which it was first sent; the same if it comes again
-	Records []Record  // by position; up to some 100,000
+	Day     time.Time // when the batch was first sent; unchanged on redelivery
+	Records []Record  // ordered by position; at most about 100,000
 
-	Through Place // with this batch the sink has every change up to there
-	Whole   bool  // and all that was there before it began: it shows at Through what xpd did
+	Through Place // after this batch, the sink has every change up to this offset
+	Whole   bool  // the backfill is complete, so the sink matches xpd's data at Through
 }
 
-// Writer writes to one sink, for one caller at a time. It is closed after any error, and opened anew.
-// No error holds a key.
+// Writer writes to one sink. It is not safe for concurrent use. After any error, the caller closes the Writer and opens
+// a new one. Errors never contain credentials.
 type Writer interface {
-	// Write returns nil once all of b is durable there, and soon after ctx has ended.
+	// Write returns nil once all of b is durable in the sink. It returns promptly when ctx ends.
 	Write(ctx context.Context, b Batch) error
 	Close() error
 }
 
-// ErrCannotTell is the answer of a sink that xpd cannot look into.
+// ErrCannotTell means that xpd cannot inspect the contents of a sink.
 var ErrCannotTell = errors.New("the sink does not tell what it has")
 
-// Has reports whether a sink has signs of batches up to a place. It does not count rows.
+// Has reports whether a sink's markers show that it has received the batches up to an offset. It does not count rows.
+// It returns ErrCannotTell if the sink cannot be inspected.
 func Has(ctx context.Context, w Writer, at Place) (bool, error) {
 	if teller, ok := w.(interface {
 		Has(ctx context.Context, at Place) (bool, error)

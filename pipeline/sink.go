@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// Kind is that of a sink.
+// Kind is the type of a sink's destination.
 type Kind string
 
-// Kinds.
+// The kinds of sinks.
 const (
 	KindParquet    Kind = "parquet"
 	KindKafka      Kind = "kafka"
@@ -22,26 +22,28 @@ const (
 	KindWebhook    Kind = "webhook"
 )
 
-// Sink is a place that changes go to, as people define it. It holds no key: those of a sink are
-// sink.NAME.… in each host's file of keys, so that nobody can have another one sent anywhere.
+// Sink is the user-supplied definition of an export destination. It contains no credentials. Those are stored as
+// sink.NAME.… in each host's credentials file, so a sink definition cannot make xpd send any other credential to its
+// address.
 type Sink struct {
 	Name string `json:"name"`
-	To   string `json:"to"`           // its address, which tells its kind
-	CA   string `json:"ca,omitempty"` // certificates in PEM to believe instead of the host's
+	To   string `json:"to"`           // A directory, an s3://, kafka:// or clickhouse:// URL, or a webhook's URL, without credentials.
+	CA   string `json:"ca,omitempty"` // PEM certificates to trust instead of the host's.
 
-	Tables     []string `json:"tables,omitempty"`            // none: all
-	Every      int64    `json:"every_seconds,omitempty"`     // between two batches, unless it is behind
-	MaxBacklog int64    `json:"max_backlog_bytes,omitempty"` // that PostgreSQL keeps for it
-	Reports    bool     `json:"reports,omitempty"`           // of a ClickHouse: reports may be read there
+	Tables     []string `json:"tables,omitempty"`            // The tables to export. The default is all tables.
+	Every      int64    `json:"every_seconds,omitempty"`     // The interval between batches, unless the sink lags. The default is 1, or 60 for Parquet.
+	MaxBacklog int64    `json:"max_backlog_bytes,omitempty"` // The largest backlog that PostgreSQL keeps for the sink. The default is 1 GB.
+	Reports    bool     `json:"reports,omitempty"`           // Whether reports may be computed in this ClickHouse sink.
 }
 
-// Keys returns the sink's key with that last part of its name, such as password, or "" if there is none.
+// Keys returns one of a sink's credentials by the last part of its name, such as "password", or "" if the credential is
+// not set.
 type Keys func(part string) string
 
-// KeyName returns the name of one of the sink's keys.
+// KeyName returns the full name of one of the sink's credentials.
 func (s Sink) KeyName(part string) string { return "sink." + s.Name + "." + part }
 
-// Kind returns "" if the address is of none.
+// Kind returns the kind of sink that the address denotes, or "" for an unsupported address.
 func (s Sink) Kind() Kind {
 	scheme, _, _ := strings.Cut(s.To, "://")
 	switch {
@@ -57,7 +59,7 @@ func (s Sink) Kind() Kind {
 	return ""
 }
 
-// Where returns its address, with what it gets if that is not all, and what it serves.
+// Where returns the sink's address for display. It adds a note if the sink serves reports or receives only some tables.
 func (s Sink) Where() string {
 	switch {
 	case s.Reports:
@@ -68,10 +70,10 @@ func (s Sink) Where() string {
 	return s.To
 }
 
-// SameAddress reports whether two sinks write to one place, as far as their addresses tell.
-func (s Sink) SameAddress(other Sink) bool { return s.plainAddress() == other.plainAddress() }
+// SameAddress reports whether two sinks have the same destination, judging by their normalized addresses.
+func (s Sink) SameAddress(other Sink) bool { return s.normalizedAddress() == other.normalizedAddress() }
 
-func (s Sink) plainAddress() string {
+func (s Sink) normalizedAddress() string {
 	u, err := url.Parse(s.To)
 	switch {
 	case strings.HasPrefix(s.To, "/"):
@@ -82,10 +84,10 @@ func (s Sink) plainAddress() string {
 	return u.Scheme + " " + strings.ToLower(u.Host) + path.Clean("/"+u.Path) + " " + u.Query().Get("endpoint")
 }
 
-// Wants reports whether the sink gets a table.
+// Wants reports whether the sink receives a table.
 func (s Sink) Wants(table string) bool { return len(s.Tables) == 0 || slices.Contains(s.Tables, table) }
 
-// Bounds of sinks.
+// Limits and defaults of sinks.
 const (
 	MaxSinks = 8
 
@@ -97,7 +99,7 @@ const (
 
 var sinkName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,39}$`)
 
-// CheckName says why no sink can be called so, or returns nil.
+// CheckName returns an error if name is not a valid sink name.
 func CheckName(name string) error {
 	if !sinkName.MatchString(name) {
 		return errors.New("name: want up to 40 small letters, digits, dashes and underscores")
@@ -105,8 +107,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Checked returns s with its defaults, or what is wrong with it as far as that holds for all kinds.
-// No error repeats the address, which may hold a key by mistake.
+// Checked applies the defaults to s and runs the validation that is common to all kinds. Errors never include the
+// address, because it may contain a credential by mistake.
 func (s Sink) Checked() (Sink, error) {
 	s.To = strings.TrimPrefix(strings.TrimSpace(s.To), "file://")
 	if s.MaxBacklog == 0 {
@@ -115,7 +117,7 @@ func (s Sink) Checked() (Sink, error) {
 	if s.Every == 0 {
 		s.Every = 1
 		if s.Kind() == KindParquet {
-			s.Every = 60 // each batch is files of its own
+			s.Every = 60 // each batch creates new files
 		}
 	}
 	var known []string
@@ -128,7 +130,7 @@ func (s Sink) Checked() (Sink, error) {
 	switch {
 	case s.Kind() == "" || len(s.To) > maxText || strings.ContainsFunc(s.To, func(r rune) bool { return r < ' ' }):
 		return s, errors.New("to: want a folder's whole path, s3://BUCKET/FOLDER, kafka://HOST:PORT/TOPIC, clickhouse://HOST:PORT/DATABASE, or https://… of a webhook")
-	case s.holdsKey():
+	case s.containsCredentials():
 		return s, fmt.Errorf("to: an address holds no password or key: these stand in each host's file of keys, as %s and the like", s.KeyName("password"))
 	case len(s.CA) > maxText || strings.Contains(s.CA, "PRIVATE KEY"):
 		return s, errors.New("ca: want up to 16 kB of certificates in PEM, without a key")
@@ -144,7 +146,7 @@ func (s Sink) Checked() (Sink, error) {
 	return s, nil
 }
 
-func (s Sink) holdsKey() bool {
+func (s Sink) containsCredentials() bool {
 	_, rest, remote := strings.Cut(s.To, "://")
 	if !remote || strings.HasPrefix(s.To, "/") {
 		return false
@@ -153,6 +155,6 @@ func (s Sink) holdsKey() bool {
 		return true
 	}
 	_, query, _ := strings.Cut(rest, "?")
-	values, _ := url.ParseQuery(query) // the sink's own package refuses what is none
+	values, _ := url.ParseQuery(query) // the package for the sink's kind rejects a malformed query
 	return values.Has("password") || values.Has("secret") || values.Has("token")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Errors of changes of sinks.
+// Errors returned by operations on sinks.
 var (
 	ErrNoSink   = errors.New("there is no such sink")
 	ErrExists   = errors.New("a sink of that name is defined otherwise: xpd sink add --replace changes it")
@@ -20,13 +20,15 @@ var (
 	ErrUsed     = errors.New("that address has rows of this generation, of which some may have been deleted since: empty it, or give another")
 )
 
-// Sinks is how all of them stand.
+// Sinks is the status of all sinks.
+//
+//openapi:name SinkList
 type Sinks struct {
-	Place *Place   `json:"place,omitempty"` // of the last change that has one
+	Place *Place   `json:"place,omitempty"` // The offset of the latest change that has been assigned one.
 	Sinks []Status `json:"sinks"`
 }
 
-// Named returns one of them.
+// Named returns the status of the named sink, or an error that wraps ErrNoSink.
 func (all Sinks) Named(name string) (Status, error) {
 	var names []string
 	for _, s := range all.Sinks {
@@ -38,30 +40,34 @@ func (all Sinks) Named(name string) (Status, error) {
 	return Status{}, fmt.Errorf("%w as %q, but %s", ErrNoSink, name, cmp.Or(strings.Join(names, ", "), "none at all"))
 }
 
-// Status is how a sink stands.
+// Status is the definition and the progress of a sink.
+//
+//openapi:name SinkStatus
 type Status struct {
 	Sink
 
 	Paused bool  `json:"paused"`
-	Place  Place `json:"place"` // it has every change up to there
-	Whole  bool  `json:"whole"` // and all that was there before it: it shows at Place what xpd did
+	Place  Place `json:"place"` // The sink has every change up to this offset.
+	Whole  bool  `json:"whole"` // The backfill is complete, so the sink matches xpd's data at its offset.
 
-	ExactFrom *int64 `json:"exact_from,omitempty"` // the first position at which it does so
+	ExactFrom *int64 `json:"exact_from,omitempty"` // The first position at which the sink matches xpd's data.
 
-	Copying string  `json:"copying,omitempty"` // the table of which it gets what is there
-	Copied  float64 `json:"copied,omitempty"`  // share of that
+	Copying string  `json:"copying,omitempty"` // The table that is being backfilled.
+	Copied  float64 `json:"copied,omitempty"`  // The fraction of that table that has been backfilled.
 
 	LagRows    int64   `json:"lag_rows"`
-	LagSeconds float64 `json:"lag_seconds"` // age of the oldest change that it lacks
+	LagSeconds float64 `json:"lag_seconds"` // The age of the oldest change that the sink has not received.
 	Backlog    int64   `json:"backlog_bytes"`
 
-	Error        string     `json:"error,omitempty"` // of the last try, or why xpd has paused it
+	Error        string     `json:"error,omitempty"` // The error of the last attempt, or why xpd paused the sink.
 	FailingSince *time.Time `json:"failing_since,omitempty"`
-	OverflowedAt *time.Time `json:"overflowed_at,omitempty"` // when its backlog was dropped, until it has been given all again
-	EmptiedAt    *time.Time `json:"emptied_at,omitempty"`    // when it was found to have lost what it had, for as long
+	OverflowedAt *time.Time `json:"overflowed_at,omitempty"` // When the backlog was dropped. Absent once the sink is backfilled again.
+	EmptiedAt    *time.Time `json:"emptied_at,omitempty"`    // When xpd found that the sink had lost its data. Absent once the sink is backfilled again.
+
+	Warning string `json:"warning,omitempty"` // A problem that does not stop the sink.
 }
 
-// State says it in a word or two.
+// State returns a short description of the sink's state, for display.
 func (s Status) State() string {
 	switch {
 	case s.Paused:
@@ -76,7 +82,7 @@ func (s Status) State() string {
 	return "following"
 }
 
-// Lag says how far it is behind.
+// Lag formats the sink's lag in rows and time.
 func (s Status) Lag() string {
 	if s.LagRows == 0 {
 		return "none"
@@ -84,7 +90,7 @@ func (s Status) Lag() string {
 	return words.Counted(s.LagRows, "row") + ", " + words.Span(time.Duration(s.LagSeconds*float64(time.Second)))
 }
 
-// Remarks are what there is to say beside its state.
+// Remarks returns the errors, warnings and notices to display next to the sink's state.
 func (s Status) Remarks() []string {
 	const minute = "2006-01-02 15:04 UTC"
 	var all []string
@@ -99,17 +105,20 @@ func (s Status) Remarks() []string {
 	case !s.Whole && s.Copying == "" && s.LagRows == 0:
 		all = append(all, "it may lack older rows, until all are sent again: xpd sink replay "+s.Name)
 	}
+	if s.Warning != "" {
+		all = append(all, "warning: "+s.Warning)
+	}
 	return all
 }
 
-// hiccup is for how long a sink may fail before somebody is to know.
-const hiccup = time.Minute
+// failureGracePeriod is how long a sink may fail before Trouble reports it.
+const failureGracePeriod = time.Minute
 
-// Trouble says what somebody should see to, or is "".
+// Trouble describes a problem of the sink that needs an operator's attention, or returns "".
 func (s Status) Trouble(now time.Time) string {
 	var text string
 	switch {
-	case s.FailingSince != nil && (s.Paused || now.Sub(*s.FailingSince) >= hiccup):
+	case s.FailingSince != nil && (s.Paused || now.Sub(*s.FailingSince) >= failureGracePeriod):
 		text = s.Error
 	case s.Backlog > s.MaxBacklog/2:
 		text = fmt.Sprintf("%s wait for it, of at most %s", words.Size(s.Backlog), words.Size(s.MaxBacklog))

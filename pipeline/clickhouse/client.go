@@ -25,13 +25,15 @@ import (
 )
 
 const (
-	// Servers close an idle connection after 3 s, and a POST that meets this is not sent again.
+	// idleTimeout is below the 3 s after which servers close an idle connection. A POST that races with that close
+	// would fail and is not retried.
 	idleTimeout = 2 * time.Second
 	maxLine     = 16 << 20
-	maxMessage  = 300 // bytes of an error
+	maxMessage  = 300 // bytes of a server's error message
 )
 
-// Client talks to the database of one sink, for one caller at a time. No error holds its password.
+// Client is an HTTP client for the database of one sink. It is not safe for concurrent use. Errors never contain the
+// password.
 type Client struct {
 	http     *http.Client
 	server   url.URL
@@ -44,7 +46,8 @@ type Client struct {
 
 var databaseName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
 
-// Connect reads clickhouse://[USER@]HOST[:PORT]/DATABASE[?tls=on|off], without touching the server.
+// Connect returns a client for the address clickhouse://[USER@]HOST[:PORT]/DATABASE[?tls=on|off]. It does not contact
+// the server.
 func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
 	u, err := url.Parse(s.To)
 	if err != nil || u.Hostname() == "" || u.Fragment != "" {
@@ -62,7 +65,7 @@ func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
 	}
 	scheme, port := "http", "8123"
 	switch tls := options.Get("tls"); {
-	case tls == "on", tls == "" && (s.CA != "" || c.password != ""): // no password travels in the open unless somebody says so
+	case tls == "on", tls == "" && (s.CA != "" || c.password != ""): // send a password in plain text only with an explicit tls=off
 		scheme, port = "https", "8443"
 	case tls != "" && tls != "off":
 		return nil, errors.New("to: want tls=on or tls=off")
@@ -74,24 +77,26 @@ func Connect(s pipeline.Sink, keys pipeline.Keys) (*Client, error) {
 	transport.IdleConnTimeout = idleTimeout
 	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	c.server = url.URL{Scheme: scheme, Host: net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port)), Path: "/"}
-	c.params = url.Values{"wait_end_of_query": {"1"}} // or an error may come after the status, among the rows
+	c.params = url.Values{"wait_end_of_query": {"1"}} // otherwise an error can arrive among the rows, after a status of 200
+	c.requireConsistentReads()
 	return c, nil
 }
 
-// Close ends the connections.
+// Close closes the idle connections.
 func (c *Client) Close() error {
 	c.http.CloseIdleConnections()
 	return nil
 }
 
-// Table returns the SQL for one of the sink's.
+// Table returns the qualified SQL name of a table in the sink's database.
 func (c *Client) Table(name string) string { return "`" + c.database + "`." + name }
 
-// Versions returns the SQL for the table with all versions of one of pipeline.Tables.
-func (c *Client) Versions(name string) string { return c.Table(name + versions) }
+// Versions returns the qualified SQL name of the table that holds all row versions of one of pipeline.Tables.
+func (c *Client) Versions(name string) string { return c.Table(name + versionsSuffix) }
 
-// turnOff does that to a setting if it is on. A server that does not know one refuses it.
-func (c *Client) turnOff(ctx context.Context, setting string) error {
+// disableSetting turns a setting off for c's requests if it is on. It checks first, because a server rejects settings
+// that it does not know.
+func (c *Client) disableSetting(ctx context.Context, setting string) error {
 	on, err := c.Number(ctx, `SELECT count() FROM system.settings WHERE value != '0' AND name = `+Quote(setting))
 	if on > 0 {
 		c.params.Set(setting, "0")
@@ -99,12 +104,16 @@ func (c *Client) turnOff(ctx context.Context, setting string) error {
 	return err
 }
 
-// Session returns a Client whose temporary tables last until end is called. Whatever the user's profile
-// says, its results are neither cut short nor taken from a cache.
+// requireConsistentReads makes a replica catch up with all acknowledged inserts before it answers a query. The setting
+// has no effect on tables that are not replicated.
+func (c *Client) requireConsistentReads() { c.params.Set("select_sequential_consistency", "1") }
+
+// Session returns a Client whose temporary tables last until end is called. Regardless of the user's profile, its
+// results are neither truncated nor served from the query cache.
 func (c *Client) Session(ctx context.Context) (s *Client, end func(context.Context), err error) {
 	s = new(*c)
 	s.params = maps.Clone(c.params)
-	if err := s.turnOff(ctx, "use_query_cache"); err != nil {
+	if err := s.disableSetting(ctx, "use_query_cache"); err != nil {
 		return nil, nil, err
 	}
 	for _, limit := range []string{"read", "group_by", "set", "join", "result", "timeout"} {
@@ -118,7 +127,7 @@ func (c *Client) Session(ctx context.Context) (s *Client, end func(context.Conte
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
 		s.params.Set("session_timeout", "1")
-		_ = s.Exec(ctx, `SELECT 1`) // or it ends a little later
+		_ = s.Exec(ctx, `SELECT 1`) // on failure, the session expires after its original timeout
 	}, nil
 }
 
@@ -127,12 +136,12 @@ func (c *Client) Exec(ctx context.Context, sql string) error {
 	return c.post(ctx, "", []byte(sql), nil)
 }
 
-// Query calls each with the fields of every row, in their order. NULL is Null.
+// Query calls each with the fields of every row, in order. A NULL field has the value Null.
 func (c *Client) Query(ctx context.Context, sql string, each func(fields []string) error) error {
 	return c.post(ctx, "", []byte(sql+"\nFORMAT TabSeparated"), each)
 }
 
-// Rows returns all of a query.
+// Rows runs a query and returns all rows.
 func (c *Client) Rows(ctx context.Context, sql string) (rows [][]string, err error) {
 	err = c.Query(ctx, sql, func(fields []string) error {
 		rows = append(rows, fields)
@@ -149,19 +158,19 @@ func (c *Client) Number(ctx context.Context, sql string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(rows[0][0], 10, 64)
 	if err != nil {
-		return 0, c.stranger()
+		return 0, c.notClickHouseError()
 	}
 	return n, nil
 }
 
-func (c *Client) stranger() error {
+func (c *Client) notClickHouseError() error {
 	return fmt.Errorf("what answers at %s is no ClickHouse: name the port of its HTTP interface, such as 8123", c.server.Host)
 }
 
 var errSessionLocked = errors.New("its session is still in use")
 
-// post sends a statement, or the data of one. A server lets go of a session only after it has
-// answered, and refuses, without running it, a statement that comes before that.
+// post sends a statement as the body, or a statement and its data. It retries while the session is locked: a server
+// releases a session only after it has responded, and rejects an earlier statement without running it.
 func (c *Client) post(ctx context.Context, statement string, body []byte, each func([]string) error) error {
 	return poll.Until(ctx, 10*time.Millisecond, func(ctx context.Context) (bool, error) {
 		err := c.postOnce(ctx, statement, body, each)
@@ -177,23 +186,23 @@ func (c *Client) postOnce(ctx context.Context, statement string, body []byte, ea
 	if statement != "" {
 		params.Set("query", statement)
 	}
-	if end, ok := ctx.Deadline(); ok && params.Has("session_id") { // the server goes on with what nobody waits for
+	if end, ok := ctx.Deadline(); ok && params.Has("session_id") { // otherwise the server keeps running a query that the client has abandoned
 		params.Set("max_execution_time", strconv.Itoa(1+int(max(0, time.Until(end).Seconds()))))
 	}
 	u.RawQuery = params.Encode()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, u.String(), bytes.NewReader(body))
 	if err != nil {
-		return c.unreachable(err)
+		return c.connectionError(err)
 	}
 	req.SetBasicAuth(c.user, c.password)
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return c.unreachable(err)
+		return c.connectionError(err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // the status says enough
-		return c.refusal(resp.StatusCode, string(text))
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // the status code suffices if the body is unreadable
+		return c.responseError(resp.StatusCode, string(text))
 	}
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, maxLine)
@@ -201,19 +210,19 @@ func (c *Client) postOnce(ctx context.Context, statement string, body []byte, ea
 		if each == nil {
 			continue
 		}
-		if err := each(fields(lines.Text())); err != nil {
+		if err := each(splitFields(lines.Text())); err != nil {
 			return err
 		}
 	}
 	if err := lines.Err(); err != nil {
-		return c.unreachable(err)
+		return c.connectionError(err)
 	}
 	return nil
 }
 
-func (c *Client) unreachable(err error) error {
+func (c *Client) connectionError(err error) error {
 	if u, ok := errors.AsType[*url.Error](err); ok {
-		err = u.Err // without the statement
+		err = u.Err // drop the URL, which contains the statement
 	}
 	switch text := err.Error(); {
 	case errors.Is(err, http.ErrSchemeMismatch), strings.Contains(text, "does not look like a TLS handshake"):
@@ -226,8 +235,8 @@ func (c *Client) unreachable(err error) error {
 
 var errorCode = regexp.MustCompile(`^Code: (\d+)[.,] (?:e\.displayText\(\) = )?(?:DB::Exception: )?`)
 
-// refusal says what the server did, and what to do about it.
-func (c *Client) refusal(status int, text string) error {
+// responseError converts an error response to an error that says what failed and what to do.
+func (c *Client) responseError(status int, text string) error {
 	if c.password != "" {
 		text = strings.ReplaceAll(text, c.password, "…")
 	}
@@ -242,6 +251,10 @@ func (c *Client) refusal(status int, text string) error {
 		text = fmt.Sprintf("it does not let user %q in: name the user in the address, and put the password into each host's file of keys as %s", c.user, c.keyName)
 	case "164", "291", "497":
 		text += fmt.Sprintf(": let user %q read, write, create and alter in the database %s", c.user, c.database)
+	case "60", "372":
+		if text += " (code " + code + ")"; c.params.Has("session_id") {
+			text += ". If the address is a load balancer, as on ClickHouse Cloud, use an address that always reaches the same replica"
+		}
 	case "373":
 		return errSessionLocked
 	case "none":
@@ -249,13 +262,13 @@ func (c *Client) refusal(status int, text string) error {
 	default:
 		text += " (code " + code + ")"
 	}
-	return fmt.Errorf("ClickHouse at %s: %s", c.server.Host, text)
+	return &serverError{code, fmt.Sprintf("ClickHouse at %s: %s", c.server.Host, text)}
 }
 
-// Null stands for NULL among fields. No text of PostgreSQL holds that byte.
+// Null represents NULL in a row's fields. PostgreSQL text cannot contain this byte.
 const Null = "\x00"
 
-func fields(line string) []string {
+func splitFields(line string) []string {
 	all := strings.Split(line, "\t")
 	for i, f := range all {
 		if f == `\N` {
@@ -283,7 +296,7 @@ func unescape(field string) string {
 	return string(out)
 }
 
-// Quote returns the SQL of texts, with commas between them.
+// Quote returns texts as a comma-separated list of SQL string literals.
 func Quote(texts ...string) string {
 	var b strings.Builder
 	for i, text := range texts {

@@ -1,14 +1,14 @@
-// Package clickhouse writes what changes to a ClickHouse, and asks it questions.
+// Package clickhouse implements the ClickHouse sink, and a client for querying it. The sink has these tables and views:
 //
-//	events_versions, …   every record as it came; one that came twice is there twice until parts are merged
-//	events, …            views of the rows as they are now
-//	places               a row for each batch
-//	place                a view of the last one
-//	erasures             up to where the rows of deleted people were removed
+//	events_versions, …   every record as received; duplicates remain until parts are merged
+//	events, …            views of the current rows
+//	places               the offset of each batch
+//	place                a view of the latest offset
+//	erasures             the offset up to which the rows of erased users were removed
 //
-// It speaks plain HTTP, and only SQL that 18.16 and today's releases both take: no DateTime64, no
-// functions of JSON, no join but ALL, one at a time. Rows go in as RowBinary, since ClickHouse does
-// not read every float exactly from text.
+// The package uses the HTTP interface, and only SQL that both ClickHouse 18.16 and current releases accept: no
+// DateTime64, no JSON functions, and only one ALL join per query. Rows are inserted as RowBinary, because ClickHouse
+// does not parse every float exactly from text.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package clickhouse

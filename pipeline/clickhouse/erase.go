@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	lookEvery = time.Hour
-	// eraseAfter leaves a place as it was for those who compare, and has many people share one
-	// rewriting of the tables.
+	eraseCheckInterval = time.Hour
+	// eraseAfter delays erasure. The data at a recent offset thus stay stable for comparisons, and one rewrite of the
+	// tables covers many users.
 	eraseAfter = 24 * time.Hour
-	maxErased  = 2000 // in one statement, which has at most 256 kB
+	maxErased  = 2000 // per statement, which is limited to 256 kB
 	maxRounds  = 50
 )
 
-// erase has the server remove the versions that name a unit which was deleted later, in every
-// generation. That it was deleted stays, or an older version could be seen while the server is at it.
+// erase removes the row versions that refer to a unit that was deleted later, in all generations. The deletion markers
+// stay, because otherwise an older version could become visible while the mutation runs.
 func (w *writer) erase(ctx context.Context, now time.Time) error {
 	if !w.sink.Wants("units") {
 		return nil
@@ -39,14 +39,15 @@ func (w *writer) erase(ctx context.Context, now time.Time) error {
 		if err := w.eraseUnits(ctx, gone, through.Generation); err != nil {
 			return err
 		}
-		if err := w.insert(ctx, erasuresTable(), row(through.Generation, through.Position, now)); err != nil {
+		if err := w.insert(ctx, erasuresTable(), encodeRow(through.Generation, through.Position, now)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// deletedUnits returns the next ones of one generation, each with the position of its last deletion.
+// deletedUnits returns the next deleted units to erase, all from one generation, each with the position of its latest
+// deletion.
 func (w *writer) deletedUnits(ctx context.Context, before time.Time) (gone map[string]int64, through pipeline.Place, err error) {
 	done, err := w.Rows(ctx, `SELECT generation, position FROM `+w.Table("erasures")+` ORDER BY generation DESC, position DESC LIMIT 1`)
 	if err != nil {
@@ -68,7 +69,7 @@ WHERE deleted = 1 AND (generation, position) > (toInt64(%s), toInt64(%s)) ORDER 
 	return gone, through, err
 }
 
-// Numbers returns the fields of a row as integers, 0 for those that are none.
+// Numbers parses the fields of a row as integers. Other fields become 0.
 func Numbers(fields []string) []int64 {
 	all := make([]int64, len(fields))
 	for i, f := range fields {
@@ -88,7 +89,8 @@ func (w *writer) eraseUnits(ctx context.Context, gone map[string]int64, generati
 		var named []string
 		for _, c := range t.Columns {
 			if w.sink.Wants(t.Name) && slices.Contains([]string{"unit_key", "person"}, c.Name) {
-				// Who comes back under the same id has the same key.
+				// Erase only versions from before the deletion, because a user who returns with the same ID has the
+				// same key.
 				named = append(named, fmt.Sprintf(`if(generation < %d, 0, position) < transform(ifNull(%s, ''), [%s], CAST([%s] AS Array(Int64)), toInt64(-1))`,
 					generation, c.Name, Quote(keys...), strings.Join(positions, ", ")))
 			}

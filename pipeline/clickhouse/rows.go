@@ -12,10 +12,10 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// appendRecord appends the columnsOf its table, in the format RowBinary.
+// appendRecord appends a record in RowBinary format, in the column order of columnsOf.
 func appendRecord(b []byte, r pipeline.Record) ([]byte, error) {
 	for i, c := range r.Table.Columns {
-		v, nullable := r.Values[i], i >= pipeline.Common && !sorts(r.Table, i)
+		v, nullable := r.Values[i], i >= pipeline.Common && !isSortKey(r.Table, i)
 		if v == nil && !nullable {
 			v = ""
 		}
@@ -26,9 +26,9 @@ func appendRecord(b []byte, r pipeline.Record) ([]byte, error) {
 			}
 			b = appendValue(b, v, nullable)
 		}
-		if hasPairs(c) {
+		if isProperties(c) {
 			var err error
-			if b, err = appendPairs(b, v); err != nil {
+			if b, err = appendProperties(b, v); err != nil {
 				return b, fmt.Errorf("%s of %s %s: %w", c.Name, r.Table.Name, r.Key(), err)
 			}
 		}
@@ -44,7 +44,7 @@ func appendValue(b []byte, v any, nullable bool) []byte {
 	case string:
 		return appendText(b, v)
 	case int64:
-		return binary.LittleEndian.AppendUint64(b, uint64(v)) //nolint:gosec // the same bits
+		return binary.LittleEndian.AppendUint64(b, uint64(v)) //nolint:gosec // the conversion preserves the bits
 	case float64:
 		return binary.LittleEndian.AppendUint64(b, math.Float64bits(v))
 	case bool:
@@ -66,8 +66,9 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// appendPairs appends the names in an object of JSON, their values as PostgreSQL's ->> has them, and which are texts.
-func appendPairs(b []byte, object any) ([]byte, error) {
+// appendProperties appends a JSON object as three arrays: its keys, its values as PostgreSQL's ->> operator returns
+// them, and whether each value is a string.
+func appendProperties(b []byte, object any) ([]byte, error) {
 	var pairs map[string]json.RawMessage
 	if text, ok := object.(string); ok {
 		if err := json.Unmarshal([]byte(text), &pairs); err != nil {

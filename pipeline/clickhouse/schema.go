@@ -10,30 +10,33 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-const versions = "_versions"
+const versionsSuffix = "_versions"
 
-// column is one that xpd writes.
+// column is a ClickHouse column that xpd writes.
 type column struct{ name, typ string }
 
-// table is one that xpd makes.
+// table is a ClickHouse table that xpd creates.
 type table struct {
 	name    string
 	columns []column
-	derived string // SQL of further columns
+	derived string // SQL for additional, computed columns
 	engine  string
 }
 
-// sorts reports whether a column of t is in its sorting key, and so has an empty text in the place of NULL.
-func sorts(t *pipeline.Table, i int) bool { return t.Name == "events" && t.Columns[i].Name == "type" }
+// isSortKey reports whether column i of t is an additional column of the sorting key. Such a column stores an empty
+// string instead of NULL.
+func isSortKey(t *pipeline.Table, i int) bool {
+	return t.Name == "events" && t.Columns[i].Name == "type"
+}
 
-func hasPairs(c pipeline.Column) bool { return c.Name == "properties" }
+func isProperties(c pipeline.Column) bool { return c.Name == "properties" }
 
-// columnsOf has the order in which appendRecord writes.
+// columnsOf returns the ClickHouse columns for t, in the order in which appendRecord writes them.
 func columnsOf(t *pipeline.Table) []column {
 	var all []column
 	for i, c := range t.Columns {
 		add := func(name, typ string) {
-			if i >= pipeline.Common && !sorts(t, i) {
+			if i >= pipeline.Common && !isSortKey(t, i) {
 				typ = "Nullable(" + typ + ")"
 			}
 			all = append(all, column{name, typ})
@@ -51,24 +54,24 @@ func columnsOf(t *pipeline.Table) []column {
 			add(c.Name, "DateTime('UTC')")
 			add(c.Name+"_us", "Int64")
 		}
-		if hasPairs(c) {
+		if isProperties(c) {
 			all = append(all, column{"property_names", "Array(String)"}, column{"property_values", "Array(String)"}, column{"property_is_text", "Array(UInt8)"})
 		}
 	}
 	return all
 }
 
-// versionsOf has only duplicates merged away. Versions of a row are told by the hash of its key
-// first, which is short and evenly spread.
-func versionsOf(t *pipeline.Table) table {
+// versionsTable returns the table for the row versions of t. Merges remove only exact duplicates, not older versions.
+// Rows sort by the hash of their key before the key itself, because the hash is short and evenly distributed.
+func versionsTable(t *pipeline.Table) table {
 	order := "key_hash, key, position"
 	for i, c := range t.Columns {
-		if sorts(t, i) {
+		if isSortKey(t, i) {
 			order = c.Name + ", " + order
 		}
 	}
 	return table{
-		name: t.Name + versions, columns: append(columnsOf(t), column{"written_us", "Int64"}), derived: ", key_hash UInt64 MATERIALIZED cityHash64(key)",
+		name: t.Name + versionsSuffix, columns: append(columnsOf(t), column{"written_us", "Int64"}), derived: ", key_hash UInt64 MATERIALIZED cityHash64(key)",
 		engine: "ReplacingMergeTree PARTITION BY generation ORDER BY (" + order + ")",
 	}
 }
@@ -87,7 +90,7 @@ func erasuresTable() table {
 	}
 }
 
-func names(columns []column) string {
+func columnListSQL(columns []column) string {
 	var all []string
 	for _, c := range columns {
 		all = append(all, "`"+c.name+"`")
@@ -95,20 +98,19 @@ func names(columns []column) string {
 	return strings.Join(all, ", ")
 }
 
-// found is what a database has.
-type found struct {
-	types map[string]map[string]string // by table and column
-	views map[string]string            // their SQL
-	fsync bool                         // the server can have a table do it
+// existingSchema describes the tables and views that a database already has.
+type existingSchema struct {
+	types map[string]map[string]string // column types, by table and column name
+	views map[string]string            // CREATE statements, by view name
 }
 
-func (c *Client) look(ctx context.Context) (found, error) {
-	f := found{types: map[string]map[string]string{}, views: map[string]string{}}
+func (c *Client) readSchema(ctx context.Context) (existingSchema, error) {
+	f := existingSchema{types: map[string]map[string]string{}, views: map[string]string{}}
 	db := Quote(c.database)
 	rows, err := c.Rows(ctx, `SELECT table, name, type FROM system.columns WHERE database = `+db)
 	for _, r := range rows {
 		if len(r) != 3 {
-			return f, c.stranger()
+			return f, c.notClickHouseError()
 		}
 		if f.types[r[0]] == nil {
 			f.types[r[0]] = map[string]string{}
@@ -124,13 +126,10 @@ func (c *Client) look(ctx context.Context) (found, error) {
 	for _, r := range rows {
 		f.views[r[0]] = r[len(r)-1]
 	}
-	// Who may not read this table gets tables that leave it to the system.
-	n, _ := c.Number(ctx, `SELECT count() FROM system.merge_tree_settings WHERE name IN ('fsync_after_insert', 'fsync_part_directory')`)
-	f.fsync = n == 2
 	return f, nil
 }
 
-// migrate makes what is missing. It drops nothing but views of its own.
+// migrate creates the missing database, tables, columns and views. It drops only its own outdated views.
 func (c *Client) migrate(ctx context.Context, s pipeline.Sink) error {
 	exists, err := c.Number(ctx, `SELECT count() FROM system.databases WHERE name = `+Quote(c.database))
 	if err == nil && exists == 0 {
@@ -139,20 +138,20 @@ func (c *Client) migrate(ctx context.Context, s pipeline.Sink) error {
 	if err != nil {
 		return err
 	}
-	f, err := c.look(ctx)
+	f, err := c.readSchema(ctx)
 	if err != nil {
 		return err
 	}
 	places := placesTable()
 	tables := []table{places, erasuresTable()}
-	views := []view{{"place", places.name, places.columns, `SELECT ` + names(places.columns) + ` FROM ` + c.Table(places.name) + `
+	views := []view{{"place", places.name, places.columns, `SELECT ` + columnListSQL(places.columns) + ` FROM ` + c.Table(places.name) + `
 ORDER BY generation DESC, position DESC, batch DESC LIMIT 1`}}
 	for _, t := range pipeline.Tables() {
 		if s.Wants(t.Name) {
-			tables, views = append(tables, versionsOf(t)), append(views, c.viewOf(t))
+			tables, views = append(tables, versionsTable(t)), append(views, c.viewOf(t))
 		}
 	}
-	var all []string // none is run unless all fit
+	var all []string // no statement runs unless all existing objects are compatible
 	for _, t := range tables {
 		statements, err := c.tableSQL(f, t)
 		if err != nil {
@@ -168,23 +167,23 @@ ORDER BY generation DESC, position DESC, batch DESC LIMIT 1`}}
 		all = append(all, statements...)
 	}
 	for _, sql := range all {
-		if err := c.Exec(ctx, sql); err != nil {
+		if err := c.execSchemaChange(ctx, sql); err != nil {
 			return fmt.Errorf("make the tables: %w", err)
 		}
 	}
 	return nil
 }
 
-func (c *Client) foreign(name string) error {
+func (c *Client) nameConflictError(name string) error {
 	return fmt.Errorf("%s.%s is there already, and not xpd's: rename it, or give the sink a database of its own", c.database, name)
 }
 
-var lowCardinality = regexp.MustCompile(`^LowCardinality\((.*)\)$`) // which takes the same bytes
+var lowCardinality = regexp.MustCompile(`^LowCardinality\((.*)\)$`) // has the same wire format as the inner type
 
-func (c *Client) tableSQL(f found, t table) ([]string, error) {
+func (c *Client) tableSQL(f existingSchema, t table) ([]string, error) {
 	has := f.types[t.name]
 	if has != nil && (has["generation"] == "" || has["position"] == "") {
-		return nil, c.foreign(t.name)
+		return nil, c.nameConflictError(t.name)
 	}
 	var missing []string
 	for _, col := range t.columns {
@@ -200,35 +199,34 @@ func (c *Client) tableSQL(f found, t table) ([]string, error) {
 		return nil, nil
 	case has != nil:
 		return []string{`ALTER TABLE ` + c.Table(t.name) + ` ADD COLUMN ` + strings.Join(missing, ", ADD COLUMN ")}, nil
-	case f.fsync:
-		t.engine += ` SETTINGS fsync_after_insert = 1, fsync_part_directory = 1`
 	}
-	return []string{`CREATE TABLE IF NOT EXISTS ` + c.Table(t.name) + ` (` + strings.Join(missing, ", ") + t.derived + `) ENGINE = ` + t.engine}, nil
+	return []string{`CREATE TABLE IF NOT EXISTS ` + c.Table(t.name) + ` (` + strings.Join(missing, ", ") + t.derived + `) ENGINE = ` + t.engine + ` SETTINGS ` + fsyncSettings}, nil
 }
 
 type view struct {
-	name, of string
-	columns  []column
-	sql      string
+	name, baseTable string
+	columns         []column
+	sql             string
 }
 
-// viewOf reads the versions once, so that it doubles nothing while a batch comes in.
+// viewOf returns the view of t's current rows. The view reads the versions only once, so it shows no duplicates while a
+// batch is being inserted.
 func (c *Client) viewOf(t *pipeline.Table) view {
 	columns := slices.DeleteFunc(columnsOf(t), func(c column) bool { return c.name == "deleted" })
-	return view{t.Name, t.Name + versions, columns, `SELECT ` + names(columns) + ` FROM (
-	SELECT deleted, ` + names(columns) + ` FROM ` + c.Versions(t.Name) + `
+	return view{t.Name, t.Name + versionsSuffix, columns, `SELECT ` + columnListSQL(columns) + ` FROM (
+	SELECT deleted, ` + columnListSQL(columns) + ` FROM ` + c.Versions(t.Name) + `
 	WHERE generation IN (SELECT max(generation) FROM ` + c.Table(placesTable().name) + `)
 	ORDER BY position DESC LIMIT 1 BY key
 ) WHERE deleted = 0`}
 }
 
-func (c *Client) viewSQL(f found, v view) ([]string, error) {
+func (c *Client) viewSQL(f existingSchema, v view) ([]string, error) {
 	create, has := `CREATE VIEW IF NOT EXISTS `+c.Table(v.name)+` AS `+v.sql, f.types[v.name]
 	switch {
 	case has == nil:
 		return []string{create}, nil
-	case !strings.Contains(f.views[v.name], v.of):
-		return nil, c.foreign(v.name)
+	case !strings.Contains(f.views[v.name], v.baseTable):
+		return nil, c.nameConflictError(v.name)
 	case slices.ContainsFunc(v.columns, func(c column) bool { return has[c.name] == "" }):
 		return []string{`DROP TABLE IF EXISTS ` + c.Table(v.name), create}, nil
 	}

@@ -3,7 +3,6 @@ package clickhouse
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/xpd-platform/xpd/pipeline"
@@ -12,12 +11,14 @@ import (
 type writer struct {
 	*Client
 
-	sink   pipeline.Sink
-	looked time.Time // for people to erase
-	made   bool      // a table was missing, and nothing was written since
+	sink           pipeline.Sink
+	lastEraseCheck time.Time // when the writer last checked for users to erase
+	createdTables  bool      // a table was missing on open, and nothing has been written since
+
+	warning string
 }
 
-// Open makes the database, the tables and the columns that are missing, and finds out whether it may write.
+// Open creates the missing database, tables and columns, and verifies that the user may write.
 func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Writer, error) {
 	c, err := Connect(s, keys)
 	if err != nil {
@@ -36,45 +37,73 @@ func (w *writer) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.made = !all
+	w.createdTables = !all
 	if err := w.migrate(ctx, w.sink); err != nil {
 		return err
 	}
-	if err := w.turnOff(ctx, "async_insert"); err != nil { // with which a server may answer before it has written
+	if w.warning, err = w.enableFsync(ctx); err != nil {
+		return err
+	}
+	if err := w.disableSetting(ctx, "async_insert"); err != nil { // with async_insert, a server may acknowledge data before writing it
 		return err
 	}
 	return w.Exec(ctx, `INSERT INTO `+w.Table("places")+` SELECT * FROM `+w.Table("places")+` LIMIT 0`)
 }
 
-func (w *writer) hasTables(ctx context.Context) (bool, error) {
-	all := []string{Quote(placesTable().name)}
+// requiredTables returns the names of the tables whose loss empties the sink.
+func (w *writer) requiredTables() []string {
+	all := []string{placesTable().name}
 	for _, t := range pipeline.Tables() {
 		if w.sink.Wants(t.Name) {
-			all = append(all, Quote(t.Name+versions))
+			all = append(all, t.Name+versionsSuffix)
 		}
 	}
-	n, err := w.Number(ctx, `SELECT count() FROM system.tables WHERE database = `+Quote(w.database)+` AND name IN (`+strings.Join(all, ", ")+`)`)
+	return all
+}
+
+func (w *writer) hasTables(ctx context.Context) (bool, error) {
+	all := w.requiredTables()
+	n, err := w.Number(ctx, `SELECT count() FROM system.tables WHERE database = `+Quote(w.database)+` AND name IN (`+Quote(all...)+`)`)
 	return n == int64(len(all)), err
 }
 
-// Has reports whether no table is gone, and a batch has reached a place.
+// Has reports whether all tables exist and a batch has reached the offset. A negative result makes xpd send all rows
+// again, so Has repeats the check before it returns false: the first request may have reached a lagging replica.
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
-	if all, err := w.hasTables(ctx); err != nil || !all || w.made {
+	if w.createdTables {
+		return false, nil
+	}
+	const checks, pause = 3, 500 * time.Millisecond
+	for check := 1; ; check++ {
+		if has, err := w.hasOffset(ctx, at); err != nil || has || check == checks {
+			return has, err
+		}
+		select {
+		case <-ctx.Done():
+			return false, ctx.Err()
+		case <-time.After(pause):
+		}
+	}
+}
+
+func (w *writer) hasOffset(ctx context.Context, at pipeline.Place) (bool, error) {
+	if all, err := w.hasTables(ctx); err != nil || !all {
 		return false, err
 	}
 	n, err := w.Number(ctx, fmt.Sprintf(`SELECT count() FROM %s WHERE generation = %d AND position >= %d`, w.Table("places"), at.Generation, at.Position))
 	return n > 0, err
 }
 
-// Write notes a whole batch after its rows, and another before them: places never says more than is true.
+// Write inserts a batch. It records the offset after the rows if the backfill is complete, and before the rows
+// otherwise, so that the places table never claims a consistent state too early.
 func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	now := time.Now()
-	w.made = false
-	if b.Whole && now.Sub(w.looked) >= lookEvery {
+	w.createdTables = false
+	if b.Whole && now.Sub(w.lastEraseCheck) >= eraseCheckInterval {
 		if err := w.erase(ctx, now); err != nil {
 			return fmt.Errorf("erase deleted people: %w", err)
 		}
-		w.looked = now
+		w.lastEraseCheck = now
 	}
 	rows := map[string][]byte{}
 	for _, r := range b.Records {
@@ -84,7 +113,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		}
 		rows[r.Table.Name] = appendValue(more, now.UnixMicro(), false)
 	}
-	place := row(b.Through.Generation, b.Through.Position, b.Whole, b.ID, now)
+	place := encodeRow(b.Through.Generation, b.Through.Position, b.Whole, b.ID, now)
 	if !b.Whole {
 		if err := w.insert(ctx, placesTable(), place); err != nil {
 			return err
@@ -94,7 +123,7 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		if rows[t.Name] == nil {
 			continue
 		}
-		if err := w.insert(ctx, versionsOf(t), rows[t.Name]); err != nil {
+		if err := w.insert(ctx, versionsTable(t), rows[t.Name]); err != nil {
 			return err
 		}
 	}
@@ -104,8 +133,8 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	return w.insert(ctx, placesTable(), place)
 }
 
-// row returns one of values that cannot be NULL.
-func row(values ...any) (b []byte) {
+// encodeRow encodes non-nullable values as one RowBinary row.
+func encodeRow(values ...any) (b []byte) {
 	for _, v := range values {
 		b = appendValue(b, v, false)
 	}
@@ -113,7 +142,7 @@ func row(values ...any) (b []byte) {
 }
 
 func (w *writer) insert(ctx context.Context, t table, rows []byte) error {
-	if err := w.post(ctx, `INSERT INTO `+w.Table(t.name)+` (`+names(t.columns)+`) FORMAT RowBinary`, rows, nil); err != nil {
+	if err := w.post(ctx, `INSERT INTO `+w.Table(t.name)+` (`+columnListSQL(t.columns)+`) FORMAT RowBinary`, rows, nil); err != nil {
 		return fmt.Errorf("write %s: %w", t.name, err)
 	}
 	return nil

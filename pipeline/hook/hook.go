@@ -1,7 +1,7 @@
-// Package hook writes batches to a webhook: in signed requests of bounded size, one after the other.
-// The last one of a batch has the place.
+// Package hook implements the webhook sink. It sends each batch as a sequence of signed requests of bounded size. The
+// last request of a batch includes the offset.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package hook
 
 import (
@@ -19,35 +19,35 @@ import (
 )
 
 const (
-	maxBytes = 500_000          // of the records of a request; half of what nginx takes unless it is told otherwise
-	patience = 30 * time.Second // for an answer
+	maxBytes       = 500_000          // bytes of records per request; half of nginx's default body limit
+	requestTimeout = 30 * time.Second // per request
 
-	maxHalvings = 12 // which leave one record
+	maxHalvings = 12 // reduces a request to a single record
 )
 
-// receivers has a *receiver for each sink that this process has opened.
-var receivers sync.Map //nolint:gochecknoglobals // a writer ends with its first error, and this must not
+// receivers holds a *receiverState for each sink that this process has opened.
+var receivers sync.Map //nolint:gochecknoglobals // this state must outlive a writer, which is closed after its first error
 
-// receiver is what has been learned of one. Without it, one that is too slow for a whole batch in
-// one Write would get the same beginning for ever.
-type receiver struct {
+// receiverState is the delivery state of one webhook, which persists across writers. Without it, a receiver that is too
+// slow for a whole batch in one Write would get the start of that batch forever.
+type receiverState struct {
 	mu        sync.Mutex
-	halvings  int // of a request, as the receiver was too slow
+	halvings  int // how often the request size was halved because the receiver was too slow
 	notBefore time.Time
-	asked     error    // the answer that asked for that pause
-	taken     int      // records of a batch that was broken off
-	sum       [32]byte // of these, and its id
+	pauseErr  error    // the response that requested a pause until notBefore
+	delivered int      // number of delivered records of an interrupted batch
+	checksum  [32]byte // checksum of those records and the batch ID
 }
 
 type writer struct {
 	sink      pipeline.Sink
 	hook      webhook.Hook
 	transport *http.Transport
-	receiver  *receiver
-	limit     int // maxBytes, or less once the receiver has found that too much
+	receiver  *receiverState
+	limit     int // maxBytes, or less after the receiver has rejected a request as too large
 }
 
-// Open checks that the receiver takes a request without records.
+// Open verifies that the receiver accepts a request without records.
 func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Writer, error) {
 	if err := webhook.CheckURL(s.To); err != nil {
 		return nil, fmt.Errorf("to: %w", err)
@@ -56,9 +56,9 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 	if err != nil {
 		return nil, err
 	}
-	known, _ := receivers.LoadOrStore(s.Name+" "+s.To, new(receiver))
+	known, _ := receivers.LoadOrStore(s.Name+" "+s.To, new(receiverState))
 	w := &writer{
-		sink: s, transport: transport, receiver: known.(*receiver), limit: maxBytes,
+		sink: s, transport: transport, receiver: known.(*receiverState), limit: maxBytes,
 		hook: webhook.Hook{URL: s.To, Secret: keys("secret"), Authorization: keys("authorization"), Transport: transport},
 	}
 	if err := w.post(ctx, fmt.Appendf(nil, `{"sink":%q,"records":[]}`, s.Name)); err != nil {
@@ -68,16 +68,21 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 	return w, nil
 }
 
-// encoded is a batch with its records in JSON, a comma after each.
-type encoded struct {
+// Warning reports a signing secret that receivers are likely to misread, for pipeline.ReadWarning.
+func (w *writer) Warning() string {
+	return webhook.WarnAboutSecret(w.sink.KeyName("secret"), w.hook.Secret)
+}
+
+// encodedBatch is a batch with its records encoded as JSON, each followed by a comma.
+type encodedBatch struct {
 	pipeline.Batch
 
 	text   []byte
-	starts []int // of each record in text, and of what would follow
+	starts []int // the index in text of each record, and of the end of text
 }
 
-func encode(b pipeline.Batch) (e encoded, err error) {
-	e = encoded{Batch: b, text: make([]byte, 0, 450*len(b.Records)), starts: []int{0}} // as events are
+func encode(b pipeline.Batch) (e encodedBatch, err error) {
+	e = encodedBatch{Batch: b, text: make([]byte, 0, 450*len(b.Records)), starts: []int{0}} // 450 bytes is the typical size of an event
 	for _, r := range b.Records {
 		if e.text, err = r.AppendJSON(e.text); err != nil {
 			return e, err
@@ -88,13 +93,14 @@ func encode(b pipeline.Batch) (e encoded, err error) {
 	return e, nil
 }
 
-// sum is that of the first n records. Those of a copy may differ when it comes again.
-func (e encoded) sum(n int) [32]byte {
+// checksum hashes the batch ID and the first n records. The records of a backfill batch may differ on redelivery.
+func (e encodedBatch) checksum(n int) [32]byte {
 	return sha256.Sum256(append([]byte(e.ID), e.text[:e.starts[min(n, len(e.Records))]]...))
 }
 
-// end returns up to which record a request goes that begins with from. It has at least that one.
-func (e encoded) end(from, limit int) int {
+// chunkEnd returns the index after the last record of a request that starts at record from and has at most limit bytes.
+// A request always includes the record from, even if it is larger.
+func (e encodedBatch) chunkEnd(from, limit int) int {
 	to := min(from+1, len(e.Records))
 	for to < len(e.Records) && e.starts[to+1]-e.starts[from] <= limit {
 		to++
@@ -102,7 +108,7 @@ func (e encoded) end(from, limit int) int {
 	return to
 }
 
-func (e encoded) body(sink string, from, to int) []byte {
+func (e encodedBatch) body(sink string, from, to int) []byte {
 	body := fmt.Appendf(nil, `{"sink":%q,"batch":%q,"records":[`, sink, e.ID)
 	body = append(append(body, e.text[e.starts[from]:max(e.starts[from], e.starts[to]-1)]...), ']')
 	if to == len(e.Records) {
@@ -117,12 +123,12 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		return err
 	}
 	for from := w.receiver.resume(e); ; {
-		to, begun := e.end(from, min(w.limit, w.receiver.limit())), time.Now()
+		to, begun := e.chunkEnd(from, min(w.limit, w.receiver.limit())), time.Now()
 		err := w.post(ctx, e.body(w.sink.Name, from, to))
 		if ctx.Err() == nil {
-			w.receiver.pace(err, time.Since(begun), e.starts[to]-e.starts[from], to < len(b.Records))
+			w.receiver.adjustSize(err, time.Since(begun), e.starts[to]-e.starts[from], to < len(b.Records))
 		}
-		switch tooLarge := status(err) == http.StatusRequestEntityTooLarge; {
+		switch tooLarge := statusCode(err) == http.StatusRequestEntityTooLarge; {
 		case err == nil && to == len(b.Records):
 			return nil
 		case err == nil:
@@ -134,24 +140,24 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 			err = fmt.Errorf("%w: let it take %s/%s, which has %d bytes", err, r.Table.Name, r.Key(), e.starts[to]-e.starts[from])
 			fallthrough
 		default:
-			w.receiver.brokenOff(e, from)
+			w.receiver.saveProgress(e, from)
 			return w.explain(err)
 		}
 	}
 }
 
-func (r *receiver) limit() int {
+func (r *receiverState) limit() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maxBytes >> r.halvings
 }
 
-// pace halves requests after one of that size took too long, and doubles them after a full one was quick.
-func (r *receiver) pace(err error, took time.Duration, size int, full bool) {
+// adjustSize halves the request size after a timeout, and doubles it after a full request succeeded quickly.
+func (r *receiverState) adjustSize(err error, took time.Duration, size int, full bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case errors.Is(err, webhook.ErrTimeout), status(err) == http.StatusGatewayTimeout:
+	case errors.Is(err, webhook.ErrTimeout), statusCode(err) == http.StatusGatewayTimeout:
 		for r.halvings < maxHalvings && maxBytes>>r.halvings > size/2 {
 			r.halvings++
 		}
@@ -160,26 +166,27 @@ func (r *receiver) pace(err error, took time.Duration, size int, full bool) {
 	}
 }
 
-// resume returns how many records of e the receiver has taken in an earlier try.
-func (r *receiver) resume(e encoded) (taken int) {
+// resume returns how many records of e the receiver accepted in an earlier attempt.
+func (r *receiverState) resume(e encodedBatch) (delivered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if taken, r.taken = r.taken, 0; taken == 0 || r.sum != e.sum(taken) {
+	if delivered, r.delivered = r.delivered, 0; delivered == 0 || r.checksum != e.checksum(delivered) {
 		return 0
 	}
-	return taken
+	return delivered
 }
 
-func (r *receiver) brokenOff(e encoded, taken int) {
+func (r *receiverState) saveProgress(e encodedBatch, delivered int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.taken, r.sum = taken, e.sum(taken)
+	r.delivered, r.checksum = delivered, e.checksum(delivered)
 }
 
-// wait sits out a pause that the receiver has asked for, or returns that answer if ctx does not last.
-func (r *receiver) wait(ctx context.Context) error {
+// wait waits for the end of a pause that the receiver requested. If ctx ends before the pause does, wait returns the
+// response that requested the pause.
+func (r *receiverState) wait(ctx context.Context) error {
 	r.mu.Lock()
-	until, asked := r.notBefore, r.asked
+	until, asked := r.notBefore, r.pauseErr
 	r.mu.Unlock()
 	if !time.Now().Before(until) {
 		return nil
@@ -195,29 +202,29 @@ func (r *receiver) wait(ctx context.Context) error {
 	}
 }
 
-// post sends a body, and again as often as the receiver asks for that. Its id is its checksum, so a
-// receiver that drops an id it knows loses nothing, however a batch is cut the second time.
+// post sends a body, and retries for as long as the receiver responds with Retry-After. The message ID is the body's
+// checksum, so a receiver that drops known IDs loses nothing, even if a redelivered batch is split differently.
 func (w *writer) post(ctx context.Context, body []byte) error {
 	sum := sha256.Sum256(body)
 	for {
 		if err := w.receiver.wait(ctx); err != nil {
 			return err
 		}
-		once, cancel := context.WithTimeout(ctx, patience)
-		err := w.hook.Post(once, fmt.Sprintf("msg_%x", sum[:16]), body)
+		attemptCtx, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := w.hook.Post(attemptCtx, fmt.Sprintf("msg_%x", sum[:16]), body)
 		cancel()
 		refused, ok := errors.AsType[*webhook.RefusedError](err)
 		if !ok || refused.RetryAfter == 0 || refused.Status != http.StatusTooManyRequests && refused.Status != http.StatusServiceUnavailable {
 			return err
 		}
 		w.receiver.mu.Lock()
-		w.receiver.notBefore, w.receiver.asked = time.Now().Add(refused.RetryAfter), fmt.Errorf("%w, and asks for a pause of %s", err, refused.RetryAfter)
+		w.receiver.notBefore, w.receiver.pauseErr = time.Now().Add(refused.RetryAfter), fmt.Errorf("%w, and asks for a pause of %s", err, refused.RetryAfter)
 		w.receiver.mu.Unlock()
 	}
 }
 
-// status is 0 unless err is an answer.
-func status(err error) int {
+// statusCode returns the HTTP status code in err, or 0 if err is not an HTTP response.
+func statusCode(err error) int {
 	if refused, ok := errors.AsType[*webhook.RefusedError](err); ok {
 		return refused.Status
 	}
@@ -225,7 +232,7 @@ func status(err error) int {
 }
 
 func (w *writer) explain(err error) error {
-	switch status(err) {
+	switch statusCode(err) {
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return fmt.Errorf("%w: write what it wants into each host's file of keys, as %s to sign with, or as %s for that header",
 			err, w.sink.KeyName("secret"), w.sink.KeyName("authorization"))

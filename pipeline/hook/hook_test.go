@@ -79,7 +79,7 @@ func (r *receiver) write(ctx context.Context, batches ...pipeline.Batch) error {
 	return nil
 }
 
-// insist tries again, as the feeder does.
+// insist tries again, as the outbox sender does.
 func (r *receiver) insist(t *testing.T, b pipeline.Batch) {
 	t.Helper()
 	for range 50 {
@@ -128,7 +128,7 @@ func TestWrite(t *testing.T) {
 
 func everyOther(try int, _ []byte, _ http.Header) int { return (1 - try%2) * http.StatusBadGateway }
 
-func TestWrite_goesOnWhereItWasBrokenOff(t *testing.T) {
+func TestWrite_resumesInterruptedBatch(t *testing.T) {
 	t.Parallel()
 	r, b := receive(t, everyOther), readback.Batch(readback.Events(0, 3000)...)
 	for range 2 {
@@ -139,7 +139,7 @@ func TestWrite_goesOnWhereItWasBrokenOff(t *testing.T) {
 	r.takes(t, b)
 }
 
-func TestWrite_beginsAgainWithOtherRows(t *testing.T) {
+func TestWrite_restartsBatchIfRowsChanged(t *testing.T) {
 	t.Parallel()
 	r, b := receive(t, everyOther), readback.Batch(readback.Events(0, 2000)...)
 	if err := r.write(t.Context(), b); err == nil {
@@ -152,7 +152,7 @@ func TestWrite_beginsAgainWithOtherRows(t *testing.T) {
 	}
 }
 
-func TestWrite_sendsLessToWhoTakesLess(t *testing.T) {
+func TestWrite_shrinksRequestsThatAreTooLarge(t *testing.T) {
 	t.Parallel()
 	r := receive(t, func(_ int, body []byte, _ http.Header) int {
 		if len(body) > 10_000 {
@@ -167,7 +167,7 @@ func TestWrite_sendsLessToWhoTakesLess(t *testing.T) {
 	}
 }
 
-func TestWrite_sendsLessToWhoIsSlow(t *testing.T) {
+func TestWrite_shrinksRequestsForSlowReceiver(t *testing.T) {
 	t.Parallel()
 	r := receive(t, func(_ int, body []byte, _ http.Header) int {
 		if len(body) > 30_000 {
@@ -192,7 +192,7 @@ func pausing(seconds string) func(int, []byte, http.Header) int {
 	}
 }
 
-func TestWrite_pausesAsAsked(t *testing.T) {
+func TestWrite_honorsRetryAfter(t *testing.T) {
 	t.Parallel()
 	b := readback.Batch(readback.Events(0, 1)...)
 	receive(t, pausing("1")).takes(t, b)
@@ -216,7 +216,7 @@ func TestWrite_endsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestOpen_saysWhatToDo(t *testing.T) {
+func TestOpen_errorsGiveAdvice(t *testing.T) {
 	t.Parallel()
 	good := receive(t, nil).sink
 	missing := httptest.NewServer(http.NotFoundHandler())
@@ -251,4 +251,20 @@ func BenchmarkWrite(b *testing.B) {
 	}
 	defer w.Close()
 	readback.Measure(b, w)
+}
+
+func TestOpen_warnsAboutASecretWithoutPrefix(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer s.Close()
+	for secret, warns := range map[string]bool{"": false, keys("secret"): false, "hush0123": true} {
+		w, err := hook.Open(t.Context(), pipeline.Sink{Name: "crm", To: s.URL}, func(string) string { return secret })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := pipeline.ReadWarning(w); strings.Contains(got, "sink.crm.secret") != warns || strings.Contains(got, "hush") {
+			t.Errorf("with the secret %q, the warning is %q", secret, got)
+		}
+		_ = w.Close()
+	}
 }

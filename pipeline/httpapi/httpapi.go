@@ -1,35 +1,27 @@
-// Package httpapi serves how the sinks stand, and changes them.
+// Package httpapi serves the routes that list and change sinks.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package httpapi
 
 import (
 	"context"
-	_ "embed" // for the fragment of OpenAPI
-	"encoding/json"
+	_ "embed" // for the OpenAPI document
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"slices"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
-	"github.com/xpd-platform/xpd/experiment"
-	experimentapi "github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// OpenAPI describes the routes.
-func OpenAPI() json.RawMessage { return openAPI }
-
-// Store keeps the sinks.
+// Store stores the definitions and the progress of sinks.
 type Store interface {
 	List(ctx context.Context) (pipeline.Sinks, error)
 	Add(ctx context.Context, def pipeline.Sink, from *time.Time, replace bool) error
@@ -38,7 +30,7 @@ type Store interface {
 	Replay(ctx context.Context, name string, from *time.Time) error
 }
 
-// Options is what the routes are made of. All are required.
+// Options holds the dependencies of the routes. All fields are required.
 type Options struct {
 	Store  Store
 	Open   func(ctx context.Context, s pipeline.Sink) (pipeline.Writer, error)
@@ -47,83 +39,101 @@ type Options struct {
 }
 
 const (
-	maxBody      = 64 << 10
 	timeout      = 20 * time.Second
 	probeTimeout = 8 * time.Second
 )
 
-// Routes returns a function that adds them to a router. Each answers how all sinks stand.
-func Routes(o Options) func(chi.Router) {
-	pause := func(paused bool) change {
-		return func(ctx context.Context, _ http.ResponseWriter, _ *http.Request, name string) error {
-			return o.Store.Pause(ctx, name, paused)
-		}
-	}
-	return func(r chi.Router) {
-		r.With(o.Guard.Require(access.RoleDBA, access.RoleExperimenter)).Get("/v1/sinks", o.handle("", nil))
-		r = r.With(o.Guard.Require(access.RoleDBA))
-		r.Put("/v1/sinks/{key}", o.handle("added", o.add))
-		r.Delete("/v1/sinks/{key}", o.handle("removed", func(ctx context.Context, _ http.ResponseWriter, _ *http.Request, name string) error {
-			return o.Store.Remove(ctx, name)
-		}))
-		r.Post("/v1/sinks/{key}/pause", o.handle("paused", pause(true)))
-		r.Post("/v1/sinks/{key}/resume", o.handle("resumed", pause(false)))
-		r.Post("/v1/sinks/{key}/replay", o.handle("replayed", o.replay))
+// Table returns the routes of sinks.
+func Table(o Options) route.Table {
+	dba := route.Roles(access.RoleDBA)
+	name := route.Path("key", "The name of the sink.")
+	return route.Table{
+		OpenAPI: openAPI, Guard: o.Guard, Logger: o.Logger, Classify: classify, Timeout: timeout,
+		PathParams: []route.Param{name.CheckWith(checkName)},
+		Routes: []route.Route{{
+			Pattern: "GET /v1/sinks", ID: "listSinks", Summary: "List the sinks with their offsets, lag and errors",
+			Access: route.Roles(access.RoleDBA, access.RoleExperimenter), Handler: route.NoBody(o.list),
+		}, {
+			Pattern: "PUT /v1/sinks/{key}", ID: "addSink", Summary: "Add a sink, which receives the existing rows and then all changes",
+			Access: dba, Handler: route.JSON(o.add),
+		}, {
+			Pattern: "DELETE /v1/sinks/{key}", ID: "removeSink", Summary: "Remove a sink, without deleting the data that it has received",
+			Access: dba, Handler: route.NoBody(o.remove),
+		}, {
+			Pattern: "POST /v1/sinks/{key}/pause", ID: "pauseSink", Summary: "Pause delivery to a sink",
+			Access: dba, Handler: route.NoBody(o.pause),
+		}, {
+			Pattern: "POST /v1/sinks/{key}/resume", ID: "resumeSink", Summary: "Resume delivery to a sink from its offset",
+			Access: dba, Handler: route.NoBody(o.resume),
+		}, {
+			Pattern: "POST /v1/sinks/{key}/replay", ID: "replaySink", Summary: "Send the current rows to a sink again",
+			Access: dba, Handler: route.JSON(o.replay), OptionalBody: true,
+		}, {
+			Pattern: "GET /v1/sinks/{key}/events", ID: "listSinkEvents", Summary: "Read the fingerprints of the current generation's events back from a sink",
+			Access: dba, Handler: route.NoBody(o.listEvents), Timeout: listTimeout,
+			Params: []route.Param{
+				name, // Unchecked, so that a malformed name is reported as not found.
+				route.Query[time.Time]("from", "Select events that occurred at or after this time.").Require(),
+				route.Query[time.Time]("to", "Select events that occurred before this time.").Require(),
+				route.Query[string]("cursor", "The value of next in the previous page."),
+			},
+		}},
 	}
 }
 
-type change func(ctx context.Context, w http.ResponseWriter, r *http.Request, name string) error
-
-func (o Options) handle(done string, do change) http.HandlerFunc {
-	return problem.Handle(o.Logger, classify, func(w http.ResponseWriter, r *http.Request) error {
-		ctx, cancel := context.WithTimeout(r.Context(), timeout)
-		defer cancel()
-		if name := chi.URLParam(r, "key"); do != nil {
-			if err := pipeline.CheckName(name); err != nil {
-				return invalid(err)
-			}
-			if err := do(ctx, w, r, name); err != nil {
-				return err
-			}
-			who, _ := access.PrincipalOf(ctx)
-			o.Logger.InfoContext(ctx, "a sink was changed", "sink", name, "how", done, "by", who.Name)
-		}
-		all, err := o.Store.List(ctx)
-		if err != nil {
-			return err
-		}
-		return problem.WriteJSON(w, http.StatusOK, all)
-	})
-}
-
-func invalid(err error) error { return &problem.Problem{Kind: problem.Invalid(), Detail: err.Error()} }
+func checkName(name string) error { return problem.WrapInvalid(pipeline.CheckName(name)) }
 
 func classify(err error) *problem.Problem {
-	for cause, like := range map[error]error{pipeline.ErrNoSink: experiment.ErrNotFound, pipeline.ErrExists: experiment.ErrExists, pipeline.ErrSameAsTo: experiment.ErrExists} {
+	for cause, kind := range map[error]problem.Kind{
+		pipeline.ErrNoSink: problem.NotFound(), pipeline.ErrExists: problem.Exists(), pipeline.ErrSameAsTo: problem.Exists(),
+		pipeline.ErrTooMany: problem.Invalid(), pipeline.ErrStale: problem.Invalid(),
+	} {
 		if errors.Is(err, cause) {
-			return &problem.Problem{Kind: experimentapi.Classify(like).Kind, Detail: cause.Error()}
+			return &problem.Problem{Kind: kind, Detail: cause.Error()}
 		}
 	}
-	for _, cause := range []error{pipeline.ErrTooMany, pipeline.ErrStale} {
-		if errors.Is(err, cause) {
-			return &problem.Problem{Kind: problem.Invalid(), Detail: cause.Error()}
-		}
-	}
-	return experimentapi.Classify(err)
+	return nil
 }
 
-func (o Options) add(ctx context.Context, w http.ResponseWriter, r *http.Request, name string) error {
-	var in pipeline.Addition
-	if err := problem.Decode(w, r, maxBody, &in); err != nil {
-		return err
+func (o Options) list(r *route.Request) (pipeline.Sinks, error) { return o.Store.List(r.Context()) }
+
+// finishChange returns err if the change failed. Otherwise it logs the change and returns the status of all sinks.
+func (o Options) finishChange(r *route.Request, how string, err error) (pipeline.Sinks, error) {
+	if err != nil {
+		return pipeline.Sinks{}, err
 	}
+	o.Logger.InfoContext(r.Context(), "a sink was changed", "sink", r.Param("key"), "how", how, "by", r.Caller())
+	return o.list(r)
+}
+
+func (o Options) remove(r *route.Request) (pipeline.Sinks, error) {
+	return o.finishChange(r, "removed", o.Store.Remove(r.Context(), r.Param("key")))
+}
+
+func (o Options) pause(r *route.Request) (pipeline.Sinks, error) {
+	return o.finishChange(r, "paused", o.Store.Pause(r.Context(), r.Param("key"), true))
+}
+
+func (o Options) resume(r *route.Request) (pipeline.Sinks, error) {
+	return o.finishChange(r, "resumed", o.Store.Pause(r.Context(), r.Param("key"), false))
+}
+
+func (o Options) replay(r *route.Request, in pipeline.Replay) (pipeline.Sinks, error) {
+	return o.finishChange(r, "replayed", o.Store.Replay(r.Context(), r.Param("key"), in.From))
+}
+
+func (o Options) add(r *route.Request, in pipeline.Addition) (pipeline.Sinks, error) {
+	return o.finishChange(r, "added", o.checkAndAdd(r.Context(), r.Param("key"), in))
+}
+
+func (o Options) checkAndAdd(ctx context.Context, name string, in pipeline.Addition) error {
 	if in.Name != "" && in.Name != name {
-		return invalid(errors.New("name: the path has another"))
+		return problem.WrapInvalid(errors.New("name: the path has another"))
 	}
 	in.Name = name
 	def, err := in.Checked()
 	if err != nil {
-		return invalid(err)
+		return problem.WrapInvalid(err)
 	}
 	all, err := o.Store.List(ctx)
 	if err != nil {
@@ -131,7 +141,7 @@ func (o Options) add(ctx context.Context, w http.ResponseWriter, r *http.Request
 	}
 	if !in.Force {
 		if err := o.probe(ctx, def, all); err != nil {
-			return invalid(fmt.Errorf("the sink cannot be used: %w", err))
+			return problem.WrapInvalid(fmt.Errorf("the sink cannot be used: %w", err))
 		}
 	}
 	return o.Store.Add(ctx, def, in.From, in.Replace)
@@ -152,14 +162,4 @@ func (o Options) probe(ctx context.Context, def pipeline.Sink, all pipeline.Sink
 		return pipeline.ErrUsed
 	}
 	return nil
-}
-
-func (o Options) replay(ctx context.Context, w http.ResponseWriter, r *http.Request, name string) error {
-	var in pipeline.Replay
-	if r.ContentLength != 0 {
-		if err := problem.Decode(w, r, maxBody, &in); err != nil {
-			return err
-		}
-	}
-	return o.Store.Replay(ctx, name, in.From)
 }

@@ -25,11 +25,11 @@ type address struct {
 	brokers []string
 	topic   string
 	tls     bool
-	sasl    string // empty: none
+	sasl    string // the SASL mechanism; empty means no SASL
 	codec   kgo.CompressionCodec
 }
 
-func parse(s pipeline.Sink, keys pipeline.Keys) (address, error) {
+func parseAddress(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	rest, query, _ := strings.Cut(strings.TrimPrefix(s.To, "kafka://"), "?")
 	brokers, topic, _ := strings.Cut(rest, "/")
 	a := address{brokers: strings.Split(brokers, ","), topic: strings.TrimSuffix(topic, "/")}
@@ -60,7 +60,7 @@ func parse(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	}
 	switch options.Get("tls") {
 	case "":
-		a.tls = s.CA != "" || a.sasl != "" // no password travels in the open unless somebody says so
+		a.tls = s.CA != "" || a.sasl != "" // send a password in plain text only with an explicit tls=off
 	case "on", "true":
 		a.tls = true
 	case "off", "false":
@@ -70,8 +70,8 @@ func parse(s pipeline.Sink, keys pipeline.Keys) (address, error) {
 	return a, nil
 }
 
-// options are those that lead a client to the brokers, and in.
-func (a address) options(ca string, keys pipeline.Keys) ([]kgo.Opt, error) {
+// clientOptions returns the options with which a client connects to the brokers and authenticates.
+func (a address) clientOptions(ca string, keys pipeline.Keys) ([]kgo.Opt, error) {
 	all := []kgo.Opt{kgo.SeedBrokers(a.brokers...)}
 	if a.tls {
 		c, err := remote.TLS(ca)

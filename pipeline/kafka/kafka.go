@@ -1,8 +1,8 @@
-// Package kafka writes batches to a topic: a message for each record, in the partition of its table
-// and key. Once all are acknowledged every partition gets a message with the place, so that a consumer
-// knows how far it is also where no row has changed.
+// Package kafka implements the Kafka sink. It writes one message per record, partitioned by table and key. Once all
+// messages of a batch are acknowledged, every partition gets a marker message with the export offset, so consumers can
+// track progress even on partitions without changes.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package kafka
 
 import (
@@ -30,14 +30,14 @@ import (
 )
 
 const (
-	place = "_place" // the key and the table of a message that says how far the topic is
+	offsetMarker = "_place" // the key and the table name of offset marker messages
 
-	usualLimit = 1_000_012 // max.message.bytes, where the brokers do not tell
-	minLimit   = 512       // the least that the library takes
-	maxLimit   = 16 << 20
-	envelope   = 128 // bytes that Kafka puts around a message that travels alone
+	defaultLimit    = 1_000_012 // assumed max.message.bytes if the brokers do not report it
+	minLimit        = 512       // the smallest limit that the client library accepts
+	maxLimit        = 16 << 20
+	messageOverhead = 128 // bytes that Kafka adds to a batch of one message
 
-	patience = 30 * time.Second // for a message: enough for brokers to elect another leader
+	deliveryTimeout = 30 * time.Second // per message; long enough for the brokers to elect a new leader
 )
 
 type writer struct {
@@ -47,44 +47,45 @@ type writer struct {
 	client *kgo.Client
 	close  func()
 
-	limit      atomic.Int32 // bytes of a message
-	partitions atomic.Int64 // the most that the client has known of
+	limit      atomic.Int32 // maximum size of a message, in bytes
+	partitions atomic.Int64 // the highest partition count that the client has seen
 }
 
-// Open checks that the brokers take the keys, and that the topic is there and may be written to. It
-// makes none: partitions, replicas and retention are for its owner to choose.
+// Open verifies that the brokers accept the credentials, and that the topic exists and is writable. It does not create
+// the topic, because its owner should choose the partitions, replicas and retention.
 func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Writer, error) {
-	a, err := parse(s, keys)
+	a, err := parseAddress(s, keys)
 	if err != nil {
 		return nil, err
 	}
-	options, err := a.options(s.CA, keys)
+	options, err := a.clientOptions(s.CA, keys)
 	if err != nil {
 		return nil, err
 	}
 	w := &writer{address: a, sink: s}
-	w.limit.Store(usualLimit)
+	w.limit.Store(defaultLimit)
 	w.client, err = kgo.NewClient(append(options,
 		kgo.ClientID("xpd"), kgo.DisableClientMetrics(), kgo.DefaultProduceTopic(a.topic), kgo.ProducerBatchCompression(a.codec),
-		kgo.RequiredAcks(kgo.AllISRAcks()), // and idempotent, as by default
+		kgo.RequiredAcks(kgo.AllISRAcks()), // the producer is also idempotent, by default
 		kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(w.partitioner)),
 		kgo.ProducerBatchMaxBytesFn(func(string) int32 { return w.limit.Load() }),
-		kgo.RecordDeliveryTimeout(patience), kgo.AllowIdempotentProduceCancellation(), // a batch may come twice anyway
+		kgo.RecordDeliveryTimeout(deliveryTimeout), kgo.AllowIdempotentProduceCancellation(), // delivery is at-least-once anyway
 		kgo.MetadataMinAge(time.Second), kgo.DialTimeout(5*time.Second),
 	)...)
 	if err != nil {
 		return nil, fmt.Errorf("to: %w", err)
 	}
 	w.close = sync.OnceFunc(w.client.Close)
-	if err := w.until(ctx, w.probe); err != nil {
+	if err := w.runWithContext(ctx, w.probe); err != nil {
 		w.close()
 		return nil, err
 	}
 	return w, nil
 }
 
-// until runs work, and closes the client when ctx ends: else it waits for a broker that hangs.
-func (w *writer) until(ctx context.Context, work func(context.Context) error) error {
+// runWithContext runs work and closes the client when ctx ends. Otherwise the client would keep waiting for a broker
+// that hangs.
+func (w *writer) runWithContext(ctx context.Context, work func(context.Context) error) error {
 	defer context.AfterFunc(ctx, w.close)()
 	if err := work(ctx); err != nil {
 		return w.explain(cmp.Or(ctx.Err(), err))
@@ -93,43 +94,44 @@ func (w *writer) until(ctx context.Context, work func(context.Context) error) er
 }
 
 func (w *writer) probe(ctx context.Context) error {
-	if err := w.client.Ping(ctx); err != nil { // which tries each broker once, and no longer
+	if err := w.client.Ping(ctx); err != nil { // Ping tries each broker only once, so it fails fast
 		return err
 	}
-	ask := kmsg.NewPtrMetadataRequest()
-	ask.Topics, ask.IncludeTopicAuthorizedOperations = []kmsg.MetadataRequestTopic{{Topic: &w.topic}}, true
-	answer, err := ask.RequestWith(ctx, w.client)
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics, req.IncludeTopicAuthorizedOperations = []kmsg.MetadataRequestTopic{{Topic: &w.topic}}, true
+	resp, err := req.RequestWith(ctx, w.client)
 	if err != nil {
 		return err
 	}
-	if len(answer.Topics) != 1 {
+	if len(resp.Topics) != 1 {
 		return kerr.UnknownTopicOrPartition
 	}
-	topic := answer.Topics[0]
+	topic := resp.Topics[0]
 	if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
 		return err
 	}
-	if may := topic.AuthorizedOperations; may > 0 && may&(1<<kmsg.ACLOperationWrite) == 0 { // not all brokers tell
+	if may := topic.AuthorizedOperations; may > 0 && may&(1<<kmsg.ACLOperationWrite) == 0 { // some brokers do not report authorized operations
 		return kerr.TopicAuthorizationFailed
 	}
 	w.partitions.Store(int64(len(topic.Partitions)))
 	if _, _, err := w.client.ProducerID(ctx); err != nil {
 		return err
 	}
-	w.learnLimit(ctx)
+	w.readMessageLimit(ctx)
 	return nil
 }
 
-// learnLimit needs a right that a producer may lack, and so it may fail.
-func (w *writer) learnLimit(ctx context.Context) {
+// readMessageLimit reads the topic's max.message.bytes. It ignores failures, because a producer may lack the necessary
+// permission.
+func (w *writer) readMessageLimit(ctx context.Context) {
 	const name = "max.message.bytes"
-	ask := kmsg.NewPtrDescribeConfigsRequest()
-	ask.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: w.topic, ConfigNames: []string{name}}}
-	answer, err := ask.RequestWith(ctx, w.client)
-	if err != nil || len(answer.Resources) != 1 {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: w.topic, ConfigNames: []string{name}}}
+	resp, err := req.RequestWith(ctx, w.client)
+	if err != nil || len(resp.Resources) != 1 {
 		return
 	}
-	for _, c := range answer.Resources[0].Configs {
+	for _, c := range resp.Resources[0].Configs {
 		if c.Name != name || c.Value == nil {
 			continue
 		}
@@ -139,12 +141,13 @@ func (w *writer) learnLimit(ctx context.Context) {
 	}
 }
 
-// partitioner places a key where Kafka's own producer would.
+// partitioner maps keys to the same partitions as Kafka's own producer does. Offset markers go to their preset
+// partition.
 func (w *writer) partitioner(topic string) func(*kgo.Record, int) int {
 	byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
 	return func(m *kgo.Record, n int) int {
 		w.partitions.Store(max(w.partitions.Load(), int64(n)))
-		if string(m.Key) == place {
+		if string(m.Key) == offsetMarker {
 			return int(m.Partition)
 		}
 		return byKey.Partition(m, n)
@@ -152,7 +155,8 @@ func (w *writer) partitioner(topic string) func(*kgo.Record, int) int {
 }
 
 func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
-	// All are made before one is sent: what cannot be must not fill the topic with the others at each try.
+	// Encode all messages before sending any. Otherwise one unsendable record would add duplicates of the other records
+	// to the topic on every retry.
 	messages := make([]*kgo.Record, len(b.Records))
 	var text []byte
 	for i, r := range b.Records {
@@ -160,48 +164,49 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		if text, err = r.AppendJSON(text[:0]); err != nil {
 			return err
 		}
-		m := message(r.Table.Name, r.Table.Name+"/"+r.Key(), text)
-		if size, limit := envelope+len(r.Table.Name)+len(m.Key)+len(m.Value), w.limit.Load(); size > int(limit) {
-			return fmt.Errorf("%s takes %s bytes, and a message may have %s: %s", m.Key, words.Count(size), words.Count(int64(limit)), w.raiseLimit())
+		m := newMessage(r.Table.Name, r.Table.Name+"/"+r.Key(), text)
+		if size, limit := messageOverhead+len(r.Table.Name)+len(m.Key)+len(m.Value), w.limit.Load(); size > int(limit) {
+			return fmt.Errorf("%s takes %s bytes, and a message may have %s: %s", m.Key, words.Count(size), words.Count(int64(limit)), w.raiseLimitAdvice())
 		}
 		messages[i] = m
 	}
-	return w.until(ctx, func(ctx context.Context) error {
+	return w.runWithContext(ctx, func(ctx context.Context) error {
 		if err := w.client.ProduceSync(ctx, messages...).FirstErr(); err != nil {
 			return err
 		}
-		text = fmt.Appendf(nil, `{"table":%q,"generation":%d,"position":%d,"whole":%t,"batch":%q}`, place, b.Through.Generation, b.Through.Position, b.Whole, b.ID)
+		text = fmt.Appendf(nil, `{"table":%q,"generation":%d,"position":%d,"whole":%t,"batch":%q}`, offsetMarker, b.Through.Generation, b.Through.Position, b.Whole, b.ID)
 		var marks []*kgo.Record
 		for p := int32(0); int64(p) < w.partitions.Load(); p++ {
-			marks = append(marks, message(place, place, text))
+			marks = append(marks, newMessage(offsetMarker, offsetMarker, text))
 			marks[p].Partition = p
 		}
 		return w.client.ProduceSync(ctx, marks...).FirstErr()
 	})
 }
 
-func message(table, key string, value []byte) *kgo.Record {
+func newMessage(table, key string, value []byte) *kgo.Record {
 	return &kgo.Record{Key: []byte(key), Value: append([]byte(nil), value...), Headers: []kgo.RecordHeader{{Key: "table", Value: []byte(table)}}}
 }
 
-func (w *writer) raiseLimit() string {
+func (w *writer) raiseLimitAdvice() string {
 	return fmt.Sprintf("raise max.message.bytes of the topic %s, and allow xpd DescribeConfigs on it", w.topic)
 }
 
-// explain passes on no sentence of a broker about SASL, which may quote a key.
+// explain converts err to an error with advice. It never includes a broker's own SASL error text, which may quote a
+// credential.
 func (w *writer) explain(err error) error {
 	brokers := strings.Join(w.brokers, ",")
 	keys := w.sink.KeyName("user") + " and " + w.sink.KeyName("password")
 	hungUp := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
-		return fmt.Errorf("there is no topic %s: make it, as by kafka-topics.sh --bootstrap-server %s --create --topic %[1]s", w.topic, brokers)
+		return fmt.Errorf("there is no topic %s: make it, as by kafka-topics.sh --bootstrap-server %s --create --topic %[1]s --replication-factor 3 --config min.insync.replicas=2", w.topic, brokers)
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("xpd may not write to the topic %s: allow Write on it to the user in %s", w.topic, w.sink.KeyName("user"))
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return fmt.Errorf("xpd may not produce: allow Write on the topic %s and, before Kafka 2.8, IdempotentWrite on the cluster", w.topic)
 	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
-		return fmt.Errorf("the brokers take no %s bytes at once: %s", words.Count(int64(w.limit.Load())), w.raiseLimit())
+		return fmt.Errorf("the brokers take no %s bytes at once: %s", words.Count(int64(w.limit.Load())), w.raiseLimitAdvice())
 	case errors.Is(err, kerr.UnsupportedForMessageFormat), errors.Is(err, kerr.UnsupportedCompressionType):
 		return errors.New("the brokers do not take these messages, as some take no compressed ones: write compression=none into the address")
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
@@ -211,28 +216,29 @@ func (w *writer) explain(err error) error {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return fmt.Errorf("the brokers refuse %s with sasl=%s: correct these in each host's file of keys", keys, w.sasl)
 	case errors.Is(err, kgo.ErrRecordTimeout):
-		return fmt.Errorf("the brokers at %s have acknowledged nothing for %s: start those that are down; the topic %s needs as many as its min.insync.replicas", brokers, patience, w.topic)
+		return fmt.Errorf("the brokers at %s have acknowledged nothing for %s: start those that are down; the topic %s needs as many as its min.insync.replicas", brokers, deliveryTimeout, w.topic)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return fmt.Errorf("the brokers at %s, or those that they advertise, do not answer in time: if they are well, check that they want %s", brokers, w.way(keys))
+		return fmt.Errorf("the brokers at %s, or those that they advertise, do not answer in time: if they are well, check that they want %s", brokers, w.securitySettings(keys))
 	case hungUp, errors.As(err, new(tls.RecordHeaderError)):
-		return fmt.Errorf("the brokers at %s hang up: if they are well, check that they want %s", brokers, w.way(keys))
+		return fmt.Errorf("the brokers at %s hang up: if they are well, check that they want %s", brokers, w.securitySettings(keys))
 	case errors.As(err, new(*kerr.Error)):
 		return fmt.Errorf("topic %s: %w", w.topic, err)
 	}
-	// The address may be another than the sink's, which puzzles everybody who has Kafka in a container.
+	// The failing address may be an advertised address instead of the sink's, which is a common surprise when Kafka
+	// runs in a container.
 	return fmt.Errorf("the brokers at %s, or those that they advertise: %w", brokers, remote.Advise(err))
 }
 
-// way says how the brokers are called.
-func (w *writer) way(keys string) string {
-	way := "tls=off"
+// securitySettings describes the TLS and SASL settings in use, for error messages.
+func (w *writer) securitySettings(keys string) string {
+	settings := "tls=off"
 	if w.tls {
-		way = "tls=on"
+		settings = "tls=on"
 	}
 	if w.sasl == "" {
-		return way + " and no SASL, whose keys would be " + keys
+		return settings + " and no SASL, whose keys would be " + keys
 	}
-	return way + " and sasl=" + w.sasl + " with " + keys
+	return settings + " and sasl=" + w.sasl + " with " + keys
 }
 
 func (w *writer) Close() error {

@@ -126,7 +126,7 @@ func TestWrite_order(t *testing.T) {
 	}
 }
 
-func TestWrite_noPlaceWithoutAllRecords(t *testing.T) {
+func TestWrite_noOffsetMarkerWithoutAllRecords(t *testing.T) {
 	t.Parallel()
 	c, to := brokers(t)
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "xpd", Partitions: []int32{2}, Err: kerr.InvalidRecord})
@@ -184,7 +184,7 @@ func TestWrite_sizes(t *testing.T) {
 }
 
 // As Azure's Event Hubs do.
-func TestWrite_toBrokersThatTakeNoCompression(t *testing.T) {
+func TestWrite_brokersRejectCompression(t *testing.T) {
 	t.Parallel()
 	c, to := brokers(t)
 	c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Count: -1, Err: kerr.UnsupportedForMessageFormat, When: func(r kmsg.Request) bool {
@@ -198,7 +198,7 @@ func TestWrite_toBrokersThatTakeNoCompression(t *testing.T) {
 	write(t, open(t, to+"?compression=none"), b)
 }
 
-func TestWrite_placeReachesNewPartitions(t *testing.T) {
+func TestWrite_offsetMarkerReachesNewPartitions(t *testing.T) {
 	t.Parallel()
 	c, to := brokers(t)
 	w := open(t, to)

@@ -13,35 +13,38 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Bounds of a batch.
+// Size limits of a batch.
 const (
 	batchRows  = 50_000
 	batchBytes = 32 << 20
 )
 
-// plan is a batch of changes, written down before it is sent: who sends it again sends the same.
-type plan struct {
+// batchPlan defines a batch of changes. It is stored before the batch is sent, so that any node that retries sends the
+// same batch.
+type batchPlan struct {
 	ID      string    `json:"id"`
 	At      time.Time `json:"at"`
-	Through int64     `json:"through"`        // position
+	Through int64     `json:"through"`        // the last position in the batch
 	Full    bool      `json:"full,omitempty"` // more changes were waiting
 }
 
-// errNotNow: the sink is paused, or the Runner has yet to find out whether the positions still hold.
+// errNotNow means that nothing can be sent yet: for example, the sink is paused, or the Runner has not yet validated
+// the positions after a failover.
 var errNotNow = errors.New("nothing is sent now")
 
-// turn is what a feeder does next, for a sink as it stands: send the changes that are planned
-// for it; else the piece; else read one.
-type turn struct {
+// workItem is the next unit of work for a sender. The sender sends the planned changes if there are any, otherwise
+// sends the backfill chunk, and otherwise reads the next chunk.
+type workItem struct {
 	sink
 
 	generation int64
 	changes    pipeline.Batch
-	piece      *piece // that was read, if it still fits
+	chunk      *chunk // the backfill chunk that was read earlier, if it is still valid
 }
 
-// prepare plans a batch for s, if it has none and its copy is not to go on first.
-func prepare(ctx context.Context, tx pgx.Tx, s *sink, p *piece) (t turn, err error) {
+// planWork returns the next work for s. It plans a new batch of changes unless a batch is already planned or the
+// backfill goes first.
+func planWork(ctx context.Context, tx pgx.Tx, s *sink, p *chunk) (t workItem, err error) {
 	var head int64
 	var now time.Time
 	err = tx.QueryRow(ctx, `SELECT generation, position, clock_timestamp() FROM stream WHERE timeline = `+timelineSQL).Scan(&t.generation, &head, &now)
@@ -50,33 +53,33 @@ func prepare(ctx context.Context, tx pgx.Tx, s *sink, p *piece) (t turn, err err
 	} else if err != nil {
 		return t, err
 	}
-	if p.fits(*s, t.generation) {
-		t.piece, head = p, p.Through.Position
+	if p.isNextFor(*s, t.generation) {
+		t.chunk, head = p, p.Through.Position
 	}
 	id := func(position int64) string {
 		return fmt.Sprintf("%d-%013d-%d", t.generation, position, now.UnixMicro())
 	}
 	switch {
 	case s.State.Planned != nil:
-	case t.piece != nil && (s.Position == head || len(p.Records) == 0):
-		t.piece = new(*p)
-		t.piece.ID = cmp.Or(p.ID, id(head))
-	case t.piece != nil || s.State.Copy == nil || s.Position < s.SkipTo:
+	case t.chunk != nil && (s.Position == head || len(p.Records) == 0):
+		t.chunk = new(*p)
+		t.chunk.ID = cmp.Or(p.ID, id(head))
+	case t.chunk != nil || s.State.Copy == nil || s.Position < s.SkipTo:
 		through, err := lastOfBatch(ctx, tx, *s, head)
 		if err != nil {
 			return t, err
 		}
-		s.State.Planned = &plan{ID: id(through), At: now.UTC(), Through: through, Full: through < head}
+		s.State.Planned = &batchPlan{ID: id(through), At: now.UTC(), Through: through, Full: through < head}
 	}
 	if t.sink = *s; s.State.Planned != nil {
 		p := s.State.Planned
-		t.changes = pipeline.Batch{ID: p.ID, Day: p.At, Through: pipeline.Place{Generation: t.generation, Position: p.Through}, Whole: s.wholeAt(p.Through)}
+		t.changes = pipeline.Batch{ID: p.ID, Day: p.At, Through: pipeline.Place{Generation: t.generation, Position: p.Through}, Whole: s.isCompleteAt(p.Through)}
 		t.changes.Records, err = readChanges(ctx, tx, *s, t.changes.Through)
 	}
 	return t, err
 }
 
-// lastOfBatch returns up to which position the changes after the sink's fit one.
+// lastOfBatch returns the last position of the next batch for s, which is limited by head and by the batch size.
 func lastOfBatch(ctx context.Context, tx pgx.Tx, s sink, head int64) (last int64, err error) {
 	err = tx.QueryRow(ctx, `
 SELECT coalesce((
@@ -101,15 +104,16 @@ func readChanges(ctx context.Context, tx pgx.Tx, s sink, through pipeline.Place)
 	return all, err
 }
 
-// sent notes that s has the changes with that id, unless somebody has planned otherwise meanwhile.
-func (s *sink) sent(id string) {
+// markSent records that the sink has received the batch with the given ID, unless another batch has been planned in the
+// meantime.
+func (s *sink) markSent(id string) {
 	if p := s.State.Planned; p != nil && p.ID == id {
 		s.Position, s.State.Planned, s.State.Told = p.Through, nil, s.State.Copy == nil
-		s.took()
+		s.markAccepted()
 	}
 }
 
-func (s *sink) took() {
+func (s *sink) markAccepted() {
 	if s.State.Fed = true; !s.State.Paused {
 		s.State.Error, s.State.FailingSince = "", nil
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
@@ -29,19 +30,22 @@ import (
 type memory struct {
 	down     atomic.Bool
 	forgets  atomic.Int64 // so many more batches are taken, and the answer is lost
+	refuses  atomic.Int64 // The number of further batches that fail without being stored.
+	unsure   atomic.Bool  // The answer to the next batch with records is lost.
+	warning  string
 	mu       sync.Mutex
 	batches  []pipeline.Batch
 	received []pipeline.Record
 }
 
 func (m *memory) Write(_ context.Context, b pipeline.Batch) error {
-	if m.down.Load() {
+	if m.down.Load() || m.refuses.Add(-1) >= 0 {
 		return errors.New("it is down")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.batches, m.received = append(m.batches, b), append(m.received, b.Records...)
-	if m.forgets.Add(-1) >= 0 {
+	if m.forgets.Add(-1) >= 0 || len(b.Records) > 0 && m.unsure.Swap(false) {
 		return errors.New("no answer")
 	}
 	return nil
@@ -51,6 +55,8 @@ func (m *memory) Has(context.Context, pipeline.Place) (bool, error) {
 	batches, _ := m.all()
 	return len(batches) > 0, nil
 }
+
+func (m *memory) Warning() string { return m.warning }
 
 func (*memory) Close() error { return nil }
 
@@ -75,7 +81,7 @@ type bed struct {
 
 func newBed(tb testing.TB) *bed {
 	tb.Helper()
-	config := pgtest.New(tb).Config()
+	config := pgtest.NewMigrated(tb, migrations.Apply).Config()
 	config.MaxConns = 16
 	pool, err := pgxpool.NewWithConfig(tb.Context(), config)
 	if err != nil {
@@ -83,7 +89,6 @@ func newBed(tb testing.TB) *bed {
 	}
 	tb.Cleanup(pool.Close)
 	b, quiet := &bed{t: tb, pool: pool, Store: Store{pgtest.DB{Pool: pool}}}, slog.New(slog.DiscardHandler)
-	b.must(pgstore.Migrate(tb.Context(), config.ConnConfig))
 	b.shop, err = pgstore.New(pgstore.Options{
 		DB: b.DB, Now: time.Now, Logger: quiet, Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, config.ConnConfig) },
@@ -210,7 +215,7 @@ func (b *bed) look() (m moment, ok bool) {
 			}
 			var all []pipeline.Record
 			for _, s := range sources() {
-				if all, err = s.read(ctx, tx, all, s.copySQL(), place.Generation, 0, "(0,0)", "(999999,0)", time.Now(), nil); err != nil {
+				if all, err = s.read(ctx, tx, all, s.backfillSQL(), place.Generation, 0, "(0,0)", "(999999,0)", time.Now(), nil); err != nil {
 					return err
 				}
 			}

@@ -1,25 +1,25 @@
-// Package outbox takes what changes in PostgreSQL to the sinks.
+// Package outbox delivers row changes from PostgreSQL to the sinks, using a transactional outbox.
 //
 //	unit, assignment, exposure, event, …
-//	  │ a trigger, in the transaction of the change, while there is a sink
+//	  │ a trigger, in the transaction of the change, while any sink exists
 //	  ▼
-//	outbox, without a position
-//	  │ the Runner, twice a second, or a report that wants to name its place: what they see is
-//	  ▼ committed, so positions have no holes that a slow transaction could fill later
-//	outbox, with positions ── a feeder for each sink: plans a batch, sends it, notes that ──► sink
-//	  │ deleted once no sink needs it                    ▲
-//	  ▼                                                  │ and, block by block, what was there before
+//	outbox rows without a position
+//	  │ numbered by the Runner, twice a second, or by a report that needs its offset. Only committed
+//	  ▼ rows are numbered, so positions have no gaps that a slow transaction could fill later
+//	outbox rows with positions ── a sender per sink: plans a batch, sends it, records that ──► sink
+//	  │ deleted once no sink needs them                  ▲
+//	  ▼                                                  │ backfill of existing rows, by block ranges
 //	                                        unit, assignment, exposure, event, …
 //
-// All of it is in tables, so a failover keeps it as it keeps the rows themselves. Nothing is sent
-// before a commit has shown that a standby has it.
+// All state is in tables, so it survives a failover just as the exported rows do. Nothing is sent before a commit has
+// confirmed that a standby has it.
 //
-// A copy needs no long snapshot. Each piece of it is read at a place, as a report is, and is sent with
-// that position once the sink has got there. So no version says what was not true at its position, and a
-// sink is whole from the place of the last piece on.
+// A backfill needs no long-running snapshot. Like a report, each chunk is read at a known offset. The chunk is sent
+// with that position once the sink has reached it. Every row version is therefore correct at its position, and a sink
+// is complete from the offset of the last chunk on.
 //
-// The schema has one history, so tables and trigger are made in experiment/pgstore/migrations.
-// docs/decisions/outbox.md says why this is no logical slot.
+// Package migrations creates the tables and the trigger. docs/internals/decisions/outbox.md explains why xpd does not
+// use a logical replication slot.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package outbox

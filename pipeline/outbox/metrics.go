@@ -6,11 +6,11 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// gauges are those of the sinks that this node feeds.
+// gauges is the Prometheus collector for the sinks that this node delivers to.
 type gauges struct {
 	sinks func() []pipeline.Status
 
-	seconds, rows, backlog, bound, failing *prometheus.Desc
+	seconds, rows, backlog, maxBacklog, failing *prometheus.Desc
 }
 
 func newGauges(sinks func() []pipeline.Status) gauges {
@@ -18,17 +18,17 @@ func newGauges(sinks func() []pipeline.Status) gauges {
 		return prometheus.NewDesc("xpd_sink_"+name, help, []string{"sink"}, nil)
 	}
 	return gauges{
-		sinks:   sinks,
-		seconds: desc("lag_seconds", "Age of the oldest change that a sink lacks."),
-		rows:    desc("lag_rows", "Changes that a sink lacks."),
-		backlog: desc("backlog_bytes", "What PostgreSQL keeps for a sink."),
-		bound:   desc("max_backlog_bytes", "The backlog past which it is dropped."),
-		failing: desc("failing", "Whether the last batch for a sink failed."),
+		sinks:      sinks,
+		seconds:    desc("lag_seconds", "Age of the oldest change that a sink lacks."),
+		rows:       desc("lag_rows", "Changes that a sink lacks."),
+		backlog:    desc("backlog_bytes", "What PostgreSQL keeps for a sink."),
+		maxBacklog: desc("max_backlog_bytes", "The backlog past which it is dropped."),
+		failing:    desc("failing", "Whether the last batch for a sink failed."),
 	}
 }
 
 func (g gauges) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{g.seconds, g.rows, g.backlog, g.bound, g.failing} {
+	for _, d := range []*prometheus.Desc{g.seconds, g.rows, g.backlog, g.maxBacklog, g.failing} {
 		ch <- d
 	}
 }
@@ -36,7 +36,7 @@ func (g gauges) Describe(ch chan<- *prometheus.Desc) {
 func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range g.sinks() {
 		for d, v := range map[*prometheus.Desc]float64{
-			g.seconds: s.LagSeconds, g.rows: float64(s.LagRows), g.backlog: float64(s.Backlog), g.bound: float64(s.MaxBacklog), g.failing: float64(min(1, len(s.Error))),
+			g.seconds: s.LagSeconds, g.rows: float64(s.LagRows), g.backlog: float64(s.Backlog), g.maxBacklog: float64(s.MaxBacklog), g.failing: float64(min(1, len(s.Error))),
 		} {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, s.Name)
 		}

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
@@ -34,7 +33,7 @@ func (b *bed) busy(ctx context.Context, seed uint64) error {
 		case 2:
 			_ = b.shop.IncludeUnit(work, unit(n))
 		case 3:
-			_ = pgstore.AliasesOf(b.shop).Alias(work, unit(n), unit(rng.IntN(60)))
+			_ = b.shop.Alias(work, unit(n), unit(rng.IntN(60)))
 		case 4:
 			_, _ = b.shop.ForgetUnit(work, unit(n))
 		}
@@ -43,7 +42,7 @@ func (b *bed) busy(ctx context.Context, seed uint64) error {
 }
 
 // A sink that is added in the midst of it all, and loses answers, shows at every place what the tables did.
-func TestRunner_everyPlace(t *testing.T) {
+func TestRunner_consistentAtEveryOffset(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.fill(300)
@@ -108,7 +107,7 @@ func TestRunner_orderOfCommits(t *testing.T) {
 	b.must(err)
 	for range 5 { // the Runner has had its chances to copy too early
 		b.exec(insert, "tick")
-		b.await("lake", func(pipeline.Status) bool { s, _ := b.survey(t.Context()); return !s.unplaced })
+		b.await("lake", func(pipeline.Status) bool { s, _ := b.readSnapshot(t.Context()); return !s.hasUnnumbered })
 	}
 	b.must(before.Commit(t.Context()))
 	b.await("lake", caughtUp)
@@ -168,7 +167,7 @@ func TestRunner_aSinkThatIsDown(t *testing.T) {
 }
 
 // As while pg_dump runs: the work of a round must not grow with all that has passed since.
-func TestRunner_besideALongTransaction(t *testing.T) {
+func TestRunner_duringALongTransaction(t *testing.T) {
 	t.Parallel()
 	b, ctx := newBed(t), t.Context()
 	b.add("lake")
@@ -184,7 +183,7 @@ func TestRunner_besideALongTransaction(t *testing.T) {
 		b.must(pgx.BeginFunc(ctx, b.pool, func(tx pgx.Tx) error {
 			const readSQL = `SELECT pg_stat_get_xact_tuples_returned('outbox_position'::regclass) + pg_stat_get_xact_tuples_returned('outbox'::regclass)`
 			var before, after int
-			err := errors.Join(tx.QueryRow(ctx, readSQL).Scan(&before), new(survey).read(ctx, tx), tx.QueryRow(ctx, readSQL).Scan(&after))
+			err := errors.Join(tx.QueryRow(ctx, readSQL).Scan(&before), new(snapshot).read(ctx, tx), tx.QueryRow(ctx, readSQL).Scan(&after))
 			few = after-before < 250
 			return err
 		}))
@@ -282,7 +281,7 @@ func TestRunner_generations(t *testing.T) {
 	enter := func(past Past) pipeline.Status {
 		b.past.Store(int64(past))
 		epoch := b.epoch.Add(1)
-		b.await("lake", func(pipeline.Status) bool { s, _ := b.survey(t.Context()); return s.term.Epoch == epoch })
+		b.await("lake", func(pipeline.Status) bool { s, _ := b.readSnapshot(t.Context()); return s.term.Epoch == epoch })
 		return b.await("lake", func(s pipeline.Status) bool { return s.Paused || caughtUp(s) })
 	}
 	if s := enter(Kept); s.Place != first {

@@ -10,16 +10,16 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// source is the table of PostgreSQL that one of pipeline.Tables comes from. Its SQL speaks of a row r,
-// which is one of that table or of the outbox: so a copy and a change cannot differ.
+// source maps a PostgreSQL table to one of pipeline.Tables. Its SQL fragments refer to a row r, which comes either from
+// that table or from the outbox, so backfills and changes always produce the same columns.
 type source struct {
 	*pipeline.Table
 
 	from    string
 	key     string
-	columns string // those after the common ones
-	joins   string // all of them left: a deleted row has only its key
-	stored  string // when the row was; empty if nobody knows
+	columns string // the columns after the common columns
+	joins   string // left joins only, because a deleted row has only its key
+	stored  string // expression for when the row was stored; empty if unknown
 }
 
 func sources() []source {
@@ -64,7 +64,8 @@ func sources() []source {
 	return all
 }
 
-// changesSQL reads those of the generation $1 after the position $2 and up to $3; up to $4 only deletions.
+// changesSQL selects the changes of generation $1 with positions in ($2, $3]. Up to position $4, it selects only
+// deletions.
 func (s source) changesSQL() string {
 	return `
 SELECT $1::int8, o.position - o.n + r.ordinality, ` + s.key + `, o.deleted, o.at, ` + s.columns + `
@@ -73,9 +74,9 @@ CROSS JOIN LATERAL json_populate_recordset(NULL::` + s.from + `, o.rows) WITH OR
 WHERE o.position > $2 AND o.position <= $3 AND (o.deleted OR o.position > $4) AND o.source = '` + s.from + `'`
 }
 
-// copySQL reads the rows between the places $3 and $4 of the table, for the generation $1 and the
-// position $2, at the time $5: those stored since $6, unless that is null.
-func (s source) copySQL() string {
+// backfillSQL selects the table's rows with a ctid in [$3, $4), as records of generation $1, position $2 and time $5.
+// If $6 is not null, it selects only the rows stored since $6.
+func (s source) backfillSQL() string {
 	since := `($6::timestamptz IS NULL OR true)`
 	if s.stored != "" {
 		since = `($6::timestamptz IS NULL OR ` + s.stored + ` >= $6)`
@@ -86,7 +87,7 @@ FROM ` + s.from + ` r` + s.joins + `
 WHERE r.ctid >= $3::text::tid AND r.ctid < $4::text::tid AND ` + since
 }
 
-// read appends the records that a statement of s selects.
+// read runs one of the source's queries and appends the resulting records to to.
 func (s source) read(ctx context.Context, tx pgx.Tx, to []pipeline.Record, sql string, args ...any) ([]pipeline.Record, error) {
 	rows, err := tx.Query(ctx, sql, args...)
 	if err != nil {

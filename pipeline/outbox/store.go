@@ -14,60 +14,63 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// DB is a Writer that also runs work that only reads, on the primary.
+// DB is a Writer that can also run read-only work on the primary.
 type DB interface {
 	Writer
 	Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
-// Store keeps the sinks. Any node may use it.
+// Store stores the definitions and the progress of sinks. Any node may use it.
 type Store struct{ DB DB }
 
-// sink is a row of that table.
+// sink is a row of the sink table. Position is the last delivered position. Changes up to SkipTo were dropped from the
+// backlog, except for deletions.
 type sink struct {
 	Name       string
 	Definition pipeline.Sink
 	Position   int64
 	SkipTo     int64
-	State      state
+	State      sinkState
 }
 
-// state is what no statement has to know of a sink. It is stored: fields may be added, and none renamed.
-type state struct {
-	Paused  bool     `json:"paused,omitempty"`
-	Planned *plan    `json:"planned,omitempty"` // the batch that may be under way
-	Copy    *copying `json:"copy,omitempty"`
-	Lacks   bool     `json:"lacks,omitempty"`    // rows that only a copy of all would bring
-	WholeAt int64    `json:"whole_at,omitempty"` // the position at which its last copy has ended
-	Told    bool     `json:"told,omitempty"`     // it has heard how far it is since that copy, and since it was resumed
-	Fed     bool     `json:"fed,omitempty"`      // it has taken a batch of this generation
+// sinkState is the part of a sink's state that SQL queries do not need. It is stored as JSON, so fields may be added
+// but not renamed.
+type sinkState struct {
+	Paused  bool       `json:"paused,omitempty"`
+	Planned *batchPlan `json:"planned,omitempty"` // the batch that may be in flight
+	Copy    *backfill  `json:"copy,omitempty"`
+	Lacks   bool       `json:"lacks,omitempty"`    // the sink is missing rows that only a full backfill can supply
+	WholeAt int64      `json:"whole_at,omitempty"` // the position at which the last backfill ended
+	Told    bool       `json:"told,omitempty"`     // the sink has received its offset since the last backfill and the last resume
+	Fed     bool       `json:"fed,omitempty"`      // the sink has accepted a batch of this generation
 
-	ExactFrom int64    `json:"exact_from,omitempty"` // the position since which it has lacked nothing
-	Stale     []string `json:"stale,omitempty"`      // tables that it has got, and gets no more
+	ExactFrom int64    `json:"exact_from,omitempty"` // the position from which the sink has had all rows
+	Stale     []string `json:"stale,omitempty"`      // tables that the sink once received but no longer receives
 
 	Error        string     `json:"error,omitempty"`
 	FailingSince *time.Time `json:"failing_since,omitempty"`
 	OverflowedAt *time.Time `json:"overflowed_at,omitempty"`
 	EmptiedAt    *time.Time `json:"emptied_at,omitempty"`
+	Warning      string     `json:"warning,omitempty"`
 }
 
-func (s *sink) wholeAt(position int64) bool {
+func (s *sink) isCompleteAt(position int64) bool {
 	return s.State.Copy == nil && !s.State.Lacks && position >= max(s.State.WholeAt, s.SkipTo)
 }
 
-// copyAgain has the sink get what is there: all of it, or what was stored since a time.
-func (s *sink) copyAgain(from *time.Time) {
-	s.State.Copy, s.State.Told = &copying{Begun: time.Now().UnixMicro(), From: from}, false
+// startBackfill starts a backfill of all rows, or of the rows stored since from.
+func (s *sink) startBackfill(from *time.Time) {
+	s.State.Copy, s.State.Told = &backfill{Begun: time.Now().UnixMicro(), From: from}, false
 }
 
-// moved has a sink begin anew, as it has nothing.
-func (s *sink) moved() {
-	s.copyAgain(nil)
+// reset starts a full backfill for a sink whose destination has no data.
+func (s *sink) reset() {
+	s.startBackfill(nil)
 	s.State.Lacks, s.State.Fed, s.State.Stale = true, false, nil
 }
 
-func (s *sink) emptied() {
-	s.moved()
+func (s *sink) markEmptied() {
+	s.reset()
 	s.State.EmptiedAt = new(time.Now().UTC())
 }
 
@@ -89,9 +92,9 @@ ON CONFLICT (name) DO UPDATE SET (definition, position, skip_to, state) = (exclu
 	return err
 }
 
-// change runs fn on a sink that nobody else changes meanwhile, and saves it. Whoever also locks the
-// row of stream does that first.
-func (st Store) change(ctx context.Context, name string, fn func(context.Context, pgx.Tx, *sink) error) error {
+// updateSink locks a sink's row, runs fn on it, and saves the result. A transaction that also locks the row of the
+// stream table must lock that row first.
+func (st Store) updateSink(ctx context.Context, name string, fn func(context.Context, pgx.Tx, *sink) error) error {
 	return transact(ctx, st.DB, func(ctx context.Context, tx pgx.Tx) error {
 		found, err := readSinks(ctx, tx, `WHERE name = $1 FOR UPDATE`, name)
 		if err != nil {
@@ -107,7 +110,7 @@ func (st Store) change(ctx context.Context, name string, fn func(context.Context
 	})
 }
 
-// lockAll returns all sinks, and lets none come or go, and no position be given out.
+// lockAll locks and returns all sinks. The locks also block adding and removing sinks, and assigning positions.
 func lockAll(ctx context.Context, tx pgx.Tx) ([]sink, error) {
 	if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(`+dblock.Sinks+`); SELECT FROM stream FOR UPDATE`); err != nil {
 		return nil, err
@@ -115,8 +118,9 @@ func lockAll(ctx context.Context, tx pgx.Tx) ([]sink, error) {
 	return readSinks(ctx, tx, `ORDER BY name FOR UPDATE`)
 }
 
-// Add has a sink, which must be Checked, get what is there, or what was stored since a time, and all
-// that follows. With replace, one of that name goes on from where it is, if its address stays. To add the same again changes nothing.
+// Add adds a sink, whose definition must come from Sink.Checked. The sink receives the existing rows, or the rows
+// stored since from, and then all changes. With replace, an existing sink of that name is redefined, and keeps its
+// offset if its address is unchanged. Adding an identical sink again changes nothing.
 func (st Store) Add(ctx context.Context, def pipeline.Sink, from *time.Time, replace bool) error {
 	return transact(ctx, st.DB, func(ctx context.Context, tx pgx.Tx) error {
 		all, err := lockAll(ctx, tx)
@@ -133,14 +137,14 @@ func (st Store) Add(ctx context.Context, def pipeline.Sink, from *time.Time, rep
 			return pipeline.ErrTooMany
 		}
 		if len(all) == 0 {
-			// What was on its way when the last sink went may be older than the rows are now.
+			// Outbox rows that were in flight when the last sink was removed may be outdated.
 			if _, err := tx.Exec(ctx, `
 DELETE FROM outbox; INSERT INTO feeding DEFAULT VALUES; INSERT INTO stream (generation) VALUES (floor(extract(epoch FROM now())))`); err != nil {
 				return err
 			}
 		}
-		s := sink{Name: def.Name, Definition: def, State: state{Lacks: true}}
-		s.copyAgain(from)
+		s := sink{Name: def.Name, Definition: def, State: sinkState{Lacks: true}}
+		s.startBackfill(from)
 		if err := tx.QueryRow(ctx, `SELECT position FROM stream`).Scan(&s.Position); err != nil {
 			return err
 		}
@@ -156,14 +160,14 @@ func redefine(ctx context.Context, tx pgx.Tx, s sink, def pipeline.Sink, replace
 		return pipeline.ErrExists
 	}
 	if !def.SameAddress(s.Definition) {
-		s.moved()
+		s.reset()
 	}
 	for _, t := range pipeline.Tables() {
 		switch was, is := s.Definition.Wants(t.Name), def.Wants(t.Name); {
 		case is && slices.Contains(s.State.Stale, t.Name):
 			return pipeline.ErrStale
 		case is && !was:
-			s.copyAgain(nil)
+			s.startBackfill(nil)
 			s.State.Lacks = true
 		case was && !is && s.State.Fed:
 			s.State.Stale = append(s.State.Stale, t.Name)
@@ -175,7 +179,7 @@ func redefine(ctx context.Context, tx pgx.Tx, s sink, def pipeline.Sink, replace
 	return s.save(ctx, tx)
 }
 
-// Remove forgets a sink, if there is one. What it has got stays there.
+// Remove removes a sink if it exists. The data in its destination are not deleted.
 func (st Store) Remove(ctx context.Context, name string) error {
 	return transact(ctx, st.DB, func(ctx context.Context, tx pgx.Tx) error {
 		if _, err := lockAll(ctx, tx); err != nil {
@@ -190,54 +194,54 @@ func (st Store) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// Pause has a sink get nothing for now, or lets it go on. It then gets a batch also if nothing has
-// changed, and so is asked whether it still has what it got.
+// Pause pauses or resumes delivery to a sink. A resumed sink gets a batch even if nothing has changed, which also
+// checks that the sink still has its data.
 func (st Store) Pause(ctx context.Context, name string, paused bool) error {
-	return st.change(ctx, name, func(_ context.Context, _ pgx.Tx, s *sink) error {
+	return st.updateSink(ctx, name, func(_ context.Context, _ pgx.Tx, s *sink) error {
 		s.State.Paused, s.State.Error, s.State.FailingSince, s.State.Told = paused, "", nil, s.State.Told && paused
 		return nil
 	})
 }
 
-// Replay has a sink get the rows as they are now once more: all, or those that were stored since a time.
+// Replay starts a backfill that sends the current rows to a sink again: all rows, or the rows stored since from.
 func (st Store) Replay(ctx context.Context, name string, from *time.Time) error {
-	return st.change(ctx, name, func(_ context.Context, _ pgx.Tx, s *sink) error {
-		s.copyAgain(from)
-		s.State.OverflowedAt, s.State.EmptiedAt = nil, nil // somebody has seen to it
+	return st.updateSink(ctx, name, func(_ context.Context, _ pgx.Tx, s *sink) error {
+		s.startBackfill(from)
+		s.State.OverflowedAt, s.State.EmptiedAt = nil, nil // an operator has responded to these problems
 		return nil
 	})
 }
 
-// lagSQL tells what comes after the position $1.
+// lagSQL selects the rows, bytes and age of the backlog after position $1.
 const lagSQL = `
 SELECT s.position - $1 + unplaced.n, coalesce(s.bytes - next.bytes_before, 0) + unplaced.size,
 	coalesce(extract(epoch FROM clock_timestamp() - coalesce(next.at, unplaced.at)), 0)::float8
 FROM stream s
-CROSS JOIN (SELECT coalesce(sum(n), 0) AS n, coalesce(sum(size), 0) AS size, min(at) AS at FROM ` + unplacedSQL + `) unplaced
+CROSS JOIN (SELECT coalesce(sum(n), 0) AS n, coalesce(sum(size), 0) AS size, min(at) AS at FROM ` + unnumberedSQL + `) unplaced
 LEFT JOIN LATERAL (SELECT bytes_before, at FROM outbox WHERE position > $1 ORDER BY position LIMIT 1) next ON true`
 
-// List returns how all sinks stand.
+// List returns the status of all sinks.
 func (st Store) List(ctx context.Context) (pipeline.Sinks, error) {
-	s, err := st.survey(ctx)
+	s, err := st.readSnapshot(ctx)
 	return s.Sinks, err
 }
 
-// survey is all that there is to know, of one moment.
-type survey struct {
+// snapshot is a consistent view of the stream and all sinks.
+type snapshot struct {
 	pipeline.Sinks
 
-	term     Term // in which the positions last held
-	unplaced bool
-	spent    spent
+	term          Term // the last term in which the positions were validated
+	hasUnnumbered bool
+	horizon       pruneHorizon
 }
 
-// spent is up to which positions no sink needs the outbox any more. Deletions outlast a backlog that is
-// dropped: no copy would make up for them.
-type spent struct{ generation, all, butDeletions int64 }
+// pruneHorizon has the positions up to which no sink needs the outbox: one for all changes, and one for changes other
+// than deletions. Deletions are kept when a backlog is dropped, because a backfill cannot replace them.
+type pruneHorizon struct{ generation, all, exceptDeletions int64 }
 
-func (st Store) survey(ctx context.Context) (out survey, err error) {
+func (st Store) readSnapshot(ctx context.Context) (out snapshot, err error) {
 	err = st.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		out = survey{Sinks: pipeline.Sinks{Sinks: []pipeline.Status{}}}
+		out = snapshot{Sinks: pipeline.Sinks{Sinks: []pipeline.Status{}}}
 		var some bool
 		if err := c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feeding)`).Scan(&some); err != nil || !some {
 			return err
@@ -247,32 +251,32 @@ func (st Store) survey(ctx context.Context) (out survey, err error) {
 		})
 	})
 	if err != nil {
-		return survey{}, fmt.Errorf("list the sinks: %w", err)
+		return snapshot{}, fmt.Errorf("list the sinks: %w", err)
 	}
 	return out, nil
 }
 
-func (out *survey) read(ctx context.Context, tx pgx.Tx) error {
+func (out *snapshot) read(ctx context.Context, tx pgx.Tx) error {
 	if _, err := tx.Exec(ctx, `SET LOCAL enable_seqscan = off; SET LOCAL jit = off`); err != nil {
 		return err
 	}
 	var head pipeline.Place
 	err := tx.QueryRow(ctx, `
-SELECT generation, position, epoch, timeline, EXISTS (SELECT FROM `+unplacedSQL+`) FROM stream`).
-		Scan(&head.Generation, &head.Position, &out.term.Epoch, &out.term.Timeline, &out.unplaced)
+SELECT generation, position, epoch, timeline, EXISTS (SELECT FROM `+unnumberedSQL+`) FROM stream`).
+		Scan(&head.Generation, &head.Position, &out.term.Epoch, &out.term.Timeline, &out.hasUnnumbered)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	out.Place, out.spent = &head, spent{head.Generation, head.Position, head.Position}
+	out.Place, out.horizon = &head, pruneHorizon{head.Generation, head.Position, head.Position}
 	all, err := readSinks(ctx, tx, `ORDER BY name`)
 	for _, s := range all {
-		out.spent.all, out.spent.butDeletions = min(out.spent.all, s.Position), min(out.spent.butDeletions, max(s.Position, s.SkipTo))
+		out.horizon.all, out.horizon.exceptDeletions = min(out.horizon.all, s.Position), min(out.horizon.exceptDeletions, max(s.Position, s.SkipTo))
 		status := pipeline.Status{
 			Sink: s.Definition, Paused: s.State.Paused, Place: pipeline.Place{Generation: head.Generation, Position: s.Position},
-			Whole: s.wholeAt(s.Position) && s.State.Told, Error: s.State.Error, FailingSince: s.State.FailingSince, OverflowedAt: s.State.OverflowedAt,
-			EmptiedAt: s.State.EmptiedAt,
+			Whole: s.isCompleteAt(s.Position) && s.State.Told, Error: s.State.Error, FailingSince: s.State.FailingSince, OverflowedAt: s.State.OverflowedAt,
+			EmptiedAt: s.State.EmptiedAt, Warning: s.State.Warning,
 		}
 		if !s.State.Lacks {
 			status.ExactFrom = &s.State.ExactFrom

@@ -33,14 +33,15 @@ func openBucket(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (*buck
 	return b, nil
 }
 
-// probe sends a file with a wrong checksum. Who complains of that has taken the keys and would have
-// stored it: so the right to put files is tried, no other is needed, and nothing stays.
+// probe checks write access by uploading an object with a wrong checksum. A server that rejects the checksum has
+// accepted the credentials and would have stored the object. The probe therefore needs only the PutObject permission
+// and leaves nothing behind.
 func (b *bucket) probe(ctx context.Context) error {
 	const wrongMD5 = "AAAAAAAAAAAAAAAAAAAAAA=="
 	name := path.Join(b.Folder, "_probe")
 	_, err := minio.Core{Client: b.Client}.PutObject(ctx, b.Name, name, strings.NewReader("\n"), 1, wrongMD5, "", minio.PutObjectOptions{DisableContentSha256: true})
-	if err == nil { // a server that checks no sums
-		_ = b.Client.RemoveObject(ctx, b.Name, name, minio.RemoveObjectOptions{}) // if it may; engines pass over that name
+	if err == nil { // the server does not verify checksums
+		_ = b.Client.RemoveObject(ctx, b.Name, name, minio.RemoveObjectOptions{}) // best effort; query engines ignore this name
 		return nil
 	}
 	if code := minio.ToErrorResponse(err).Code; code == "BadDigest" || code == "InvalidDigest" {
@@ -49,7 +50,7 @@ func (b *bucket) probe(ctx context.Context) error {
 	return b.explain(err)
 }
 
-// put takes one request, since an upload in parts that is broken off stays, and is paid for.
+// put uploads a file in a single request, because an interrupted multipart upload leaves parts behind that cost money.
 func (b *bucket) put(ctx context.Context, name string, content []byte) error {
 	options := minio.PutObjectOptions{ContentType: "application/vnd.apache.parquet", DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true}
 	if path.Ext(name) == ".json" {

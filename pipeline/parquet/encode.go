@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// encode returns a file of one row group. It keeps to what all engines read, which the library's
-// defaults do not: pages of version 1, and no delta encoding.
+// encode returns a Parquet file with one row group. It uses version 1 data pages and no delta encoding, because some
+// query engines cannot read the library's defaults.
 func encode(t *pipeline.Table, records []pipeline.Record) ([]byte, error) {
 	var file bytes.Buffer
 	w := parquet.NewWriter(&file, schemaOf(t), parquet.DataPageVersion(1), parquet.DefaultEncoding(&parquet.Plain), parquet.Compression(&parquet.Snappy))
@@ -58,17 +58,18 @@ func valueOf(value any, t pipeline.Type) (parquet.Value, bool) {
 	return parquet.NullValue(), value == nil
 }
 
-// ordered is a group whose columns are not sorted by name: Redshift takes them by their order.
-type ordered struct {
+// orderedGroup is a group that keeps its columns in declaration order instead of sorting them by name. Redshift maps
+// columns by position.
+type orderedGroup struct {
 	parquet.Group
 
 	fields []parquet.Field
 }
 
-func (o ordered) Fields() []parquet.Field { return o.fields }
+func (o orderedGroup) Fields() []parquet.Field { return o.fields }
 
 func schemaOf(t *pipeline.Table) *parquet.Schema {
-	root := ordered{Group: parquet.Group{}}
+	root := orderedGroup{Group: parquet.Group{}}
 	for i, c := range t.Columns {
 		node := nodeOf(c)
 		if i >= pipeline.Common {
@@ -90,9 +91,9 @@ func nodeOf(c pipeline.Column) parquet.Node {
 		return parquet.Timestamp(parquet.Microsecond)
 	case pipeline.Bool:
 		return parquet.Leaf(parquet.BooleanType)
-	case pipeline.Text, pipeline.JSON: // not every engine knows Parquet's type for JSON
+	case pipeline.Text, pipeline.JSON: // JSON is stored as a string, because some engines do not support Parquet's JSON type
 	}
-	if slices.Contains([]string{"experiment", "treatment", "type", "unit_type", "currency"}, c.Name) { // few values
+	if slices.Contains([]string{"experiment", "treatment", "type", "unit_type", "currency"}, c.Name) { // low-cardinality columns
 		return parquet.Encoded(parquet.String(), &parquet.RLEDictionary)
 	}
 	return parquet.String()

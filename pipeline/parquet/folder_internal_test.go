@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-func TestFolder_thatHangs(t *testing.T) {
+func TestDirectory_thatHangs(t *testing.T) {
 	t.Parallel()
-	f := folder(t.TempDir())
+	f := directory(t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
 		calls, back := make(chan struct{}, 10), make(chan struct{})
 		try := func() error {

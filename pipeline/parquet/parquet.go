@@ -1,10 +1,10 @@
-// Package parquet writes batches as Parquet files, to a folder or to S3:
+// Package parquet implements the Parquet sink, which writes batches to a directory or to S3:
 //
-//	_place.json                          written last: through which place all files are there
+//	_place.json                          written last: the offset up to which all files exist
 //	TABLE/day=2026-03-01/BATCH.parquet   the rows of one batch
-//	TABLE/day=1970-01-01/columns.parquet no rows: engines refuse a table without a file
+//	TABLE/day=1970-01-01/columns.parquet no rows: query engines reject a table without a file
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is internal to xpd and may change: see docs/reference/compatibility.md.
 package parquet
 
 import (
@@ -16,21 +16,25 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// store is where files go.
+// store is a destination for files: a directory or an S3 bucket.
 type store interface {
-	// put replaces a file in one step, durably.
+	// put creates or replaces a file, atomically and durably.
 	put(ctx context.Context, name string, content []byte) error
-	// get returns nothing of a file that is not there.
+	// get returns a file's content, or nil if the file does not exist.
 	get(ctx context.Context, name string) ([]byte, error)
+	// list returns up to limit files of a table whose names sort later than after, in order.
+	list(ctx context.Context, table, after string, limit int) ([]object, error)
+	// readRange returns exactly length bytes of a file.
+	readRange(ctx context.Context, name string, offset, length int64) ([]byte, error)
 	close()
 }
 
 const markerFile = "_place.json"
 
 type writer struct {
-	sink  pipeline.Sink
-	store store
-	begun bool // every table has a file
+	sink         pipeline.Sink
+	store        store
+	wroteSchemas bool // every table has its empty schema file
 }
 
 // Open checks that files can be written at the sink's address, and leaves none there.
@@ -38,7 +42,7 @@ func Open(ctx context.Context, s pipeline.Sink, keys pipeline.Keys) (pipeline.Wr
 	w := &writer{sink: s}
 	var err error
 	if strings.HasPrefix(s.To, "/") {
-		w.store, err = openFolder(ctx, s.To)
+		w.store, err = openDirectory(ctx, s.To)
 	} else {
 		w.store, err = openBucket(ctx, s, keys)
 	}
@@ -54,18 +58,18 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 		byTable[r.Table.Name] = append(byTable[r.Table.Name], r)
 	}
 	for _, t := range pipeline.Tables() {
-		if !w.begun && w.sink.Wants(t.Name) {
-			if err := w.file(ctx, t, time.Unix(0, 0), "columns", nil); err != nil {
+		if !w.wroteSchemas && w.sink.Wants(t.Name) {
+			if err := w.writeFile(ctx, t, time.Unix(0, 0), "columns", nil); err != nil {
 				return err
 			}
 		}
 		if records := byTable[t.Name]; len(records) > 0 {
-			if err := w.file(ctx, t, b.Day, b.ID, records); err != nil {
+			if err := w.writeFile(ctx, t, b.Day, b.ID, records); err != nil {
 				return err
 			}
 		}
 	}
-	w.begun = true
+	w.wroteSchemas = true
 	marker, err := json.Marshal(struct {
 		pipeline.Place
 
@@ -78,14 +82,15 @@ func (w *writer) Write(ctx context.Context, b pipeline.Batch) error {
 	return w.store.put(ctx, markerFile, append(marker, '\n'))
 }
 
-// Has goes by the generation alone: a primary that was deposed may have written its marker last.
+// Has compares only the generation, not the position, because a deposed primary may have overwritten the marker with an
+// older position.
 func (w *writer) Has(ctx context.Context, at pipeline.Place) (bool, error) {
 	text, err := w.store.get(ctx, markerFile)
 	var marker pipeline.Place
 	return err == nil && json.Unmarshal(text, &marker) == nil && marker.Generation == at.Generation, err
 }
 
-func (w *writer) file(ctx context.Context, t *pipeline.Table, day time.Time, name string, records []pipeline.Record) error {
+func (w *writer) writeFile(ctx context.Context, t *pipeline.Table, day time.Time, name string, records []pipeline.Record) error {
 	content, err := encode(t, records)
 	if err != nil {
 		return err

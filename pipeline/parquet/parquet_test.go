@@ -113,7 +113,7 @@ func TestWrite_layout(t *testing.T) {
 	}
 }
 
-func TestWrite_placeFollowsAllFiles(t *testing.T) {
+func TestWrite_offsetMarkerFollowsAllFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	w, first, second := open(t, dir), readback.Batch(readback.Events(0, 2)...), readback.Batch(readback.Events(2, 2)...)
@@ -133,7 +133,7 @@ func TestWrite_placeFollowsAllFiles(t *testing.T) {
 }
 
 // The old primary and the new one write the same batch, and somebody reads. Two paths stand for two hosts.
-func TestWrite_showsNoHalfFile(t *testing.T) {
+func TestWrite_exposesNoPartialFile(t *testing.T) {
 	t.Parallel()
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "share")
 	if err := os.Symlink(dir, link); err != nil {
@@ -159,7 +159,7 @@ func TestWrite_showsNoHalfFile(t *testing.T) {
 	}
 }
 
-func TestWrite_makesNoFolderThatIsGone(t *testing.T) {
+func TestWrite_doesNotCreateMissingDirectory(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	w := open(t, dir)
@@ -179,7 +179,7 @@ func TestWrite_refusesAValueOfAnotherType(t *testing.T) {
 	}
 }
 
-func TestOpen_sweeps(t *testing.T) {
+func TestOpen_removesAbandonedFiles(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for name, age := range map[string]time.Duration{".unfinished-old": 2 * time.Hour, ".unfinished-new": 0, "notes": 2 * time.Hour} {
@@ -205,7 +205,7 @@ func answering(t *testing.T, status int, body string) string {
 	return "s3://lake/shop?endpoint=" + s.URL
 }
 
-func TestOpen_saysWhatToDo(t *testing.T) {
+func TestOpen_errorsGiveAdvice(t *testing.T) {
 	t.Parallel()
 	const nowhere = "?endpoint=127.0.0.1:1"
 	for to, want := range map[string]string{
@@ -216,8 +216,11 @@ func TestOpen_saysWhatToDo(t *testing.T) {
 		"s3://lake" + nowhere + "&hush=1":           "want only endpoint=…&region=…",
 		"s3://lake" + nowhere + "/path":             "want the endpoint as HOST",
 		"s3://lake" + nowhere + "&region=EU%20west": "want a region",
-		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>hush-id may not</Message></Error>"):         "allow sink.lake.id the action s3:PutObject on lake/shop/*",
-		answering(t, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"): "write region=eu-west-1",
+		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>hush-id may not</Message></Error>"):                                                          "allow sink.lake.id the action s3:PutObject on lake/shop/*",
+		answering(t, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>eu-west-1</Region></Error>"):                                                  "write region=eu-west-1",
+		answering(t, 403, "<Error><Code>AccessDenied</Code><Message>User: hush is not authorized to perform: kms:GenerateDataKey on resource</Message></Error>"): "allow sink.lake.id the action kms:GenerateDataKey on that key",
+		answering(t, 400, "<Error><Code>KMS.DisabledException</Code></Error>"):                                                                                   "KMS key exists and is enabled",
+
 		answering(t, 400, "<html>hush</html>"):                   "400 Bad Request: check that it is a server of S3",
 		strings.Replace(answering(t, 400, ""), "http://", "", 1): "write endpoint=http://",
 	} {

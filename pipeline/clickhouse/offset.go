@@ -7,15 +7,16 @@ import (
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// farBack is more positions than a whole batch has.
-const farBack = 1_000_000
+// searchWindow is how many positions before an offset Shows searches. It exceeds the size of any batch after the
+// backfill.
+const searchWindow = 1_000_000
 
-// Shows reports whether batches have reached a place, and whether the versions up to it are the rows
-// as they were then. They may not be if it lies next to a copy.
+// Shows reports whether the sink has reached an offset, and whether its versions up to that offset match xpd's data at
+// that time (whole). They may not match if the offset is during or next to a backfill.
 func (c *Client) Shows(ctx context.Context, at pipeline.Place) (reached, whole bool, err error) {
 	rows, err := c.Rows(ctx, fmt.Sprintf(`
 SELECT countIf(position = %[1]d), countIf(position > %[1]d), argMaxIf(whole, batch, position <= %[1]d), argMinIf(whole, batch, position > %[1]d)
-FROM %s WHERE generation = %d AND position > %d`, at.Position, c.Table("places"), at.Generation, at.Position-farBack))
+FROM %s WHERE generation = %d AND position > %d`, at.Position, c.Table("places"), at.Generation, at.Position-searchWindow))
 	if err != nil || len(rows) == 0 || len(rows[0]) != 4 {
 		return false, false, err
 	}

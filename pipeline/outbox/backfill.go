@@ -1,0 +1,122 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/pipeline"
+)
+
+const chunkBlocks = 512
+
+// backfill is the progress of a sink's backfill. Rows are read by their physical location, which is the same on every
+// node. A row moves only when it changes, and that change is sent anyway.
+type backfill struct {
+	Begun  int64      `json:"begun"` // start time in microseconds, which identifies this backfill
+	From   *time.Time `json:"from,omitempty"`
+	Done   []string   `json:"done,omitempty"` // the completed tables
+	File   uint32     `json:"file,omitempty"` // filenode of the current table; if it changes, as after VACUUM FULL, all rows have moved
+	Block  int64      `json:"block,omitempty"`
+	Blocks int64      `json:"blocks,omitempty"`
+}
+
+// nextSource returns the first table that the sink still needs, or false if the backfill is complete.
+func (c backfill) nextSource(def pipeline.Sink) (source, bool) {
+	all := sources()
+	i := slices.IndexFunc(all, func(s source) bool { return def.Wants(s.Name) && !slices.Contains(c.Done, s.Name) })
+	if i < 0 {
+		return source{}, false
+	}
+	return all[i], true
+}
+
+// lastRows is displayed as the table name while the sink has not yet received the batch that ends its backfill.
+const lastRows = "the last rows"
+
+func (c backfill) progress(def pipeline.Sink) (table string, share float64) {
+	s, ok := c.nextSource(def)
+	if !ok {
+		return lastRows, 1
+	}
+	return s.Name, float64(c.Block) / float64(max(1, c.Blocks))
+}
+
+// chunk holds the next rows of a backfill, as of the offset of its batch. It is sent once the sink has all changes up
+// to that offset.
+type chunk struct {
+	pipeline.Batch
+
+	before, after backfill
+}
+
+// isNextFor reports whether p is still the next chunk for a sink. p may be nil.
+func (p *chunk) isNextFor(s sink, generation int64) bool {
+	return p != nil && s.State.Copy != nil && reflect.DeepEqual(*s.State.Copy, p.before) && generation == p.Through.Generation && s.Position <= p.Through.Position
+}
+
+func readChunk(ctx context.Context, db DB, def pipeline.Sink, c backfill) (*chunk, error) {
+	p := new(chunk) // on the heap, because an abandoned attempt may still write to it
+	err := db.Read(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		return At(ctx, conn, pgx.ReadOnly, db, func(tx pgx.Tx, place *pipeline.Place) error {
+			if place == nil {
+				return errNotNow
+			}
+			*p = chunk{before: c, after: c, Batch: pipeline.Batch{Through: *place}}
+			return p.read(ctx, tx, def)
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *chunk) read(ctx context.Context, tx pgx.Tx, def pipeline.Sink) (err error) {
+	c := &p.after
+	src, ok := c.nextSource(def)
+	if !ok {
+		return nil
+	}
+	var file uint32
+	var blocks int64
+	if _, err = tx.Exec(ctx, `LOCK TABLE `+src.from+` IN ACCESS SHARE MODE`); err == nil {
+		err = tx.QueryRow(ctx, `
+SELECT pg_relation_filenode($1::text::regclass), pg_relation_size($1::text::regclass) / current_setting('block_size')::int, clock_timestamp()`, src.from).
+			Scan(&file, &blocks, &p.Day)
+	}
+	if err != nil {
+		return err
+	}
+	if c.File != file {
+		c.File, c.Block, c.Blocks = file, 0, blocks
+	}
+	block := func(n int64) string { return fmt.Sprintf("(%d,0)", n) }
+	p.Records, err = src.read(ctx, tx, nil, src.backfillSQL(), p.Through.Generation, p.Through.Position, block(c.Block), block(c.Block+chunkBlocks), p.Day, c.From)
+	if c.Block += chunkBlocks; c.Block >= c.Blocks {
+		*c = backfill{Begun: c.Begun, From: c.From, Done: append(slices.Clone(c.Done), src.Name)}
+	}
+	return err
+}
+
+// markChunkSent records that the sink has received a chunk, unless another backfill has started in the meantime.
+func (s *sink) markChunkSent(p *chunk) {
+	if !p.isNextFor(*s, p.Through.Generation) {
+		return
+	}
+	s.State.Copy = &p.after
+	if len(p.Records) > 0 {
+		s.markAccepted()
+	}
+	if _, more := p.after.nextSource(s.Definition); more {
+		return
+	}
+	s.State.Copy, s.State.WholeAt, s.State.OverflowedAt, s.State.EmptiedAt = nil, p.Through.Position, nil, nil
+	if s.State.Lacks && p.after.From == nil {
+		s.State.Lacks, s.State.ExactFrom = false, p.Through.Position
+	}
+}

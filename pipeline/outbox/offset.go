@@ -1,0 +1,150 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/pgtx"
+	"github.com/xpd-platform/xpd/pipeline"
+)
+
+// Writer runs a function on the primary, and may run it again if the outcome was lost. It returns nil only once the
+// function's writes would survive a failover.
+type Writer interface {
+	Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error
+}
+
+// Tables lists the tables that At reads, in the syntax of LOCK TABLE.
+const Tables = "outbox, stream"
+
+// timelineSQL is the current timeline of a primary. Every operation that can lose committed changes, such as a restore,
+// starts a new timeline.
+const timelineSQL = `('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::bigint`
+
+// transact runs fn in a transaction whose commit waits for the standbys, even if fn only reads. It disables sequential
+// scans, because the outbox changes size too quickly for planner statistics to be right.
+func transact(ctx context.Context, db Writer, fn pgtx.Func) error {
+	return pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := tx.Exec(ctx, `
+SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), pg_logical_emit_message(true, 'xpd', '')`)
+		if err != nil {
+			return err
+		}
+		return fn(ctx, tx)
+	})
+}
+
+// unnumberedSQL is the table and condition for the outbox rows that have no position yet. The bound on xid skips dead
+// rows that a long transaction, such as pg_dump's, keeps from being vacuumed.
+const unnumberedSQL = `outbox WHERE position IS NULL AND xid >= (SELECT open_xid FROM stream)`
+
+// assignPositionsSQL assigns positions to the rows with the IDs $1, or to all committed rows if $1 is null. The rows of
+// a transaction stay together, and transactions are ordered by their last writes. A transaction that waited for
+// another's lock, or saw its rows, therefore comes after it.
+const assignPositionsSQL = `
+WITH waiting AS (
+	SELECT id, n, size, max(id) OVER (PARTITION BY xid) AS last
+	FROM ` + unnumberedSQL + ` AND ($1::bigint[] IS NULL OR id IN (SELECT unnest($1::bigint[])))
+), numbered AS (
+	SELECT id, sum(n) OVER so_far AS rows, sum(size) OVER so_far - size AS bytes FROM waiting WINDOW so_far AS (ORDER BY last, id)
+), placed AS (
+	UPDATE outbox o SET position = s.position + numbered.rows, bytes_before = s.bytes + numbered.bytes
+	FROM numbered, stream s
+	WHERE o.id = numbered.id
+	RETURNING o.n, o.size
+)
+UPDATE stream SET position = position + total.n, bytes = bytes + total.size,
+	open_xid = CASE WHEN $1::bigint[] IS NULL THEN pg_snapshot_xmin(pg_current_snapshot()) ELSE open_xid END
+FROM (SELECT coalesce(sum(n), 0) AS n, coalesce(sum(size), 0) AS size, count(*) AS parts FROM placed) total
+RETURNING position, total.parts`
+
+// assignPositions runs assignPositionsSQL, and returns the new head position and the number of numbered outbox rows.
+// The caller must hold the lock on the row of the stream table.
+func assignPositions(ctx context.Context, tx pgx.Tx, only []int64) (position int64, parts int, err error) {
+	err = tx.QueryRow(ctx, assignPositionsSQL, only).Scan(&position, &parts)
+	return position, parts, err
+}
+
+// Limits on the work that At does to determine an offset.
+const (
+	offsetAttempts = 5
+	claimTimeout   = 2 * time.Second
+	maxUnnumbered  = 100_000
+)
+
+var errOvertaken = errors.New("others have given out positions meanwhile")
+
+// At runs fn in a repeatable-read transaction on c, and passes the export offset that matches the transaction's
+// snapshot exactly. The offset is nil if there is no sink, or if it cannot be determined, for example while the primary
+// accepts no writes. c may be connected to a standby.
+//
+// If the snapshot contains changes without a position, At assigns them the next positions through db. Concurrent
+// writers do not wait for that.
+func At(ctx context.Context, c *pgx.Conn, mode pgx.TxAccessMode, db Writer, fn func(tx pgx.Tx, place *pipeline.Place) error) error {
+	for try := 1; ; try++ {
+		err := pgx.BeginTxFunc(ctx, c, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: mode}, func(tx pgx.Tx) error {
+			var place pipeline.Place
+			var unnumbered []int64
+			err := tx.QueryRow(ctx, `SELECT generation, position, ARRAY(SELECT id FROM `+unnumberedSQL+` LIMIT $1) FROM stream`, maxUnnumbered).
+				Scan(&place.Generation, &place.Position, &unnumbered)
+			switch {
+			case errors.Is(err, pgx.ErrNoRows), db == nil, len(unnumbered) == maxUnnumbered:
+				return fn(tx, nil)
+			case err != nil:
+				return fmt.Errorf("ask for the place: %w", err)
+			case len(unnumbered) == 0:
+				return fn(tx, &place)
+			}
+			place.Position, err = claimPositions(ctx, db, place, unnumbered)
+			switch {
+			case err == nil:
+				return fn(tx, &place)
+			case errors.Is(err, errOvertaken) && try < offsetAttempts:
+				return err
+			}
+			return fn(tx, nil)
+		})
+		if !errors.Is(err, errOvertaken) {
+			return err
+		}
+	}
+}
+
+// claimPositions assigns the positions that follow the offset after to exactly the given rows, and returns the last
+// position. It returns errOvertaken if the stream has moved on.
+func claimPositions(ctx context.Context, db Writer, after pipeline.Place, ids []int64) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	last := new(int64) // on the heap, because an abandoned attempt may still write to it
+	err := transact(ctx, db, func(ctx context.Context, tx pgx.Tx) error {
+		tag, err := tx.Exec(ctx, `SELECT FROM stream WHERE (generation, position, timeline) = ($1, $2, `+timelineSQL+`) FOR UPDATE`, after.Generation, after.Position)
+		if err != nil {
+			return err
+		}
+		parts := 0
+		if tag.RowsAffected() == 1 {
+			*last, parts, err = assignPositions(ctx, tx, ids)
+		}
+		if err == nil && parts != len(ids) {
+			return errOvertaken
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return *last, nil
+}
+
+// Any reports whether there is a sink.
+func Any(ctx context.Context, db Writer) (bool, error) {
+	some := new(bool)
+	err := db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+		return c.QueryRow(ctx, `SELECT EXISTS (SELECT FROM feeding)`).Scan(some)
+	})
+	return err == nil && *some, err
+}

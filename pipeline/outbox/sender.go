@@ -1,0 +1,205 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/xpd-platform/xpd/internal/backoff"
+	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/pipeline"
+)
+
+const (
+	writeTimeout   = time.Minute // for opening a sink, and for writing one batch
+	maxPause       = 10 * time.Second
+	maxErrorLength = 500 // length of a stored error, in characters
+)
+
+// sender delivers batches to one sink, for one definition of that sink. Senders run independently of each other.
+type sender struct {
+	r   *Runner
+	def pipeline.Sink
+
+	status atomic.Pointer[pipeline.Status] // the latest status that the Runner has read
+
+	writer            pipeline.Writer // nil while the sink is not open
+	chunk             *chunk          // a backfill chunk that has been read but not sent
+	earlierWritesDone bool
+	lastCaughtUp      time.Time // when the sink last received all pending changes
+	offsetSent        bool      // the sink has received its offset since the end of its backfill
+}
+
+func (f *sender) run(ctx context.Context) {
+	defer f.close()
+	var pause time.Duration
+	var notBefore time.Time
+	poll.Every(ctx, f.r.Tick/2, 0, func(ctx context.Context) {
+		s := f.status.Load()
+		if s.Paused || time.Now().Before(notBefore) || f.offsetSent && s.Copying == "" && (s.LagRows == 0 || !f.isDue()) {
+			return
+		}
+		var err error
+		var began time.Time
+		for more := true; more && err == nil; {
+			began = time.Now()
+			more, err = f.step(ctx)
+		}
+		if err == nil || ctx.Err() != nil || errors.Is(err, errNotNow) || errors.Is(err, pipeline.ErrNoSink) {
+			pause = 0
+			return
+		}
+		f.close()
+		pause = backoff.Next(pause, f.r.Tick, maxPause)
+		notBefore = time.Now().Add(pause)
+		f.recordFailure(ctx, s, began, err)
+	})
+}
+
+func (f *sender) isDue() bool {
+	return time.Since(f.lastCaughtUp) >= time.Duration(f.def.Every)*time.Second
+}
+
+func (f *sender) close() {
+	if f.writer != nil {
+		_ = f.writer.Close() // anything that was not written will be sent again
+		f.writer = nil
+	}
+}
+
+// step does one unit of work, and reports whether more work is ready immediately.
+func (f *sender) step(ctx context.Context) (more bool, err error) {
+	if err := f.open(ctx); err != nil {
+		return false, err
+	}
+	t, read := new(workItem), f.chunk // t is on the heap, because an abandoned attempt may still write to it
+	warning := pipeline.ReadWarning(f.writer)
+	err = f.updateSink(ctx, func(ctx context.Context, tx pgx.Tx, s *sink) (err error) {
+		s.State.Warning = warning
+		*t, err = planWork(ctx, tx, s, read)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	f.chunk, f.offsetSent = t.chunk, false
+	p := t.State.Planned
+	switch {
+	case p != nil:
+		err = f.write(ctx, *t, t.changes, func(s *sink) { s.markSent(p.ID) })
+		if err == nil && !p.Full {
+			f.lastCaughtUp = time.Now()
+		}
+		f.offsetSent = err == nil && t.State.Copy == nil && p.Through >= max(t.SkipTo, t.State.WholeAt)
+		return !f.offsetSent || p.Full, err
+	case t.chunk == nil:
+		f.chunk, err = readChunk(ctx, f.r.Store.DB, f.def, *t.State.Copy)
+		return true, err
+	case len(t.chunk.Records) == 0:
+		return true, f.saveProgress(ctx, func(s *sink) { s.markChunkSent(t.chunk) })
+	}
+	return true, f.write(ctx, *t, t.chunk.Batch, func(s *sink) { s.markChunkSent(t.chunk) })
+}
+
+func (f *sender) updateSink(ctx context.Context, fn func(context.Context, pgx.Tx, *sink) error) error {
+	return f.r.Store.updateSink(ctx, f.def.Name, func(ctx context.Context, tx pgx.Tx, s *sink) error {
+		if !sameDefinition(s.Definition, f.def) {
+			return errNotNow
+		}
+		return fn(ctx, tx, s)
+	})
+}
+
+func (f *sender) saveProgress(ctx context.Context, done func(*sink)) error {
+	return f.updateSink(ctx, func(_ context.Context, _ pgx.Tx, s *sink) error { done(s); return nil })
+}
+
+// write sends a batch and records the progress with done. It first checks whether the sink has lost its data, because
+// writing the batch would hide the loss. In that case it starts a new backfill instead.
+func (f *sender) write(ctx context.Context, t workItem, b pipeline.Batch, done func(*sink)) error {
+	writing, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	has, err := true, error(nil)
+	if t.State.Fed {
+		has, err = pipeline.Has(writing, f.writer, pipeline.Place{Generation: t.generation, Position: t.Position})
+	}
+	switch {
+	case errors.Is(err, pipeline.ErrCannotTell), err == nil && has:
+		err = f.writer.Write(writing, b)
+	case err == nil:
+		f.close()
+		return cmp.Or(f.saveProgress(ctx, func(s *sink) { s.markEmptied() }), errNotNow)
+	}
+	if err != nil && errors.Is(writing.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("it has not taken a batch within a minute: see whether it hangs or is overloaded (%w)", err)
+	} else if err != nil {
+		return err
+	}
+	f.r.sent.WithLabelValues(f.def.Name).Add(float64(len(b.Records)))
+	return f.saveProgress(ctx, done)
+}
+
+func (f *sender) open(ctx context.Context) (err error) {
+	if !f.earlierWritesDone {
+		if err := waitForEarlierWrites(ctx, f.r.Store.DB); err != nil {
+			return fmt.Errorf("wait for writes from before the sink: %w", err)
+		}
+		f.earlierWritesDone = true
+	}
+	if f.writer != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	w, err := f.r.Open(ctx, f.def)
+	if err == nil {
+		f.writer = w
+	}
+	return err
+}
+
+// waitForEarlierWrites waits for the transactions that may have written before the sink existed. Their rows are not in
+// the outbox, so the backfill must see them.
+func waitForEarlierWrites(ctx context.Context, db DB) error {
+	var tables, writers []string
+	for _, s := range sources() {
+		tables = append(tables, s.from)
+	}
+	return poll.Until(ctx, 50*time.Millisecond, func(ctx context.Context) (bool, error) {
+		err := db.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
+			return c.QueryRow(ctx, `
+SELECT ARRAY(
+	SELECT DISTINCT virtualtransaction FROM pg_locks
+	WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND relation = ANY ($1::text[]::regclass[])
+		AND mode = 'RowExclusiveLock' AND ($2::text[] IS NULL OR virtualtransaction = ANY ($2)))`, tables, writers).Scan(&writers)
+		})
+		return len(writers) == 0, err
+	})
+}
+
+// recordFailure stores an error in the sink's state, where every node can read it.
+func (f *sender) recordFailure(ctx context.Context, was *pipeline.Status, began time.Time, cause error) {
+	text := []rune(strings.Join(strings.Fields(strings.ReplaceAll(strings.ToValidUTF8(cause.Error(), "?"), "\x00", "?")), " "))
+	why := string(text[:min(len(text), maxErrorLength)])
+	if why == was.Error {
+		return
+	}
+	if was.Error == "" {
+		f.r.Logger.WarnContext(ctx, "a sink takes nothing", "sink", f.def.Name, "error", why)
+	}
+	_ = f.r.Store.updateSink(ctx, f.def.Name, func(_ context.Context, _ pgx.Tx, s *sink) error { // if this write fails, the next failure is stored
+		if s.State.Paused {
+			return errNotNow
+		}
+		if s.State.Error = why; s.State.FailingSince == nil {
+			s.State.FailingSince = new(began.UTC())
+		}
+		return nil
+	})
+}
