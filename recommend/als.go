@@ -12,29 +12,29 @@ import (
 	"gonum.org/v1/gonum/lapack/lapack64"
 )
 
-// Alternating least squares for implicit feedback (Hu, Koren and Volinsky, 2008). People and items
-// are points in a space of a few factors, placed so that their product is 1 where the person has
-// the item and 0 elsewhere. A 1 counts 1 + strength times as much as a 0. With the points Y of one
-// side fixed, each point of the other is the x of
+// This file implements alternating least squares (ALS) for implicit feedback (Hu, Koren and Volinsky, 2008). Each user
+// and each item has a vector of latent factors. The vectors are fitted so that their dot product is 1 if the user has
+// interacted with the item, and 0 otherwise. A 1 has 1 + strength times the weight of a 0. With the vectors Y of one
+// side fixed, each vector of the other side is the solution x of
 //
 //	(YᵀY + λI + Σ strength·yyᵀ) x = Σ (1 + strength)·y
 //
-// where the sums are over what it has.
+// where the sums run over the interactions of that user or item.
 
-// points are those of all people or all items. Its names are stored.
+// points holds the factor vectors of all users or all items. Its field names are part of the stored model.
 type points struct {
 	Factors int
 	Values  []float32
 }
 
-func (p points) count() int         { return len(p.Values) / p.Factors }
-func (p points) of(i int) []float32 { return p.Values[i*p.Factors : (i+1)*p.Factors] }
+func (p points) count() int             { return len(p.Values) / p.Factors }
+func (p points) vector(i int) []float32 { return p.Values[i*p.Factors : (i+1)*p.Factors] }
 
-// gram returns YᵀY + λI, by rows, of which only the upper triangle is used.
+// gram returns YᵀY + λI in row-major order. Only the upper triangle is used.
 func (p points) gram(regularization float64) []float64 {
 	s := newSolver(p, make([]float64, p.Factors*p.Factors))
 	for i := range p.count() {
-		s.addOuter(1, s.point(index(i)))
+		s.addOuter(1, s.fixedVector(toIndex(i)))
 	}
 	for f := range p.Factors {
 		s.matrix[f*p.Factors+f] += regularization
@@ -42,7 +42,7 @@ func (p points) gram(regularization float64) []float64 {
 	return s.matrix
 }
 
-// solver places points against fixed ones.
+// solver computes factor vectors of one side while the other side is fixed.
 type solver struct {
 	fixed        points
 	gram, matrix []float64
@@ -54,9 +54,9 @@ func newSolver(fixed points, gram []float64) *solver {
 	return &solver{fixed: fixed, gram: gram, matrix: make([]float64, k*k), x: make([]float64, k), y: make([]float64, k)}
 }
 
-// point is valid until the next call.
-func (s *solver) point(i int32) []float64 {
-	for f, v := range s.fixed.of(int(i)) {
+// fixedVector returns vector i of the fixed side. The result is valid until the next call.
+func (s *solver) fixedVector(i int32) []float64 {
+	for f, v := range s.fixed.vector(int(i)) {
 		s.y[f] = float64(v)
 	}
 	return s.y
@@ -71,13 +71,13 @@ func (s *solver) addOuter(weight float64, y []float64) {
 
 var errUnsolvable = errors.New("the equations of the model have no solution: raise its regularization")
 
-// place leaves in x the point of one who has these.
-func (s *solver) place(has []cell) error {
+// solve computes the factor vector for the given interactions, and leaves it in s.x.
+func (s *solver) solve(interactions []cell) error {
 	copy(s.matrix, s.gram)
 	clear(s.x)
-	for _, c := range has {
+	for _, c := range interactions {
 		if c.Value > 0 {
-			y := s.point(c.At)
+			y := s.fixedVector(c.At)
 			s.addOuter(float64(c.Value), y)
 			floats.AddScaled(s.x, 1+float64(c.Value), y)
 		}
@@ -86,20 +86,20 @@ func (s *solver) place(has []cell) error {
 	if _, ok := lapack64.Potrf(blas64.Symmetric{Uplo: blas.Upper, N: k, Stride: k, Data: s.matrix}); !ok {
 		return errUnsolvable
 	}
-	s.divide(s.x)
+	s.applyInverse(s.x)
 	return nil
 }
 
-// divide multiplies v by the inverse of the matrix of the last place.
-func (s *solver) divide(v []float64) {
+// applyInverse multiplies v by the inverse of the matrix that the last call of solve factorized.
+func (s *solver) applyInverse(v []float64) {
 	u := blas64.Triangular{Uplo: blas.Upper, Diag: blas.NonUnit, N: len(v), Stride: len(v), Data: s.matrix}
 	blas64.Trsv(blas.Trans, u, blas64.Vector{N: len(v), Inc: 1, Data: v})
 	blas64.Trsv(blas.NoTrans, u, blas64.Vector{N: len(v), Inc: 1, Data: v})
 }
 
-// randomPoints are the same each time, and so is a model of the same data.
+// randomPoints returns initial factors from a fixed seed, so that the same data always gives the same model.
 func randomPoints(n, factors int) points {
-	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // no secret
+	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // not used for security
 	p := points{factors, make([]float32, n*factors)}
 	for i := range p.Values {
 		p.Values[i] = float32(random.NormFloat64() / math.Sqrt(float64(factors)))
@@ -107,71 +107,72 @@ func randomPoints(n, factors int) points {
 	return p
 }
 
-// sides are what takes the memory of a training, made once for all its tries.
-type sides struct {
+// alsWorkspace holds the large buffers of an ALS training, which all of its trials share.
+type alsWorkspace struct {
 	people, byItem *sparse
-	theirs         points // the people's
-	goOn           func() error
+	userFactors    points // the users' factor vectors
+	checkCancel    func() error
 }
 
-func newSides(d *Data, goOn func() error) sides {
+func newALSWorkspace(d *Data, checkCancel func() error) alsWorkspace {
 	k := d.settings.Factors
-	return sides{&d.people, d.people.transposed(len(d.items)), points{k, make([]float32, d.people.rows()*k)}, goOn}
+	return alsWorkspace{&d.people, d.people.transposed(len(d.items)), points{k, make([]float32, d.people.rows()*k)}, checkCancel}
 }
 
-// alternate moves the items' points for some rounds.
-func (b sides) alternate(items points, regularization float64, rounds int) error {
+// alternate runs the given number of ALS iterations, and updates items in place.
+func (w alsWorkspace) alternate(items points, regularization float64, rounds int) error {
 	half := func(has *sparse, moved, fixed points) error {
 		s := newSolver(fixed, fixed.gram(regularization))
 		for i := range has.rows() {
-			if err := errors.Join(b.goOn(), s.place(has.row(i))); err != nil {
+			if err := errors.Join(w.checkCancel(), s.solve(has.row(i))); err != nil {
 				return err
 			}
 			for f, v := range s.x {
-				moved.of(i)[f] = flushed(v)
+				moved.vector(i)[f] = flushTiny(v)
 			}
 		}
 		return nil
 	}
 	for range rounds {
-		if err := half(b.people, b.theirs, items); err != nil {
+		if err := half(w.people, w.userFactors, items); err != nil {
 			return err
 		}
-		if err := half(b.byItem, items, b.theirs); err != nil {
+		if err := half(w.byItem, items, w.userFactors); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// flushed keeps denormal numbers out, with which processors are a hundred times slower. Factors that
-// the data does not need shrink to them.
-func flushed(v float64) float32 {
+// flushTiny converts v to float32 and rounds tiny values to 0. Factors that the data does not need would otherwise
+// shrink to denormal numbers, which make the CPU a hundred times slower.
+func flushTiny(v float64) float32 {
 	if math.Abs(v) < 1e-12 {
 		return 0
 	}
 	return float32(v)
 }
 
-// scoreByFactors is the score of ModelALS. That of an item is a sum with a term for each item of
-// the basis. Its own is left out, or people would be shown just what they have looked at.
+// scoreByFactors scores all items for ModelALS. An item's score is a sum with one term for each item in basis. An
+// item's own term is excluded, or users would be shown only the items that they have already viewed. It returns a
+// function that computes the terms of an item's score, and the threshold below which scores are noise.
 func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item int32) []float64, noise float32) {
 	s := newSolver(m.Points, m.Gram)
-	if s.place(basis) != nil {
+	if s.solve(basis) != nil {
 		return nil, 0
 	}
 	k := m.Points.Factors
 	x, z := make([]float32, k), make([]float64, k)
 	for f, v := range s.x {
-		x[f] = flushed(v)
+		x[f] = flushTiny(v)
 	}
 	blas32.Gemv(blas.NoTrans, 1, blas32.General{Rows: len(scores), Cols: k, Stride: k, Data: m.Points.Values},
 		blas32.Vector{N: k, Inc: 1, Data: x}, 0, blas32.Vector{N: len(scores), Inc: 1, Data: scores})
 	through := func(item int32) {
-		copy(z, s.point(item))
-		s.divide(z)
+		copy(z, s.fixedVector(item))
+		s.applyInverse(z)
 	}
-	term := func(c cell) float64 { return (1 + float64(c.Value)) * floats.Dot(z, s.point(c.At)) }
+	term := func(c cell) float64 { return (1 + float64(c.Value)) * floats.Dot(z, s.fixedVector(c.At)) }
 	var highest float32
 	for _, score := range scores {
 		if score > highest {
@@ -191,5 +192,5 @@ func (m *Model) scoreByFactors(basis []cell, scores []float32) (shares func(item
 			}
 		}
 		return all
-	}, highest / 100 // no score is quite 0
+	}, highest / 100 // scores are never exactly 0
 }

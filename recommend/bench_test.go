@@ -24,7 +24,7 @@ func BenchmarkRecommend(b *testing.B) {
 				q.Deeds = append(q.Deeds, Deed{Item: item, Type: client.EventViewed, Count: 1, Last: time.Unix(1, 0)})
 			}
 			m.Gram = m.Points.gram(1)
-			m.number()
+			m.buildIndex()
 			for b.Loop() {
 				m.Recommend(q)
 			}

@@ -5,71 +5,74 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Of how many people an item is hidden: a tenth of those who have two or more.
+// The limits on the number of users in a validation set. Within them, a set has a tenth of the users with two or more
+// items.
 const (
-	minHidden = 30
-	maxHidden = 2000
+	minHeldOut = 30
+	maxHeldOut = 2000
 )
 
-// hiding is items that a training does not see, each of another person.
-type hiding struct {
+// heldOutSet is a set of interactions that are hidden from training, each from a different user.
+type heldOutSet struct {
 	data  *Data
-	cells []hidden
+	cells []heldOutCell
 }
 
-type hidden struct {
-	person, place int // in the person's row
-	was           cell
+type heldOutCell struct {
+	person, index int // the user's row, and the index in that row
+	original      cell
 }
 
-// hide returns two hidings of different people, so that what is chosen by one is not flattered by the other.
-func hide(d *Data) (checked, tried hiding) {
+// holdOut hides interactions in d, and returns a test set and a tuning set. The sets have different users, so that
+// tuning does not bias the test result.
+func holdOut(d *Data) (test, tuning heldOutSet) {
 	var some []int
 	for person := range d.people.rows() {
 		if len(d.people.row(person)) > 1 {
 			some = append(some, person)
 		}
 	}
-	n := min(len(some)/10, maxHidden)
-	if n < minHidden {
-		return hiding{}, hiding{}
+	n := min(len(some)/10, maxHeldOut)
+	if n < minHeldOut {
+		return heldOutSet{}, heldOutSet{}
 	}
-	random := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // no secret
+	random := rand.New(rand.NewPCG(3, 4)) //nolint:gosec // not used for security
 	random.Shuffle(len(some), func(i, j int) { some[i], some[j] = some[j], some[i] })
-	var all []hidden
+	var all []heldOutCell
 	for _, person := range some[:2*n] {
 		row := d.people.row(person)
 		place := random.IntN(len(row))
-		all = append(all, hidden{person, place, row[place]})
+		all = append(all, heldOutCell{person, place, row[place]})
 		row[place].Value = 0
 	}
-	return hiding{d, all[:n]}, hiding{d, all[n:]}
+	return heldOutSet{d, all[:n]}, heldOutSet{d, all[n:]}
 }
 
-func (h hiding) putBack() {
+func (h heldOutSet) restore() {
 	for _, c := range h.cells {
-		h.data.people.row(c.person)[c.place] = c.was
+		h.data.people.row(c.person)[c.index] = c.original
 	}
 }
 
-// ranks returns where each hidden item comes among the first so many that m recommends, -1 if it does not.
-func (h hiding) ranks(m *Model, first int) []int {
+// ranks returns the rank of each held-out item among the top first recommendations of m, or -1 if the item is not among
+// them.
+func (h heldOutSet) ranks(m *Model, first int) []int {
 	if len(h.cells) == 0 {
 		return nil
 	}
-	popular := h.data.popular() // the model's own order has seen what is hidden
+	popular := h.data.itemsByPopularity() // recomputed, because the model's item order includes the held-out interactions
 	var scratch []float32
 	out := make([]int, len(h.cells))
 	for i, c := range h.cells {
-		has := slices.Delete(slices.Clone(h.data.people.row(c.person)), c.place, c.place+1)
+		has := slices.Delete(slices.Clone(h.data.people.row(c.person)), c.index, c.index+1)
 		taken := map[int32]bool{}
 		for _, other := range has {
 			taken[other.At] = true
 		}
-		top, _ := m.best(has[:min(len(has), MaxBasis)], func(item int32) bool { return !taken[item] }, first, &scratch)
+		top, _ := m.topItems(has[:min(len(has), MaxBasis)], func(item int32) bool { return !taken[item] }, first, &scratch)
 		for _, t := range top {
 			taken[t.At] = true
 		}
@@ -78,13 +81,13 @@ func (h hiding) ranks(m *Model, first int) []int {
 				top = append(top, cell{At: popular[next]})
 			}
 		}
-		out[i] = slices.IndexFunc(top, func(t cell) bool { return t.At == c.was.At })
+		out[i] = slices.IndexFunc(top, func(t cell) bool { return t.At == c.original.At })
 	}
 	return out
 }
 
-// gain is the higher the earlier hidden items come. It has less noise than their number among ten.
-func (h hiding) gain(m *Model) (sum float64) {
+// dcg returns the discounted cumulative gain of the held-out items. It is less noisy than the hit rate in the top ten.
+func (h heldOutSet) dcg(m *Model) (sum float64) {
 	for _, rank := range h.ranks(m, 3*DefaultLimit) {
 		if rank >= 0 {
 			sum += 1 / math.Log2(float64(rank+2))
@@ -93,7 +96,7 @@ func (h hiding) gain(m *Model) (sum float64) {
 	return sum
 }
 
-func (h hiding) check(m *Model) *client.ModelCheck {
+func (h heldOutSet) evaluate(m *Model) *wire.ModelCheck {
 	if len(h.cells) == 0 {
 		return nil
 	}
@@ -108,9 +111,10 @@ func (h hiding) check(m *Model) *client.ModelCheck {
 
 const z95 = 1.959964
 
-// Compare takes for the same people whether a model has found their item, and whether most popular has.
-// The interval of the lead is that of Agresti and Min (2005) for paired shares.
-func Compare(found, popular []bool) client.ModelCheck {
+// Compare computes the hit rates of a model and of the most-popular baseline. For each user, found and popular say
+// whether the model and the baseline recommended the held-out item. The confidence interval of the difference is that
+// of Agresti and Min (2005) for paired proportions.
+func Compare(found, popular []bool) wire.ModelCheck {
 	var both, won, lost float64
 	for i := range found {
 		switch {
@@ -125,14 +129,14 @@ func Compare(found, popular []bool) client.ModelCheck {
 	n := float64(len(found))
 	middle := (won - lost) / (n + 2)
 	half := z95 * math.Sqrt(won+lost+1-(won-lost)*middle) / (n + 2)
-	return client.ModelCheck{
-		People: len(found), Found: wilson(both+won, n), Popular: wilson(both+lost, n),
-		Lead: client.HitShare{Share: (won - lost) / n, Low: middle - half, High: middle + half},
+	return wire.ModelCheck{
+		People: len(found), Found: wilsonInterval(both+won, n), Popular: wilsonInterval(both+lost, n),
+		Lead: wire.HitShare{Share: (won - lost) / n, Low: middle - half, High: middle + half},
 	}
 }
 
-func wilson(hits, n float64) client.HitShare {
+func wilsonInterval(hits, n float64) wire.HitShare {
 	middle := (hits + z95*z95/2) / (n + z95*z95)
 	half := z95 * math.Sqrt(hits*(n-hits)/n+z95*z95/4) / (n + z95*z95)
-	return client.HitShare{Share: hits / n, Low: max(0, middle-half), High: min(1, middle+half)}
+	return wire.HitShare{Share: hits / n, Low: max(0, middle-half), High: min(1, middle+half)}
 }

@@ -5,33 +5,33 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Limits bound the memory of a training, whatever there is to read.
+// Limits caps the memory of a training, regardless of the amount of input.
 type Limits struct {
 	People int
-	Pairs  int // of a person and an item
-	Items  int // of a model: the most popular ones
-	Met    int // items among which those are chosen
-	OneHas int // who has more items is taken for a bot
+	Pairs  int // user-item pairs
+	Items  int // items in a model; the most popular are kept
+	Met    int // distinct items that are tracked as candidates for the model
+	OneHas int // items per user; a user with more is treated as a bot
 }
 
-// DefaultLimits are those that docs/recommendations.md gives.
+// DefaultLimits returns the limits that docs/experiments/recommendations.md documents.
 func DefaultLimits() Limits {
 	return Limits{People: 500_000, Pairs: 5_000_000, Items: 50_000, Met: 250_000, OneHas: 1000}
 }
 
-// cell is an entry of a sparse row.
+// cell is an entry of a sparse row: a column index and its value.
 type cell struct {
 	At    int32
 	Value float32
 }
 
-// sparse is a matrix by rows. Its names are stored.
+// sparse is a matrix in compressed sparse row format. Its field names are part of the stored model.
 type sparse struct {
-	Ends  []int32 // of each row, in Cells
+	Ends  []int32 // the end of each row in Cells
 	Cells []cell
 }
 
@@ -44,9 +44,9 @@ func (m *sparse) row(i int) []cell {
 	return m.Cells[m.Ends[i-1]:m.Ends[i]]
 }
 
-func (m *sparse) endRow() { m.Ends = append(m.Ends, index(len(m.Cells))) }
+func (m *sparse) endRow() { m.Ends = append(m.Ends, toIndex(len(m.Cells))) }
 
-func index(i int) int32 { return int32(i) } //nolint:gosec // Limits are far below
+func toIndex(i int) int32 { return int32(i) } //nolint:gosec // Limits keeps all indexes far below the maximum
 
 func (m *sparse) transposed(columns int) *sparse {
 	t := &sparse{Ends: make([]int32, columns), Cells: make([]cell, len(m.Cells))}
@@ -59,65 +59,66 @@ func (m *sparse) transposed(columns int) *sparse {
 	}
 	for i := range m.rows() {
 		for _, c := range m.row(i) {
-			t.Cells[t.Ends[c.At]] = cell{index(i), c.Value}
+			t.Cells[t.Ends[c.At]] = cell{toIndex(i), c.Value}
 			t.Ends[c.At]++
 		}
 	}
 	return t
 }
 
-// Data is how much each person likes which items.
+// Data is the training data: a user-item matrix of interaction strengths.
 type Data struct {
-	settings client.ModelSettings
-	items    []string // the most popular first
-	people   sparse   // a cell of 0 is one that is hidden for a check
-	remarks  []string
+	settings wire.ModelSettings
+	items    []string // most popular first
+	people   sparse   // one row per user; a value of 0 marks a held-out interaction
+	warnings []string
 }
 
-// Gatherer makes Data of deeds. It takes people until it is full, so they must come in an order
-// that says nothing about them.
+// Gatherer builds Data from interactions. It accepts users until it reaches its limits, so users must arrive in random
+// order for the sample to be unbiased.
 type Gatherer struct {
-	data    Data
-	limits  Limits
-	weights map[string]float64
-	places  map[string]int32
+	data        Data
+	limits      Limits
+	weights     map[string]float64
+	indexByItem map[string]int32
 
-	person       []Deed
-	bots, beyond int
+	person          []Deed
+	bots, overLimit int
 }
 
-// NewGatherer expects settings that are Complete.
-func NewGatherer(s client.ModelSettings, l Limits) *Gatherer {
-	g := &Gatherer{data: Data{settings: s}, limits: l, weights: map[string]float64{}, places: map[string]int32{}}
+// NewGatherer returns an empty Gatherer. The settings must come from Complete.
+func NewGatherer(s wire.ModelSettings, l Limits) *Gatherer {
+	g := &Gatherer{data: Data{settings: s}, limits: l, weights: map[string]float64{}, indexByItem: map[string]int32{}}
 	for _, eventType := range s.From {
 		g.weights[eventType] = s.Weights[eventType]
 	}
 	return g
 }
 
-// maxDeeds is more than anybody has who is no bot: each type, signed and unsigned, for each item.
-func (g *Gatherer) maxDeeds() int { return 2 * (len(g.weights) + 2) * g.limits.OneHas }
+// maxInteractions returns an upper bound on the Deeds of a user who is not a bot: one for each event type and item,
+// both signed and unsigned.
+func (g *Gatherer) maxInteractions() int { return 2 * (len(g.weights) + 2) * g.limits.OneHas }
 
-// Add takes a deed of the person whose turn it is.
+// Add adds an interaction of the current user.
 func (g *Gatherer) Add(d Deed) {
-	if len(g.person) <= g.maxDeeds() {
+	if len(g.person) <= g.maxInteractions() {
 		g.person = append(g.person, d)
 	}
 }
 
-// EndPerson says that the next deed is somebody else's.
+// EndPerson finishes the current user. The next interaction belongs to a new user.
 func (g *Gatherer) EndPerson() {
 	deeds, people := g.person, &g.data.people
 	g.person = g.person[:0]
-	all := interests(deeds, g.weights, g.data.settings.SkipUnsigned)
+	all := summarizeInterests(deeds, g.weights, g.data.settings.SkipUnsigned)
 	switch {
 	case len(all) == 0:
 		return
 	case len(all) > g.limits.OneHas:
 		g.bots++
 		return
-	case g.beyond > 0 || people.rows() == g.limits.People || len(people.Cells)+len(all) > g.limits.Pairs:
-		g.beyond++
+	case g.overLimit > 0 || people.rows() == g.limits.People || len(people.Cells)+len(all) > g.limits.Pairs:
+		g.overLimit++
 		return
 	}
 	before := len(people.Cells)
@@ -125,7 +126,7 @@ func (g *Gatherer) EndPerson() {
 		if i.strength == 0 {
 			continue
 		}
-		if place, ok := g.place(i.item); ok {
+		if place, ok := g.itemIndex(i.item); ok {
 			people.Cells = append(people.Cells, cell{place, float32(i.strength)})
 		}
 	}
@@ -134,60 +135,61 @@ func (g *Gatherer) EndPerson() {
 	}
 }
 
-// place gives none to an item that is first met after so many others: it is a rare one.
-func (g *Gatherer) place(item string) (int32, bool) {
-	place, ok := g.places[item]
-	if ok || len(g.places) == g.limits.Met || !isItem(item) {
+// itemIndex returns the index of an item, and assigns one to a new item. It returns false for an invalid ID, and for a
+// new item once Limits.Met is reached, because an item that first appears so late is rare.
+func (g *Gatherer) itemIndex(item string) (int32, bool) {
+	place, ok := g.indexByItem[item]
+	if ok || len(g.indexByItem) == g.limits.Met || !isValidItem(item) {
 		return place, ok
 	}
-	place = index(len(g.places))
-	g.places[item], g.data.items = place, append(g.data.items, item)
+	place = toIndex(len(g.indexByItem))
+	g.indexByItem[item], g.data.items = place, append(g.data.items, item)
 	return place, true
 }
 
-// Data ends the gathering.
+// Data finishes the last user and returns the training data.
 func (g *Gatherer) Data() *Data {
 	g.EndPerson()
 	d := g.data
 	if g.bots > 0 {
-		d.remarks = append(d.remarks, fmt.Sprintf("left out as bots: %s with more than %s", words.Counted(int64(g.bots), "unit"), words.Counted(int64(g.limits.OneHas), "item")))
+		d.warnings = append(d.warnings, fmt.Sprintf("left out as bots: %s with more than %s", words.Counted(int64(g.bots), "unit"), words.Counted(int64(g.limits.OneHas), "item")))
 	}
-	if g.beyond > 0 {
-		d.remarks = append(d.remarks, fmt.Sprintf("it has learnt from a random sample, and left out %s", words.Counted(int64(g.beyond), "unit")))
+	if g.overLimit > 0 {
+		d.warnings = append(d.warnings, fmt.Sprintf("it has learnt from a random sample, and left out %s", words.Counted(int64(g.overLimit), "unit")))
 	}
 	if len(d.items) > g.limits.Items {
-		d.remarks = append(d.remarks, fmt.Sprintf("it knows only the %s most popular items", words.Count(int64(g.limits.Items))))
+		d.warnings = append(d.warnings, fmt.Sprintf("it knows only the %s most popular items", words.Count(int64(g.limits.Items))))
 	}
 	d.keepPopular(g.limits.Items)
 	return &d
 }
 
-// popular returns all items, the most popular first. Each person has one voice for an item, at
-// most as loud as the weightiest event.
-func (d *Data) popular() []int32 {
-	loudest := float32(heaviest(d.settings))
-	voices, order := make([]float64, len(d.items)), make([]int32, len(d.items))
+// itemsByPopularity returns all item indexes, most popular first. Each user's contribution to an item is capped at the
+// highest event weight.
+func (d *Data) itemsByPopularity() []int32 {
+	maxVote := float32(maxEventWeight(d.settings))
+	votes, order := make([]float64, len(d.items)), make([]int32, len(d.items))
 	for _, c := range d.people.Cells {
-		voices[c.At] += float64(min(c.Value, loudest))
+		votes[c.At] += float64(min(c.Value, maxVote))
 	}
 	for i := range order {
-		order[i] = index(i)
+		order[i] = toIndex(i)
 	}
 	slices.SortFunc(order, func(a, b int32) int {
-		return cmp.Or(cmp.Compare(voices[b], voices[a]), cmp.Compare(d.items[a], d.items[b]))
+		return cmp.Or(cmp.Compare(votes[b], votes[a]), cmp.Compare(d.items[a], d.items[b]))
 	})
 	return order
 }
 
-// keepPopular numbers the items anew, by their popularity, and drops all but the first.
+// keepPopular renumbers the items by popularity, and keeps only the top most items.
 func (d *Data) keepPopular(most int) {
 	places, items := make([]int32, len(d.items)), make([]string, 0, min(most, len(d.items)))
-	for place, old := range d.popular() {
-		if places[old] = index(place); place < most {
+	for place, old := range d.itemsByPopularity() {
+		if places[old] = toIndex(place); place < most {
 			items = append(items, d.items[old])
 		}
 	}
-	kept := sparse{Cells: d.people.Cells[:0]} // never ahead of what is read
+	kept := sparse{Cells: d.people.Cells[:0]} // filters in place; writes never overtake reads
 	for person := range d.people.rows() {
 		before := len(kept.Cells)
 		for _, c := range d.people.row(person) {

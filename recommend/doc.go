@@ -1,12 +1,12 @@
-// Package recommend says which items to show to whom. It learns from what people did with items,
-// and knows nothing of experiments: a treatment names a model, and the shop asks that one.
+// Package recommend implements item recommendations. It learns from users' interactions with items, which the API calls
+// Deeds. It knows nothing about experiments: a treatment names a model, and the application queries that model.
 //
-//	Deeds of each person → Gatherer → Data → Train → Model ┐
-//	                      the Deeds of one unit, the rules ┴→ Model.Recommend
+//	Deeds of each user → Gatherer → Data → Train → Model ┐
+//	                  the Deeds of one unit, the rules   ┴→ Model.Recommend
 //
-// A Model holds nothing about any person. A unit's taste is worked out from its Deeds whenever
-// it asks, so what it does counts without a training, and erasing it leaves nothing behind.
+// A Model contains no data about individual users. A unit's preferences are computed from its Deeds on every request.
+// New interactions therefore count without retraining, and erasing a unit leaves nothing behind.
 //
-// It does no I/O and reads no clock. Its names are for xpd's own use and may change: see
-// docs/compatibility.md.
+// The package does no I/O and reads no clock. Its API is for xpd's own use and may change: see
+// docs/reference/compatibility.md.
 package recommend

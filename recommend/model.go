@@ -9,39 +9,39 @@ import (
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Bounds of a question.
+// The limits of a recommendation request.
 const (
 	MaxLimit     = 100
 	DefaultLimit = 10
-	MaxBasis     = 50 // items that an answer goes by: the latest
+	MaxBasis     = 50 // the number of recent items on which a recommendation is based
 
 	maxBecause = 3
-	halfLife   = 14 * 24 * time.Hour // of a deed, counted back from the unit's last
-	faintest   = 0.1                 // what is left of the oldest
+	halfLife   = 14 * 24 * time.Hour // of an interaction's weight, counted back from the unit's latest interaction
+	minDecay   = 0.1                 // the lowest factor to which the weight decays
 )
 
-// Model is one version, which never changes. Its exported fields are what is stored.
+// Model is one trained version of a model, and is immutable. Its exported fields are stored.
 type Model struct {
-	Settings   client.ModelSettings
-	Items      []string // the most popular first
-	Neighbours sparse   // of ModelBoughtTogether
-	Points     points   // of ModelALS
+	Settings   wire.ModelSettings
+	Items      []string // most popular first
+	Neighbours sparse   // the item neighbors, for ModelBoughtTogether
+	Points     points   // the item factors, for ModelALS
 	Gram       []float64
 
-	places map[string]int32
+	indexByItem map[string]int32
 }
 
-// Encode returns what Decode reads.
+// Encode serializes the model for Decode.
 func (m *Model) Encode() ([]byte, error) {
 	var b bytes.Buffer
 	err := gob.NewEncoder(&b).Encode(m)
 	return b.Bytes(), err
 }
 
-// Decode refuses what is not whole.
+// Decode deserializes a model. It returns an error if the data is truncated or inconsistent.
 func Decode(stored []byte) (*Model, error) {
 	var m Model
 	if err := gob.NewDecoder(bytes.NewReader(stored)).Decode(&m); err != nil {
@@ -51,35 +51,35 @@ func Decode(stored []byte) (*Model, error) {
 	if len(m.Points.Values) != n*k || len(m.Gram) != k*k || m.Neighbours.rows() != 0 && m.Neighbours.rows() != n {
 		return nil, errors.New("read a model: its parts do not fit each other")
 	}
-	m.number()
+	m.buildIndex()
 	return &m, nil
 }
 
-func (m *Model) number() {
-	m.places = make(map[string]int32, len(m.Items))
+func (m *Model) buildIndex() {
+	m.indexByItem = make(map[string]int32, len(m.Items))
 	for i, item := range m.Items {
-		m.places[item] = index(i)
+		m.indexByItem[item] = toIndex(i)
 	}
 }
 
-// Question is all that an answer depends on, beside the model.
+// Question is a recommendation request. Together with the model, it fully determines the result.
 type Question struct {
-	Deeds   []Deed   // of the person
-	Items   []string // to go by, in place of what the deeds say
+	Deeds   []Deed   // the user's interactions
+	Items   []string // if set, recommend for these items instead of the user's interactions
 	Exclude []string
 	Barred  Barred
 	Limit   int
 	Now     time.Time
 	Why     bool
-	Scratch *[]float32 // may be given again once Recommend has returned; may be nil
+	Scratch *[]float32 // an optional buffer that can be reused after Recommend returns
 }
 
-// Recommend returns the best items, and after them popular ones until there are enough.
-func (m *Model) Recommend(q Question) []client.Recommended {
-	all := interests(q.Deeds, m.Settings.Weights, m.Settings.SkipUnsigned)
+// Recommend returns the highest-scoring items, and fills the list up to the limit with popular items.
+func (m *Model) Recommend(q Question) []wire.Recommended {
+	all := summarizeInterests(q.Deeds, m.Settings.Weights, m.Settings.SkipUnsigned)
 	out := map[int32]bool{}
 	leaveOut := func(item string) {
-		if place, ok := m.places[item]; ok {
+		if place, ok := m.indexByItem[item]; ok {
 			out[place] = true
 		}
 	}
@@ -88,54 +88,55 @@ func (m *Model) Recommend(q Question) []client.Recommended {
 	}
 	for _, i := range all {
 		again := m.Settings.AgainDays > 0 && q.Now.After(i.bought.AddDate(0, 0, m.Settings.AgainDays))
-		if i.gaveBack() || !i.bought.IsZero() && !again {
+		if i.wasReturned() || !i.bought.IsZero() && !again {
 			leaveOut(i.item)
 		}
 	}
 	if len(q.Items) > 0 {
 		all = nil
 		for _, item := range slices.Compact(slices.Sorted(slices.Values(q.Items))) {
-			all = append(all, interest{item: item, strength: heaviest(m.Settings)})
+			all = append(all, interest{item: item, strength: maxEventWeight(m.Settings)})
 		}
 	}
-	basis := m.basis(all)
+	basis := m.selectBasis(all)
 	allowed := func(item int32) bool { return !q.Barred.has(item) && !out[item] }
-	top, shares := m.best(basis, allowed, q.Limit, q.Scratch)
-	answer := make([]client.Recommended, 0, q.Limit)
+	top, shares := m.topItems(basis, allowed, q.Limit, q.Scratch)
+	answer := make([]wire.Recommended, 0, q.Limit)
 	for _, c := range top {
-		one := client.Recommended{Item: m.Items[c.At]}
+		one := wire.Recommended{Item: m.Items[c.At]}
 		if q.Why {
-			one.Because = m.because(basis, shares(c.At))
+			one.Because = m.explain(basis, shares(c.At))
 		}
 		answer, out[c.At] = append(answer, one), true
 	}
 	for item := 0; item < len(m.Items) && len(answer) < q.Limit; item++ {
-		if allowed(index(item)) {
-			answer = append(answer, client.Recommended{Item: m.Items[item], Popular: true})
+		if allowed(toIndex(item)) {
+			answer = append(answer, wire.Recommended{Item: m.Items[item], Popular: true})
 		}
 	}
 	return answer
 }
 
-// heaviest is the weight of the event that tells the model most.
-func heaviest(s client.ModelSettings) (weight float64) {
+// maxEventWeight returns the highest weight among the event types that the model trains on.
+func maxEventWeight(s wire.ModelSettings) (weight float64) {
 	for _, eventType := range s.From {
 		weight = max(weight, s.Weights[eventType])
 	}
 	return weight
 }
 
-// basis returns the latest interests in items that the model knows, the older the fainter.
-func (m *Model) basis(all []interest) []cell {
+// selectBasis returns the user's most recent interests in items that the model knows, with strengths that decay with
+// age.
+func (m *Model) selectBasis(all []interest) []cell {
 	var basis []cell
 	var newest time.Time
 	for _, i := range all {
-		place, known := m.places[i.item]
+		place, known := m.indexByItem[i.item]
 		if !known || i.strength == 0 {
 			continue
 		}
 		newest = later(newest, i.last)
-		left := max(faintest, math.Exp2(-float64(newest.Sub(i.last))/float64(halfLife)))
+		left := max(minDecay, math.Exp2(-float64(newest.Sub(i.last))/float64(halfLife)))
 		if basis = append(basis, cell{place, float32(i.strength * left)}); len(basis) == MaxBasis {
 			break
 		}
@@ -143,8 +144,9 @@ func (m *Model) basis(all []interest) []cell {
 	return basis
 }
 
-// best returns the items that the basis speaks for most, and what tells each of the basis' share in one.
-func (m *Model) best(basis []cell, allowed func(int32) bool, most int, scratch *[]float32) (_ []cell, shares func(int32) []float64) {
+// topItems returns the highest-scoring allowed items for basis. It also returns a function that computes how much each
+// item in basis contributes to an item's score.
+func (m *Model) topItems(basis []cell, allowed func(int32) bool, most int, scratch *[]float32) (_ []cell, shares func(int32) []float64) {
 	if len(basis) == 0 || m.Points.Factors == 0 && m.Neighbours.rows() == 0 {
 		return nil, nil
 	}
@@ -160,18 +162,19 @@ func (m *Model) best(basis []cell, allowed func(int32) bool, most int, scratch *
 	} else {
 		shares = m.scoreByNeighbours(basis, scores)
 	}
-	top := best{most: most}
+	top := topK{k: most}
 	for item, score := range scores {
-		if c := (cell{index(item), score}); score > noise && top.wants(c) && allowed(c.At) {
+		if c := (cell{toIndex(item), score}); score > noise && top.wants(c) && allowed(c.At) {
 			top.offer(c)
 		}
 	}
 	return top.cells, shares
 }
 
-// because names the items with the largest shares, but none whose share is slight beside the first.
-func (m *Model) because(basis []cell, shares []float64) []string {
-	top := best{most: maxBecause}
+// explain returns the items in basis with the largest contributions. It omits contributions below a tenth of the
+// largest.
+func (m *Model) explain(basis []cell, shares []float64) []string {
+	top := topK{k: maxBecause}
 	for i, share := range shares {
 		top.offer(cell{basis[i].At, float32(share)})
 	}
@@ -184,23 +187,23 @@ func (m *Model) because(basis []cell, shares []float64) []string {
 	return items
 }
 
-// best keeps the cells with the highest values above 0, in order. Of equal ones the more popular item wins.
-type best struct {
-	most  int
+// topK keeps the cells with the highest positive values, in descending order. Ties go to the more popular item.
+type topK struct {
+	k     int
 	cells []cell
 }
 
 func (c cell) beats(o cell) bool { return c.Value > o.Value || c.Value == o.Value && c.At < o.At }
 
-func (b *best) wants(c cell) bool {
-	return c.Value > 0 && (len(b.cells) < b.most || c.beats(b.cells[b.most-1]))
+func (b *topK) wants(c cell) bool {
+	return c.Value > 0 && (len(b.cells) < b.k || c.beats(b.cells[b.k-1]))
 }
 
-func (b *best) offer(c cell) {
+func (b *topK) offer(c cell) {
 	if !b.wants(c) {
 		return
 	}
-	if len(b.cells) < b.most {
+	if len(b.cells) < b.k {
 		b.cells = append(b.cells, c)
 	}
 	i := len(b.cells) - 1

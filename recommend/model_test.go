@@ -142,7 +142,7 @@ func TestRecommend_why(t *testing.T) {
 	}
 }
 
-func TestGatherer_leavesOut(t *testing.T) {
+func TestGatherer_exclusions(t *testing.T) {
 	t.Parallel()
 	var crawled []recommend.Deed
 	for i := range 50_000 {
@@ -191,7 +191,7 @@ func TestTrain_ends(t *testing.T) {
 	}
 }
 
-func TestDecode_refusesAPart(t *testing.T) {
+func TestDecode_refusesTruncatedModel(t *testing.T) {
 	t.Parallel()
 	m, _ := train(t, client.ModelSettings{Kind: client.ModelALS}, grocer())
 	stored, err := m.Encode()

@@ -103,7 +103,7 @@ func readBaskets(t *testing.T) [][]string {
 	t.Helper()
 	file, err := os.Open(cmp.Or(os.Getenv("BASKETS"), "../../shared/data/groceries.csv.gz"))
 	if err != nil && os.Getenv("BASKETS") == "" {
-		t.Skipf("there are no baskets: %v", err)
+		t.Skipf("this test needs a public data set: %v", err)
 	}
 	must(t, err)
 	defer file.Close()

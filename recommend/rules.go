@@ -5,19 +5,19 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Bounds of rules, which every node holds in memory.
+// The limits of item rules, which every node holds in memory.
 const (
 	MaxRules     = 50
 	maxRuleItems = 100_000
 	maxPrefixes  = 100
-	maxItemBytes = 256 // as of any property
+	maxItemBytes = 256 // the same limit as for any event property
 )
 
-// CheckRule returns an *experiment.InvalidError for a rule that cannot be kept.
-func CheckRule(r client.ItemRule) error {
+// CheckRule returns an *experiment.InvalidError if the rule is invalid.
+func CheckRule(r wire.ItemRule) error {
 	switch {
 	case len(r.Items) > maxRuleItems:
 		return invalid("items", "must be at most %d", maxRuleItems)
@@ -51,13 +51,13 @@ func checkItems(field string, items []string) error {
 	return nil
 }
 
-// Barred says of each item of one model whether a rule leaves it out. Nil bars none.
+// Barred records, for each item of a model, whether a rule excludes the item. A nil value excludes nothing.
 type Barred []bool
 
 func (b Barred) has(item int32) bool { return b != nil && b[item] }
 
-// Bar applies the rules to the model that is called name.
-func (m *Model) Bar(name string, rules []client.ItemRule) Barred {
+// Bar returns the items of m that the rules exclude, where name is the model's name.
+func (m *Model) Bar(name string, rules []wire.ItemRule) Barred {
 	barred, listed := make(Barred, len(m.Items)), make([]bool, len(m.Items))
 	for _, r := range rules {
 		if len(r.Models) > 0 && !slices.Contains(r.Models, name) {
@@ -65,7 +65,7 @@ func (m *Model) Bar(name string, rules []client.ItemRule) Barred {
 		}
 		clear(listed)
 		for _, item := range r.Items {
-			if place, ok := m.places[item]; ok {
+			if place, ok := m.indexByItem[item]; ok {
 				listed[place] = true
 			}
 		}

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Bounds of what people may ask for. Every node holds all models in memory.
+// The limits of model settings. Every node holds all models in memory.
 const (
 	MaxModels  = 20
 	maxFactors = 64
@@ -23,7 +23,7 @@ const (
 	never = "never"
 )
 
-// NotFoundError names a model that there is not, and says what to do.
+// NotFoundError is returned for an unknown model. Others lists the models that exist.
 type NotFoundError struct {
 	Name   string
 	Others []string
@@ -40,7 +40,7 @@ func invalid(field, format string, args ...any) error {
 	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }
 
-// CheckName returns an *experiment.InvalidError unless a model, a rule or a type of event can be called so.
+// CheckName returns an *experiment.InvalidError unless name is valid for a model, a rule or an event type.
 func CheckName(field, name string) error {
 	if _, err := experiment.ParseUnit(name, "any"); err != nil {
 		return invalid(field, "%q must be 1 to 64 of a-z, 0-9, _ and -", name)
@@ -48,27 +48,28 @@ func CheckName(field, name string) error {
 	return nil
 }
 
-// Complete returns the settings of a model with their defaults, or an *experiment.InvalidError.
-func Complete(name string, s client.ModelSettings) (client.ModelSettings, error) {
+// Complete fills in the defaults of a model's settings and validates the result. Its error is an
+// *experiment.InvalidError.
+func Complete(name string, s wire.ModelSettings) (wire.ModelSettings, error) {
 	s.Kind, s.Days, s.Every = cmp.Or(s.Kind, name), cmp.Or(s.Days, 90), cmp.Or(s.Every, "6h")
-	if s.Kind == client.ModelALS {
+	if s.Kind == wire.ModelALS {
 		s.Factors = cmp.Or(s.Factors, 32)
 	}
 	if len(s.Weights) == 0 {
-		s.Weights = map[string]float64{client.EventViewed: 1, client.EventBasket: 2, client.EventBought: 4}
+		s.Weights = map[string]float64{wire.EventViewed: 1, wire.EventBasket: 2, wire.EventBought: 4}
 	}
 	if len(s.From) == 0 {
 		s.From = slices.Collect(maps.Keys(s.Weights))
-		if s.Kind != client.ModelALS && s.Weights[client.EventBought] > 0 {
-			s.From = []string{client.EventBought}
+		if s.Kind != wire.ModelALS && s.Weights[wire.EventBought] > 0 {
+			s.From = []string{wire.EventBought}
 		}
 	}
 	s.From = slices.Compact(slices.Sorted(slices.Values(s.From)))
 	return s, cmp.Or(CheckName("name", name), checkNumbers(s), checkEvents(s))
 }
 
-func checkNumbers(s client.ModelSettings) error {
-	kinds := []string{client.ModelALS, client.ModelBoughtTogether, client.ModelMostPopular}
+func checkNumbers(s wire.ModelSettings) error {
+	kinds := []string{wire.ModelALS, wire.ModelBoughtTogether, wire.ModelMostPopular}
 	every, err := time.ParseDuration(s.Every)
 	switch {
 	case !slices.Contains(kinds, s.Kind):
@@ -79,8 +80,8 @@ func checkNumbers(s client.ModelSettings) error {
 		return invalid("again_days", "must be 1 to %d", maxDays)
 	case s.Every != never && (err != nil || every < time.Minute):
 		return invalid("every", "must be minutes or hours, at least 1m, such as 30m or 24h for a day; or %s", never)
-	case s.Kind != client.ModelALS && (s.Factors != 0 || s.Regularization != 0):
-		return invalid("kind", "must be %s: no other has factors or a regularization", client.ModelALS)
+	case s.Kind != wire.ModelALS && (s.Factors != 0 || s.Regularization != 0):
+		return invalid("kind", "must be %s: no other has factors or a regularization", wire.ModelALS)
 	case s.Factors < 0 || s.Factors > maxFactors:
 		return invalid("factors", "must be 1 to %d", maxFactors)
 	case s.Regularization != 0 && !(s.Regularization >= 0.01 && s.Regularization <= 1e6):
@@ -89,7 +90,7 @@ func checkNumbers(s client.ModelSettings) error {
 	return nil
 }
 
-func checkEvents(s client.ModelSettings) error {
+func checkEvents(s wire.ModelSettings) error {
 	if len(s.Weights) > maxTypes {
 		return invalid("weights", "must be at most %d", maxTypes)
 	}
@@ -98,7 +99,7 @@ func checkEvents(s client.ModelSettings) error {
 			return err
 		}
 		switch weight := s.Weights[eventType]; {
-		case eventType == client.EventRecommended || eventType == client.EventReturned:
+		case eventType == wire.EventRecommended || eventType == wire.EventReturned:
 			return invalid("weights", "must not have %s, which is no sign that somebody likes an item", eventType)
 		case !(weight >= 0.01 && weight <= maxWeight):
 			return invalid("weights."+eventType, "must be 0.01 to %d", maxWeight)

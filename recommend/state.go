@@ -6,53 +6,55 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// ErrSuperseded ends a training whose model was changed or went back meanwhile, or was taken over by another node.
+// ErrSuperseded ends a training whose model was changed or rolled back in the meantime, or whose work another node has
+// taken over.
 var ErrSuperseded = errors.New("the training is superseded")
 
-// State is the life of one model. It is stored as JSON, and each step may be taken twice.
+// State is the lifecycle state of one model. It is stored as JSON, and every transition is safe to retry.
 type State struct {
-	Settings client.ModelSettings `json:"settings"`
-	Serving  *Version             `json:"serving,omitempty"`
-	Other    *Version             `json:"other,omitempty"`
-	Numbered int                  `json:"numbered"` // the last number that a version got
+	Settings wire.ModelSettings `json:"settings"`
+	Serving  *Version           `json:"serving,omitempty"`
+	Other    *Version           `json:"other,omitempty"`
+	Numbered int                `json:"numbered"` // the highest version number assigned so far
 
 	Asked    int64 `json:"asked"`
 	Answered int64 `json:"answered"`
 
 	Run   *Run      `json:"run,omitempty"`
-	Next  time.Time `json:"next,omitzero"` // when it is trained unasked; zero: never
+	Next  time.Time `json:"next,omitzero"` // the time of the next scheduled training; zero if there is none
 	Error string    `json:"error,omitempty"`
 }
 
-// Version is a model that is stored whole.
+// Version is a trained model version that has been stored completely.
 type Version struct {
-	client.ModelVersion
+	wire.ModelVersion
 
-	ID string `json:"id"` // of the run that has made it
+	ID string `json:"id"` // the ID of the run that trained the version
 }
 
-// Run is a training that has begun. Its node may be gone.
+// Run is a training that has started. The node that started it may have failed since.
 type Run struct {
 	ID    string    `json:"id"`
 	Began time.Time `json:"began"`
-	Asked int64     `json:"asked"` // what it answers
+	Asked int64     `json:"asked"` // the value of State.Asked when the run started
 	Doing string    `json:"doing"`
 }
 
-// Held reports whether somebody has gone back to the older version.
+// Held reports whether the model was rolled back to its older version, which suspends scheduled training.
 func (s *State) Held() bool {
 	return s.Serving != nil && s.Other != nil && s.Serving.Version < s.Other.Version
 }
 
-// Apply takes settings that are Complete. It asks for a training if they learn something else, or if
-// none has succeeded so far. How often to train is no reason: that is how a model is frozen.
-func (s *State) Apply(settings client.ModelSettings) {
+// Apply sets new settings, which must come from Complete. It requests a training if the settings have changed or no
+// training has succeeded yet. A change of only the training interval does not request one, so that setting it to never
+// freezes a model.
+func (s *State) Apply(settings wire.ModelSettings) {
 	was := s.Settings
 	was.Every, s.Settings = settings.Every, settings
-	switch every := s.every(); {
+	switch every := s.trainingInterval(); {
 	case !reflect.DeepEqual(was, settings):
 		s.Run = nil
 		s.Ask()
@@ -67,16 +69,16 @@ func (s *State) Apply(settings client.ModelSettings) {
 	}
 }
 
-// Ask asks for a training that begins after now.
+// Ask requests a training. A run that has already started does not satisfy the request.
 func (s *State) Ask() { s.Asked++ }
 
-// Due reports whether the node that trains should begin, if it is at no training of this model:
-// then a Run is one that another node, or its own last process, has left.
+// Due reports whether a training should start. The caller must not be training this model itself, so an existing Run
+// was abandoned by another node or by an earlier process.
 func (s *State) Due(now time.Time) bool {
 	return s.Run != nil || s.Asked > s.Answered || !s.Held() && !s.Next.IsZero() && !now.Before(s.Next)
 }
 
-// Begin takes the place of any run before.
+// Begin starts a run, which replaces any earlier run. It returns ErrSuperseded if no training is due.
 func (s *State) Begin(id string, now time.Time) error {
 	if !s.Due(now) {
 		return ErrSuperseded
@@ -85,7 +87,7 @@ func (s *State) Begin(id string, now time.Time) error {
 	return nil
 }
 
-// Progress says what a run is doing.
+// Progress records the current step of a run. It returns ErrSuperseded if the run is not the current one.
 func (s *State) Progress(id, doing string) error {
 	if s.Run == nil || s.Run.ID != id {
 		return ErrSuperseded
@@ -94,8 +96,8 @@ func (s *State) Progress(id, doing string) error {
 	return nil
 }
 
-// TakeOver lets what a run has made serve. What served until now is the way back.
-func (s *State) TakeOver(id string, made client.ModelVersion, now time.Time) error {
+// TakeOver completes a run and makes its version the serving version. The previous version is kept for a rollback.
+func (s *State) TakeOver(id string, made wire.ModelVersion, now time.Time) error {
 	if s.Serving != nil && s.Serving.ID == id {
 		return nil
 	}
@@ -106,31 +108,33 @@ func (s *State) TakeOver(id string, made client.ModelVersion, now time.Time) err
 	made.Version, made.TrainedAt, made.Seconds = s.Numbered, now, now.Sub(s.Run.Began).Round(time.Millisecond).Seconds()
 	s.Serving, s.Other = &Version{made, id}, s.Serving
 	s.Answered, s.Run, s.Error, s.Next = s.Run.Asked, nil, "", time.Time{}
-	if every := s.every(); every > 0 {
+	if every := s.trainingInterval(); every > 0 {
 		s.Next = now.Add(every)
 	}
 	return nil
 }
 
-// Fail leaves the versions as they are. The next try comes soon, but tries take at most a fiftieth of the time.
+// Fail records a failed run and leaves the versions unchanged. It schedules a retry after 50 times the run's duration,
+// but after at least a minute and at most the training interval.
 func (s *State) Fail(id, why string, now time.Time) error {
 	if err := s.Progress(id, ""); err != nil {
 		return err
 	}
 	pause := max(time.Minute, 50*now.Sub(s.Run.Began))
 	s.Answered, s.Run, s.Error, s.Next = s.Run.Asked, nil, why, time.Time{}
-	if every := s.every(); every > 0 {
+	if every := s.trainingInterval(); every > 0 {
 		s.Next = now.Add(min(pause, every))
 	}
 	return nil
 }
 
-func (s *State) every() time.Duration {
-	every, _ := time.ParseDuration(s.Settings.Every) // never: 0
+func (s *State) trainingInterval() time.Duration {
+	every, _ := time.ParseDuration(s.Settings.Every) // "never" does not parse, and yields 0
 	return every
 }
 
-// Serve lets a version answer. Going back calls off all training, which would undo it.
+// Serve selects the serving version. A rollback to the older version cancels running and requested trainings, which
+// would undo the rollback.
 func (s *State) Serve(version int) error {
 	switch {
 	case s.Serving == nil:
@@ -148,14 +152,14 @@ func (s *State) Serve(version int) error {
 	return nil
 }
 
-// Kept returns the ids of the runs whose parts are needed.
+// Kept returns the IDs of the runs whose stored parts are still needed.
 func (s *State) Kept() []string {
 	return []string{cmp.Or(s.Serving, &Version{}).ID, cmp.Or(s.Other, &Version{}).ID, cmp.Or(s.Run, &Run{}).ID}
 }
 
-// Shown is the state as people see it.
-func (s *State) Shown(name string) client.Model {
-	m := client.Model{Name: name, Settings: s.Settings, Error: s.Error, NextTraining: s.Next, Asked: s.Asked, Answered: s.Answered, State: "untrained"}
+// Shown returns the state as the API presents it.
+func (s *State) Shown(name string) wire.Model {
+	m := wire.Model{Name: name, Settings: s.Settings, Error: s.Error, NextTraining: s.Next, Asked: s.Asked, Answered: s.Answered, State: "untrained"}
 	if s.Serving != nil {
 		m.Serving, m.State = &s.Serving.ModelVersion, "serving"
 	}

@@ -2,24 +2,25 @@ package recommend
 
 const (
 	maxNeighbours = 50
-	doubters      = 5 // are added to those who have an item, so that one person's pair is no certainty
+	shrinkage     = 5 // added to an item's user count, so that a single user's pair does not get a high score
 )
 
-// neighbours returns for each item those that its people have most often, with the share who do.
-func neighbours(people *sparse, items int, goOn func() error) (sparse, error) {
+// findNeighbours returns, for each item, the other items that its users most often have, with the share of its users
+// who have them.
+func findNeighbours(people *sparse, items int, checkCancel func() error) (sparse, error) {
 	var out sparse
 	byItem, shares := people.transposed(items), make([]float32, items)
 	var met []int32
 	for item := range items {
-		if err := goOn(); err != nil {
+		if err := checkCancel(); err != nil {
 			return sparse{}, err
 		}
 		var have float32
-		met, have = countBeside(people, byItem.row(item), shares, met[:0])
-		top := best{most: maxNeighbours}
+		met, have = countCoOccurrences(people, byItem.row(item), shares, met[:0])
+		top := topK{k: maxNeighbours}
 		for _, other := range met {
 			if int(other) != item {
-				top.offer(cell{other, shares[other] / (have + doubters)})
+				top.offer(cell{other, shares[other] / (have + shrinkage)})
 			}
 			shares[other] = 0
 		}
@@ -29,8 +30,9 @@ func neighbours(people *sparse, items int, goOn func() error) (sparse, error) {
 	return out, nil
 }
 
-// countBeside counts for each item how many of some people have it, and appends those items to met.
-func countBeside(people *sparse, some []cell, counts []float32, met []int32) (_ []int32, have float32) {
+// countCoOccurrences adds to counts how many of the users in some have each item, and appends newly counted items to
+// met. It also returns the number of those users.
+func countCoOccurrences(people *sparse, some []cell, counts []float32, met []int32) (_ []int32, have float32) {
 	for _, person := range some {
 		if person.Value == 0 {
 			continue
@@ -48,7 +50,8 @@ func countBeside(people *sparse, some []cell, counts []float32, met []int32) (_ 
 	return met, have
 }
 
-// scoreByNeighbours is the score of ModelBoughtTogether.
+// scoreByNeighbours scores all items for ModelBoughtTogether. It returns a function that computes each basis item's
+// contribution to an item's score.
 func (m *Model) scoreByNeighbours(basis []cell, scores []float32) (shares func(item int32) []float64) {
 	for _, c := range basis {
 		for _, n := range m.Neighbours.row(int(c.At)) {

@@ -9,66 +9,67 @@ import (
 
 	"gonum.org/v1/gonum/floats"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
 const (
-	tryRounds  = 6 // of alternating, with each regularization
-	lastRounds = 4 // with the best one, once nothing is hidden any more
-	maxTries   = 12
+	trialIterations = 6 // ALS iterations for each candidate regularization
+	finalIterations = 4 // ALS iterations with the best regularization, on the data including the held-out interactions
+	maxTrials       = 12
 )
 
-// Watcher follows a training.
+// Watcher receives the progress of a training, and can cancel the training.
 type Watcher struct {
 	Step func(doing string)
-	GoOn func() error // is asked very often; an error ends the training
+	GoOn func() error // called very often; an error ends the training
 }
 
-// Train makes a model, and says what there is to say of it but for its number and times.
-func Train(d *Data, w Watcher) (*Model, client.ModelVersion, error) {
+// Train trains a model. It also returns the version's metadata, except for the version number and the times.
+func Train(d *Data, w Watcher) (*Model, wire.ModelVersion, error) {
 	s := d.settings
 	if len(d.items) == 0 {
 		why := fmt.Sprintf("there is no event of the type %s with the property %s in the last %s: send some, or reach further back (--days) or name other types (--weights)",
-			strings.Join(s.From, " or "), client.ItemProperty, words.Counted(s.Days, "day"))
-		return nil, client.ModelVersion{}, errors.New(strings.Join(append([]string{why}, d.remarks...), "; "))
+			strings.Join(s.From, " or "), wire.ItemProperty, words.Counted(s.Days, "day"))
+		return nil, wire.ModelVersion{}, errors.New(strings.Join(append([]string{why}, d.warnings...), "; "))
 	}
 	m := &Model{Settings: s, Items: d.items}
-	v := client.ModelVersion{Kind: s.Kind, People: d.people.rows(), Items: len(d.items), Factors: s.Factors, Remarks: d.remarks}
-	checked, tried := hide(d)
+	v := wire.ModelVersion{Kind: s.Kind, People: d.people.rows(), Items: len(d.items), Factors: s.Factors, Remarks: d.warnings}
+	test, tuning := holdOut(d)
 	var err error
-	var both sides
+	var workspace alsWorkspace
 	switch s.Kind {
-	case client.ModelALS:
-		both = newSides(d, w.GoOn)
-		v.Regularization, err = m.search(d, both, tried, w.Step)
-	case client.ModelBoughtTogether:
+	case wire.ModelALS:
+		workspace = newALSWorkspace(d, w.GoOn)
+		v.Regularization, err = m.tuneRegularization(d, workspace, tuning, w.Step)
+	case wire.ModelBoughtTogether:
 		w.Step("counts pairs")
-		m.Neighbours, err = neighbours(&d.people, len(d.items), w.GoOn)
+		m.Neighbours, err = findNeighbours(&d.people, len(d.items), w.GoOn)
 	}
 	if err != nil {
 		return nil, v, err
 	}
-	v.Check = checked.check(m)
-	checked.putBack()
-	tried.putBack()
+	v.Check = test.evaluate(m)
+	test.restore()
+	tuning.restore()
 	switch s.Kind {
-	case client.ModelALS:
+	case wire.ModelALS:
 		w.Step("learns from all")
-		both.byItem = d.people.transposed(len(d.items))
-		err = both.alternate(m.Points, v.Regularization, lastRounds)
+		workspace.byItem = d.people.transposed(len(d.items))
+		err = workspace.alternate(m.Points, v.Regularization, finalIterations)
 		m.Gram = m.Points.gram(v.Regularization)
-	case client.ModelBoughtTogether:
-		m.Neighbours, err = neighbours(&d.people, len(d.items), w.GoOn)
+	case wire.ModelBoughtTogether:
+		m.Neighbours, err = findNeighbours(&d.people, len(d.items), w.GoOn)
 	}
-	m.number()
+	m.buildIndex()
 	return m, v, err
 }
 
-// search gives m the factors that find hidden items best, and returns their regularization. None
-// suits all shops: with too much a model knows only what is popular, with too little it does worse than that.
-func (m *Model) search(d *Data, both sides, hidden hiding, step func(string)) (found float64, err error) {
-	ceiling := collapse(&d.people, len(d.items))
+// tuneRegularization sets the factors of m to those that rank the held-out items best, and returns their
+// regularization. No single value suits all data: with too much regularization a model learns only popularity, and with
+// too little it does worse than that.
+func (m *Model) tuneRegularization(d *Data, workspace alsWorkspace, hidden heldOutSet, step func(string)) (found float64, err error) {
+	ceiling := maxRegularization(&d.people, len(d.items))
 	var tries []float64
 	switch {
 	case d.settings.Regularization > 0:
@@ -76,7 +77,7 @@ func (m *Model) search(d *Data, both sides, hidden hiding, step func(string)) (f
 	case len(hidden.cells) == 0:
 		tries = []float64{ceiling / 5}
 	default:
-		for i := range maxTries {
+		for i := range maxTrials {
 			tries = append(tries, ceiling/2*math.Pow(2.0/3, float64(i)))
 		}
 	}
@@ -84,22 +85,22 @@ func (m *Model) search(d *Data, both sides, hidden hiding, step func(string)) (f
 	for i, regularization := range tries {
 		step(fmt.Sprintf("tries regularization %d of at most %d", i+1, len(tries)))
 		try := Model{Items: m.Items, Points: randomPoints(len(m.Items), d.settings.Factors)}
-		if err := both.alternate(try.Points, regularization, tryRounds); err != nil {
+		if err := workspace.alternate(try.Points, regularization, trialIterations); err != nil {
 			return 0, err
 		}
 		try.Gram = try.Points.gram(regularization)
-		if gain := hidden.gain(&try); gain > top {
+		if gain := hidden.dcg(&try); gain > top {
 			top, found, m.Points, m.Gram = gain, regularization, try.Points, try.Gram
-		} else if gain < 0.85*top { // past the peak, and by more than chance
+		} else if gain < 0.85*top { // past the optimum, by more than noise
 			break
 		}
 	}
 	return found, nil
 }
 
-// collapse returns the regularization from which all points are 0: the largest singular value of
-// the matrix of 1 + strength, by power iteration.
-func collapse(people *sparse, items int) (value float64) {
+// maxRegularization returns the regularization at which all factors collapse to 0. That is the largest singular value
+// of the matrix of 1 + strength, computed by power iteration.
+func maxRegularization(people *sparse, items int) (value float64) {
 	v := slices.Repeat([]float64{1 / math.Sqrt(float64(items))}, items)
 	for range 10 {
 		next := make([]float64, items)

@@ -2,11 +2,12 @@ package tuning
 
 import "time"
 
-// Timeouts of sessions are not among these: xpd's own begin with none, and see nothing else.
-func connections(subject) []proposal {
+// connectionRules omits session timeouts, because xpd's own sessions disable them and so cannot read the server's
+// values.
+func connectionRules(ruleInput) []proposal {
 	return []proposal{
 		{
-			"client_connection_check_interval", duration(5 * time.Second), "p99", //nolint:mnd // the rule itself
+			"client_connection_check_interval", duration(5 * time.Second), "p99", //nolint:mnd // the recommended value
 			"statements of clients that are gone are cancelled", "PostgreSQL's manual, 20.3", Documented,
 		},
 	}

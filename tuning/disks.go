@@ -6,11 +6,11 @@ import (
 	"strconv"
 )
 
-// disks recommends how filesystems are mounted, and how the kernel reads from what is below.
-func disks(h Host) []Recommendation {
+// recommendDisks recommends mount options and block device settings.
+func recommendDisks(h Host) []Recommendation {
 	var out []Recommendation
 	for _, d := range h.Disks {
-		for _, r := range slices.Concat(d.mount(), d.queue()) {
+		for _, r := range slices.Concat(d.recommendMountOptions(), d.recommendQueueSettings()) {
 			r.Name, r.Group, r.Percentile, r.Confidence = fmt.Sprintf("%s (%s)", r.Name, d.Use), Disks, "p99", Documented
 			out = append(out, r)
 		}
@@ -18,7 +18,7 @@ func disks(h Host) []Recommendation {
 	return out
 }
 
-func (d Disk) mount() []Recommendation {
+func (d Disk) recommendMountOptions() []Recommendation {
 	var out []Recommendation
 	add := func(name, have, want, reason string) {
 		out = append(out, Recommendation{Name: name, Current: have, Proposed: want, Takes: Remount, Reason: reason, Source: "mount(8), ext4(5)"})
@@ -35,8 +35,8 @@ func (d Disk) mount() []Recommendation {
 	return out
 }
 
-func (d Disk) queue() []Recommendation {
-	const much, usual = 512, 128 // kB
+func (d Disk) recommendQueueSettings() []Recommendation {
+	const maxReadAhead, defaultReadAhead = 512, 128 // kB
 	var out []Recommendation
 	add := func(name, have, want, reason string) {
 		out = append(out, Recommendation{Name: name, Current: have, Proposed: want, Takes: Udev, Reason: reason, Source: "the kernel's manual, block"})
@@ -49,8 +49,8 @@ func (d Disk) queue() []Recommendation {
 	case d.Scheduler == "bfq":
 		add("scheduler", d.Scheduler, "none", "the disk itself knows better what to do first")
 	}
-	if d.Kind == DiskFlash && d.ReadAhead > much {
-		add("read_ahead_kb", strconv.Itoa(d.ReadAhead), strconv.Itoa(usual), "each random read brings that much read-ahead, which evicts pages that are in use")
+	if d.Kind == DiskFlash && d.ReadAhead > maxReadAhead {
+		add("read_ahead_kb", strconv.Itoa(d.ReadAhead), strconv.Itoa(defaultReadAhead), "each random read brings that much read-ahead, which evicts pages that are in use")
 	}
 	return out
 }

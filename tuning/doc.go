@@ -1,14 +1,13 @@
-// Package tuning recommends settings for PostgreSQL, and for the kernel and the disks
-// under it, and says why.
+// Package tuning recommends settings for PostgreSQL, the kernel and the disks, and gives the reason for each
+// recommendation.
 //
-// It is pure: facts go in, recommendations come out, and nothing is looked at or changed on
-// the way. A cluster has one set of PostgreSQL's settings, so that it is recommended for the
-// smallest of its hosts; what only root may change is recommended for each.
+// The package is pure: it maps facts to recommendations and does no I/O. A cluster has one set of PostgreSQL settings,
+// so these are sized for its smallest host. Settings that only root can change are recommended per host.
 //
-// What always holds, see TestRecommend_neverAsksForWhatCannotBe:
+// TestRecommend_invariants checks these invariants:
 //
-//   - nothing is proposed that the cluster itself owns, as pgcluster.Settings says;
-//   - every value is within what PostgreSQL takes;
-//   - the memory that PostgreSQL may use comes to at most nine tenths of what the host has for it;
-//   - more memory or processors never make a proposal smaller where more means better.
+//   - no recommendation touches a setting that xpd owns, according to pgcluster.Settings;
+//   - every value is within PostgreSQL's limits;
+//   - PostgreSQL can use at most 90 % of the host's memory;
+//   - more memory or CPUs never lower a value for which higher is better.
 package tuning

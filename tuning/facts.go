@@ -9,40 +9,45 @@ const (
 	GiB = MiB << 10
 )
 
-// Facts are what is known of a node. Its JSON form can be kept, and recommended for elsewhere.
+// Facts describes a node's host and PostgreSQL settings. The JSON form can be saved to compute recommendations
+// elsewhere.
+//
+//openapi:name NodeFacts
 type Facts struct {
 	Node pgcluster.NodeID `json:"node"`
 	Host Host             `json:"host"`
 
-	// Settings of PostgreSQL, by name, as pg_settings has them. What is not there is not
-	// recommended: this PostgreSQL does not have it.
-	Settings map[string]Setting `json:"settings"`
+	Settings map[string]Setting `json:"settings"` // The rows of pg_settings by name. A setting that is missing here is never recommended.
 }
 
-// Host is a machine, or the part of one that a container may use.
+// Host describes a machine, or the part of a machine that a container may use.
+//
+//openapi:name HostFacts
 type Host struct {
-	Memory    int64             `json:"memory"` // bytes; of a container its limit
-	CPUs      int               `json:"cpus"`   // of a container its share, rounded down, at least 1
+	Memory    int64             `json:"memory"` // The memory in bytes, or a container's limit.
+	CPUs      int               `json:"cpus"`   // The number of CPUs, or a container's share rounded down to at least 1.
 	Container bool              `json:"container"`
-	Kernel    map[string]string `json:"kernel"` // sysctl, by name; what is not there does not exist here
-	HugePages string            `json:"huge_pages"`
-	OpenFiles int64             `json:"open_files,omitempty"` // how many a process of xpd may have; 0: unknown
+	Kernel    map[string]string `json:"kernel"`               // The kernel settings that exist on the host, by sysctl name.
+	HugePages string            `json:"huge_pages"`           // The mode of transparent huge pages.
+	OpenFiles int64             `json:"open_files,omitempty"` // The limit of open files for an xpd process. Absent if unknown.
 	Disks     []Disk            `json:"disks"`
 }
 
-// Disk is a filesystem that PostgreSQL uses.
+// Disk describes a filesystem that PostgreSQL uses.
+//
+//openapi:name DiskFacts
 type Disk struct {
-	Use        string   `json:"use"` // data, or wal if that has one of its own
+	Use        string   `json:"use"` // Either data, or wal if the WAL has its own filesystem.
 	Size       int64    `json:"size"`
 	Filesystem string   `json:"filesystem"`
-	Options    []string `json:"options"` // of the mount
+	Options    []string `json:"options"` // The mount options.
 	Device     string   `json:"device"`
-	Kind       DiskKind `json:"kind"`
-	Scheduler  string   `json:"scheduler"` // empty if unknown
+	Kind       DiskKind `json:"kind"`      // Either flash or rotating. Empty if unknown.
+	Scheduler  string   `json:"scheduler"` // The I/O scheduler. Empty if unknown.
 	ReadAhead  int      `json:"read_ahead_kb"`
 }
 
-// DiskKind is how fast a disk finds what is not in a row.
+// DiskKind is the storage technology, which determines the cost of random reads.
 type DiskKind string
 
 // Kinds of disks.
@@ -53,22 +58,24 @@ const (
 )
 
 // Setting is a row of pg_settings.
+//
+//openapi:name PostgresSetting
 type Setting struct {
-	Value   string   `json:"value"` // in Unit
-	Unit    string   `json:"unit"`  // 8kB, kB, MB, B, ms, s, min, or none
+	Value   string   `json:"value"` // The value, in the setting's unit.
+	Unit    string   `json:"unit"`  // One of 8kB, kB, MB, B, ms, s and min, or empty.
 	Context string   `json:"context"`
-	Type    string   `json:"type"` // bool, integer, real, enum, string
+	Type    string   `json:"type"` // One of bool, integer, real, enum and string.
 	Min     string   `json:"min,omitempty"`
 	Max     string   `json:"max,omitempty"`
 	Enum    []string `json:"enum,omitempty"`
 }
 
-// Workload is what the database is for.
+// Workload is the kind of load that the database serves.
 type Workload string
 
 // Workloads.
 const (
-	Transactions Workload = "transactions" // many short statements, as xpd's own are
+	Transactions Workload = "transactions" // OLTP: many short statements, like xpd's own
 	Mixed        Workload = "mixed"
-	Analysis     Workload = "analysis" // few long ones
+	Analysis     Workload = "analysis" // OLAP: few long statements
 )

@@ -6,16 +6,16 @@ import (
 	"strconv"
 )
 
-// RecommendHost returns what root should change on a host: the kernel's settings, the disks'
-// and what xpd's service may use. A container has its host's, so that there is nothing to change in it.
+// RecommendHost returns the changes that need root on a host: kernel settings, disk settings and the resource limits of
+// xpd's service. It returns nil for a container, which inherits these from its host.
 func RecommendHost(h Host) []Recommendation {
 	if h.Container {
 		return nil
 	}
-	return slices.Concat(kernel(h), disks(h), limits(h))
+	return slices.Concat(recommendKernel(h), recommendDisks(h), recommendLimits(h))
 }
 
-// sysctl is a setting of the kernel. Where as much or more will do, there is no need for less.
+// sysctl is a recommended kernel setting. If atLeast is set, higher values are accepted too.
 type sysctl struct {
 	name       string
 	value      int64
@@ -33,7 +33,7 @@ var sysctls = []sysctl{ //nolint:gochecknoglobals // a constant table
 	{"net.ipv4.tcp_slow_start_after_idle", 0, false, "p99", "long answers over connections that were idle are as quick as others"},
 }
 
-// Sysctls returns the names of the kernel's settings that are looked at.
+// Sysctls returns the names of the kernel settings that RecommendHost checks.
 func Sysctls() []string {
 	names := make([]string, len(sysctls))
 	for i, s := range sysctls {
@@ -42,12 +42,12 @@ func Sysctls() []string {
 	return names
 }
 
-func kernel(h Host) []Recommendation {
+func recommendKernel(h Host) []Recommendation {
 	var out []Recommendation
 	for _, s := range sysctls {
 		have, err := strconv.ParseInt(h.Kernel[s.name], 10, 64)
 		if err != nil || have == s.value || (s.atLeast && have > s.value) {
-			continue // this kernel does not have it, or it is right
+			continue // The kernel lacks the setting, or the value is fine.
 		}
 		out = append(out, Recommendation{
 			Name: s.name, Group: Kernel, Current: h.Kernel[s.name], Proposed: strconv.FormatInt(s.value, 10),

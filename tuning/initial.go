@@ -6,17 +6,17 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Initial returns what a PostgreSQL that is about to begin on a host should have otherwise
-// than xpd sets it anyway, by name, for short statements. chosen is what people chose.
+// Initial returns the settings for a new PostgreSQL server on host h, tuned for the Transactions workload. It omits
+// values that equal xpd's defaults. The argument chosen holds the user's settings.
 //
-// It is for one node, whose host decides alone: what a standby needs as much of as its
-// primary is not in it.
+// Each node computes these settings from its own host, so Initial omits settings that must be at least as high on a
+// standby as on the primary.
 func Initial(h Host, chosen map[string]string) map[string]string {
 	settings := map[string]Setting{}
 	for _, name := range Settings() {
-		settings[name] = Setting{} // there is no PostgreSQL to ask yet
+		settings[name] = Setting{} // No server exists yet that could be queried.
 	}
-	delete(settings, "wal_keep_size") // the node sees to that, by pgcluster.FitWAL
+	delete(settings, "wal_keep_size") // The agent sets this from pgcluster.FitWAL.
 	const sessions = "max_connections"
 	settings[sessions] = Setting{Value: cmp.Or(chosen[sessions], pgcluster.SettingNamed(sessions).Default)}
 	out := map[string]string{}

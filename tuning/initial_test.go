@@ -29,7 +29,7 @@ func TestInitial(t *testing.T) {
 
 // Whatever the host, a node leaves to people what it cannot decide alone, and once it runs
 // there is nothing left to recommend.
-func TestInitial_leavesOut(t *testing.T) {
+func TestInitial_omittedSettings(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for range 200 {
@@ -64,7 +64,7 @@ func TestInitial_leavesOut(t *testing.T) {
 }
 
 // Nodes that each have what suits their own host are not to be made alike.
-func TestRecommend_unlikeHostsAsTheyBegan(t *testing.T) {
+func TestRecommend_differentHostsWithInitialSettings(t *testing.T) {
 	t.Parallel()
 	began := func(h tuning.Host) tuning.Facts {
 		f := tuning.Facts{Host: h, Settings: defaults(t)}
@@ -91,7 +91,7 @@ func TestRecommend_unlikeHostsAsTheyBegan(t *testing.T) {
 }
 
 // How much WAL a node keeps follows from its disk alone.
-func TestInitial_keepsNoMoreWAL(t *testing.T) {
+func TestInitial_doesNotRetainMoreWAL(t *testing.T) {
 	t.Parallel()
 	if got, there := tuning.Initial(flash(16*tuning.GiB, 4), nil)["wal_keep_size"]; there {
 		t.Errorf("wal_keep_size = %s, whatever the disk", got)

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 )
 
-// experiments names what make bench-tuning measures a setting with.
-var experiments = map[string]string{ //nolint:gochecknoglobals // a constant table
+// benchmarkBySetting maps a setting to the experiment of make bench-tuning that measures its effect.
+var benchmarkBySetting = map[string]string{ //nolint:gochecknoglobals // a constant table
 	"checkpoint_completion_target": "checkpoint-completion-target",
 	"jit":                          "jit",
 	"max_wal_size":                 "max-wal-size",
@@ -14,34 +14,34 @@ var experiments = map[string]string{ //nolint:gochecknoglobals // a constant tab
 	"work_mem":                     "work-mem",
 }
 
-// recorded is the report that make bench-tuning RECORD=1 wrote.
+// recordedReport is the report that make bench-tuning RECORD=1 wrote.
 //
 //go:embed measured.json
-var recorded []byte
+var recordedReport []byte
 
-// finding is what came of an experiment.
-type finding struct {
+// benchmarkResult is the outcome of one benchmark experiment.
+type benchmarkResult struct {
 	Name    string `json:"name"`
 	Helps   bool   `json:"helps"`
 	Summary string `json:"summary"`
 }
 
-// findings reads a report, by the names of experiments.
-func findings(report []byte) map[string]finding {
+// parseBenchmarkResults returns the results in a report, by experiment name.
+func parseBenchmarkResults(report []byte) map[string]benchmarkResult {
 	var r struct {
-		Results []finding `json:"results"`
+		Results []benchmarkResult `json:"results"`
 	}
-	_ = json.Unmarshal(report, &r) // a test reads it too
-	found := map[string]finding{}
+	_ = json.Unmarshal(report, &r) // A test verifies that the embedded report parses.
+	found := map[string]benchmarkResult{}
 	for _, f := range r.Results {
 		found[f.Name] = f
 	}
 	return found
 }
 
-// cite adds what was measured of r, also that nothing was seen.
-func (r *Recommendation) cite(found map[string]finding) {
-	r.Experiment = experiments[r.Name]
+// citeBenchmark adds the benchmark result for r's setting to r, even if the benchmark showed no effect.
+func (r *Recommendation) citeBenchmark(found map[string]benchmarkResult) {
+	r.Experiment = benchmarkBySetting[r.Name]
 	f, ok := found[r.Experiment]
 	if !ok {
 		return

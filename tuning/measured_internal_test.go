@@ -2,9 +2,9 @@ package tuning
 
 import "testing"
 
-func TestCite(t *testing.T) {
+func TestCiteBenchmark(t *testing.T) {
 	t.Parallel()
-	found := findings([]byte(`{"results": [
+	found := parseBenchmarkResults([]byte(`{"results": [
 		{"name": "jit", "helps": true, "summary": "p50 9 times shorter"},
 		{"name": "work-mem", "helps": false, "summary": "no measurable effect"}]}`))
 	for _, c := range []struct {
@@ -17,7 +17,7 @@ func TestCite(t *testing.T) {
 		{"shared_buffers", Recommendation{Source: "manual", Confidence: Documented}},
 	} {
 		got := Recommendation{Name: c.setting, Source: "manual", Confidence: Documented}
-		got.cite(found)
+		got.citeBenchmark(found)
 		if c.want.Name = c.setting; got != c.want {
 			t.Errorf("got %+v, want %+v", got, c.want)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Recommendation is one value that should be another.
+// Recommendation proposes a new value for one setting.
 type Recommendation struct {
 	Name     string `json:"name"`
 	Group    Group  `json:"group"`
@@ -16,14 +16,14 @@ type Recommendation struct {
 	Proposed string `json:"proposed"`
 
 	Takes      Takes      `json:"takes"`
-	Percentile string     `json:"percentile"` // of response times that it should move, such as p99
+	Percentile string     `json:"percentile"` // the latency percentile that should improve, such as p99
 	Reason     string     `json:"reason"`
 	Source     string     `json:"source"`
 	Confidence Confidence `json:"confidence"`
-	Experiment string     `json:"experiment,omitempty"` // of make bench-tuning, that measures its effect
+	Experiment string     `json:"experiment,omitempty"` // the experiment of make bench-tuning that measures the effect
 }
 
-// Group is what a recommendation is about.
+// Group is the category of a recommendation.
 type Group string
 
 // Groups, in the order in which they are shown.
@@ -39,30 +39,30 @@ const (
 	Limits      Group = "limits"
 )
 
-// Takes is what has to happen before a value counts.
+// Takes is the action that is required for a new value to take effect.
 type Takes string
 
-// What it takes, from little to much.
+// Required actions, from least to most disruptive.
 const (
 	Reload  Takes = "reload"
-	Restart Takes = "restart" // of PostgreSQL
+	Restart Takes = "restart" // restart PostgreSQL
 	Sysctl  Takes = "sysctl"
 	Remount Takes = "remount"
-	Udev    Takes = "udev"    // a rule, so that it outlives a restart of the host
-	Service Takes = "service" // a line in its unit, and a restart of xpd
+	Udev    Takes = "udev"    // add a udev rule, so that the value survives a reboot
+	Service Takes = "service" // edit the systemd unit and restart xpd
 )
 
-// Confidence is how much is known of an effect.
+// Confidence is the strength of the evidence for a recommendation.
 type Confidence string
 
-// Confidences, from much to little.
+// Confidence levels, from strongest to weakest.
 const (
 	Measured   Confidence = "measured here"
 	Documented Confidence = "documented"
 	Heuristic  Confidence = "heuristic"
 )
 
-// proposal is what a rule wants, whatever there is.
+// proposal is the value that a rule wants, regardless of the current value.
 type proposal struct {
 	name       string
 	value      value
@@ -72,22 +72,22 @@ type proposal struct {
 	confidence Confidence
 }
 
-// Recommend returns what PostgreSQL's settings of a cluster should be instead of what they
-// are, by group and name. What people had better not change, or what is nearly right, is
-// not in it. The settings are those of the first node; the sizes those of the smallest.
+// Recommend returns the recommended changes to a cluster's PostgreSQL settings, sorted by group and name. It omits
+// settings that users should not change, and values that are already close to the recommendation. Current values come
+// from the first node, and sizes from the smallest host.
 func Recommend(nodes []Facts, w Workload) []Recommendation {
 	if len(nodes) == 0 {
 		return nil
 	}
-	s := subject{Host: smallest(nodes), load: w, connections: connectionsOf(nodes[0].Settings), walRoom: walRoom(nodes...)}
+	s := ruleInput{Host: smallestHost(nodes), workload: w, connections: maxConnectionsOf(nodes[0].Settings), walSpace: largestWALSize(nodes...)}
 	var out []Recommendation
-	measured, unsuited := findings(recorded), unsuitedOn(nodes, w)
-	for _, rule := range groups() {
+	measured, mistuned := parseBenchmarkResults(recordedReport), findMistunedSettings(nodes, w)
+	for _, rule := range ruleGroups() {
 		var found []Recommendation
 		for _, p := range rule.rules(s) {
-			if r, differs := p.against(nodes[0].Settings); differs && unsuited[p.name] {
+			if r, differs := p.toRecommendation(nodes[0].Settings); differs && mistuned[p.name] {
 				r.Group = rule.group
-				r.cite(measured)
+				r.citeBenchmark(measured)
 				found = append(found, r)
 			}
 		}
@@ -97,24 +97,24 @@ func Recommend(nodes []Facts, w Workload) []Recommendation {
 	return out
 }
 
-// group is the rules of a Group.
-type group struct {
+// ruleGroup holds the rules of one Group.
+type ruleGroup struct {
 	group Group
-	rules func(subject) []proposal
+	rules func(ruleInput) []proposal
 }
 
-func groups() []group {
-	return []group{{Memory, memory}, {WAL, wal}, {Planner, planner}, {Vacuum, vacuum}, {Connections, connections}, {Replication, replication}}
+func ruleGroups() []ruleGroup {
+	return []ruleGroup{{Memory, memoryRules}, {WAL, walRules}, {Planner, plannerRules}, {Vacuum, vacuumRules}, {Connections, connectionRules}, {Replication, replicationRules}}
 }
 
-// unsuitedOn returns the names of the settings that do not suit the host of some node.
-func unsuitedOn(nodes []Facts, w Workload) map[string]bool {
+// findMistunedSettings returns the names of the settings that do not suit the host of at least one node.
+func findMistunedSettings(nodes []Facts, w Workload) map[string]bool {
 	out := map[string]bool{}
 	for _, n := range nodes {
-		s := subject{Host: n.Host, load: w, connections: connectionsOf(n.Settings), walRoom: walRoom(n)}
-		for _, rule := range groups() {
+		s := ruleInput{Host: n.Host, workload: w, connections: maxConnectionsOf(n.Settings), walSpace: largestWALSize(n)}
+		for _, rule := range ruleGroups() {
 			for _, p := range rule.rules(s) {
-				if _, differs := p.against(n.Settings); differs {
+				if _, differs := p.toRecommendation(n.Settings); differs {
 					out[p.name] = true
 				}
 			}
@@ -123,21 +123,20 @@ func unsuitedOn(nodes []Facts, w Workload) map[string]bool {
 	return out
 }
 
-// Settings returns the names of all settings that may be recommended, and of those that
-// recommendations rest on.
+// Settings returns the names of all settings that may be recommended or that the rules read.
 func Settings() []string {
 	names := []string{"max_connections"}
-	large := Host{CPUs: 2 * usualWorkers, Disks: []Disk{{Kind: DiskFlash}}} // every rule has a word for it
-	for _, rule := range groups() {
-		for _, p := range rule.rules(subject{Host: large, load: Mixed, connections: 1, walRoom: 64 * GiB}) {
+	large := Host{CPUs: 2 * defaultWorkers, Disks: []Disk{{Kind: DiskFlash}}} // Every rule has a proposal for this host.
+	for _, rule := range ruleGroups() {
+		for _, p := range rule.rules(ruleInput{Host: large, workload: Mixed, connections: 1, walSpace: 64 * GiB}) {
 			names = append(names, p.name)
 		}
 	}
 	return names
 }
 
-// connectionsOf returns how many sessions there may be at one time.
-func connectionsOf(settings map[string]Setting) int {
+// maxConnectionsOf returns max_connections, or a default if the setting is missing or invalid.
+func maxConnectionsOf(settings map[string]Setting) int {
 	const usual = 200
 	n, err := strconv.Atoi(settings["max_connections"].Value)
 	if err != nil || n < 1 {
@@ -146,31 +145,31 @@ func connectionsOf(settings map[string]Setting) int {
 	return n
 }
 
-// smallest returns a host that has as little of everything as any of them.
-func smallest(nodes []Facts) Host {
+// smallestHost returns a host with the minimum of each resource over all nodes.
+func smallestHost(nodes []Facts) Host {
 	h := nodes[0].Host
 	for _, n := range nodes[1:] {
 		h.Memory = min(h.Memory, n.Host.Memory)
 		h.CPUs = min(h.CPUs, n.Host.CPUs)
-		if n.Host.rotates() {
+		if n.Host.hasRotatingDisk() {
 			h.Disks = n.Host.Disks
 		}
 	}
 	return h
 }
 
-func (h Host) rotates() bool {
+func (h Host) hasRotatingDisk() bool {
 	return slices.ContainsFunc(h.Disks, func(d Disk) bool { return d.Kind == DiskRotating })
 }
 
-// against compares a proposal with what there is.
-func (p proposal) against(settings map[string]Setting) (Recommendation, bool) {
+// toRecommendation compares p with the current settings. It returns false if no change is needed or allowed.
+func (p proposal) toRecommendation(settings map[string]Setting) (Recommendation, bool) {
 	s, there := settings[p.name]
 	if !there || pgcluster.OwnedSetting(p.name) || pgcluster.SettingNamed(p.name).Guarded {
 		return Recommendation{}, false
 	}
-	proposed := p.value.within(s)
-	if proposed.near(s) {
+	proposed := p.value.clampTo(s)
+	if proposed.isSatisfiedBy(s) {
 		return Recommendation{}, false
 	}
 	takes := Reload
@@ -178,7 +177,7 @@ func (p proposal) against(settings map[string]Setting) (Recommendation, bool) {
 		takes = Restart
 	}
 	return Recommendation{
-		Name: p.name, Current: current(s), Proposed: proposed.text(),
+		Name: p.name, Current: formatCurrent(s), Proposed: proposed.text(),
 		Takes: takes, Percentile: p.percentile, Reason: p.reason, Source: p.source, Confidence: p.confidence,
 	}, true
 }

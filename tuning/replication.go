@@ -6,17 +6,16 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// replication leaves alone what the cluster sees to: slots, who is synchronous, and the timers
-// by which nodes notice that another is silent.
-func replication(s subject) []proposal {
-	const late = 30 * time.Second
+// replicationRules omits what xpd manages itself: slots, synchronous standbys and the timeouts for failure detection.
+func replicationRules(s ruleInput) []proposal {
+	const maxDelay = 30 * time.Second
 	return []proposal{
 		{
-			"max_standby_streaming_delay", atMost(duration(late)), "p99.9",
+			"max_standby_streaming_delay", atMost(duration(maxDelay)), "p99.9",
 			"a standby that delays replay for its queries has that much replication lag to make up in a failover", "PostgreSQL's manual, 20.6.3", Documented,
 		},
 		{
-			"wal_keep_size", atMost(size(2 * MiB * int64(s.walBounds().Keep))), "", //nolint:gosec // some hundreds
+			"wal_keep_size", atMost(size(2 * MiB * int64(s.walBounds().Keep))), "", //nolint:gosec // the value is at most some hundreds
 			"replication slots keep the WAL that standbys need; this keeps more, for nobody", "PostgreSQL's manual, 20.6.1", Documented,
 		},
 	}

@@ -7,47 +7,47 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Change is a setting that gets another value on all nodes.
+// Change sets a setting to a new value on all nodes.
 type Change struct {
 	Name  string `json:"name"`
 	From  string `json:"from"`
 	To    string `json:"to"`
-	Takes Takes  `json:"takes,omitempty"` // empty: PostgreSQL will say
+	Takes Takes  `json:"takes,omitempty"` // empty if unknown until PostgreSQL applies the change
 }
 
-// Order is which node has its turn when.
+// Order is the order in which a change is rolled out to the nodes.
 type Order struct {
-	Canary   pgcluster.NodeID   // empty in a cluster of one
-	Standbys []pgcluster.NodeID // in their order, with the canary
+	Canary   pgcluster.NodeID   // empty in a single-node cluster
+	Standbys []pgcluster.NodeID // in rollout order, including the canary
 	Primary  pgcluster.NodeID
 }
 
-// Step is what happens on the way to other settings.
+// Step is one stage in the rollout of changed settings.
 type Step struct {
 	Kind     StepKind           `json:"kind"`
 	Nodes    []pgcluster.NodeID `json:"nodes"`
 	Settings []string           `json:"settings"`
 }
 
-// StepKind is what is done to the nodes of a Step, one after the other.
+// StepKind is the action that a Step applies to each of its nodes in turn.
 type StepKind string
 
 // Kinds of steps.
 const (
-	StepCanary   StepKind = "canary"   // reads its files again, alone
-	StepWatch    StepKind = "watch"    // is watched
-	StepReload   StepKind = "reload"   // read their files again
-	StepRestart  StepKind = "restart"  // are restarted
-	StepHandover StepKind = "handover" // is restarted, after a standby has taken over
-	StepInPlace  StepKind = "in place" // is restarted, and stays primary
+	StepCanary   StepKind = "canary"   // reload only the canary
+	StepWatch    StepKind = "watch"    // observe the canary
+	StepReload   StepKind = "reload"   // reload the nodes
+	StepRestart  StepKind = "restart"  // restart the nodes
+	StepHandover StepKind = "handover" // switch over to a standby, then restart the old primary
+	StepInPlace  StepKind = "in place" // restart the primary without a switchover
 )
 
-// ChangeOf returns the change of a setting of nodes to a value that people chose.
+// ChangeOf returns the Change that sets the named setting to a user-chosen value on the nodes.
 func ChangeOf(nodes []Facts, name, to string) Change {
 	c := Change{Name: name, To: to}
 	for _, n := range nodes {
 		if s, there := n.Settings[name]; there {
-			c.From, c.Takes = current(s), Reload
+			c.From, c.Takes = formatCurrent(s), Reload
 			if s.Context == "postmaster" {
 				c.Takes = Restart
 			}
@@ -57,8 +57,8 @@ func ChangeOf(nodes []Facts, name, to string) Change {
 	return c
 }
 
-// Steps returns what happens, in order. A standby may not have less of some settings than its
-// primary: those that get lower do so on the primary first.
+// Steps returns the rollout plan for changes. Some settings must be at least as high on a standby as on the primary, so
+// these are lowered on the primary first.
 func Steps(changes []Change, o Order) []Step {
 	var all, restart, first, lower []string
 	for _, c := range changes {
@@ -67,7 +67,7 @@ func Steps(changes []Change, o Order) []Step {
 			continue
 		}
 		restart = append(restart, c.Name)
-		if c.getsLower() {
+		if c.lowersStandbyMinimum() {
 			lower = append(lower, c.Name)
 		} else {
 			first = append(first, c.Name)
@@ -103,8 +103,8 @@ func Steps(changes []Change, o Order) []Step {
 	return out
 }
 
-// getsLower reports whether standbys keep the setting until their primary has less of it.
-func (c Change) getsLower() bool {
+// lowersStandbyMinimum reports whether c lowers a setting that standbys cannot lower before their primary has.
+func (c Change) lowersStandbyMinimum() bool {
 	from, err1 := strconv.Atoi(c.From)
 	to, err2 := strconv.Atoi(c.To)
 	return pgcluster.SettingNamed(c.Name).StandbyNeeds != "" && err1 == nil && err2 == nil && to < from

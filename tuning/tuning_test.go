@@ -76,7 +76,7 @@ func TestRecommend_clusterIsSizedForItsSmallestHost(t *testing.T) {
 	}
 }
 
-func TestRecommend_isSilentOnceFollowed(t *testing.T) {
+func TestRecommend_isEmptyOnceApplied(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -95,8 +95,8 @@ func TestRecommend_isSilentOnceFollowed(t *testing.T) {
 	}
 }
 
-// TestRecommend_neverAsksForWhatCannotBe holds what the package promises for random hosts.
-func TestRecommend_neverAsksForWhatCannotBe(t *testing.T) {
+// TestRecommend_invariants holds what the package promises for random hosts.
+func TestRecommend_invariants(t *testing.T) {
 	t.Parallel()
 	rnd := rand.New(rand.NewPCG(3, 4))
 	for range 2000 {
@@ -230,7 +230,7 @@ func TestRecommend_replication(t *testing.T) {
 	}
 }
 
-func TestRecommend_analysisUsesItsProcessors(t *testing.T) {
+func TestRecommend_analysisUsesAllCPUs(t *testing.T) {
 	t.Parallel()
 	node := tuning.Facts{Host: flash(128*tuning.GiB, 32), Settings: defaults(t)}
 	got := lines(tuning.Recommend([]tuning.Facts{node}, tuning.Analysis))
@@ -249,7 +249,7 @@ func TestRecommend_analysisUsesItsProcessors(t *testing.T) {
 	}
 }
 
-func TestInitial_keepsWorkMemOfPostgreSQL(t *testing.T) {
+func TestInitial_keepsDefaultWorkMem(t *testing.T) {
 	t.Parallel()
 	if got := tuning.Initial(flash(4*tuning.GiB, 2), map[string]string{"max_connections": "2000"})["work_mem"]; got != "4MB" {
 		t.Errorf("work_mem = %s for many connections, want 4MB", got)

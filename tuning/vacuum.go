@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-func vacuum(s subject) []proposal {
+func vacuumRules(s ruleInput) []proposal {
 	dead, changed, naptime := 0.1, 0.05, 30*time.Second
-	if s.load == Transactions {
+	if s.workload == Transactions {
 		dead, changed, naptime = 0.05, 0.02, 15*time.Second
 	}
-	const aCore, least, most = 200, 600, 6000
-	cost := min(max(aCore*s.CPUs, least), most)
+	const costPerCPU, least, most = 200, 600, 6000
+	cost := min(max(costPerCPU*s.CPUs, least), most)
 	return []proposal{
 		{"autovacuum_naptime", duration(naptime), "p99", "autovacuum gets to busy tables sooner", "timescaledb-tune", Heuristic},
 		{

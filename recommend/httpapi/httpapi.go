@@ -1,63 +1,57 @@
 // Package httpapi serves recommendations, and changes models and rules.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package httpapi
 
 import (
 	"bytes"
 	"cmp"
 	"context"
-	_ "embed" // for the fragment of OpenAPI
+	_ "embed" // for the OpenAPI document
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	experimentapi "github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/recommend"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// OpenAPI describes the routes.
-func OpenAPI() json.RawMessage { return openAPI }
-
 const (
-	maxBody     = 64 << 10
 	maxRuleBody = 8 << 20
 	maxExcluded = 500
 	timeout     = 25 * time.Second
 )
 
-// Models keeps them. One that there is not is a *recommend.NotFoundError, but to Remove.
+// Models stores models. Train and Serve return a *recommend.NotFoundError for an unknown name.
 type Models interface {
-	List(ctx context.Context) ([]client.Model, error)
-	Apply(ctx context.Context, name string, s client.ModelSettings) error
+	List(ctx context.Context) ([]wire.Model, error)
+	Apply(ctx context.Context, name string, s wire.ModelSettings) error
 	Train(ctx context.Context, name string) error
 	Serve(ctx context.Context, name string, version int) error
 	Remove(ctx context.Context, name string) error
 }
 
-// Rules keeps them.
+// Rules stores item rules.
 type Rules interface {
-	List(ctx context.Context) ([]client.ItemRule, error)
-	Set(ctx context.Context, r client.ItemRule) error
+	List(ctx context.Context) ([]wire.ItemRule, error)
+	Set(ctx context.Context, r wire.ItemRule) error
 	Remove(ctx context.Context, name string) error
 }
 
-// Options is what the routes are made of. All are required.
+// Options holds the dependencies of the routes. All fields are required.
 type Options struct {
 	Recommend func(ctx context.Context, q client.RecommendQuery, why bool) (client.Recommendations, error)
 	Models    Models
@@ -68,97 +62,98 @@ type Options struct {
 
 type server struct{ Options }
 
-// Routes returns a function that adds them to a router.
-func Routes(o Options) func(chi.Router) {
+// Table returns the routes of recommendations, models and item rules.
+func Table(o Options) route.Table {
 	s := server{o}
-	return func(r chi.Router) {
-		r.With(o.Guard.Require(access.RoleAssign, access.RoleExperimenter, access.RolePage)).
-			Get("/v1/units/{type}/{id}/recommendations", s.handle(s.recommend))
-		// The shop's server knows what is in stock.
-		shop := r.With(o.Guard.Require(access.RoleExperimenter, access.RoleIngest))
-		shop.Put("/v1/item-rules/{key}", s.handle(named(s.setRule)))
-		shop.Delete("/v1/item-rules/{key}", s.handle(named(func(q request) (any, error) { return nil, o.Rules.Remove(q.Context(), q.name) })))
-		r = r.With(o.Guard.Experiments)
-		r.Get("/v1/item-rules", s.handle(s.rules))
-		r.Get("/v1/models", s.handle(s.list))
-		r.Get("/v1/models/{key}", s.handle(named(s.get)))
-		r.Put("/v1/models/{key}", s.handle(named(s.apply)))
-		r.Post("/v1/models/{key}/train", s.handle(named(func(q request) (any, error) { return s.after(q, o.Models.Train(q.Context(), q.name)) })))
-		r.Post("/v1/models/{key}/serve", s.handle(named(s.serve)))
-		r.Delete("/v1/models/{key}", s.handle(named(func(q request) (any, error) { return nil, o.Models.Remove(q.Context(), q.name) })))
+	ruleEditors := route.Roles(access.RoleExperimenter, access.RoleIngest) // The application knows what is in stock.
+	return route.Table{
+		OpenAPI: openAPI, Guard: o.Guard, Logger: o.Logger, Classify: classify, Timeout: timeout, OnChange: s.logChange,
+		PathParams: []route.Param{
+			route.Path("key", "The name of the model or rule.").CheckWith(func(name string) error { return recommend.CheckName("name", name) }),
+			route.Path("id", "The unit's ID, escaped as a path segment."),
+		},
+		Routes: []route.Route{{
+			Pattern: "GET /v1/units/{type}/{id}/recommendations", ID: "recommend", Summary: "Recommend items to a unit",
+			Description: "A browser client needs a signed user token for the unit.",
+			Access:      route.Roles(access.RoleAssign, access.RoleExperimenter, access.RolePage), Handler: route.NoBody(s.recommend),
+			Params: []route.Param{
+				route.Query[string]("model", "The default is most_popular."),
+				route.Query[int]("limit", "The default is 10.").Constrain(fmt.Sprint("minimum=1,maximum=", recommend.MaxLimit)),
+				route.Query[[]string]("item", "Recommend for these items, instead of the unit's events.").Constrain(fmt.Sprint("maxItems=", recommend.MaxBasis)),
+				route.Query[[]string]("exclude", "Additional items to exclude.").Constrain(fmt.Sprint("maxItems=", maxExcluded)),
+			},
+		}, {
+			Pattern: "GET /v1/models", ID: "listModels", Summary: "List the recommendation models",
+			Access: route.Experiments(), Handler: route.NoBody(s.list),
+		}, {
+			Pattern: "GET /v1/models/{key}", ID: "getModel", Summary: "Read a model",
+			Access: route.Experiments(), Handler: route.NoBody(s.get),
+		}, {
+			Pattern: "PUT /v1/models/{key}", ID: "applyModel", Summary: "Create or change a model, and request a training",
+			Access: route.Experiments(), Handler: route.JSON(s.apply), OptionalBody: true,
+		}, {
+			Pattern: "DELETE /v1/models/{key}", ID: "removeModel", Summary: "Remove a model and its versions",
+			Access: route.Experiments(), Handler: route.NoBody(s.remove),
+		}, {
+			Pattern: "POST /v1/models/{key}/train", ID: "trainModel", Summary: "Request a training",
+			Access: route.Experiments(), Handler: route.NoBody(s.train),
+		}, {
+			Pattern: "POST /v1/models/{key}/serve", ID: "serveModel", Summary: "Choose which of a model's two versions serves recommendations",
+			Description: "Choosing the older version suspends scheduled training until a user requests a training.",
+			Access:      route.Experiments(), Handler: route.JSON(s.serve),
+		}, {
+			Pattern: "GET /v1/item-rules", ID: "listItemRules", Summary: "List the rules that exclude items from recommendations",
+			Access: route.Experiments(), Handler: route.NoBody(s.listRules),
+		}, {
+			Pattern: "PUT /v1/item-rules/{key}", ID: "setItemRule", Summary: "Create or replace an item rule",
+			Access: ruleEditors, Handler: route.JSON(s.setRule), MaxBody: maxRuleBody,
+			Body: &route.Body{Content: route.Content{route.MediaJSON: wire.ItemRule{}}},
+		}, {
+			Pattern: "DELETE /v1/item-rules/{key}", ID: "removeItemRule", Summary: "Remove an item rule",
+			Access: ruleEditors, Handler: route.NoBody(s.removeRule),
+		}},
 	}
 }
 
-type request struct {
-	*http.Request
-
-	w    http.ResponseWriter
-	name string
-}
-
-func (s server) handle(do func(request) (any, error)) http.HandlerFunc {
-	return problem.Handle(s.Logger, classify, func(w http.ResponseWriter, r *http.Request) error {
-		ctx, cancel := context.WithTimeout(r.Context(), timeout)
-		defer cancel()
-		q := request{r.WithContext(ctx), w, chi.URLParam(r, "key")}
-		answer, err := do(q)
-		if err != nil {
-			return err
-		}
-		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			who, _ := access.PrincipalOf(ctx)
-			s.Logger.InfoContext(ctx, "recommendations were changed", "name", q.name, "how", r.Method+" "+problem.Route(r), "by", who.Name)
-		}
-		if answer == nil {
-			w.WriteHeader(http.StatusNoContent)
-			return nil
-		}
-		return problem.WriteJSON(w, http.StatusOK, answer)
-	})
-}
-
-func named(do func(request) (any, error)) func(request) (any, error) {
-	return func(q request) (any, error) {
-		if err := recommend.CheckName("name", q.name); err != nil {
-			return nil, err
-		}
-		return do(q)
-	}
+func (s server) logChange(r *route.Request) {
+	s.Logger.InfoContext(r.Context(), "recommendations were changed", "name", r.Param("key"), "how", r.Method+" "+problem.Route(r.Request), "by", r.Caller())
 }
 
 func classify(err error) *problem.Problem {
 	if missing, ok := errors.AsType[*recommend.NotFoundError](err); ok {
-		return &problem.Problem{Kind: experimentapi.Classify(experiment.ErrNotFound).Kind, Detail: missing.Error()}
+		return &problem.Problem{Kind: problem.NotFound(), Detail: missing.Error()}
 	}
-	return experimentapi.Classify(err)
+	return nil
 }
 
 func invalid(field, format string, args ...any) error {
 	return &experiment.InvalidError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }
 
-func (s server) recommend(q request) (any, error) {
-	unit, err := unitOf(q.Request)
+func (s server) recommend(r *route.Request) (client.Recommendations, error) {
+	unit, err := parseUnit(r)
 	if err != nil {
-		return nil, err
+		return client.Recommendations{}, err
 	}
-	page := access.PageOf(q.Context())
+	page := access.PageOf(r.Context())
 	if page != nil && (!page.Signed() || !page.SpeaksFor(unit.Type, unit.ID)) {
-		return nil, &problem.Problem{Kind: access.Forbidden(), Field: "unit", Detail: "is not signed for this page: have the shop's server sign it"}
+		return client.Recommendations{}, &problem.Problem{Kind: access.Forbidden(), Field: "unit", Detail: "is not signed for this page: have the shop's server sign it"}
 	}
-	asked, err := queryOf(q.URL.RawQuery)
+	query, err := parseQuery(r.URL.RawQuery)
 	if err != nil {
-		return nil, err
+		return client.Recommendations{}, err
 	}
-	asked.Unit = client.Unit(unit)
-	q.w.Header().Set("Cache-Control", "private, no-store")
-	// A browser's id may outlast a sign-in, and then speaks for what the customer did on other devices.
-	return s.Recommend(q.Context(), asked, page == nil)
+	query.Unit = client.Unit(unit)
+	r.ResponseHeader.Set("Cache-Control", "private, no-store")
+	// Browser clients get no explanations. A browser's ID can outlast a sign-in, and the explanations would reveal what
+	// the customer did on other devices.
+	return s.Recommend(r.Context(), query, page == nil)
 }
 
-// unitOf undoes the escapes that chi leaves if the path has some that matter, such as of a slash.
-func unitOf(r *http.Request) (experiment.Unit, error) {
-	unitType, id := chi.URLParam(r, "type"), chi.URLParam(r, "id")
+// parseUnit returns the unit in the path. It unescapes the ID, because chi leaves parameters escaped if the path
+// contains significant escapes such as %2F.
+func parseUnit(r *route.Request) (experiment.Unit, error) {
+	unitType, id := r.Param("type"), r.Param("id")
 	if r.URL.RawPath != "" {
 		var err error
 		if id, err = url.PathUnescape(id); err != nil {
@@ -168,13 +163,13 @@ func unitOf(r *http.Request) (experiment.Unit, error) {
 	return experiment.ParseUnit(unitType, id)
 }
 
-func queryOf(raw string) (client.RecommendQuery, error) {
+func parseQuery(raw string) (client.RecommendQuery, error) {
 	query, err := url.ParseQuery(raw)
-	if err != nil { // an item that is dropped for it would be recommended
+	if err != nil { // silently dropping an exclude parameter would recommend that item
 		return client.RecommendQuery{}, invalid("query", "is not well escaped: write %% as %%25 and ; as %%3B")
 	}
-	q := client.RecommendQuery{Model: cmp.Or(query.Get("model"), client.ModelMostPopular), Items: query["item"], Exclude: query["exclude"]}
-	q.Items = slices.DeleteFunc(q.Items, func(item string) bool { return item == "" }) // as a template has it on other pages
+	q := client.RecommendQuery{Model: cmp.Or(query.Get("model"), wire.ModelMostPopular), Items: query["item"], Exclude: query["exclude"]}
+	q.Items = slices.DeleteFunc(q.Items, func(item string) bool { return item == "" }) // a page template sends an empty item on pages without a product
 	q.Limit, err = strconv.Atoi(cmp.Or(query.Get("limit"), strconv.Itoa(recommend.DefaultLimit)))
 	switch {
 	case err != nil || q.Limit < 1 || q.Limit > recommend.MaxLimit:
@@ -187,53 +182,57 @@ func queryOf(raw string) (client.RecommendQuery, error) {
 	return q, recommend.CheckName("model", q.Model)
 }
 
-func (s server) list(q request) (any, error) {
-	all, err := s.Models.List(q.Context())
-	return client.ModelList{Models: all}, err
+func (s server) list(r *route.Request) (wire.ModelList, error) {
+	all, err := s.Models.List(r.Context())
+	return wire.ModelList{Models: all}, err
 }
 
-func (s server) get(q request) (any, error) { return s.after(q, nil) }
-
-// after answers the error of a change, or the model.
-func (s server) after(q request, err error) (any, error) {
-	if err != nil {
-		return nil, err
-	}
-	all, err := s.Models.List(q.Context())
-	missing := &recommend.NotFoundError{Name: q.name}
+func (s server) get(r *route.Request) (wire.Model, error) {
+	all, err := s.Models.List(r.Context())
+	missing := &recommend.NotFoundError{Name: r.Param("key")}
 	for _, m := range all {
-		if m.Name == q.name {
+		if m.Name == missing.Name {
 			return m, nil
 		}
 		missing.Others = append(missing.Others, m.Name)
 	}
-	return nil, cmp.Or(err, error(missing))
+	return wire.Model{}, cmp.Or(err, error(missing))
 }
 
-func (s server) apply(q request) (any, error) {
-	var in client.ModelSettings
-	if q.ContentLength != 0 {
-		if err := problem.Decode(q.w, q.Request, maxBody, &in); err != nil {
-			return nil, err
-		}
+// finishChange returns err if the change failed, and the model's status otherwise.
+func (s server) finishChange(r *route.Request, err error) (wire.Model, error) {
+	if err != nil {
+		return wire.Model{}, err
 	}
-	return s.after(q, s.Models.Apply(q.Context(), q.name, in))
+	return s.get(r)
 }
 
-func (s server) serve(q request) (any, error) {
-	var in client.ModelChoice
-	if err := problem.Decode(q.w, q.Request, maxBody, &in); err != nil {
-		return nil, err
-	}
-	return s.after(q, s.Models.Serve(q.Context(), q.name, in.Version))
+func (s server) apply(r *route.Request, in wire.ModelSettings) (wire.Model, error) {
+	return s.finishChange(r, s.Models.Apply(r.Context(), r.Param("key"), in))
 }
 
-func (s server) rules(q request) (any, error) {
-	all, err := s.Rules.List(q.Context())
-	return client.ItemRuleList{Rules: all}, err
+func (s server) train(r *route.Request) (wire.Model, error) {
+	return s.finishChange(r, s.Models.Train(r.Context(), r.Param("key")))
 }
 
-// itemID is a text, or a whole number as its digits.
+func (s server) serve(r *route.Request, in wire.ModelChoice) (wire.Model, error) {
+	return s.finishChange(r, s.Models.Serve(r.Context(), r.Param("key"), in.Version))
+}
+
+func (s server) remove(r *route.Request) (route.None, error) {
+	return route.None{}, s.Models.Remove(r.Context(), r.Param("key"))
+}
+
+func (s server) listRules(r *route.Request) (wire.ItemRuleList, error) {
+	all, err := s.Rules.List(r.Context())
+	return wire.ItemRuleList{Rules: all}, err
+}
+
+func (s server) removeRule(r *route.Request) (route.None, error) {
+	return route.None{}, s.Rules.Remove(r.Context(), r.Param("key"))
+}
+
+// itemID is an item ID that accepts a JSON string or a JSON integer.
 type itemID string
 
 func (id *itemID) UnmarshalJSON(text []byte) error {
@@ -244,23 +243,21 @@ func (id *itemID) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*string)(id))
 }
 
-func (s server) setRule(q request) (any, error) {
-	var in struct {
-		Name     string   `json:"name"`
-		Items    []itemID `json:"items"`
-		Prefixes []string `json:"prefixes"`
-		Only     bool     `json:"only"`
-		Models   []string `json:"models"`
+// ruleRequest is an item rule whose items can also be JSON numbers.
+type ruleRequest struct {
+	wire.ItemRule
+
+	Items []itemID `json:"items"`
+}
+
+func (s server) setRule(r *route.Request, in ruleRequest) (route.None, error) {
+	rule := in.ItemRule
+	rule.Name = r.Param("key")
+	if in.Name != "" && in.Name != rule.Name {
+		return route.None{}, invalid("name", "must be that of the path")
 	}
-	if err := problem.Decode(q.w, q.Request, maxRuleBody, &in); err != nil {
-		return nil, err
-	}
-	if in.Name != "" && in.Name != q.name {
-		return nil, invalid("name", "must be that of the path")
-	}
-	rule := client.ItemRule{Name: q.name, Prefixes: in.Prefixes, Only: in.Only, Models: in.Models}
 	for _, id := range in.Items {
 		rule.Items = append(rule.Items, string(id))
 	}
-	return nil, s.Rules.Set(q.Context(), rule)
+	return route.None{}, s.Rules.Set(r.Context(), rule)
 }

@@ -3,7 +3,6 @@ package modelstore_test
 import (
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -15,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -27,6 +25,8 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/route"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/recommend/httpapi"
 	"github.com/xpd-platform/xpd/recommend/modelstore"
@@ -122,7 +122,7 @@ func newGuard(t *testing.T, logger *slog.Logger, origin string) (_ *access.Guard
 
 func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 	t.Helper()
-	must(t, pgstore.Migrate(t.Context(), pool.Config().ConnConfig))
+	must(t, migrations.Apply(t.Context(), pool.Config().ConnConfig))
 	n, logger, began := &node{t: t, DB: pgtest.DB{Pool: pool}}, slog.New(slog.DiscardHandler), time.Now()
 	n.here.Store(trains)
 	pages := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<!doctype html>") }))
@@ -140,8 +140,8 @@ func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 		Now:   func() time.Time { n.looks.Add(1); return began.Add(time.Duration(n.ahead.Load())) },
 	})
 	server := httptest.NewServer(service.Handler(api.Node{
-		Ready: service.Store.Ready, Metrics: http.NotFoundHandler(), OpenAPI: []json.RawMessage{httpapi.OpenAPI()},
-		Routes: []func(chi.Router){httpapi.Routes(httpapi.Options{Recommend: s.Recommend, Models: s.Store(), Rules: s.Rules(), Guard: guard, Logger: logger})},
+		Ready: service.Store.Ready, Metrics: http.NotFoundHandler(),
+		Tables: []route.Table{httpapi.Table(httpapi.Options{Recommend: s.Recommend, Models: s.Store(), Rules: s.Rules(), Guard: guard, Logger: logger})},
 	}))
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{service.Run, s.Run, modelstore.Trainer{Server: s, Here: n.here.Load}.Run} {
@@ -157,7 +157,7 @@ func start(t *testing.T, pool *pgxpool.Pool, trains bool) *node {
 	})
 	n.Client, err = client.NewWith([]string{server.URL}, client.Options{Token: shopToken, Strict: true, GiveUp: 2 * time.Minute, HedgeAfter: -1})
 	must(t, err)
-	n.url, n.models, n.signing = server.URL, client.Models{Client: n.Client}, signing
+	n.url, n.models, n.signing = server.URL, n.Models(), signing
 	return n
 }
 
@@ -214,7 +214,7 @@ func (n *node) train(name string) client.Model {
 
 func (n *node) ask(id, model string, limit int) client.Recommendations {
 	n.t.Helper()
-	answer, err := client.Recommend(n.t.Context(), n.Client, client.RecommendQuery{Unit: user(id), Model: model, Limit: limit})
+	answer, err := n.Client.Models().Recommend(n.t.Context(), client.RecommendQuery{Unit: user(id), Model: model, Limit: limit})
 	must(n.t, err)
 	return answer
 }

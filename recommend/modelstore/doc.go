@@ -1,15 +1,15 @@
-// Package modelstore keeps models in PostgreSQL, trains them, and answers from them.
+// Package modelstore stores recommendation models in PostgreSQL, trains them, and serves recommendations.
 //
-//	any node     Store    writes settings and wishes into the model's row, and item_rule
-//	one node     Trainer  reads events on a standby, writes model_part, then names these parts in the row
-//	every node   Server   loads what the rows name, and remembers the latest deeds of units that ask
+//	any node     Store    writes settings and training requests to the model's row, and rules to item_rule
+//	one node     Trainer  reads events on a standby, writes model_part, then references the parts in the row
+//	every node   Server   loads the versions that the rows reference, and caches units' recent interactions
 //
-// The row, a recommend.State, is the only thing that decides. A training notes its id there when it
-// begins, and writes nothing once another one stands there: so one that has outlived its primary
-// is harmless, and a model is never seen in half.
+// The model's row, a recommend.State, is the single source of truth. A training records its ID in the row when it
+// starts, and writes nothing once the row has a different ID. A training that outlives its primary is therefore
+// harmless, and a partly written model is never served.
 //
-// Until there is a model, nothing here asks the database but when the definitions change, which
-// making a model does.
+// While no model exists, the package queries the database only when the definitions change. Creating a model counts as
+// such a change.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's API is for xpd's own use and may change: see docs/reference/compatibility.md.
 package modelstore

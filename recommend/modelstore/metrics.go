@@ -7,8 +7,8 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-func register(s *Server) *prometheus.CounterVec {
-	s.o.Registry.MustRegister(figures{
+func registerMetrics(s *Server) *prometheus.CounterVec {
+	s.o.Registry.MustRegister(modelCollector{
 		s:       s,
 		trained: prometheus.NewDesc("xpd_model_trained_timestamp_seconds", "When the version was trained that this node answers from.", []string{"model"}, nil),
 		failing: prometheus.NewDesc("xpd_model_failing", "1 if the last training has failed.", []string{"model"}, nil),
@@ -30,18 +30,18 @@ func resultOf(answer client.Recommendations) string {
 	return "personal"
 }
 
-type figures struct {
+type modelCollector struct {
 	s                *Server
 	trained, failing *prometheus.Desc
 }
 
-func (f figures) Describe(to chan<- *prometheus.Desc) {
+func (f modelCollector) Describe(to chan<- *prometheus.Desc) {
 	to <- f.trained
 	to <- f.failing
 }
 
-func (f figures) Collect(to chan<- prometheus.Metric) {
-	v := f.s.view.Load()
+func (f modelCollector) Collect(to chan<- prometheus.Metric) {
+	v := f.s.snapshot.Load()
 	if v == nil {
 		return
 	}

@@ -16,7 +16,7 @@ func TestScript_inChromium(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("Chromium is missing, so that nobody tries the library for pages: apt-get install chromium")
+		t.Skip("Chromium is not installed: make test-cluster installs it")
 	}
 	n := grocer(t)
 	n.did("ann/ü", client.EventViewed, "nail")

@@ -15,67 +15,69 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/recommend"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Options configures a Server. All are required but Patience.
+// Options configures a Server. All fields are required except Patience.
 type Options struct {
 	DB          pgstore.DB
 	Definitions pgstore.Beside
-	Ready       func() error  // why the database is not worth waiting for now, or nil
-	Tick        time.Duration // between two looks at the models
-	Patience    time.Duration // of an answer with the events of its unit; 0: 250 ms
+	Ready       func() error  // returns an error if the database is currently unavailable, so that requests do not wait for it
+	Tick        time.Duration // the interval at which the models are polled
+	Patience    time.Duration // how long a request waits for its unit's events; 0 means 250 ms
 	Now         func() time.Time
 	Logger      *slog.Logger
 	Registry    prometheus.Registerer
 }
 
-// Server answers from the models in memory, while Run runs.
+// Server serves recommendations from models in memory. It needs Run to be running.
 type Server struct {
-	o       Options
-	deeds   *deeds
-	answers *prometheus.CounterVec
-	scratch sync.Pool
+	o            Options
+	interactions *interactionCache
+	results      *prometheus.CounterVec
+	scratch      sync.Pool
 
-	turn  chan struct{} // of who refreshes
-	begun atomic.Int64  // refreshes
-	view  atomic.Pointer[view]
+	refreshLock  chan struct{} // serializes refreshes
+	refreshCount atomic.Int64  // the number of refreshes started
+	snapshot     atomic.Pointer[snapshot]
 }
 
-// view is all models and rules at one moment. It never changes.
-type view struct {
-	no          int64 // of its refresh
-	definitions int64 // their version before it was read
+// snapshot is an immutable view of all models and rules.
+type snapshot struct {
+	seq         int64 // the number of the refresh that created the snapshot
+	definitions int64 // the version of the definitions before the snapshot was read
 	states      map[string]recommend.State
-	served      map[string]served // of those that were trained
+	served      map[string]servedModel // the serving versions of the trained models
 
-	stamps string // of the rules
-	rules  []client.ItemRule
+	ruleStamps string // changes whenever a rule changes
+	rules      []wire.ItemRule
 }
 
-type served struct {
+type servedModel struct {
 	recommend.Version
 
 	model  *recommend.Model
 	barred recommend.Barred
 }
 
-// New returns a Server without touching the database.
+// New returns a Server. It does not access the database.
 func New(o Options) *Server {
 	o.Patience = cmp.Or(o.Patience, 250*time.Millisecond)
-	s := &Server{o: o, deeds: newDeeds(o), turn: make(chan struct{}, 1)}
+	s := &Server{o: o, interactions: newInteractionCache(o), refreshLock: make(chan struct{}, 1)}
 	s.scratch.New = func() any { return new([]float32) }
-	s.answers = register(s)
+	s.results = registerMetrics(s)
 	return s
 }
 
-// Run follows the models until ctx ends.
+// Run keeps the models and the interaction cache up to date until ctx ends.
 func (s *Server) Run(ctx context.Context) error {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	for range maxReads {
-		readers.Go(func() { s.deeds.run(ctx) })
+		readers.Go(func() { s.interactions.run(ctx) })
 	}
 	for failing := false; ; {
 		select {
@@ -84,8 +86,8 @@ func (s *Server) Run(ctx context.Context) error {
 		case <-poll.Tick(s.o.Tick):
 		}
 		version := s.o.Definitions.Version()
-		s.deeds.sweep()
-		if v := s.view.Load(); version == 0 || v != nil && len(v.states) == 0 && v.definitions == version {
+		s.interactions.evictExpired()
+		if v := s.snapshot.Load(); version == 0 || v != nil && len(v.states) == 0 && v.definitions == version {
 			continue
 		}
 		err := s.refresh(ctx)
@@ -96,64 +98,62 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// refresh loads what has changed. One that begins after the call will do for all who wait.
+// refresh loads the models and rules that have changed. Concurrent callers share a refresh, provided that it started
+// after their call.
 func (s *Server) refresh(ctx context.Context) error {
-	before := s.begun.Load()
+	before := s.refreshCount.Load()
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.refreshLock <- struct{}{}:
+		defer func() { <-s.refreshLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	old := cmp.Or(s.view.Load(), &view{})
-	if old.no > before {
+	old := cmp.Or(s.snapshot.Load(), &snapshot{})
+	if old.seq > before {
 		return nil
 	}
-	next := &view{no: s.begun.Add(1), definitions: s.o.Definitions.Version()}
+	next := &snapshot{seq: s.refreshCount.Add(1), definitions: s.o.Definitions.Version()}
 	var stored map[string][]byte
-	err := s.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		oneMoment := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
-		return pgx.BeginTxFunc(ctx, c, oneMoment, func(tx pgx.Tx) (err error) {
-			stored, err = next.read(ctx, tx, old)
-			return err
-		})
+	err := pgtx.ReadSnapshot(ctx, s.o.DB, func(ctx context.Context, tx pgx.Tx) (err error) {
+		stored, err = next.read(ctx, tx, old)
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("read models: %w", err)
 	}
-	next.served = map[string]served{}
+	next.served = map[string]servedModel{}
 	for name, state := range next.states {
 		if state.Serving == nil {
 			continue
 		}
 		one := old.served[name]
 		if data, changed := stored[name]; changed {
-			// One that cannot be read keeps no other from being followed, and is not read again.
+			// A damaged model must not block the other models. Recording its ID keeps it from being read again.
 			one.ID = state.Serving.ID
 			if model, err := recommend.Decode(data); err != nil {
 				s.o.Logger.ErrorContext(ctx, "a model is damaged: train it again", "model", name, "error", err)
 			} else {
-				one = served{Version: *state.Serving, model: model}
+				one = servedModel{Version: *state.Serving, model: model}
 			}
 		}
-		if one.model != nil && (one.barred == nil || next.stamps != old.stamps) {
+		if one.model != nil && (one.barred == nil || next.ruleStamps != old.ruleStamps) {
 			one.barred = one.model.Bar(name, next.rules)
 		}
 		next.served[name] = one
 	}
-	s.view.Store(next)
+	s.snapshot.Store(next)
 	return nil
 }
 
-// read fills in states and rules, and returns the versions that old lacks.
-func (v *view) read(ctx context.Context, tx pgx.Tx, old *view) (stored map[string][]byte, err error) {
+// read loads the states and rules into v, and returns the encoded serving versions that old does not have.
+func (v *snapshot) read(ctx context.Context, tx pgx.Tx, old *snapshot) (stored map[string][]byte, err error) {
 	if v.states, err = readStates(ctx, tx); err != nil || len(v.states) == 0 {
 		return nil, err
 	}
-	if err := tx.QueryRow(ctx, `SELECT coalesce(string_agg(stamp, '' ORDER BY name), '') FROM item_rule`).Scan(&v.stamps); err != nil {
+	if err := tx.QueryRow(ctx, `SELECT coalesce(string_agg(stamp, '' ORDER BY name), '') FROM item_rule`).Scan(&v.ruleStamps); err != nil {
 		return nil, err
 	}
-	if v.rules = old.rules; v.stamps != old.stamps {
+	if v.rules = old.rules; v.ruleStamps != old.ruleStamps {
 		if v.rules, err = readRules(ctx, tx); err != nil {
 			return nil, err
 		}
@@ -180,35 +180,36 @@ func (v *view) read(ctx context.Context, tx pgx.Tx, old *view) (stored map[strin
 	return stored, nil
 }
 
-// lookUp returns a model. What it would answer if that is missing or untrained may be a moment
-// old, and is worth a look: whoever has waited for a first training asks at once, and any node.
-func (s *Server) lookUp(ctx context.Context, name string) (served, error) {
-	v := s.view.Load()
+// lookUp returns the serving version of a model. If the model seems missing or untrained, it refreshes first, because a
+// client that has waited for the first training may immediately query any node.
+func (s *Server) lookUp(ctx context.Context, name string) (servedModel, error) {
+	v := s.snapshot.Load()
 	if v == nil {
 		if err := s.refresh(ctx); err != nil {
-			return served{}, err
+			return servedModel{}, err
 		}
 	} else if v.served[name].model == nil && s.o.Ready() == nil {
 		brief, cancel := context.WithTimeout(ctx, s.o.Patience)
 		defer cancel()
-		_ = s.refresh(brief) // what is known must do then, and Run tells of the trouble
+		_ = s.refresh(brief) // after an error, use the existing snapshot; Run logs the problem
 	}
-	v = s.view.Load()
+	v = s.snapshot.Load()
 	if _, known := v.states[name]; !known {
-		return served{}, notFound(name, v.states)
+		return servedModel{}, notFound(name, v.states)
 	}
 	return v.served[name], nil
 }
 
-// Recommend expects a query that is valid and complete.
+// Recommend returns recommendations for a query, which must be validated and have its defaults filled in. If why is
+// true, each item lists the items that led to it.
 func (s *Server) Recommend(ctx context.Context, q client.RecommendQuery, why bool) (client.Recommendations, error) {
 	one, err := s.lookUp(ctx, q.Model)
 	if err != nil {
 		return client.Recommendations{}, err
 	}
-	answer := client.Recommendations{Unit: q.Unit, Model: q.Model, Version: one.Version.Version, Items: []client.Recommended{}}
+	answer := client.Recommendations{Unit: q.Unit, Model: q.Model, Version: one.Version.Version, Items: []wire.Recommended{}}
 	if one.model != nil {
-		deeds, fresh := s.deeds.of(ctx, experiment.Unit(q.Unit).Key())
+		deeds, fresh := s.interactions.load(ctx, experiment.Unit(q.Unit).Key())
 		scratch, _ := s.scratch.Get().(*[]float32)
 		defer s.scratch.Put(scratch)
 		answer.Stale = !fresh
@@ -216,6 +217,6 @@ func (s *Server) Recommend(ctx context.Context, q client.RecommendQuery, why boo
 			Deeds: deeds, Items: q.Items, Exclude: q.Exclude, Barred: one.barred, Limit: q.Limit, Now: s.o.Now(), Why: why, Scratch: scratch,
 		})
 	}
-	s.answers.WithLabelValues(q.Model, resultOf(answer)).Inc()
+	s.results.WithLabelValues(q.Model, resultOf(answer)).Inc()
 	return answer, nil
 }

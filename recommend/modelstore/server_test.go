@@ -68,7 +68,7 @@ func (n *node) change(method, path, body string) {
 	}
 }
 
-func TestPeople(t *testing.T) {
+func TestMergedIdentities(t *testing.T) {
 	t.Parallel()
 	n := grocer(t)
 	n.did("cookie", client.EventBought, "nail", "saw")
@@ -98,7 +98,7 @@ func TestPeople(t *testing.T) {
 	await(t, "erasure on the other node", func() bool { return other.items("cookie", 1)[0] == "milk" })
 }
 
-func TestItemsAsShopsHaveThem(t *testing.T) {
+func TestRealWorldItemIDs(t *testing.T) {
 	t.Parallel()
 	n := start(t, pgtest.New(t), true)
 	const odd = `Größe 42/ä&b=c+d;"x" 5%`
@@ -114,7 +114,7 @@ func TestItemsAsShopsHaveThem(t *testing.T) {
 	n.train(together)
 	same(t, "all", n.items("new", 10), []string{"4711", "04711", "9007199254740993", odd})
 	same(t, "for who has bought 4711.0", n.items("1", 1), []string{odd})
-	answer, err := client.Recommend(t.Context(), n.Client, client.RecommendQuery{Unit: user("new"), Model: together, Items: []string{odd}, Exclude: []string{"04711"}, Limit: 2})
+	answer, err := n.Client.Models().Recommend(t.Context(), client.RecommendQuery{Unit: user("new"), Model: together, Items: []string{odd}, Exclude: []string{"04711"}, Limit: 2})
 	must(t, err)
 	same(t, "beside it", answer.Items, []client.Recommended{{Item: "4711", Because: []string{odd}}, {Item: "9007199254740993", Popular: true}})
 
@@ -159,7 +159,7 @@ func TestBot(t *testing.T) {
 }
 
 // Units that ask at once are read together, and each gets its own.
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentRequests(t *testing.T) {
 	t.Parallel()
 	n := grocer(t)
 	pairs := [][2]string{{"nail", "hammer"}, {"hammer", "nail"}, {"tea", "pot"}, {"pot", "tea"}}
@@ -171,7 +171,7 @@ func TestManyAtOnce(t *testing.T) {
 	var asking sync.WaitGroup
 	for i, e := range events {
 		asking.Go(func() {
-			answer, err := client.Recommend(t.Context(), n.Client, client.RecommendQuery{Unit: e.Unit, Model: together, Limit: 1})
+			answer, err := n.Client.Models().Recommend(t.Context(), client.RecommendQuery{Unit: e.Unit, Model: together, Limit: 1})
 			if err != nil || answer.Items[0].Item != pairs[i%4][1] {
 				t.Errorf("beside %s: %+v, %v", pairs[i%4][0], answer, err)
 			}
@@ -212,7 +212,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-func TestUnused_asksNothing(t *testing.T) {
+func TestUnused_runsNoQueries(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.New(t)
 	n, other := start(t, pool, true), start(t, pool, false)

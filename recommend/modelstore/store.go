@@ -11,16 +11,18 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/recommend"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Store changes models. When a call returns, this node answers accordingly; the others do within a second or two.
+// Store manages models. A change is in effect on this node when the call returns, and on other nodes within a second or
+// two.
 type Store struct{ s *Server }
 
-// Store returns what changes the models of s.
+// Store returns the Store for the models of s.
 func (s *Server) Store() Store { return Store{s} }
 
 type querier interface {
@@ -49,8 +51,8 @@ func notFound[T any](name string, all map[string]T) error {
 	return &recommend.NotFoundError{Name: name, Others: slices.Sorted(maps.Keys(all))}
 }
 
-// List returns all, by their names.
-func (s Store) List(ctx context.Context) ([]client.Model, error) {
+// List returns all models, sorted by name.
+func (s Store) List(ctx context.Context) ([]wire.Model, error) {
 	var states map[string]recommend.State
 	err := s.s.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) (err error) {
 		states, err = readStates(ctx, c)
@@ -59,7 +61,7 @@ func (s Store) List(ctx context.Context) ([]client.Model, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read models: %w", err)
 	}
-	all := []client.Model{}
+	all := []wire.Model{}
 	for _, name := range slices.Sorted(maps.Keys(states)) {
 		state := states[name]
 		all = append(all, state.Shown(name))
@@ -67,8 +69,9 @@ func (s Store) List(ctx context.Context) ([]client.Model, error) {
 	return all, nil
 }
 
-// step changes the state of a model, and deletes the parts that it does not name.
-func step(ctx context.Context, tx pgx.Tx, name string, change func(*recommend.State) error) error {
+// updateStateTx changes the state of a model within tx, and deletes the stored parts that the new state does not
+// reference.
+func updateStateTx(ctx context.Context, tx pgx.Tx, name string, change func(*recommend.State) error) error {
 	var state recommend.State
 	err := tx.QueryRow(ctx, `SELECT state FROM model WHERE name = $1 FOR NO KEY UPDATE`, name).Scan(&state)
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -89,68 +92,64 @@ func step(ctx context.Context, tx pgx.Tx, name string, change func(*recommend.St
 	return tx.SendBatch(ctx, &b).Close()
 }
 
-func inTx(ctx context.Context, db pgstore.DB, fn func(context.Context, pgx.Tx) error) error {
-	return db.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
-		return pgx.BeginFunc(ctx, c, func(tx pgx.Tx) error { return fn(ctx, tx) })
-	})
+func updateState(ctx context.Context, db pgstore.DB, name string, change func(*recommend.State) error) error {
+	return pgtx.Write(ctx, db, func(ctx context.Context, tx pgx.Tx) error { return updateStateTx(ctx, tx, name, change) })
 }
 
-func update(ctx context.Context, db pgstore.DB, name string, change func(*recommend.State) error) error {
-	return inTx(ctx, db, func(ctx context.Context, tx pgx.Tx) error { return step(ctx, tx, name, change) })
-}
-
-// follow passes on the error of a change, or waits until this node goes by it.
-func (s *Server) follow(ctx context.Context, err error) error {
+// refreshAfter returns err if a change has failed. Otherwise it refreshes this node's snapshot, so that the change
+// takes effect.
+func (s *Server) refreshAfter(ctx context.Context, err error) error {
 	if err != nil {
 		return err
 	}
 	return s.refresh(ctx)
 }
 
-// Apply makes or changes a model.
-func (s Store) Apply(ctx context.Context, name string, settings client.ModelSettings) error {
+// Apply creates or changes a model.
+func (s Store) Apply(ctx context.Context, name string, settings wire.ModelSettings) error {
 	settings, err := recommend.Complete(name, settings)
 	if err != nil {
 		return err
 	}
-	apply := func(state *recommend.State) error { //nolint:unparam // other steps can fail
+	apply := func(state *recommend.State) error { //nolint:unparam // other callers of updateState can fail
 		state.Apply(settings)
 		return nil
 	}
-	err = update(ctx, s.s.o.DB, name, apply)
+	err = updateState(ctx, s.s.o.DB, name, apply)
 	if missing, ok := errors.AsType[*recommend.NotFoundError](err); ok && missing != nil {
 		err = s.s.o.Definitions.Change(ctx, func(ctx context.Context, tx pgx.Tx) error {
 			const sql = `INSERT INTO model SELECT $1, '{}' WHERE (SELECT count(*) FROM model) < $2 ON CONFLICT DO NOTHING`
 			if _, err := tx.Exec(ctx, sql, name, recommend.MaxModels); err != nil {
 				return err
 			}
-			return step(ctx, tx, name, apply)
+			return updateStateTx(ctx, tx, name, apply)
 		})
 	}
 	if missing, ok := errors.AsType[*recommend.NotFoundError](err); ok {
-		return tooMany(len(missing.Others), "models")
+		return tooManyError(len(missing.Others), "models")
 	}
-	return s.s.follow(ctx, err)
+	return s.s.refreshAfter(ctx, err)
 }
 
-func tooMany(n int, what string) error {
+func tooManyError(n int, what string) error {
 	return &experiment.InvalidError{Field: "name", Reason: fmt.Sprintf("is one too many: there are %d %s, so remove one first", n, what)}
 }
 
-// Train asks for a training.
+// Train requests a training.
 func (s Store) Train(ctx context.Context, name string) error {
-	return s.s.follow(ctx, update(ctx, s.s.o.DB, name, func(state *recommend.State) error {
+	return s.s.refreshAfter(ctx, updateState(ctx, s.s.o.DB, name, func(state *recommend.State) error {
 		state.Ask()
 		return nil
 	}))
 }
 
-// Serve lets one of the two versions answer.
+// Serve selects which of the two stored versions serves recommendations.
 func (s Store) Serve(ctx context.Context, name string, version int) error {
-	return s.s.follow(ctx, update(ctx, s.s.o.DB, name, func(state *recommend.State) error { return state.Serve(version) }))
+	return s.s.refreshAfter(ctx, updateState(ctx, s.s.o.DB, name, func(state *recommend.State) error { return state.Serve(version) }))
 }
 
-// Remove is no error if there is none. It keeps one that an experiment has the shop ask for.
+// Remove deletes a model, and succeeds if the model does not exist. It refuses to delete a model that an experiment's
+// treatment names.
 func (s Store) Remove(ctx context.Context, name string) error {
 	giving := s.s.o.Definitions.Giving(experiment.StringValue(name))
 	for _, key := range slices.Sorted(maps.Keys(giving)) {
@@ -159,24 +158,24 @@ func (s Store) Remove(ctx context.Context, name string) error {
 				"%q is what the experiment %q gives to visitors, who would get no recommendations: change that value, or archive it first", name, key)}
 		}
 	}
-	return s.s.exec(ctx, `DELETE FROM model WHERE name = $1`, name)
+	return s.s.execAndRefresh(ctx, `DELETE FROM model WHERE name = $1`, name)
 }
 
-func (s *Server) exec(ctx context.Context, sql, name string) error {
-	return s.follow(ctx, s.o.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+func (s *Server) execAndRefresh(ctx context.Context, sql, name string) error {
+	return s.refreshAfter(ctx, s.o.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		_, err := c.Exec(ctx, sql, name)
 		return err
 	}))
 }
 
-// Rules changes what no model recommends, as soon as Store changes models.
+// Rules manages the item rules. Changes take effect as quickly as those of Store.
 type Rules struct{ s *Server }
 
-// Rules returns what changes the rules of s.
+// Rules returns the Rules for s.
 func (s *Server) Rules() Rules { return Rules{s} }
 
-// List returns all, by their names.
-func (r Rules) List(ctx context.Context) (all []client.ItemRule, err error) {
+// List returns all rules, sorted by name.
+func (r Rules) List(ctx context.Context) (all []wire.ItemRule, err error) {
 	err = r.s.o.DB.Read(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		all, err = readRules(ctx, c)
 		return err
@@ -184,12 +183,12 @@ func (r Rules) List(ctx context.Context) (all []client.ItemRule, err error) {
 	return all, err
 }
 
-func readRules(ctx context.Context, q querier) ([]client.ItemRule, error) {
+func readRules(ctx context.Context, q querier) ([]wire.ItemRule, error) {
 	rows, err := q.Query(ctx, `SELECT rule FROM item_rule ORDER BY name`)
 	if err != nil {
 		return nil, err
 	}
-	return pgx.CollectRows(rows, pgx.RowTo[client.ItemRule])
+	return pgx.CollectRows(rows, pgx.RowTo[wire.ItemRule])
 }
 
 const setRuleSQL = `
@@ -197,21 +196,21 @@ INSERT INTO item_rule
 SELECT $1, $2, $3 WHERE (SELECT count(*) FROM item_rule WHERE name <> $1) < $4
 ON CONFLICT (name) DO UPDATE SET stamp = excluded.stamp, rule = excluded.rule`
 
-// Set makes or replaces one.
-func (r Rules) Set(ctx context.Context, rule client.ItemRule) error {
+// Set creates or replaces a rule.
+func (r Rules) Set(ctx context.Context, rule wire.ItemRule) error {
 	if err := recommend.CheckRule(rule); err != nil {
 		return err
 	}
-	return r.s.follow(ctx, r.s.o.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
+	return r.s.refreshAfter(ctx, r.s.o.DB.Do(ctx, func(ctx context.Context, c *pgx.Conn) error {
 		tag, err := c.Exec(ctx, setRuleSQL, rule.Name, rand.Text(), rule, recommend.MaxRules)
 		if err == nil && tag.RowsAffected() == 0 {
-			err = tooMany(recommend.MaxRules, "rules")
+			err = tooManyError(recommend.MaxRules, "rules")
 		}
 		return err
 	}))
 }
 
-// Remove is no error if there is none.
+// Remove deletes a rule, and succeeds if the rule does not exist.
 func (r Rules) Remove(ctx context.Context, name string) error {
-	return r.s.exec(ctx, `DELETE FROM item_rule WHERE name = $1`, name)
+	return r.s.execAndRefresh(ctx, `DELETE FROM item_rule WHERE name = $1`, name)
 }

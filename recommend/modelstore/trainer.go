@@ -13,68 +13,74 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/pgtx"
 	"github.com/xpd-platform/xpd/internal/poll"
+	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/recommend"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
 const partBytes = 256 << 10
 
-// Trainer trains the models of a Server that are due, one at a time and on one processor.
+// Trainer trains the models of a Server that are due, one at a time and on one CPU.
 type Trainer struct {
 	Server *Server
-	Here   func() bool // whether this node is the one that does
+	Here   func() bool // Here reports whether this node has the primary. A training ends when the primary moves.
 }
 
-// Run works until ctx ends, beside the Server's Run.
+// Task returns the background task that trains the models. The Server must run too.
+func (t Trainer) Task() task.Task {
+	return task.Task{Name: "training", Interval: t.Server.o.Tick, Step: t.trainDueModels}
+}
+
+// Run runs the task by itself until ctx ends.
 func (t Trainer) Run(ctx context.Context) error {
-	o := t.Server.o
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-poll.Tick(o.Tick):
-		}
-		v := t.Server.view.Load()
-		if v == nil {
+	return task.Run(ctx, t.Task(), t.Here, t.Server.o.Logger)
+}
+
+func (t Trainer) trainDueModels(ctx context.Context) error {
+	o, v := t.Server.o, t.Server.snapshot.Load()
+	if v == nil {
+		return nil
+	}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(v.states)) {
+		if state := v.states[name]; !state.Due(o.Now()) || !t.Here() {
 			continue
 		}
-		for _, name := range slices.Sorted(maps.Keys(v.states)) {
-			if state := v.states[name]; !state.Due(o.Now()) || !t.Here() {
-				continue
-			}
-			run := &training{Trainer: t, o: o, name: name, id: rand.Text()}
-			if err := run.do(ctx); err != nil && ctx.Err() == nil && !superseded(err) {
-				o.Logger.WarnContext(ctx, "a model was not trained", "model", name, "error", err)
-			}
+		run := &training{Trainer: t, o: o, name: name, id: rand.Text()}
+		if err := run.run(ctx); err != nil && !isSuperseded(err) {
+			errs = append(errs, fmt.Errorf("model %s: %w", name, err))
 		}
 	}
+	return errors.Join(errs...)
 }
 
-func superseded(err error) bool {
+func isSuperseded(err error) bool {
 	removed, _ := errors.AsType[*recommend.NotFoundError](err)
 	return removed != nil || errors.Is(err, recommend.ErrSuperseded)
 }
 
-// training is one run.
+// training is one training run of a model.
 type training struct {
 	Trainer
 
 	o        Options
 	name, id string
-	doing    atomic.Pointer[string]
+	progress atomic.Pointer[string]
 }
 
 func (t *training) update(ctx context.Context, change func(*recommend.State) error) error {
-	return update(ctx, t.o.DB, t.name, change)
+	return updateState(ctx, t.o.DB, t.name, change)
 }
 
-func (t *training) say(doing string) { t.doing.Store(&doing) }
+func (t *training) setProgress(doing string) { t.progress.Store(&doing) }
 
-// do leaves its run in the state if it is cut off, for whichever node trains next.
-func (t *training) do(ctx context.Context) error {
-	var settings client.ModelSettings
+// run executes the training. An interrupted run stays in the model's state, so that the next trainer starts the
+// training again.
+func (t *training) run(ctx context.Context) error {
+	var settings wire.ModelSettings
 	err := t.update(ctx, func(s *recommend.State) error {
 		settings = s.Settings
 		return s.Begin(t.id, t.o.Now())
@@ -83,17 +89,17 @@ func (t *training) do(ctx context.Context) error {
 		return err
 	}
 	var watcher sync.WaitGroup
-	during, stop := context.WithCancelCause(ctx)
-	watcher.Go(func() { stop(t.watch(during)) })
-	made, err := t.make(during, settings)
-	cutOff := context.Cause(during)
+	runCtx, stop := context.WithCancelCause(ctx)
+	watcher.Go(func() { stop(t.watch(runCtx)) })
+	made, err := t.trainAndStore(runCtx, settings)
+	cutOff := context.Cause(runCtx)
 	stop(nil)
 	watcher.Wait()
 	switch {
 	case cutOff != nil:
 		return cutOff
 	case err != nil:
-		return errors.Join(err, t.Server.follow(ctx, t.update(ctx, func(s *recommend.State) error { return s.Fail(t.id, err.Error(), t.o.Now()) })))
+		return errors.Join(err, t.Server.refreshAfter(ctx, t.update(ctx, func(s *recommend.State) error { return s.Fail(t.id, err.Error(), t.o.Now()) })))
 	}
 	if err := t.update(ctx, func(s *recommend.State) error { return s.TakeOver(t.id, made, t.o.Now()) }); err != nil {
 		return err
@@ -102,7 +108,7 @@ func (t *training) do(ctx context.Context) error {
 	return t.Server.refresh(ctx)
 }
 
-// watch tells of the progress, and returns why the training should end.
+// watch periodically saves the training's progress. It returns the reason when the training must end.
 func (t *training) watch(ctx context.Context) error {
 	for {
 		select {
@@ -113,33 +119,33 @@ func (t *training) watch(ctx context.Context) error {
 		if !t.Here() {
 			return recommend.ErrSuperseded
 		}
-		if doing := t.doing.Load(); doing != nil {
-			if err := t.update(ctx, func(s *recommend.State) error { return s.Progress(t.id, *doing) }); superseded(err) {
+		if doing := t.progress.Load(); doing != nil {
+			if err := t.update(ctx, func(s *recommend.State) error { return s.Progress(t.id, *doing) }); isSuperseded(err) {
 				return err
 			}
 		}
 	}
 }
 
-// make stores a model that serves nobody yet.
-func (t *training) make(ctx context.Context, settings client.ModelSettings) (client.ModelVersion, error) {
-	t.say("reads events")
-	data, err := t.gather(ctx, settings)
+// trainAndStore trains a model and stores its parts. The new version does not serve yet.
+func (t *training) trainAndStore(ctx context.Context, settings wire.ModelSettings) (wire.ModelVersion, error) {
+	t.setProgress("reads events")
+	data, err := t.readTrainingData(ctx, settings)
 	if err != nil {
-		return client.ModelVersion{}, fmt.Errorf("read events: %w", err)
+		return wire.ModelVersion{}, fmt.Errorf("read events: %w", err)
 	}
-	model, made, err := recommend.Train(data, recommend.Watcher{Step: t.say, GoOn: ctx.Err})
+	model, made, err := recommend.Train(data, recommend.Watcher{Step: t.setProgress, GoOn: ctx.Err})
 	if err != nil {
 		return made, err
 	}
-	t.say("stores the model")
+	t.setProgress("stores the model")
 	whole, err := model.Encode()
 	if err != nil {
 		return made, err
 	}
 	for no, part := range slices.Collect(slices.Chunk(whole, partBytes)) {
-		err := inTx(ctx, t.o.DB, func(ctx context.Context, tx pgx.Tx) error {
-			if err := step(ctx, tx, t.name, func(s *recommend.State) error { return s.Progress(t.id, *t.doing.Load()) }); err != nil {
+		err := pgtx.Write(ctx, t.o.DB, func(ctx context.Context, tx pgx.Tx) error {
+			if err := updateStateTx(ctx, tx, t.name, func(s *recommend.State) error { return s.Progress(t.id, *t.progress.Load()) }); err != nil {
 				return err
 			}
 			_, err := tx.Exec(ctx, `INSERT INTO model_part VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING`, t.name, t.id, no, part)
@@ -152,34 +158,34 @@ func (t *training) make(ctx context.Context, settings client.ModelSettings) (cli
 	return made, nil
 }
 
-// allDeedsSQL goes by people, whose keys are hashes and so in no order that means anything. It
-// leaves out those whom no report counts, such as staff.
-const allDeedsSQL = `
+// trainingDataSQL reads the interactions of all users, ordered by user key. The keys are hashes, so the order is
+// effectively random. It omits the users that reports exclude, such as staff.
+const trainingDataSQL = `
 SELECT person, item, type, count(*), max(occurred_at), unsigned
 FROM (
 	SELECT coalesce(a.person, e.unit_key) AS person, (` + itemSQL + `) COLLATE "C" AS item, (` + typeSQL + `) COLLATE "C" AS type,
 		e.occurred_at, ` + unsignedSQL + ` AS unsigned
 	FROM event e
 	LEFT JOIN alias a ON a.unit_key = e.unit_key
-	WHERE e.type = ANY ($1) AND e.occurred_at >= $2 AND e.properties ? '` + client.ItemProperty + `'
+	WHERE e.type = ANY ($1) AND e.occurred_at >= $2 AND e.properties ? '` + wire.ItemProperty + `'
 ) e
 WHERE item IS NOT NULL
 	AND NOT EXISTS (SELECT FROM exclusion x LEFT JOIN alias a ON a.unit_key = x.unit_key WHERE coalesce(a.person, x.unit_key) = e.person)
 GROUP BY person, item, type, unsigned
 ORDER BY person`
 
-// standbyDB is a DB that need not keep the primary busy with what takes long.
+// standbyDB is a DB that can run long reads on a standby.
 type standbyDB interface {
 	ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error
 }
 
-func (t *training) gather(ctx context.Context, settings client.ModelSettings) (*recommend.Data, error) {
-	types := append(slices.Clone(settings.From), client.EventBought, client.EventReturned)
+func (t *training) readTrainingData(ctx context.Context, settings wire.ModelSettings) (*recommend.Data, error) {
+	types := append(slices.Clone(settings.From), wire.EventBought, wire.EventReturned)
 	since := t.o.Now().AddDate(0, 0, -settings.Days)
 	var g *recommend.Gatherer
 	read := func(ctx context.Context, c *pgx.Conn) error {
 		g = recommend.NewGatherer(settings, recommend.DefaultLimits())
-		rows, err := c.Query(ctx, allDeedsSQL, pgx.QueryExecModeDescribeExec, types, since)
+		rows, err := c.Query(ctx, trainingDataSQL, pgx.QueryExecModeDescribeExec, types, since)
 		if err != nil {
 			return err
 		}
@@ -190,7 +196,7 @@ func (t *training) gather(ctx context.Context, settings client.ModelSettings) (*
 			if person != last {
 				g.EndPerson()
 				if last, people = person, people+1; people%10_000 == 0 {
-					t.say("has read the events of " + words.Counted(people, "unit"))
+					t.setProgress("has read the events of " + words.Counted(people, "unit"))
 				}
 			}
 			g.Add(one)

@@ -14,7 +14,7 @@ func (n *node) get() client.Model {
 	return m
 }
 
-func TestWayBack(t *testing.T) {
+func TestRollback(t *testing.T) {
 	t.Parallel()
 	n := grocer(t)
 	other := start(t, n.Pool, false)

@@ -1,11 +1,10 @@
-// Package activity says what holds requests up right now. Each node looks on for a moment, many
-// times: at where its requests are, and at what the sessions of its PostgreSQL wait for. So what
-// hangs counts as much as what has ended. Judge puts their answers together and names the limit.
+// Package activity finds the current bottleneck for requests. For a short window, each node repeatedly samples where
+// its requests are and what its PostgreSQL sessions wait for. Sampling captures hanging requests as well as completed
+// ones. [Judge] combines the samples of all nodes and names the bottleneck, a [Limit].
 //
-// Figures of requests and sessions are how many there were on average. That is also seconds spent
-// in each second.
+// Numbers of requests and sessions are averages over the window, which equal the seconds spent per second.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package activity
 
 import (
@@ -18,34 +17,34 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Window is for how long a node looks on, and Patience how long its answer may take.
+// Window is how long a node samples, and Patience is the timeout for the node's response.
 const (
 	Window   = 2 * time.Second
 	Patience = 2*Window + time.Second
 )
 
-// Part is something that time goes to.
+// Part is a category of the time that requests take.
 type Part = string
 
 // Parts.
 const (
-	Connection Part = "connection" // to a primary
+	Connection Part = "connection" // waiting for a connection to the primary
 	Lookup     Part = "lookup"
 	Insert     Part = "insert"
-	Flush      Part = "flush"   // of WAL to the primary's disk
-	Standby    Part = "standby" // its answer to a commit
+	Flush      Part = "flush"   // flushing WAL to the primary's disk
+	Standby    Part = "standby" // waiting for a standby to confirm a commit
 	Locks      Part = "locks"
-	Disk       Part = "disk"      // pages of tables
+	Disk       Part = "disk"      // reading and writing table pages
 	Network    Part = "network"   // between xpd and PostgreSQL
-	Processor  Part = "processor" // in xpd
+	Processor  Part = "processor" // CPU time in xpd
 )
 
-// Parts returns all, in the order in which they are shown.
+// Parts returns all parts in display order.
 func Parts() []Part {
 	return []Part{Connection, Lookup, Insert, Flush, Standby, Locks, Disk, Network, Processor}
 }
 
-// Label names a part for people.
+// Label returns the display name of a part.
 func Label(p Part) string {
 	return map[Part]string{
 		Connection: "waiting for a connection", Lookup: "look-up", Insert: "insert", Flush: "flush",
@@ -53,8 +52,8 @@ func Label(p Part) string {
 	}[p]
 }
 
-// PartOf returns what a session with a wait event spends its time on, or work if it is the
-// statement's own work. Versions of PostgreSQL differ in the case of the names.
+// PartOf maps a wait event to a part. It returns work if the event belongs to the statement's own execution. The case
+// of event names differs between PostgreSQL versions.
 func PartOf(kind, event string, work Part) Part {
 	event = strings.ToLower(event)
 	switch {
@@ -72,21 +71,25 @@ func PartOf(kind, event string, work Part) Part {
 	return work
 }
 
-// Node is what one node has seen.
+// Node is the activity that one node has observed. Numbers of requests and sessions are averages.
+//
+//openapi:name NodeActivity
 type Node struct {
 	Node     pgcluster.NodeID  `json:"node"`
 	Requests Requests          `json:"requests"`
 	Lookups  Queues            `json:"lookups"`
 	Writes   Queues            `json:"writes"`
 	Pool     pgcluster.PoolUse `json:"pool"`
-	Busy     float64           `json:"processors_busy"`    // share of those of the host
-	Postgres *Server           `json:"postgres,omitempty"` // nil: it has none, or Unseen says why
+	Busy     float64           `json:"processors_busy"`    // The utilization of the host's CPUs, as a share.
+	Postgres *Server           `json:"postgres,omitempty"` // Absent if the node has no PostgreSQL, or if postgres_error is set.
 	Unseen   string            `json:"postgres_error,omitempty"`
 }
 
-// Requests are those for and about units.
+// Requests holds the rate and the latency of requests about units.
+//
+//openapi:inline
 type Requests struct {
-	PerSecond float64       `json:"per_second"` // answered
+	PerSecond float64       `json:"per_second"` // Completed requests per second.
 	Failed    float64       `json:"failed_per_second"`
 	P50       time.Duration `json:"p50_ns"`
 	P95       time.Duration `json:"p95_ns"`
@@ -94,14 +97,18 @@ type Requests struct {
 	UnderWay  float64       `json:"under_way"`
 }
 
-// Queues say where the requests of group commits are.
+// Queues shows where the requests of group commits are waiting.
+//
+//openapi:name ActivityQueues
 type Queues struct {
-	Carried  Steps   `json:"carried"`  // requests in a flush, by how far it is
-	Behind   Steps   `json:"behind"`   // those that wait for their turn, by how far the flush before them is
-	Sessions float64 `json:"sessions"` // that flushes had
+	Carried  Steps   `json:"carried"`  // Requests that are in a flush, by the stage of the flush.
+	Behind   Steps   `json:"behind"`   // Queued requests, by the stage of the flush ahead of them.
+	Sessions float64 `json:"sessions"` // The database sessions that the flushes used.
 }
 
-// Steps are requests by how far a flush is.
+// Steps counts requests by the stage of a flush.
+//
+//openapi:name ActivitySteps
 type Steps struct {
 	Here       float64 `json:"in_xpd"`
 	Primary    float64 `json:"primary"`
@@ -111,33 +118,36 @@ type Steps struct {
 
 func (s Steps) sum() float64 { return s.Here + s.Primary + s.Connection + s.Database }
 
-// Server is what a PostgreSQL was at.
+// Server is the activity of a PostgreSQL server.
+//
+//openapi:name ActivityServer
 type Server struct {
 	Connections int `json:"connections"`
-	Allowed     int `json:"connections_allowed"` // to others than superusers
+	Allowed     int `json:"connections_allowed"` // The connection limit for roles other than superusers.
 
-	// Sessions that worked for the queues of any node, by what their time went to.
-	Lookups map[Part]float64 `json:"lookups"`
-	Writes  map[Part]float64 `json:"writes"`
+	Lookups map[Part]float64 `json:"lookups"` // Sessions that served the lookup queues of any node, by what they spent time on.
+	Writes  map[Part]float64 `json:"writes"`  // Sessions that served the write queues of any node, by what they spent time on.
 
 	Standbys   []Sender    `json:"standbys"`
-	Statements []Statement `json:"statements"` // the busiest first
-	Sessions   []Session   `json:"sessions"`   // in the end, but for those that are idle and block nobody
+	Statements []Statement `json:"statements"` // The statements, busiest first.
+	Sessions   []Session   `json:"sessions"`   // The sessions at the end of the sample, except idle ones that block no other session.
 	More       int         `json:"more_sessions"`
 }
 
-// Sender serves a standby that commits may wait for.
+// Sender is the WAL sender of a standby that commits may wait for.
+//
+//openapi:inline
 type Sender struct {
 	Node    pgcluster.NodeID `json:"node"`
-	Longest time.Duration    `json:"longest_ns"` // that it took to confirm WAL
+	Longest time.Duration    `json:"longest_ns"` // The longest time that the standby took to confirm WAL.
 }
 
-// Who is whom a session works for.
+// Who identifies the client of a session.
 type Who struct {
-	User     string `json:"user"` // or the kind of a process of PostgreSQL's own
+	User     string `json:"user"` // The role, or the type of a PostgreSQL background process.
 	Program  string `json:"application"`
 	Database string `json:"database"`
-	Service  bool   `json:"service"` // it is xpd's
+	Service  bool   `json:"service"` // The session belongs to xpd.
 }
 
 func (w Who) String() string {
@@ -150,32 +160,36 @@ func (w Who) String() string {
 	return w.User
 }
 
-// Statement is one that sessions were seen to run.
+// Statement is a statement that sessions ran during the sample.
+//
+//openapi:inline
 type Statement struct {
 	Who
 
-	Text     string  `json:"text"` // without its constants
+	Text     string  `json:"text"` // The statement without its constants.
 	Sessions float64 `json:"sessions"`
-	Wait     string  `json:"wait"` // most of the time, as PostgreSQL calls it; "": nothing
+	Wait     string  `json:"wait"` // The most frequent wait event. Empty if there is none.
 }
 
-// Waits says what it waits for.
+// Waits returns the wait event for display, or "nothing".
 func (s Statement) Waits() string { return cmp.Or(s.Wait, "nothing") }
 
-// Session is a process of PostgreSQL.
+// Session is a PostgreSQL process.
+//
+//openapi:inline
 type Session struct {
 	Who
 
-	PID       int           `json:"pid"` // 0 is a prepared transaction
+	PID       int           `json:"pid"` // 0 stands for a prepared transaction.
 	State     string        `json:"state"`
 	Wait      string        `json:"wait"`
-	Table     string        `json:"table,omitempty"` // whose lock it waits for
-	For       time.Duration `json:"for_ns"`          // in its transaction
-	Text      string        `json:"text"`            // of its latest statement, without its constants
+	Table     string        `json:"table,omitempty"` // The table whose lock the session waits for.
+	For       time.Duration `json:"for_ns"`          // The age of the transaction.
+	Text      string        `json:"text"`            // The latest statement, without its constants.
 	BlockedBy []int         `json:"blocked_by,omitempty"`
 }
 
-// String says who it is and what it is at.
+// String describes the session's client and state.
 func (s Session) String() string {
 	switch {
 	case s.PID == 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
@@ -19,7 +20,7 @@ type parts = map[activity.Part]float64
 // scene is the primary n1 and n2, which answer 100 requests a second each, and fast.
 type scene struct {
 	n1, n2     activity.Node
-	findings   []explain.Finding
+	findings   []finding.Finding
 	unanswered []activity.Unanswered
 }
 
@@ -69,7 +70,7 @@ func (s *scene) judge() activity.Picture {
 
 func TestLimit(t *testing.T) {
 	t.Parallel()
-	noWrites := []explain.Finding{{Code: explain.CodeNoWrites, Severity: explain.SeverityCritical, Problem: "no writes: n1 is silent", Do: "start it"}}
+	noWrites := []finding.Finding{{Code: explain.CodeNoWrites, Severity: finding.SeverityCritical, Problem: "no writes: n1 is silent", Do: "start it"}}
 	for _, tt := range []struct {
 		name   string
 		change func(*scene)
@@ -81,10 +82,10 @@ func TestLimit(t *testing.T) {
 		{"no requests", func(s *scene) { s.n1.Requests, s.n2.Requests = activity.Requests{}, activity.Requests{} }, activity.None, "no requests come in", "ok"},
 		{"many fast requests", func(s *scene) { s.n2.Requests.PerSecond, s.n2.Requests.UnderWay = 20000, 60 }, activity.None, "20,100 a second", "ok"},
 		{"busy processors alone", func(s *scene) { s.n1.Busy = 1 }, activity.None, "ok:", "ok"},
-		{"a notice", func(s *scene) { s.findings = []explain.Finding{{Severity: explain.SeverityNotice}} }, activity.None, "ok:", "ok"},
+		{"a notice", func(s *scene) { s.findings = []finding.Finding{{Severity: finding.SeverityNotice}} }, activity.None, "ok:", "ok"},
 		{
 			"a disk fills", func(s *scene) {
-				s.findings = []explain.Finding{{Severity: explain.SeverityCritical, Node: "n3", Problem: "it is full"}}
+				s.findings = []finding.Finding{{Severity: finding.SeverityCritical, Node: "n3", Problem: "it is full"}}
 			},
 			activity.None, "critical: n3: it is full; as yet", "critical",
 		},
@@ -139,7 +140,7 @@ func TestLimit(t *testing.T) {
 			s.n2.Requests.UnderWay, s.n2.Busy, s.unanswered = 80, 1, []activity.Unanswered{{Node: "n3"}}
 		}, activity.Silent, "n3 does not say", "warning"},
 		{"one in maintenance is off", func(s *scene) {
-			s.unanswered, s.findings = []activity.Unanswered{{Node: "n3"}}, []explain.Finding{{Code: explain.CodeAbsent, Severity: explain.SeverityNotice, Node: "n3"}}
+			s.unanswered, s.findings = []activity.Unanswered{{Node: "n3"}}, []finding.Finding{{Code: explain.CodeAbsent, Severity: finding.SeverityNotice, Node: "n3"}}
 		}, activity.None, "nothing holds requests up", "ok"},
 		{"a node hangs", func(s *scene) { s.unanswered = []activity.Unanswered{{Node: "n3", Why: "no answer"}} }, activity.Silent, "n3 does not say", "warning"},
 	} {

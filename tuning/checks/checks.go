@@ -11,28 +11,28 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Severity says how soon a finding wants a person, in the words of pgctl doctor.
+// Severity is the urgency of a finding, with the same levels as in pgctl doctor.
 type Severity string
 
 // Severities.
 const (
-	Critical Severity = "critical" // now: work stops, or data is in danger
-	Warning  Severity = "warning"  // today
-	Notice   Severity = "notice"   // when there is time: it costs room or speed
+	Critical Severity = "critical" // act now: work is about to stop, or data is at risk
+	Warning  Severity = "warning"  // act today
+	Notice   Severity = "notice"   // act when convenient: disk space or speed is wasted
 )
 
-// Finding is something to mend.
+// Finding is a problem that a check has detected, with its fix.
 type Finding struct {
 	Code     string           `json:"code"`
 	Severity Severity         `json:"severity"`
-	Node     pgcluster.NodeID `json:"node,omitempty"`     // empty: the whole cluster
-	Database string           `json:"database,omitempty"` // where SQL is to run; empty: any
-	Problem  string           `json:"problem"`            // with the numbers
+	Node     pgcluster.NodeID `json:"node,omitempty"`     // empty for the whole cluster
+	Database string           `json:"database,omitempty"` // the database in which to run SQL; empty for any
+	Problem  string           `json:"problem"`            // the description, with the measured values
 	Do       string           `json:"do"`
-	SQL      []string         `json:"sql"` // statements, each by itself: on Node, or on the primary
+	SQL      []string         `json:"sql"` // statements to run one by one, on Node or else on the primary
 }
 
-// Unjudged is a check of which nobody knows whether there is something to find.
+// Unjudged is a check that could not be evaluated, with the reason.
 type Unjudged struct {
 	Code     string           `json:"code"`
 	Node     pgcluster.NodeID `json:"node,omitempty"`
@@ -40,46 +40,46 @@ type Unjudged struct {
 	Why      string           `json:"why"`
 }
 
-// Result is what checks have found.
+// Result is the outcome of running checks.
 type Result struct {
 	Findings []Finding  `json:"findings"` // worst first
 	Unjudged []Unjudged `json:"unjudged"`
-	Checked  []string   `json:"checked"` // codes of the checks that were made
+	Checked  []string   `json:"checked"` // codes of the checks that ran
 }
 
-// Check looks for one thing. One of its functions is set.
+// Check detects one kind of problem. Exactly one of its functions is set.
 type Check struct {
 	Code  string
-	Finds string // in a few words
+	Finds string // a short description
 
-	after      time.Duration // what was counted for less says nothing
-	statements bool          // it needs statistics of statements
+	minAge          time.Duration // how long statistics must have been collected to be meaningful
+	needsStatements bool          // the check needs pg_stat_statements
 
-	cluster  func(*found, Cluster) // asks all nodes
-	node     func(*found, Facts)   // asks each node by itself
-	primary  func(*found, Facts)
-	database func(*found, Facts, Database) // asks the primary about each database
+	cluster  func(*collector, Cluster) // called once, with all nodes
+	node     func(*collector, Facts)   // called for each node
+	primary  func(*collector, Facts)
+	database func(*collector, Facts, Database) // called for each database of the primary
 }
 
-// Cluster is what is known of all nodes.
+// Cluster holds the facts of all nodes.
 type Cluster struct {
 	Nodes  []Facts
-	Silent []pgcluster.NodeID // those that did not answer
+	Silent []pgcluster.NodeID // nodes that did not respond
 }
 
-// Spans of time.
+// Durations.
 const (
 	hour = time.Hour
 	day  = 24 * hour
 	week = 7 * day
 )
 
-// All returns every check, in the order of people's interest.
+// All returns every check, most important first.
 func All() []Check {
-	return slices.Concat(ofTransactions(), ofWrites(), ofIndexes(), ofTables(), ofCapacity(), ofStatements(), ofErrors(), ofSettings())
+	return slices.Concat(transactionChecks(), writeChecks(), indexChecks(), tableChecks(), capacityChecks(), statementChecks(), errorChecks(), settingChecks())
 }
 
-// Select returns the checks called only, or all, less those called skip.
+// Select returns the checks whose codes are in only, or all checks if only is empty, except those in skip.
 func Select(only, skip []string) ([]Check, error) {
 	all := All()
 	for _, code := range slices.Concat(only, skip) {
@@ -92,13 +92,13 @@ func Select(only, skip []string) ([]Check, error) {
 	}), nil
 }
 
-// Judge makes the checks.
+// Judge runs the checks.
 func (c Cluster) Judge(checks []Check) Result {
-	f := &found{result: Result{Findings: []Finding{}, Unjudged: []Unjudged{}, Checked: []string{}}}
+	f := &collector{result: Result{Findings: []Finding{}, Unjudged: []Unjudged{}, Checked: []string{}}}
 	for _, check := range checks {
-		f.check, f.node, f.place = check, "", ""
+		f.check, f.node, f.database = check, "", ""
 		f.result.Checked = append(f.result.Checked, check.Code)
-		c.make(f)
+		c.runCheck(f)
 	}
 	slices.SortStableFunc(f.result.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity.rank(), b.Severity.rank()) })
 	return f.result
@@ -106,12 +106,12 @@ func (c Cluster) Judge(checks []Check) Result {
 
 func (s Severity) rank() int { return slices.Index([]Severity{Critical, Warning, Notice}, s) }
 
-// make makes the check of f.
-func (c Cluster) make(f *found) {
+// runCheck runs f's current check.
+func (c Cluster) runCheck(f *collector) {
 	if f.check.cluster != nil || f.check.node != nil {
 		for _, id := range c.Silent {
 			f.node = id
-			f.cannot("it did not answer")
+			f.skip("it did not answer")
 		}
 	}
 	f.node = ""
@@ -124,7 +124,7 @@ func (c Cluster) make(f *found) {
 	if f.check.node != nil {
 		for _, n := range c.Nodes {
 			f.node = n.Node
-			if f.ready(n) {
+			if f.requireStatistics(n) {
 				f.check.node(f, n)
 			}
 		}
@@ -133,54 +133,55 @@ func (c Cluster) make(f *found) {
 	p, ok := c.primary()
 	switch {
 	case !ok:
-		f.cannot("no primary answers")
-	case !f.ready(p):
+		f.skip("no primary answers")
+	case !f.requireStatistics(p):
 	case f.check.primary != nil:
 		f.check.primary(f, p)
 	default:
-		f.databases(p)
+		f.checkEachDatabase(p)
 	}
 }
 
-// databases makes a check of each database.
-func (f *found) databases(p Facts) {
+// checkEachDatabase runs the current check on each database of the primary p.
+func (f *collector) checkEachDatabase(p Facts) {
 	for _, d := range p.Databases {
-		f.place = d.Name
+		f.database = d.Name
 		if i := slices.IndexFunc(p.Unread, func(u Unread) bool { return u.Database == d.Name }); i >= 0 {
-			f.cannot(p.Unread[i].Error)
+			f.skip(p.Unread[i].Error)
 			continue
 		}
-		if f.oldEnough(p.Server.At, d.since(p)) {
+		if f.requireAge(p.Server.At, d.statsSince(p)) {
 			f.check.database(f, p, d)
 		}
 	}
 }
 
-// ready reports whether a node has counted what the check needs.
-func (f *found) ready(n Facts) bool {
-	if f.check.statements && !n.Counted {
+// requireStatistics reports whether a node has the statistics that the current check needs. If not, it records the
+// check as skipped.
+func (f *collector) requireStatistics(n Facts) bool {
+	if f.check.needsStatements && !n.Counted {
 		libraries := strings.Fields(strings.ReplaceAll(n.Server.Settings["shared_preload_libraries"], ",", " "))
 		if !slices.Contains(libraries, "pg_stat_statements") {
 			libraries = append(libraries, "pg_stat_statements")
 		}
-		f.cannot("statements are not counted: pgctl settings set shared_preload_libraries=" + strings.Join(libraries, ",") +
+		f.skip("statements are not counted: pgctl settings set shared_preload_libraries=" + strings.Join(libraries, ",") +
 			", pgctl restart --all, and in a database: CREATE EXTENSION pg_stat_statements")
 		return false
 	}
-	return f.oldEnough(n.Server.At, n.Server.Writer.Since)
+	return f.requireAge(n.Server.At, n.Server.Writer.Since)
 }
 
-// oldEnough reports whether something has been counted for as long as the check needs.
-func (f *found) oldEnough(now, since time.Time) bool {
-	if now.Sub(since) < f.check.after {
-		f.cannot("it rests on what PostgreSQL has counted in " + words.Span(f.check.after) + ", and it has counted for less")
+// requireAge reports whether statistics have been collected for long enough. If not, it records the check as skipped.
+func (f *collector) requireAge(now, since time.Time) bool {
+	if now.Sub(since) < f.check.minAge {
+		f.skip("it rests on what PostgreSQL has counted in " + words.Span(f.check.minAge) + ", and it has counted for less")
 		return false
 	}
 	return true
 }
 
-// since is when a database began to count.
-func (d Database) since(n Facts) time.Time {
+// statsSince returns when the collection of the database's statistics began.
+func (d Database) statsSince(n Facts) time.Time {
 	if d.Since != nil && d.Since.After(n.Server.Writer.Since) {
 		return *d.Since
 	}
@@ -195,32 +196,33 @@ func (c Cluster) primary() (Facts, bool) {
 	return c.Nodes[i], true
 }
 
-// found collects what the checks say.
-type found struct {
-	result Result
-	check  Check
-	node   pgcluster.NodeID
-	place  string // database
+// collector accumulates the results. It also tracks the current check, node and database, to which new findings are
+// attributed.
+type collector struct {
+	result   Result
+	check    Check
+	node     pgcluster.NodeID
+	database string
 }
 
-// add tells of something to mend by statements.
-func (f *found) add(s Severity, problem, do string, sql ...string) {
+// add records a finding, with the SQL statements that fix it.
+func (f *collector) add(s Severity, problem, do string, sql ...string) {
 	f.result.Findings = append(f.result.Findings, Finding{
-		Code: f.check.Code, Severity: s, Node: f.node, Database: f.place, Problem: problem, Do: do, SQL: append([]string{}, sql...),
+		Code: f.check.Code, Severity: s, Node: f.node, Database: f.database, Problem: problem, Do: do, SQL: append([]string{}, sql...),
 	})
 }
 
-// cannot says why the check is not judged. Several databases for one reason are one case.
-func (f *found) cannot(why string) {
-	u := Unjudged{f.check.Code, f.node, f.place, why}
+// skip records why the current check cannot be evaluated. Duplicates are dropped.
+func (f *collector) skip(why string) {
+	u := Unjudged{f.check.Code, f.node, f.database, why}
 	if !slices.Contains(f.result.Unjudged, u) {
 		f.result.Unjudged = append(f.result.Unjudged, u)
 	}
 }
 
-func seconds(s float64) string { return words.Span(time.Duration(s * float64(time.Second))) }
+func formatSeconds(s float64) string { return words.Span(time.Duration(s * float64(time.Second))) }
 
-// share returns a part of a whole, or 0 of nothing.
+// share returns part divided by whole, or 0 if whole is not positive.
 func share(part, whole float64) float64 {
 	if whole <= 0 {
 		return 0

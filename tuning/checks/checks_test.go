@@ -176,7 +176,7 @@ func TestSelect(t *testing.T) {
 // The manual names each check in the words of pgctl, and no other.
 func TestAll_areInTheManual(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../docs/tuning.md")
+	text, err := os.ReadFile("../../docs/operations/tuning.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,10 +1,8 @@
-// Package checks finds out, from what the nodes' PostgreSQL have counted, what costs time or
-// room or will soon stop work, and says what mends it.
+// Package checks evaluates PostgreSQL's statistics to find problems that waste time or disk space, or that will soon
+// stop work. Each finding includes a fix.
 //
-// It is pure: Facts of all nodes go in, a Result comes out. Standbys serve reads, too, and count
-// them by themselves, so that an index is unused only if no node has used it. A check that
-// cannot be judged says why.
+// The package is pure: it maps the [Facts] of all nodes to a [Result]. Standbys serve reads too and keep their own
+// statistics, so an index is unused only if no node has used it. A check that cannot be evaluated reports the reason.
 //
-// The checks are in one table, see All. Their codes are for monitoring: what one means never
-// changes.
+// [All] lists the checks. Their codes are meant for monitoring, and the meaning of a code never changes.
 package checks

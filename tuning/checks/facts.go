@@ -6,97 +6,114 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Facts are what a node's PostgreSQL has counted, and what it is doing. Names of schemas, tables
-// and the like are quoted where a statement needs it. Times are in seconds unless they are
-// points in time, sizes in bytes.
+// Facts holds the cumulative statistics and the current activity of a node's PostgreSQL. Identifiers are quoted where
+// SQL requires it. Durations are in seconds and sizes in bytes.
+//
+//openapi:name NodeStatistics
 type Facts struct {
 	Node       pgcluster.NodeID `json:"node"`
 	Host       Host             `json:"host"`
 	Server     Server           `json:"server"`
 	Databases  []Database       `json:"databases"`
-	Statements []Statement      `json:"statements"` // that took the most time together
-	Counted    bool             `json:"counted"`    // there are statistics of statements
+	Statements []Statement      `json:"statements"` // The statements with the highest total time.
+	Counted    bool             `json:"counted"`    // Statement statistics are available.
 	Unread     []Unread         `json:"unread"`
 }
 
-// Host is what the kernel has counted since it was started.
+// Host holds kernel counters since the host was started.
+//
+//openapi:name HostCounters
 type Host struct {
-	HugePages     int64 `json:"huge_pages"` // that are reserved
+	HugePages     int64 `json:"huge_pages"` // The number of reserved huge pages.
 	HugePagesFree int64 `json:"huge_pages_free"`
-	Sent          int64 `json:"sent"` // TCP segments
+	Sent          int64 `json:"sent"` // The number of TCP segments sent.
 	Resent        int64 `json:"resent"`
-	Overflows     int64 `json:"overflows"` // connections refused because too many waited to be accepted
+	Overflows     int64 `json:"overflows"` // Connections that were refused because the accept queue was full.
 }
 
-// Unread is a database that could not be looked into.
+// Unread names a database whose statistics could not be read.
+//
+//openapi:name StatisticsUnread
 type Unread struct {
 	Database string `json:"database"`
 	Error    string `json:"error"`
 }
 
-// Server is what concerns all databases of a node.
+// Server holds the statistics that concern all databases of a node.
+//
+//openapi:name ServerStatistics
 type Server struct {
 	At       time.Time         `json:"at"`
 	Standby  bool              `json:"standby"`
-	Settings map[string]string `json:"settings"` // see Settings
-	Pending  []string          `json:"pending"`  // settings that wait for a restart
-	Faults   []string          `json:"faults"`   // of configuration files
-	Trusted  []string          `json:"trusted"`  // addresses from which no password is asked
-	Chosen   []Chosen          `json:"chosen"`   // settings of single roles and databases
+	Settings map[string]string `json:"settings"` // The settings that the checks use.
+	Pending  []string          `json:"pending"`  // Settings that are pending a restart.
+	Faults   []string          `json:"faults"`   // Errors in configuration files.
+	Trusted  []string          `json:"trusted"`  // Addresses that can connect without a password.
+	Chosen   []Chosen          `json:"chosen"`   // Settings of individual roles and databases.
 
 	Writer    Writer       `json:"writer"`
 	WAL       WAL          `json:"wal"`
 	Archive   Archive      `json:"archive"`
-	Caches    []Cache      `json:"caches"` // for the state of transactions
+	Caches    []Cache      `json:"caches"` // The caches of transaction state.
 	Sessions  int64        `json:"sessions"`
-	Open      []Session    `json:"open"`  // with a transaction, the longest first
-	Waits     []Wait       `json:"waits"` // for a lock, the longest first
+	Open      []Session    `json:"open"`  // Sessions with an open transaction, oldest first.
+	Waits     []Wait       `json:"waits"` // Sessions that wait for a lock, longest first.
 	Prepared  []Prepared   `json:"prepared"`
 	Slots     []Slot       `json:"slots"`
 	Receivers []Receiver   `json:"receivers"`
-	Vacuums   int64        `json:"vacuums"` // that run by themselves
-	Roles     []Connection `json:"roles"`   // with a limit of connections
+	Vacuums   int64        `json:"vacuums"` // The number of running autovacuum workers.
+	Roles     []Connection `json:"roles"`   // Roles that have a connection limit.
 }
 
-// Chosen is a setting of a role, a database, or of one in the other.
+// Chosen is a setting of a role, of a database, or of a role in a database.
+//
+//openapi:name StatisticsChosen
 type Chosen struct {
 	Role     string `json:"role"`
 	Database string `json:"database"`
-	Setting  string `json:"setting"` // name=value
+	Setting  string `json:"setting"` // The setting as name=value.
 }
 
-// Writer is what was counted of checkpoints, and of who writes buffers.
+// Writer counts checkpoints and buffer writes.
+//
+//openapi:name StatisticsWriter
 type Writer struct {
 	Since     time.Time `json:"since"`
-	Timed     int64     `json:"timed"`     // checkpoints because it was time
-	Requested int64     `json:"requested"` // before, because of much WAL or an order
-	Written   int64     `json:"written"`   // pages by checkpoints
-	Cleaned   int64     `json:"cleaned"`   // by the background writer
-	Stopped   int64     `json:"stopped"`   // how often that had written as much as it may
-	Backends  int64     `json:"backends"`  // pages by sessions themselves
-	Synced    int64     `json:"synced"`    // files that sessions had to flush themselves
+	Timed     int64     `json:"timed"`     // Checkpoints that started on schedule.
+	Requested int64     `json:"requested"` // Checkpoints that started early, because of WAL volume or a command.
+	Written   int64     `json:"written"`   // Pages written by checkpoints.
+	Cleaned   int64     `json:"cleaned"`   // Pages written by the background writer.
+	Stopped   int64     `json:"stopped"`   // How often the background writer reached its limit.
+	Backends  int64     `json:"backends"`  // Pages written by sessions.
+	Synced    int64     `json:"synced"`    // Files that sessions had to flush themselves.
 }
 
-// WAL is what pg_stat_wal has counted.
+// WAL holds the counters of pg_stat_wal.
+//
+//openapi:name StatisticsWAL
 type WAL struct {
 	Since  time.Time `json:"since"`
 	Bytes  float64   `json:"bytes"`
 	Record int64     `json:"records"`
-	Images int64     `json:"images"` // whole pages
-	Full   int64     `json:"full"`   // how often the buffers were full
+	Images int64     `json:"images"` // The number of full-page images.
+	Full   int64     `json:"full"`   // How often the WAL buffers were full.
 }
 
-// Archive is what pg_stat_archiver has counted.
+// Archive holds the counters of pg_stat_archiver.
+//
+//openapi:name StatisticsArchive
 type Archive struct {
 	Done     int64      `json:"done"`
 	Failed   int64      `json:"failed"`
-	LastDone *time.Time `json:"last_done"`
-	LastFail *time.Time `json:"last_fail"`
-	File     string     `json:"file"` // that failed last
+	LastDone *time.Time `json:"last_done" jsonschema:"nullable"`
+	LastFail *time.Time `json:"last_fail" jsonschema:"nullable"`
+	File     string     `json:"file"` // The last file that could not be archived.
 	Ready    int64      `json:"ready"`
 }
 
 // Cache is a row of pg_stat_slru.
+//
+//openapi:name StatisticsCache
 type Cache struct {
 	Name  string    `json:"name"`
 	Since time.Time `json:"since"`
@@ -104,19 +121,23 @@ type Cache struct {
 	Read  int64     `json:"read"`
 }
 
-// Session is one with an open transaction.
+// Session is a session with an open transaction.
+//
+//openapi:name StatisticsSession
 type Session struct {
 	PID         int     `json:"pid"`
 	Database    string  `json:"database"`
 	User        string  `json:"user"`
 	Application string  `json:"application"`
 	State       string  `json:"state"`
-	Age         float64 `json:"age"`     // of its transaction
-	Idle        float64 `json:"idle"`    // since it last changed its state
-	Horizon     int64   `json:"horizon"` // transactions that VACUUM cannot clean up after because of it
+	Age         float64 `json:"age"`     // The age of the transaction.
+	Idle        float64 `json:"idle"`    // The time since the last change of state.
+	Horizon     int64   `json:"horizon"` // The number of transactions by which the session holds back VACUUM.
 }
 
 // Wait is a session that waits for a lock.
+//
+//openapi:name StatisticsWait
 type Wait struct {
 	PID      int     `json:"pid"`
 	Database string  `json:"database"`
@@ -125,9 +146,11 @@ type Wait struct {
 	Blockers []int   `json:"blockers"`
 }
 
-// Prepared is a transaction of two phases that nobody has ended.
+// Prepared is a prepared transaction that is still open.
+//
+//openapi:name StatisticsPrepared
 type Prepared struct {
-	Name     string  `json:"name"` // quoted as a literal
+	Name     string  `json:"name"` // The name, quoted as a literal.
 	Database string  `json:"database"`
 	Owner    string  `json:"owner"`
 	Age      float64 `json:"age"`
@@ -135,24 +158,30 @@ type Prepared struct {
 }
 
 // Slot is a replication slot.
+//
+//openapi:name StatisticsSlot
 type Slot struct {
 	Name     string `json:"name"`
 	Kind     string `json:"kind"`
 	Active   bool   `json:"active"`
-	Status   string `json:"status"` // of the WAL that it needs
+	Status   string `json:"status"` // The availability of the WAL that the slot needs.
 	Retained int64  `json:"retained"`
 	Horizon  int64  `json:"horizon"`
 }
 
-// Receiver is who streams from a node.
+// Receiver is a client that streams WAL from the node.
+//
+//openapi:name StatisticsReceiver
 type Receiver struct {
 	Name    string  `json:"name"`
 	Behind  int64   `json:"behind"`
-	Lag     float64 `json:"lag"` // until it has replayed
+	Lag     float64 `json:"lag"` // The replay lag.
 	Horizon int64   `json:"horizon"`
 }
 
-// Connection is a role that may connect only so often.
+// Connection is a role that has a connection limit.
+//
+//openapi:name StatisticsConnection
 type Connection struct {
 	Role  string `json:"role"`
 	Limit int64  `json:"limit"`

@@ -2,129 +2,144 @@ package checks
 
 import "time"
 
-// Database is what there is in a database, and what was done with it.
+// Database holds the statistics of one database and its objects.
+//
+//openapi:name DatabaseStatistics
 type Database struct {
 	Name        string     `json:"name"`
 	Quoted      string     `json:"quoted"`
-	Since       *time.Time `json:"since"` // when it began to count; null: when the server did
+	Since       *time.Time `json:"since" jsonschema:"nullable"` // When the statistics were reset. Null if they are as old as the server's.
 	XIDAge      int64      `json:"xid_age"`
 	MXIDAge     int64      `json:"mxid_age"`
-	Collation   string     `json:"collation"`    // version with which its indexes were built
-	CollationIs string     `json:"collation_is"` // version that the host has
+	Collation   string     `json:"collation"`    // The collation version with which the indexes were built.
+	CollationIs string     `json:"collation_is"` // The collation version that the host has.
 	Size        int64      `json:"size"`
 
 	Commits     int64   `json:"commits"`
 	Rollbacks   int64   `json:"rollbacks"`
-	Hit         int64   `json:"hit"`  // pages found in shared_buffers
-	Read        int64   `json:"read"` // pages that were not
+	Hit         int64   `json:"hit"`  // Pages found in shared_buffers.
+	Read        int64   `json:"read"` // Pages not found in shared_buffers.
 	ReadTime    float64 `json:"read_time"`
 	ActiveTime  float64 `json:"active_time"`
 	TempFiles   int64   `json:"temp_files"`
 	TempBytes   int64   `json:"temp_bytes"`
 	Deadlocks   int64   `json:"deadlocks"`
-	Corrupt     int64   `json:"corrupt"` // pages whose checksum was wrong
+	Corrupt     int64   `json:"corrupt"` // Pages with a wrong checksum.
 	Sessions    int64   `json:"sessions"`
 	SessionTime float64 `json:"session_time"`
-	Conflicts   int64   `json:"conflicts"` // statements of a standby that gave way to replay
+	Conflicts   int64   `json:"conflicts"` // Statements on a standby that were cancelled by recovery conflicts.
 
-	Tables     []Table     `json:"tables"`  // largest first
-	Indexes    []Index     `json:"indexes"` // largest first
-	Keys       []Key       `json:"keys"`    // foreign ones that no index serves
+	Tables     []Table     `json:"tables"`  // The tables, largest first.
+	Indexes    []Index     `json:"indexes"` // The indexes, largest first.
+	Keys       []Key       `json:"keys"`    // Foreign keys without an index.
 	Counters   []Counter   `json:"counters"`
 	Filled     []Filled    `json:"filled,omitempty"`
-	Extensions []Extension `json:"extensions"` // that are not of the version that the host has
-	Collations []string    `json:"collations"` // whose version the host has changed
+	Extensions []Extension `json:"extensions"` // Extensions whose version differs from the host's.
+	Collations []string    `json:"collations"` // Collations whose version has changed on the host.
 }
 
-// Table is what is known of a table.
+// Table holds the statistics of a table.
+//
+//openapi:name TableStatistics
 type Table struct {
-	ID         uint32   `json:"id"`
+	ID         uint32   `json:"id" jsonschema:"format=int64"`
 	Name       string   `json:"name"`
 	Size       int64    `json:"size"`
-	Rows       float64  `json:"rows"`  // -1: never counted
-	Width      float64  `json:"width"` // of a row's values; 0: unknown
-	Fill       int      `json:"fill"`  // fillfactor
+	Rows       float64  `json:"rows"`  // The estimated number of rows, or -1 if they were never counted.
+	Width      float64  `json:"width"` // The average width of a row's values, or 0 if unknown.
+	Fill       int      `json:"fill"`  // The fillfactor.
 	Kind       string   `json:"kind"`
-	Identified bool     `json:"identified"` // has a primary key, or is replicated by another one
-	Manual     bool     `json:"manual"`     // autovacuum is off
+	Identified bool     `json:"identified"` // The table has a primary key or another replica identity.
+	Manual     bool     `json:"manual"`     // Autovacuum is off.
 	XIDAge     int64    `json:"xid_age"`
-	Scans      int64    `json:"scans"` // of the whole table
+	Scans      int64    `json:"scans"` // The number of sequential scans.
 	ScanRows   int64    `json:"scan_rows"`
-	Lookups    int64    `json:"lookups"` // by index
+	Lookups    int64    `json:"lookups"` // The number of index scans.
 	Updates    int64    `json:"updates"`
 	HotUpdates int64    `json:"hot_updates"`
 	Live       int64    `json:"live"`
 	Dead       int64    `json:"dead"`
-	Modified   int64    `json:"modified"`  // since it was analyzed
-	Threshold  float64  `json:"threshold"` // of dead tuples, above which autovacuum begins
-	Vacuumed   *float64 `json:"vacuumed"`  // seconds ago
-	Analyzed   *float64 `json:"analyzed"`  // seconds ago
+	Modified   int64    `json:"modified"`                       // Rows modified since the last ANALYZE.
+	Threshold  float64  `json:"threshold"`                      // The number of dead tuples above which autovacuum starts.
+	Vacuumed   *float64 `json:"vacuumed" jsonschema:"nullable"` // Seconds since the last VACUUM.
+	Analyzed   *float64 `json:"analyzed" jsonschema:"nullable"` // Seconds since the last ANALYZE.
 }
 
-// Index is what is known of an index.
+// Index holds the statistics of an index.
+//
+//openapi:name IndexStatistics
 type Index struct {
-	ID        uint32   `json:"id"`
-	TableID   uint32   `json:"table_id"`
+	ID        uint32   `json:"id" jsonschema:"format=int64"`
+	TableID   uint32   `json:"table_id" jsonschema:"format=int64"`
 	Schema    string   `json:"schema"`
-	Name      string   `json:"name"` // with its schema
+	Name      string   `json:"name"` // The schema-qualified name.
 	Table     string   `json:"table"`
 	Size      int64    `json:"size"`
 	Rows      float64  `json:"rows"`
-	Width     float64  `json:"width"` // of its keys; 0: unknown
+	Width     float64  `json:"width"` // The average width of the keys, or 0 if unknown.
 	Fill      int      `json:"fill"`
 	Method    string   `json:"method"`
 	Unique    bool     `json:"unique"`
-	Needed    bool     `json:"needed"` // by a constraint, the identity of rows, or CLUSTER
-	Serves    bool     `json:"serves"` // a foreign key
+	Needed    bool     `json:"needed"` // A constraint, the replica identity or CLUSTER needs the index.
+	Serves    bool     `json:"serves"` // The index supports a foreign key.
 	Valid     bool     `json:"valid"`
 	Building  bool     `json:"building"`
-	Keys      []string `json:"keys"` // columns or expressions with operator class, collation and order
+	Keys      []string `json:"keys"` // The columns or expressions, with operator class, collation and order.
 	Included  int      `json:"included"`
 	Predicate string   `json:"predicate"`
-	Nulls     float64  `json:"nulls"` // share of rows whose only key is null
+	Nulls     float64  `json:"nulls"` // The share of rows whose only key is null.
 	Column    string   `json:"column"`
 	Scans     int64    `json:"scans"`
 }
 
 // Key is a foreign key.
+//
+//openapi:name StatisticsKey
 type Key struct {
 	Name    string `json:"name"`
 	Table   string `json:"table"`
-	Columns string `json:"columns"` // as an index takes them
+	Columns string `json:"columns"` // The column list, as CREATE INDEX takes it.
 	Parent  string `json:"parent"`
-	Size    int64  `json:"size"`    // of the table
-	Deletes int64  `json:"deletes"` // rows of the parent
+	Size    int64  `json:"size"`    // The size of the table.
+	Deletes int64  `json:"deletes"` // Rows deleted from the parent table.
 }
 
-// Counter is a column that numbers rows.
+// Counter is a column whose values come from a sequence.
+//
+//openapi:name StatisticsCounter
 type Counter struct {
 	Table    string `json:"table"`
 	Column   string `json:"column"`
 	Sequence string `json:"sequence"`
 	Type     string `json:"type"`
 	Last     int64  `json:"last"`
-	Most     int64  `json:"most"` // that column and sequence can hold
+	Most     int64  `json:"most"` // The highest value that both the column and the sequence can hold.
 	Cycles   bool   `json:"cycles"`
 }
 
-// Filled is a key that has no sequence of its own, and more than half of its values behind it.
+// Filled is a key without its own sequence that has used more than half of its range.
+//
+//openapi:name StatisticsFilled
 type Filled struct {
 	Table  string `json:"table"`
 	Column string `json:"column"`
-	Refers string `json:"refers"` // the wider key whose values it must hold; "": the application fills it
-	Last   int64  `json:"last"`   // as ANALYZE saw it
+	Refers string `json:"refers"` // The wider key that this key references. Empty if the application supplies the values.
+	Last   int64  `json:"last"`   // The highest value that ANALYZE saw.
 	Most   int64  `json:"most"`
 }
 
-// Extension is one that an upgrade of the host has left behind.
+// Extension is an extension that was not updated after an upgrade of the host.
+//
+//openapi:name StatisticsExtension
 type Extension struct {
 	Name      string `json:"name"`
 	Installed string `json:"installed"`
 	Available string `json:"available"`
 }
 
-// Statement is what was counted of all statements that differ in their constants only. Times
-// are in milliseconds.
+// Statement holds the statistics of all statements that differ only in their constants. Times are in milliseconds.
+//
+//openapi:name StatisticsStatement
 type Statement struct {
 	Database  string  `json:"database"`
 	Text      string  `json:"text"`
@@ -134,9 +149,9 @@ type Statement struct {
 	Deviation float64 `json:"deviation"`
 	Longest   float64 `json:"longest"`
 	Rows      int64   `json:"rows"`
-	Temp      int64   `json:"temp"` // bytes written to temporary files
+	Temp      int64   `json:"temp"` // Bytes written to temporary files.
 	Compiling float64 `json:"compiling"`
 	Plans     int64   `json:"plans"`
 	Planning  float64 `json:"planning"`
-	Since     float64 `json:"since"` // seconds ago, when counting began
+	Since     float64 `json:"since"` // Seconds since the statistics were reset.
 }

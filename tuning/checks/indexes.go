@@ -13,22 +13,22 @@ const (
 	mib = int64(1) << 20
 	gib = mib << 10
 
-	worthIndex = 10 * mib // smaller ones cost nobody anything
+	minRelevantSize = 10 * mib // smaller indexes and tables are not worth a finding
 )
 
-func ofIndexes() []Check {
+func indexChecks() []Check {
 	return []Check{
-		{Code: "invalid-index", Finds: "invalid indexes, left by a failed build", database: invalidIndexes},
-		{Code: "missing-index", Finds: "large tables with frequent sequential scans", after: day, cluster: missingIndexes},
-		{Code: "unused-index", Finds: "indexes that no node has used for a week", after: week, cluster: unusedIndexes},
-		{Code: "duplicate-index", Finds: "duplicate and redundant indexes", database: duplicateIndexes},
-		{Code: "foreign-key-index", Finds: "foreign keys without an index", after: day, database: unindexedForeignKeys},
-		{Code: "null-index", Finds: "indexes that hold mostly nulls", database: nullIndexes},
-		{Code: "bloated-index", Finds: "index bloat", database: bloatedIndexes},
+		{Code: "invalid-index", Finds: "invalid indexes, left by a failed build", database: checkInvalidIndexes},
+		{Code: "missing-index", Finds: "large tables with frequent sequential scans", minAge: day, cluster: checkMissingIndexes},
+		{Code: "unused-index", Finds: "indexes that no node has used for a week", minAge: week, cluster: checkUnusedIndexes},
+		{Code: "duplicate-index", Finds: "duplicate and redundant indexes", database: checkDuplicateIndexes},
+		{Code: "foreign-key-index", Finds: "foreign keys without an index", minAge: day, database: checkUnindexedForeignKeys},
+		{Code: "null-index", Finds: "indexes that hold mostly nulls", database: checkNullIndexes},
+		{Code: "bloated-index", Finds: "index bloat", database: checkBloatedIndexes},
 	}
 }
 
-func invalidIndexes(f *found, _ Facts, d Database) {
+func checkInvalidIndexes(f *collector, _ Facts, d Database) {
 	for _, i := range d.Indexes {
 		if i.Valid || i.Building {
 			continue
@@ -42,29 +42,29 @@ func invalidIndexes(f *found, _ Facts, d Database) {
 	}
 }
 
-// used adds up over all nodes how often something was read in a database. It reports false if
-// a node does not know that for as long as the check needs.
-func (f *found) used(c Cluster, d Database, of func(Database) map[uint32]int64) (map[uint32]int64, bool) {
+// sumAcrossNodes sums per-object counters of database d over all nodes. It returns false if a node lacks sufficiently
+// old statistics.
+func (f *collector) sumAcrossNodes(c Cluster, d Database, counters func(Database) map[uint32]int64) (map[uint32]int64, bool) {
 	all := map[uint32]int64{}
 	for _, n := range c.Nodes {
-		f.node, f.place = n.Node, ""
-		if !f.ready(n) {
+		f.node, f.database = n.Node, ""
+		if !f.requireStatistics(n) {
 			return nil, false
 		}
-		f.place = d.Name
+		f.database = d.Name
 		i := slices.IndexFunc(n.Databases, func(other Database) bool { return other.Name == d.Name })
 		u := slices.IndexFunc(n.Unread, func(u Unread) bool { return u.Database == d.Name })
 		switch {
 		case u >= 0:
-			f.cannot(n.Unread[u].Error)
+			f.skip(n.Unread[u].Error)
 			return nil, false
 		case i < 0:
-			f.cannot("this standby does not have the database yet")
+			f.skip("this standby does not have the database yet")
 			return nil, false
-		case !f.oldEnough(n.Server.At, n.Databases[i].since(n)):
+		case !f.requireAge(n.Server.At, n.Databases[i].statsSince(n)):
 			return nil, false
 		}
-		for id, times := range of(n.Databases[i]) {
+		for id, times := range counters(n.Databases[i]) {
 			all[id] += times
 		}
 	}
@@ -72,16 +72,16 @@ func (f *found) used(c Cluster, d Database, of func(Database) map[uint32]int64) 
 	return all, true
 }
 
-// everywhere asks about each database of the primary, with what all nodes have counted.
-func (f *found) everywhere(c Cluster, of func(Database) map[uint32]int64, judge func(Facts, Database, map[uint32]int64)) {
+// forEachDatabaseTotal calls check for each database of the primary, with the counters summed over all nodes.
+func (f *collector) forEachDatabaseTotal(c Cluster, counters func(Database) map[uint32]int64, check func(Facts, Database, map[uint32]int64)) {
 	p, ok := c.primary()
 	if !ok {
-		f.cannot("no primary answers")
+		f.skip("no primary answers")
 		return
 	}
 	for _, d := range p.Databases {
-		if used, ok := f.used(c, d, of); ok {
-			judge(p, d, used)
+		if used, ok := f.sumAcrossNodes(c, d, counters); ok {
+			check(p, d, used)
 		}
 	}
 }
@@ -94,33 +94,33 @@ func indexScans(d Database) map[uint32]int64 {
 	return scans
 }
 
-func unusedIndexes(f *found, c Cluster) {
-	f.everywhere(c, indexScans, func(p Facts, d Database, scans map[uint32]int64) {
+func checkUnusedIndexes(f *collector, c Cluster) {
+	f.forEachDatabaseTotal(c, indexScans, func(p Facts, d Database, scans map[uint32]int64) {
 		for _, i := range d.Indexes {
-			if i.Size < worthIndex || i.Unique || i.Needed || i.Serves || !i.Valid || scans[i.ID] > 0 {
+			if i.Size < minRelevantSize || i.Unique || i.Needed || i.Serves || !i.Valid || scans[i.ID] > 0 {
 				continue
 			}
-			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write has to update it", i.Name, i.Table, d.since(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
+			f.add(Notice, fmt.Sprintf("no node has used the index %s on %s since %s; it has %s, and each write has to update it", i.Name, i.Table, d.statsSince(p).UTC().Format(time.DateOnly), words.Size(i.Size)),
 				"unless it is new, was rebuilt, or is for what happens once a year, drop it", "DROP INDEX CONCURRENTLY "+i.Name)
 		}
 	})
 }
 
-// Reads of whole tables that are worth an index.
+// Thresholds from which sequential scans justify an index.
 const (
-	manyRows  = 10_000
-	manyScans = 100
-	mostScans = 0.05 // of all reads
+	manyRows        = 10_000
+	manyScans       = 100
+	maxSeqScanShare = 0.05 // sequential scans as a share of all scans
 )
 
-func missingIndexes(f *found, c Cluster) {
-	wholes := func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.Scans }) }
-	f.everywhere(c, wholes, func(_ Facts, d Database, scans map[uint32]int64) {
-		rows, _ := f.used(c, d, func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.ScanRows }) })
-		lookups, _ := f.used(c, d, func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.Lookups }) })
+func checkMissingIndexes(f *collector, c Cluster) {
+	seqScans := func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.Scans }) }
+	f.forEachDatabaseTotal(c, seqScans, func(_ Facts, d Database, scans map[uint32]int64) {
+		rows, _ := f.sumAcrossNodes(c, d, func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.ScanRows }) })
+		lookups, _ := f.sumAcrossNodes(c, d, func(d Database) map[uint32]int64 { return tableCounts(d, func(t Table) int64 { return t.Lookups }) })
 		for _, t := range d.Tables {
 			n := scans[t.ID]
-			if t.Rows < manyRows || n < manyScans || rows[t.ID]/n < manyRows || share(float64(n), float64(n+lookups[t.ID])) <= mostScans {
+			if t.Rows < manyRows || n < manyScans || rows[t.ID]/n < manyRows || share(float64(n), float64(n+lookups[t.ID])) <= maxSeqScanShare {
 				continue
 			}
 			f.add(Notice, fmt.Sprintf("%s was scanned sequentially %s, %s rows each time; %s used an index", t.Name, words.Counted(n, "time"), words.Count(rows[t.ID]/n), words.Counted(lookups[t.ID], "other read")),
@@ -137,7 +137,7 @@ func tableCounts(d Database, of func(Table) int64) map[uint32]int64 {
 	return all
 }
 
-func duplicateIndexes(f *found, _ Facts, d Database) {
+func checkDuplicateIndexes(f *collector, _ Facts, d Database) {
 	var all []spare.Index
 	valid := slices.DeleteFunc(slices.Clone(d.Indexes), func(i Index) bool { return !i.Valid })
 	for _, i := range valid {
@@ -153,9 +153,9 @@ func duplicateIndexes(f *found, _ Facts, d Database) {
 	}
 }
 
-func unindexedForeignKeys(f *found, _ Facts, d Database) {
+func checkUnindexedForeignKeys(f *collector, _ Facts, d Database) {
 	for _, k := range d.Keys {
-		if k.Size < worthIndex || k.Deletes == 0 {
+		if k.Size < minRelevantSize || k.Deletes == 0 {
 			continue
 		}
 		f.add(Notice, fmt.Sprintf("each delete in %s reads the whole of %s (%s), because no index begins with the columns of its foreign key %s; there were %s",
@@ -164,9 +164,9 @@ func unindexedForeignKeys(f *found, _ Facts, d Database) {
 	}
 }
 
-func nullIndexes(f *found, _ Facts, d Database) {
+func checkNullIndexes(f *collector, _ Facts, d Database) {
 	for _, i := range d.Indexes {
-		if i.Size < worthIndex || i.Unique || i.Needed || !i.Valid || i.Method != "btree" || i.Predicate != "" || i.Nulls <= 0.5 {
+		if i.Size < minRelevantSize || i.Unique || i.Needed || !i.Valid || i.Method != "btree" || i.Predicate != "" || i.Nulls <= 0.5 {
 			continue
 		}
 		f.add(Notice, fmt.Sprintf("%s of what the index %s (%s) holds are nulls", words.Percent(i.Nulls), i.Name, words.Size(i.Size)),
@@ -175,34 +175,34 @@ func nullIndexes(f *found, _ Facts, d Database) {
 	}
 }
 
-// What is worth to be built anew.
+// Thresholds from which bloat justifies a rebuild.
 const (
-	wasteIndex = 100 * mib
-	wasteTable = 200 * mib
-	wasteShare = 0.3
+	minIndexBloat = 100 * mib
+	minTableBloat = 200 * mib
+	minBloatShare = 0.3
 )
 
-func bloatedIndexes(f *found, _ Facts, d Database) {
+func checkBloatedIndexes(f *collector, _ Facts, d Database) {
 	for _, i := range d.Indexes {
-		full := i.full()
-		if waste := i.Size - full; full > 0 && i.Valid && waste >= wasteIndex && share(float64(waste), float64(i.Size)) >= wasteShare {
+		compact := i.estimateCompactSize()
+		if waste := i.Size - compact; compact > 0 && i.Valid && waste >= minIndexBloat && share(float64(waste), float64(i.Size)) >= minBloatShare {
 			f.add(Notice, fmt.Sprintf("the index %s has %s, of which about %s are bloat", i.Name, words.Size(i.Size), words.Size(waste)),
 				"rebuild it, which needs disk space for a second copy", "REINDEX INDEX CONCURRENTLY "+i.Name)
 		}
 	}
 }
 
-// full is about how large an index would be if it were new; 0: unknown.
-func (i Index) full() int64 {
+// estimateCompactSize estimates the size of the index after a rebuild. It returns 0 if the size is unknown.
+func (i Index) estimateCompactSize() int64 {
 	if i.Method != "btree" || i.Width <= 0 || i.Rows <= 0 {
 		return 0
 	}
 	const header, pointer = 8, 4
-	return int64(i.Rows * (aligned(i.Width+header) + pointer) * 100 / float64(i.Fill))
+	return int64(i.Rows * (alignWidth(i.Width+header) + pointer) * 100 / float64(i.Fill))
 }
 
-// aligned rounds the width of a row up to what PostgreSQL stores.
-func aligned(width float64) float64 {
+// alignWidth rounds a row width up to PostgreSQL's alignment.
+func alignWidth(width float64) float64 {
 	const unit = 8
 	return float64((int64(width) + unit - 1) / unit * unit)
 }

@@ -10,55 +10,55 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func ofSettings() []Check {
+func settingChecks() []Check {
 	return []Check{
-		{Code: "collation-version", Finds: "indexes built with another collation version", database: collations},
-		{Code: "asynchronous-commits", Finds: "roles whose synchronous_commit waits for no standby", primary: asynchronousCommits},
-		{Code: "configuration-errors", Finds: "settings that PostgreSQL does not understand", node: configurationErrors},
-		{Code: "trusted-hosts", Finds: "trust authentication in pg_hba.conf", node: trustedHosts},
-		{Code: "unsafe-settings", Finds: "settings that should only be for a test", node: unsafeSettings},
-		{Code: "pending-restart", Finds: "settings that wait for a restart", node: pendingRestart},
-		{Code: "unequal-settings", Finds: "planner settings that differ between nodes", cluster: unequalSettings},
-		{Code: "huge-pages", Finds: "huge pages that are reserved and not used", node: hugePages},
-		{Code: "network", Finds: "listen queue overflows and TCP retransmissions", node: network},
-		{Code: "old-extension", Finds: "extensions that need ALTER EXTENSION UPDATE", database: oldExtensions},
+		{Code: "collation-version", Finds: "indexes built with another collation version", database: checkCollations},
+		{Code: "asynchronous-commits", Finds: "roles whose synchronous_commit waits for no standby", primary: checkAsynchronousCommits},
+		{Code: "configuration-errors", Finds: "settings that PostgreSQL does not understand", node: checkConfigurationErrors},
+		{Code: "trusted-hosts", Finds: "trust authentication in pg_hba.conf", node: checkTrustedHosts},
+		{Code: "unsafe-settings", Finds: "settings that should only be for a test", node: checkUnsafeSettings},
+		{Code: "pending-restart", Finds: "settings that wait for a restart", node: checkPendingRestart},
+		{Code: "unequal-settings", Finds: "planner settings that differ between nodes", cluster: checkUnequalSettings},
+		{Code: "huge-pages", Finds: "huge pages that are reserved and not used", node: checkHugePages},
+		{Code: "network", Finds: "listen queue overflows and TCP retransmissions", node: checkNetwork},
+		{Code: "old-extension", Finds: "extensions that need ALTER EXTENSION UPDATE", database: checkOldExtensions},
 	}
 }
 
-// risky are the values that nobody should keep.
-func risky() map[string]string {
+// unsafeValues maps settings to the values that must not stay in production.
+func unsafeValues() map[string]string {
 	all := map[string]string{
 		"autovacuum": "off", "track_counts": "off", "fsync": "off", "full_page_writes": "off",
 		"ignore_checksum_failure": "on", "ignore_invalid_pages": "on", "zero_damaged_pages": "on", "ignore_system_indexes": "on",
 	}
-	for _, name := range planner() {
+	for _, name := range plannerSwitches() {
 		all[name] = "off"
 	}
 	return all
 }
 
-func planner() []string {
+func plannerSwitches() []string {
 	return []string{
 		"enable_bitmapscan", "enable_hashagg", "enable_hashjoin", "enable_indexonlyscan", "enable_indexscan", "enable_material", "enable_memoize",
 		"enable_mergejoin", "enable_nestloop", "enable_seqscan", "enable_sort",
 	}
 }
 
-// alike are settings of the planner, which should be the same wherever a primary may be.
-func alike() []string {
-	return append(planner(), "default_statistics_target", "effective_io_concurrency", "jit", "plan_cache_mode", "random_page_cost", "seq_page_cost", "work_mem")
+// uniformSettings returns the planner settings that should be equal on all nodes, because any node can become primary.
+func uniformSettings() []string {
+	return append(plannerSwitches(), "default_statistics_target", "effective_io_concurrency", "jit", "plan_cache_mode", "random_page_cost", "seq_page_cost", "work_mem")
 }
 
-// Settings returns the names of PostgreSQL's settings that checks look at, sorted.
+// Settings returns the sorted names of the PostgreSQL settings that the checks read.
 func Settings() []string {
-	all := append(alike(), "bgwriter_lru_maxpages", "huge_pages", "max_connections", "max_wal_size", "pg_stat_statements.track_planning", "shared_preload_libraries",
+	all := append(uniformSettings(), "bgwriter_lru_maxpages", "huge_pages", "max_connections", "max_wal_size", "pg_stat_statements.track_planning", "shared_preload_libraries",
 		"superuser_reserved_connections", "track_io_timing", "wal_buffers", "wal_compression")
-	all = slices.AppendSeq(all, maps.Keys(risky()))
+	all = slices.AppendSeq(all, maps.Keys(unsafeValues()))
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-func collations(f *found, _ Facts, d Database) {
+func checkCollations(f *collector, _ Facts, d Database) {
 	if d.Collation != "" && d.CollationIs != "" && d.Collation != d.CollationIs {
 		f.add(Warning, fmt.Sprintf("the host has collation version %s, and indexes were built with %s: they may not find rows, or hold some twice", d.CollationIs, d.Collation),
 			"rebuild the indexes on text, then refresh the collation version", "REINDEX DATABASE CONCURRENTLY "+d.Quoted, fmt.Sprintf("ALTER DATABASE %s REFRESH COLLATION VERSION", d.Quoted))
@@ -69,18 +69,18 @@ func collations(f *found, _ Facts, d Database) {
 	}
 }
 
-func asynchronousCommits(f *found, p Facts) {
+func checkAsynchronousCommits(f *collector, p Facts) {
 	for _, c := range p.Server.Chosen {
 		name, value, _ := strings.Cut(c.Setting, "=")
 		if name != "synchronous_commit" || !pgcluster.WeakCommits(value) {
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which waits for no standby's disk: a failover can lose what was committed last", c.whose(), value),
-			"unless that is acceptable, reset it", c.reset(name))
+		f.add(Warning, fmt.Sprintf("%s commits with synchronous_commit=%s, which waits for no standby's disk: a failover can lose what was committed last", c.describeScope(), value),
+			"unless that is acceptable, reset it", c.resetSQL(name))
 	}
 }
 
-func (c Chosen) whose() string {
+func (c Chosen) describeScope() string {
 	switch {
 	case c.Role == "":
 		return "every role in the database " + c.Database
@@ -90,8 +90,8 @@ func (c Chosen) whose() string {
 	return c.Role + " in the database " + c.Database
 }
 
-// reset is the statement that takes a setting back.
-func (c Chosen) reset(name string) string {
+// resetSQL returns the statement that resets the named setting for this role or database.
+func (c Chosen) resetSQL(name string) string {
 	switch {
 	case c.Role == "" && c.Database == "":
 		return "ALTER ROLE ALL RESET " + name
@@ -103,37 +103,37 @@ func (c Chosen) reset(name string) string {
 	return fmt.Sprintf("ALTER ROLE %s IN DATABASE %s RESET %s", c.Role, c.Database, name)
 }
 
-func configurationErrors(f *found, n Facts) {
+func checkConfigurationErrors(f *collector, n Facts) {
 	for _, fault := range n.Server.Faults {
 		f.add(Warning, "PostgreSQL does not take a setting: "+fault, "set another value: pgctl settings set NAME=VALUE; pgctl settings diff "+string(n.Node)+" shows where it was set")
 	}
 }
 
-func trustedHosts(f *found, n Facts) {
+func checkTrustedHosts(f *collector, n Facts) {
 	if len(n.Server.Trusted) > 0 {
 		f.add(Warning, fmt.Sprintf("any client from %s can log in as any role, without a password", strings.Join(n.Server.Trusted, ", ")),
 			"the rule came with the PostgreSQL that was adopted, and no command changes it: keep other hosts out with a firewall, and roles that nobody needs from logging in (ALTER ROLE name NOLOGIN)")
 	}
 }
 
-func unsafeSettings(f *found, n Facts) {
-	bad := risky()
+func checkUnsafeSettings(f *collector, n Facts) {
+	bad := unsafeValues()
 	for _, name := range slices.Sorted(maps.Keys(bad)) {
 		if n.Server.Settings[name] == bad[name] {
-			f.add(Warning, fmt.Sprintf("%s=%s %s", name, bad[name], harm(name)), fmt.Sprintf("pgctl settings set %s= takes it back; pgctl settings diff %s shows what was set on the node alone", name, n.Node))
+			f.add(Warning, fmt.Sprintf("%s=%s %s", name, bad[name], describeRisk(name)), fmt.Sprintf("pgctl settings set %s= takes it back; pgctl settings diff %s shows what was set on the node alone", name, n.Node))
 		}
 	}
 	if n.Server.Standby {
-		return // roles are the same everywhere
+		return // Role settings are the same on all nodes, so only the primary reports them.
 	}
 	for _, c := range n.Server.Chosen {
 		if name, value, _ := strings.Cut(c.Setting, "="); bad[name] != "" && bad[name] == pgcluster.PlainSwitch(value) {
-			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.whose(), c.Setting, harm(name)), "reset it", c.reset(name))
+			f.add(Warning, fmt.Sprintf("%s has %s, which %s", c.describeScope(), c.Setting, describeRisk(name)), "reset it", c.resetSQL(name))
 		}
 	}
 }
 
-func harm(name string) string {
+func describeRisk(name string) string {
 	switch {
 	case strings.HasPrefix(name, "enable_"):
 		return "keeps the planner from what is often the best plan"
@@ -143,14 +143,14 @@ func harm(name string) string {
 	return "risks the data"
 }
 
-func pendingRestart(f *found, n Facts) {
+func checkPendingRestart(f *collector, n Facts) {
 	if len(n.Server.Pending) > 0 {
 		f.add(Warning, "not in force before a restart: "+strings.Join(n.Server.Pending, ", "), "pgctl restart "+string(n.Node)+", or --all")
 	}
 }
 
-func unequalSettings(f *found, c Cluster) {
-	for _, name := range alike() {
+func checkUnequalSettings(f *collector, c Cluster) {
+	for _, name := range uniformSettings() {
 		var values, all []string
 		for _, n := range c.Nodes {
 			values = append(values, n.Server.Settings[name])
@@ -163,14 +163,14 @@ func unequalSettings(f *found, c Cluster) {
 	}
 }
 
-func hugePages(f *found, n Facts) {
+func checkHugePages(f *collector, n Facts) {
 	if h := n.Host; h.HugePages > 0 && h.HugePages == h.HugePagesFree {
 		f.add(Warning, fmt.Sprintf("%s huge pages are reserved, and PostgreSQL uses none (huge_pages=%s): that memory is lost", words.Count(h.HugePages), n.Server.Settings["huge_pages"]),
 			"reserve as many as SHOW shared_memory_size_in_huge_pages says, and pgctl restart "+string(n.Node)+"; or none: sysctl vm.nr_hugepages=0")
 	}
 }
 
-func network(f *found, n Facts) {
+func checkNetwork(f *collector, n Facts) {
 	if h := n.Host; h.Overflows > 0 {
 		f.add(Notice, fmt.Sprintf("%s refused since the host was started, because too many came at once", words.Counted(h.Overflows, "connection")), "sysctl net.core.somaxconn=4096, and have clients keep their connections")
 	}
@@ -179,7 +179,7 @@ func network(f *found, n Facts) {
 	}
 }
 
-func oldExtensions(f *found, _ Facts, d Database) {
+func checkOldExtensions(f *collector, _ Facts, d Database) {
 	for _, e := range d.Extensions {
 		f.add(Notice, fmt.Sprintf("the extension %s is of version %s, and the host has %s", e.Name, e.Installed, e.Available), "read its notes, then upgrade it", fmt.Sprintf("ALTER EXTENSION %s UPDATE", e.Name))
 	}

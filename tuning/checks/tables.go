@@ -6,22 +6,22 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-func ofTables() []Check {
+func tableChecks() []Check {
 	return []Check{
-		{Code: "vacuum-behind", Finds: "tables with many dead tuples", database: deadTuples},
-		{Code: "vacuum-off", Finds: "tables with autovacuum turned off", database: autovacuumOff},
-		{Code: "stale-statistics", Finds: "tables with outdated planner statistics", database: staleStatistics},
-		{Code: "bloated-table", Finds: "table bloat", database: bloatedTables},
-		{Code: "full-pages", Finds: "tables with few HOT updates (fillfactor)", after: day, database: fewHotUpdates},
-		{Code: "no-primary-key", Finds: "tables without a primary key", database: missingPrimaryKeys},
+		{Code: "vacuum-behind", Finds: "tables with many dead tuples", database: checkDeadTuples},
+		{Code: "vacuum-off", Finds: "tables with autovacuum turned off", database: checkAutovacuumOff},
+		{Code: "stale-statistics", Finds: "tables with outdated planner statistics", database: checkStaleStatistics},
+		{Code: "bloated-table", Finds: "table bloat", database: checkBloatedTables},
+		{Code: "full-pages", Finds: "tables with few HOT updates (fillfactor)", minAge: day, database: checkHOTUpdates},
+		{Code: "no-primary-key", Finds: "tables without a primary key", database: checkPrimaryKeys},
 	}
 }
 
 const manyDead = 10_000
 
-func deadTuples(f *found, _ Facts, d Database) {
+func checkDeadTuples(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
-		// Autovacuum looks at each database once a minute, and one table after the other.
+		// Autovacuum visits each database once a minute and processes tables in turn, so allow it some time.
 		late := t.Vacuumed == nil || *t.Vacuumed > (30*60)
 		if t.Dead < manyDead || float64(t.Dead) < 2*t.Threshold || !late || t.Manual {
 			continue
@@ -31,49 +31,49 @@ func deadTuples(f *found, _ Facts, d Database) {
 	}
 }
 
-func autovacuumOff(f *found, _ Facts, d Database) {
+func checkAutovacuumOff(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
-		if t.Manual && t.Size >= worthIndex {
+		if t.Manual && t.Size >= minRelevantSize {
 			f.add(Warning, fmt.Sprintf("autovacuum is off for %s, which has %s and %s dead tuples", t.Name, words.Size(t.Size), words.Count(t.Dead)),
 				"turn it on again", fmt.Sprintf("ALTER TABLE %s RESET (autovacuum_enabled)", t.Name))
 		}
 	}
 }
 
-func staleStatistics(f *found, _ Facts, d Database) {
+func checkStaleStatistics(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		if t.Live < manyRows || share(float64(t.Modified), float64(t.Live)) <= 0.1 || t.Analyzed != nil && *t.Analyzed < week.Seconds() {
 			continue
 		}
 		when := "never"
 		if t.Analyzed != nil {
-			when = seconds(*t.Analyzed) + " ago"
+			when = formatSeconds(*t.Analyzed) + " ago"
 		}
 		f.add(Notice, fmt.Sprintf("%s rows of %s have changed since it was last analyzed (%s), of %s", words.Count(t.Modified), t.Name, when, words.Count(t.Live)),
 			"tell the planner", "ANALYZE "+t.Name)
 	}
 }
 
-func bloatedTables(f *found, _ Facts, d Database) {
+func checkBloatedTables(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
-		full := t.full()
-		if waste := t.Size - full; full > 0 && waste >= wasteTable && share(float64(waste), float64(t.Size)) >= wasteShare {
+		compact := t.estimateCompactSize()
+		if waste := t.Size - compact; compact > 0 && waste >= minTableBloat && share(float64(waste), float64(t.Size)) >= minBloatShare {
 			f.add(Notice, fmt.Sprintf("%s has %s, of which about %s are bloat", t.Name, words.Size(t.Size), words.Size(waste)),
 				"new rows will fill it; if there will be none, rewrite it at a quiet time, as that takes an exclusive lock", "VACUUM (FULL, ANALYZE) "+t.Name)
 		}
 	}
 }
 
-// full is about how large a table would be if it were new; 0: unknown.
-func (t Table) full() int64 {
+// estimateCompactSize estimates the size of the table after a rewrite. It returns 0 if the size is unknown.
+func (t Table) estimateCompactSize() int64 {
 	if t.Width <= 0 || t.Rows <= 0 {
 		return 0
 	}
 	const header, pointer = 24, 4
-	return int64(t.Rows * (aligned(t.Width+header) + pointer) * 100 / float64(t.Fill))
+	return int64(t.Rows * (alignWidth(t.Width+header) + pointer) * 100 / float64(t.Fill))
 }
 
-func fewHotUpdates(f *found, _ Facts, d Database) {
+func checkHOTUpdates(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		hot := share(float64(t.HotUpdates), float64(t.Updates))
 		if t.Updates < manyRows || hot >= 0.8 || t.Fill < 100 || t.Size < mib {
@@ -84,7 +84,7 @@ func fewHotUpdates(f *found, _ Facts, d Database) {
 	}
 }
 
-func missingPrimaryKeys(f *found, _ Facts, d Database) {
+func checkPrimaryKeys(f *collector, _ Facts, d Database) {
 	for _, t := range d.Tables {
 		if t.Identified || t.Size < mib {
 			continue

@@ -9,18 +9,18 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func ofTransactions() []Check {
+func transactionChecks() []Check {
 	return []Check{
-		{Code: "wraparound", Finds: "databases close to transaction ID wraparound", database: wraparound},
-		{Code: "lock-queue", Finds: "sessions that wait for a lock", primary: lockQueue},
-		{Code: "idle-transaction", Finds: "sessions that are idle in transaction", node: idleTransactions},
-		{Code: "long-transaction", Finds: "long-running transactions", node: longTransactions},
-		{Code: "prepared-transaction", Finds: "orphaned prepared transactions (two-phase commit)", primary: preparedTransactions},
-		{Code: "vacuum-blocked", Finds: "what holds back the xmin horizon, and with it vacuum", primary: vacuumBlocked},
+		{Code: "wraparound", Finds: "databases close to transaction ID wraparound", database: checkWraparound},
+		{Code: "lock-queue", Finds: "sessions that wait for a lock", primary: checkLockQueue},
+		{Code: "idle-transaction", Finds: "sessions that are idle in transaction", node: checkIdleTransactions},
+		{Code: "long-transaction", Finds: "long-running transactions", node: checkLongTransactions},
+		{Code: "prepared-transaction", Finds: "orphaned prepared transactions (two-phase commit)", primary: checkPreparedTransactions},
+		{Code: "vacuum-blocked", Finds: "what holds back the xmin horizon, and with it vacuum", primary: checkVacuumBlocked},
 	}
 }
 
-func wraparound(f *found, _ Facts, d Database) {
+func checkWraparound(f *collector, _ Facts, d Database) {
 	const all = 1 << 31
 	for _, n := range []struct {
 		what string
@@ -43,7 +43,7 @@ func wraparound(f *found, _ Facts, d Database) {
 	}
 }
 
-// Seconds.
+// Durations in seconds.
 const (
 	minute      = 60
 	longWait    = 10
@@ -51,8 +51,8 @@ const (
 	runTooLong  = 15 * minute
 )
 
-// lockQueue names the sessions that others wait for, and do not wait themselves.
-func lockQueue(f *found, p Facts) {
+// checkLockQueue reports the sessions that block others and are not blocked themselves.
+func checkLockQueue(f *collector, p Facts) {
 	waits := map[int]Wait{}
 	for _, w := range p.Server.Waits {
 		waits[w.PID] = w
@@ -66,7 +66,7 @@ func lockQueue(f *found, p Facts) {
 		if w.Age < longWait {
 			continue
 		}
-		for _, first := range heads(waits, w.PID) {
+		for _, first := range findRootBlockers(waits, w.PID) {
 			q := queues[first]
 			if q.n++; w.Age > q.oldest.Age {
 				q.oldest = w
@@ -81,19 +81,19 @@ func lockQueue(f *found, p Facts) {
 	slices.Sort(pids)
 	for _, pid := range pids {
 		q := queues[pid]
-		f.place = q.oldest.Database
-		if pid == 0 { // what pg_blocking_pids has for any prepared transaction
-			f.add(Warning, fmt.Sprintf("%s in line behind a prepared transaction, for up to %s (%s)", words.Counted(q.n, "session"), seconds(q.oldest.Age), q.oldest.Mode),
-				"check with the transaction manager, then COMMIT PREPARED or ROLLBACK PREPARED; there are: "+p.preparedIn(f.place))
+		f.database = q.oldest.Database
+		if pid == 0 { // pg_blocking_pids returns 0 for any prepared transaction.
+			f.add(Warning, fmt.Sprintf("%s in line behind a prepared transaction, for up to %s (%s)", words.Counted(q.n, "session"), formatSeconds(q.oldest.Age), q.oldest.Mode),
+				"check with the transaction manager, then COMMIT PREPARED or ROLLBACK PREPARED; there are: "+p.listPrepared(f.database))
 			continue
 		}
-		f.add(Warning, fmt.Sprintf("%s in line behind the session %d, for up to %s (%s)%s", words.Counted(q.n, "session"), pid, seconds(q.oldest.Age), q.oldest.Mode, p.doing(pid)),
+		f.add(Warning, fmt.Sprintf("%s in line behind the session %d, for up to %s (%s)%s", words.Counted(q.n, "session"), pid, formatSeconds(q.oldest.Age), q.oldest.Mode, p.describeSession(pid)),
 			"have it end its transaction, or end it", fmt.Sprintf("SELECT pg_terminate_backend(%d)", pid))
 	}
 }
 
-// preparedIn names the prepared transactions of a database, or of all if it is empty.
-func (n Facts) preparedIn(database string) string {
+// listPrepared returns the names of the prepared transactions in a database, or in all databases if database is empty.
+func (n Facts) listPrepared(database string) string {
 	var names []string
 	for _, t := range n.Server.Prepared {
 		if database == "" || t.Database == database {
@@ -103,8 +103,8 @@ func (n Facts) preparedIn(database string) string {
 	return strings.Join(names, ", ")
 }
 
-// heads returns who stands at the head of the queues in which a session waits.
-func heads(waits map[int]Wait, pid int) []int {
+// findRootBlockers returns the PIDs at the head of the lock queues in which a session waits.
+func findRootBlockers(waits map[int]Wait, pid int) []int {
 	var all []int
 	seen := map[int]bool{pid: true}
 	for next := []int{pid}; len(next) > 0; next = next[1:] {
@@ -123,59 +123,60 @@ func heads(waits map[int]Wait, pid int) []int {
 	return all
 }
 
-// doing says what is known of a session with an open transaction.
-func (n Facts) doing(pid int) string {
+// describeSession returns a clause with the state and client of a session that has an open transaction, or "".
+func (n Facts) describeSession(pid int) string {
 	for _, s := range n.Server.Open {
 		if s.PID == pid {
-			return fmt.Sprintf(", which is %s, of %s", s.State, s.who())
+			return fmt.Sprintf(", which is %s, of %s", s.State, s.describeClient())
 		}
 	}
 	return ""
 }
 
-func (s Session) who() string {
+func (s Session) describeClient() string {
 	if s.Application == "" {
 		return s.User
 	}
 	return s.User + " (" + s.Application + ")"
 }
 
-func idleTransactions(f *found, n Facts) {
+func checkIdleTransactions(f *collector, n Facts) {
 	for _, s := range n.Server.Open {
 		if s.State == "active" || s.Idle < idleTooLong {
 			continue
 		}
-		f.place = s.Database
-		f.add(Warning, fmt.Sprintf("the session %d of %s has been idle in transaction for %s, and keeps its locks and dead tuples", s.PID, s.who(), seconds(s.Idle)),
+		f.database = s.Database
+		f.add(Warning, fmt.Sprintf("the session %d of %s has been idle in transaction for %s, and keeps its locks and dead tuples", s.PID, s.describeClient(), formatSeconds(s.Idle)),
 			"end it, and have PostgreSQL end the next one", fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID),
 			fmt.Sprintf("ALTER ROLE %s SET idle_in_transaction_session_timeout = '1min'", s.User))
 	}
 }
 
-func longTransactions(f *found, n Facts) {
+func checkLongTransactions(f *collector, n Facts) {
 	for _, s := range n.Server.Open {
 		if s.State != "active" && s.Idle >= idleTooLong || s.Age < runTooLong {
 			continue
 		}
-		f.place = s.Database
-		f.add(Notice, fmt.Sprintf("the session %d of %s has had a transaction open for %s: vacuum removes nothing that was deleted since", s.PID, s.who(), seconds(s.Age)),
+		f.database = s.Database
+		f.add(Notice, fmt.Sprintf("the session %d of %s has had a transaction open for %s: vacuum removes nothing that was deleted since", s.PID, s.describeClient(), formatSeconds(s.Age)),
 			"if it is no backup or report that is to take so long, cancel its statement", fmt.Sprintf("SELECT pg_cancel_backend(%d)", s.PID))
 	}
 }
 
-func preparedTransactions(f *found, p Facts) {
+func checkPreparedTransactions(f *collector, p Facts) {
 	for _, t := range p.Server.Prepared {
 		if t.Age < 60*minute {
 			continue
 		}
-		f.place = t.Database
-		f.add(Warning, fmt.Sprintf("the transaction %s of %s was prepared %s ago, and keeps its locks and dead tuples for ever", t.Name, t.Owner, seconds(t.Age)),
+		f.database = t.Database
+		f.add(Warning, fmt.Sprintf("the transaction %s of %s was prepared %s ago, and keeps its locks and dead tuples for ever", t.Name, t.Owner, formatSeconds(t.Age)),
 			"check with its transaction manager, then end it", "ROLLBACK PREPARED "+t.Name)
 	}
 }
 
-// vacuumBlocked names who still sees the most dead tuples.
-func vacuumBlocked(f *found, p Facts) {
+// checkVacuumBlocked reports the session, prepared transaction, slot or standby that holds back the xmin horizon the
+// most.
+func checkVacuumBlocked(f *collector, p Facts) {
 	const many = 1_000_000
 	type holder struct {
 		who, do string
@@ -185,7 +186,7 @@ func vacuumBlocked(f *found, p Facts) {
 	worst := holder{horizon: many - 1}
 	for _, s := range p.Server.Open {
 		if s.Horizon > worst.horizon {
-			worst = holder{fmt.Sprintf("the session %d of %s", s.PID, s.who()), "end it", s.Horizon, []string{fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID)}}
+			worst = holder{fmt.Sprintf("the session %d of %s", s.PID, s.describeClient()), "end it", s.Horizon, []string{fmt.Sprintf("SELECT pg_terminate_backend(%d)", s.PID)}}
 		}
 	}
 	for _, t := range p.Server.Prepared {
@@ -195,7 +196,7 @@ func vacuumBlocked(f *found, p Facts) {
 	}
 	standbys := slices.Clone(p.Server.Receivers)
 	for _, s := range p.Server.Slots {
-		if _, node, own := pgcluster.ParseSlotName(s.Name); own { // with a slot, a standby's feedback is kept there
+		if _, node, own := pgcluster.ParseSlotName(s.Name); own { // A standby's hot_standby_feedback is stored in its slot.
 			standbys = append(standbys, Receiver{Name: string(node), Horizon: s.Horizon})
 		} else if s.Horizon > worst.horizon {
 			worst = holder{"the replication slot " + s.Name, "resume its consumer or, if it has none any more, drop it", s.Horizon, []string{fmt.Sprintf("SELECT pg_drop_replication_slot('%s')", s.Name)}}

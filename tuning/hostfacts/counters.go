@@ -7,26 +7,27 @@ import (
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// Counters returns what the kernel of this host has counted. What it does not say is 0.
-func Counters() checks.Host { return counters("/") }
+// Counters returns this host's kernel counters. Counters that are unavailable are 0.
+func Counters() checks.Host { return readCounters("/") }
 
-func counters(root string) checks.Host {
+func readCounters(root string) checks.Host {
 	pages := map[string]int64{}
-	for line := range strings.Lines(text(root, "proc/meminfo")) {
+	for line := range strings.Lines(readText(root, "proc/meminfo")) {
 		name, rest, _ := strings.Cut(line, ":")
 		if fields := strings.Fields(rest); len(fields) > 0 {
 			pages[name], _ = strconv.ParseInt(fields[0], 10, 64)
 		}
 	}
-	tcp, more := columns(text(root, "proc/net/snmp"), "Tcp:"), columns(text(root, "proc/net/netstat"), "TcpExt:")
+	tcp, more := parseCounterTable(readText(root, "proc/net/snmp"), "Tcp:"), parseCounterTable(readText(root, "proc/net/netstat"), "TcpExt:")
 	return checks.Host{
 		HugePages: pages["HugePages_Total"], HugePagesFree: pages["HugePages_Free"],
 		Sent: tcp["OutSegs"], Resent: tcp["RetransSegs"], Overflows: more["ListenOverflows"],
 	}
 }
 
-// columns reads a line of names and the line of numbers that follows it.
-func columns(text, kind string) map[string]int64 {
+// parseCounterTable parses a header line and the line of numbers that follows it. Both lines start with the prefix
+// kind.
+func parseCounterTable(text, kind string) map[string]int64 {
 	var names []string
 	out := map[string]int64{}
 	for line := range strings.Lines(text) {

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// diskOf describes the filesystem that dir is on.
-func diskOf(root, dir string) (tuning.Disk, error) {
+// readDisk describes the filesystem that contains dir.
+func readDisk(root, dir string) (tuning.Disk, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return tuning.Disk{}, err
@@ -22,46 +22,46 @@ func diskOf(root, dir string) (tuning.Disk, error) {
 	if err := syscall.Statfs(dir, &size); err != nil {
 		return tuning.Disk{}, fmt.Errorf("statfs: %w", err)
 	}
-	d := mounted(text(root, "proc/self/mountinfo"), dir)
+	d := findMount(readText(root, "proc/self/mountinfo"), dir)
 	d.Size = int64(size.Blocks) * size.Bsize //nolint:gosec // no disk has 8 EiB
 	device, err := filepath.EvalSymlinks(filepath.Join(root, "sys/dev/block", d.Device))
 	if err != nil {
-		return d, nil //nolint:nilerr // of a network or an overlay: nobody knows what is below
+		return d, nil //nolint:nilerr // a network or overlay filesystem has no known block device
 	}
 	if _, err := os.Stat(filepath.Join(device, "queue")); err != nil {
-		device = filepath.Dir(device) // a partition's disk
+		device = filepath.Dir(device) // For a partition, use the whole disk.
 	}
-	switch text(device, "queue/rotational") {
+	switch readText(device, "queue/rotational") {
 	case "0":
 		d.Kind = tuning.DiskFlash
 	case "1":
-		if !isVirtual(root, device) { // those say so whatever is below them
+		if !isVirtual(root, device) { // Virtual disks claim to rotate regardless of the real storage.
 			d.Kind = tuning.DiskRotating
 		}
 	}
-	d.Scheduler = chosen(text(device, "queue/scheduler"))
-	d.ReadAhead, _ = strconv.Atoi(text(device, "queue/read_ahead_kb")) // 0: unknown
+	d.Scheduler = selectedOption(readText(device, "queue/scheduler"))
+	d.ReadAhead, _ = strconv.Atoi(readText(device, "queue/read_ahead_kb")) // 0: unknown
 	return d, nil
 }
 
-// isVirtual reports whether a disk is one of a virtual machine. Only x86 processors say that there
-// is a hypervisor: elsewhere the names that disk and machine are given tell.
+// isVirtual reports whether a disk belongs to a virtual machine. Only x86 CPUs have a hypervisor flag, so it also
+// checks the names of the disk and the machine.
 func isVirtual(root, device string) bool {
 	name := filepath.Base(device)
 	if strings.HasPrefix(name, "vd") || strings.HasPrefix(name, "xvd") || strings.Contains(device, "/virtio") ||
-		strings.Contains(text(root, "proc/cpuinfo"), " hypervisor") {
+		strings.Contains(readText(root, "proc/cpuinfo"), " hypervisor") {
 		return true
 	}
 	names := strings.ToLower(strings.Join([]string{
-		text(device, "device/vendor"), text(device, "device/model"), text(root, "sys/class/dmi/id/sys_vendor"), text(root, "sys/class/dmi/id/product_name"),
+		readText(device, "device/vendor"), readText(device, "device/model"), readText(root, "sys/class/dmi/id/sys_vendor"), readText(root, "sys/class/dmi/id/product_name"),
 	}, " "))
 	signs := []string{"qemu", "kvm", "vmware", "vbox", "virtual machine", "openstack", "compute engine", "msft"}
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(names, sign) })
 }
 
-// mounted returns what mountinfo says of the filesystem of dir: the last of the deepest
-// mount points above it, which hides all before.
-func mounted(mountinfo, dir string) tuning.Disk {
+// findMount returns the mountinfo entry of the filesystem that contains dir. That is the deepest mount point above dir
+// and, among equals, the last, which hides the earlier mounts.
+func findMount(mountinfo, dir string) tuning.Disk {
 	var found tuning.Disk
 	deepest := -1
 	for line := range strings.Lines(mountinfo) {
@@ -72,23 +72,23 @@ func mounted(mountinfo, dir string) tuning.Disk {
 			continue
 		}
 		mount := unescape(at[point])
-		if !within(dir, mount) || len(mount) < deepest {
+		if !isWithin(dir, mount) || len(mount) < deepest {
 			continue
 		}
 		deepest = len(mount)
 		found = tuning.Disk{Device: at[device], Filesystem: what[0], Options: strings.Split(at[options], ",")}
-		if len(what) > 2 { //nolint:mnd // type, source, options of the filesystem itself
+		if len(what) > 2 { //nolint:mnd // the fields are type, source and superblock options
 			found.Options = append(found.Options, strings.Split(what[2], ",")...)
 		}
 	}
 	return found
 }
 
-func within(dir, mount string) bool {
+func isWithin(dir, mount string) bool {
 	return dir == mount || mount == "/" || strings.HasPrefix(dir, mount+"/")
 }
 
-// unescape reads the octal numbers that stand for blanks in mountinfo.
+// unescape decodes mountinfo's octal escapes for whitespace and backslashes.
 func unescape(s string) string {
 	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(s)
 }

@@ -51,7 +51,7 @@ func TestRead_limits(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h, err := read(root(t, c.files), 8)
+			h, err := readHost(root(t, c.files), 8)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -64,7 +64,7 @@ func TestRead_limits(t *testing.T) {
 
 func TestRead_kernel(t *testing.T) {
 	t.Parallel()
-	h, err := read(root(t, map[string]string{"proc/sys/vm/swappiness": "60\n", "sys/kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n"}), 1)
+	h, err := readHost(root(t, map[string]string{"proc/sys/vm/swappiness": "60\n", "sys/kernel/mm/transparent_hugepage/enabled": "always [madvise] never\n"}), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestRead_kernel(t *testing.T) {
 	}
 }
 
-func TestMounted(t *testing.T) {
+func TestFindMount(t *testing.T) {
 	t.Parallel()
 	const info = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw,discard
 30 22 8:17 / /var/lib/xpd rw,noatime shared:5 - xfs /dev/sdb1 rw,logbsize=256k
@@ -83,7 +83,7 @@ func TestMounted(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/var/lib/xpd/pg/data": "8:17 xfs", "/var/lib/xpd": "8:17 xfs", "/var/lib/xpd22": "8:1 ext4", "/srv": "8:1 ext4", "/mnt/two words/x": "8:33 ext4",
 	} {
-		if d := mounted(info, dir); d.Device+" "+d.Filesystem != want {
+		if d := findMount(info, dir); d.Device+" "+d.Filesystem != want {
 			t.Errorf("%s: got %s %s, want %s", dir, d.Device, d.Filesystem, want)
 		}
 	}
@@ -107,14 +107,14 @@ func TestRead_containers(t *testing.T) {
 		".dockerenv": "", "run/.containerenv": "", "run/systemd/container": "lxc\n", "proc/self/environ": "PATH=/bin\x00KUBERNETES_SERVICE_HOST=10.0.0.1\x00",
 		"etc/hostname": "a host",
 	} {
-		if h, err := read(root(t, map[string]string{file: text}), 1); err != nil || h.Container != (text != "a host") {
+		if h, err := readHost(root(t, map[string]string{file: text}), 1); err != nil || h.Container != (text != "a host") {
 			t.Errorf("with %s it is a container: %t, %v", file, h.Container, err)
 		}
 	}
 }
 
 // The processors of ARM do not say that there is a hypervisor.
-func TestIsVirtual_withoutTheFlag(t *testing.T) {
+func TestIsVirtual_withoutHypervisorFlag(t *testing.T) {
 	t.Parallel()
 	const disk = "sys/block/sda"
 	for name, tt := range map[string]struct {

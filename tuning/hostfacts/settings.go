@@ -13,8 +13,8 @@ const settingsSQL = `
 SELECT name, setting, coalesce(unit, ''), context, vartype, coalesce(min_val, ''), coalesce(max_val, ''), enumvals
 FROM pg_settings WHERE name = ANY ($1)`
 
-// Settings reads what package tuning looks at from PostgreSQL. The settings of a cluster are
-// the same on all nodes, so that any will do.
+// Settings reads the PostgreSQL settings that package tuning needs. All nodes of a cluster have the same settings, so c
+// can be a connection to any node.
 func Settings(ctx context.Context, c *pgx.Conn) (map[string]tuning.Setting, error) {
 	rows, err := c.Query(ctx, settingsSQL, tuning.Settings()) //nolint:rowserrcheck // ForEachRow returns it
 	if err != nil {
@@ -25,7 +25,7 @@ func Settings(ctx context.Context, c *pgx.Conn) (map[string]tuning.Setting, erro
 	var s tuning.Setting
 	_, err = pgx.ForEachRow(rows, []any{&name, &s.Value, &s.Unit, &s.Context, &s.Type, &s.Min, &s.Max, &s.Enum}, func() error {
 		out[name] = s
-		s.Enum = nil // the next row is read into it
+		s.Enum = nil // The next row must not reuse the slice.
 		return nil
 	})
 	if err != nil {

@@ -13,13 +13,13 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-const library = "pg_stat_statements"
+const statementsLibrary = "pg_stat_statements"
 
-// missingError says what to do where statements are not counted.
-type missingError struct{ do string }
+// statsUnavailableError means that pg_stat_statements is unavailable, and says how to enable it.
+type statsUnavailableError struct{ remedy string }
 
-func (e *missingError) Error() string {
-	return "PostgreSQL does not count its statements here: " + e.do
+func (e *statsUnavailableError) Error() string {
+	return "PostgreSQL does not count its statements here: " + e.remedy
 }
 
 const statementsSQL = `
@@ -31,15 +31,15 @@ FROM (SELECT *, (to_jsonb(p)->>'stats_since')::timestamptz AS since
 JOIN pg_database d ON d.oid = s.dbid JOIN pg_roles r ON r.oid = s.userid CROSS JOIN %[1]s.pg_stat_statements_info i
 ORDER BY s.total_exec_time DESC`
 
-// statements returns those that take the most time. The extension tells of all databases, in
-// whichever it is.
-func (r Reader) statements(ctx context.Context, databases []string) ([]queries.Statement, error) {
+// readTopStatements returns the statements with the highest total time. It uses the first database that has
+// pg_stat_statements, because the extension covers all databases.
+func (r Reader) readTopStatements(ctx context.Context, databases []string) ([]queries.Statement, error) {
 	var found []queries.Statement
 	there := false
 	for _, database := range databases {
-		err := r.within(ctx, database, r.Admin, func(c *pgx.Conn) error {
+		err := r.withConn(ctx, database, r.Admin, func(c *pgx.Conn) error {
 			var schema string
-			err := c.QueryRow(ctx, "SELECT n.nspname::text FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace WHERE e.extname = $1", library).Scan(&schema)
+			err := c.QueryRow(ctx, "SELECT n.nspname::text FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace WHERE e.extname = $1", statementsLibrary).Scan(&schema)
 			if errors.Is(err, pgx.ErrNoRows) {
 				return nil
 			}
@@ -47,40 +47,41 @@ func (r Reader) statements(ctx context.Context, databases []string) ([]queries.S
 				return err
 			}
 			there = true
-			found, err = r.counted(ctx, c, schema)
+			found, err = r.queryStatementStats(ctx, c, schema)
 			return err
 		})
 		if err != nil || there {
 			return found, err
 		}
 	}
-	return nil, r.missing(ctx)
+	return nil, r.diagnoseMissingStats(ctx)
 }
 
-// missing says what is to be done first: only a library that was loaded can count.
-func (r Reader) missing(ctx context.Context) error {
+// diagnoseMissingStats returns an error with the next step to enable pg_stat_statements. Loading the library comes
+// before creating the extension.
+func (r Reader) diagnoseMissingStats(ctx context.Context) error {
 	var loaded string
-	err := r.within(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
+	err := r.withConn(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
 		return c.QueryRow(ctx, "SELECT current_setting('shared_preload_libraries')").Scan(&loaded)
 	})
 	if err != nil {
 		return err
 	}
-	if strings.Contains(loaded, library) {
-		return &missingError{"CREATE EXTENSION " + library + " in database " + r.AnyDatabase + ", on the primary, as a superuser"}
+	if strings.Contains(loaded, statementsLibrary) {
+		return &statsUnavailableError{"CREATE EXTENSION " + statementsLibrary + " in database " + r.AnyDatabase + ", on the primary, as a superuser"}
 	}
-	return notLoaded(loaded)
+	return libraryNotLoadedError(loaded)
 }
 
-func notLoaded(others string) error {
-	libraries := library
+func libraryNotLoadedError(others string) error {
+	libraries := statementsLibrary
 	if others != "" {
-		libraries = fmt.Sprintf("'%s, %s'", others, library)
+		libraries = fmt.Sprintf("'%s, %s'", others, statementsLibrary)
 	}
-	return &missingError{"pgctl settings set shared_preload_libraries=" + libraries + ", then pgctl restart --all, then ask again"}
+	return &statsUnavailableError{"pgctl settings set shared_preload_libraries=" + libraries + ", then pgctl restart --all, then ask again"}
 }
 
-func (r Reader) counted(ctx context.Context, c *pgx.Conn, schema string) ([]queries.Statement, error) {
+func (r Reader) queryStatementStats(ctx context.Context, c *pgx.Conn, schema string) ([]queries.Statement, error) {
 	rows, err := c.Query(ctx, fmt.Sprintf(statementsSQL, pgx.Identifier{schema}.Sanitize()), r.Only, r.Admin) //nolint:rowserrcheck // ForEachRow returns it
 	var out []queries.Statement
 	if err == nil {
@@ -97,14 +98,14 @@ func (r Reader) counted(ctx context.Context, c *pgx.Conn, schema string) ([]quer
 	case err == nil:
 		return out, nil
 	case ok && refused.Code == pgerrcode.ObjectNotInPrerequisiteState:
-		return nil, r.missing(ctx)
+		return nil, r.diagnoseMissingStats(ctx)
 	case ok && (refused.Code == pgerrcode.UndefinedColumn || refused.Code == pgerrcode.UndefinedTable):
-		return nil, &missingError{"ALTER EXTENSION " + library + " UPDATE, on the primary"}
+		return nil, &statsUnavailableError{"ALTER EXTENSION " + statementsLibrary + " UPDATE, on the primary"}
 	}
-	return nil, fmt.Errorf("read %s: %w", library, err)
+	return nil, fmt.Errorf("read %s: %w", statementsLibrary, err)
 }
 
-const users = `n.nspname NOT IN ('pg_catalog', 'information_schema', 'pg_toast') AND n.nspname NOT LIKE 'pg\_%temp\_%'`
+const userSchemasSQL = `n.nspname NOT IN ('pg_catalog', 'information_schema', 'pg_toast') AND n.nspname NOT LIKE 'pg\_%temp\_%'`
 
 const tablesSQL = `
 SELECT n.nspname::text, c.relname::text, greatest(c.reltuples, 0)::float8, c.relpages::float8,
@@ -114,7 +115,7 @@ SELECT n.nspname::text, c.relname::text, greatest(c.reltuples, 0)::float8, c.rel
        (SELECT coalesce(json_object_agg(a.attname, CASE b.base WHEN 'varchar'::regtype THEN 'text' WHEN 'cidr'::regtype THEN 'inet' ELSE format_type(b.base, -1) END), '{}')
         FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid, LATERAL (SELECT coalesce(nullif(t.typbasetype, 0), t.oid) AS base) b
         WHERE a.attrelid = c.oid AND a.attnum > 0 AND (t.typtype = 'd' OR t.oid IN ('varchar'::regtype, 'cidr'::regtype)))
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p', 'm') AND ` + users
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p', 'm') AND ` + userSchemasSQL
 
 const indexesSQL = `
 SELECT n.nspname::text, t.relname::text, x.relname::text,
@@ -128,9 +129,9 @@ SELECT n.nspname::text, t.relname::text, x.relname::text,
        pg_relation_size(x.oid)
 FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid JOIN pg_class t ON t.oid = i.indrelid
 JOIN pg_namespace n ON n.oid = t.relnamespace JOIN pg_am m ON m.oid = x.relam
-WHERE i.indisvalid AND i.indisready AND ` + users + ` ORDER BY 1, 2, 3`
+WHERE i.indisvalid AND i.indisready AND ` + userSchemasSQL + ` ORDER BY 1, 2, 3`
 
-func catalog(ctx context.Context, conn *pgx.Conn) (c queries.Catalog, err error) {
+func readCatalog(ctx context.Context, conn *pgx.Conn) (c queries.Catalog, err error) {
 	rows, err := conn.Query(ctx, tablesSQL)
 	if err != nil {
 		return c, fmt.Errorf("read the tables: %w", err)

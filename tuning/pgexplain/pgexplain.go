@@ -1,11 +1,10 @@
-// Package pgexplain asks a PostgreSQL for its statements, indexes and plans, and package
-// queries what they tell. It changes nothing, and runs nobody's statements: it only has them
-// planned.
+// Package pgexplain reads statements, indexes and query plans from PostgreSQL, and evaluates them with package queries.
+// It changes nothing, and only plans statements without executing them.
 //
-// Planning may already run functions that the statement calls. So each statement is planned in
-// a session of the role that it came from, which can do no more than that role can.
+// Planning can call functions that a statement uses. Each statement is therefore planned in a session of the role that
+// ran it, and so with that role's privileges.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package pgexplain
 
 import (
@@ -22,30 +21,30 @@ import (
 )
 
 const (
-	maxStatements = 300 // with the most time altogether
-	maxSessions   = 40  // one for each role and database
+	maxStatements = 300 // statements to examine, by total time
+	maxSessions   = 40  // one session per role and database
 )
 
-// Connect opens a session that only reads, in a database as a role. The caller closes it.
+// Connect opens a read-only session in a database as a role. The caller closes the session.
 type Connect func(ctx context.Context, database, role string) (*pgx.Conn, error)
 
-// Reader looks at one PostgreSQL.
+// Reader examines the statements of one PostgreSQL server.
 type Reader struct {
 	Connect     Connect
-	Admin       string // a superuser, which looks at catalogues only, and whose statements are left out
-	AnyDatabase string // to connect to first
-	Only        string // the database to look at; empty: all
+	Admin       string // the superuser that reads the catalogs; its statements are excluded
+	AnyDatabase string // the database to connect to first
+	Only        string // the only database to examine; empty for all
 }
 
-// Read returns what would make statements faster. What it cannot look at is in the notes.
+// Read returns suggestions that would make statements faster. The report's notes list what could not be examined.
 func (r Reader) Read(ctx context.Context) (queries.Report, error) {
 	report := queries.Report{Findings: []queries.Finding{}, Notes: []string{}}
-	databases, err := r.databases(ctx)
+	databases, err := r.listDatabases(ctx)
 	if err != nil {
 		return report, err
 	}
-	statements, err := r.statements(ctx, databases)
-	if missing, ok := errors.AsType[*missingError](err); ok {
+	statements, err := r.readTopStatements(ctx, databases)
+	if missing, ok := errors.AsType[*statsUnavailableError](err); ok {
 		report.Notes = append(report.Notes, missing.Error())
 	} else if err != nil {
 		return report, err
@@ -64,8 +63,8 @@ func (r Reader) Read(ctx context.Context) (queries.Report, error) {
 	return report, nil
 }
 
-// within runs do in a session of its own.
-func (r Reader) within(ctx context.Context, database, role string, do func(*pgx.Conn) error) error {
+// withConn runs do in a new session.
+func (r Reader) withConn(ctx context.Context, database, role string, do func(*pgx.Conn) error) error {
 	conn, err := r.Connect(ctx, database, role)
 	if err != nil {
 		return err
@@ -73,13 +72,13 @@ func (r Reader) within(ctx context.Context, database, role string, do func(*pgx.
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = conn.Close(ctx) // the server drops it sooner or later
+		_ = conn.Close(ctx) // If Close fails, the server ends the session eventually.
 	}()
 	return do(conn)
 }
 
-func (r Reader) databases(ctx context.Context) (all []string, err error) {
-	err = r.within(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
+func (r Reader) listDatabases(ctx context.Context) (all []string, err error) {
+	err = r.withConn(ctx, r.AnyDatabase, r.Admin, func(c *pgx.Conn) error {
 		rows, err := c.Query(ctx, "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND $2::text IN ('', datname::text) ORDER BY datname <> $1::text, datname", r.AnyDatabase, r.Only)
 		if err != nil {
 			return err
@@ -96,8 +95,8 @@ func (r Reader) databases(ctx context.Context) (all []string, err error) {
 // readDatabase plans the statements of one database.
 func (r Reader) readDatabase(ctx context.Context, database string, statements []queries.Statement, report *queries.Report) error {
 	var c queries.Catalog
-	err := r.within(ctx, database, r.Admin, func(conn *pgx.Conn) (err error) {
-		c, err = catalog(ctx, conn)
+	err := r.withConn(ctx, database, r.Admin, func(conn *pgx.Conn) (err error) {
+		c, err = readCatalog(ctx, conn)
 		return err
 	})
 	if err != nil {
@@ -110,9 +109,9 @@ func (r Reader) readDatabase(ctx context.Context, database string, statements []
 	}
 	for role, of := range byRole {
 		unplanned := 0
-		err := r.within(ctx, database, role, func(conn *pgx.Conn) error {
+		err := r.withConn(ctx, database, role, func(conn *pgx.Conn) error {
 			for _, s := range of {
-				found, err := look(ctx, conn, c, s)
+				found, err := analyzeStatement(ctx, conn, c, s)
 				if _, refused := errors.AsType[*pgconn.PgError](err); refused {
 					unplanned++
 				} else if err != nil {
@@ -135,9 +134,9 @@ func (r Reader) readDatabase(ctx context.Context, database string, statements []
 	return nil
 }
 
-// look finds what would make one statement faster, and proves it by a plan.
-func look(ctx context.Context, conn *pgx.Conn, c queries.Catalog, s queries.Statement) ([]queries.Finding, error) {
-	p, err := prepare(ctx, conn, s.Preparable(), nil)
+// analyzeStatement finds suggestions for one statement. It verifies each rewrite by planning the rewritten statement.
+func analyzeStatement(ctx context.Context, conn *pgx.Conn, c queries.Catalog, s queries.Statement) ([]queries.Finding, error) {
+	p, err := explainGeneric(ctx, conn, s.Preparable(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -147,17 +146,17 @@ func look(ctx context.Context, conn *pgx.Conn, c queries.Catalog, s queries.Stat
 			s := s
 			rewritten := s
 			rewritten.Text = text
-			then, err := prepare(ctx, conn, rewritten.Preparable(), p.types)
+			newPlan, err := explainGeneric(ctx, conn, rewritten.Preparable(), p.types)
 			if _, refused := errors.AsType[*pgconn.PgError](err); refused {
-				continue // these words meant something else
+				continue // The rewrite replaced the wrong part of the statement.
 			}
 			if err != nil {
 				return nil, err
 			}
-			if !miss.Proven(then.Plan) || !then.Worthwhile(p.Plan) || !miss.Likely(s, then.Plan) {
+			if !miss.Proven(newPlan.Plan) || !newPlan.Worthwhile(p.Plan) || !miss.Likely(s, newPlan.Plan) {
 				continue
 			}
-			if f := miss.Finding(s, text, p.Plan, then.Plan); best == nil || f.NewCost < best.NewCost {
+			if f := miss.Finding(s, text, p.Plan, newPlan.Plan); best == nil || f.NewCost < best.NewCost {
 				best = &f
 			}
 		}

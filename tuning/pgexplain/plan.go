@@ -10,16 +10,16 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// planned is a statement with its plan for any values of its parameters.
-type planned struct {
+// genericPlan is a statement's plan for arbitrary parameter values.
+type genericPlan struct {
 	queries.Plan
 
-	types []string // of the parameters
+	types []string // the parameter types
 }
 
-// prepare has a statement planned and does not run it. PostgreSQL 15 tells a plan without
-// values only of a prepared statement. All is in a transaction that cannot write.
-func prepare(ctx context.Context, conn *pgx.Conn, statement string, types []string) (p planned, err error) {
+// explainGeneric returns the generic plan of a statement without executing it. PostgreSQL 15 can explain a generic plan
+// only for a prepared statement. Everything runs in a read-only transaction.
+func explainGeneric(ctx context.Context, conn *pgx.Conn, statement string, types []string) (p genericPlan, err error) {
 	tx, err := conn.BeginTx(ctx, pgx.TxOptions{AccessMode: pgx.ReadOnly})
 	if err != nil {
 		return p, err
@@ -29,17 +29,17 @@ func prepare(ctx context.Context, conn *pgx.Conn, statement string, types []stri
 		if conn.PgConn().IsClosed() {
 			return
 		}
-		_, left := one(context.WithoutCancel(ctx), conn, "DEALLOCATE ALL")
-		err = errors.Join(err, left)
+		_, cleanupErr := execSingle(context.WithoutCancel(ctx), conn, "DEALLOCATE ALL")
+		err = errors.Join(err, cleanupErr)
 	}()
-	if _, err := one(ctx, conn, "SET LOCAL plan_cache_mode = force_generic_plan"); err != nil {
+	if _, err := execSingle(ctx, conn, "SET LOCAL plan_cache_mode = force_generic_plan"); err != nil {
 		return p, err
 	}
 	declared := ""
 	if len(types) > 0 {
 		declared = " (" + strings.Join(types, ", ") + ")"
 	}
-	if _, err := one(ctx, conn, "PREPARE xpd_tune"+declared+" AS "+statement); err != nil {
+	if _, err := execSingle(ctx, conn, "PREPARE xpd_tune"+declared+" AS "+statement); err != nil {
 		return p, err
 	}
 	const typesSQL = "SELECT parameter_types::text[] FROM pg_catalog.pg_prepared_statements WHERE name = 'xpd_tune'"
@@ -50,7 +50,7 @@ func prepare(ctx context.Context, conn *pgx.Conn, statement string, types []stri
 	if n := len(p.types); n > 0 {
 		arguments = "(" + strings.Repeat("NULL, ", n-1) + "NULL)"
 	}
-	answer, err := one(ctx, conn, "EXPLAIN (FORMAT JSON, VERBOSE) EXECUTE xpd_tune"+arguments)
+	answer, err := execSingle(ctx, conn, "EXPLAIN (FORMAT JSON, VERBOSE) EXECUTE xpd_tune"+arguments)
 	if err != nil {
 		return p, err
 	}
@@ -58,8 +58,9 @@ func prepare(ctx context.Context, conn *pgx.Conn, statement string, types []stri
 	return p, err
 }
 
-// one runs a single statement, whatever its text holds, and returns the first value.
-func one(ctx context.Context, conn *pgx.Conn, sql string) ([]byte, error) {
+// execSingle runs sql and returns the first value of the result. It uses the extended protocol, which rejects a text
+// with several statements.
+func execSingle(ctx context.Context, conn *pgx.Conn, sql string) ([]byte, error) {
 	answer := conn.PgConn().ExecParams(ctx, sql, nil, nil, nil, nil).Read()
 	if answer.Err != nil || len(answer.Rows) == 0 {
 		return nil, answer.Err

@@ -15,6 +15,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
@@ -83,7 +84,7 @@ func visit(t *testing.T, conf *pgx.ConnConfig, db pgtest.DB) {
 			t.Fatal(err)
 		}
 	}
-	must(pgstore.Migrate(ctx, conf.Copy()))
+	must(migrations.Apply(ctx, conf.Copy()))
 	store, err := pgstore.New(pgstore.Options{
 		DB: db, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry(),
 		ListenConn: func(ctx context.Context) (*pgx.Conn, error) { return pgx.ConnectConfig(ctx, conf.Copy()) },

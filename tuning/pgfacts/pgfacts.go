@@ -1,7 +1,7 @@
-// Package pgfacts reads what package checks judges from a node's own PostgreSQL: from its
-// catalogues and statistics, never from tables of people.
+// Package pgfacts collects the input of package checks from a node's PostgreSQL. It reads only catalogs and statistics,
+// never user tables.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package pgfacts
 
 import (
@@ -20,10 +20,10 @@ import (
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// Bounds of what is read, so that a server with very many tables answers, too.
+// Limits that keep the collection fast on a server with very many tables.
 const (
-	mostRelations  = 2000 // tables of a database, and as many indexes
-	mostStatements = 200
+	maxRelations  = 2000 // tables per database, and separately indexes
+	maxStatements = 200
 )
 
 var (
@@ -43,17 +43,17 @@ var (
 	statementsSQL string
 )
 
-// Reader asks one PostgreSQL.
+// Reader collects facts from one PostgreSQL server.
 type Reader struct {
-	// Connect opens a session that only reads, in a database as a role. The reader closes it.
+	// Connect opens a read-only session in a database as a role. The Reader closes the session.
 	Connect     func(ctx context.Context, database, role string) (*pgx.Conn, error)
-	Admin       string // a superuser, whose own transactions and statements are left out
-	AnyDatabase string // to connect to first
-	Only        string // database to look into; "": all
+	Admin       string // the superuser to connect as; its transactions and statements are excluded
+	AnyDatabase string // the database to connect to first
+	Only        string // the only database to inspect; empty for all
 }
 
-// inspect runs do in a session of its own.
-func (r Reader) inspect(ctx context.Context, database string, do func(*pgx.Conn) error) error {
+// withConn runs do in a new session.
+func (r Reader) withConn(ctx context.Context, database string, do func(*pgx.Conn) error) error {
 	c, err := r.Connect(ctx, database, r.Admin)
 	if err != nil {
 		return err
@@ -61,37 +61,37 @@ func (r Reader) inspect(ctx context.Context, database string, do func(*pgx.Conn)
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = c.Close(ctx) // the server drops it sooner or later
+		_ = c.Close(ctx) // If Close fails, the server ends the session eventually.
 	}()
-	// Compiling takes a hundred times as long as these statements, where it is on.
+	// JIT compilation would take a hundred times as long as these queries.
 	if _, err := c.Exec(ctx, "SET jit = off"); err != nil {
 		return err
 	}
 	return do(c)
 }
 
-// Read returns the facts but for what the host knows.
+// Read returns all facts except the host's kernel counters.
 func (r Reader) Read(ctx context.Context) (checks.Facts, error) {
 	f := checks.Facts{Databases: []checks.Database{}, Statements: []checks.Statement{}, Unread: []checks.Unread{}}
-	err := r.inspect(ctx, r.AnyDatabase, func(c *pgx.Conn) error {
+	err := r.withConn(ctx, r.AnyDatabase, func(c *pgx.Conn) error {
 		sql := strings.Replace(serverSQL, "{writer}", WriterSQL(c), 1)
-		return errors.Join(ask(ctx, c, &f.Server, sql, checks.Settings(), r.Admin), ask(ctx, c, &f.Databases, databasesSQL))
+		return errors.Join(queryJSON(ctx, c, &f.Server, sql, checks.Settings(), r.Admin), queryJSON(ctx, c, &f.Databases, databasesSQL))
 	})
 	if err != nil {
 		return f, fmt.Errorf("read the statistics of PostgreSQL: %w", err)
 	}
 	f.Databases = slices.DeleteFunc(f.Databases, func(d checks.Database) bool { return r.Only != "" && d.Name != r.Only })
-	counts := strings.Contains(f.Server.Settings["shared_preload_libraries"], "pg_stat_statements")
+	hasStatementStats := strings.Contains(f.Server.Settings["shared_preload_libraries"], "pg_stat_statements")
 	for i := range f.Databases {
 		d := &f.Databases[i]
-		err := r.inspect(ctx, d.Name, func(c *pgx.Conn) error {
-			if counts && !f.Counted {
+		err := r.withConn(ctx, d.Name, func(c *pgx.Conn) error {
+			if hasStatementStats && !f.Counted {
 				if err := r.readStatements(ctx, c, &f); err != nil {
 					return err
 				}
 			}
-			return errors.Join(ask(ctx, c, &d.Tables, tablesSQL, mostRelations), ask(ctx, c, &d.Indexes, indexesSQL, mostRelations),
-				ask(ctx, c, d, restSQL), ask(ctx, c, &d.Filled, filledSQL))
+			return errors.Join(queryJSON(ctx, c, &d.Tables, tablesSQL, maxRelations), queryJSON(ctx, c, &d.Indexes, indexesSQL, maxRelations),
+				queryJSON(ctx, c, d, restSQL), queryJSON(ctx, c, &d.Filled, filledSQL))
 		})
 		if ctx.Err() != nil {
 			return f, fmt.Errorf("read the statistics of PostgreSQL: %w", ctx.Err())
@@ -103,8 +103,7 @@ func (r Reader) Read(ctx context.Context) (checks.Facts, error) {
 	return f, nil
 }
 
-// readStatements reads the statistics of all databases' statements if c is in one that has the
-// extension.
+// readStatements reads the statement statistics of all databases, if pg_stat_statements is installed in c's database.
 func (r Reader) readStatements(ctx context.Context, c *pgx.Conn, f *checks.Facts) error {
 	var schema string
 	err := c.QueryRow(ctx, "SELECT quote_ident(nspname) FROM pg_extension e JOIN pg_namespace n ON n.oid = e.extnamespace WHERE extname = 'pg_stat_statements'").Scan(&schema)
@@ -112,15 +111,15 @@ func (r Reader) readStatements(ctx context.Context, c *pgx.Conn, f *checks.Facts
 		return nil
 	}
 	if err == nil {
-		err = ask(ctx, c, &f.Statements, strings.ReplaceAll(statementsSQL, "{schema}", schema), mostStatements, r.Admin)
+		err = queryJSON(ctx, c, &f.Statements, strings.ReplaceAll(statementsSQL, "{schema}", schema), maxStatements, r.Admin)
 	}
 	f.Counted = err == nil
 	return err
 }
 
-// ask reads a row of JSON into to. It asks again if that fails: what is dropped at the same time
-// is looked at by its number.
-func ask(ctx context.Context, c *pgx.Conn, to any, sql string, args ...any) error {
+// queryJSON runs a query that returns one JSON value, and decodes the value into to. It retries once if the query fails
+// because an object was dropped during a lookup by OID.
+func queryJSON(ctx context.Context, c *pgx.Conn, to any, sql string, args ...any) error {
 	var text []byte
 	err := c.QueryRow(ctx, sql, args...).Scan(&text)
 	if gone, ok := errors.AsType[*pgconn.PgError](err); ok && (gone.Code == "XX000" || gone.Code == "42P01") {

@@ -6,9 +6,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// WriterSQL selects one row of checks.Writer, from the views that the server of c has for that.
+// WriterSQL returns a query for one row of checks.Writer, using the statistics views of c's server version.
 func WriterSQL(c *pgx.Conn) string {
-	if v, _ := pgcluster.ParseVersion(c.PgConn().ParameterStatus("server_version")); !v.Checkpointer { // also one that is too old
+	if v, _ := pgcluster.ParseVersion(c.PgConn().ParameterStatus("server_version")); !v.Checkpointer { // A version that is too old to parse takes this branch too.
 		return `
 SELECT stats_reset AS since, checkpoints_timed AS timed, checkpoints_req AS requested, buffers_checkpoint AS written, buffers_clean AS cleaned,
 	maxwritten_clean AS stopped, buffers_backend AS backends, buffers_backend_fsync AS synced

@@ -2,41 +2,41 @@ package queries
 
 import "slices"
 
-// Catalog is what a database has for its tables.
+// Catalog lists the tables and indexes of a database.
 type Catalog struct {
 	Indexes []Index
 	Tables  []Table
 }
 
-// Table is one that has indexes or could do with one.
+// Table describes a table that has indexes or may need one.
 type Table struct {
 	Schema, Name string
 	Rows, Pages  float64
-	NotNull      []string // columns
-	Distinct     []string // columns that an index could have, those with the most different values first
+	NotNull      []string // the NOT NULL columns
+	Distinct     []string // the indexable columns, by descending number of distinct values
 
-	// Relabeled is the type that PostgreSQL compares a column as, where that is not its own and
-	// changes nothing: text for varchar. An index on the column serves all the same.
+	// Relabeled maps a column to the binary-compatible type in which PostgreSQL compares it, such as text for varchar.
+	// Such a cast does not prevent the use of an index on the column.
 	Relabeled map[string]string
 }
 
-// Index is one of a table.
+// Index describes an index of a table.
 type Index struct {
 	Schema, Table, Name string
 
-	Definition string   // CREATE INDEX …, without its predicate
-	Predicate  string   // of a partial one: which rows are in it
+	Definition string   // the part of CREATE INDEX after ON, without the predicate
+	Predicate  string   // the WHERE clause of a partial index
 	Method     string   // such as btree
-	Keys       []string // columns or expressions, each with how it is compared and sorted
-	Columns    []string // names of Keys, "" for an expression
-	Included   int      // columns that are only kept in it
+	Keys       []string // columns or expressions, each with operator class, collation and order
+	Columns    []string // the column name of each key; "" for an expression
+	Included   int      // number of INCLUDE columns
 
 	Unique bool
-	Needed bool // by a constraint, the identity of rows, or CLUSTER
+	Needed bool // required by a constraint, the replica identity or CLUSTER
 	Size   int64
 }
 
-func (c Catalog) table(schema, name string) Table {
+func (c Catalog) findTable(schema, name string) Table {
 	i := slices.IndexFunc(c.Tables, func(t Table) bool { return t.Schema == schema && t.Name == name })
 	if i < 0 {
 		return Table{Schema: schema, Name: name}
@@ -44,8 +44,8 @@ func (c Catalog) table(schema, name string) Table {
 	return c.Tables[i]
 }
 
-// values are what a boolean column may hold.
-func (t Table) values(column string) []truth {
+// possibleValues returns the values that a boolean column can hold.
+func (t Table) possibleValues(column string) []truth {
 	if slices.Contains(t.NotNull, column) {
 		return []truth{yes, no}
 	}

@@ -5,33 +5,33 @@ import (
 	"strings"
 )
 
-// condition is one of the expressions that all have to be true, as PostgreSQL writes them in
-// plans and for indexes: in one form, with parentheses around everything.
+// condition is one conjunct of a WHERE clause, in the normalized and fully parenthesized form that PostgreSQL prints
+// for plans and indexes.
 type condition struct {
 	sql    string
 	tokens []token
 }
 
-// conditions splits what PostgreSQL joins with AND.
-func conditions(sql string) []condition {
+// splitConditions splits an expression at its top-level ANDs.
+func splitConditions(sql string) []condition {
 	var out []condition
-	all := bare(tokens(sql))
+	all := stripParens(tokenize(sql))
 	depth, from := 0, 0
 	for i := range len(all) + 1 {
 		switch {
 		case i == len(all) || depth == 0 && all[i].is("AND"):
-			if part := bare(all[from:i]); len(part) > 0 {
+			if part := stripParens(all[from:i]); len(part) > 0 {
 				out = append(out, condition{sql[part[0].start:part[len(part)-1].end], part})
 			}
 			from = i + 1
 		default:
-			depth += nesting(all[i])
+			depth += depthChange(all[i])
 		}
 	}
 	return out
 }
 
-func nesting(t token) int {
+func depthChange(t token) int {
 	switch t.text {
 	case "(", "[":
 		return 1
@@ -41,28 +41,28 @@ func nesting(t token) int {
 	return 0
 }
 
-// bare strips the parentheses around an expression.
-func bare(all []token) []token {
-	for len(all) > 1 && all[0].text == "(" && closes(all) == len(all)-1 {
+// stripParens removes the parentheses that enclose a whole expression.
+func stripParens(all []token) []token {
+	for len(all) > 1 && all[0].text == "(" && findClosingParen(all) == len(all)-1 {
 		all = all[1 : len(all)-1]
 	}
 	return all
 }
 
-// closes returns where the parenthesis that all begins with ends.
-func closes(all []token) int {
+// findClosingParen returns the index of the parenthesis that closes all[0].
+func findClosingParen(all []token) int {
 	depth := 0
 	for i, t := range all {
-		if depth += nesting(t); depth == 0 {
+		if depth += depthChange(t); depth == 0 {
 			return i
 		}
 	}
 	return len(all)
 }
 
-// column returns the name in x, "T".x or (x)::text.
-func column(all []token) string {
-	all = uncast(all)
+// columnName returns the column in an expression such as x, "T".x or (x)::text, and "" for other expressions.
+func columnName(all []token) string {
+	all = stripCast(all)
 	if n := len(all); n == 0 || n%2 == 0 || n > 5 { //nolint:mnd // schema.table.column
 		return ""
 	}
@@ -74,34 +74,34 @@ func column(all []token) string {
 	return all[len(all)-1].name()
 }
 
-// uncast strips types behind an expression: whoever compares with the same type means the same.
-func uncast(all []token) []token {
-	all = bare(all)
+// stripCast removes the trailing type casts of an expression, which do not matter when both sides use the same type.
+func stripCast(all []token) []token {
+	all = stripParens(all)
 	depth := 0
 	for i, t := range all {
-		if depth += nesting(t); depth == 0 && t.text == "::" {
-			return bare(all[:i])
+		if depth += depthChange(t); depth == 0 && t.text == "::" {
+			return stripParens(all[:i])
 		}
 	}
 	return all
 }
 
-// comparison is a column against a constant or a parameter.
+// comparison compares a column with a constant or a parameter.
 type comparison struct {
 	column, operator string
-	with             token
+	operand          token
 }
 
-func (c condition) comparison() (comparison, bool) {
+func (c condition) parseComparison() (comparison, bool) {
 	i := slices.IndexFunc(c.tokens, func(t token) bool { return strings.Contains(operators, t.text[:1]) })
 	if i < 0 {
 		return comparison{}, false
 	}
-	left, right := c.tokens[:i], uncast(c.tokens[i+1:])
-	found := comparison{column: column(left), operator: c.tokens[i].text}
-	if found.column == "" || len(right) != 1 || !right[0].parameter() && !right[0].literal() {
+	left, right := c.tokens[:i], stripCast(c.tokens[i+1:])
+	found := comparison{column: columnName(left), operator: c.tokens[i].text}
+	if found.column == "" || len(right) != 1 || !right[0].isParameter() && !right[0].isLiteral() {
 		return comparison{}, false
 	}
-	found.with = right[0]
+	found.operand = right[0]
 	return found, true
 }

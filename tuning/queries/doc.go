@@ -1,9 +1,9 @@
-// Package queries finds statements that would be faster with an index that is there, or by
-// another spelling, and says what becomes of their answers.
+// Package queries finds statements that an index or a rewrite would make faster, and reports whether a rewrite changes
+// the results.
 //
-// It reads no SQL that people write but to change a word of it. What a statement asks for it
-// takes from plans, in which PostgreSQL writes every condition in one form; whether a change
-// helps, and hits the right words, another plan proves.
+// The package does not parse user SQL, except to replace single conditions. It takes a statement's conditions from the
+// query plan, where PostgreSQL prints them in a normalized form. The plan of the rewritten statement then verifies that
+// the right text was replaced and that the rewrite helps.
 //
-// It is pure: statements, catalogues and plans go in, findings come out.
+// The package is pure: it maps statements, catalogs and plans to findings.
 package queries

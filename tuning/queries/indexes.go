@@ -8,14 +8,14 @@ import (
 	"github.com/xpd-platform/xpd/tuning/internal/spare"
 )
 
-// Bounds below which nobody would notice.
+// Thresholds below which a finding is not worth reporting.
 const (
-	manyRows  = 10_000
-	fewRows   = 20      // a scan that is worth an index finds at most one of so many rows
-	worthSize = 1 << 20 // of a duplicate index
+	manyRows       = 10_000
+	minSelectivity = 20      // an index is worthwhile if the scan returns at most one in this many rows
+	minIndexSize   = 1 << 20 // for a redundant index, in bytes
 )
 
-// Redundant returns the indexes of a database that another one stands in for.
+// Redundant returns a finding for each index of a database that another index covers.
 func (c Catalog) Redundant(database string) []Finding {
 	var all []spare.Index
 	for _, i := range c.Indexes {
@@ -26,32 +26,32 @@ func (c Catalog) Redundant(database string) []Finding {
 	var out []Finding
 	for n, i := range c.Indexes {
 		other := all[n].Instead(all)
-		if other < 0 || i.Size < worthSize {
+		if other < 0 || i.Size < minIndexSize {
 			continue
 		}
 		out = append(out, Finding{
 			Kind: Redundant, Database: database, Table: all[n].Table, Index: i.Name,
 			Problem: fmt.Sprintf("%s has all that this index has, in the same order, and each write has to update both", all[other].Name),
-			Do:      []string{fmt.Sprintf("DROP INDEX CONCURRENTLY %s.%s", identifier(i.Schema), identifier(i.Name))},
+			Do:      []string{fmt.Sprintf("DROP INDEX CONCURRENTLY %s.%s", quoteIdentifier(i.Schema), quoteIdentifier(i.Name))},
 		})
 	}
 	return out
 }
 
-// Missing returns an index for each scan of a statement that reads a whole large table for a
-// few rows. No plan can prove it before it is there.
+// Missing suggests an index for each sequential scan that reads a large table to return few rows. These suggestions are
+// not verified by a plan, because the index does not exist yet.
 func (c Catalog) Missing(s Statement, p Plan) []Finding {
 	var out []Finding
 	for _, scan := range p.Scans {
-		t := c.table(scan.Schema, scan.Table)
-		if len(scan.Indexes) > 0 || t.Rows < manyRows || scan.Rows*fewRows > t.Rows || s.Blocks < nearly*t.Pages {
+		t := c.findTable(scan.Schema, scan.Table)
+		if len(scan.Indexes) > 0 || t.Rows < manyRows || scan.Rows*minSelectivity > t.Rows || s.Blocks < fullScanShare*t.Pages {
 			continue
 		}
-		keys := t.sought(scan)
-		if len(keys) == 0 || c.begins(scan, keys[0]) {
+		keys := t.chooseIndexKeys(scan)
+		if len(keys) == 0 || c.hasIndexStartingWith(scan, keys[0]) {
 			continue
 		}
-		why, do := advise(t, keys)
+		why, do := adviseIndex(t, keys)
 		out = append(out, Finding{
 			Kind: MissingIndex, Database: s.Database, Role: s.Role, Table: t.Schema + "." + t.Name, Statement: s.Text,
 			Calls: s.CallsPerDay, Mean: s.Mean, Saved: s.CallsPerDay * s.Mean * (1 - scan.Rows/t.Rows), Cost: p.Cost,
@@ -61,29 +61,30 @@ func (c Catalog) Missing(s Statement, p Plan) []Finding {
 	return out
 }
 
-// advise says why no index has the keys, and what mends that.
-func advise(t Table, keys []key) (why string, do []string) {
+// adviseIndex returns why no index serves the keys, and the possible fixes.
+func adviseIndex(t Table, keys []indexKey) (why string, do []string) {
 	var written []string
 	for _, k := range keys {
 		written = append(written, k.sql())
 	}
 	create := fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s.%s (%s), and see with EXPLAIN whether it is used",
-		identifier(t.Schema), identifier(t.Name), strings.Join(written, ", "))
-	if slices.ContainsFunc(tokens(strings.Join(written, " ")), token.parameter) {
+		quoteIdentifier(t.Schema), quoteIdentifier(t.Name), strings.Join(written, ", "))
+	if slices.ContainsFunc(tokenize(strings.Join(written, " ")), token.isParameter) {
 		create += "; write the statement's constants in the place of parameters"
 	}
 	first := keys[0]
 	if first.expression == "" {
 		return "no index has what the statement looks for", []string{create}
 	}
-	column := identifier(first.column)
+	column := quoteIdentifier(first.column)
 	return fmt.Sprintf("the statement looks for %s, which an index on %s alone does not have", first.expression, column), []string{
 		create, fmt.Sprintf("or compare %s as it is, with a value of its own type: the only way where PostgreSQL refuses the index as not immutable", column),
 	}
 }
 
-// begins reports whether a whole index begins with a key: then PostgreSQL had its reasons.
-func (c Catalog) begins(s Scan, k key) bool {
+// hasIndexStartingWith reports whether a non-partial index starts with the key. If so, the planner has rejected that
+// index deliberately.
+func (c Catalog) hasIndexStartingWith(s Scan, k indexKey) bool {
 	return slices.ContainsFunc(c.Indexes, func(i Index) bool {
 		if i.Schema != s.Schema || i.Table != s.Table || i.Predicate != "" {
 			return false
@@ -91,6 +92,6 @@ func (c Catalog) begins(s Scan, k key) bool {
 		if k.expression == "" {
 			return i.Columns[0] == k.column
 		}
-		return i.Columns[0] == "" && strings.Contains(words(tokens(i.Keys[0])), words(bare(tokens(k.expression))))
+		return i.Columns[0] == "" && strings.Contains(joinTokens(tokenize(i.Keys[0])), joinTokens(stripParens(tokenize(k.expression))))
 	})
 }

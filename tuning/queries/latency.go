@@ -5,23 +5,22 @@ import (
 	"strings"
 )
 
-// Latency counts requests of one route by how long they took.
+// Latency is the latency histogram of one route.
 type Latency struct {
 	Route  string // method and path
 	Upper  []float64
-	Counts []uint64 // at most so many seconds as Upper says, and more than the one before
+	Counts []uint64 // Counts[i] is the number of requests that took more than Upper[i-1] and at most Upper[i] seconds
 }
 
-// DelayedAcks finds routes whose requests wait for an acknowledgement that the kernel holds back
-// for 40 ms: the sender's kernel keeps the second part of a request, or its client, until then
-// (Nagle's algorithm). Nothing else makes many requests take 25 to 50 ms and hardly any a little
-// more or less.
+// DelayedAcks finds routes that suffer from the interaction of Nagle's algorithm with delayed ACKs: the client holds
+// back the second part of a request until the server's kernel sends its ACK after 40 ms. The symptom is a spike in the
+// bucket from 25 to 50 ms with nearly empty neighbors.
 func DelayedAcks(all []Latency) []Finding {
-	const many, alone, delay = 100, 10, 0.04
+	const many, spikeFactor, delay = 100, 10, 0.04
 	var out []Finding
 	for _, l := range all {
 		if strings.HasPrefix(l.Route, "GET ") {
-			continue // has no second part
+			continue // A GET request has no body to hold back.
 		}
 		var total, at, beside uint64
 		for i, n := range l.Counts {
@@ -31,7 +30,7 @@ func DelayedAcks(all []Latency) []Finding {
 			}
 			at, beside = n, l.Counts[i-1]+l.Counts[i+1]
 		}
-		if at < many || at < alone*beside {
+		if at < many || at < spikeFactor*beside {
 			continue
 		}
 		out = append(out, Finding{

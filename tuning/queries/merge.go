@@ -7,20 +7,20 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Found is what one node or more have found.
+// Found is a finding with the nodes that reported it.
 type Found struct {
 	Finding
 
 	Nodes []pgcluster.NodeID `json:"nodes"`
 }
 
-// Merge puts what nodes found together, what saves the most time first. Each has counted the
-// calls that came to it.
+// Merge combines the findings of several nodes, largest saving first. Calls and savings add up, because each node
+// counts only the calls that it served.
 func Merge(reports []Report) []Found {
 	out := []Found{}
 	for _, r := range reports {
 		for _, f := range r.Findings {
-			i := slices.IndexFunc(out, func(o Found) bool { return o.same(f) })
+			i := slices.IndexFunc(out, func(o Found) bool { return o.isSameAs(f) })
 			if i < 0 {
 				out = append(out, Found{Finding: f, Nodes: []pgcluster.NodeID{r.Node}})
 				continue
@@ -40,6 +40,6 @@ func Merge(reports []Report) []Found {
 	return out
 }
 
-func (f Finding) same(o Finding) bool {
+func (f Finding) isSameAs(o Finding) bool {
 	return f.Kind == o.Kind && f.Route == o.Route && f.Database == o.Database && f.Role == o.Role && f.Table == o.Table && f.Index == o.Index && f.Statement == o.Statement
 }

@@ -6,39 +6,39 @@ import (
 	"strings"
 )
 
-// Miss is a partial index that a scan does not use although it asks for rows that are in it.
-// Only a plan shows whether the index would really be used, see [Miss.Proven].
+// Miss is a near miss: a partial index that a scan does not use, although the index contains the requested rows. Only a
+// plan can show whether a rewrite would use the index. See [Miss.Proven].
 type Miss struct {
 	Scan    Scan
 	Index   Index
-	Changes []Change // of the scan's conditions, after which PostgreSQL sees that the index has the rows
+	Changes []Change // rewrites of the scan's conditions that let PostgreSQL match the index predicate
 
-	pages float64 // of the table
+	pages float64 // size of the table
 }
 
-// Change is another spelling of a condition.
+// Change is a rewrite of one condition.
 type Change struct {
 	Column string
-	From   string // as PostgreSQL writes it
+	From   string // the condition as PostgreSQL prints it
 	To     string
 	Means  Meaning
 
-	part      string // of the predicate
-	added     bool   // beside the condition, which stays
-	was       table
-	index     string // the predicate of an index that has the condition as it is
-	parameter string // that a constant takes the place of
-	constant  string
+	predicatePart     string // the conjunct of the index predicate that the rewrite matches
+	keepsOriginal     bool   // the rewrite keeps the original condition and adds to it
+	originalTruth     truthTable
+	matchingPredicate string // the predicate of an index that would match the original condition
+	parameter         string // the parameter that constant replaces
+	constant          string
 }
 
-// Meaning says what becomes of a statement's answer.
+// Meaning says how a rewrite affects a statement's result.
 type Meaning string
 
 // Meanings.
 const (
-	Same        Meaning = "same"         // always
-	NullsDiffer Meaning = "nulls differ" // rows in which the column is NULL are found by one of both only
-	OneValue    Meaning = "one value"    // the same where the parameter has that value
+	Same        Meaning = "same"         // the result is always the same
+	NullsDiffer Meaning = "nulls differ" // only one of the two statements returns rows in which the column is NULL
+	OneValue    Meaning = "one value"    // the result is the same only if the parameter has the constant's value
 )
 
 // Misses returns the partial indexes that a plan almost uses.
@@ -49,28 +49,28 @@ func (c Catalog) Misses(p Plan) []Miss {
 			if index.Predicate == "" || index.Schema != s.Schema || index.Table != s.Table || slices.Contains(s.Indexes, index.Name) {
 				continue
 			}
-			if changes := c.changes(s, index); len(changes) > 0 {
-				out = append(out, Miss{s, index, changes, c.table(s.Schema, s.Table).Pages})
+			if changes := c.findChanges(s, index); len(changes) > 0 {
+				out = append(out, Miss{s, index, changes, c.findTable(s.Schema, s.Table).Pages})
 			}
 		}
 	}
 	return out
 }
 
-// changes finds for each part of a predicate the condition that says almost the same. Parts
-// without one may follow from others: the plan will show.
-func (c Catalog) changes(s Scan, index Index) []Change {
-	table := c.table(s.Schema, s.Table)
+// findChanges looks for a nearly equivalent condition for each conjunct of the index predicate. A conjunct without a
+// match may still be implied by other conditions, which the plan will show.
+func (c Catalog) findChanges(s Scan, index Index) []Change {
+	table := c.findTable(s.Schema, s.Table)
 	var out []Change
-	for _, part := range conditions(index.Predicate) {
+	for _, part := range splitConditions(index.Predicate) {
 		for _, sql := range s.Conditions {
-			asked := conditions(sql)[0]
-			change, ok := respell(table, part, asked)
+			asked := splitConditions(sql)[0]
+			change, ok := rewriteBoolean(table, part, asked)
 			if !ok {
-				change, ok = fill(part, asked)
+				change, ok = inlineConstant(part, asked)
 			}
 			if ok {
-				change.part = part.sql
+				change.predicatePart = part.sql
 				out = append(out, change)
 				break
 			}
@@ -79,21 +79,21 @@ func (c Catalog) changes(s Scan, index Index) []Change {
 	return out
 }
 
-// respell writes a condition over a boolean column as the predicate of an index has it.
-func respell(t Table, part, asked condition) (Change, bool) {
-	has, column, ok := boolean(part.tokens)
-	wants, other, ok2 := boolean(asked.tokens)
+// rewriteBoolean rewrites the condition asked, on a boolean column, into the form of the index predicate part.
+func rewriteBoolean(t Table, part, asked condition) (Change, bool) {
+	has, column, ok := parseBoolean(part.tokens)
+	wants, other, ok2 := parseBoolean(asked.tokens)
 	if !ok || !ok2 || column != other || has == wants {
 		return Change{}, false
 	}
-	change := Change{Column: column, From: asked.sql, To: spell(part, has), Means: Same, was: wants}
-	change.index = strings.ReplaceAll(spell(asked, wants), here, written(part.tokens, column))
-	values := t.values(column)
+	change := Change{Column: column, From: asked.sql, To: formatWithPlaceholder(part, has), Means: Same, originalTruth: wants}
+	change.matchingPredicate = strings.ReplaceAll(formatWithPlaceholder(asked, wants), columnPlaceholder, quotedName(part.tokens, column))
+	values := t.possibleValues(column)
 	switch {
-	case same(wants, has, values...):
+	case selectSameRows(wants, has, values...):
 	case implies(wants, has, values...):
-		change.To, change.added = fmt.Sprintf("(%s AND %s)", spell(asked, wants), change.To), true
-	case same(wants, has, yes, no):
+		change.To, change.keepsOriginal = fmt.Sprintf("(%s AND %s)", formatWithPlaceholder(asked, wants), change.To), true
+	case selectSameRows(wants, has, yes, no):
 		change.Means = NullsDiffer
 	default:
 		return Change{}, false
@@ -101,21 +101,22 @@ func respell(t Table, part, asked condition) (Change, bool) {
 	return change, true
 }
 
-// written returns how PostgreSQL writes the name of a column.
-func written(all []token, column string) string {
+// quotedName returns a column's name as it appears in the tokens, including any quotes.
+func quotedName(all []token, column string) string {
 	i := slices.IndexFunc(all, func(t token) bool { return t.name() == column })
 	return all[i].text
 }
 
-// here stands for the column in what is written for people: they may call it by a shorter name.
-const here = "\x00"
+// columnPlaceholder stands for the column in a rewrite, because the statement may qualify the column differently than
+// the plan does.
+const columnPlaceholder = "\x00"
 
-func spell(c condition, t table) string {
+func formatWithPlaceholder(c condition, t truthTable) string {
 	switch t {
-	case plain:
-		return here
-	case negated:
-		return "NOT " + here
+	case identityTable:
+		return columnPlaceholder
+	case negationTable:
+		return "NOT " + columnPlaceholder
 	}
 	var b strings.Builder
 	sql, from := c.sql, c.tokens[0].start
@@ -125,43 +126,43 @@ func spell(c condition, t table) string {
 		for i+2 < len(c.tokens) && c.tokens[i+1].text == "." {
 			i += 2
 		}
-		if t := c.tokens[i]; t.name() == "" || keyword(t) {
+		if t := c.tokens[i]; t.name() == "" || isKeyword(t) {
 			continue
 		}
-		b.WriteString(sql[at-from:c.tokens[first].start-from] + here)
+		b.WriteString(sql[at-from:c.tokens[first].start-from] + columnPlaceholder)
 		at = c.tokens[i].end
 	}
 	return b.String() + sql[at-from:]
 }
 
-// keyword reports whether a word of an expression over one boolean column is not the column.
-func keyword(t token) bool {
-	return truthWord(t) || slices.ContainsFunc([]string{"IS", "NOT", "COALESCE"}, t.is)
+// isKeyword reports whether a word in an expression over one boolean column is a keyword instead of the column.
+func isKeyword(t token) bool {
+	return isTruthWord(t) || slices.ContainsFunc([]string{"IS", "NOT", "COALESCE"}, t.is)
 }
 
-// fill puts the constant of a predicate in the place of a parameter.
-func fill(part, asked condition) (Change, bool) {
-	compares, ok := asked.comparison()
-	if !ok || !compares.with.parameter() {
+// inlineConstant replaces the parameter in the condition asked with the constant from the index predicate part.
+func inlineConstant(part, asked condition) (Change, bool) {
+	compares, ok := asked.parseComparison()
+	if !ok || !compares.operand.isParameter() {
 		return Change{}, false
 	}
 	constant := ""
-	if has, column, ok := boolean(part.tokens); ok && column == compares.column && compares.operator == "=" {
+	if has, column, ok := parseBoolean(part.tokens); ok && column == compares.column && compares.operator == "=" {
 		switch {
-		case has.finds(yes) && !has.finds(no):
+		case has.matches(yes) && !has.matches(no):
 			constant = "true"
-		case has.finds(no) && !has.finds(yes):
+		case has.matches(no) && !has.matches(yes):
 			constant = "false"
 		}
 	}
-	if has, ok := part.comparison(); ok && has.column == compares.column && has.operator == compares.operator && has.with.literal() {
-		constant = has.with.text
+	if has, ok := part.parseComparison(); ok && has.column == compares.column && has.operator == compares.operator && has.operand.isLiteral() {
+		constant = has.operand.text
 	}
 	if constant == "" {
 		return Change{}, false
 	}
 	return Change{
-		Column: compares.column, From: asked.sql, To: here + " " + compares.operator + " " + constant, Means: OneValue,
-		parameter: compares.with.text, constant: constant,
+		Column: compares.column, From: asked.sql, To: columnPlaceholder + " " + compares.operator + " " + constant, Means: OneValue,
+		parameter: compares.operand.text, constant: constant,
 	}, true
 }

@@ -7,40 +7,40 @@ import (
 	"slices"
 )
 
-// Plan is what PostgreSQL would do for a statement.
+// Plan summarizes the query plan of a statement.
 type Plan struct {
 	Cost  float64
 	Scans []Scan
 }
 
-// Scan is how a plan reads a table.
+// Scan is a plan node that reads a table.
 type Scan struct {
 	Schema, Table string
 	Alias         string
-	Indexes       []string // none: the whole table is read
-	Rows          float64  // that it expects to find
-	Conditions    []string // as PostgreSQL writes them; of the whole lot all must be true
+	Indexes       []string // empty for a sequential scan
+	Rows          float64  // estimated number of result rows
+	Conditions    []string // the conjuncts of the scan's conditions, as PostgreSQL prints them
 }
 
-// node is a part of a plan, as EXPLAIN (FORMAT JSON, VERBOSE) tells it.
-type node struct {
-	Type    string  `json:"Node Type"`
-	Schema  string  `json:"Schema"`
-	Table   string  `json:"Relation Name"`
-	Alias   string  `json:"Alias"`
-	Index   string  `json:"Index Name"`
-	Cond    string  `json:"Index Cond"`
-	Recheck string  `json:"Recheck Cond"`
-	Filter  string  `json:"Filter"`
-	Rows    float64 `json:"Plan Rows"`
-	Cost    float64 `json:"Total Cost"`
-	Plans   []node  `json:"Plans"`
+// planNode is a node in the output of EXPLAIN (FORMAT JSON, VERBOSE).
+type planNode struct {
+	Type    string     `json:"Node Type"`
+	Schema  string     `json:"Schema"`
+	Table   string     `json:"Relation Name"`
+	Alias   string     `json:"Alias"`
+	Index   string     `json:"Index Name"`
+	Cond    string     `json:"Index Cond"`
+	Recheck string     `json:"Recheck Cond"`
+	Filter  string     `json:"Filter"`
+	Rows    float64    `json:"Plan Rows"`
+	Cost    float64    `json:"Total Cost"`
+	Plans   []planNode `json:"Plans"`
 }
 
-// ParsePlan reads what EXPLAIN (FORMAT JSON, VERBOSE) answers.
+// ParsePlan parses the output of EXPLAIN (FORMAT JSON, VERBOSE).
 func ParsePlan(answer []byte) (Plan, error) {
 	var all []struct {
-		Plan node `json:"Plan"`
+		Plan planNode `json:"Plan"`
 	}
 	if err := json.Unmarshal(answer, &all); err != nil {
 		return Plan{}, fmt.Errorf("read a plan: %w", err)
@@ -49,49 +49,48 @@ func ParsePlan(answer []byte) (Plan, error) {
 		return Plan{}, errors.New("read a plan: there is not one")
 	}
 	p := Plan{Cost: all[0].Plan.Cost}
-	all[0].Plan.scans(&p.Scans)
+	all[0].Plan.collectScans(&p.Scans)
 	return p, nil
 }
 
-func (n node) scans(out *[]Scan) {
+func (n planNode) collectScans(out *[]Scan) {
 	if n.Table != "" && n.Type != "ModifyTable" {
-		s := Scan{Schema: n.Schema, Table: n.Table, Alias: n.Alias, Rows: n.Rows, Indexes: n.indexes()}
+		s := Scan{Schema: n.Schema, Table: n.Table, Alias: n.Alias, Rows: n.Rows, Indexes: n.usedIndexes()}
 		for _, text := range []string{n.Cond, n.Recheck, n.Filter} {
-			for _, c := range conditions(text) {
+			for _, c := range splitConditions(text) {
 				s.Conditions = append(s.Conditions, c.sql)
 			}
 		}
 		*out = append(*out, s)
 	}
 	for _, p := range n.Plans {
-		p.scans(out)
+		p.collectScans(out)
 	}
 }
 
-// indexes are those of a scan: a bitmap comes from nodes below it.
-func (n node) indexes() []string {
+// usedIndexes returns the indexes of a scan. For a bitmap scan, the child nodes name them.
+func (n planNode) usedIndexes() []string {
 	var out []string
 	if n.Index != "" {
 		out = append(out, n.Index)
 	}
 	for _, p := range n.Plans {
 		if p.Table == "" {
-			out = append(out, p.indexes()...)
+			out = append(out, p.usedIndexes()...)
 		}
 	}
 	return out
 }
 
-// same reports whether another plan reads the same table, under the name it has in the statement.
-func (s Scan) same(o Scan) bool {
+// readsSameTable reports whether two scans read the same table under the same alias.
+func (s Scan) readsSameTable(o Scan) bool {
 	return s.Alias == o.Alias && s.Schema == o.Schema && s.Table == o.Table
 }
 
-// uses reports whether a plan reads the table of s by an index, and none of the
-// conditions without is left.
-func (p Plan) uses(s Scan, index string, without []string) bool {
+// usesIndex reports whether p reads the table of s through the index, and applies none of the conditions in without.
+func (p Plan) usesIndex(s Scan, index string, without []string) bool {
 	return slices.ContainsFunc(p.Scans, func(now Scan) bool {
-		return s.same(now) && slices.Contains(now.Indexes, index) &&
+		return s.readsSameTable(now) && slices.Contains(now.Indexes, index) &&
 			!slices.ContainsFunc(now.Conditions, func(c string) bool { return slices.Contains(without, c) })
 	})
 }

@@ -8,60 +8,65 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Report is what one node finds out about the statements of its PostgreSQL.
+// Report holds one node's findings about the statements that its PostgreSQL runs.
+//
+//openapi:name NodeQueries
 type Report struct {
 	Node       pgcluster.NodeID `json:"node"`
-	Statements int              `json:"statements"` // that were looked at
+	Statements int              `json:"statements"` // The number of statements that were examined.
 	Findings   []Finding        `json:"findings"`
-	Notes      []string         `json:"notes"` // what could not be looked at, and what to do about it
+	Notes      []string         `json:"notes"` // What could not be examined, and how to fix that.
 }
 
-// Kind is what a finding is about.
+// Kind is the type of a finding.
 type Kind string
 
 // Kinds of findings.
 const (
-	Spelling Kind = "spelling" // of a condition, for which a partial index is not used
-	Constant Kind = "constant" // of a partial index, which the statement has a parameter for
+	Spelling Kind = "spelling" // the form of a condition prevents the use of a partial index
+	Constant Kind = "constant" // the statement has a parameter where a partial index has a constant
 
 	MissingIndex Kind = "missing index"
 	Redundant    Kind = "redundant index"
 	DelayedAck   Kind = "delayed acknowledgement"
 )
 
-// Finding is what would make statements faster.
+// Finding is a suggestion that would make statements faster.
+//
+//openapi:name QueryFinding
 type Finding struct {
-	Kind     Kind   `json:"kind"`
-	Route    string `json:"route,omitempty"` // of the API, where it is about requests
+	Kind     Kind   `json:"kind"`            // One of spelling, constant, missing index, redundant index and delayed acknowledgement.
+	Route    string `json:"route,omitempty"` // The API route, if the finding is about requests.
 	Database string `json:"database,omitempty"`
-	Role     string `json:"role,omitempty"` // whose statement it is
+	Role     string `json:"role,omitempty"` // The role that runs the statement.
 	Table    string `json:"table,omitempty"`
 	Index    string `json:"index,omitempty"`
 
-	Statement string  `json:"statement,omitempty"` // with parameters in the place of constants
-	Rewritten string  `json:"rewritten,omitempty"`
-	Meaning   Meaning `json:"meaning,omitempty"` // of the rewritten statement
+	Statement string  `json:"statement,omitempty"` // The statement, with parameters in place of constants.
+	Rewritten string  `json:"rewritten,omitempty"` // The statement in a form for which PostgreSQL uses the index.
+	Meaning   Meaning `json:"meaning,omitempty"`   // How the rewritten statement compares: same, nulls differ, or one value.
 	Calls     float64 `json:"calls_per_day,omitempty"`
 	Mean      float64 `json:"mean_ms,omitempty"`
 	Saved     float64 `json:"saved_ms_per_day,omitempty"`
-	Cost      float64 `json:"cost,omitempty"` // by EXPLAIN
+	Cost      float64 `json:"cost,omitempty"` // The cost of the plan according to EXPLAIN.
 	NewCost   float64 `json:"new_cost,omitempty"`
 
 	Problem string   `json:"problem"`
-	Do      []string `json:"do"` // any of these mends it
+	Do      []string `json:"do"` // Alternative fixes. Any one of them is enough.
 }
 
-// worthwhile is how much less a plan has to cost: estimates are not better than that.
-const worthwhile = 2
+// minCostRatio is the factor by which a new plan must be cheaper. Cost estimates are too imprecise for smaller factors.
+const minCostRatio = 2
 
-// Worthwhile reports whether a plan is so much better that people should hear of it.
-func (p Plan) Worthwhile(than Plan) bool { return p.Cost*worthwhile <= than.Cost }
+// Worthwhile reports whether p is enough cheaper than another plan to be reported.
+func (p Plan) Worthwhile(than Plan) bool { return p.Cost*minCostRatio <= than.Cost }
 
-// Finding tells people of a miss, with the plans of the statement as it is and as rewritten.
+// Finding returns the finding for a near miss, given the plans of the original statement (now) and the rewritten
+// statement (then).
 func (m Miss) Finding(s Statement, rewritten string, now, then Plan) Finding {
 	f := Finding{
 		Kind: Spelling, Database: s.Database, Role: s.Role, Table: m.Index.Schema + "." + m.Index.Table, Index: m.Index.Name,
-		Statement: s.Text, Rewritten: rewritten, Meaning: m.meaning(), Calls: s.CallsPerDay, Mean: s.Mean,
+		Statement: s.Text, Rewritten: rewritten, Meaning: m.worstMeaning(), Calls: s.CallsPerDay, Mean: s.Mean,
 		Saved: s.CallsPerDay * s.Mean * (1 - then.Cost/now.Cost), Cost: now.Cost, NewCost: then.Cost,
 	}
 	if f.Meaning == OneValue {
@@ -70,48 +75,49 @@ func (m Miss) Finding(s Statement, rewritten string, now, then Plan) Finding {
 	var from, to []string
 	for _, c := range m.Changes {
 		from = append(from, c.From)
-		to = append(to, strings.ReplaceAll(c.To, here, c.Column))
+		to = append(to, strings.ReplaceAll(c.To, columnPlaceholder, c.Column))
 	}
 	was, is := strings.Join(from, " and "), strings.Join(to, " and ")
 	switch f.Meaning {
 	case Same:
 		f.Problem = fmt.Sprintf("the index has only rows WHERE %s, and PostgreSQL does not see that %s asks for those", m.Index.Predicate, was)
-		f.Do = []string{fmt.Sprintf("write %s, which means the same", is), m.ownIndex()}
+		f.Do = []string{fmt.Sprintf("write %s, which means the same", is), m.matchingIndexSQL()}
 	case NullsDiffer:
-		f.Problem = fmt.Sprintf("the index has only rows WHERE %s, which is not %s where %s is NULL", m.Index.Predicate, was, m.nullable())
+		f.Problem = fmt.Sprintf("the index has only rows WHERE %s, which is not %s where %s is NULL", m.Index.Predicate, was, m.nullableColumn())
 		f.Do = []string{
 			fmt.Sprintf("write %s, if the statement should treat NULL so: this changes what it means, and only you can say whether that is right", is),
-			m.ownIndex(),
+			m.matchingIndexSQL(),
 		}
 	case OneValue:
 		f.Problem = fmt.Sprintf("the index has only rows WHERE %s. After five runs of a prepared statement PostgreSQL may plan for any value of %s, and then leaves the index out", m.Index.Predicate, m.parameters())
 		f.Do = []string{
 			fmt.Sprintf("write %s where the value is always that", is),
-			fmt.Sprintf("ALTER ROLE %s IN DATABASE %s SET plan_cache_mode = force_custom_plan", identifier(s.Role), identifier(s.Database)),
+			fmt.Sprintf("ALTER ROLE %s IN DATABASE %s SET plan_cache_mode = force_custom_plan", quoteIdentifier(s.Role), quoteIdentifier(s.Database)),
 		}
 	}
 	return f
 }
 
-// nearly is how much of a table whoever reads it all reads at least: it may have grown.
-const nearly = 0.8
+// fullScanShare is the minimum share of a table's pages that indicates a full scan. It is below 1 because the table may
+// have grown.
+const fullScanShare = 0.8
 
-// Likely reports whether calls really do without the index. Constants and parameters look the
-// same in what PostgreSQL counts; but it also counts the blocks that calls read.
+// Likely reports whether real calls probably miss the index. pg_stat_statements shows constants and parameters alike,
+// so Likely decides by the number of blocks that the calls read.
 func (m Miss) Likely(s Statement, then Plan) bool {
-	if m.meaning() != OneValue {
+	if m.worstMeaning() != OneValue {
 		return true
 	}
 	if len(m.Scan.Indexes) == 0 {
-		return s.Blocks >= nearly*m.pages
+		return s.Blocks >= fullScanShare*m.pages
 	}
-	const usual = 10 // times as many rows as planned for are nothing special, and as many blocks of the index
-	i := slices.IndexFunc(then.Scans, m.Scan.same)
-	return i >= 0 && s.Blocks > usual*(then.Scans[i].Rows+1)
+	const slack = 10 // allows for row estimates that are ten times too low, and for index blocks
+	i := slices.IndexFunc(then.Scans, m.Scan.readsSameTable)
+	return i >= 0 && s.Blocks > slack*(then.Scans[i].Rows+1)
 }
 
-// meaning is the gravest of all changes.
-func (m Miss) meaning() Meaning {
+// worstMeaning returns the most significant effect that any of the changes has on the result.
+func (m Miss) worstMeaning() Meaning {
 	out := Same
 	for _, c := range m.Changes {
 		if c.Means == OneValue || c.Means == NullsDiffer && out == Same {
@@ -121,7 +127,7 @@ func (m Miss) meaning() Meaning {
 	return out
 }
 
-func (m Miss) nullable() string {
+func (m Miss) nullableColumn() string {
 	for _, c := range m.Changes {
 		if c.Means == NullsDiffer {
 			return c.Column
@@ -140,14 +146,14 @@ func (m Miss) parameters() string {
 	return strings.Join(out, " and ")
 }
 
-// ownIndex is the other way: an index that has what the statement asks for.
-func (m Miss) ownIndex() string {
+// matchingIndexSQL returns the alternative to a rewrite: an index whose predicate matches the statement as it is.
+func (m Miss) matchingIndexSQL() string {
 	var parts []string
-	for _, part := range conditions(m.Index.Predicate) {
+	for _, part := range splitConditions(m.Index.Predicate) {
 		sql := part.sql
 		for _, c := range m.Changes {
-			if c.part == part.sql && c.index != "" {
-				sql = c.index
+			if c.predicatePart == part.sql && c.matchingPredicate != "" {
+				sql = c.matchingPredicate
 			}
 		}
 		parts = append(parts, "("+sql+")")
@@ -155,17 +161,17 @@ func (m Miss) ownIndex() string {
 	return fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s WHERE %s", m.Index.Definition, strings.Join(parts, " AND "))
 }
 
-// identifier quotes a name that needs it. Those that are keywords are few, and look odd anyway.
-func identifier(name string) string {
+// quoteIdentifier quotes a name if SQL requires it.
+func quoteIdentifier(name string) string {
 	plain := func(r rune) bool { return r == '_' || r >= 'a' && r <= 'z' }
-	if span(name, func(r rune) bool { return plain(r) || isNumber(r) }) == len(name) && span(name, plain) > 0 && !slices.Contains(reserved(), name) {
+	if prefixLength(name, func(r rune) bool { return plain(r) || isDigit(r) }) == len(name) && prefixLength(name, plain) > 0 && !slices.Contains(reservedWords(), name) {
 		return name
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
-// reserved are words that PostgreSQL takes for no name without quotes.
-func reserved() []string {
+// reservedWords returns the keywords that PostgreSQL accepts as names only in quotes.
+func reservedWords() []string {
 	return strings.Fields(`all analyse analyze and any array as asc asymmetric authorization binary both case cast check collate collation column
 		concurrently constraint create cross current_catalog current_date current_role current_schema current_time current_timestamp current_user
 		default deferrable desc distinct do else end except false fetch for foreign freeze from full grant group having ilike in initially inner

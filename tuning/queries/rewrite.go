@@ -6,39 +6,39 @@ import (
 )
 
 const (
-	maxRewrites = 8  // of one statement that are tried
-	maxWindow   = 12 // tokens of a condition over a boolean column
+	maxRewrites = 8  // candidates to try per statement
+	maxWindow   = 12 // maximum tokens in a condition on a boolean column
 )
 
-// Rewrites returns a statement with the changes made in it, in each way in which that may be
-// meant: the same words may stand elsewhere for something else. There is none if a condition
-// is not in its text, as that of a view. Proven tells the right one.
+// Rewrites returns the candidate rewrites of a statement. There can be several, because the same text can occur in
+// several places with different meanings. There are none if a condition is not in the statement's text, for example
+// because it comes from a view. [Miss.Proven] identifies the right candidate.
 func (m Miss) Rewrites(statement string) []string {
 	out := []string{statement}
 	for _, c := range m.Changes {
 		var next []string
 		for _, s := range out {
-			next = append(next, c.in(s)...)
+			next = append(next, c.applyTo(s)...)
 		}
 		out = next[:min(len(next), maxRewrites)]
 	}
 	return out
 }
 
-// Proven reports whether the plan of a rewritten statement reads the table by the index, and
-// no longer asks for what was replaced.
+// Proven reports whether the plan of a rewritten statement uses the index and no longer contains the replaced
+// conditions.
 func (m Miss) Proven(p Plan) bool {
 	var gone []string
 	for _, c := range m.Changes {
-		if !c.added {
+		if !c.keepsOriginal {
 			gone = append(gone, c.From)
 		}
 	}
-	return p.uses(m.Scan, m.Index.Name, gone)
+	return p.usesIndex(m.Scan, m.Index.Name, gone)
 }
 
-func (c Change) in(statement string) []string {
-	all := tokens(statement)
+func (c Change) applyTo(statement string) []string {
+	all := tokenize(statement)
 	if c.parameter != "" {
 		var b strings.Builder
 		at := 0
@@ -59,23 +59,24 @@ func (c Change) in(statement string) []string {
 		for first >= 2 && all[first-1].text == "." {
 			first -= 2
 		}
-		if from, to, ok := c.around(all, first, i+1); ok {
+		if from, to, ok := c.findEquivalentSpan(all, first, i+1); ok {
 			column := statement[all[first].start:t.end]
-			out = append(out, statement[:all[from].start]+strings.ReplaceAll(c.To, here, column)+statement[all[to-1].end:])
+			out = append(out, statement[:all[from].start]+strings.ReplaceAll(c.To, columnPlaceholder, column)+statement[all[to-1].end:])
 		}
 	}
 	return out
 }
 
-// around finds the shortest expression around a column that says what the condition said.
-func (c Change) around(all []token, first, end int) (from, to int, ok bool) {
+// findEquivalentSpan finds the shortest expression around the column in all[first:end] that is equivalent to the
+// original condition.
+func (c Change) findEquivalentSpan(all []token, first, end int) (from, to int, ok bool) {
 	for size := end - first; size <= maxWindow; size++ {
 		for from := max(0, end-size); from <= first && from+size <= len(all); from++ {
 			window := all[from : from+size]
-			if unbalanced(window) {
+			if hasUnbalancedParens(window) {
 				continue
 			}
-			if t, name, ok := boolean(window); ok && name == c.Column && t == c.was {
+			if t, name, ok := parseBoolean(window); ok && name == c.Column && t == c.originalTruth {
 				return from, from + size, true
 			}
 		}
@@ -83,7 +84,7 @@ func (c Change) around(all []token, first, end int) (from, to int, ok bool) {
 	return 0, 0, false
 }
 
-func unbalanced(all []token) bool {
+func hasUnbalancedParens(all []token) bool {
 	depth := 0
-	return slices.ContainsFunc(all, func(t token) bool { depth += nesting(t); return depth < 0 }) || depth != 0
+	return slices.ContainsFunc(all, func(t token) bool { depth += depthChange(t); return depth < 0 }) || depth != 0
 }

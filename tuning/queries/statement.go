@@ -5,19 +5,19 @@ import (
 	"strings"
 )
 
-// Statement is one that PostgreSQL has counted, with parameters in the place of constants.
+// Statement is an entry of pg_stat_statements, with parameters in place of constants.
 type Statement struct {
 	Database, Role string
 	Text           string
 	CallsPerDay    float64
 	Mean           float64 // milliseconds
-	Blocks         float64 // that a call reads on average, from memory or disk
+	Blocks         float64 // average number of blocks that a call reads from memory or disk
 }
 
-// Planned returns the part of a text for which PostgreSQL makes a plan, or "": PREPARE and
-// DECLARE have it after some words of their own.
+// Planned returns the part of a statement that PostgreSQL can plan, or "". It strips the leading clause of PREPARE and
+// DECLARE.
 func Planned(text string) string {
-	all := tokens(text)
+	all := tokenize(text)
 	begin := 0
 	for name, last := range map[string]string{"PREPARE": "AS", "DECLARE": "FOR"} {
 		if len(all) > 0 && all[0].is(name) {
@@ -31,10 +31,10 @@ func Planned(text string) string {
 	return text[all[begin].start:]
 }
 
-// Preparable returns the text of a statement as PREPARE takes it. Some constants have
-// parameters in their place where the grammar has none.
+// Preparable returns the statement in a form that PREPARE accepts. pg_stat_statements puts parameters in some places
+// where the grammar allows only constants.
 func (s Statement) Preparable() string {
-	all := tokens(s.Text)
+	all := tokenize(s.Text)
 	var b strings.Builder
 	at := 0
 	put := func(from, to int, text string) {
@@ -43,7 +43,7 @@ func (s Statement) Preparable() string {
 	}
 	for i := 1; i < len(all); i++ {
 		switch {
-		case !all[i].parameter():
+		case !all[i].isParameter():
 		case i > 1 && i+1 < len(all) && all[i-2].is("extract") && all[i+1].is("from"):
 			put(i-2, i+1, "date_part("+all[i].text+", ")
 		case slices.ContainsFunc([]string{"interval", "date", "timestamp", "timestamptz", "time"}, all[i-1].is):

@@ -2,7 +2,7 @@ package queries
 
 import "slices"
 
-// truth is a value of SQL's logic.
+// truth is a value of SQL's three-valued logic.
 type truth uint8
 
 const (
@@ -18,46 +18,50 @@ func truthOf(b bool) truth {
 	return no
 }
 
-// table is what an expression over one boolean column gives where that is true, false or NULL.
-type table [3]truth
+// truthTable holds the result of an expression on one boolean column when the column is true, false and NULL.
+type truthTable [3]truth
 
-// Expressions that PostgreSQL itself takes for one another, however they are written.
+// The truth tables of x and NOT x. PostgreSQL normalizes the equivalent forms of these two expressions itself.
 var (
-	plain   = table{yes, no, null} //nolint:gochecknoglobals // constant
-	negated = table{no, yes, null} //nolint:gochecknoglobals // constant
+	identityTable = truthTable{yes, no, null} //nolint:gochecknoglobals // constant
+	negationTable = truthTable{no, yes, null} //nolint:gochecknoglobals // constant
 )
 
-// finds reports whether a WHERE with the expression finds rows whose column is v.
-func (t table) finds(v truth) bool { return t[v] == yes }
+// matches reports whether the expression, as a WHERE clause, selects rows whose column is v.
+func (t truthTable) matches(v truth) bool { return t[v] == yes }
 
-func (t table) each(f func(truth) truth) table { return table{f(t[yes]), f(t[no]), f(t[null])} }
+func (t truthTable) mapResults(f func(truth) truth) truthTable {
+	return truthTable{f(t[yes]), f(t[no]), f(t[null])}
+}
 
-// boolean reads an expression over one boolean column, and says which.
-func boolean(all []token) (table, string, bool) {
-	all = bare(all)
-	if name := column(all); name != "" && len(uncast(all)) == len(all) && !truthWord(all[len(all)-1]) {
-		return plain, name, true
+// parseBoolean parses an expression on one boolean column. It returns the truth table and the column.
+func parseBoolean(all []token) (truthTable, string, bool) {
+	all = stripParens(all)
+	if name := columnName(all); name != "" && len(stripCast(all)) == len(all) && !isTruthWord(all[len(all)-1]) {
+		return identityTable, name, true
 	}
 	switch n := len(all); {
-	case n < 2: //nolint:mnd // nothing is said of a column
-		return table{}, "", false
+	case n < 2: //nolint:mnd // too short to be a condition on a column
+		return truthTable{}, "", false
 	case all[0].is("NOT"):
-		t, name, ok := boolean(all[1:])
-		return t.each(not), name, ok
-	case all[0].is("COALESCE") && n > 5 && closes(all[1:]) == n-2 && all[n-3].text == "," && truthWord(all[n-2]): //nolint:mnd // its own tokens
-		t, name, ok := boolean(all[2 : n-3])
+		t, name, ok := parseBoolean(all[1:])
+		return t.mapResults(not), name, ok
+	case all[0].is("COALESCE") && n > 5 && findClosingParen(all[1:]) == n-2 && all[n-3].text == "," && isTruthWord(all[n-2]): //nolint:mnd // the tokens of the COALESCE call itself
+		t, name, ok := parseBoolean(all[2 : n-3])
 		otherwise := truthOf(all[n-2].is("true"))
-		return t.each(func(v truth) truth {
+		return t.mapResults(func(v truth) truth {
 			if v == null {
 				return otherwise
 			}
 			return v
 		}), name, ok
 	}
-	return tested(all)
+	return parseBooleanTest(all)
 }
 
-func truthWord(t token) bool { return t.is("true") || t.is("false") || t.is("null") || t.is("unknown") }
+func isTruthWord(t token) bool {
+	return t.is("true") || t.is("false") || t.is("null") || t.is("unknown")
+}
 
 func not(v truth) truth {
 	switch v {
@@ -70,12 +74,12 @@ func not(v truth) truth {
 	return null
 }
 
-// tested reads x IS NOT TRUE and its like, and comparisons with true and false.
-func tested(all []token) (table, string, bool) {
+// parseBooleanTest parses tests such as x IS NOT TRUE, and comparisons with true and false.
+func parseBooleanTest(all []token) (truthTable, string, bool) {
 	last := len(all) - 1
 	word := all[last]
-	if !truthWord(word) {
-		return table{}, "", false
+	if !isTruthWord(word) {
+		return truthTable{}, "", false
 	}
 	want := null
 	switch {
@@ -104,19 +108,18 @@ func tested(all []token) (table, string, bool) {
 	case how.text == "<>":
 		apply = func(v truth) truth { return not(equals(v)) }
 	default:
-		return table{}, "", false
+		return truthTable{}, "", false
 	}
-	t, name, ok := boolean(rest)
-	return t.each(apply), name, ok
+	t, name, ok := parseBoolean(rest)
+	return t.mapResults(apply), name, ok
 }
 
-// same reports whether WHERE finds the same rows with either, of those whose column is among
-// values.
-func same(a, b table, values ...truth) bool {
-	return !slices.ContainsFunc(values, func(v truth) bool { return a.finds(v) != b.finds(v) })
+// selectSameRows reports whether a and b select the same rows, if the column holds only the given values.
+func selectSameRows(a, b truthTable, values ...truth) bool {
+	return !slices.ContainsFunc(values, func(v truth) bool { return a.matches(v) != b.matches(v) })
 }
 
-// implies reports whether WHERE finds all rows with b that it finds with a.
-func implies(a, b table, values ...truth) bool {
-	return !slices.ContainsFunc(values, func(v truth) bool { return a.finds(v) && !b.finds(v) })
+// implies reports whether b selects every row that a selects, if the column holds only the given values.
+func implies(a, b truthTable, values ...truth) bool {
+	return !slices.ContainsFunc(values, func(v truth) bool { return a.matches(v) && !b.matches(v) })
 }

@@ -1,12 +1,12 @@
-// Package tuningbench measures whether settings of PostgreSQL, and spellings of statements,
-// help: two ways of doing the same, A and B, side by side on servers of its own.
+// Package tuningbench measures whether PostgreSQL settings and query rewrites reduce latency. Each experiment compares
+// two variants, A and B, on temporary servers.
 //
-// Load is open-loop. Requests are due at a fixed rate, whether or not those before them were
-// answered, and latency counts from when one was due: a server that stalls does not stop the
-// clock. Each round measures an empty request at the same rate, which is the floor, and then
-// A B B A, so that a machine that slowly changes treats both alike.
+// The load is open-loop. Requests are scheduled at a fixed rate, whether or not earlier requests have completed, and
+// latency counts from the scheduled time, which avoids coordinated omission. Each round first measures an empty request
+// at the same rate as a baseline (the floor). It then runs A, B, B, A, so that slow drift of the machine affects both
+// variants equally.
 //
-// An Experiment is one entry in experiments.go. How it is judged is in verdict.go.
+// The experiments are defined in experiments.go, and verdict.go evaluates them.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// Its names are for xpd's own use and may change: see docs/reference/compatibility.md.
 package tuningbench

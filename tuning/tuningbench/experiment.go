@@ -8,65 +8,65 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Experiment is a question: is B faster than A?
+// Experiment tests whether variant B is faster than variant A.
 type Experiment struct {
 	Name string
-	Asks string // in words, for people
+	Asks string // the question, for the report
 
-	// Settings are those of PostgreSQL for A and B, Setup is SQL that prepares the data.
+	// Settings are the PostgreSQL settings for both variants. Setup is SQL that prepares the data.
 	Settings []string
 	Setup    string
-	// SQL is the statement of A and B, unless they have their own. Args are its arguments.
+	// SQL is the statement for variants that do not have their own. Args generates its arguments.
 	SQL  string
 	Args func(*rand.Rand) []any
 
 	A, B Way
 
-	Rate   float64 // of requests a second, of which both ways can do almost twice as many
-	Judged float64 // the percentile that decides
-	Long   bool    // measured for twice as long: something happens only now and then
+	Rate   float64 // requests per second; both variants can sustain almost twice this rate
+	Judged float64 // the percentile that decides the verdict
+	Long   bool    // measure for twice as long, because the effect is intermittent
 }
 
-// Way is one of two ways of doing the same.
+// Way is one variant of an experiment.
 type Way struct {
 	Name string
 
-	// Settings that differ need a server of their own, After is SQL for it once it was
-	// measured, so that it leaves the other one's disk alone.
+	// Settings are additional PostgreSQL settings, which give the variant its own server. After is SQL that runs after
+	// each phase, so that this server's background writes do not disturb the other variant.
 	Settings []string
 	After    string
 
-	Session string       // SQL that each connection begins with
-	SQL     string       // instead of the experiment's
-	First   func() []any // arguments of the first statements on each connection, if they are others
+	Session string       // SQL that runs at the start of each connection
+	SQL     string       // overrides Experiment.SQL
+	First   func() []any // if set, generates the arguments of the warm-up statements on each connection
 
-	dial dialer // instead of PostgreSQL
+	dial dialer // if set, replaces the connection to PostgreSQL
 }
 
-// statement is a client that runs one statement of PostgreSQL, prepared on first use.
-type statement struct {
+// statementClient is a client that runs one SQL statement, which is prepared on first use.
+type statementClient struct {
 	conn  *pgx.Conn
 	sql   string
 	args  func(*rand.Rand) []any
 	first func() []any
 }
 
-func (s statement) do(ctx context.Context, n int) error {
+func (s statementClient) do(ctx context.Context, n int) error {
 	var args []any
 	switch {
 	case n < 0 && s.first != nil:
 		args = s.first()
 	case s.args != nil:
-		args = s.args(rand.New(rand.NewPCG(0, uint64(n)))) //nolint:gosec // the same for A and B
+		args = s.args(rand.New(rand.NewPCG(0, uint64(n)))) //nolint:gosec // A and B must get the same arguments
 	}
 	_, err := s.conn.Exec(ctx, s.sql, args...)
 	return err
 }
 
-func (s statement) close() error { return s.conn.Close(context.Background()) }
+func (s statementClient) close() error { return s.conn.Close(context.Background()) }
 
-// dialer returns how to reach a way, or an empty request, on a server.
-func (e Experiment) dialer(w Way, s *server) dialer {
+// newDialer returns the dialer for a variant, or for the empty request, on server s.
+func (e Experiment) newDialer(w Way, s *server) dialer {
 	if w.dial != nil {
 		return w.dial
 	}
@@ -79,7 +79,7 @@ func (e Experiment) dialer(w Way, s *server) dialer {
 		if err != nil {
 			return nil, err
 		}
-		c := statement{conn, sql, e.Args, w.First}
+		c := statementClient{conn, sql, e.Args, w.First}
 		if w.Session != "" {
 			if _, err := conn.Exec(ctx, w.Session); err != nil {
 				return nil, errors.Join(err, conn.Close(ctx))

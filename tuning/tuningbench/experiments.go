@@ -2,7 +2,7 @@ package tuningbench
 
 import "math/rand/v2"
 
-// Percentiles that decide.
+// Percentiles that can decide a verdict.
 const (
 	p50  = 0.5
 	p95  = 0.95
@@ -10,7 +10,7 @@ const (
 	p999 = 0.999
 )
 
-// Names returns those of all experiments.
+// Names returns the names of all experiments.
 func Names() []string {
 	var names []string
 	for _, e := range Experiments(nil) {
@@ -19,7 +19,7 @@ func Names() []string {
 	return names
 }
 
-// Experiments returns all experiments. The last one tries the settings that are recommended.
+// Experiments returns all experiments. The last experiment tests the recommended settings.
 func Experiments(recommended []string) []Experiment {
 	return []Experiment{
 		partialIndex(), genericPlan(),
@@ -30,32 +30,32 @@ func Experiments(recommended []string) []Experiment {
 	}
 }
 
-// jobs are a table of which few rows matter.
-const jobs = `
+// jobsSQL creates a table in which queries select only a few rows.
+const jobsSQL = `
 CREATE TABLE jobs (id int PRIMARY KEY, active boolean NOT NULL, status text NOT NULL, created timestamptz NOT NULL, body text NOT NULL);
 INSERT INTO jobs SELECT i, i % 1000 = 0, CASE WHEN i % 1000 = 0 THEN 'pending' ELSE 'done' END, now() - i * interval '1 s', repeat('x', 80)
 	FROM generate_series(1, 400000) i;`
 
-// oneProcess keeps a statement from taking all processors, which would hide what it costs.
-func oneProcess() []string { return []string{"max_parallel_workers_per_gather=0"} }
+// noParallelism disables parallel query, which would hide a statement's cost by using all CPUs.
+func noParallelism() []string { return []string{"max_parallel_workers_per_gather=0"} }
 
 func partialIndex() Experiment {
 	return Experiment{
 		Name: "partial-index", Asks: "Does a partial index serve a statement only if that spells its condition alike",
-		Settings: oneProcess(), Setup: jobs + `CREATE INDEX ON jobs (created) WHERE active`,
+		Settings: noParallelism(), Setup: jobsSQL + `CREATE INDEX ON jobs (created) WHERE active`,
 		A:    Way{Name: "WHERE active IS TRUE", SQL: `SELECT id FROM jobs WHERE active IS TRUE ORDER BY created LIMIT 10`},
 		B:    Way{Name: "WHERE active", SQL: `SELECT id FROM jobs WHERE active ORDER BY created LIMIT 10`},
 		Rate: 60, Judged: p50,
 	}
 }
 
-// A prepared statement is planned for its arguments five times. If a plan for any would have
-// done as well, that is kept, and it cannot use a partial index.
+// genericPlan tests the loss of a partial index. PostgreSQL plans a prepared statement for its arguments five times. If
+// a generic plan is no worse, PostgreSQL keeps the generic plan, which cannot use the partial index.
 func genericPlan() Experiment {
 	first := func() []any { return []any{"done"} }
 	return Experiment{
 		Name: "generic-plan", Asks: "Does a prepared statement lose a partial index to a plan for any arguments",
-		Settings: oneProcess(), Setup: jobs + `CREATE INDEX ON jobs (created) WHERE status = 'pending'`,
+		Settings: noParallelism(), Setup: jobsSQL + `CREATE INDEX ON jobs (created) WHERE status = 'pending'`,
 		SQL:  `SELECT id FROM jobs WHERE status = $1 ORDER BY created LIMIT 10`,
 		Args: func(*rand.Rand) []any { return []any{"pending"} },
 		A:    Way{Name: "plan_cache_mode = auto", First: first},
@@ -64,24 +64,24 @@ func genericPlan() Experiment {
 	}
 }
 
-// accounts are a table that does not fit into PostgreSQL's default memory, updated all over.
+// The table accounts exceeds PostgreSQL's default shared_buffers, and updates hit random rows.
 const (
-	accounts = `
+	accountsSQL = `
 CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL, note text NOT NULL);
 INSERT INTO accounts SELECT i, 0, md5(i::text) || repeat(' account', 8) FROM generate_series(1, 500000) i;`
-	accountCount  = 500_000
-	updateAccount = `UPDATE accounts SET balance = balance + 1 WHERE id = $1`
+	accountCount     = 500_000
+	updateAccountSQL = `UPDATE accounts SET balance = balance + 1 WHERE id = $1`
 )
 
-func anyAccount(rnd *rand.Rand) []any { return []any{1 + rnd.IntN(accountCount)} }
+func randomAccount(rnd *rand.Rand) []any { return []any{1 + rnd.IntN(accountCount)} }
 
-// Files of WAL are used again after a checkpoint. Both ways begin with enough of them: to make
-// new ones is slow, and a server that has run for a while does not have to.
+// checkpointDistance tests max_wal_size. The setup writes enough WAL that both variants can recycle segments, as a
+// long-running server does. Creating new segments is slow.
 func checkpointDistance() Experiment {
 	const files = `CREATE TABLE once AS SELECT repeat(md5(i::text), 30) AS text FROM generate_series(1, 300000) i; DROP TABLE once;`
 	return Experiment{
 		Name: "max-wal-size", Asks: "Do checkpoints that are further apart shorten the longest updates",
-		Settings: []string{"min_wal_size=2GB"}, Setup: accounts + files, SQL: updateAccount, Args: anyAccount,
+		Settings: []string{"min_wal_size=2GB"}, Setup: accountsSQL + files, SQL: updateAccountSQL, Args: randomAccount,
 		A:    Way{Name: "max_wal_size = 32MB", Settings: []string{"max_wal_size=32MB"}, After: "CHECKPOINT"},
 		B:    Way{Name: "max_wal_size = 8GB", Settings: []string{"max_wal_size=8GB"}},
 		Rate: 600, Judged: p99, Long: true,
@@ -91,25 +91,25 @@ func checkpointDistance() Experiment {
 func checkpointTarget() Experiment {
 	return Experiment{
 		Name: "checkpoint-completion-target", Asks: "Do checkpoints that are spread out shorten the longest updates",
-		Settings: []string{"max_wal_size=64MB"}, Setup: accounts, SQL: updateAccount, Args: anyAccount,
+		Settings: []string{"max_wal_size=64MB"}, Setup: accountsSQL, SQL: updateAccountSQL, Args: randomAccount,
 		A:    Way{Name: "checkpoint_completion_target = 0.1", Settings: []string{"checkpoint_completion_target=0.1"}, After: "CHECKPOINT"},
 		B:    Way{Name: "checkpoint_completion_target = 0.9", Settings: []string{"checkpoint_completion_target=0.9"}, After: "CHECKPOINT"},
 		Rate: 600, Judged: p99, Long: true,
 	}
 }
 
-// Pages are written whole, and compressed, once after each checkpoint.
+// walCompression tests the compression of full-page writes, which occur once per page after each checkpoint.
 func walCompression() Experiment {
 	return Experiment{
 		Name: "wal-compression", Asks: "Does compressed WAL shorten updates",
-		Settings: []string{"max_wal_size=64MB"}, Setup: accounts, SQL: updateAccount, Args: anyAccount,
+		Settings: []string{"max_wal_size=64MB"}, Setup: accountsSQL, SQL: updateAccountSQL, Args: randomAccount,
 		A:    Way{Name: "wal_compression = off", Session: "SET wal_compression = off"},
 		B:    Way{Name: "wal_compression = lz4", Session: "SET wal_compression = lz4"},
 		Rate: 600, Judged: p99,
 	}
 }
 
-// With room in its page a new version of a row needs no new entries in indexes.
+// fillfactor tests HOT updates: if the page has free space, a new row version needs no new index entries.
 func fillfactor() Experiment {
 	const table = `(id int PRIMARY KEY, owner int NOT NULL, kind int NOT NULL, seen bigint NOT NULL, note text NOT NULL)`
 	const rows = ` SELECT i, i % 1000, i % 77, 0, repeat('x', 60) FROM generate_series(1, 400000) i;`
@@ -119,14 +119,14 @@ func fillfactor() Experiment {
 			INSERT INTO full_pages` + rows + `INSERT INTO with_room` + rows + `
 			CREATE INDEX ON full_pages (owner); CREATE INDEX ON full_pages (kind, id);
 			CREATE INDEX ON with_room (owner); CREATE INDEX ON with_room (kind, id);`,
-		Args: func(rnd *rand.Rand) []any { return []any{1 + rnd.IntN(200_000)} }, //nolint:mnd // as many as there are
+		Args: func(rnd *rand.Rand) []any { return []any{1 + rnd.IntN(200_000)} }, //nolint:mnd // the range of updated rows
 		A:    Way{Name: "fillfactor = 100", SQL: `UPDATE full_pages SET seen = seen + 1 WHERE id = $1`},
 		B:    Way{Name: "fillfactor = 70", SQL: `UPDATE with_room SET seen = seen + 1 WHERE id = $1`},
 		Rate: 600, Judged: p50,
 	}
 }
 
-// The planner expects 1000 rows of each series.
+// jit uses a statement whose cost is overestimated, because the planner expects 1000 rows from each generate_series.
 func jit() Experiment {
 	return Experiment{
 		Name: "jit", Asks: "Does compiling cost more than it saves where the planner overrates a statement",
@@ -154,8 +154,8 @@ func workMem() Experiment {
 func nagleKept() Experiment {
 	return Experiment{
 		Name: "nagle-kept-connection", Asks: "Does TCP_NODELAY shorten requests of two writes on a connection that is kept",
-		A:    Way{Name: "Nagle's algorithm", dial: sockets(true, true, false)},
-		B:    Way{Name: "TCP_NODELAY", dial: sockets(false, true, false)},
+		A:    Way{Name: "Nagle's algorithm", dial: socketDialer(true, true, false)},
+		B:    Way{Name: "TCP_NODELAY", dial: socketDialer(false, true, false)},
 		Rate: 100, Judged: p50,
 	}
 }
@@ -163,17 +163,17 @@ func nagleKept() Experiment {
 func nagleNew() Experiment {
 	return Experiment{
 		Name: "nagle-new-connection", Asks: "Does TCP_NODELAY shorten requests of two writes, each on a new connection",
-		A:    Way{Name: "Nagle's algorithm", dial: sockets(true, false, false)},
-		B:    Way{Name: "TCP_NODELAY", dial: sockets(false, false, false)},
+		A:    Way{Name: "Nagle's algorithm", dial: socketDialer(true, false, false)},
+		B:    Way{Name: "TCP_NODELAY", dial: socketDialer(false, false, false)},
 		Rate: 100, Judged: p50,
 	}
 }
 
-// recommendation has short transactions, as xpd's own are.
+// recommendation tests the recommended settings with short transactions like xpd's own.
 func recommendation(settings []string) Experiment {
 	return Experiment{
 		Name: "recommended", Asks: "Is PostgreSQL faster with all that pgctl tune recommends for this host than by default",
-		Setup: accounts + `
+		Setup: accountsSQL + `
 			CREATE TABLE payments (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, account int NOT NULL, amount int NOT NULL, at timestamptz NOT NULL DEFAULT now());
 			CREATE INDEX ON payments (account);
 			CREATE FUNCTION pay(payer int, payee int) RETURNS bigint LANGUAGE sql AS $$
@@ -183,7 +183,7 @@ func recommendation(settings []string) Experiment {
 				SELECT coalesce(sum(amount), 0) FROM payments WHERE account = payer;
 			$$;`,
 		SQL:  `SELECT pay($1, $2)`,
-		Args: func(rnd *rand.Rand) []any { return append(anyAccount(rnd), anyAccount(rnd)...) },
+		Args: func(rnd *rand.Rand) []any { return append(randomAccount(rnd), randomAccount(rnd)...) },
 		A:    Way{Name: "PostgreSQL's defaults", After: "CHECKPOINT"},
 		B:    Way{Name: "all that is recommended", Settings: settings, After: "CHECKPOINT"},
 		Rate: 400, Judged: p99, Long: true,

@@ -11,31 +11,31 @@ import (
 )
 
 const (
-	connections = 8 // that share the load
-	firsts      = 6 // requests on each connection before those that count; after 5 a statement may get a plan for any arguments
-	patience    = 3 // lengths of a phase after which what is left is not sent any more
+	connections    = 8 // connections that share the load
+	warmupRequests = 6 // unmeasured requests per connection; after 5, a statement may get a generic plan
+	cutoffPhases   = 3 // requests that are still unsent after this many phase lengths are skipped
 )
 
-// client is a connection that does one kind of request.
+// client is a connection that sends one kind of request.
 type client interface {
-	// do makes request n. Negative ones come first and do not count.
+	// do sends request number n. Warm-up requests have negative numbers.
 	do(ctx context.Context, n int) error
 	close() error
 }
 
-// measurement is what came of a phase.
+// measurement is the result of a phase.
 type measurement struct {
 	took []time.Duration
-	// late is how long after the last request was due all were answered.
+	// late is the time from the scheduled end of the phase until the last response.
 	late time.Duration
 }
 
-// measure makes requests at the rate of a, each on the first of the clients that is free.
+// measure sends requests on the schedule a, each on the first free client.
 func measure(ctx context.Context, clients []client, a arrivals) (measurement, error) {
 	took := make([]time.Duration, a.count())
 	var next atomic.Int64
 	start := time.Now()
-	until := start.Add(patience * a.last)
+	until := start.Add(cutoffPhases * a.duration)
 	g, ctx := errgroup.WithContext(ctx)
 	for _, c := range clients {
 		g.Go(func() error {
@@ -45,9 +45,9 @@ func measure(ctx context.Context, clients []client, a arrivals) (measurement, er
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
-				if time.Now().Before(until) { // otherwise it has waited so long already
-					// A request is short; to watch for the end of ctx would cost it more.
-					if err := c.do(context.WithoutCancel(ctx), a.parts*len(took)+n); err != nil {
+				if time.Now().Before(until) { // After the cutoff, only the waiting time is recorded.
+					// Requests are short, and watching ctx would add measurable overhead.
+					if err := c.do(context.WithoutCancel(ctx), a.batch*len(took)+n); err != nil {
 						return err
 					}
 				}
@@ -60,15 +60,15 @@ func measure(ctx context.Context, clients []client, a arrivals) (measurement, er
 	return measurement{took, time.Since(start) - a.due(len(took))}, err
 }
 
-// sleepUntil is exact to some ten microseconds; Go's timers are to a millisecond.
+// sleepUntil is accurate to tens of microseconds, while Go's timers are accurate only to a millisecond.
 func sleepUntil(due time.Time) {
 	for left := time.Until(due); left > 0; left = time.Until(due) {
 		t := unix.NsecToTimespec(left.Nanoseconds())
-		_ = unix.Nanosleep(&t, nil) // interrupted: the loop goes on
+		_ = unix.Nanosleep(&t, nil) // After an interruption, the loop sleeps again.
 	}
 }
 
-// withClients opens the connections of a phase, warms them up and closes them afterwards.
+// withClients opens and warms up the connections for a phase, calls do, and closes the connections.
 func withClients(ctx context.Context, dial dialer, do func([]client) error) (err error) {
 	var clients []client
 	defer func() {
@@ -82,8 +82,8 @@ func withClients(ctx context.Context, dial dialer, do func([]client) error) (err
 			return err
 		}
 		clients = append(clients, c)
-		for n := range firsts {
-			if err := c.do(ctx, n-firsts); err != nil {
+		for n := range warmupRequests {
+			if err := c.do(ctx, n-warmupRequests); err != nil {
 				return err
 			}
 		}

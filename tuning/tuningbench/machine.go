@@ -9,9 +9,9 @@ import (
 	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
-// look returns what this machine is, and what package tuning recommends for it.
-func (b bench) look(ctx context.Context) (m Machine, recommended []string, err error) {
-	s, err := b.in.start(ctx, "look", nil)
+// inspectMachine describes this machine and returns the settings that package tuning recommends for it.
+func (b bench) inspectMachine(ctx context.Context) (m Machine, recommended []string, err error) {
+	s, err := b.installation.startServer(ctx, "look", nil)
 	if err != nil {
 		return m, nil, err
 	}

@@ -7,25 +7,24 @@ import (
 	"net"
 )
 
-// A request in two writes, and its answer.
+// Sizes in bytes. A request consists of two halves.
 const (
-	half     = 16
-	answered = 1
+	halfRequestSize = 16
+	responseSize    = 1
 )
 
-// socket is a client of a small server on loopback. PostgreSQL and its drivers turn Nagle's
-// algorithm off themselves; proxies and programs in other languages may not.
-type socket struct {
-	to    string
-	nagle bool
-	whole bool     // one write
-	conn  net.Conn // nil: a new one for each request
-	stop  func() error
+// socketClient is a client of a minimal TCP server on the loopback interface. PostgreSQL and its drivers disable
+// Nagle's algorithm, but proxies and other programs may not.
+type socketClient struct {
+	addr        string
+	nagle       bool
+	singleWrite bool     // send the request in one write
+	conn        net.Conn // if nil, each request opens a new connection
+	stop        func() error
 }
 
-// sockets returns how to reach a server, which each connection has for itself, on a port
-// that the kernel chooses.
-func sockets(nagle, kept, whole bool) dialer {
+// socketDialer returns a dialer that starts a separate server for each client, on an ephemeral port.
+func socketDialer(nagle, keepAlive, singleWrite bool) dialer {
 	return func(ctx context.Context) (client, error) {
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 		if err != nil {
@@ -34,14 +33,14 @@ func sockets(nagle, kept, whole bool) dialer {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			answer(ln)
+			serveRequests(ln)
 		}()
-		s := socket{to: ln.Addr().String(), nagle: nagle, whole: whole, stop: func() error {
+		s := socketClient{addr: ln.Addr().String(), nagle: nagle, singleWrite: singleWrite, stop: func() error {
 			err := ln.Close()
 			<-done
 			return err
 		}}
-		if kept {
+		if keepAlive {
 			if s.conn, err = s.dial(ctx); err != nil {
 				return nil, errors.Join(err, s.stop())
 			}
@@ -50,8 +49,8 @@ func sockets(nagle, kept, whole bool) dialer {
 	}
 }
 
-func (s socket) dial(ctx context.Context) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.to)
+func (s socketClient) dial(ctx context.Context) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.addr)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +60,7 @@ func (s socket) dial(ctx context.Context) (net.Conn, error) {
 	return conn, err
 }
 
-func (s socket) do(ctx context.Context, _ int) (err error) {
+func (s socketClient) do(ctx context.Context, _ int) (err error) {
 	conn := s.conn
 	if conn == nil {
 		if conn, err = s.dial(ctx); err != nil {
@@ -69,20 +68,20 @@ func (s socket) do(ctx context.Context, _ int) (err error) {
 		}
 		defer func() { err = errors.Join(err, conn.Close()) }()
 	}
-	parts := [][]byte{make([]byte, half), make([]byte, half)}
-	if s.whole {
-		parts = [][]byte{make([]byte, 2*half)} //nolint:mnd // both halves
+	parts := [][]byte{make([]byte, halfRequestSize), make([]byte, halfRequestSize)}
+	if s.singleWrite {
+		parts = [][]byte{make([]byte, 2*halfRequestSize)} //nolint:mnd // both halves
 	}
 	for _, part := range parts {
 		if _, err := conn.Write(part); err != nil {
 			return err
 		}
 	}
-	_, err = io.ReadFull(conn, make([]byte, answered))
+	_, err = io.ReadFull(conn, make([]byte, responseSize))
 	return err
 }
 
-func (s socket) close() error {
+func (s socketClient) close() error {
 	var err error
 	if s.conn != nil {
 		err = s.conn.Close()
@@ -90,19 +89,19 @@ func (s socket) close() error {
 	return errors.Join(err, s.stop())
 }
 
-// answer serves one connection after another until ln is closed.
-func answer(ln net.Listener) {
+// serveRequests serves one connection at a time until ln is closed.
+func serveRequests(ln net.Listener) {
 	for {
 		conn, err := ln.Accept()
 		if err != nil {
 			return
 		}
-		request := make([]byte, 2*half) //nolint:mnd // both halves
+		request := make([]byte, 2*halfRequestSize) //nolint:mnd // both halves
 		for err == nil {
 			if _, err = io.ReadFull(conn, request); err == nil {
-				_, err = conn.Write(request[:answered])
+				_, err = conn.Write(request[:responseSize])
 			}
 		}
-		_ = conn.Close() // the client has gone
+		_ = conn.Close() // The client has disconnected.
 	}
 }

@@ -8,43 +8,43 @@ import (
 	"time"
 )
 
-// Report is what came of a run.
+// Report holds the results of a run.
 type Report struct {
 	Machine Machine  `json:"machine"`
 	Seed    uint64   `json:"seed"`
 	Rounds  int      `json:"rounds"`
-	Seconds float64  `json:"seconds"` // that each experiment was measured, a long one twice as long
+	Seconds float64  `json:"seconds"` // duration of each experiment; a Long experiment takes twice as long
 	Results []Result `json:"results"`
 }
 
-// Machine is where it was measured.
+// Machine describes the machine on which the benchmark ran.
 type Machine struct {
 	CPUs       int    `json:"cpus"`
 	Memory     int64  `json:"memory"` // bytes
 	PostgreSQL string `json:"postgresql"`
-	Filesystem string `json:"filesystem"` // of the data
+	Filesystem string `json:"filesystem"` // filesystem of the data directory
 }
 
-// String is a line about the machine.
+// String returns a one-line description of the machine.
 func (m Machine) String() string {
 	const gib = 1 << 30
 	return fmt.Sprintf("%d CPUs, %.0f GB of memory, data on %s, PostgreSQL %s", m.CPUs, float64(m.Memory)/gib, m.Filesystem, m.PostgreSQL)
 }
 
-// Result is what came of an experiment.
+// Result is the outcome of one experiment.
 type Result struct {
 	Name     string   `json:"name"`
 	Asks     string   `json:"asks"`
 	A        string   `json:"a"`
 	B        string   `json:"b"`
-	Rate     float64  `json:"rate"`     // requests a second
-	Requests int      `json:"requests"` // of A, and as many of B
-	Judged   float64  `json:"judged"`   // percentile that decides
+	Rate     float64  `json:"rate"`     // requests per second
+	Requests int      `json:"requests"` // requests per variant
+	Judged   float64  `json:"judged"`   // the percentile that decides the verdict
 	Verdict  Verdict  `json:"verdict"`
 	Effects  []Effect `json:"effects"`
 	UsedA    Usage    `json:"used_a"`
 	UsedB    Usage    `json:"used_b"`
-	// Helps and Summary are what recommendations say of it.
+	// Helps and Summary are cited by the recommendations of package tuning.
 	Helps   bool   `json:"helps"`
 	Summary string `json:"summary"`
 }
@@ -52,9 +52,9 @@ type Result struct {
 // Millis is a duration that JSON shows in milliseconds.
 type Millis time.Duration
 
-// MarshalJSON writes milliseconds with their microseconds.
+// MarshalJSON writes milliseconds with microsecond precision.
 func (m Millis) MarshalJSON() ([]byte, error) {
-	return json.Marshal(float64(time.Duration(m).Microseconds()) / 1000) //nolint:mnd // of a millisecond
+	return json.Marshal(float64(time.Duration(m).Microseconds()) / 1000) //nolint:mnd // microseconds per millisecond
 }
 
 // UnmarshalJSON reads what MarshalJSON writes.
@@ -67,11 +67,11 @@ func (m *Millis) UnmarshalJSON(text []byte) error {
 
 // String shows milliseconds with two decimals.
 func (m Millis) String() string {
-	return fmt.Sprintf("%.2f", time.Duration(m).Seconds()*1000) //nolint:mnd // in a second
+	return fmt.Sprintf("%.2f", time.Duration(m).Seconds()*1000) //nolint:mnd // milliseconds per second
 }
 
-// judge adds what follows from the effects.
-func (r *Result) judge(rounds int) {
+// setVerdict derives Verdict, Helps and Summary from the effects.
+func (r *Result) setVerdict(rounds int) {
 	var e Effect
 	r.Verdict = TooLittle
 	if i := slices.IndexFunc(r.Effects, func(e Effect) bool { return e.Percentile == r.Judged }); i >= 0 {
@@ -83,17 +83,17 @@ func (r *Result) judge(rounds int) {
 	case Helps, Harms:
 		r.Summary = e.String()
 	case NoEffect:
-		r.Summary = fmt.Sprintf("%s (%s %s times as long)", r.Verdict, name(e.Percentile), e.interval())
+		r.Summary = fmt.Sprintf("%s (%s %s times as long)", r.Verdict, percentileName(e.Percentile), e.formatInterval())
 	case TooLittle:
 		r.Summary = string(r.Verdict)
 	}
-	for _, note := range r.notes() {
+	for _, note := range r.resourceNotes() {
 		r.Summary += "; " + note
 	}
 }
 
-// notes are what else differs between A and B.
-func (r *Result) notes() []string {
+// resourceNotes describes the differences between A and B other than latency.
+func (r *Result) resourceNotes() []string {
 	const kib, percent, tolerated = 1024, 100, 0.25
 	var out []string
 	differ := func(format string, a, b, least float64) {
@@ -105,7 +105,7 @@ func (r *Result) notes() []string {
 	differ("%.1f → %.1f kB of WAL a request", float64(a.WALBytes)/kib, float64(b.WALBytes)/kib, 1)
 	differ("%.0f → %.0f kB of temporary files a request", float64(a.TempBytes)/kib, float64(b.TempBytes)/kib, 1)
 	differ("%.0f → %.0f %% HOT updates", a.HOT*percent, b.HOT*percent, 1)
-	differ("%.0f → %.0f checkpoints", float64(a.Checkpoints), float64(b.Checkpoints), 2) //nolint:mnd // one may be by chance
+	differ("%.0f → %.0f checkpoints", float64(a.Checkpoints), float64(b.Checkpoints), 2) //nolint:mnd // a single checkpoint may be chance
 	for _, w := range []struct {
 		name   string
 		behind bool

@@ -18,14 +18,14 @@ func sampleReport() Report {
 		Effects: []Effect{{p50, ms(0.1), ms(20), ms(0.25), 0.0125, 0.01, 0.02}, {p95, ms(0.2), ms(25), ms(0.5), 0.02, 0.015, 0.03}},
 		UsedA:   Usage{WALBytes: 8192}, UsedB: Usage{WALBytes: 2048},
 	}
-	helps.judge(fewRounds)
+	helps.setVerdict(minRounds)
 	none := Result{
 		Name: "setting", Asks: "Or this", A: "off", B: "on", Judged: p50,
 		Effects: []Effect{{p50, ms(0.1), ms(2), ms(2.02), 1.01, 0.9, 1.1}},
 		UsedB:   Usage{Behind: true},
 	}
-	none.judge(fewRounds)
-	return Report{Machine: Machine{2, 24 << 30, "15.18", "ext4"}, Seed: 7, Rounds: fewRounds, Results: []Result{helps, none}}
+	none.setVerdict(minRounds)
+	return Report{Machine: Machine{2, 24 << 30, "15.18", "ext4"}, Seed: 7, Rounds: minRounds, Results: []Result{helps, none}}
 }
 
 func TestReport_text(t *testing.T) {
@@ -68,7 +68,7 @@ func TestReport_markdown(t *testing.T) {
 	}
 }
 
-// What --json prints is what docs/tuning.md and the recommendations are made of.
+// The output of --json is the source of docs/reference/benchmarks.md and of the recommendations.
 func TestReport_survivesJSON(t *testing.T) {
 	t.Parallel()
 	text, err := json.Marshal(sampleReport())

@@ -13,30 +13,30 @@ import (
 
 // Options configures a run.
 type Options struct {
-	Only   string        // experiments whose names contain it
-	Rounds int           // of each experiment
-	Each   time.Duration // how long each is measured; a Long one twice as long
+	Only   string        // run only experiments whose names contain this text
+	Rounds int           // rounds per experiment
+	Each   time.Duration // duration of each experiment; doubled for a Long experiment
 
-	Seed     uint64 // of the intervals
-	Dir      string // for the servers' data; empty: where temporary files are
+	Seed     uint64 // seed for the bootstrap confidence intervals
+	Dir      string // parent of the servers' data directories; empty for the temporary directory
 	PGBin    string
-	PGUser   string // runs PostgreSQL if this process is root
+	PGUser   string // the user that runs PostgreSQL if this process is root
 	Progress io.Writer
 }
 
-// bench is a run under way.
+// bench is the state of a run.
 type bench struct {
 	Options
 
-	in *installation
+	installation *installation
 }
 
-// Run measures and returns what came of it. It leaves no process and no file behind.
+// Run runs the experiments and returns the report. It leaves no processes or files behind.
 func Run(ctx context.Context, o Options) (Report, error) {
 	return run(ctx, o, Experiments)
 }
 
-// run measures those that experiments returns for the settings that are recommended.
+// run is Run with a custom list of experiments.
 func run(ctx context.Context, o Options, experiments func(recommended []string) []Experiment) (report Report, err error) {
 	if o.Rounds < 1 || o.Each <= 0 {
 		return report, fmt.Errorf("%d rounds in %s: want more than 0", o.Rounds, o.Each)
@@ -47,7 +47,7 @@ func run(ctx context.Context, o Options, experiments func(recommended []string) 
 	}
 	defer func() { err = errors.Join(err, in.remove()) }()
 	b := bench{o, in}
-	machine, recommended, err := b.look(ctx)
+	machine, recommended, err := b.inspectMachine(ctx)
 	if err != nil {
 		return report, err
 	}
@@ -58,7 +58,7 @@ func run(ctx context.Context, o Options, experiments func(recommended []string) 
 	report = Report{Machine: machine, Seed: o.Seed, Rounds: o.Rounds, Seconds: o.Each.Seconds()}
 	for i, e := range chosen {
 		fmt.Fprintf(o.Progress, "%d of %d, %s: %s?\n", i+1, len(chosen), e.Name, e.Asks)
-		result, err := b.experiment(ctx, e)
+		result, err := b.runExperiment(ctx, e)
 		if ctx.Err() != nil {
 			return report, ctx.Err()
 		}
@@ -70,7 +70,7 @@ func run(ctx context.Context, o Options, experiments func(recommended []string) 
 	return report, nil
 }
 
-// lane is a way with its server.
+// lane is a variant with its server and dialer.
 type lane struct {
 	Way
 
@@ -78,21 +78,21 @@ type lane struct {
 	dial   dialer
 }
 
-// experiment prepares the servers that e needs, and measures.
-func (b bench) experiment(ctx context.Context, e Experiment) (result Result, err error) {
+// runExperiment prepares the servers that e needs, and measures e.
+func (b bench) runExperiment(ctx context.Context, e Experiment) (result Result, err error) {
 	lanes := [sides]lane{floor: {Way: Way{SQL: "SELECT"}}, sideA: {Way: e.A}, sideB: {Way: e.B}}
 	var last *server
 	for _, side := range []side{sideA, sideB} {
 		if e.A.dial != nil {
-			lanes[floor].Way.dial = sockets(false, true, true)
-			break // without PostgreSQL
+			lanes[floor].Way.dial = socketDialer(false, true, true)
+			break // This experiment needs no PostgreSQL.
 		}
 		if last == nil || len(lanes[side].Settings) > 0 {
-			last, err = b.in.start(ctx, fmt.Sprintf("%s-%d", e.Name, side), slices.Concat(e.Settings, lanes[side].Settings))
+			last, err = b.installation.startServer(ctx, fmt.Sprintf("%s-%d", e.Name, side), slices.Concat(e.Settings, lanes[side].Settings))
 			if err != nil {
 				return result, err
 			}
-			defer func(s *server) { err = errors.Join(s.because(err), s.stop()) }(last)
+			defer func(s *server) { err = errors.Join(s.withLogTail(err), s.stop()) }(last)
 			for _, sql := range []string{e.Setup, "VACUUM ANALYZE", "CHECKPOINT"} {
 				if err := last.exec(ctx, sql); err != nil {
 					return result, fmt.Errorf("prepare: %w", err)
@@ -103,28 +103,28 @@ func (b bench) experiment(ctx context.Context, e Experiment) (result Result, err
 	}
 	lanes[floor].server = lanes[sideA].server
 	for i := range lanes {
-		lanes[i].dial = e.dialer(lanes[i].Way, lanes[i].server)
+		lanes[i].dial = e.newDialer(lanes[i].Way, lanes[i].server)
 	}
-	lanes[floor].dial = Experiment{}.dialer(lanes[floor].Way, lanes[floor].server)
-	return b.rounds(ctx, e, lanes)
+	lanes[floor].dial = Experiment{}.newDialer(lanes[floor].Way, lanes[floor].server)
+	return b.runRounds(ctx, e, lanes)
 }
 
-// rounds measures A, B and the floor in turn.
-func (b bench) rounds(ctx context.Context, e Experiment, lanes [sides]lane) (Result, error) {
+// runRounds measures the floor, A and B in turn, and evaluates the samples.
+func (b bench) runRounds(ctx context.Context, e Experiment, lanes [sides]lane) (Result, error) {
 	total := b.Each
 	if e.Long {
 		total *= 2
 	}
-	a := arrivals{rate: e.Rate, last: phaseLength(total, b.Rounds)}
+	a := arrivals{rate: e.Rate, duration: phaseLength(total, b.Rounds)}
 	for _, side := range []side{sideA, sideB} { // warm up
-		if _, _, err := lanes[side].measure(ctx, a); err != nil {
+		if _, _, err := lanes[side].measurePhase(ctx, a); err != nil {
 			return Result{}, err
 		}
 	}
 	var samples [sides][]sample
-	var used [sides]usage
+	var used [sides]usageTotals
 	for i, p := range phases(b.Rounds) {
-		m, u, err := lanes[p.side].measure(ctx, a.part(1+2*p.round+p.half))
+		m, u, err := lanes[p.side].measurePhase(ctx, a.withBatch(1+2*p.round+p.half))
 		if err != nil {
 			return Result{}, err
 		}
@@ -132,14 +132,14 @@ func (b bench) rounds(ctx context.Context, e Experiment, lanes [sides]lane) (Res
 			samples[p.side] = append(samples[p.side], sample{took, p.round})
 		}
 		used[p.side].add(u, m, a)
-		if i%perRound == perRound-1 {
+		if i%phasesPerRound == phasesPerRound-1 {
 			fmt.Fprintf(b.Progress, "  round %d of %d\n", p.round+1, b.Rounds)
 		}
 	}
 	result := Result{Name: e.Name, Asks: e.Asks, A: e.A.Name, B: e.B.Name, Rate: e.Rate, Judged: e.Judged, Requests: len(samples[sideA])}
-	result.Effects = compare(samples, b.Rounds, rand.New(rand.NewPCG(b.Seed, 0))) //nolint:gosec // a seed must replay
+	result.Effects = estimateEffects(samples, b.Rounds, rand.New(rand.NewPCG(b.Seed, 0))) //nolint:gosec // a seed must replay
 	result.UsedA, result.UsedB = used[sideA].perRequest(), used[sideB].perRequest()
-	result.judge(b.Rounds)
+	result.setVerdict(b.Rounds)
 	fmt.Fprintf(b.Progress, "  %s\n", result.Summary)
 	return result, nil
 }

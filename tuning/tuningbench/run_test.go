@@ -16,7 +16,7 @@ import (
 func options(t *testing.T) Options {
 	t.Helper()
 	return Options{
-		Rounds: fewRounds, Each: 2 * time.Second, Seed: 1,
+		Rounds: minRounds, Each: 2 * time.Second, Seed: 1,
 		Dir: pgtest.Dir(t), PGBin: pgtest.BinDir(t), PGUser: pgtest.OSUser(), Progress: t.Output(),
 	}
 }

@@ -2,40 +2,40 @@ package tuningbench
 
 import "time"
 
-// side is what a phase measures.
+// side identifies what a phase measures: the floor, A or B.
 type side int
 
 const (
-	floor side = iota // an empty request
+	floor side = iota // the baseline: an empty request
 	sideA
 	sideB
 	sides int = iota
 )
 
-// phase is a stretch of time in which one side is measured.
+// phase is a period in which one side is measured.
 type phase struct {
 	round int
 	side  side
-	// half of the round. A and B get the same requests in each, and other ones in the next:
-	// rows that were just changed are quicker to change again.
+	// half is the half of the round, 0 or 1. A and B get the same requests within a half, and different requests in the
+	// next half, because recently updated rows are faster to update again.
 	half int
 }
 
-// perRound is how many phases a round has.
-const perRound = 5
+// phasesPerRound is the number of phases in a round.
+const phasesPerRound = 5
 
-// phases returns what is measured, in order.
+// phases returns all phases in the order in which they run.
 func phases(rounds int) []phase {
 	var all []phase
 	for r := range rounds {
-		for i, s := range [perRound]side{floor, sideA, sideB, sideB, sideA} {
-			all = append(all, phase{r, s, i / 3}) //nolint:mnd // the floor, A and B come first
+		for i, s := range [phasesPerRound]side{floor, sideA, sideB, sideB, sideA} {
+			all = append(all, phase{r, s, i / 3}) //nolint:mnd // the first half consists of the floor, A and B
 		}
 	}
 	return all
 }
 
-// warmups are the phases before the first round, one for each of A and B, that do not count.
+// warmups is the number of unmeasured phases before the first round, one each for A and B.
 const warmups = 2
 
 // phaseLength returns how long each phase lasts if all of them take total.
@@ -45,21 +45,21 @@ func phaseLength(total time.Duration, rounds int) time.Duration {
 
 // arrivals is a schedule of requests at a fixed rate.
 type arrivals struct {
-	rate  float64 // a second
-	last  time.Duration
-	parts int // how many times as many requests have been before
+	rate     float64 // requests per second
+	duration time.Duration
+	batch    int // the number of earlier batches, which offsets the request numbers
 }
 
-// part returns the schedule whose requests are others than those of n parts before it.
-func (a arrivals) part(n int) arrivals {
-	a.parts = n
+// withBatch returns the schedule for batch n. Different batches have different request numbers.
+func (a arrivals) withBatch(n int) arrivals {
+	a.batch = n
 	return a
 }
 
-// count returns how many requests there are, at least one.
-func (a arrivals) count() int { return max(1, int(a.rate*a.last.Seconds())) }
+// count returns the number of requests, which is at least one.
+func (a arrivals) count() int { return max(1, int(a.rate*a.duration.Seconds())) }
 
-// due returns when request n is, from the start of the phase.
+// due returns the scheduled time of request n, relative to the start of the phase.
 func (a arrivals) due(n int) time.Duration {
 	return time.Duration(float64(n) / a.rate * float64(time.Second))
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestPhases_treatBothAlike(t *testing.T) {
+func TestPhases_areBalanced(t *testing.T) {
 	t.Parallel()
 	const rounds = 3
 	all := phases(rounds)
@@ -40,11 +40,11 @@ func TestPhases_treatBothAlike(t *testing.T) {
 
 func TestArrivals(t *testing.T) {
 	t.Parallel()
-	a := arrivals{rate: 40, last: 2 * time.Second}
+	a := arrivals{rate: 40, duration: 2 * time.Second}
 	if a.count() != 80 || a.due(0) != 0 || a.due(40) != time.Second {
 		t.Errorf("%d requests, number 0 after %s, number 40 after %s", a.count(), a.due(0), a.due(40))
 	}
-	if n := (arrivals{rate: 1, last: time.Millisecond}).count(); n != 1 {
+	if n := (arrivals{rate: 1, duration: time.Millisecond}).count(); n != 1 {
 		t.Errorf("%d requests in a short phase, want at least one", n)
 	}
 }

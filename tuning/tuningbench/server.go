@@ -17,19 +17,19 @@ import (
 	"github.com/xpd-platform/xpd/internal/osuser"
 )
 
-// startTime bounds how long a server may take until it answers.
-const startTime = time.Minute
+// startTimeout limits the time until a new server responds.
+const startTimeout = time.Minute
 
-// installation is a PostgreSQL to make servers of, and the folder that they are in.
+// installation holds the PostgreSQL binaries and the directory of the temporary servers.
 type installation struct {
 	bin  string
 	dir  string
-	cred *syscall.Credential // nil: they run as this process does
+	cred *syscall.Credential // nil to run the servers as the user of this process
 }
 
-const template = "template" // a new data directory, which every server gets a copy of
+const template = "template" // name of the initialized data directory that each server copies
 
-// install makes a folder below dir, or below the usual place for temporary ones.
+// install creates a working directory in dir, or in the temporary directory, and runs initdb there.
 func install(dir, bin, user string) (*installation, error) {
 	cred, err := osuser.Credential(user)
 	if err != nil {
@@ -43,7 +43,7 @@ func install(dir, bin, user string) (*installation, error) {
 		err = os.Chown(in.dir, int(cred.Uid), int(cred.Gid))
 	}
 	if err == nil {
-		err = in.run(filepath.Join(bin, "initdb"), "--pgdata="+template, "--username=postgres", "--auth=trust",
+		err = in.runProgram(filepath.Join(bin, "initdb"), "--pgdata="+template, "--username=postgres", "--auth=trust",
 			"--encoding=UTF8", "--locale=C.UTF-8", "--no-sync", "--no-instructions", "--data-checksums")
 	}
 	if err != nil {
@@ -59,9 +59,9 @@ func install(dir, bin, user string) (*installation, error) {
 
 func (in *installation) remove() error { return os.RemoveAll(in.dir) }
 
-// run waits for a program that takes a second or so. Nothing interrupts it: initdb would
-// leave shared memory behind.
-func (in *installation) run(program string, args ...string) error {
+// runProgram runs a short program to completion. It cannot be canceled, because an interrupted initdb would leak shared
+// memory.
+func (in *installation) runProgram(program string, args ...string) error {
 	cmd := exec.Command(program, args...) //nolint:noctx // see above
 	cmd.Dir = in.dir
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: in.cred}
@@ -71,16 +71,16 @@ func (in *installation) run(program string, args ...string) error {
 	return nil
 }
 
-// server is a PostgreSQL that is reached through a socket in its folder, by us alone.
+// server is a temporary PostgreSQL server that listens only on a private Unix socket.
 type server struct {
 	data  string
-	ended chan struct{} // closed once it has
+	ended chan struct{} // closed when the process has exited
 	cmd   *exec.Cmd
 }
 
-// start returns once a new server answers.
-func (in *installation) start(ctx context.Context, name string, settings []string) (*server, error) {
-	if err := in.run("cp", "-a", template, name); err != nil {
+// startServer starts a new server and waits until it responds.
+func (in *installation) startServer(ctx context.Context, name string, settings []string) (*server, error) {
+	if err := in.runProgram("cp", "-a", template, name); err != nil {
 		return nil, err
 	}
 	s := &server{data: filepath.Join(in.dir, name), ended: make(chan struct{})}
@@ -88,7 +88,7 @@ func (in *installation) start(ctx context.Context, name string, settings []strin
 	for _, set := range append([]string{"listen_addresses=", "port=5432", "unix_socket_permissions=0700", "unix_socket_directories=" + s.data}, settings...) {
 		args = append(args, "-c", set)
 	}
-	log, err := os.Create(s.log())
+	log, err := os.Create(s.logPath())
 	if err != nil {
 		return nil, err
 	}
@@ -96,43 +96,44 @@ func (in *installation) start(ctx context.Context, name string, settings []strin
 	s.cmd = exec.Command(filepath.Join(in.bin, "postgres"), args...) //nolint:noctx // ended by stop
 	s.cmd.Dir = s.data
 	s.cmd.Stdout, s.cmd.Stderr = log, log
-	// Ctrl-C is for this process, which then stops the server; if it dies the server does too.
+	// The separate process group keeps Ctrl-C from reaching the server, which this process then stops itself. If this
+	// process dies, so does the server.
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: in.cred, Pdeathsig: syscall.SIGQUIT}
 	if err := s.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start PostgreSQL: %w", err)
 	}
 	go func() {
-		_ = s.cmd.Wait() // its log says why
+		_ = s.cmd.Wait() // The server log has the reason for the exit.
 		close(s.ended)
 	}()
-	if err := s.await(ctx); err != nil {
-		return nil, errors.Join(s.because(err), s.stop())
+	if err := s.waitUntilReady(ctx); err != nil {
+		return nil, errors.Join(s.withLogTail(err), s.stop())
 	}
 	return s, nil
 }
 
-func (s *server) log() string { return s.data + ".log" }
+func (s *server) logPath() string { return s.data + ".log" }
 
-// because adds what the server logged last, if it has ended.
-func (s *server) because(err error) error {
+// withLogTail appends the end of the server log to err if the server has exited.
+func (s *server) withLogTail(err error) error {
 	if err == nil {
 		return nil
 	}
 	select {
 	case <-s.ended:
 		const most = 2000
-		text, _ := os.ReadFile(s.log()) // nothing is better than no error
+		text, _ := os.ReadFile(s.logPath()) // Return err even if the log is unreadable.
 		return fmt.Errorf("%w; PostgreSQL ended and logged last:\n%s", err, text[max(0, len(text)-most):])
 	default:
 		return err
 	}
 }
 
-// await returns once the server answers.
-func (s *server) await(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startTime)
+// waitUntilReady waits until the server responds.
+func (s *server) waitUntilReady(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond) //nolint:mnd // often enough
+	tick := time.NewTicker(10 * time.Millisecond) //nolint:mnd // polling interval
 	defer tick.Stop()
 	for {
 		err := s.exec(ctx, "SELECT")
@@ -149,9 +150,9 @@ func (s *server) await(ctx context.Context) error {
 	}
 }
 
-// stop ends the server at once, and removes its data: nobody needs them any more.
+// stop shuts the server down immediately and deletes its data.
 func (s *server) stop() error {
-	// Immediate shutdown. It releases shared memory, which a kill would not.
+	// Unlike SIGKILL, an immediate shutdown releases the shared memory.
 	if err := s.cmd.Process.Signal(syscall.SIGQUIT); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("stop PostgreSQL: %w", err)
 	}
@@ -164,7 +165,7 @@ func (s *server) connect(ctx context.Context) (*pgx.Conn, error) {
 		strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(s.data)))
 }
 
-// exec runs SQL, of one or more statements, on a connection of its own.
+// exec runs one or more SQL statements on a new connection.
 func (s *server) exec(ctx context.Context, sql string) error {
 	conn, err := s.connect(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-func name(percentile float64) string { return fmt.Sprintf("p%g", percentile*100) } //nolint:mnd // per cent
+func percentileName(percentile float64) string { return fmt.Sprintf("p%g", percentile*100) } //nolint:mnd // per cent
 
 // String says how much shorter or longer latencies of B are.
 func (e Effect) String() string {
@@ -18,14 +18,14 @@ func (e Effect) String() string {
 	if e.Ratio < 1 {
 		word, times = "shorter", 1/e.Ratio
 	}
-	return fmt.Sprintf("%s %s times %s", name(e.Percentile), words.Significant(times, 2), word)
+	return fmt.Sprintf("%s %s times %s", percentileName(e.Percentile), words.Significant(times, 2), word)
 }
 
-// interval is B's latency as a share of A's.
-func (e Effect) interval() string { return share(e.Low) + " to " + share(e.High) }
+// formatInterval formats the confidence interval of the latency ratio B/A.
+func (e Effect) formatInterval() string { return formatRatio(e.Low) + " to " + formatRatio(e.High) }
 
-// share leaves no more digits than are known.
-func share(x float64) string {
+// formatRatio formats a ratio without insignificant digits.
+func formatRatio(x float64) string {
 	const small = 0.1
 	if x < small {
 		return fmt.Sprintf("%.2g", x)
@@ -33,14 +33,14 @@ func share(x float64) string {
 	return fmt.Sprintf("%.2f", x)
 }
 
-const rule = `A request that does nothing is the floor. The verdict rests on one percentile, chosen before: B helps or harms
+const verdictExplanation = `A request that does nothing is the floor. The verdict rests on one percentile, chosen before: B helps or harms
 if the whole 95 % interval of B/A is more than 5 % away from 1.`
 
-// WriteText prints the report as a table for people.
+// WriteText writes the report as a human-readable table.
 func (r Report) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s\n%d rounds, seed %d; milliseconds from when a request was due.\n%s\n\n", r.Machine, r.Rounds, r.Seed, rule)
-	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0) //nolint:mnd // blanks
+	fmt.Fprintf(&b, "\n%s\n%d rounds, seed %d; milliseconds from when a request was due.\n%s\n\n", r.Machine, r.Rounds, r.Seed, verdictExplanation)
+	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0) //nolint:mnd // column padding
 	fmt.Fprintln(t, "\t\tfloor\tA\tB\tB/A\t95 % interval\tverdict")
 	for _, x := range r.Results {
 		left := []string{x.Name, "  A: " + x.A, "  B: " + x.B, ""}
@@ -53,10 +53,10 @@ func (r Report) WriteText(w io.Writer) error {
 			if e.Percentile == x.Judged {
 				verdict = string(x.Verdict)
 			}
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", left[i], name(e.Percentile), e.Floor, e.A, e.B, share(e.Ratio), e.interval(), verdict)
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", left[i], percentileName(e.Percentile), e.Floor, e.A, e.B, formatRatio(e.Ratio), e.formatInterval(), verdict)
 		}
 	}
-	_ = t.Flush() // a builder takes everything
+	_ = t.Flush() // Writing to a strings.Builder cannot fail.
 	for i, x := range r.Results {
 		if i == 0 {
 			b.WriteString("\n")
@@ -71,14 +71,15 @@ func (r Report) WriteText(w io.Writer) error {
 	return nil
 }
 
-// Markdown returns the report as a table for a page.
+// Markdown returns the report as a table for docs/reference/benchmarks.md.
 func (r Report) Markdown() string {
 	if len(r.Results) == 0 {
 		return "Nothing is recorded yet.\n"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Milliseconds of A → B, on %s. The floor is the p50 of a request that does nothing.\n\n"+
-		"| | A | B | floor | p50 | p99 | p99.9 | |\n|---|---|---|---|---|---|---|---|\n", r.Machine)
+	fmt.Fprintf(&b, "Measured on %s.\n"+
+		"Latencies are in milliseconds, as A → B. The baseline is the p50 of an empty request.\n\n"+
+		"| Experiment | A | B | Baseline | p50 | p99 | p99.9 | Result |\n|---|---|---|---|---|---|---|---|\n", r.Machine)
 	for _, x := range r.Results {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |", x.Name, x.A, x.B, x.Effects[0].Floor)
 		for _, p := range []float64{p50, p99, p999} {

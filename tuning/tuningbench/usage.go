@@ -9,26 +9,26 @@ import (
 	"github.com/xpd-platform/xpd/tuning/pgfacts"
 )
 
-// usage is what requests took of PostgreSQL and its disk, and whether they were answered in time.
-type usage struct {
+// usageTotals sums the resources that requests used in PostgreSQL, and how far they ran behind schedule.
+type usageTotals struct {
 	wal, temp, updates, hot, checkpoints int64
 
-	requests  int
-	late, due time.Duration
+	requests        int
+	late, scheduled time.Duration
 }
 
-func (u *usage) add(more usage, m measurement, a arrivals) {
+func (u *usageTotals) add(more usageTotals, m measurement, a arrivals) {
 	u.wal += more.wal
 	u.temp += more.temp
 	u.updates += more.updates
 	u.hot += more.hot
 	u.checkpoints += more.checkpoints
-	u.requests += len(m.took) + connections*firsts
+	u.requests += len(m.took) + connections*warmupRequests
 	u.late += max(0, m.late)
-	u.due += a.last
+	u.scheduled += a.duration
 }
 
-func (u *usage) subtract(before usage) {
+func (u *usageTotals) subtract(before usageTotals) {
 	u.wal -= before.wal
 	u.temp -= before.temp
 	u.updates -= before.updates
@@ -36,21 +36,21 @@ func (u *usage) subtract(before usage) {
 	u.checkpoints -= before.checkpoints
 }
 
-// Usage says what one way took, besides time.
+// Usage is the resource usage of one variant.
 type Usage struct {
-	WALBytes    int64   `json:"wal_bytes"`  // a request
-	TempBytes   int64   `json:"temp_bytes"` // a request, that sorting and hashing wrote
+	WALBytes    int64   `json:"wal_bytes"`  // per request
+	TempBytes   int64   `json:"temp_bytes"` // temporary files from sorting and hashing, per request
 	HOT         float64 `json:"hot"`        // share of updates that changed no index
 	Checkpoints int64   `json:"checkpoints"`
-	Behind      bool    `json:"behind"` // the rate was more than it could do: latencies depend on how long it was measured
+	Behind      bool    `json:"behind"` // the variant could not sustain the rate, so its latencies depend on the duration
 }
 
-func (u *usage) perRequest() Usage {
-	const tolerated = 10 // a tenth of the time
+func (u *usageTotals) perRequest() Usage {
+	const tolerated = 10 // tolerate a delay of a tenth of the scheduled time
 	n := int64(max(1, u.requests))
 	return Usage{
 		WALBytes: u.wal / n, TempBytes: u.temp / n, HOT: float64(u.hot) / float64(max(1, u.updates)),
-		Checkpoints: u.checkpoints, Behind: u.late > u.due/tolerated,
+		Checkpoints: u.checkpoints, Behind: u.late > u.scheduled/tolerated,
 	}
 }
 
@@ -62,8 +62,9 @@ SELECT pg_current_wal_lsn() - '0/0', (SELECT temp_bytes FROM pg_stat_database WH
 	(SELECT requested + timed FROM (%s) writer)`
 )
 
-// used returns what was used since the server began. Sessions count when they end.
-func (s *server) used(ctx context.Context) (u usage, err error) {
+// readUsage returns the server's cumulative counters. It waits for other sessions to end, because they flush their
+// statistics on exit.
+func (s *server) readUsage(ctx context.Context) (u usageTotals, err error) {
 	conn, err := s.connect(ctx)
 	if err != nil {
 		return u, err
@@ -84,11 +85,11 @@ func (s *server) used(ctx context.Context) (u usage, err error) {
 	return u, conn.QueryRow(ctx, fmt.Sprintf(usageSQL, pgfacts.WriterSQL(conn))).Scan(&u.wal, &u.temp, &u.updates, &u.hot, &u.checkpoints)
 }
 
-// measure measures one phase, on connections of its own.
-func (l lane) measure(ctx context.Context, a arrivals) (m measurement, u usage, err error) {
-	var before usage
+// measurePhase measures one phase on new connections.
+func (l lane) measurePhase(ctx context.Context, a arrivals) (m measurement, u usageTotals, err error) {
+	var before usageTotals
 	if l.server != nil {
-		if before, err = l.server.used(ctx); err != nil {
+		if before, err = l.server.readUsage(ctx); err != nil {
 			return m, u, err
 		}
 	}
@@ -99,7 +100,7 @@ func (l lane) measure(ctx context.Context, a arrivals) (m measurement, u usage, 
 	if err != nil || l.server == nil {
 		return m, u, err
 	}
-	if u, err = l.server.used(ctx); err != nil {
+	if u, err = l.server.readUsage(ctx); err != nil {
 		return m, u, err
 	}
 	u.subtract(before)

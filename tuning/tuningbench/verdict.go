@@ -10,17 +10,17 @@ import (
 	"gonum.org/v1/gonum/stat/distuv"
 )
 
-// How an experiment is judged. It names one percentile beforehand; the others are shown.
-// There is an effect if the whole 95 % interval of B's latency as a share of A's is more than
-// 5 % away from 1. With fewer than 5 rounds the interval would be a guess.
+// Parameters of the verdict. Each experiment names its deciding percentile in advance, and the other percentiles are
+// only displayed. There is an effect if the whole 95 % confidence interval of the latency ratio B/A is more than 5 %
+// away from 1. With fewer than 5 rounds, the interval is unreliable.
 const (
 	confidence = 0.95
 	negligible = 0.05
-	fewRounds  = 5
+	minRounds  = 5
 	resamples  = 2000
 )
 
-// Verdict is what came of an experiment.
+// Verdict is the conclusion of an experiment.
 type Verdict string
 
 // Verdicts.
@@ -34,11 +34,11 @@ const (
 // Effect compares A and B at one percentile of latency.
 type Effect struct {
 	Percentile float64 `json:"percentile"`
-	Floor      Millis  `json:"floor_ms"` // of an empty request
+	Floor      Millis  `json:"floor_ms"` // latency of an empty request
 	A          Millis  `json:"a_ms"`
 	B          Millis  `json:"b_ms"`
 
-	// Ratio is B's latency divided by A's, with its interval.
+	// Ratio is B's latency divided by A's. Low and High are its confidence interval.
 	Ratio float64 `json:"ratio"`
 	Low   float64 `json:"low"`
 	High  float64 `json:"high"`
@@ -46,7 +46,7 @@ type Effect struct {
 
 func (e Effect) verdict(rounds int) Verdict {
 	switch {
-	case rounds < fewRounds:
+	case rounds < minRounds:
 		return TooLittle
 	case e.High < 1-negligible:
 		return Helps
@@ -56,16 +56,16 @@ func (e Effect) verdict(rounds int) Verdict {
 	return NoEffect
 }
 
-// sample is how long a request took, in which round.
+// sample is the latency of one request and the round in which it ran.
 type sample struct {
 	took  time.Duration
 	round int
 }
 
-// percentiles are those that are shown, in order.
+// percentiles returns the reported percentiles in ascending order.
 func percentiles() []float64 { return []float64{p50, p95, p99, p999} }
 
-// quantiles returns the percentiles of sorted samples, each round counted weight times.
+// quantiles returns the percentiles of sorted samples. A sample of round r counts weight[r] times.
 func quantiles(sorted []sample, weight []int) []time.Duration {
 	total := 0
 	for _, s := range sorted {
@@ -91,21 +91,23 @@ func quantiles(sorted []sample, weight []int) []time.Duration {
 	return out
 }
 
-// rank returns how many of total are at most the percentile p.
+// rank returns the 1-based rank of percentile p among total samples.
 func rank(p float64, total int) int {
-	const rounding = 1e-9 // 0.999 × 1000 is a little more than 999
+	const rounding = 1e-9 // In floating point, 0.999 × 1000 is slightly more than 999.
 	return max(1, int(math.Ceil(p*float64(total)-rounding)))
 }
 
-// compare returns the effects at all percentiles that there are enough requests for. Every
-// side needs samples in every round.
-// Whole rounds are drawn again, A and B together: requests of one round are not independent.
-func compare(of [sides][]sample, rounds int, rnd *rand.Rand) []Effect {
-	for _, s := range of {
+// estimateEffects returns the effect at each percentile for which there are enough requests. Every side needs samples
+// in every round.
+//
+// The confidence intervals come from a block bootstrap. It resamples whole rounds, with A and B paired, because
+// requests within a round are not independent.
+func estimateEffects(samples [sides][]sample, rounds int, rnd *rand.Rand) []Effect {
+	for _, s := range samples {
 		slices.SortFunc(s, func(a, b sample) int { return cmp.Compare(a.took, b.took) })
 	}
 	once := slices.Repeat([]int{1}, rounds)
-	low, a, b := quantiles(of[floor], once), quantiles(of[sideA], once), quantiles(of[sideB], once)
+	low, a, b := quantiles(samples[floor], once), quantiles(samples[sideA], once), quantiles(samples[sideB], once)
 	ratios := make([][]float64, len(a))
 	weight := make([]int, rounds)
 	for range resamples {
@@ -113,16 +115,16 @@ func compare(of [sides][]sample, rounds int, rnd *rand.Rand) []Effect {
 		for range rounds {
 			weight[rnd.IntN(rounds)]++
 		}
-		a, b := quantiles(of[sideA], weight), quantiles(of[sideB], weight)
+		a, b := quantiles(samples[sideA], weight), quantiles(samples[sideB], weight)
 		for i := range a {
 			ratios[i] = append(ratios[i], ratio(b[i], a[i]))
 		}
 	}
 	var out []Effect
-	tail := tailOf(rounds)
+	tail := tailShare(rounds)
 	for i, p := range percentiles() {
-		if float64(len(of[sideA]))*(1-p) < 1 {
-			break // it would be the longest of all
+		if float64(len(samples[sideA]))*(1-p) < 1 {
+			break // The percentile would be the maximum.
 		}
 		slices.Sort(ratios[i])
 		most := float64(resamples - 1)
@@ -136,14 +138,14 @@ func compare(of [sides][]sample, rounds int, rnd *rand.Rand) []Effect {
 
 func ratio(b, a time.Duration) float64 { return float64(b) / float64(max(a, 1)) }
 
-// tailOf returns the share of resamples outside each end of the interval. Few rounds vary
-// less when they are drawn again than rounds do; a smaller share makes up for it, as Student's
-// t does for a mean (Hesterberg 2015, "What Teachers Should Know About the Bootstrap").
-func tailOf(rounds int) float64 {
-	if rounds < 2 { //nolint:mnd // one round alone does not vary
+// tailShare returns the share of resamples beyond each end of the confidence interval. With few rounds, the bootstrap
+// underestimates the variance. A smaller share compensates for that, as Student's t does for a mean (Hesterberg 2015,
+// "What Teachers Should Know About the Bootstrap").
+func tailShare(rounds int) float64 {
+	if rounds < 2 { //nolint:mnd // a single round has no variance
 		return 0
 	}
 	n := float64(rounds)
-	t := distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile((1 - confidence) / 2) //nolint:mnd // two ends
+	t := distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile((1 - confidence) / 2) //nolint:mnd // two-sided interval
 	return distuv.UnitNormal.CDF(t * math.Sqrt(n/(n-1)))
 }

@@ -29,13 +29,13 @@ func verdicts(factor float64) map[Verdict]int {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	got := map[Verdict]int{Helps: 0, Harms: 0, NoEffect: 0, TooLittle: 0}
 	for range runs {
-		e := compare(drawn(rnd, 6, factor), 6, rnd)[0]
+		e := estimateEffects(drawn(rnd, 6, factor), 6, rnd)[0]
 		got[e.verdict(6)]++
 	}
 	return got
 }
 
-func TestVerdict_seesWhatIsThere(t *testing.T) {
+func TestVerdict_detectsRealEffects(t *testing.T) {
 	t.Parallel()
 	if got := verdicts(0.7); got[Helps] < 57 {
 		t.Errorf("B takes 0.7 times as long, and the verdicts are %v", got)
@@ -45,7 +45,7 @@ func TestVerdict_seesWhatIsThere(t *testing.T) {
 	}
 }
 
-func TestVerdict_seesNothingWhereNothingIs(t *testing.T) {
+func TestVerdict_avoidsFalsePositives(t *testing.T) {
 	t.Parallel()
 	if got := verdicts(1); got[NoEffect] < 58 {
 		t.Errorf("B is as fast as A, and the verdicts are %v", got)
@@ -94,10 +94,10 @@ func TestQuantiles(t *testing.T) {
 	}
 }
 
-func TestCompare_repeatsWithItsSeed(t *testing.T) {
+func TestEstimateEffects_isDeterministicPerSeed(t *testing.T) {
 	t.Parallel()
 	of := drawn(rand.New(rand.NewPCG(3, 4)), 6, 0.9)
-	first, again := compare(of, 6, rand.New(rand.NewPCG(5, 6))), compare(of, 6, rand.New(rand.NewPCG(5, 6)))
+	first, again := estimateEffects(of, 6, rand.New(rand.NewPCG(5, 6))), estimateEffects(of, 6, rand.New(rand.NewPCG(5, 6)))
 	for i := range first {
 		if first[i] != again[i] {
 			t.Errorf("%+v, then %+v", first[i], again[i])

@@ -1,31 +1,31 @@
-// Package spare tells which indexes could go, because another one stands in for them.
+// Package spare finds redundant indexes, which can be dropped because another index covers them.
 package spare
 
 import "slices"
 
-// Index is what that depends on.
+// Index holds the properties of an index that determine whether it is redundant.
 type Index struct {
 	Table, Name       string
 	Method, Predicate string
 
-	Keys     []string // columns or expressions, each with how it is compared and sorted
-	Included int      // columns that are only kept in it
+	Keys     []string // columns or expressions, each with operator class, collation and order
+	Included int      // number of INCLUDE columns
 	Unique   bool
-	Needed   bool // whatever else there is: by a constraint, for example
+	Needed   bool // required regardless of other indexes, for example by a constraint
 }
 
-// Instead returns the place in all of the index that stands in for i, or -1.
+// Instead returns the position in all of an index that makes i redundant, or -1.
 func (i Index) Instead(all []Index) int {
 	if i.Needed {
 		return -1
 	}
 	return slices.IndexFunc(all, func(o Index) bool {
-		// Of two that are the same one stays.
+		// Of two identical indexes, one must stay.
 		return o.covers(i) && (!i.covers(o) || o.Needed || o.Name < i.Name)
 	})
 }
 
-// covers reports whether i does for every statement what o does, and for every write.
+// covers reports whether i serves every query that o serves and enforces the same uniqueness.
 func (i Index) covers(o Index) bool {
 	if i.Name == o.Name || i.Table != o.Table || i.Method != o.Method || i.Predicate != o.Predicate || o.Included > 0 {
 		return false

@@ -6,36 +6,36 @@ import (
 	"slices"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// maxRepeats bounds what it adds to do a thing again, so that no bot makes an item its own.
+// maxRepeats caps the effect of repeated events, so that a bot cannot dominate an item.
 const maxRepeats = 10
 
-// Deed is all events of one person, one item and one type.
+// Deed is an interaction: the aggregate of all events of one type for one user and one item.
 type Deed struct {
 	Item     string
 	Type     string
 	Count    int
 	Last     time.Time
-	Unsigned bool // they came from a page that anybody can speak for
+	Unsigned bool // the events came from a browser client without a signed user token, so they could be forged
 }
 
-// interest is what a person's deeds say of one item.
+// interest summarizes a user's interactions with one item.
 type interest struct {
 	item     string
-	strength float64 // 0: none
+	strength float64 // 0 means no interest
 	last     time.Time
-	bought   time.Time // zero: never
+	bought   time.Time // zero if never bought
 	returned time.Time
 }
 
-// gaveBack reports whether the item was returned and not bought anew.
-func (i interest) gaveBack() bool { return !i.returned.IsZero() && !i.returned.Before(i.bought) }
+// wasReturned reports whether the item was returned and not bought again.
+func (i interest) wasReturned() bool { return !i.returned.IsZero() && !i.returned.Before(i.bought) }
 
-// interests sums deeds up by item, the latest first.
-func interests(deeds []Deed, weights map[string]float64, skipUnsigned bool) []interest {
+// summarizeInterests aggregates interactions by item, most recent first.
+func summarizeInterests(deeds []Deed, weights map[string]float64, skipUnsigned bool) []interest {
 	all, places := make([]interest, 0, len(deeds)), make(map[string]int, len(deeds))
 	for _, d := range deeds {
 		if d.Unsigned && skipUnsigned {
@@ -48,9 +48,9 @@ func interests(deeds []Deed, weights map[string]float64, skipUnsigned bool) []in
 		}
 		i := &all[place]
 		switch d.Type {
-		case client.EventBought:
+		case wire.EventBought:
 			i.bought = later(i.bought, d.Last)
-		case client.EventReturned:
+		case wire.EventReturned:
 			i.returned = later(i.returned, d.Last)
 		}
 		if weight := weights[d.Type]; weight > 0 {
@@ -59,7 +59,7 @@ func interests(deeds []Deed, weights map[string]float64, skipUnsigned bool) []in
 		}
 	}
 	for place, i := range all {
-		if i.gaveBack() {
+		if i.wasReturned() {
 			all[place].strength = 0
 		}
 	}
@@ -74,8 +74,9 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// isItem refuses what programs send when they have no id, such as undefined: it would be the most popular of all.
-func isItem(id string) bool {
-	_, err := experiment.AdmitUnit(client.ItemProperty, id)
+// isValidItem rejects placeholder IDs such as "undefined", which clients send by mistake. Such an ID would otherwise
+// become the most popular item.
+func isValidItem(id string) bool {
+	_, err := experiment.AdmitUnit(wire.ItemProperty, id)
 	return err == nil
 }

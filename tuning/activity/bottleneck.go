@@ -8,22 +8,23 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Limit is what holds requests up most.
+// Limit is the main bottleneck for requests.
 type Limit struct {
 	Kind Kind             `json:"kind"`
-	Node pgcluster.NodeID `json:"node,omitempty"` // to look at
+	Node pgcluster.NodeID `json:"node,omitempty"` // the node to investigate
 	Says string           `json:"says"`
 	Do   string           `json:"do,omitempty"`
 }
 
-// Kind names a limit for scripts.
+// Kind is the machine-readable type of a bottleneck.
 type Kind string
 
-// Kinds of limits.
+// Kinds of bottlenecks.
 const (
 	None          Kind = "none"
 	NoPrimary     Kind = "primary"
@@ -40,23 +41,25 @@ const (
 )
 
 const (
-	busyHost  = 0.9         // of its processors
-	longBlock = time.Second // shorter waits for a lock are everyday
+	busyHostThreshold = 0.9         // CPU utilization from which a host counts as busy
+	longLockWait      = time.Second // shorter lock waits are normal
 )
 
-// limit names causes before what follows from them, and xpd's requests before other programs.
-func (p Picture) limit() Limit {
+// findBottleneck prefers causes to their symptoms, and problems of xpd's requests to those of other applications.
+func (p Picture) findBottleneck() Limit {
 	slow := slices.DeleteFunc(slices.Clone(p.Nodes), func(n Judged) bool { return !n.Slow })
-	stopped := slices.IndexFunc(p.Findings, func(f explain.Finding) bool { return f.Code == explain.CodeNoWrites })
-	locked, isLocked := p.locked(func(b Block) bool { return b.service() && b.longest() >= longBlock })
+	stopped := slices.IndexFunc(p.Findings, func(f finding.Finding) bool {
+		return f.Code == explain.CodeNoWrites || f.Code == explain.CodePlannedPause
+	})
+	locked, isLocked := p.diagnoseLockQueue(func(b Block) bool { return b.blocksService() && b.longestWait() >= longLockWait })
 	switch {
 	case stopped >= 0 && isLocked:
 		return locked
 	case stopped >= 0:
 		return Limit{NoPrimary, p.Primary, p.Findings[stopped].Problem, p.Findings[stopped].Do}
 	case len(slow) > 0:
-		// Processors are to blame for want of anything else, and a node that hangs matters more.
-		if l := p.slowBy(slow); l.Kind != BusyHost || len(p.Unanswered) == 0 {
+		// A busy CPU is the diagnosis of last resort, so an unresponsive node takes precedence.
+		if l := p.diagnoseSlowNodes(slow); l.Kind != BusyHost || len(p.Unanswered) == 0 {
 			return l
 		}
 	}
@@ -64,16 +67,16 @@ func (p Picture) limit() Limit {
 		u := p.Unanswered[i]
 		return Limit{Silent, u.Node, fmt.Sprintf("%s does not say what it does with requests: %s", u.Node, u.Why), "look at its host, and at the log of its xpd; pgctl doctor shows who still reaches it"}
 	}
-	if l, ok := p.locked(func(b Block) bool { return b.longest() >= longBlock && !b.meant() }); ok {
+	if l, ok := p.diagnoseLockQueue(func(b Block) bool { return b.longestWait() >= longLockWait && !b.isAdvisoryOnly() }); ok {
 		return l
 	}
-	if l, ok := p.crowded(); ok {
+	if l, ok := p.diagnoseConnectionLimit(); ok {
 		return l
 	}
-	return p.unlimited()
+	return p.describeNoBottleneck()
 }
 
-func (p Picture) unlimited() Limit {
+func (p Picture) describeNoBottleneck() Limit {
 	var rate float64
 	var p95 time.Duration
 	for _, n := range p.Nodes {
@@ -83,40 +86,40 @@ func (p Picture) unlimited() Limit {
 		return Limit{Kind: None, Says: "no requests come in"}
 	}
 	says := fmt.Sprintf("nothing holds requests up: of %s a second, 95 %% take at most %s", Rate(rate), words.Brief(p95))
-	if part, _ := largest(p.Nodes...); part != "" {
+	if part, _ := largestPart(p.Nodes...); part != "" {
 		says += "; the largest part of that is " + Label(part)
 	}
 	return Limit{Kind: None, Says: says}
 }
 
-// slowBy names what requests wait for most on the node where most of them do.
-func (p Picture) slowBy(slow []Judged) Limit {
-	worst := slices.MaxFunc(slow, func(a, b Judged) int { return cmp.Compare(sum(a.causes), sum(b.causes)) })
-	part, _ := largest(worst)
-	alike := slices.DeleteFunc(slow, func(n Judged) bool { own, _ := largest(n); return own != part })
+// diagnoseSlowNodes names the main wait on the node with the most waiting requests.
+func (p Picture) diagnoseSlowNodes(slow []Judged) Limit {
+	worst := slices.MaxFunc(slow, func(a, b Judged) int { return cmp.Compare(sum(a.requestsByPart), sum(b.requestsByPart)) })
+	part, _ := largestPart(worst)
+	alike := slices.DeleteFunc(slow, func(n Judged) bool { own, _ := largestPart(n); return own != part })
 	var ids []pgcluster.NodeID
 	for _, n := range alike {
 		ids = append(ids, n.Node.Node)
 	}
-	_, share := largest(alike...)
-	l := p.cause(part, worst)
+	_, share := largestPart(alike...)
+	l := p.diagnosePart(part, worst)
 	l.Says += fmt.Sprintf("; that is %.0f %% of the time of requests on %s", 100*share, explain.List(ids))
 	return l
 }
 
-// cause says why n's requests spend their time on part.
-func (p Picture) cause(part Part, n Judged) Limit {
-	id, primary := n.Node.Node, p.primary()
+// diagnosePart explains why the requests of n spend their time on part.
+func (p Picture) diagnosePart(part Part, n Judged) Limit {
+	id, primary := n.Node.Node, p.primaryNode()
 	switch part {
 	case Locks:
-		if l, ok := p.locked(Block.service); ok {
+		if l, ok := p.diagnoseLockQueue(Block.blocksService); ok {
 			return l
 		}
 		return Limit{LockQueue, p.Primary, "many short waits for locks on " + string(p.Primary), "see which statements run beside xpd's, and have them lock less or run at another time"}
 	case Connection:
-		return p.unconnected(n)
+		return p.diagnoseConnectionWait(n)
 	case Standby:
-		return p.standbys()
+		return p.diagnoseSlowStandbys()
 	case Flush:
 		return Limit{SlowDisk, p.Primary, "the disk of " + string(p.Primary) + " is slow to flush WAL", "see what else writes to it; pgctl switchover moves the primary to another host"}
 	case Disk:
@@ -125,32 +128,32 @@ func (p Picture) cause(part Part, n Judged) Limit {
 		switch {
 		case primary.Postgres == nil:
 			return Limit{Silent, p.Primary, "PostgreSQL on " + string(p.Primary) + " is slow, and does not say what it waits for", "look at that host; pgctl why says whether a failover is near"}
-		case primary.Busy >= busyHost:
-			return p.busy(primary)
+		case primary.Busy >= busyHostThreshold:
+			return p.diagnoseBusyHost(primary)
 		}
 		return Limit{SlowWork, p.Primary, fmt.Sprintf("each %s takes long in PostgreSQL on %s", Label(part), p.Primary), "pgctl tune checks and pgctl tune queries look for bloat and for missing indexes"}
 	case Network, Processor:
 	}
 	switch {
-	case n.Busy >= busyHost:
-		return p.busy(n)
+	case n.Busy >= busyHostThreshold:
+		return p.diagnoseBusyHost(n)
 	case part != Network:
 		return Limit{InService, id, "xpd on " + string(id) + " itself, though its host has processors free", "look for callers that send their bodies slowly, and for a CPU quota of xpd's service or container"}
-	case primary.Busy >= busyHost:
-		return p.busy(primary)
+	case primary.Busy >= busyHostThreshold:
+		return p.diagnoseBusyHost(primary)
 	}
 	return Limit{SlowNetwork, id, fmt.Sprintf("the way from xpd on %s to PostgreSQL on %s", id, p.Primary), "look at the network between them; pgctl tune checks counts packets that were sent again"}
 }
 
-// primary returns what the primary's node has seen, which is nothing if it has not answered.
-func (p Picture) primary() Judged {
+// primaryNode returns the primary's activity, or the zero value if the primary did not respond.
+func (p Picture) primaryNode() Judged {
 	if i := slices.IndexFunc(p.Nodes, func(n Judged) bool { return n.Node.Node == p.Primary }); i >= 0 {
 		return p.Nodes[i]
 	}
 	return Judged{}
 }
 
-func (p Picture) busy(n Judged) Limit {
+func (p Picture) diagnoseBusyHost(n Judged) Limit {
 	l := Limit{BusyHost, n.Node.Node, fmt.Sprintf("the processors of %s are %.0f %% busy", n.Node.Node, 100*n.Busy), "see with top on that host what uses them; spread requests over more nodes, or give it more processors"}
 	if n.Postgres != nil {
 		if i := slices.IndexFunc(n.Postgres.Statements, func(s Statement) bool { return !s.Service && s.Wait == "" && s.Sessions >= 0.5 }); i >= 0 {
@@ -160,28 +163,28 @@ func (p Picture) busy(n Judged) Limit {
 	return l
 }
 
-func (p Picture) unconnected(n Judged) Limit {
+func (p Picture) diagnoseConnectionWait(n Judged) Limit {
 	id, l, w := n.Node.Node, n.Lookups, n.Writes
 	if l.Carried.Primary+w.Carried.Primary > l.Carried.Connection+w.Carried.Connection {
 		return Limit{NoPrimary, id, string(id) + " finds no primary that takes its work", "pgctl why says what is missing"}
 	}
-	room := n.Pool.InUse < n.Pool.Size-1 // one may be changing hands
-	if l, ok := p.crowded(); ok && room {
+	poolHasRoom := n.Pool.InUse < n.Pool.Size-1 // One connection may be in transit between two users.
+	if l, ok := p.diagnoseConnectionLimit(); ok && poolHasRoom {
 		return l
 	}
-	if room && !n.Pool.Exhausted {
+	if poolHasRoom && !n.Pool.Exhausted {
 		return Limit{NoConnections, id, fmt.Sprintf("%s is slow to get new connections to PostgreSQL on %s", id, p.Primary), "read PostgreSQL's log there, and look at the network between them"}
 	}
 	says := fmt.Sprintf("the pool of %s is exhausted: %s", id, explain.Exhausted(n.Pool))
-	if l, ok := p.locked(func(b Block) bool { return b.service() && len(b.Waiting) >= n.Pool.Size/2 }); ok {
+	if l, ok := p.diagnoseLockQueue(func(b Block) bool { return b.blocksService() && len(b.Waiting) >= n.Pool.Size/2 }); ok {
 		l.Says += ", and so " + says
 		return l
 	}
 	return Limit{FullPool, id, says, explain.MendPool(n.Pool)}
 }
 
-func (p Picture) crowded() (Limit, bool) {
-	s := p.primary().Postgres
+func (p Picture) diagnoseConnectionLimit() (Limit, bool) {
+	s := p.primaryNode().Postgres
 	if s == nil || s.Connections < s.Allowed {
 		return Limit{}, false
 	}
@@ -191,9 +194,9 @@ func (p Picture) crowded() (Limit, bool) {
 	}, true
 }
 
-func (p Picture) standbys() Limit {
+func (p Picture) diagnoseSlowStandbys() Limit {
 	l := Limit{Kind: SlowStandby, Says: "commits wait for a slow standby", Do: "pgctl status shows the standbys; look at their disks and network"}
-	s := p.primary().Postgres
+	s := p.primaryNode().Postgres
 	if s == nil || len(s.Standbys) == 0 {
 		return l
 	}
@@ -206,10 +209,10 @@ func (p Picture) standbys() Limit {
 	return l
 }
 
-// locked tells of the first queue that counts, the primary's before others.
-func (p Picture) locked(counts func(Block) bool) (Limit, bool) {
-	for _, n := range append([]Judged{p.primary()}, p.Nodes...) {
-		i := slices.IndexFunc(n.Blocks, counts)
+// diagnoseLockQueue describes the first lock queue that matches, starting with the primary's queues.
+func (p Picture) diagnoseLockQueue(matches func(Block) bool) (Limit, bool) {
+	for _, n := range append([]Judged{p.primaryNode()}, p.Nodes...) {
+		i := slices.IndexFunc(n.Blocks, matches)
 		if i < 0 {
 			continue
 		}
@@ -219,13 +222,13 @@ func (p Picture) locked(counts func(Block) bool) (Limit, bool) {
 		switch {
 		case h.PID == 0:
 			holder = "a prepared transaction"
-		case h.State == "": // no client's: the replay of a standby
+		case h.State == "": // This is not a client session, but the WAL replay of a standby.
 			holder, do = fmt.Sprintf("PostgreSQL's %s process", h.User), "end the transaction on the primary that has the lock"
 		case h.Service:
 			do = "wait for that work of xpd's to end, or stop the import or change that it is for"
 		}
 		says := fmt.Sprintf("a lock queue on %s: %s holds up %s", id, holder, words.Counted(len(b.Waiting), "session"))
-		if !b.service() {
+		if !b.blocksService() {
 			says += ", none of them xpd's"
 		}
 		if table := b.Waiting[0].Table; table != "" {
@@ -236,10 +239,11 @@ func (p Picture) locked(counts func(Block) bool) (Limit, bool) {
 	return Limit{}, false
 }
 
-// Rate is a number of requests or sessions that need not be whole.
+// Rate formats a possibly fractional number of requests or sessions.
 func Rate(n float64) string { return words.Significant(float64(int64(n*100+0.5))/100, 2) }
 
-// Headline is the line that people read first. It says no "nothing" above a finding.
+// Headline returns the one-line summary. If there is no bottleneck but there are findings, it leads with the worst
+// finding.
 func (p Picture) Headline() string {
 	switch {
 	case p.Limit.Kind != None:

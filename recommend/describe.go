@@ -6,25 +6,25 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// SayShare is a share with its interval.
-func SayShare(s client.HitShare) string {
+// SayShare formats a hit rate with its confidence interval.
+func SayShare(s wire.HitShare) string {
 	return fmt.Sprintf("%.1f %% (%.1f to %.1f)", 100*s.Share, 100*s.Low, 100*s.High)
 }
 
-// SayCheck says how a version does beside most popular.
-func SayCheck(v client.ModelVersion) string {
+// SayCheck describes how a version's hit rate compares with the most-popular baseline.
+func SayCheck(v wire.ModelVersion) string {
 	c := v.Check
 	if c == nil {
-		return fmt.Sprintf("it was not checked: that takes %d people with two items or more", 10*minHidden)
+		return fmt.Sprintf("it was not checked: that takes %d people with two items or more", 10*minHeldOut)
 	}
 	found := fmt.Sprintf("it finds a hidden item among ten for %s of %s people", SayShare(c.Found), words.Count(c.People))
 	verdict := "too close to tell"
 	switch {
-	case v.Kind == client.ModelMostPopular:
+	case v.Kind == wire.ModelMostPopular:
 		return found
 	case c.Lead.Low > 0:
 		verdict = "it does better"
@@ -34,8 +34,8 @@ func SayCheck(v client.ModelVersion) string {
 	return fmt.Sprintf("%s, most popular for %s: %s", found, SayShare(c.Popular), verdict)
 }
 
-// SaySettings expects settings that are Complete.
-func SaySettings(s client.ModelSettings) string {
+// SaySettings describes a model's settings, which must come from Complete.
+func SaySettings(s wire.ModelSettings) string {
 	var weights []string
 	for _, eventType := range slices.Sorted(maps.Keys(s.Weights)) {
 		weights = append(weights, fmt.Sprintf("%s %g", eventType, s.Weights[eventType]))
@@ -54,8 +54,8 @@ func SaySettings(s client.ModelSettings) string {
 	return text + "; trained every " + s.Every
 }
 
-// SayRule says what a rule leaves out.
-func SayRule(r client.ItemRule) string {
+// SayRule describes the items that a rule excludes.
+func SayRule(r wire.ItemRule) string {
 	const shown = 5
 	var parts []string
 	for _, item := range r.Items[:min(len(r.Items), shown)] {
