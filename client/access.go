@@ -13,39 +13,39 @@ import (
 	"time"
 )
 
-// Options say how a Client reaches the nodes and what lets it in.
+// Options configures a Client's connections, authentication, timeouts and caches. The zero value is valid.
 type Options struct {
-	// HTTP is used as by New. It may not be given together with TLS: its transport has
-	// a configuration of its own.
+	// HTTP is the HTTP client to use, as in New. It cannot be combined with TLS, because its transport has its own TLS
+	// configuration.
 	HTTP *http.Client
-	// TLS says whom to trust behind an https URL; nil: those whom this host trusts.
+	// TLS is the configuration for https URLs. If TLS is nil, the client trusts the host's root certificates.
 	TLS *tls.Config
-	// Token shows what the caller may do. It is sent over https only, or to loopback. No
-	// redirect is followed with it: a node makes none, and a server that does must not get it.
+	// Token is the bearer token that authorizes requests. It is sent only over https or to a loopback address. A client
+	// with a token follows no redirects: nodes never redirect, and the token must not reach another server.
 	Token string
-	// HedgeAfter is how long a node may take before a second one is asked the same, whose
-	// answer then counts if it is the first; 0: 100 ms, below 0: none is. What creates or
-	// changes experiments is never sent to two.
+	// HedgeAfter is how long the client waits for a node before it sends the same request to a second node (a hedged
+	// request). The first response wins. Zero means 100 ms, and a negative value disables hedging. Requests that create
+	// or change experiments are never hedged.
 	HedgeAfter time.Duration
-	// GiveUp bounds Treatments, Expose and Record, for pages that would rather show a default
-	// than wait. After one that got no answer from any node, the next fail at once, but for
-	// one each half second that tries. 0: they wait until their context ends.
+	// GiveUp is the timeout of Treatments, Expose and Record, for applications that would rather use a default value
+	// than wait. It also enables a circuit breaker: after a call gets no response from any node, further calls fail
+	// immediately, except for one trial call every 500 ms. If GiveUp is zero, calls wait until their context ends.
 	GiveUp time.Duration
-	// KeepTreatments is how long a unit's treatments are answered from memory. Where no node
-	// answers, those of up to 10 minutes ago are. 0: never.
+	// KeepTreatments is how long Treatments serves a unit's treatments from an in-memory cache. If no node responds,
+	// cached treatments up to 10 minutes old are used. Zero disables the cache.
 	KeepTreatments time.Duration
-	// Strict makes Record return a *RejectedError where events were rejected, and Expose
-	// where an experiment does not exist. Otherwise only their results tell.
+	// Strict makes Record return a *RejectedError if events were rejected, and makes Expose return that error if an
+	// experiment does not exist. Without Strict, these failures appear only in the returned results.
 	Strict bool
-	// Exposures is how many exposures are remembered, for 10 minutes, so that the next page
-	// of the same visitor in the same run costs nothing; 0: 50,000, below 0: none. If a unit is deleted
-	// meanwhile, its next exposure counts only after that.
+	// Exposures is the size of the cache that deduplicates exposures. An exposure is cached for 10 minutes, so exposing
+	// the same unit to the same run again needs no request. Zero means 50,000, and a negative value disables the cache.
+	// If a unit is deleted, its next exposure counts only after the cache entry has expired.
 	Exposures int
 }
 
-// NewTransport returns the transport of a Client that was not given one, for those
-// that have several clients or change it. It keeps many connections open, and takes one
-// for each request under way: over a single one a lost packet would delay them all.
+// NewTransport returns the transport that a Client uses by default. Call it to share a transport among several clients
+// or to customize the transport. The transport keeps many connections open and uses one connection per request in
+// flight, because on a shared connection one lost packet would delay all requests.
 func NewTransport(trust *tls.Config) *http.Transport {
 	return &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
@@ -54,12 +54,12 @@ func NewTransport(trust *tls.Config) *http.Transport {
 		TLSHandshakeTimeout:   2 * time.Second,
 		MaxIdleConnsPerHost:   256,
 		IdleConnTimeout:       90 * time.Second,
-		ResponseHeaderTimeout: slowTime, // a Client gives most calls less
+		ResponseHeaderTimeout: slowAttemptTimeout, // most calls have a shorter timeout
 	}
 }
 
-// parseURL returns a base URL as requests want it. With a token it must be one that
-// nobody on the way can read.
+// parseURL validates a node's base URL and removes a trailing slash. If token is true, the URL must use https or a
+// loopback address, so that the token cannot be intercepted.
 func parseURL(raw string, token bool) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -68,13 +68,13 @@ func parseURL(raw string, token bool) (string, error) {
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return "", fmt.Errorf("client: %q is not a URL such as http://127.0.0.1:8300", raw)
 	}
-	if token && u.Scheme == "http" && !loopback(u.Hostname()) {
+	if token && u.Scheme == "http" && !isLoopback(u.Hostname()) {
 		return "", &BarredError{raw, BarReadable, errors.New("a token is not sent there over http, where others could read it on the way")}
 	}
 	return strings.TrimSuffix(raw, "/"), nil
 }
 
-func loopback(host string) bool {
+func isLoopback(host string) bool {
 	if host == "localhost" {
 		return true
 	}
@@ -82,9 +82,9 @@ func loopback(host string) bool {
 	return err == nil && addr.Unmap().IsLoopback()
 }
 
-// bearer returns what adds a token to a request. A function, so that printing a Client
-// does not show it.
-func bearer(token string) (func(http.Header), error) {
+// bearerAuth returns a function that adds the token to a request's headers. The closure hides the token when a Client
+// is printed.
+func bearerAuth(token string) (func(http.Header), error) {
 	if token == "" {
 		return func(http.Header) {}, nil
 	}
@@ -96,30 +96,30 @@ func bearer(token string) (func(http.Header), error) {
 	return func(h http.Header) { h.Set("Authorization", "Bearer "+token) }, nil
 }
 
-// withoutRedirects makes hc answer with a redirect instead of following it.
+// withoutRedirects returns a copy of hc that returns redirect responses instead of following them.
 func withoutRedirects(hc *http.Client) *http.Client {
-	stays := *hc
-	stays.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &stays
+	clone := *hc
+	clone.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &clone
 }
 
-// Bar is what keeps a client and a node from talking to each other.
+// Bar identifies the TLS or URL misconfiguration that prevents a client from connecting to a node.
 type Bar uint8
 
-// Bars.
+// The causes of a BarredError.
 const (
-	BarAuthority   Bar = iota + 1 // nobody who is trusted has signed the node's certificate
-	BarName                       // the certificate is for other addresses
-	BarCertificate                // the certificate is not valid, now or at all
-	BarWantsTLS                   // http was spoken where https is
-	BarNoTLS                      // https was spoken where http is
-	BarReadable                   // a token would be sent over http
+	BarAuthority   Bar = iota + 1 // no trusted authority signed the node's certificate
+	BarName                       // the certificate does not match the node's address
+	BarCertificate                // the certificate is expired or otherwise invalid
+	BarWantsTLS                   // the URL uses http, but the node serves https
+	BarNoTLS                      // the URL uses https, but the node serves http
+	BarReadable                   // the token would be sent unencrypted
 )
 
-// BarredError says that a node and a client cannot talk as the client is set up. Asking
-// again does not help; nothing was done.
+// BarredError reports that the client's configuration prevents it from connecting to a node. The request was not
+// carried out, and retrying does not help.
 type BarredError struct {
-	URL string // of the node
+	URL string // the node's base URL
 	Bar Bar
 	Err error
 }
@@ -128,8 +128,9 @@ func (e *BarredError) Error() string { return e.URL + ": " + e.Err.Error() }
 
 func (e *BarredError) Unwrap() error { return e.Err }
 
-// barred returns err, of a request to base, as a *BarredError if it is one.
-func barred(base string, err error) error {
+// wrapTLSError converts the error of a request to base into a *BarredError if a TLS misconfiguration caused it. Other
+// errors are returned unchanged.
+func wrapTLSError(base string, err error) error {
 	if e, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return &BarredError{base, BarAuthority, e}
 	}
@@ -145,14 +146,13 @@ func barred(base string, err error) error {
 	return err
 }
 
-// tlsOnly reports whether an answer is that of net/http to a client that speaks http
-// where https is spoken.
-func tlsOnly(base string, resp *http.Response, answer []byte) bool {
+// requiresTLS reports whether resp is the response that net/http sends when a plain HTTP request reaches an HTTPS port.
+func requiresTLS(base string, resp *http.Response, answer []byte) bool {
 	return resp.StatusCode == http.StatusBadRequest && strings.HasPrefix(base, "http:") &&
 		strings.HasPrefix(string(answer), "Client sent an HTTP request to an HTTPS server")
 }
 
-// isBarred reports whether it is no use to ask the same node again.
+// isBarred reports whether err is a *BarredError, in which case retrying the same node is pointless.
 func isBarred(err error) bool {
 	_, ok := errors.AsType[*BarredError](err)
 	return ok

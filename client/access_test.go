@@ -97,8 +97,8 @@ func TestToken_isSent(t *testing.T) {
 	}
 }
 
-// TestToken_isNotSentOn: net/http itself would pass it on to another port of the host.
-func TestToken_isNotSentOn(t *testing.T) {
+// TestToken_doesNotFollowRedirects: net/http itself would pass it on to another port of the host.
+func TestToken_doesNotFollowRedirects(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int{http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect} {
 		var stolen atomic.Int64
@@ -146,9 +146,9 @@ func TestToken_isNotShown(t *testing.T) {
 	}
 }
 
-// TestCall_endsWhereNobodyTalks: what cannot become better is not tried until the
+// TestCall_failsWhenAllNodesAreBarred: what cannot become better is not tried until the
 // caller's patience ends, and nobody is left in doubt whether a change was made.
-func TestCall_endsWhereNobodyTalks(t *testing.T) {
+func TestCall_failsWhenAllNodesAreBarred(t *testing.T) {
 	t.Parallel()
 	url, trust := serveTLS(t, fine)
 	later := trust.Clone()
@@ -199,8 +199,8 @@ func TestCall_endsWhereNobodyTalks(t *testing.T) {
 	}
 }
 
-// TestCall_goesPastANodeThatDoesNotTalk, whose certificate nobody has renewed.
-func TestCall_goesPastANodeThatDoesNotTalk(t *testing.T) {
+// TestCall_skipsBarredNode, whose certificate nobody has renewed.
+func TestCall_skipsBarredNode(t *testing.T) {
 	t.Parallel()
 	stranger, _ := serveTLS(t, fine)
 	plain := serve(t, func(w http.ResponseWriter, _ *http.Request) {

@@ -5,12 +5,12 @@ import (
 	"net/http"
 )
 
-// Ask is Client.Treatments for questions with attributes, or about several ids of a person.
-// Nothing is answered from memory. See Answer.Treatment for what a page does with it.
-func Ask(ctx context.Context, c *Client, q Question) (Answer, error) {
-	a, err := fetch[Answer](ctx, c, call{method: http.MethodPost, path: "/v1/treatments", in: q, races: true})
+// Ask is Treatments for a request with attributes, previews or several IDs of one user. It never uses the cache.
+// Answer.Treatment selects one experiment from the result.
+func (c *Client) Ask(ctx context.Context, q Question) (Answer, error) {
+	a, err := fetch[Answer](ctx, c, call{method: http.MethodPost, path: "/v1/treatments", in: q, hedgeable: true})
 	for _, u := range append([]Unit{q.Unit}, q.Units...) {
-		noteRuns(c.exposures, u, a.Treatments)
+		cacheRuns(c.exposures, u, a.Treatments)
 	}
 	return a, err
 }

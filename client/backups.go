@@ -8,83 +8,87 @@ import (
 	"net/url"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Backups asks for those of a cluster. It needs the role dba.
+// Backups manages the cluster's backups and restores. Its methods need the role dba.
 type Backups struct{ c *Client }
 
-// BackupsOf returns those of c's cluster.
-func BackupsOf(c *Client) Backups { return Backups{c} }
+// Backups returns the API for backups and restores.
+func (c *Client) Backups() Backups { return Backups{c} }
 
 const backupsPath = "/v1/cluster/backups"
 
-// Status returns the plan, the job that is under way and those before it.
+// Status returns the backup plan, the running job and the previous jobs.
 func (b Backups) Status(ctx context.Context) (failover.BackupStatus, error) {
 	return fetch[failover.BackupStatus](ctx, b.c, call{method: http.MethodGet, path: backupsPath})
 }
 
-// List returns what each repository holds.
+// List returns the contents of each backup repository.
 func (b Backups) List(ctx context.Context) ([]pgcluster.Holdings, error) {
-	out, err := fetch[struct {
-		Repositories []pgcluster.Holdings `json:"repositories"`
-	}](ctx, b.c, call{method: http.MethodGet, path: backupsPath + "/list", slow: true})
+	out, err := fetch[wire.BackupList](ctx, b.c, call{method: http.MethodGet, path: backupsPath + "/list", slow: true})
 	return out.Repositories, err
 }
 
-func (b Backups) change(ctx context.Context, method, path string, in map[string]any) (failover.BackupStatus, error) {
+func (b Backups) change(ctx context.Context, method, path string, in any) (failover.BackupStatus, error) {
 	var out failover.BackupStatus
 	err := b.c.change(ctx, "backups", method, backupsPath+path, in, &out)
 	return out, err
 }
 
-// Propose has the nodes try a plan. Status shows it as proposed until it is the cluster's, and with a refusal if it does not work.
+// Propose asks the nodes to test a backup plan and then adopt it. Status shows the plan as proposed until the cluster
+// adopts it, and shows a refusal if the test fails.
 func (b Backups) Propose(ctx context.Context, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPut, "", map[string]any{"plan": plan, "reason": reason})
+	return b.change(ctx, http.MethodPut, "", wire.BackupPlanRequest{Plan: plan, Reason: reason})
 }
 
-// End has no more taken. The repositories keep what they have.
+// End disables backups. The repositories keep their existing backups.
 func (b Backups) End(ctx context.Context, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodDelete, "", map[string]any{"reason": reason})
+	return b.change(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
 }
 
-// Begin has a node back up to a repository, counted from 1, or test a restore from it.
+// Begin starts a backup to a repository, or a restore test from it. Repositories are numbered from 1.
 func (b Backups) Begin(ctx context.Context, kind pgcluster.JobKind, repository int, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPost, "/job", map[string]any{"kind": kind, "repository": repository, "reason": reason})
+	return b.change(ctx, http.MethodPost, "/job", wire.BackupJobRequest{Kind: kind, Repository: repository, Reason: reason})
 }
 
-// Cancel ends the job that is under way.
+// Cancel cancels the running job.
 func (b Backups) Cancel(ctx context.Context, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodDelete, "/job", map[string]any{"reason": reason})
+	return b.change(ctx, http.MethodDelete, "/job", wire.ReasonRequest{Reason: reason})
 }
 
-// NoteKit tells the cluster that a kit with this digest was taken.
+// NoteKit records that a recovery bundle with the given digest was saved.
 func (b Backups) NoteKit(ctx context.Context, digest string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPost, "/kit", map[string]any{"digest": digest})
+	return b.change(ctx, http.MethodPost, "/kit", wire.KitRequest{Digest: digest})
 }
 
-// Preview says what a restore would begin with, and what it would leave out. It has the latest WAL archived.
+// Preview returns the backup from which a restore would start and describes what the restore would discard. It archives
+// the latest WAL first. The search for a restore point can need several calls: while the result's target has Searched
+// set, call Preview again with that target.
 func (b Backups) Preview(ctx context.Context, repository int, t pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
 	return fetch[pgcluster.RestorePreview](ctx, b.c, call{
-		method: http.MethodPost, path: backupsPath + "/preview", in: map[string]any{"repository": repository, "target": t}, slow: true,
+		method: http.MethodPost, path: backupsPath + "/preview", in: wire.BackupJobRequest{Repository: repository, Target: t}, slow: true,
 	})
 }
 
-// Restore begins to replace all data of the cluster whose primary is named by those of the target.
+// Restore starts a restore that replaces all of the cluster's data with the data as of target t. The primary argument
+// must name the cluster's current primary.
 func (b Backups) Restore(ctx context.Context, primary pgcluster.NodeID, repository int, t pgcluster.RestoreTarget, reason string) (failover.BackupStatus, error) {
-	return b.change(ctx, http.MethodPost, "/job", map[string]any{
-		"kind": pgcluster.JobRestore, "repository": repository, "target": t, "primary": primary, "reason": reason,
+	return b.change(ctx, http.MethodPost, "/job", wire.BackupJobRequest{
+		Kind: pgcluster.JobRestore, Repository: repository, Target: t, Primary: primary, Reason: reason,
 	})
 }
 
-// BackupRemote joins in and out with a pgBackRest that the node runs, until either side ends.
+// BackupRemote connects in and out to a pgBackRest process that the node runs. It returns when either side closes the
+// stream.
 func (c *NodeClient) BackupRemote(ctx context.Context, id pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error {
-	return c.join(ctx, id, "/v1/node/backup?"+url.Values{"process": {process}, "run": {run}}.Encode(), in, out)
+	return c.tunnel(ctx, id, "/v1/node/backup?"+url.Values{"process": {process}, "run": {run}}.Encode(), in, out)
 }
 
-// join passes bytes both ways over a route of a node.
-func (c *NodeClient) join(ctx context.Context, id pgcluster.NodeID, route string, in io.Reader, out io.Writer) error {
+// tunnel streams in to a route of a node and copies the response to out.
+func (c *NodeClient) tunnel(ctx context.Context, id pgcluster.NodeID, route string, in io.Reader, out io.Writer) error {
 	base, known := (*c.urls.Load())[id]
 	if !known {
 		return fmt.Errorf("there is no node %q", id)
@@ -105,7 +109,7 @@ func (c *NodeClient) join(ctx context.Context, id pgcluster.NodeID, route string
 		return fmt.Errorf("at the address of %s somebody shows the certificate of %s", id, who)
 	}
 	if resp.StatusCode != http.StatusOK {
-		answer, _ := io.ReadAll(io.LimitReader(resp.Body, nodeAnswer)) // the status says enough without it
+		answer, _ := io.ReadAll(io.LimitReader(resp.Body, maxNodeResponse)) // the status code is enough if the body is unreadable
 		return newProblem(resp, answer)
 	}
 	_, err = io.Copy(out, resp.Body)

@@ -16,7 +16,7 @@ import (
 
 // A balancer keeps the connections that it has on a host that hangs, and leads new ones to
 // another. The client knows its address only.
-func TestCall_leavesConnectionsThatHang(t *testing.T) {
+func TestCall_abandonsHungConnections(t *testing.T) {
 	t.Parallel()
 	for name, call := range map[string]func(*client.Client) func(context.Context) error{
 		"a page": treatments,

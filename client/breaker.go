@@ -7,62 +7,65 @@ import (
 )
 
 const (
-	probeEvery  = 500 * time.Millisecond
-	fairChance  = 50 * time.Millisecond // for a node to answer: a shorter call proves nothing
-	keepAtWorst = 10 * time.Minute      // treatments, for when no node answers
-	keepUnits   = 10_000
+	breakerRetryInterval = 500 * time.Millisecond
+	breakerMinWait       = 50 * time.Millisecond // a call that fails sooner does not open the circuit breaker
+	maxStaleAge          = 10 * time.Minute      // maximum age of cached treatments when no node responds
+	treatmentCacheSize   = 10_000
 )
 
-// ErrUnavailable says that no node carried out a call in the time it had. It may have been
-// done or not; to send it again is safe.
+// ErrUnavailable means that no node completed a call before its deadline. The call may or may not have taken effect,
+// and is safe to retry.
 var ErrUnavailable = errors.New("no xpd answers")
 
-// lateError is an ErrUnavailable with its story.
-type lateError struct{ error }
+// unavailableError wraps a detailed error so that it matches ErrUnavailable.
+type unavailableError struct{ error }
 
-func (e lateError) Unwrap() error { return e.error }
+func (e unavailableError) Unwrap() error { return e.error }
 
-func (e lateError) Is(target error) bool { return target == ErrUnavailable }
+func (e unavailableError) Is(target error) bool { return target == ErrUnavailable }
 
-// tryBriefly is try for a call on which a page waits. Once one got no answer, calls fail at
-// once until a node has answered; from time to time one of them tries.
-func (c *Client) tryBriefly(ctx context.Context, q call, body []byte) ([]byte, error) {
-	if c.giveUp <= 0 || !q.races || q.patient {
+// tryWithBreaker calls try, and applies Options.GiveUp and the circuit breaker to latency-sensitive calls. The breaker
+// opens when a call gets no response. Calls then fail immediately, except for periodic trial calls, until a node
+// responds.
+func (c *Client) tryWithBreaker(ctx context.Context, q call, body []byte) ([]byte, error) {
+	if c.giveUp <= 0 || !q.hedgeable || q.background {
 		return c.try(ctx, q, body)
 	}
 	began := time.Now()
-	if !c.nodes.admit(began) {
+	if !c.nodes.allowCall(began) {
 		c.failed.Add(1)
 		return nil, ErrUnavailable
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.giveUp)
 	defer cancel()
 	answer, err := c.try(ctx, q, body)
-	if now := time.Now(); errors.Is(err, ErrUnavailable) && now.Sub(began) >= fairChance {
-		c.nodes.silent(began, now)
+	if now := time.Now(); errors.Is(err, ErrUnavailable) && now.Sub(began) >= breakerMinWait {
+		c.nodes.openBreaker(began, now)
 	}
 	return answer, err
 }
 
-// admit reports whether a call may try: one at a time does while no node answers.
-func (s *nodes) admit(now time.Time) bool {
+// allowCall reports whether the circuit breaker lets a call through. An open breaker allows one call per
+// breakerRetryInterval.
+func (s *nodeHealth) allowCall(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.probe.IsZero() {
+	if s.nextTrial.IsZero() {
 		return true
 	}
-	if now.Before(s.probe) {
+	if now.Before(s.nextTrial) {
 		return false
 	}
-	s.probe = now.Add(probeEvery)
+	s.nextTrial = now.Add(breakerRetryInterval)
 	return true
 }
 
-// silent notes that a call got no answer, which means little if others did meanwhile.
-func (s *nodes) silent(began, now time.Time) {
+// openBreaker opens the circuit breaker after a call got no response, unless a node has responded to another call since
+// this call began.
+func (s *nodeHealth) openBreaker(began, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.heard.After(began) {
-		s.probe = now.Add(probeEvery)
+	if !s.lastResponse.After(began) {
+		s.nextTrial = now.Add(breakerRetryInterval)
 	}
 }

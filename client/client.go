@@ -1,11 +1,14 @@
-// Package client is the typed HTTP client of xpd. It knows several nodes and
-// sends a request to the next one when a node cannot be reached, refuses it or
-// takes long, until the caller's context ends. That is safe because every call may
-// be repeated: the API answers a call that was already carried out as it did the
-// first time.
+// Package client is the Go SDK and typed HTTP client of xpd.
 //
-// It does not choose nodes by their role: any node answers any call. Of what the service
-// knows it remembers exposures, for as long as their run lasts, and treatments if it is told to.
+// A [Client] knows several nodes, and any node can serve any call. If a node is unreachable, unavailable or slow, the
+// client sends the request to the next node, until the caller's context ends. These retries are safe because the API is
+// idempotent: a repeated call gets the same response as the first call. Operations on the cluster itself, such as
+// [Client.Switchover], are retried only if they certainly had no effect.
+//
+// The client caches exposures within a run, and caches treatments if [Options.KeepTreatments] is set. A [Recorder]
+// sends events and exposures in the background.
+//
+// Accessors such as [Client.Sinks] and [Client.Backups] group the administrative calls by feature.
 package client
 
 import (
@@ -29,31 +32,30 @@ type Client struct {
 
 	authorize func(http.Header)
 
-	nodes      nodes
-	hedgeAfter time.Duration // below 0: no call is under way at two nodes
-	hedges     places
-	strict     bool
-	giveUp     time.Duration
-	keep       time.Duration // treatments
-	treatments *recent[treatmentsKey, keptTreatments]
-	exposures  *recent[exposureKey, knownExposure]
+	nodes        nodeHealth
+	hedgeAfter   time.Duration // negative if hedging is disabled
+	hedges       semaphore
+	strict       bool
+	giveUp       time.Duration
+	treatmentTTL time.Duration // Options.KeepTreatments
+	treatments   *ttlCache[treatmentsKey, cachedTreatments]
+	exposures    *ttlCache[exposureKey, cachedExposure]
 
-	dropped atomic.Int64 // when idle connections were last closed, in Unix nanoseconds
+	idleClosedAt atomic.Int64 // when idle connections were last closed, in Unix nanoseconds
 
 	calls   atomic.Uint64
 	retries atomic.Uint64
 	failed  atomic.Uint64
 }
 
-// New returns a client of the nodes with the given base URLs, such as
-// http://127.0.0.1:8300. Without hc it uses a transport that keeps many
-// connections open; a Timeout in hc bounds one attempt, not the call.
+// New returns a client for the nodes with the given base URLs, such as http://127.0.0.1:8300. If hc is nil, the client
+// uses NewTransport. A Timeout in hc limits each attempt, not the whole call.
 func New(urls []string, hc *http.Client) (*Client, error) {
 	return NewWith(urls, Options{HTTP: hc})
 }
 
-// NewWith is New for nodes that ask who is there. It returns a *BarredError if the token
-// could be read on its way to one.
+// NewWith is like New but takes options, such as a token and a TLS configuration. It returns a *BarredError if the
+// token would be sent to a node unencrypted.
 func NewWith(urls []string, o Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("client: no URL given")
@@ -62,10 +64,10 @@ func NewWith(urls []string, o Options) (*Client, error) {
 		return nil, errors.New("client: TLS is given beside HTTP, whose transport does not know of it: see NewTransport")
 	}
 	c := &Client{
-		http: o.HTTP, hedgeAfter: cmp.Or(o.HedgeAfter, hedgeAfter), hedges: make(places, maxHedges),
-		nodes: nodes{left: make([]time.Time, len(urls))}, strict: o.Strict, giveUp: o.GiveUp,
-		keep: o.KeepTreatments, treatments: newRecent[treatmentsKey, keptTreatments](keepUnits, max(o.KeepTreatments, keepAtWorst)),
-		exposures: newRecent[exposureKey, knownExposure](cmp.Or(o.Exposures, rememberExposures), rememberFor),
+		http: o.HTTP, hedgeAfter: cmp.Or(o.HedgeAfter, defaultHedgeDelay), hedges: make(semaphore, maxHedges),
+		nodes: nodeHealth{penalizedUntil: make([]time.Time, len(urls))}, strict: o.Strict, giveUp: o.GiveUp,
+		treatmentTTL: o.KeepTreatments, treatments: newTTLCache[treatmentsKey, cachedTreatments](treatmentCacheSize, max(o.KeepTreatments, maxStaleAge)),
+		exposures: newTTLCache[exposureKey, cachedExposure](cmp.Or(o.Exposures, defaultExposureCacheSize), exposureTTL),
 	}
 	for _, raw := range urls {
 		base, err := parseURL(raw, o.Token != "")
@@ -78,7 +80,7 @@ func NewWith(urls []string, o Options) (*Client, error) {
 		c.http = &http.Client{Transport: NewTransport(o.TLS)}
 	}
 	var err error
-	if c.authorize, err = bearer(o.Token); err != nil {
+	if c.authorize, err = bearerAuth(o.Token); err != nil {
 		return nil, err
 	}
 	if o.Token != "" {
@@ -87,11 +89,11 @@ func NewWith(urls []string, o Options) (*Client, error) {
 	return c, nil
 }
 
-// Stats counts calls since the client was made.
+// Stats counts the calls of a Client since it was created.
 type Stats struct {
 	Calls   uint64
-	Retries uint64 // attempts beyond the first of a call
-	Failed  uint64 // calls that returned no answer: the context ended first
+	Retries uint64 // attempts after the first attempt of a call
+	Failed  uint64 // calls that got no result from any node
 }
 
 // Stats returns the counts so far.
@@ -99,24 +101,24 @@ func (c *Client) Stats() Stats {
 	return Stats{Calls: c.calls.Load(), Retries: c.retries.Load(), Failed: c.failed.Load()}
 }
 
-// call is one request, whichever node it is sent to.
+// call describes an API request, independently of the node that receives it.
 type call struct {
 	method   string
-	path     string // escaped, with the query
+	path     string // escaped, including the query string
 	ifMatch  string
 	operator string
-	in       any    // nil: no body
-	lines    []byte // a body of tab-separated values instead
+	eventIDs string // see ImportPart.IDs
+	in       any    // the JSON body, or nil for none
+	lines    []byte // a body of tab-separated values, instead of in
 
-	races   bool // may be under way at two nodes, as whatever is only read
-	patient bool // no page waits for it
-	slow    bool // the service may take half a minute
+	hedgeable  bool // may be in flight at two nodes at once, like any GET
+	background bool // not latency-sensitive: no circuit breaker, and more errors are retried
+	slow       bool // the service may take half a minute; never hedged
 }
 
-// do carries out a call and decodes the answer into out, if out is not nil. It
-// returns a *Problem if a node refused the call for good, a *BarredError if none talks
-// to this client, and an error that wraps ctx.Err() if no node could carry it out before
-// ctx ended.
+// do executes a call and decodes the response into out, unless out is nil. It returns a *Problem if a node refused the
+// call permanently, and a *BarredError if the client's configuration works with no node. If ctx ends before a node
+// completes the call, the error wraps ctx.Err().
 func (c *Client) do(ctx context.Context, q call, out any) error {
 	body := q.lines
 	if q.in != nil {
@@ -126,7 +128,7 @@ func (c *Client) do(ctx context.Context, q call, out any) error {
 		}
 	}
 	c.calls.Add(1)
-	answer, err := c.tryBriefly(ctx, q, body)
+	answer, err := c.tryWithBreaker(ctx, q, body)
 	if err != nil {
 		return fmt.Errorf("%s %s: %w", q.method, q.path, err)
 	}
@@ -139,14 +141,14 @@ func (c *Client) do(ctx context.Context, q call, out any) error {
 	return nil
 }
 
-// fetch carries out a call whose whole answer is a T.
+// fetch executes a call and decodes the response as a T.
 func fetch[T any](ctx context.Context, c *Client, q call) (T, error) {
 	var out T
 	err := c.do(ctx, q, &out)
 	return out, err
 }
 
-// send makes one attempt at one node. Its error is a *Problem if an answer came.
+// send makes one attempt at one node. It returns a *Problem if the response has an error status.
 func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, q.method, base+q.path, bytes.NewReader(body))
 	if err != nil {
@@ -165,17 +167,20 @@ func (c *Client) send(ctx context.Context, base string, q call, body []byte) ([]
 	if q.operator != "" {
 		req.Header.Set("X-Xpd-Operator", q.operator)
 	}
+	if q.eventIDs != "" {
+		req.Header.Set("X-Xpd-Event-Ids", q.eventIDs)
+	}
 	c.authorize(req.Header)
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, barred(base, err)
+		return nil, wrapTLSError(base, err)
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return nil, fmt.Errorf("read answer of %s: %w", base, err)
 	}
-	if tlsOnly(base, resp, answer) {
+	if requiresTLS(base, resp, answer) {
 		return nil, &BarredError{base, BarWantsTLS, errors.New("it does not speak http there, but https")}
 	}
 	if resp.StatusCode/100 != 2 {

@@ -39,9 +39,9 @@ func answer(req *http.Request, status int, body string) *http.Response {
 	return &http.Response{StatusCode: status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body)), Request: req}
 }
 
-// TestCall_waits checks how long the client waits between rounds: as asked, but
+// TestCall_backsOff checks how long the client waits between rounds: as asked, but
 // never longer than a second, and longer each time if nobody asked.
-func TestCall_waits(t *testing.T) {
+func TestCall_backsOff(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		name             string

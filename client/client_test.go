@@ -51,9 +51,9 @@ func TestNew_refuses(t *testing.T) {
 	}
 }
 
-// TestCall_goesOn breaks the first node in the ways in which nodes break, and
+// TestCall_triesNextNode breaks the first node in the ways in which nodes break, and
 // expects that the caller does not notice.
-func TestCall_goesOn(t *testing.T) {
+func TestCall_triesNextNode(t *testing.T) {
 	t.Parallel()
 	status := func(code int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
@@ -136,7 +136,7 @@ func TestCall_doesNotRepeatARefusal(t *testing.T) {
 	}
 }
 
-func TestCall_explainsAnswersOfStrangers(t *testing.T) {
+func TestCall_explainsNonXPDResponses(t *testing.T) {
 	t.Parallel()
 	c := newClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "<html>no</html>", http.StatusForbidden)

@@ -12,32 +12,36 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 // Cluster is the status of the cluster as the node SeenBy sees it.
+//
+// Cluster, ClusterMember, ClusterSettings and NodeApplied have the same fields as their counterparts in package wire.
+// They are not aliases, because pgctl --json prints the empty fields that the HTTP API omits.
 type Cluster struct {
 	failover.Status
 	Leader    pgcluster.NodeID `json:"leader"` // empty if unknown
 	SeenBy    pgcluster.NodeID `json:"seen_by"`
-	Confirmed bool             `json:"confirmed"` // that node is in touch with a leader
+	Confirmed bool             `json:"confirmed"` // the node SeenBy is in contact with a Raft leader
 	Members   []ClusterMember  `json:"members"`
-	// Findings are what is wrong, the worst first, and what to do about it. A node of before
-	// they were there tells them by NodeView.
+	// Findings lists the cluster's problems and their remedies, most severe first. Older nodes omit this field and
+	// report findings through NodeView.
 	Findings []failover.Finding `json:"findings"`
 
-	// PostgresTLS says that PostgreSQL lets nobody in over TCP without, unless a rule of an
-	// adopted one does for roles that are not xpd's.
+	// PostgresTLS reports that PostgreSQL requires TLS for TCP connections. The existing rules of an adopted server may
+	// still allow unencrypted connections for roles other than xpd's.
 	PostgresTLS bool `json:"postgres_tls"`
 }
 
-// ClusterMember says where a node is reached, and what it is for.
+// ClusterMember describes a node's addresses and its role in the cluster.
 type ClusterMember struct {
 	ID       pgcluster.NodeID `json:"id"`
 	HTTP     string           `json:"http"`     // host:port
 	Postgres string           `json:"postgres"` // host:port; empty for a witness
 	Raft     string           `json:"raft"`     // host:port
-	Voter    bool             `json:"voter"`    // in Raft
+	Voter    bool             `json:"voter"`    // votes in Raft
 
 	Witness    bool   `json:"witness"`
 	Zone       string `json:"zone"`
@@ -46,111 +50,109 @@ type ClusterMember struct {
 	NoSync     bool   `json:"nosync"`
 	Leaving    bool   `json:"leaving"`
 
-	Delay time.Duration `json:"delay_ns,omitempty"` // of its replay, on purpose
+	Delay time.Duration `json:"delay_ns,omitempty"` // configured replay delay of a delayed standby
 }
 
-// Cluster returns the status from the first node that answers.
+// Cluster returns the cluster status from the first node that responds.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	return fetch[Cluster](ctx, c, call{method: http.MethodGet, path: "/v1/cluster"})
 }
 
 // ClusterHistory returns the latest events of the cluster, oldest first.
 func (c *Client) ClusterHistory(ctx context.Context, limit int) ([]failover.Event, error) {
-	out, err := fetch[struct {
-		Events []failover.Event `json:"events"`
-	}](ctx, c, call{method: http.MethodGet, path: "/v1/cluster/history?limit=" + strconv.Itoa(limit)})
+	out, err := fetch[wire.ClusterHistory](ctx, c, call{method: http.MethodGet, path: "/v1/cluster/history?limit=" + strconv.Itoa(limit)})
 	return out.Events, err
 }
 
-// Switchover begins to move the role of primary to node to, or to the standby
-// that is furthest if to is empty. Like every change of the cluster it is not safe to
-// repeat: it is sent again only where nothing was done, and fails with
-// failover.ErrUncertain if that is not known. A refusal is a *Problem.
+// Switchover starts a planned move of the primary role to the node to. If to is empty, the most advanced standby is
+// chosen.
+//
+// Like every change to the cluster, a switchover is not idempotent. The client retries only if the request certainly
+// had no effect, and returns failover.ErrUncertain if the outcome is unknown. A refusal is a *Problem.
 func (c *Client) Switchover(ctx context.Context, to pgcluster.NodeID, reason string) (failover.Operation, error) {
-	var out operationAnswer
-	err := c.change(ctx, "switchover", http.MethodPost, "/v1/cluster/switchover", map[string]string{"to": string(to), "reason": reason}, &out)
-	return out.Operation, err
+	var out wire.OperationAnswer
+	err := c.change(ctx, "switchover", http.MethodPost, "/v1/cluster/switchover", wire.SwitchoverRequest{To: to, Reason: reason}, &out)
+	return valueOrZero(out.Operation), err
 }
 
-type operationAnswer struct {
-	Operation failover.Operation `json:"operation"`
-}
-
-// AddMember makes a node part of the cluster that runs already and waits for that.
-// What m says is NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…, as xpd reads it.
+// AddMember adds a node to the cluster. The node must already be running and waiting to join. The format of m is
+// NAME=HOST[:HTTP[:RAFT[:POSTGRES]]][/TAG]…, as on xpd's command line.
 func (c *Client) AddMember(ctx context.Context, m, reason string) (ClusterMember, error) {
-	return c.changeMember(ctx, "add a node", http.MethodPost, "/v1/cluster/members", map[string]string{"member": m, "reason": reason})
+	return c.changeMember(ctx, "add a node", http.MethodPost, "/v1/cluster/members", wire.AddMemberRequest{Member: m, Reason: reason})
 }
 
-// ChangeMember gives a node other tags, such as zone=b or nosync=false.
+// ChangeMember changes a node's tags, such as zone=b or nosync=false.
 func (c *Client) ChangeMember(ctx context.Context, id pgcluster.NodeID, tags []string, reason string) (ClusterMember, error) {
-	return c.changeMember(ctx, "change a node", http.MethodPatch, memberPath(id), struct {
-		Tags   []string `json:"tags"`
-		Reason string   `json:"reason"`
-	}{tags, reason})
+	return c.changeMember(ctx, "change a node", http.MethodPatch, memberPath(id), wire.ChangeMemberRequest{Tags: tags, Reason: reason})
 }
 
-// RemoveMember begins to take a node out of the cluster: it is gone once it is no
-// member of Cluster any more.
+// RemoveMember starts to remove a node from the cluster. The removal is complete when Cluster no longer lists the node
+// as a member.
 func (c *Client) RemoveMember(ctx context.Context, id pgcluster.NodeID, reason string) (ClusterMember, error) {
-	return c.changeMember(ctx, "remove a node", http.MethodDelete, memberPath(id), map[string]string{"reason": reason})
+	return c.changeMember(ctx, "remove a node", http.MethodDelete, memberPath(id), wire.ReasonRequest{Reason: reason})
 }
 
 func memberPath(id pgcluster.NodeID) string {
 	return "/v1/cluster/members/" + url.PathEscape(string(id))
 }
 
-func (c *Client) changeMember(ctx context.Context, what, method, path string, in any) (ClusterMember, error) {
-	var out struct {
-		Member ClusterMember `json:"member"`
-	}
-	err := c.change(ctx, what, method, path, in, &out)
-	return out.Member, err
+func (c *Client) changeMember(ctx context.Context, action, method, path string, in any) (ClusterMember, error) {
+	var out wire.MemberAnswer
+	err := c.change(ctx, action, method, path, in, &out)
+	return ClusterMember(out.Member), err
 }
 
-// Operator makes name the one who asks for changes, in the cluster's history. It must
-// be called before c is used.
+func valueOrZero[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
+// Operator sets the name under which the cluster's history records this client's changes. It must be called before c is
+// used.
 func (c *Client) Operator(name string) { c.operator = name }
 
-// change sends a change of the cluster until a node has accepted or refused it.
-func (c *Client) change(ctx context.Context, what, method, path string, in, out any) error {
+// change sends a cluster change to the nodes in turn until a node accepts or refuses it. It retries only after attempts
+// that certainly had no effect. The action names the change in errors.
+func (c *Client) change(ctx context.Context, action, method, path string, in, out any) error {
 	q := call{method: method, path: path, operator: c.operator}
 	body, err := json.Marshal(in)
 	if err != nil {
-		return fmt.Errorf("%s: encode request: %w", what, err)
+		return fmt.Errorf("%s: encode request: %w", action, err)
 	}
-	var said error // what a node answered last, which tells more than that others do not
-	for i, unreachableInARow := 0, 0; ; i++ {
+	var lastErr error // the last error response, which is more informative than a connection error
+	for i, barredInARow := 0, 0; ; i++ {
 		answer, err := c.sendAfterProbe(ctx, c.urls[i%len(c.urls)], q, body)
 		if err == nil {
 			if err := json.Unmarshal(answer, out); err != nil {
-				return fmt.Errorf("%s: decode answer: %w: %w", what, failover.ErrUncertain, err)
+				return fmt.Errorf("%s: decode answer: %w: %w", action, failover.ErrUncertain, err)
 			}
 			return nil
 		}
-		if !notDone(err) {
-			return fmt.Errorf("%s: %w", what, uncertain(err))
+		if !isSafeToRetry(err) {
+			return fmt.Errorf("%s: %w", action, markUncertain(err))
 		}
-		if _, answered := errors.AsType[*Problem](err); answered || said == nil {
-			said = err
+		if _, answered := errors.AsType[*Problem](err); answered || lastErr == nil {
+			lastErr = err
 		}
-		if unreachableInARow++; !isBarred(err) {
-			unreachableInARow = 0
+		if barredInARow++; !isBarred(err) {
+			barredInARow = 0
 		}
-		if unreachableInARow == len(c.urls) {
-			return fmt.Errorf("%s: %w", what, err)
+		if barredInARow == len(c.urls) {
+			return fmt.Errorf("%s: %w", action, err)
 		}
 		if i%len(c.urls) == len(c.urls)-1 {
-			pause(ctx, changeRetry)
+			sleep(ctx, changeRetryDelay)
 		}
-		if err := lacksTime(ctx, i+1 >= len(c.urls)); err != nil {
-			return fmt.Errorf("%s: %w; last: %w", what, err, said)
+		if err := checkTimeLeft(ctx, i+1 >= len(c.urls)); err != nil {
+			return fmt.Errorf("%s: %w; last: %w", action, err, lastErr)
 		}
 	}
 }
 
-// sendAfterProbe sends a change to a node only after it has shown that it answers, if there are
-// others: nobody would know what became of a change that was sent to one that hangs.
+// sendAfterProbe sends a change to a node. If the client has several nodes, it first checks that this node responds,
+// because the outcome of a change that is sent to a hung node would be unknown.
 func (c *Client) sendAfterProbe(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
 	if len(c.urls) > 1 {
 		if err := c.probe(ctx, base); err != nil {
@@ -161,35 +163,34 @@ func (c *Client) sendAfterProbe(ctx context.Context, base string, q call, body [
 }
 
 const (
-	changeRetry = 200 * time.Millisecond
-	answerTime  = time.Second // of a node that is there
+	changeRetryDelay = 200 * time.Millisecond
+	maxResponseTime  = time.Second // how long a healthy node may take to respond
 )
 
-// lacksTime returns the error of a context that has ended, or may end before a change is
-// answered that was sent to every node already: it is not sent again then, because nobody
-// would know what became of it.
-func lacksTime(ctx context.Context, again bool) error {
-	if end, bounded := ctx.Deadline(); again && bounded && time.Until(end) < answerTime {
+// checkTimeLeft returns an error if ctx has ended. Once every node has been tried (triedAll), it also returns an error
+// if ctx may end before another attempt gets a response, because the outcome of that attempt would be unknown.
+func checkTimeLeft(ctx context.Context, triedAll bool) error {
+	if end, bounded := ctx.Deadline(); triedAll && bounded && time.Until(end) < maxResponseTime {
 		return context.DeadlineExceeded
 	}
 	return ctx.Err()
 }
 
-// notDone reports whether err shows that nothing was done and another attempt may
-// do better: the node was never reached, or says so itself.
-func notDone(err error) bool {
+// isSafeToRetry reports whether err proves that a change had no effect and that another attempt may succeed. That is
+// the case if the request never reached the node, or if the node knows no leader or was removed.
+func isSafeToRetry(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Type == ProblemNoLeader || p.Type == ProblemRemoved
 	}
-	if _, ok := errors.AsType[*silentError](err); ok {
+	if _, ok := errors.AsType[*unresponsiveError](err); ok {
 		return true
 	}
 	e, ok := errors.AsType[*net.OpError](err)
 	return ok && e.Op == "dial" || isBarred(err)
 }
 
-// uncertain adds failover.ErrUncertain unless a node said what became of the call.
-func uncertain(err error) error {
+// markUncertain wraps err in failover.ErrUncertain unless err is a definite refusal by a node.
+func markUncertain(err error) error {
 	if p, ok := errors.AsType[*Problem](err); ok && p.Status/100 != 5 {
 		return err
 	}

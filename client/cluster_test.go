@@ -16,7 +16,7 @@ import (
 )
 
 // A node that was removed has done nothing: the next one is asked.
-func TestClient_changePassesOverANodeThatWasRemoved(t *testing.T) {
+func TestClient_changeSkipsRemovedNode(t *testing.T) {
 	t.Parallel()
 	serve := func(status int, kind, body string) string {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -34,8 +34,8 @@ func ExampleClient_ImportAssignments() {
 
 // What all experiments of a quarter brought together, against the units that the domain held
 // out of them. It takes the role experimenter.
-func ExampleHoldout() {
-	report, err := client.Holdout(context.Background(), connect(), content.HoldoutQuery{
+func ExampleReports_Holdout() {
+	report, err := connect().Reports().Holdout(context.Background(), content.HoldoutQuery{
 		Domain: "checkout", From: "2026-01-01", To: "2026-04-01", TimeZone: "Europe/Berlin",
 	})
 	if err != nil {

@@ -5,27 +5,22 @@ import (
 	"net/http"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Question is what POST /v1/treatments takes.
-type Question struct {
-	Unit        Unit           `json:"unit"`
-	Units       []Unit         `json:"units,omitempty"` // other ids of the same person
-	Attributes  map[string]any `json:"attributes,omitempty"`
-	Previews    []string       `json:"previews,omitempty"`
-	Experiments []string       `json:"experiments,omitempty"` // none: all that apply
-}
+// Question is a request for the treatments of a unit.
+type Question = wire.TreatmentsRequest
 
-// Answer has either treatments or a problem.
+// Answer is the result of a Question. It has either treatments or a problem.
 type Answer struct {
 	Treatments []Treatment
 	Values     map[string]experiment.Value
 	Problem    *Problem
-	Warnings   []string // about ids that look wrong, and attributes that were left out
+	Warnings   []string // about suspicious IDs and ignored attributes
 }
 
-// Treatment returns what the unit gets from one experiment. Where that is nothing, as beside an
-// error, StringOr and the like return their defaults.
+// Treatment returns the unit's treatment in one experiment. If the unit has no treatment or the request failed, the
+// result is still usable: StringOr and similar methods return their defaults.
 func (a Answer) Treatment(experiment string) Treatment {
 	for _, t := range a.Treatments {
 		if t.Experiment == experiment {
@@ -35,42 +30,32 @@ func (a Answer) Treatment(experiment string) Treatment {
 	return Treatment{Experiment: experiment}
 }
 
-// TreatmentsOfMany answers up to 1,000 questions at once, each by itself and in their order.
-func TreatmentsOfMany(ctx context.Context, c *Client, questions []Question) ([]Answer, error) {
-	in := struct {
-		Requests []Question `json:"requests"`
-	}{questions}
+// TreatmentsOfMany sends up to 1,000 independent requests and returns the results in the same order.
+func (c *Client) TreatmentsOfMany(ctx context.Context, questions []Question) ([]Answer, error) {
+	in := wire.BatchRequest{Requests: questions}
 	var out struct {
 		Results []struct {
-			Answer struct {
-				Treatments []Treatment                 `json:"treatments"`
-				Values     map[string]experiment.Value `json:"values"`
-				Warnings   []string                    `json:"warnings"`
-			} `json:"answer"`
-			Problem *Problem `json:"problem"`
+			Answer  wire.TreatmentsResponse `json:"answer"`
+			Problem *Problem                `json:"problem"`
 		} `json:"results"`
 	}
-	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/treatments/batch", in: in, races: true}, &out); err != nil {
+	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/treatments/batch", in: in, hedgeable: true}, &out); err != nil {
 		return nil, err
 	}
 	answers := make([]Answer, len(out.Results))
 	for i, r := range out.Results {
 		answers[i] = Answer{r.Answer.Treatments, r.Answer.Values, r.Problem, r.Answer.Warnings}
 		if i < len(questions) {
-			noteRuns(c.exposures, questions[i].Unit, r.Answer.Treatments)
+			cacheRuns(c.exposures, questions[i].Unit, r.Answer.Treatments)
 		}
 	}
 	return answers, nil
 }
 
-// Explanation is how the decision about a unit comes about; the last step decides.
-type Explanation struct {
-	Unit     Unit                 `json:"unit"`
-	Steps    []experiment.Finding `json:"steps"`
-	Decision Treatment            `json:"decision"`
-}
+// Explanation lists the checks that lead to the decision about a unit.
+type Explanation = wire.Explanation
 
-// Explain says why a unit has, or would get, what it gets from an experiment. It stores nothing.
-func Explain(ctx context.Context, c *Client, key string, q Question) (Explanation, error) {
+// Explain explains the treatment that a unit has or would get in an experiment. It stores nothing.
+func (c *Client) Explain(ctx context.Context, key string, q Question) (Explanation, error) {
 	return fetch[Explanation](ctx, c, call{method: http.MethodPost, path: experimentPath(key) + "/explain", in: q})
 }

@@ -10,37 +10,35 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// ExportedAssignment is an assignment with the unit that it is about, which is empty once that
-// was deleted.
-type ExportedAssignment struct {
-	UnitType   string     `json:"unit_type"`
-	Unit       string     `json:"unit"`
-	Experiment string     `json:"experiment"`
-	Run        int        `json:"run"`
-	Treatment  string     `json:"treatment"`
-	Version    int64      `json:"version"`
-	AssignedAt time.Time  `json:"assigned_at"`
-	ExposedAt  *time.Time `json:"exposed_at"` // nil until confirmed
-}
+// ExportedAssignment is one row of an export of assignments.
+type ExportedAssignment = wire.ExportedAssignment
 
-// ExportAssignments returns all assignments of an experiment, of every run. It keeps them in
-// memory: for millions, read GET /v1/export/assignments line by line.
-func ExportAssignments(ctx context.Context, c *Client, experimentKey string) ([]ExportedAssignment, error) {
-	rows, err := export[ExportedAssignment](ctx, c, "/v1/export/assignments?experiment="+url.QueryEscape(experimentKey))
+// Exports downloads stored data.
+type Exports struct{ c *Client }
+
+// Exports returns the accessor that downloads stored data.
+func (c *Client) Exports() Exports { return Exports{c} }
+
+// Assignments returns the assignments of all runs of an experiment.
+// It holds them in memory. For millions of rows, read GET /v1/export/assignments line by line.
+func (e Exports) Assignments(ctx context.Context, experimentKey string) ([]ExportedAssignment, error) {
+	rows, err := fetchJSONLines[ExportedAssignment](ctx, e.c, "/v1/export/assignments?experiment="+url.QueryEscape(experimentKey))
 	if err != nil {
 		return nil, fmt.Errorf("export assignments of %q: %w", experimentKey, err)
 	}
 	return rows, nil
 }
 
-// ExportEventIDs returns the IDs of all events that occurred from a time on, to compare with what
-// was sent. Like ExportAssignments it keeps them in memory.
-func ExportEventIDs(ctx context.Context, c *Client, from time.Time) (map[string]bool, error) {
-	rows, err := export[struct {
+// EventIDs returns the IDs of all events that occurred at or after from.
+// It holds them in memory.
+func (e Exports) EventIDs(ctx context.Context, from time.Time) (map[string]bool, error) {
+	rows, err := fetchJSONLines[struct {
 		ID string `json:"id"`
-	}](ctx, c, "/v1/export/events?from="+from.UTC().Format(time.RFC3339))
+	}](ctx, e.c, "/v1/export/events?from="+from.UTC().Format(time.RFC3339))
 	if err != nil {
 		return nil, fmt.Errorf("export events: %w", err)
 	}
@@ -51,9 +49,10 @@ func ExportEventIDs(ctx context.Context, c *Client, from time.Time) (map[string]
 	return ids, nil
 }
 
-func export[T any](ctx context.Context, c *Client, path string) ([]T, error) {
+// fetchJSONLines downloads a response that has one JSON value per line, and decodes each line as a T.
+func fetchJSONLines[T any](ctx context.Context, c *Client, path string) ([]T, error) {
 	c.calls.Add(1)
-	text, err := c.tryBriefly(ctx, call{method: http.MethodGet, path: path, slow: true}, nil)
+	text, err := c.tryWithBreaker(ctx, call{method: http.MethodGet, path: path, slow: true}, nil)
 	if err != nil {
 		return nil, err
 	}

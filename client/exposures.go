@@ -7,74 +7,61 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
 const (
-	rememberExposures = 50_000
-	rememberFor       = 10 * time.Minute // a visit
+	defaultExposureCacheSize = 50_000
+	exposureTTL              = 10 * time.Minute // about the length of a visit
 )
 
-// Exposure is the outcome of confirming one exposure. ExposedAt is when the unit
-// was first exposed, nil if it never was.
-type Exposure struct {
-	Experiment string                     `json:"experiment"`
-	Result     experiment.ExposureOutcome `json:"result"`
-	ExposedAt  *time.Time                 `json:"exposed_at"`
-}
+// Exposure is the result of confirming one exposure.
+type Exposure = wire.Exposure
 
 type exposureKey struct {
 	unit       Unit
 	experiment string
 }
 
-// knownExposure is what a Client has heard of a unit in an experiment.
-type knownExposure struct {
+// cachedExposure is what a Client knows about a unit's run and exposure in one experiment.
+type cachedExposure struct {
 	run   int
-	at    time.Time // when it was first exposed in that run; zero: not that this client knows
-	fresh bool      // the run was told since the latest Expose, so it is the one that the page shows
+	at    time.Time // the first exposure in this run, or zero if unknown
+	fresh bool      // a response has confirmed the run since the last Expose
 }
 
-// sighting is what POST /v1/exposures takes.
-type sighting struct {
-	Unit        Unit      `json:"unit"`
-	Experiments []string  `json:"experiments"`
-	At          time.Time `json:"exposed_at,omitzero"`
-	SentAt      time.Time `json:"sent_at,omitzero"`
-}
-
-// noteRuns remembers of which runs the treatments of u are.
-func noteRuns(in *recent[exposureKey, knownExposure], u Unit, treatments []Treatment) {
+// cacheRuns records the run of each treatment that was assigned to u. A different run invalidates the cached exposure.
+func cacheRuns(cache *ttlCache[exposureKey, cachedExposure], u Unit, treatments []Treatment) {
 	for _, t := range treatments {
 		if t.Reason != experiment.ReasonAssigned {
 			continue
 		}
 		key, same := exposureKey{u, t.Experiment}, false
-		in.change(key, func(k *knownExposure) { same, k.fresh = k.run == t.Run, k.run == t.Run })
+		cache.update(key, func(k *cachedExposure) { same, k.fresh = k.run == t.Run, k.run == t.Run })
 		if !same {
-			in.put(key, knownExposure{run: t.Run, fresh: true})
+			cache.put(key, cachedExposure{run: t.Run, fresh: true})
 		}
 	}
 }
 
-// Expose confirms that the unit saw its treatments of the named experiments at
-// the given time, or now if at is zero. The first confirmation of a run stands, so one that was
-// made a while ago is answered from memory if this client has just been told of the same run: see
-// Options.Exposures. A page that must neither wait nor lose it uses Recorder.Expose.
+// Expose records that the unit saw its treatments of the named experiments at the given time, or now if at is zero.
+//
+// Only the first exposure in a run counts. Expose therefore answers a repeated exposure from its cache if the client
+// has received a treatment of the same run since the previous call. See Options.Exposures. Use Recorder.Expose to
+// record exposures without waiting and without losing them during an outage.
 func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments ...string) ([]Exposure, error) {
-	known, ask, runs := exposedBefore(c.exposures, u, experiments)
-	if len(ask) == 0 && len(known) > 0 {
+	known, uncached, runs := lookUpExposures(c.exposures, u, experiments)
+	if len(uncached) == 0 && len(known) > 0 {
 		return known, nil
 	}
-	in := sighting{Unit: u, Experiments: ask, At: at}
-	var out struct {
-		Exposures []Exposure `json:"exposures"`
-	}
-	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/exposures", in: in, races: true}, &out); err != nil {
+	in := wire.ExposuresRequest{Unit: u, Experiments: uncached, At: at}
+	var out wire.ExposuresResponse
+	if err := c.do(ctx, call{method: http.MethodPost, path: "/v1/exposures", in: in, hedgeable: true}, &out); err != nil {
 		return nil, err
 	}
 	for _, e := range out.Exposures {
-		c.exposures.change(exposureKey{u, e.Experiment}, func(k *knownExposure) {
-			if e.ExposedAt != nil && k.run == runs[e.Experiment] { // no other was told meanwhile
+		c.exposures.update(exposureKey{u, e.Experiment}, func(k *cachedExposure) {
+			if e.ExposedAt != nil && k.run == runs[e.Experiment] { // the run has not changed during the request
 				k.at = *e.ExposedAt
 			}
 		})
@@ -86,21 +73,21 @@ func (c *Client) Expose(ctx context.Context, u Unit, at time.Time, experiments .
 	return all, c.strictError(nil, all)
 }
 
-// exposedBefore returns the exposures that are known, each once, and the experiments of
-// the others with their runs, as far as those are known.
-func exposedBefore(by *recent[exposureKey, knownExposure], u Unit, experiments []string) (known []Exposure, ask []string, runs map[string]int) {
+// lookUpExposures splits experiments, without duplicates, into the exposures that the cache can answer and the
+// experiments that need a request. For the latter, runs has the cached run, or 0 if the run is unknown.
+func lookUpExposures(cache *ttlCache[exposureKey, cachedExposure], u Unit, experiments []string) (known []Exposure, uncached []string, runs map[string]int) {
 	runs = map[string]int{}
 	for i, key := range experiments {
 		if slices.Contains(experiments[:i], key) {
 			continue
 		}
-		var had knownExposure
-		by.change(exposureKey{u, key}, func(k *knownExposure) { had, k.fresh = *k, false })
+		var had cachedExposure
+		cache.update(exposureKey{u, key}, func(k *cachedExposure) { had, k.fresh = *k, false })
 		if had.fresh && !had.at.IsZero() {
 			known = append(known, Exposure{Experiment: key, Result: experiment.ExposureAlready, ExposedAt: &had.at})
 			continue
 		}
-		ask, runs[key] = append(ask, key), had.run
+		uncached, runs[key] = append(uncached, key), had.run
 	}
-	return known, ask, runs
+	return known, uncached, runs
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-func TestFeedsAndSinks_takeARefusalAtOnce(t *testing.T) {
+func TestFeedsAndSinks_doNotRetryRefusals(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -25,11 +25,11 @@ func TestFeedsAndSinks_takeARefusalAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	feeds := client.Feeds{Client: c}
+	feeds := c.Feeds()
 	_, errList := feeds.List(t.Context())
 	_, errGet := feeds.Get(t.Context(), "a")
 	_, errRejects := feeds.Rejects(t.Context(), "a", 0)
-	_, errSinks := client.Sinks{Client: c}.List(t.Context())
+	_, errSinks := c.Sinks().List(t.Context())
 	for _, err := range []error{errList, errGet, errRejects, errSinks} {
 		if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusForbidden {
 			t.Errorf("got %v, want the first answer", err)

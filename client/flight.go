@@ -9,53 +9,55 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/xpd-platform/xpd/internal/backoff"
 )
 
 const (
-	minWait = 20 * time.Millisecond // after the first round in which every node failed
-	maxWait = time.Second           // also the most that a Retry-After is given
+	minBackoff = 20 * time.Millisecond // backoff after the first round in which every node failed
+	maxBackoff = time.Second           // also caps Retry-After
 
-	hedgeAfter  = 100 * time.Millisecond // an answer takes a few
-	hedgeMore   = time.Second            // before a third node is asked too
-	hedgeRetry  = 20 * time.Millisecond  // where maxHedges are under way
-	maxHedges   = 64                     // of a Client: what a cluster that is slow as a whole gets on top
-	hedgePerKiB = time.Millisecond       // of a request: large ones take longer
+	defaultHedgeDelay = 100 * time.Millisecond // a response normally takes a few milliseconds
+	laterHedgeDelay   = time.Second            // delay before a third or later node is tried
+	hedgeRetry        = 20 * time.Millisecond  // delay while maxHedges are in flight
+	maxHedges         = 64                     // per Client; limits the extra load on a slow cluster
+	hedgePerKiB       = time.Millisecond       // extra delay, because large requests take longer
 
-	lanes     = 3           // attempts that a page's call may have under way at the only address
-	dropEvery = time.Second // at most, idle connections are closed
+	virtualNodes      = 3           // concurrent attempts of a hedgeable call if there is only one URL
+	closeIdleInterval = time.Second // minimum time between closing idle connections
 
-	usualTime = 20 * time.Second // of an attempt: the service answers within its --timeout, of 15 s
-	slowTime  = 45 * time.Second // of a report or an import, to which the service gives 40 s
+	attemptTimeout     = 20 * time.Second // per attempt; above the service's --timeout of 15 s
+	slowAttemptTimeout = 45 * time.Second // for reports and imports, which the service limits to 40 s
 
-	watchEvery = time.Second     // how often a node that has not answered is asked if it is there
-	watchTime  = 2 * time.Second // that it has to say so
+	probeInterval = time.Second     // between health checks of a node that has not responded
+	probeTimeout  = 2 * time.Second // timeout of a health check
 )
 
-// flight is a call under way.
+// flight tracks the attempts of one call.
 //
-// A node that hangs looks like one that waits for a new primary. So no attempt is given up
-// because it takes long: another node is asked besides, if the call may be under way twice.
-// If not, the node is asked whether it is there at all.
+// A hung node looks the same as a node that is waiting for a new primary, so a slow attempt is not canceled before its
+// timeout. If the call can be hedged, it is also sent to another node. Otherwise, health checks detect whether the node
+// is still alive.
 //
-// A single address may be a load balancer's, with another node behind another connection. So it
-// stands for several nodes: node n has the URL n modulo their number.
+// A single URL may belong to a load balancer, where another connection can reach another node. Such a URL therefore
+// counts as several virtual nodes. Node n uses URL number n modulo the number of URLs.
 type flight struct {
 	c          *Client
 	q          call
 	body       []byte
-	hedgeDelay time.Duration // before a second node is asked
-	width      int           // how many nodes there are
+	hedgeDelay time.Duration // delay before a second node is tried
+	nodeCount  int           // number of nodes, including virtual nodes
 
-	round    []int             // the nodes that this round has yet to ask
-	asked    map[int]time.Time // those that have not answered yet, and since when
+	round    []int             // the nodes that this round has not tried yet
+	pending  map[int]time.Time // the start time of each attempt in flight, by node
 	outcomes chan outcome
-	next     *time.Timer // when another node is asked
+	next     *time.Timer // fires when the next node should be tried
 	tries    int
 
-	wait              time.Duration // after a round in which every node failed
-	held              time.Duration // the longest Retry-After of this round
-	unreachableInARow int           // how many nodes in a row cannot be talked to at all
-	last              error
+	delay        time.Duration // delay after a round in which every node failed
+	retryAfter   time.Duration // the longest Retry-After of this round
+	barredInARow int           // consecutive attempts that ended in a *BarredError
+	lastErr      error
 }
 
 type outcome struct {
@@ -64,43 +66,43 @@ type outcome struct {
 	err    error
 }
 
-// try sends the call to nodes until one has carried it out or refused it for good, and
-// waits after each round in which all of them failed.
+// try sends the call to the nodes until a node completes it or refuses it permanently. It backs off after each round in
+// which every node failed.
 func (c *Client) try(ctx context.Context, q call, body []byte) ([]byte, error) {
 	attempts, cancel := context.WithCancel(ctx)
-	defer cancel() // those that are still under way
+	defer cancel() // cancels the attempts that are still in flight
 	width := len(c.urls)
-	if width == 1 && q.races && c.races(q) {
-		width = lanes
+	if width == 1 && q.hedgeable && c.canHedge(q) {
+		width = virtualNodes
 	}
 	f := &flight{
-		c: c, q: q, body: body, width: width, hedgeDelay: c.hedgeDelay(ctx, len(body)), wait: minWait,
-		asked: make(map[int]time.Time, 2), outcomes: make(chan outcome, width), next: time.NewTimer(0),
+		c: c, q: q, body: body, nodeCount: width, hedgeDelay: c.hedgeDelay(ctx, len(body)),
+		pending: make(map[int]time.Time, 2), outcomes: make(chan outcome, width), next: time.NewTimer(0),
 	}
 	defer f.next.Stop()
-	f.ask(attempts)
+	f.startAttempt(attempts)
 	for {
 		select {
 		case <-f.next.C:
-			f.ask(attempts)
+			f.startAttempt(attempts)
 		case o := <-f.outcomes:
 			if ctx.Err() != nil {
 				f.outcomes <- o
-				return f.end(ctx)
+				return f.finishCanceled(ctx)
 			}
-			if f.over(o) {
+			if f.handleOutcome(o) {
 				return o.answer, o.err
 			}
-			tellWaiting(ctx, o.err)
+			notifyWaiting(ctx, o.err)
 			f.retry(attempts)
 		case <-ctx.Done():
-			return f.end(ctx)
+			return f.finishCanceled(ctx)
 		}
 	}
 }
 
-// hedgeDelay returns how long one node may take before a second one is asked: less where
-// the caller has little time.
+// hedgeDelay returns how long to wait for a node before a second node is tried. The delay grows with the request's size
+// and shrinks if the deadline of ctx is near.
 func (c *Client) hedgeDelay(ctx context.Context, size int) time.Duration {
 	d := c.hedgeAfter + time.Duration(size>>10)*hedgePerKiB
 	if end, bounded := ctx.Deadline(); bounded {
@@ -109,29 +111,29 @@ func (c *Client) hedgeDelay(ctx context.Context, size int) time.Duration {
 	return d
 }
 
-// ask sends the call to the next node that does not have it, and sets when the one after is asked.
-func (f *flight) ask(ctx context.Context) {
+// startAttempt sends the call to the next node that has no attempt in flight, and schedules the next hedged attempt.
+func (f *flight) startAttempt(ctx context.Context) {
 	if len(f.round) == 0 {
-		f.round = f.order()
+		f.round = f.nextRound()
 	}
-	f.round = slices.DeleteFunc(f.round, func(node int) bool { return !f.asked[node].IsZero() })
+	f.round = slices.DeleteFunc(f.round, func(node int) bool { return !f.pending[node].IsZero() })
 	if len(f.round) == 0 {
 		return
 	}
-	hedge := len(f.asked) > 0
-	if hedge && !f.c.hedges.take() {
-		f.next.Reset(spread(hedgeRetry))
+	hedge := len(f.pending) > 0
+	if hedge && !f.c.hedges.tryAcquire() {
+		f.next.Reset(jitter(hedgeRetry))
 		return
 	}
 	node := f.round[0]
 	f.round = f.round[1:]
 	url := f.url(node)
-	for other := range f.asked {
+	for other := range f.pending {
 		if f.url(other) == url {
-			f.c.dropIdle()
+			f.c.closeIdleConns()
 		}
 	}
-	f.asked[node] = time.Now()
+	f.pending[node] = time.Now()
 	if f.tries++; f.tries > 1 {
 		f.c.retries.Add(1)
 	}
@@ -140,25 +142,25 @@ func (f *flight) ask(ctx context.Context) {
 		if hedge {
 			f.c.hedges.release()
 		}
-		f.outcomes <- outcome{node, answer, err} // has room for every node
+		f.outcomes <- outcome{node, answer, err} // never blocks: the buffer has a slot per node
 	}()
 	switch {
-	case !f.c.races(f.q) || len(f.asked) == f.width:
+	case !f.c.canHedge(f.q) || len(f.pending) == f.nodeCount:
 		f.next.Stop()
 	case hedge:
-		f.next.Reset(max(f.hedgeDelay, hedgeMore))
+		f.next.Reset(max(f.hedgeDelay, laterHedgeDelay))
 	default:
 		f.next.Reset(f.hedgeDelay)
 	}
 }
 
-// order returns the nodes of a new round.
-func (f *flight) order() []int {
-	if f.width == len(f.c.urls) {
+// nextRound returns the nodes of a new round, in the order in which to try them.
+func (f *flight) nextRound() []int {
+	if f.nodeCount == len(f.c.urls) {
 		return f.c.nodes.order(time.Now())
 	}
-	for node := range f.width {
-		if f.asked[node].IsZero() {
+	for node := range f.nodeCount {
+		if f.pending[node].IsZero() {
 			return []int{node}
 		}
 	}
@@ -167,138 +169,141 @@ func (f *flight) order() []int {
 
 func (f *flight) url(node int) string { return f.c.urls[node%len(f.c.urls)] }
 
-// dropIdle has the next request take a new connection: where one hangs, those beside it in the
-// pool are likely to lead to the same host.
-func (c *Client) dropIdle() {
-	now, last := time.Now().UnixNano(), c.dropped.Load()
-	if time.Duration(now-last).Abs() >= dropEvery && c.dropped.CompareAndSwap(last, now) {
+// closeIdleConns makes the next request open a new connection. When one connection hangs, the other pooled connections
+// probably lead to the same host.
+func (c *Client) closeIdleConns() {
+	now, last := time.Now().UnixNano(), c.idleClosedAt.Load()
+	if time.Duration(now-last).Abs() >= closeIdleInterval && c.idleClosedAt.CompareAndSwap(last, now) {
 		c.http.CloseIdleConnections()
 	}
 }
 
-// over reports whether the call ends with o. It remembers how the nodes did.
-func (f *flight) over(o outcome) bool {
+// handleOutcome updates the nodes' health from the outcome of an attempt, and reports whether the call is finished.
+func (f *flight) handleOutcome(o outcome) bool {
 	now := time.Now()
-	delete(f.asked, o.node)
-	if f.q.settled(o.err) {
+	delete(f.pending, o.node)
+	if f.q.isFinal(o.err) {
 		f.markSlow(now)
-		f.c.nodes.answered(o.node%len(f.c.urls), now)
+		f.c.nodes.markResponded(o.node%len(f.c.urls), now)
 		return true
 	}
 	f.c.nodes.markFailed(o.node%len(f.c.urls), now)
-	f.last = o.err
+	f.lastErr = o.err
 	if p, refused := errors.AsType[*Problem](o.err); refused {
-		f.held = max(f.held, p.retryAfter)
+		f.retryAfter = max(f.retryAfter, p.retryAfter)
 	}
-	if f.unreachableInARow++; !isBarred(o.err) {
-		f.unreachableInARow = 0
+	if f.barredInARow++; !isBarred(o.err) {
+		f.barredInARow = 0
 	}
-	if f.unreachableInARow < len(f.c.urls) {
+	if f.barredInARow < len(f.c.urls) {
 		return false
 	}
 	f.c.failed.Add(1)
 	return true
 }
 
-// settled reports whether a call was carried out, or refused as every node would.
-func (q call) settled(err error) bool {
+// isFinal reports whether an attempt succeeded, or failed in a way that would be the same on every node.
+func (q call) isFinal(err error) bool {
 	p, refused := errors.AsType[*Problem](err)
 	switch {
 	case !refused:
 		return err == nil
-	case q.patient: // even a token may be known to the next node, or in a moment
-		return aboutTheBody(p.Status) || p.Type == ProblemForbidden
-	case q.races && p.Type == "": // a load balancer speaks of one of its hosts
+	case q.background: // even a rejected token may work on another node, or a moment later
+		return isBodyError(p.Status) || p.Type == ProblemForbidden
+	case q.hedgeable && p.Type == "": // the response came from a load balancer, not from xpd
 		return p.Status < http.StatusInternalServerError && p.Status != http.StatusRequestTimeout && p.Status != http.StatusTooManyRequests
 	}
 	return p.Status != http.StatusBadGateway && p.Status != http.StatusServiceUnavailable
 }
 
-// aboutTheBody reports whether a request with another body might not get this status.
-func aboutTheBody(status int) bool {
+// isBodyError reports whether an HTTP status can be caused by the request's body.
+func isBodyError(status int) bool {
 	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge || status == http.StatusUnprocessableEntity
 }
 
-// retry follows a failure: with the next node at once, or with all after a pause.
+// retry continues after a failed attempt. It tries the round's next node immediately, or schedules a new round after a
+// backoff.
 func (f *flight) retry(ctx context.Context) {
 	if len(f.round) > 0 {
-		f.ask(ctx)
+		f.startAttempt(ctx)
 		return
 	}
-	f.next.Reset(spread(min(maxWait, max(f.held, f.wait))))
-	f.wait, f.held = min(maxWait, 2*f.wait), 0
+	f.delay = backoff.Next(f.delay, minBackoff, maxBackoff)
+	f.next.Reset(jitter(min(maxBackoff, max(f.retryAfter, f.delay))))
+	f.retryAfter = 0
 }
 
-// markSlow makes calls begin with other nodes than those that have not answered.
+// markSlow deprioritizes the nodes whose attempts have been pending for at least the hedge delay.
 func (f *flight) markSlow(now time.Time) {
-	for node, since := range f.asked {
+	for node, since := range f.pending {
 		if now.Sub(since) >= f.hedgeDelay {
 			f.c.nodes.markFailed(node%len(f.c.urls), now)
 		}
 	}
 }
 
-// end is that of a call whose context has ended, and every attempt with it.
-func (f *flight) end(ctx context.Context) ([]byte, error) {
+// finishCanceled collects the pending attempts after ctx has ended. It returns the result of an attempt that still
+// completed, or else an error that wraps ctx.Err().
+func (f *flight) finishCanceled(ctx context.Context) ([]byte, error) {
 	f.markSlow(time.Now())
 	var silent []string
-	for range len(f.asked) {
+	for range len(f.pending) {
 		o := <-f.outcomes
-		if f.q.settled(o.err) {
+		if f.q.isFinal(o.err) {
 			return o.answer, o.err
 		}
 		if errors.Is(o.err, ctx.Err()) {
 			silent = append(silent, f.url(o.node))
 		} else {
-			f.last = o.err
+			f.lastErr = o.err
 		}
 	}
 	f.c.failed.Add(1)
 	slices.Sort(silent)
 	err := fmt.Errorf("%w before an answer of %s", ctx.Err(), strings.Join(slices.Compact(silent), ", "))
-	if f.last != nil {
-		err = fmt.Errorf("%w; last: %w", ctx.Err(), f.last)
+	if f.lastErr != nil {
+		err = fmt.Errorf("%w; last: %w", ctx.Err(), f.lastErr)
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = lateError{err}
+		err = unavailableError{err}
 	}
 	return nil, err
 }
 
-// races reports whether q may be under way at two nodes.
-func (c *Client) races(q call) bool {
-	return c.hedgeAfter > 0 && !q.slow && (q.method == http.MethodGet || q.races)
+// canHedge reports whether q may be in flight at two nodes at once.
+func (c *Client) canHedge(q call) bool {
+	return c.hedgeAfter > 0 && !q.slow && (q.method == http.MethodGet || q.hedgeable)
 }
 
-// attempt asks one node, for as long as the service may take. If no other is asked
-// meanwhile, it ends when the node does not even say that it is there.
+// attempt sends the call to one node, with a timeout that exceeds the service's own. If the client uses hedging but
+// this call cannot be hedged, the attempt also ends when the node fails a health check.
 func (c *Client) attempt(ctx context.Context, base string, q call, body []byte) ([]byte, error) {
-	limit := usualTime
+	limit := attemptTimeout
 	if q.slow {
-		limit = slowTime
+		limit = slowAttemptTimeout
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, &silentError{base, nil})
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, &unresponsiveError{base, nil})
 	defer cancel()
-	// A service whose calls race has few that do not. From all of them, a question each second
-	// would be too much for nodes that let thousands wait.
-	if c.hedgeAfter > 0 && !c.races(q) {
-		go c.watch(ctx, base, end)
+	// Only the few calls that cannot be hedged are watched. A health check per second for every call would overload a
+	// node on which thousands of requests are waiting.
+	if c.hedgeAfter > 0 && !c.canHedge(q) {
+		go c.watchNode(ctx, base, end)
 	}
 	answer, err := c.send(ctx, base, q, body)
-	if silent, ok := errors.AsType[*silentError](context.Cause(ctx)); ok && err != nil {
+	if silent, ok := errors.AsType[*unresponsiveError](context.Cause(ctx)); ok && err != nil {
 		if len(c.urls) == 1 {
-			c.dropIdle()
+			c.closeIdleConns()
 		}
 		return nil, silent
 	}
 	return answer, err
 }
 
-// watch ends an attempt whose node has stopped to answer anything.
-func (c *Client) watch(ctx context.Context, base string, end context.CancelCauseFunc) {
-	tick := time.NewTicker(watchEvery)
+// watchNode checks a node's health periodically, and calls end when the node stops responding.
+func (c *Client) watchNode(ctx context.Context, base string, end context.CancelCauseFunc) {
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -313,9 +318,9 @@ func (c *Client) watch(ctx context.Context, base string, end context.CancelCause
 	}
 }
 
-// probe returns nil if a node answers at all, whatever it says.
+// probe returns nil if the node sends any HTTP response, even an error status.
 func (c *Client) probe(ctx context.Context, base string) error {
-	ctx, cancel := context.WithTimeout(ctx, watchTime)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err := c.send(ctx, base, call{method: http.MethodGet, path: "/healthz"}, nil)
 	if _, answered := errors.AsType[*Problem](err); err == nil || answered {
@@ -327,33 +332,33 @@ func (c *Client) probe(ctx context.Context, base string) error {
 	if ctx.Err() != nil {
 		err = nil
 	}
-	return &silentError{base, err}
+	return &unresponsiveError{base, err}
 }
 
-// silentError says that a node does not answer anything.
-type silentError struct {
+// unresponsiveError reports that a node failed a health check or let an attempt time out.
+type unresponsiveError struct {
 	url string
-	err error // nil: it lets callers wait
+	err error // nil after a timeout
 }
 
-func (e *silentError) Error() string {
+func (e *unresponsiveError) Error() string {
 	if e.err != nil {
 		return e.err.Error()
 	}
 	return e.url + " does not answer"
 }
 
-func (e *silentError) Unwrap() error { return e.err }
+func (e *unresponsiveError) Unwrap() error { return e.err }
 
-// spread returns d, give or take an eighth so that clients spread.
-func spread(d time.Duration) time.Duration {
+// jitter returns d plus or minus up to an eighth, so that clients do not retry in lockstep.
+func jitter(d time.Duration) time.Duration {
 	width := d/4 + 1
-	return d - width/2 + rand.N(width) //nolint:gosec // spreading needs no secrecy
+	return d - width/2 + rand.N(width) //nolint:gosec // jitter needs no cryptographic randomness
 }
 
-// pause waits for about d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(spread(d))
+// sleep waits for d with jitter, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(jitter(d))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -361,10 +366,10 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// places bounds what is under way.
-type places chan struct{}
+// semaphore limits the number of concurrent operations to its capacity.
+type semaphore chan struct{}
 
-func (p places) take() bool {
+func (p semaphore) tryAcquire() bool {
 	select {
 	case p <- struct{}{}:
 		return true
@@ -373,4 +378,4 @@ func (p places) take() bool {
 	}
 }
 
-func (p places) release() { <-p }
+func (p semaphore) release() { <-p }

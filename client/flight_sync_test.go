@@ -90,7 +90,7 @@ func treatments(c *client.Client) func(context.Context) error {
 }
 
 // A node that hangs costs one page a moment, and no page its treatments.
-func TestCall_leavesANodeThatHangs(t *testing.T) {
+func TestCall_avoidsHungNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]func(string) time.Duration{"a": hangs}}
@@ -102,7 +102,7 @@ func TestCall_leavesANodeThatHangs(t *testing.T) {
 }
 
 // Where two hang, the page that met both is lost, and no other.
-func TestCall_leavesNodesWhenItsContextEnds(t *testing.T) {
+func TestCall_penalizesSlowNodesWhenContextEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]func(string) time.Duration{"a": hangs, "b": hangs}}
@@ -194,7 +194,7 @@ func TestCall_asksOneNodeForAChange(t *testing.T) {
 
 // Nobody knows what became of a change of the cluster that was sent to a node which hangs:
 // it is not sent there.
-func TestClient_changePassesOverANodeThatHangs(t *testing.T) {
+func TestClient_changeSkipsHungNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{nodes: map[string]func(string) time.Duration{"a": hangs}}
@@ -223,7 +223,7 @@ func TestCall_withoutHedges(t *testing.T) {
 }
 
 // Thousands who wait for a primary must not all ask their nodes each second if they are there.
-func TestCall_waitsWithoutAsking(t *testing.T) {
+func TestCall_waitsWithoutHealthChecks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var greeted atomic.Int64

@@ -8,32 +8,39 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// MaxPartRows and MaxPartBytes bound a part of a large import.
+// MaxPartRows and MaxPartBytes limit the size of one part of a bulk import.
 const (
-	MaxPartRows  = 50_000
-	MaxPartBytes = 8 << 20
+	MaxPartRows  = wire.MaxPartRows
+	MaxPartBytes = wire.MaxPartBytes
 )
 
-// ImportPart names a part of a large import, whose parts are sent one after the other. If
-// one is sent again, with the same rows, it gets the first answer.
+// ImportPart identifies one part of a bulk import. Parts must be sent sequentially. Sending a part again with the same
+// rows returns the original result.
 type ImportPart struct {
-	Import string // a UUID
-	No     int    // from 1
-	Last   bool   // after it all nodes know of the rows
+	Import string // a UUID that identifies the import
+	No     int    // the part's number, starting at 1
+	Last   bool   // marks the final part, after which all nodes see the rows
+
+	// IDs is set by package csvimport, which derives the IDs of events from their rows. The rows can then
+	// correct the total or the buyer of an order that an earlier file loaded.
+	IDs experiment.IDOrigin
 }
 
 func (p ImportPart) call(what string, query url.Values, lines []byte) call {
 	query.Set("import", p.Import)
 	query.Set("part", strconv.Itoa(p.No))
 	query.Set("last", strconv.FormatBool(p.Last))
-	return call{method: http.MethodPost, path: "/v1/import/" + what + "/part?" + query.Encode(), lines: lines, slow: true}
+	return call{method: http.MethodPost, path: "/v1/import/" + what + "/part?" + query.Encode(), lines: lines, eventIDs: string(p.IDs), slow: true}
 }
 
-// LoadAssignments is ImportAssignments for a part of a large import, and several times as
-// fast. Texts must not hold control characters. A service of an earlier version answers
-// with a *Problem of status 404.
+// LoadAssignments is like ImportAssignments, but sends one part of a bulk import and is several times faster. Strings
+// must not contain control characters. A server that is too old for bulk imports responds with a *Problem of status
+// 404.
 func (c *Client) LoadAssignments(ctx context.Context, part ImportPart, batch AssignmentImport) (ImportResult, error) {
 	lines := make([]byte, 0, 64*len(batch.Rows)+1)
 	for _, r := range batch.Rows {
@@ -45,7 +52,7 @@ func (c *Client) LoadAssignments(ctx context.Context, part ImportPart, batch Ass
 	return fetch[ImportResult](ctx, c, part.call("assignments", query, lines))
 }
 
-// LoadEvents is ImportEvents for a part of a large import; see LoadAssignments.
+// LoadEvents is like ImportEvents, but sends one part of a bulk import. See LoadAssignments.
 func (c *Client) LoadEvents(ctx context.Context, part ImportPart, batch EventImport) (ImportResult, error) {
 	lines := make([]byte, 0, 128*len(batch.Rows)+1)
 	for _, r := range batch.Rows {
@@ -61,7 +68,7 @@ func (c *Client) LoadEvents(ctx context.Context, part ImportPart, batch EventImp
 		lines = append(appendInt(lines, r.Discounts), '\t')
 		lines = append(append(lines, r.Currency...), '\t')
 		lines = append(lines, r.OrderID...)
-		if len(r.Properties) > 0 { // an earlier version knows no tenth value
+		if len(r.Properties) > 0 { // older servers do not accept a tenth column
 			text, err := json.Marshal(r.Properties)
 			if err != nil {
 				return ImportResult{}, fmt.Errorf("properties of event %s: %w", r.ID, err)

@@ -8,20 +8,14 @@ import (
 	"net/http"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// leaseQuestion asks id for a lease, or to confirm an epoch.
-type leaseQuestion struct {
-	Node  pgcluster.NodeID `json:"node"`
-	Epoch uint64           `json:"epoch"`
-}
-
-// Lease returns what id grants. It fails with failover.ErrNotLeader if id has
-// nothing to grant.
+// Lease requests a node lease from the node id. It returns failover.ErrNotLeader if that node cannot grant a lease.
 func (c *NodeClient) Lease(ctx context.Context, id pgcluster.NodeID) (pgcluster.Grant, error) {
 	var g pgcluster.Grant
-	answer, err := c.ask(ctx, "/v1/node/lease", leaseQuestion{Node: id})
+	answer, err := c.postLeaseRequest(ctx, "/v1/node/lease", wire.LeaseRequest{Node: id})
 	if p, ok := errors.AsType[*Problem](err); ok && p.Type == ProblemNoLeader {
 		err = failover.ErrNotLeader
 	}
@@ -34,10 +28,10 @@ func (c *NodeClient) Lease(ctx context.Context, id pgcluster.NodeID) (pgcluster.
 	return g, nil
 }
 
-// Confirm returns nil if id has pledged to no epoch above epoch, and
-// pgcluster.ErrStaleOrder if it has.
+// Confirm checks that the node id has not pledged to an epoch above the given epoch. It returns pgcluster.ErrStaleOrder
+// if the node has.
 func (c *NodeClient) Confirm(ctx context.Context, id pgcluster.NodeID, epoch uint64) error {
-	_, err := c.ask(ctx, "/v1/node/confirm", leaseQuestion{Node: id, Epoch: epoch})
+	_, err := c.postLeaseRequest(ctx, "/v1/node/confirm", wire.LeaseRequest{Node: id, Epoch: epoch})
 	if p, ok := errors.AsType[*Problem](err); ok && p.Type == "/problems/stale-order" {
 		err = pgcluster.ErrStaleOrder
 	}
@@ -47,7 +41,7 @@ func (c *NodeClient) Confirm(ctx context.Context, id pgcluster.NodeID, epoch uin
 	return nil
 }
 
-func (c *NodeClient) ask(ctx context.Context, path string, q leaseQuestion) ([]byte, error) {
+func (c *NodeClient) postLeaseRequest(ctx context.Context, path string, q wire.LeaseRequest) ([]byte, error) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return nil, fmt.Errorf("encode: %w", err)

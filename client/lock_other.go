@@ -4,7 +4,8 @@ package client
 
 import "os"
 
-// Without locks a Recorder takes over files only when it is opened, and each needs its own folder.
+// canLock is false on systems without flock. There, a Recorder adopts leftover files only when it is opened, and each
+// Recorder needs its own directory.
 const canLock = false
 
-func lock(*os.File) error { return nil }
+func lockFile(*os.File) error { return nil }

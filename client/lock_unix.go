@@ -9,5 +9,6 @@ import (
 
 const canLock = true
 
-// lock fails if another has locked the file. The lock ends with the process.
-func lock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) }
+// lockFile takes an exclusive lock on f, and fails if the file is already locked. The lock is released when the file is
+// closed or the process exits.
+func lockFile(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) }

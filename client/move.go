@@ -8,14 +8,15 @@ import (
 	"net/http"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// TellAddresses tells the node to, at the address given, that this node is at the addresses of
-// self. It returns nil once the cluster has agreed on them, failover.ErrNotLeader if to does not
-// lead, and a *failover.RefusedError if asking again is of no use.
+// TellAddresses announces this node's new addresses, which are in self, to the node to. It returns nil once the cluster
+// has committed the addresses, failover.ErrNotLeader if to is not the Raft leader, and a *failover.RefusedError if
+// retrying would not help.
 func (c *NodeClient) TellAddresses(ctx context.Context, to, self pgcluster.Member) error {
-	body, err := json.Marshal(map[string]string{"member": self.String()})
+	body, err := json.Marshal(wire.AddressRequest{Member: self.String()})
 	if err != nil {
 		return fmt.Errorf("encode: %w", err)
 	}

@@ -18,16 +18,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Bounds of what passes between nodes.
+// Limits for requests between nodes.
 const (
-	nodeDial      = 500 * time.Millisecond
-	nodeHandshake = time.Second
-	nodeAnswer    = 1 << 20 // bytes
+	nodeDialTimeout      = 500 * time.Millisecond
+	nodeHandshakeTimeout = time.Second
+	maxNodeResponse      = 1 << 20 // bytes
 )
 
-// NodeClient speaks for one node of a cluster to the others. Unlike Client it
-// addresses each by name and never repeats a call: the caller does so
-// with fresher knowledge. It is safe for concurrent use.
+// NodeClient sends requests from one node of a cluster to the other nodes. Unlike Client, it addresses each node by
+// name and never retries, because the caller can retry with newer information. It is safe for concurrent use.
 type NodeClient struct {
 	urls   atomic.Pointer[map[pgcluster.NodeID]string]
 	scheme string
@@ -35,8 +34,8 @@ type NodeClient struct {
 	http   *http.Client
 }
 
-// NewNodeClient returns a client of members, which know each other by token and, if
-// there is a trust, by their certificates: see NodeTransport.
+// NewNodeClient returns a client for the given members. Nodes authenticate each other with the shared token and, if
+// trust is not nil, with their certificates. See NodeTransport.
 func NewNodeClient(members []pgcluster.Member, token string, trust func() *tls.Config) *NodeClient {
 	c := &NodeClient{scheme: "http://", token: token, http: withoutRedirects(&http.Client{Transport: NodeTransport(trust)})}
 	if trust != nil {
@@ -46,12 +45,12 @@ func NewNodeClient(members []pgcluster.Member, token string, trust func() *tls.C
 	return c
 }
 
-// NodeTransport returns the transport of a node to the others. It keeps connections
-// open, and bypasses any proxy. trust, which is nil where only http is spoken, returns
-// what shows who this node is and whom it believes at the moment; it is asked for every
-// new connection. [certs.Expect] says which node has to answer.
+// NodeTransport returns the transport for requests between nodes. It keeps connections open and bypasses any proxy.
+//
+// The transport calls trust for every new connection, to get this node's current certificate and trusted authorities. A
+// nil trust means plain HTTP. Use [certs.Expect] to specify which node must respond.
 func NodeTransport(trust func() *tls.Config) *http.Transport {
-	dial := (&net.Dialer{Timeout: nodeDial, KeepAlive: time.Second}).DialContext
+	dial := (&net.Dialer{Timeout: nodeDialTimeout, KeepAlive: time.Second}).DialContext
 	t := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute}
 	if trust == nil {
 		return t
@@ -61,13 +60,13 @@ func NodeTransport(trust func() *tls.Config) *http.Transport {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, nodeHandshake)
+		ctx, cancel := context.WithTimeout(ctx, nodeHandshakeTimeout)
 		defer cancel()
 		conf := trust()
-		conf.ServerName, _, _ = net.SplitHostPort(addr) // which was just dialled
+		conf.ServerName, _, _ = net.SplitHostPort(addr) // addr is valid, because the dial succeeded
 		c := tls.Client(raw, conf)
 		if err := c.HandshakeContext(ctx); err != nil {
-			_ = raw.Close() // which a handshake that took too long has done already
+			_ = raw.Close() // already closed if the handshake timed out
 			return nil, fmt.Errorf("%s: %w", addr, err)
 		}
 		if err := certs.CheckExpected(ctx, c.ConnectionState()); err != nil {
@@ -79,7 +78,7 @@ func NodeTransport(trust func() *tls.Config) *http.Transport {
 	return t
 }
 
-// SetMembers makes members the nodes that c knows.
+// SetMembers replaces the set of nodes that c can address.
 func (c *NodeClient) SetMembers(members []pgcluster.Member) {
 	urls := make(map[pgcluster.NodeID]string, len(members))
 	for _, m := range members {
@@ -88,7 +87,7 @@ func (c *NodeClient) SetMembers(members []pgcluster.Member) {
 	c.urls.Store(&urls)
 }
 
-// Identity returns who the node called id is.
+// Identity returns the identity that the node id reports.
 func (c *NodeClient) Identity(ctx context.Context, id pgcluster.NodeID) (pgcluster.Identity, error) {
 	url, known := (*c.urls.Load())[id]
 	if !known {
@@ -97,7 +96,7 @@ func (c *NodeClient) Identity(ctx context.Context, id pgcluster.NodeID) (pgclust
 	return c.identity(ctx, id, url)
 }
 
-// IdentityAt returns who answers at the address of m, which need not be a member.
+// IdentityAt returns the identity of the node at the address of m, which need not be a member.
 func (c *NodeClient) IdentityAt(ctx context.Context, m pgcluster.Member) (pgcluster.Identity, error) {
 	return c.identity(ctx, m.ID, c.scheme+m.HTTPAddr())
 }
@@ -114,8 +113,8 @@ func (c *NodeClient) identity(ctx context.Context, id pgcluster.NodeID, url stri
 	return i, nil
 }
 
-// Report returns the report of id as soon as its Seq is above after, or after
-// wait, of at most a second, as it then is.
+// Report long-polls the report of the node id. It returns as soon as the report's Seq exceeds after. Otherwise it
+// returns the current report after wait, which is limited to one second.
 func (c *NodeClient) Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error) {
 	path := "/v1/node/report?after=" + strconv.FormatUint(after, 10) + "&wait_ms=" + strconv.FormatInt(wait.Milliseconds(), 10)
 	answer, err := c.send(ctx, id, http.MethodGet, path, nil)
@@ -132,8 +131,8 @@ func (c *NodeClient) Report(ctx context.Context, id pgcluster.NodeID, after uint
 	return r, nil
 }
 
-// Order returns once o.Node has accepted o. It returns pgcluster.ErrStaleOrder or
-// pgcluster.ErrWrongSystem where the node does.
+// Order sends o to o.Node and returns once the node has accepted it. If the node rejects the order as stale or as meant
+// for another system, the error wraps pgcluster.ErrStaleOrder or pgcluster.ErrWrongSystem.
 func (c *NodeClient) Order(ctx context.Context, o pgcluster.Order) error {
 	body, err := json.Marshal(o)
 	if err != nil {
@@ -162,8 +161,9 @@ func (c *NodeClient) send(ctx context.Context, id pgcluster.NodeID, method, path
 	return c.sendTo(ctx, id, c.token, method, url+path, body)
 }
 
-// sendTo asks id: it shows no other node that answers in its place a token, and does not
-// believe one either that has taken over an address of which a connection is kept.
+// sendTo sends a request to the node id at url. With TLS, a new connection is verified before the token is sent, so
+// that no other node receives the token. The response's certificate is checked too, because a pooled connection may
+// lead to another node that has taken over the address.
 func (c *NodeClient) sendTo(ctx context.Context, id pgcluster.NodeID, token, method, url string, body []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(certs.Expect(ctx, id), method, url, bytes.NewReader(body))
 	if err != nil {
@@ -172,8 +172,8 @@ func (c *NodeClient) sendTo(ctx context.Context, id pgcluster.NodeID, token, met
 	req.Header.Set("Authorization", "Bearer "+token)
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
-		// Not sent: lets net/http repeat an order on a connection that was closed
-		// while idle. Orders are goals, so a second one changes nothing.
+		// A nil value is not sent, but lets net/http retry the request on a connection that was closed while idle.
+		// Orders describe a desired state, so a duplicate changes nothing.
 		req.Header["Idempotency-Key"] = nil
 	}
 	resp, err := c.http.Do(req)
@@ -184,7 +184,7 @@ func (c *NodeClient) sendTo(ctx context.Context, id pgcluster.NodeID, token, met
 	if who, _ := certs.NodeOf(resp.TLS); resp.TLS != nil && who != id {
 		return nil, fmt.Errorf("at the address of %s somebody shows the certificate of %s", id, who)
 	}
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, nodeAnswer))
+	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxNodeResponse))
 	if err != nil {
 		return nil, fmt.Errorf("read answer: %w", err)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 // A node that has another one's address does not pass for it, whatever it answers.
-func TestNodeClient_believesCertificates(t *testing.T) {
+func TestNodeClient_verifiesCertificates(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	o := certs.Order{Dir: dir, Cluster: "test", CALife: 48 * time.Hour, NodeLife: 24 * time.Hour}

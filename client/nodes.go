@@ -7,43 +7,43 @@ import (
 	"time"
 )
 
-// leaveFor is how long a node that let a call down is asked only after the others.
-const leaveFor = 5 * time.Second
+// penaltyDuration is how long a failed or slow node is tried only after the other nodes.
+const penaltyDuration = 5 * time.Second
 
-// nodes remembers how those of a Client have done, so that calls begin with one that is
-// likely to answer.
-type nodes struct {
-	mu      sync.Mutex
-	current int         // answered last
-	left    []time.Time // until when each is asked after the others
+// nodeHealth tracks the recent results of a Client's nodes, so that calls start with a node that is likely to respond.
+// It also holds the state of the circuit breaker.
+type nodeHealth struct {
+	mu             sync.Mutex
+	current        int         // the node that responded last
+	penalizedUntil []time.Time // until when each node is tried after the others
 
-	heard time.Time // when any answered last
-	probe time.Time // when the next call may try while none answers; zero: one does
+	lastResponse time.Time // when any node last responded
+	nextTrial    time.Time // when the open breaker allows the next call; zero if closed
 }
 
-// order returns all nodes, the one to ask first in front.
-func (s *nodes) order(now time.Time) []int {
+// order returns the indexes of all nodes, in the order in which to try them.
+func (s *nodeHealth) order(now time.Time) []int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	order := make([]int, len(s.left))
+	order := make([]int, len(s.penalizedUntil))
 	for i := range order {
 		order[i] = (s.current + i) % len(order)
 	}
 	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Compare(max(0, s.left[a].Sub(now)), max(0, s.left[b].Sub(now)))
+		return cmp.Compare(max(0, s.penalizedUntil[a].Sub(now)), max(0, s.penalizedUntil[b].Sub(now)))
 	})
 	return order
 }
 
-func (s *nodes) answered(node int, now time.Time) {
+func (s *nodeHealth) markResponded(node int, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current, s.left[node] = node, time.Time{}
-	s.heard, s.probe = now, time.Time{}
+	s.current, s.penalizedUntil[node] = node, time.Time{}
+	s.lastResponse, s.nextTrial = now, time.Time{}
 }
 
-func (s *nodes) markFailed(node int, now time.Time) {
+func (s *nodeHealth) markFailed(node int, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left[node] = now.Add(leaveFor)
+	s.penalizedUntil[node] = now.Add(penaltyDuration)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// NodeView returns what a node sees of the others: the first that answers.
+// NodeView returns how the first node that responds sees the other nodes.
 func (c *Client) NodeView(ctx context.Context) (failover.NodeView, error) {
 	return fetch[failover.NodeView](ctx, c, call{method: http.MethodGet, path: "/v1/node-view"})
 }

@@ -10,20 +10,26 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// NotifyStatus returns whom the first node that answers c tells, and what the cluster has told.
-func NotifyStatus(ctx context.Context, c *Client) (notify.Status, error) {
-	return fetch[notify.Status](ctx, c, call{method: http.MethodGet, path: "/v1/notify"})
+// Notifications inspects and tests the notifications of the first node that responds.
+type Notifications struct{ client *Client }
+
+// Notifications returns the methods for notifications.
+func (c *Client) Notifications() Notifications { return Notifications{c} }
+
+// Status returns the node's receivers and the notifications that the cluster has sent.
+func (n Notifications) Status(ctx context.Context) (notify.Status, error) {
+	return fetch[notify.Status](ctx, n.client, call{method: http.MethodGet, path: "/v1/notify"})
 }
 
-// NotifyTest has the first node that answers c send a message to a receiver, or to all if that is "".
-func NotifyTest(ctx context.Context, c *Client, receiver string) ([]notify.Tried, error) {
-	out, err := fetch[struct {
-		Tried []notify.Tried `json:"tried"`
-	}](ctx, c, call{method: http.MethodPost, path: "/v1/notify/test", in: map[string]string{"receiver": receiver}, slow: true})
+// Test sends a test message to one receiver, or to all receivers if receiver is empty.
+func (n Notifications) Test(ctx context.Context, receiver string) ([]notify.Tried, error) {
+	in := notify.TestRequest{Receiver: receiver}
+	out, err := fetch[notify.TestResponse](ctx, n.client, call{method: http.MethodPost, path: "/v1/notify/test", in: in, slow: true})
 	return out.Tried, err
 }
 
-// NotifyStatus returns that of id, without the ledger if it has that digest.
+// NotifyStatus returns the notification status of the node id. The result omits the ledger of sent notifications if the
+// ledger matches digest.
 func (c *NodeClient) NotifyStatus(ctx context.Context, id pgcluster.NodeID, digest string) (s notify.Status, err error) {
 	answer, err := c.send(ctx, id, http.MethodGet, "/v1/notify?digest="+url.QueryEscape(digest), nil)
 	if err == nil {

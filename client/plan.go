@@ -6,18 +6,15 @@ import (
 	"net/url"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// ClusterPlan is what a change of primary would do as the node SeenBy sees it.
-type ClusterPlan struct {
-	failover.Plan
-	SeenBy    pgcluster.NodeID `json:"seen_by"`
-	Confirmed bool             `json:"confirmed"` // that node is in touch with a leader
-}
+// ClusterPlan is the dry run of a failover or a switchover, as one node sees it.
+type ClusterPlan = wire.ClusterPlan
 
-// ClusterPlan returns what a failover or a switchover would do, to node to if it is
-// not empty, by the first node that answers. Nothing is done.
+// ClusterPlan returns a dry run of a failover or a switchover from the first node that responds. If to is not empty, it
+// names the node to promote. ClusterPlan changes nothing.
 func (c *Client) ClusterPlan(ctx context.Context, kind failover.Kind, to pgcluster.NodeID) (ClusterPlan, error) {
 	q := url.Values{"kind": {string(kind)}}
 	if to != "" {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// What the Type of a Problem can be. docs/api.md says what to do about each.
+// The values of Problem.Type. docs/reference/http-api.md explains how to handle each type.
 const (
 	ProblemBadJSON            = "/problems/bad-json"
 	ProblemUnknownField       = "/problems/unknown-field"
@@ -41,13 +41,13 @@ const (
 	ProblemRemoved            = "/problems/removed"
 )
 
-// Problem is an answer that says why a call was not carried out (RFC 9457).
-type Problem struct { //nolint:errname // the word of RFC 9457
-	Type   string `json:"type"` // such as ProblemStaleETag; docs/api.md lists them
+// Problem is an error response of the API, in the problem details format of RFC 9457.
+type Problem struct { //nolint:errname // the term of RFC 9457
+	Type   string `json:"type"` // such as ProblemStaleETag; docs/reference/http-api.md lists them
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Detail string `json:"detail"`
-	Field  string `json:"field"` // the offending field of the request, if it is one
+	Field  string `json:"field"` // the request field that caused the problem, if any
 
 	retryAfter time.Duration
 }
@@ -63,7 +63,8 @@ func (p *Problem) Error() string {
 	return text
 }
 
-// newProblem reads a problem, or makes one of whatever a proxy in between said.
+// newProblem decodes an error response. If the body is not a problem, as with a proxy's error page, the result is built
+// from the status and the start of the body.
 func newProblem(resp *http.Response, answer []byte) *Problem {
 	p := &Problem{}
 	if err := json.Unmarshal(answer, p); err != nil || p.Title == "" {
@@ -74,7 +75,7 @@ func newProblem(resp *http.Response, answer []byte) *Problem {
 		p.Detail = "it points to " + strconv.Quote(to) + ", and a token is not sent on: name the node itself"
 	}
 	if s, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && s > 0 {
-		p.retryAfter = min(maxWait, time.Duration(min(s, 3600))*time.Second)
+		p.retryAfter = min(maxBackoff, time.Duration(min(s, 3600))*time.Second)
 	}
 	return p
 }

@@ -8,20 +8,21 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/recommend/wire"
 )
 
-// Types of the events that models go by. Each names one item, in the property ItemProperty.
+// Types of the events that models use. Each event names one item, in the property ItemProperty.
 const (
-	EventViewed      = "viewed"
-	EventBasket      = "basket"
-	EventBought      = "bought"
-	EventReturned    = "returned"
-	EventRecommended = "recommended" // was shown; no model learns from it
-
-	ItemProperty = "item"
+	EventViewed      = wire.EventViewed
+	EventBasket      = wire.EventBasket
+	EventBought      = wire.EventBought
+	EventReturned    = wire.EventReturned
+	EventRecommended = wire.EventRecommended
+	ItemProperty     = wire.ItemProperty
 )
 
-// ItemEvent returns a new event of now, such as EventBought, about one item.
+// ItemEvent returns an event about one item, with a new ID and the current time. An example of eventType is
+// EventBought.
 func ItemEvent(u Unit, eventType, item string) Event {
 	return Event{
 		ID: newID(), Unit: u, Type: eventType, OccurredAt: time.Now(),
@@ -29,44 +30,36 @@ func ItemEvent(u Unit, eventType, item string) Event {
 	}
 }
 
-// RecommendQuery asks what to show to a unit.
+// RecommendQuery is a request for the items to show to a unit.
 type RecommendQuery struct {
 	Unit    Unit
-	Model   string   // empty: most_popular
-	Limit   int      // 1 to 100; 0: 10
-	Items   []string // of a product's page or a basket: the answer goes by these, not by the unit's events
-	Exclude []string // are left out as well
+	Model   string   // defaults to most_popular
+	Limit   int      // 1 to 100; defaults to 10
+	Items   []string // items of a product page or basket, used instead of the unit's events
+	Exclude []string // additional items to exclude
 }
 
-// Recommendations are items, the best first.
+// Recommendations lists the items that a model recommends to a unit.
 type Recommendations struct {
 	Unit    Unit          `json:"unit"`
 	Model   string        `json:"model"`
-	Version int           `json:"version"` // 0: none was trained yet, and there are no items
-	Items   []Recommended `json:"items"`
-	// Stale says that the unit's events could not be read in time: what it did lately is missing,
-	// perhaps all, and what it has bought may be among the items.
+	Version int           `json:"version"` // The version of the model. It is 0, with no items, before the first training.
+	Items   []Recommended `json:"items"`   // The items, best first.
+	// The unit's events could not be read in time. The result ignores some or all of them, and can include bought items.
 	Stale bool `json:"stale,omitempty"`
 }
 
-// Recommended is one item.
-type Recommended struct {
-	Item    string   `json:"item"`
-	Popular bool     `json:"popular,omitempty"` // it is here for no other reason
-	Because []string `json:"because,omitempty"` // the items that it came from, the weightiest first; pages are not told
-}
-
-// Recommend stores nothing: record the answer's Shown once the unit sees it.
-func Recommend(ctx context.Context, c *Client, q RecommendQuery) (Recommendations, error) {
+// Recommend returns the items to show to a unit. It stores nothing: record the events of Shown once the unit sees the items.
+func (m Models) Recommend(ctx context.Context, q RecommendQuery) (Recommendations, error) {
 	query := url.Values{"item": q.Items, "exclude": q.Exclude, "model": {q.Model}}
 	if q.Limit != 0 {
 		query.Set("limit", strconv.Itoa(q.Limit))
 	}
 	path := "/v1/units/" + url.PathEscape(q.Unit.Type) + "/" + url.PathEscape(q.Unit.ID) + "/recommendations?" + query.Encode()
-	return fetch[Recommendations](ctx, c, call{method: http.MethodGet, path: path})
+	return fetch[Recommendations](ctx, m.Client, call{method: http.MethodGet, path: path})
 }
 
-// Shown returns a new EventRecommended for each item. Take those out of Items first that were not shown.
+// Shown returns a new EventRecommended event for each item. First remove from Items any item that the unit did not see.
 func (r Recommendations) Shown() []Event {
 	events := make([]Event, len(r.Items))
 	for i, one := range r.Items {

@@ -13,108 +13,109 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
 const (
-	recorderRoom  = 10_000      // events that wait, and as many exposures
-	recorderEvery = time.Second // at most between two batches
-	warnedNames   = 100         // of properties that are remembered, so that the log has each once in a while
+	defaultQueueSize     = 10_000      // capacity of each queue
+	defaultFlushInterval = time.Second // maximum time between batches
+	warnedCacheSize      = 100         // property names remembered to rate-limit warnings
 )
 
-// ErrFull says that a Recorder has no room for another event or exposure.
+// ErrFull means that a Recorder's queue is full and cannot accept another event or exposure.
 var ErrFull = errors.New("client: too many events wait to be sent")
 
-// RecorderOptions may be left empty.
+// RecorderOptions configures a Recorder. The zero value is valid.
 type RecorderOptions struct {
-	Room  int           // how many events may wait, and as many exposures; 0: 10,000
-	Every time.Duration // how long one waits for others; 0: 1 s
-	// Lost, if set, is told of events that the service will never take, and of those that Close
-	// had no time for and no folder keeps. It is called by one goroutine at a time, and nothing
-	// is sent meanwhile.
+	Room  int           // capacity of the event queue and of the exposure queue; defaults to 10,000
+	Every time.Duration // flush interval; defaults to 1 s
+	// Lost, if set, is called with events that the service rejected permanently, and with events that were neither sent
+	// nor on disk when Close ran out of time. Only one goroutine calls Lost at a time, and sending pauses during the
+	// call.
 	Lost func(events []Event, why error)
-	// LostExposure is Lost for an exposure, such as one to a run that was replaced meanwhile.
+	// LostExposure is like Lost, for an exposure. For example, an exposure is lost if a new run started before it was
+	// sent.
 	LostExposure func(u Unit, experiment string, why error)
-	// Logger is told what is lost, and why nothing gets through; nil: slog.Default().
+	// Logger receives messages about lost data and delivery failures. It defaults to slog.Default().
 	Logger *slog.Logger
 }
 
-// Recorder sends events and exposures in the background, so that no page waits for them. It
-// keeps what it took until the service has stored it, through failovers, missing tokens and
-// errors of load balancers, and gives up only what is refused for its own sake. It is safe for
-// concurrent use.
+// Recorder sends events and exposures in the background, so that the application never waits for them. It keeps each
+// entry until the service has stored it, and retries through failovers, token errors and load balancer errors. It drops
+// an entry only if the service rejects that entry's content. A Recorder is safe for concurrent use.
 type Recorder struct {
-	c    *Client
-	o    RecorderOptions
-	stop context.CancelFunc // sending
-	full chan struct{}      // a batch is
-	end  chan struct{}      // closed by Close
-	done chan struct{}      // closed once nothing more is sent
+	c          *Client
+	o          RecorderOptions
+	stop       context.CancelFunc // cancels sending
+	batchReady chan struct{}      // signals that a full batch is queued
+	closing    chan struct{}      // closed by Close
+	done       chan struct{}      // closed when the sending goroutine has exited
 
-	flushing places // taken by whoever sends decisions
-	stuck    bool   // the log was told; of run alone
+	flushing semaphore // held while decisions are being sent
+	stuck    bool      // a delivery failure was logged; used only by run
 
-	taken  *recent[exposureKey, int] // the run of each exposure
-	warned *recent[string, bool]     // properties that were left out
-	ahead  atomic.Bool               // this host's clock is, so requests say what it shows
+	exposed    *ttlCache[exposureKey, int] // the run of each recently queued exposure
+	warned     *ttlCache[string, bool]     // dropped properties that were recently logged
+	clockAhead atomic.Bool                 // this host's clock is ahead, so requests include sent_at
 
 	mu        sync.Mutex
 	events    []entry
 	exposures []entry
 	decisions []entry
-	adopted   time.Time // when Decisions.Flush last looked into the folder
-	folder    *folder   // nil: there is none
+	adopted   time.Time // when Decisions.Flush last adopted leftover files
+	spool     *spool    // nil if the Recorder has no directory
 	closed    bool
 	lost      int
-	why       error // the latest was lost
+	lastLoss  error // the cause of the latest loss
 }
 
-// entry is an event or a sighting that waits. It is in JSON already, so that nothing can change
-// it or fail for it later.
+// entry is a queued event, exposure or decision. It is encoded when it is queued, so that the caller cannot modify it
+// and encoding cannot fail later.
 type entry struct {
 	text json.RawMessage
-	file *segment // nil: it is in memory only
+	file *segment // nil if the entry is only in memory
 }
 
-// NewRecorder returns a Recorder that sends by c until it is closed. What waits is in memory,
-// and is lost if the process ends without Close: see OpenRecorder.
+// NewRecorder returns a Recorder that sends through c until it is closed. Its queue is in memory, and is lost if the
+// process exits without calling Close. OpenRecorder keeps the queue on disk.
 func NewRecorder(c *Client, o RecorderOptions) *Recorder {
 	r := newRecorder(c, o)
 	r.start()
 	return r
 }
 
-// OpenRecorder is NewRecorder with a folder, which it makes if need be. What was taken is there
-// until the service has it, however the process ends, and the next Recorder sends it. A power cut
-// costs what came within RecorderOptions.Every. Processes of one host may share the folder.
+// OpenRecorder is like NewRecorder, but also keeps the queue in the directory dir, which it creates if necessary.
+// Entries stay on disk until the service has stored them, even if the process crashes, and the next Recorder sends
+// them. A power failure loses at most the entries of the last RecorderOptions.Every. Processes on the same host may
+// share the directory.
 func OpenRecorder(c *Client, dir string, o RecorderOptions) (*Recorder, error) {
 	r := newRecorder(c, o)
 	var err error
-	if r.folder, err = openFolder(dir, r.o.Logger); err != nil {
+	if r.spool, err = openSpool(dir, r.o.Logger); err != nil {
 		return nil, fmt.Errorf("client: the recorder's folder: %w", err)
 	}
-	r.adopt()
+	r.adoptOrphans()
 	r.start()
 	return r, nil
 }
 
 func newRecorder(c *Client, o RecorderOptions) *Recorder {
 	if o.Room <= 0 {
-		o.Room = recorderRoom
+		o.Room = defaultQueueSize
 	}
 	if o.Every <= 0 {
-		o.Every = recorderEvery
+		o.Every = defaultFlushInterval
 	}
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return &Recorder{
-		c: c, o: o, full: make(chan struct{}, 1), end: make(chan struct{}), done: make(chan struct{}), flushing: make(places, 1),
-		taken: newRecent[exposureKey, int](c.exposures.size, rememberFor), warned: newRecent[string, bool](warnedNames, time.Hour),
+		c: c, o: o, batchReady: make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}), flushing: make(semaphore, 1),
+		exposed: newTTLCache[exposureKey, int](c.exposures.size, exposureTTL), warned: newTTLCache[string, bool](warnedCacheSize, time.Hour),
 	}
 }
 
-// Record takes an event and returns at once. It gives the event an ID and a time, now, if it
-// has none, and leaves out properties that no event may have. It returns an
-// *experiment.InvalidError for an event that the service would reject, and ErrFull if the service
-// has not kept up.
+// Record queues an event and returns immediately. It fills in a missing ID, sets a missing time to now, and drops
+// invalid properties. It returns an *experiment.InvalidError for an event that the service would reject, and ErrFull if
+// the queue is full.
 func (r *Recorder) Record(e Event) error {
 	now := time.Now().UTC()
 	if e.ID == "" {
@@ -135,7 +136,7 @@ func (r *Recorder) Record(e Event) error {
 			r.o.Logger.Warn("xpd: events are sent without a property", "type", e.Type, "error", bad)
 		}
 	}
-	return r.take(&r.events, kindEvent, e)
+	return r.enqueue(&r.events, kindEvent, e)
 }
 
 func checkEvent(e Event, now time.Time) error {
@@ -153,14 +154,14 @@ func checkEvent(e Event, now time.Time) error {
 	}.Validate(now)
 }
 
-// Expose notes that u sees treatments now, and returns at once. A page may pass whatever it was
-// answered, each time: what is no assignment, such as the Treatment beside an error, is left out,
-// and so is what was noted a while ago. Its errors are those of Record.
+// Expose queues an exposure of u to the given treatments at the current time, and returns immediately. It is safe to
+// pass every Treatment on every request: Expose skips recently queued exposures, and treatments that are not
+// assignments, such as the Treatment that is returned with an error. It returns the same errors as Record.
 func (r *Recorder) Expose(u Unit, seen ...Treatment) error {
-	s := sighting{Unit: u, At: time.Now().UTC()}
+	s := wire.ExposuresRequest{Unit: u, At: time.Now().UTC()}
 	runs := map[string]int{}
 	for _, t := range seen {
-		if run, ok := r.taken.get(exposureKey{u, t.Experiment}); t.Reason == experiment.ReasonAssigned && (!ok || run != t.Run) {
+		if run, ok := r.exposed.get(exposureKey{u, t.Experiment}); t.Reason == experiment.ReasonAssigned && (!ok || run != t.Run) {
 			s.Experiments, runs[t.Experiment] = append(s.Experiments, t.Experiment), t.Run
 		}
 	}
@@ -170,24 +171,24 @@ func (r *Recorder) Expose(u Unit, seen ...Treatment) error {
 	if _, err := experiment.AdmitUnit(u.Type, u.ID); err != nil {
 		return fmt.Errorf("client: record an exposure: %w", err)
 	}
-	if err := r.take(&r.exposures, kindExposure, s); err != nil {
+	if err := r.enqueue(&r.exposures, kindExposure, s); err != nil {
 		return err
 	}
 	for key, run := range runs {
-		r.taken.put(exposureKey{u, key}, run)
+		r.exposed.put(exposureKey{u, key}, run)
 	}
 	return nil
 }
 
-func (r *Recorder) take(queue *[]entry, kind string, v any) error {
+func (r *Recorder) enqueue(queue *[]entry, kind string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return fmt.Errorf("client: record an %s: %w", kind, err)
 	}
-	return r.takeText(queue, kind, text)
+	return r.enqueueJSON(queue, kind, text)
 }
 
-func (r *Recorder) takeText(queue *[]entry, kind string, text []byte) error {
+func (r *Recorder) enqueueJSON(queue *[]entry, kind string, text []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -197,32 +198,32 @@ func (r *Recorder) takeText(queue *[]entry, kind string, text []byte) error {
 		return ErrFull
 	}
 	e := entry{text: text}
-	if r.folder != nil {
-		e.file = r.folder.write(kind, text)
+	if r.spool != nil {
+		e.file = r.spool.write(kind, text)
 	}
 	if *queue = append(*queue, e); len(*queue) >= recorderBatch {
 		select {
-		case r.full <- struct{}{}:
-		default: // it is known already
+		case r.batchReady <- struct{}{}:
+		default: // a signal is already pending
 		}
 	}
 	return nil
 }
 
-// Waiting returns how many events, exposures and decisions the service does not have yet.
+// Waiting returns the number of queued events, exposures and decisions that the service has not stored yet.
 func (r *Recorder) Waiting() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.events) + len(r.exposures) + len(r.decisions)
 }
 
-// Close sends what waits, until ctx ends. It returns an error if anything was lost since the
-// Recorder was made; what stays in its folder is not.
+// Close sends the queued entries until ctx ends, and then stops the Recorder. It returns an error if any entry was lost
+// since the Recorder was created. Entries that remain on disk do not count as lost.
 func (r *Recorder) Close(ctx context.Context) error {
 	r.mu.Lock()
 	if !r.closed {
 		r.closed = true
-		close(r.end)
+		close(r.closing)
 	}
 	r.mu.Unlock()
 	select {
@@ -236,7 +237,7 @@ func (r *Recorder) Close(ctx context.Context) error {
 	if r.lost == 0 {
 		return nil
 	}
-	return fmt.Errorf("client: %d events or exposures were not stored, the last because of: %w", r.lost, r.why)
+	return fmt.Errorf("client: %d events or exposures were not stored, the last because of: %w", r.lost, r.lastLoss)
 }
 
 // newID returns a random UUID.

@@ -11,16 +11,17 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Decisions is the queue of a Recorder for the treatments that package local gives by itself.
-// They are stored before the exposures that were taken after them.
+// Decisions is a Recorder's queue for the assignments that package local makes by local evaluation. An assignment is
+// stored before any exposure that was queued after it.
 type Decisions struct{ r *Recorder }
 
-// Decisions returns that of r.
+// Decisions returns the Recorder's queue of locally made assignments.
 func (r *Recorder) Decisions() Decisions { return Decisions{r} }
 
-// Take takes assignments of a unit and returns at once. It returns ErrFull if the service has not kept up.
+// Take queues assignments of a unit and returns immediately. It returns ErrFull if the queue is full.
 func (d Decisions) Take(u Unit, at time.Time, drawn []experiment.Given) error {
-	// By hand, as encoding/json would take longer than to decide. Keys need no escapes.
+	// The JSON is built by hand, because encoding/json would take longer than the evaluation itself. Experiment and
+	// treatment keys need no escaping.
 	unit, err := json.Marshal(u)
 	if err != nil {
 		return fmt.Errorf("client: record a decision: %w", err)
@@ -37,30 +38,30 @@ func (d Decisions) Take(u Unit, at time.Time, drawn []experiment.Given) error {
 		b = strconv.AppendInt(append(b, `","run":`...), int64(t.Run), 10)
 		b = append(strconv.AppendInt(append(b, `,"version":`...), t.Version, 10), '}')
 	}
-	return d.r.takeText(&d.r.decisions, kindDecision, append(b, "]}"...))
+	return d.r.enqueueJSON(&d.r.decisions, kindDecision, append(b, "]}"...))
 }
 
-// Flush returns nil once the service has all that was taken before, also by processes that have
-// ended and left it in the folder.
+// Flush returns nil once the service has stored all previously queued decisions, including the decisions that exited
+// processes left in the Recorder's directory.
 func (d Decisions) Flush(ctx context.Context) error {
 	r := d.r
-	if err := d.turn(ctx); err != nil {
+	if err := d.acquireFlush(ctx); err != nil {
 		return err
 	}
 	defer r.flushing.release()
 	r.mu.Lock()
-	look := r.folder != nil && canLock && !r.closed && time.Since(r.adopted) >= time.Second
-	if look {
+	shouldAdopt := r.spool != nil && canLock && !r.closed && time.Since(r.adopted) >= time.Second
+	if shouldAdopt {
 		r.adopted = time.Now()
 	}
 	r.mu.Unlock()
-	if look {
-		r.adopt()
+	if shouldAdopt {
+		r.adoptOrphans()
 	}
-	return d.sendInTurn(ctx)
+	return d.sendLocked(ctx)
 }
 
-// ForAPage bounds ctx by Options.GiveUp, for a Flush on which a page waits.
+// ForAPage returns ctx with the timeout Options.GiveUp, for a Flush that blocks a user's request.
 func (d Decisions) ForAPage(ctx context.Context) (context.Context, context.CancelFunc) {
 	if d.r.c.giveUp <= 0 {
 		return context.WithCancel(ctx)
@@ -69,16 +70,16 @@ func (d Decisions) ForAPage(ctx context.Context) (context.Context, context.Cance
 }
 
 func (d Decisions) send(ctx context.Context) error {
-	if err := d.turn(ctx); err != nil {
+	if err := d.acquireFlush(ctx); err != nil {
 		return err
 	}
 	defer d.r.flushing.release()
-	return d.sendInTurn(ctx)
+	return d.sendLocked(ctx)
 }
 
-// turn waits until nobody else sends decisions.
-func (d Decisions) turn(ctx context.Context) error {
-	if d.r.flushing.take() {
+// acquireFlush waits until no other goroutine is sending decisions, and acquires Recorder.flushing.
+func (d Decisions) acquireFlush(ctx context.Context) error {
+	if d.r.flushing.tryAcquire() {
 		return nil
 	}
 	select {
@@ -86,31 +87,33 @@ func (d Decisions) turn(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return lateError{ctx.Err()}
+			return unavailableError{ctx.Err()}
 		}
 		return ctx.Err()
 	}
 }
 
-func (d Decisions) sendInTurn(ctx context.Context) error {
+// sendLocked sends the queued decisions. It halves a rejected batch until the invalid decision is isolated, and drops
+// that decision. The caller must hold Recorder.flushing.
+func (d Decisions) sendLocked(ctx context.Context) error {
 	r := d.r
 	r.mu.Lock()
 	left := len(r.decisions)
 	r.mu.Unlock()
 	for most := recorderBatch; left > 0; {
-		batch := r.head(&r.decisions, most)
+		batch := r.peekBatch(&r.decisions, most)
 		err := d.post(ctx, batch)
 		switch {
 		case err == nil:
-		case !r.blames(ctx, err):
+		case !r.isContentRejected(ctx, err):
 			return err
 		case len(batch) > 1:
 			most = len(batch) / 2
 			continue
 		default:
-			d.lose(ctx, 1, err)
+			d.reportLost(ctx, 1, err)
 		}
-		r.finish(&r.decisions, len(batch))
+		r.dequeue(&r.decisions, len(batch))
 		left -= len(batch)
 	}
 	return nil
@@ -134,14 +137,14 @@ func (d Decisions) post(ctx context.Context, batch []entry) error {
 		d.r.o.Logger.WarnContext(ctx, "xpd: other treatments were stored first, and reports leave these units out", "treatments", out.Conflicts)
 	}
 	if len(out.Rejected) > 0 {
-		d.lose(ctx, len(out.Rejected), errors.New(out.Rejected[0]))
+		d.reportLost(ctx, len(out.Rejected), errors.New(out.Rejected[0]))
 	}
 	return nil
 }
 
-func (d Decisions) lose(ctx context.Context, n int, why error) {
+func (d Decisions) reportLost(ctx context.Context, n int, why error) {
 	if n > 0 {
-		d.r.count(n, why)
+		d.r.countLost(n, why)
 		d.r.o.Logger.ErrorContext(ctx, "xpd: decisions are lost", "decisions", n, "error", why)
 	}
 }

@@ -105,7 +105,7 @@ func (s shut) RoundTrip(r *http.Request) (*http.Response, error) {
 	return refusal, nil
 }
 
-func TestRecorder_forbiddenEventsHoldUpNoExposure(t *testing.T) {
+func TestRecorder_forbiddenEventsDoNotBlockExposures(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := clienttest.New()
@@ -135,7 +135,7 @@ func TestRecorder_forbiddenEventsHoldUpNoExposure(t *testing.T) {
 }
 
 // A new token has not reached every node yet.
-func TestRecorder_leavesANodeThatRefuses(t *testing.T) {
+func TestRecorder_avoidsRefusingNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := balancer{clienttest.New(), func(host string, _ []byte) int { return map[string]int{"a": 401}[host] }}
@@ -148,7 +148,7 @@ func TestRecorder_leavesANodeThatRefuses(t *testing.T) {
 }
 
 // A proxy takes small bodies only, and none with a certain word.
-func TestRecorder_halvesWhatIsRefused(t *testing.T) {
+func TestRecorder_bisectsRejectedBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := balancer{clienttest.New(), func(_ string, body []byte) int {
@@ -185,7 +185,7 @@ func TestRecorder_halvesWhatIsRefused(t *testing.T) {
 }
 
 // Who records an event that can never be stored hears of it at once, and no other suffers.
-func TestRecorder_checksWhatItTakes(t *testing.T) {
+func TestRecorder_validatesInput(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := clienttest.New()
@@ -222,7 +222,7 @@ func TestRecorder_checksWhatItTakes(t *testing.T) {
 }
 
 // What a load balancer says of one of its hosts is no answer for a page.
-func TestCall_passesOverErrorsOfABalancer(t *testing.T) {
+func TestCall_retriesLoadBalancerErrors(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{408, 429, 500, 504, 520} {
 		synctest.Test(t, func(t *testing.T) {

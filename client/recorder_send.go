@@ -10,13 +10,15 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
 const (
-	recorderBatch   = 400              // events in a request
-	recorderBytes   = 500_000          // of these: half of what a node takes
-	exposuresAtOnce = 32               // requests, which share a commit
-	recorderTry     = 30 * time.Second // longer than a failover: after that the log hears of it
+	recorderBatch   = 400              // events per request
+	recorderBytes   = 500_000          // per request; half of a node's limit
+	exposuresAtOnce = 32               // concurrent requests, which share a commit
+	recorderTimeout = 30 * time.Second // longer than a failover; a timeout is logged
 	adoptEvery      = time.Minute
 )
 
@@ -26,17 +28,17 @@ func (r *Recorder) start() {
 	go func() {
 		defer close(r.done)
 		var syncing sync.WaitGroup
-		if r.folder != nil {
-			syncing.Go(func() { r.folder.keepSynced(ctx, r.o.Every) })
+		if r.spool != nil {
+			syncing.Go(func() { r.spool.syncPeriodically(ctx, r.o.Every) })
 		}
 		err := r.run(ctx)
 		stop()
 		syncing.Wait()
-		r.leave(context.WithoutCancel(ctx), err)
+		r.shutDown(context.WithoutCancel(ctx), err)
 	}()
 }
 
-// run sends until the Recorder is closed and nothing waits, or ctx ends.
+// run sends entries until the Recorder is closed and the queues are empty, or until ctx ends.
 func (r *Recorder) run(ctx context.Context) error {
 	tick, adopt := time.NewTicker(r.o.Every), time.NewTicker(adoptEvery)
 	defer tick.Stop()
@@ -44,12 +46,12 @@ func (r *Recorder) run(ctx context.Context) error {
 	for last := false; !last; {
 		select {
 		case <-tick.C:
-		case <-r.full:
+		case <-r.batchReady:
 		case <-adopt.C:
-			if r.folder != nil && canLock {
-				r.adopt()
+			if r.spool != nil && canLock {
+				r.adoptOrphans()
 			}
-		case <-r.end:
+		case <-r.closing:
 			last = true
 		}
 		if err := r.drain(ctx); err != nil {
@@ -59,20 +61,21 @@ func (r *Recorder) run(ctx context.Context) error {
 	return nil
 }
 
-// drain sends what waits now, however long that takes. It returns an error only if ctx ends.
+// drain sends the entries that are currently queued, retrying as long as necessary. It returns an error only if ctx
+// ends.
 func (r *Recorder) drain(ctx context.Context) error {
 	for left := r.Waiting(); left > 0; {
-		// In turns, so that neither kind holds up the other.
-		events, eventsErr := r.sendEvents(ctx, r.head(&r.events, recorderBatch))
-		r.finish(&r.events, events)
-		seen, exposures := r.head(&r.exposures, exposuresAtOnce), 0
-		exposuresErr := Decisions{r}.send(ctx) // an exposure needs its assignment
+		// Alternate between events and exposures, so that neither queue blocks the other.
+		events, eventsErr := r.sendEvents(ctx, r.peekBatch(&r.events, recorderBatch))
+		r.dequeue(&r.events, events)
+		seen, exposures := r.peekBatch(&r.exposures, exposuresAtOnce), 0
+		exposuresErr := Decisions{r}.send(ctx) // an assignment must be stored before its exposure
 		if exposuresErr == nil {
 			exposures, exposuresErr = r.sendExposures(ctx, seen)
 		}
-		r.finish(&r.exposures, exposures)
+		r.dequeue(&r.exposures, exposures)
 		if left -= events + exposures; events+exposures == 0 && eventsErr == nil && exposuresErr == nil {
-			left = 0 // they were decisions
+			left = 0 // the remaining entries were decisions
 		}
 		err := errors.Join(eventsErr, exposuresErr)
 		switch {
@@ -86,7 +89,7 @@ func (r *Recorder) drain(ctx context.Context) error {
 				r.o.Logger.WarnContext(ctx, "xpd: events do not get through, and are kept", "waiting", r.Waiting(), "error", err)
 			}
 			if events+exposures == 0 {
-				pause(ctx, maxWait)
+				sleep(ctx, maxBackoff)
 			}
 		}
 		r.stuck = err != nil
@@ -94,8 +97,8 @@ func (r *Recorder) drain(ctx context.Context) error {
 	return nil
 }
 
-// head returns the entries that are sent next. They keep their room until finish.
-func (r *Recorder) head(queue *[]entry, most int) []entry {
+// peekBatch returns the next entries to send. They stay in the queue until dequeue removes them.
+func (r *Recorder) peekBatch(queue *[]entry, most int) []entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n, size := 0, 0
@@ -105,21 +108,21 @@ func (r *Recorder) head(queue *[]entry, most int) []entry {
 	return slices.Clone((*queue)[:n])
 }
 
-// finish drops the first n entries: they are stored or given up.
-func (r *Recorder) finish(queue *[]entry, n int) {
+// dequeue removes the first n entries, which have been stored or dropped.
+func (r *Recorder) dequeue(queue *[]entry, n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, e := range (*queue)[:n] {
 		if e.file != nil {
-			r.folder.release(e.file)
+			r.spool.release(e.file)
 		}
 	}
 	clear((*queue)[:n])
 	*queue = (*queue)[n:]
 }
 
-// sendEvents returns how many of the first events are done with, and why the next has to wait.
-// They arrive in their order.
+// sendEvents sends a batch in order. It returns how many leading events are finished (stored or dropped), and the error
+// that blocks the next event. A rejected batch is halved until the invalid event is isolated.
 func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 	if len(batch) == 0 {
 		return 0, nil
@@ -134,12 +137,12 @@ func (r *Recorder) sendEvents(ctx context.Context, batch []entry) (int, error) {
 				lost, why.Events = append(lost, batch[i]), append(why.Events, result)
 			}
 		}
-		r.loseEvents(ctx, lost, &why)
+		r.reportLostEvents(ctx, lost, &why)
 		return len(batch), nil
-	case !r.blames(ctx, err):
+	case !r.isContentRejected(ctx, err):
 		return 0, err
 	case len(batch) == 1:
-		r.loseEvents(ctx, batch, err)
+		r.reportLostEvents(ctx, batch, err)
 		return 1, nil
 	}
 	half := len(batch) / 2
@@ -159,58 +162,54 @@ func (r *Recorder) postEvents(ctx context.Context, batch []entry) ([]EventResult
 	for _, e := range batch {
 		in.Events = append(in.Events, e.text)
 	}
-	var out struct {
-		Results []EventResult `json:"results"`
-	}
+	var out wire.EventsResponse
 	if err := r.post(ctx, "/v1/events", in, &out); err != nil {
 		return nil, err
 	}
 	if len(out.Results) != len(batch) {
 		return nil, fmt.Errorf("%d results for %d events: it is no xpd that answers", len(out.Results), len(batch))
 	}
-	// Record has checked the times, so it is the clock that is wrong.
+	// Record has validated the times against the local clock, so a rejected time means that the local clock is ahead.
 	early := func(e EventResult) bool { return strings.HasSuffix(e.Field, "].occurred_at") }
 	if in.SentAt.IsZero() && slices.ContainsFunc(out.Results, early) {
-		r.clockIsAhead(ctx)
+		r.markClockAhead(ctx)
 		return r.postEvents(ctx, batch)
 	}
 	return out.Results, nil
 }
 
-// sendExposures is sendEvents for exposures, each in a request of its own. One that is through
-// behind one that has to wait is sent again.
+// sendExposures is like sendEvents for exposures, but sends each exposure in its own concurrent request. Exposures
+// after the first retryable failure are sent again, even if they succeeded.
 func (r *Recorder) sendExposures(ctx context.Context, batch []entry) (int, error) {
-	sightings, results, errs := make([]sighting, len(batch)), make([][]Exposure, len(batch)), make([]error, len(batch))
+	requests, results, errs := make([]wire.ExposuresRequest, len(batch)), make([][]Exposure, len(batch)), make([]error, len(batch))
 	var all sync.WaitGroup
 	for i, e := range batch {
-		_ = json.Unmarshal(e.text, &sightings[i]) // what is missing the service will name
-		all.Go(func() { results[i], errs[i] = r.postExposure(ctx, sightings[i]) })
+		_ = json.Unmarshal(e.text, &requests[i]) // the service reports any missing field
+		all.Go(func() { results[i], errs[i] = r.postExposure(ctx, requests[i]) })
 	}
 	all.Wait()
-	for i, s := range sightings {
+	for i, s := range requests {
 		if errs[i] != nil {
-			if !r.blames(ctx, errs[i]) {
+			if !r.isContentRejected(ctx, errs[i]) {
 				return i, errs[i]
 			}
-			r.loseExposures(ctx, s.Unit, s.Experiments, errs[i])
+			r.reportLostExposures(ctx, s.Unit, s.Experiments, errs[i])
 		}
 		for _, x := range results[i] {
 			if x.ExposedAt == nil {
-				r.loseExposures(ctx, s.Unit, []string{x.Experiment}, fmt.Errorf("%s: a new run has begun, or the unit was deleted", x.Result))
+				r.reportLostExposures(ctx, s.Unit, []string{x.Experiment}, fmt.Errorf("%s: a new run has begun, or the unit was deleted", x.Result))
 			}
 		}
 	}
 	return len(batch), nil
 }
 
-func (r *Recorder) postExposure(ctx context.Context, s sighting) ([]Exposure, error) {
+func (r *Recorder) postExposure(ctx context.Context, s wire.ExposuresRequest) ([]Exposure, error) {
 	s.SentAt = r.sentAt()
-	var out struct {
-		Exposures []Exposure `json:"exposures"`
-	}
+	var out wire.ExposuresResponse
 	err := r.post(ctx, "/v1/exposures", s, &out)
 	if p, refused := errors.AsType[*Problem](err); refused && p.Field == "exposed_at" && s.SentAt.IsZero() {
-		r.clockIsAhead(ctx)
+		r.markClockAhead(ctx)
 		return r.postExposure(ctx, s)
 	}
 	if err == nil && len(out.Exposures) == 0 {
@@ -220,98 +219,99 @@ func (r *Recorder) postExposure(ctx context.Context, s sighting) ([]Exposure, er
 }
 
 func (r *Recorder) post(ctx context.Context, path string, in, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, recorderTry)
+	ctx, cancel := context.WithTimeout(ctx, recorderTimeout)
 	defer cancel()
-	return r.c.do(ctx, call{method: http.MethodPost, path: path, in: in, races: true, patient: true}, out)
+	return r.c.do(ctx, call{method: http.MethodPost, path: path, in: in, hedgeable: true, background: true}, out)
 }
 
-// blames reports whether a request was refused for what was in it.
-func (r *Recorder) blames(ctx context.Context, err error) bool {
+// isContentRejected reports whether a request was refused because of its content, so that a retry cannot succeed.
+func (r *Recorder) isContentRejected(ctx context.Context, err error) bool {
 	p, refused := errors.AsType[*Problem](err)
 	switch {
-	case !refused || !aboutTheBody(p.Status):
+	case !refused || !isBodyError(p.Status):
 		return false
-	case p.Field == "sent_at": // a node that is not upgraded yet takes the events once their time has come
-		r.ahead.Store(false)
+	case p.Field == "sent_at": // an older node accepts the events once their time has passed
+		r.clockAhead.Store(false)
 		return false
 	case p.Type != "":
 		return true
 	}
-	// A proxy that is set up wrongly refuses everything, also an event of which nothing is stored.
+	// The response did not come from xpd, and a misconfigured proxy refuses every request. Test for that with an empty
+	// event, which stores nothing.
 	return r.post(ctx, "/v1/events", json.RawMessage(`{"events":[{}]}`), nil) == nil
 }
 
 func (r *Recorder) sentAt() time.Time {
-	if !r.ahead.Load() {
+	if !r.clockAhead.Load() {
 		return time.Time{}
 	}
 	return time.Now().UTC()
 }
 
-func (r *Recorder) clockIsAhead(ctx context.Context) {
-	if !r.ahead.Swap(true) {
+func (r *Recorder) markClockAhead(ctx context.Context) {
+	if !r.clockAhead.Swap(true) {
 		r.o.Logger.WarnContext(ctx, "xpd: the clock of this host is minutes ahead, and the service corrects its times: set it")
 	}
 }
 
-func (r *Recorder) loseEvents(ctx context.Context, lost []entry, why error) {
+func (r *Recorder) reportLostEvents(ctx context.Context, lost []entry, why error) {
 	if len(lost) == 0 {
 		return
 	}
-	r.count(len(lost), why)
+	r.countLost(len(lost), why)
 	r.o.Logger.ErrorContext(ctx, "xpd: events are lost", "events", len(lost), "error", why)
 	if r.o.Lost != nil {
 		events := make([]Event, len(lost))
 		for i, e := range lost {
-			_ = json.Unmarshal(e.text, &events[i]) // it was made of one
+			_ = json.Unmarshal(e.text, &events[i]) // the text was encoded from an Event
 		}
 		r.o.Lost(events, why)
 	}
 }
 
-func (r *Recorder) loseExposures(ctx context.Context, u Unit, experiments []string, why error) {
-	r.count(len(experiments), why)
+func (r *Recorder) reportLostExposures(ctx context.Context, u Unit, experiments []string, why error) {
+	r.countLost(len(experiments), why)
 	r.o.Logger.WarnContext(ctx, "xpd: an exposure is lost", "experiments", experiments, "error", why)
 	for _, key := range experiments {
-		r.taken.drop(exposureKey{u, key})
+		r.exposed.remove(exposureKey{u, key})
 		if r.o.LostExposure != nil {
 			r.o.LostExposure(u, key, why)
 		}
 	}
 }
 
-func (r *Recorder) count(lost int, why error) {
+func (r *Recorder) countLost(lost int, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lost, r.why = r.lost+lost, why
+	r.lost, r.lastLoss = r.lost+lost, why
 }
 
-// adopt takes over what ended Recorders have left in the folder, whatever room there is.
-func (r *Recorder) adopt() {
-	found := r.folder.adopt()
+// adoptOrphans queues the entries that exited Recorders left on disk, even beyond the queues' capacity.
+func (r *Recorder) adoptOrphans() {
+	found := r.spool.adoptOrphans()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.events, r.exposures = append(r.events, found[kindEvent]...), append(r.exposures, found[kindExposure]...)
 	r.decisions = append(r.decisions, found[kindDecision]...)
 }
 
-// leave gives up what still waits and is in no file.
-func (r *Recorder) leave(ctx context.Context, why error) {
+// shutDown closes the spool and reports the queued entries that are not on disk as lost.
+func (r *Recorder) shutDown(ctx context.Context, why error) {
 	r.flushing <- struct{}{}
 	defer r.flushing.release()
 	r.mu.Lock()
 	events, exposures, decisions := r.events, r.exposures, r.decisions
 	r.events, r.exposures, r.decisions = nil, nil, nil
 	r.mu.Unlock()
-	if r.folder != nil {
-		r.folder.close()
+	if r.spool != nil {
+		r.spool.close()
 	}
 	kept := func(e entry) bool { return e.file != nil }
-	Decisions{r}.lose(ctx, len(slices.DeleteFunc(decisions, kept)), why)
-	r.loseEvents(ctx, slices.DeleteFunc(events, kept), why)
+	Decisions{r}.reportLost(ctx, len(slices.DeleteFunc(decisions, kept)), why)
+	r.reportLostEvents(ctx, slices.DeleteFunc(events, kept), why)
 	for _, e := range slices.DeleteFunc(exposures, kept) {
-		var s sighting
-		_ = json.Unmarshal(e.text, &s) // it was made of one
-		r.loseExposures(ctx, s.Unit, s.Experiments, why)
+		var s wire.ExposuresRequest
+		_ = json.Unmarshal(e.text, &s) // the text was encoded from this type
+		r.reportLostExposures(ctx, s.Unit, s.Experiments, why)
 	}
 }

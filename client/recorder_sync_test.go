@@ -53,7 +53,7 @@ func TestRecorder_sendsInTheBackground(t *testing.T) {
 }
 
 // Nothing is lost in silence.
-func TestRecorder_saysWhatIsLost(t *testing.T) {
+func TestRecorder_reportsLosses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := clienttest.New()

@@ -7,14 +7,14 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// RejectedError lists what Record and Expose could not store, with Options.Strict. What is
-// not in it was stored.
+// RejectedError lists the events or exposures that Record or Expose could not store, if Options.Strict is set.
+// Everything else in the call was stored.
 type RejectedError struct {
-	Events    []EventResult // with the reason of each
-	Exposures []Exposure    // of experiments that do not exist
+	Events    []EventResult // each with the reason for its rejection
+	Exposures []Exposure    // exposures to experiments that do not exist
 }
 
-// Error names the first few.
+// Error describes the first five rejections and counts the rest.
 func (e *RejectedError) Error() string {
 	const most = 5
 	lines := make([]string, 0, most)
@@ -31,8 +31,8 @@ func (e *RejectedError) Error() string {
 	return fmt.Sprintf("%d not stored: %s", all, strings.Join(lines, "; "))
 }
 
-// strictError returns a *RejectedError if a strict client was told of anything that was not
-// stored.
+// strictError returns a *RejectedError if Options.Strict is set and the results include an event or exposure that was
+// rejected.
 func (c *Client) strictError(events []EventResult, exposures []Exposure) error {
 	if !c.strict {
 		return nil

@@ -8,46 +8,76 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// Report returns what the current run of an experiment has shown.
+// Report returns the results of an experiment's current run.
 func (c *Client) Report(ctx context.Context, experimentKey string) (content.Report, error) {
 	return c.ReportWith(ctx, experimentKey, content.Settings{})
 }
 
-// ReportWith is Report for those who choose what counts.
+// ReportWith is Report with settings that select the run, the units and the events.
 func (c *Client) ReportWith(ctx context.Context, experimentKey string, s content.Settings) (content.Report, error) {
-	path := "/v1/experiments/" + url.PathEscape(experimentKey) + "/report"
-	if q := s.Query(); len(q) > 0 {
-		path += "?" + q.Encode()
-	}
-	return fetch[content.Report](ctx, c, call{method: http.MethodGet, path: path, slow: true})
+	return fetchAnalysis[content.Report](ctx, c, experimentPath(experimentKey)+"/report", s.Query())
 }
 
-// ReportHistory returns how the results of an experiment's current run came about, day by day.
-func ReportHistory(ctx context.Context, c *Client, experimentKey string, q content.HistoryQuery) (content.History, error) {
-	path := "/v1/experiments/" + url.PathEscape(experimentKey) + "/report/history"
-	if values := q.Query(); len(values) > 0 {
-		path += "?" + values.Encode()
-	}
-	return fetch[content.History](ctx, c, call{method: http.MethodGet, path: path, slow: true})
+// Reports offers the analyses that complement [Client.Report], and maintains the data behind reports.
+type Reports struct{ client *Client }
+
+// Reports returns the methods for analyses.
+func (c *Client) Reports() Reports { return Reports{c} }
+
+// History returns the cumulative results of an experiment's run for each day.
+func (r Reports) History(ctx context.Context, experimentKey string, q content.HistoryQuery) (content.History, error) {
+	return fetchAnalysis[content.History](ctx, r.client, experimentPath(experimentKey)+"/report/history", q.Query())
 }
 
-// RebuildSums has the kept sums of an experiment's reports worked out anew.
-func RebuildSums(ctx context.Context, c *Client, experimentKey string) error {
-	return c.do(ctx, call{method: http.MethodDelete, path: "/v1/experiments/" + url.PathEscape(experimentKey) + "/report/sums"}, nil)
+// Holdout returns the combined effect of all experiments in a domain, by comparing its holdout with its other units.
+func (r Reports) Holdout(ctx context.Context, q content.HoldoutQuery) (content.Report, error) {
+	return fetchAnalysis[content.Report](ctx, r.client, "/v1/domains/"+url.PathEscape(q.Domain)+"/report", q.Query())
 }
 
-// Outliers lists the first thousand events that have too large a number.
-func Outliers(ctx context.Context, c *Client, q content.OutlierQuery) (content.Outliers, error) {
-	return fetch[content.Outliers](ctx, c, call{method: http.MethodGet, path: "/v1/outliers?" + q.Query().Encode(), slow: true})
+// Series returns sessions, units, orders and sales by day, week or month, for all units or for one experiment.
+func (r Reports) Series(ctx context.Context, q content.SeriesQuery) (content.Series, error) {
+	return fetchAnalysis[content.Series](ctx, r.client, "/v1/series", q.Query())
 }
 
-// VoidOutliers takes back all such events for good. It returns those that it did, also with an error.
-func VoidOutliers(ctx context.Context, c *Client, q content.OutlierQuery) (content.Outliers, error) {
+// Power returns how long an experiment must run to detect a lift, or which lift it can detect in a given time.
+func (r Reports) Power(ctx context.Context, q content.PowerQuery) (content.Power, error) {
+	return fetch[content.Power](ctx, r.client, call{method: http.MethodPost, path: "/v1/power", in: q, slow: true})
+}
+
+// Preview estimates how long a report takes, and lists the properties by which it can be broken down.
+func (r Reports) Preview(ctx context.Context, experimentKey string, s content.Settings) (content.Preview, error) {
+	q := content.Settings{Run: s.Run, By: s.By, Days: s.Days}.Query()
+	return fetch[content.Preview](ctx, r.client, call{method: http.MethodGet, path: experimentPath(experimentKey) + "/report/preview?" + q.Encode()})
+}
+
+// Gist computes the report of an experiment and returns its summary, which the service saves for Gists.
+func (r Reports) Gist(ctx context.Context, experimentKey string) (content.Gist, error) {
+	return fetchAnalysis[content.Gist](ctx, r.client, experimentPath(experimentKey)+"/report/gist", nil)
+}
+
+// Gists returns the latest saved summary of each experiment, without computing any report.
+func (r Reports) Gists(ctx context.Context) ([]content.Gist, error) {
+	out, err := fetch[content.Gists](ctx, r.client, call{method: http.MethodGet, path: "/v1/gists"})
+	return out.Gists, err
+}
+
+// RebuildSums makes the service recompute the incremental aggregates of an experiment.
+func (r Reports) RebuildSums(ctx context.Context, experimentKey string) error {
+	return r.client.do(ctx, call{method: http.MethodDelete, path: experimentPath(experimentKey) + "/report/sums"}, nil)
+}
+
+// Outliers lists the first thousand events whose amount or value exceeds a limit.
+func (r Reports) Outliers(ctx context.Context, q content.OutlierQuery) (content.Outliers, error) {
+	return fetchAnalysis[content.Outliers](ctx, r.client, "/v1/outliers", q.Query())
+}
+
+// VoidOutliers permanently voids all events that match q. Even after an error, it returns the events that it has voided.
+func (r Reports) VoidOutliers(ctx context.Context, q content.OutlierQuery) (content.Outliers, error) {
 	voided := content.Outliers{Events: []content.Outlier{}}
 	for {
-		found, err := Outliers(ctx, c, q)
+		found, err := r.Outliers(ctx, q)
 		for _, e := range found.Events {
-			if err := c.do(ctx, call{method: http.MethodDelete, path: "/v1/events/" + url.PathEscape(e.ID)}, nil); err != nil {
+			if err := r.client.do(ctx, call{method: http.MethodDelete, path: "/v1/events/" + url.PathEscape(e.ID)}, nil); err != nil {
 				return voided, err
 			}
 			voided.Events = append(voided.Events, e)
@@ -56,4 +86,12 @@ func VoidOutliers(ctx context.Context, c *Client, q content.OutlierQuery) (conte
 			return voided, err
 		}
 	}
+}
+
+// fetchAnalysis sends a GET request whose response may be slow.
+func fetchAnalysis[T any](ctx context.Context, c *Client, path string, query url.Values) (T, error) {
+	if len(query) > 0 {
+		path += "?" + query.Encode()
+	}
+	return fetch[T](ctx, c, call{method: http.MethodGet, path: path, slow: true})
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// SignUnit returns a token with which a page asks and reports for u alone, and for more ids
-// of the same visitor, each of another type. It expires at the given time, at most 31 days
-// ahead. The ids can be read in it.
+// SignUnit returns a signed user token, which lets a browser request treatments and send events for u only. The
+// optional units in more are other IDs of the same user, each of a different type. The token expires at the given time,
+// at most 31 days ahead. The IDs in the token are not encrypted.
 //
-// key is what xpd token signing-key prints. It must stay on the shop's servers.
+// The key is the output of "xpd token signing-key". It must never leave the application's servers.
 func SignUnit(key string, expires time.Time, u Unit, more ...Unit) (string, error) {
 	key = strings.TrimSpace(key)
 	name, _, ok := strings.Cut(key, ":")
-	if !ok { // the server's own token, perhaps, which must not get into a page
+	if !ok { // possibly the server's own token, which must not reach a browser
 		return "", errors.New("client: not a signing key: use what xpd token signing-key prints")
 	}
 	text := fmt.Appendf(nil, "%s:%d", name, expires.Unix())

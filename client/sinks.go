@@ -4,41 +4,55 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// Sinks are the systems that get all changes. Each call may be repeated, and returns how all of them stand.
+// Sinks manages the systems that receive all changes. Every method is safe to retry.
 type Sinks struct{ Client *Client }
 
-// List changes nothing.
+// Sinks returns the methods for sinks.
+func (c *Client) Sinks() Sinks { return Sinks{c} }
+
+// List returns the status of all sinks, as do the methods that change a sink.
 func (s Sinks) List(ctx context.Context) (pipeline.Sinks, error) {
 	return fetch[pipeline.Sinks](ctx, s.Client, call{method: http.MethodGet, path: "/v1/sinks", slow: true})
 }
 
-// Add has a sink get what is there, and all that follows.
+// Add adds a sink. xpd backfills the existing rows and then streams new changes.
 func (s Sinks) Add(ctx context.Context, a pipeline.Addition) (pipeline.Sinks, error) {
 	return s.change(ctx, http.MethodPut, a.Name, "", a)
 }
 
-// Remove forgets a sink. What it has got stays there.
+// Remove deletes a sink. Data that was already delivered stays at the destination.
 func (s Sinks) Remove(ctx context.Context, name string) (pipeline.Sinks, error) {
 	return s.change(ctx, http.MethodDelete, name, "", nil)
 }
 
-// Pause has a sink get nothing for now.
+// Pause suspends delivery to a sink.
 func (s Sinks) Pause(ctx context.Context, name string) (pipeline.Sinks, error) {
 	return s.change(ctx, http.MethodPost, name, "/pause", nil)
 }
 
-// Resume lets a sink go on from its place.
+// Resume continues delivery from the sink's offset.
 func (s Sinks) Resume(ctx context.Context, name string) (pipeline.Sinks, error) {
 	return s.change(ctx, http.MethodPost, name, "/resume", nil)
 }
 
-// Replay has a sink get rows once more.
+// Replay delivers rows to a sink again.
 func (s Sinks) Replay(ctx context.Context, name string, r pipeline.Replay) (pipeline.Sinks, error) {
 	return s.change(ctx, http.MethodPost, name, "/replay", r)
+}
+
+// ListEvents reads a page of events back from a sink, instead of returning the status of the sinks. It always reads the
+// current generation, and ignores q.Generation.
+func (s Sinks) ListEvents(ctx context.Context, name string, q pipeline.EventQuery) (pipeline.EventPage, error) {
+	if err := pipeline.CheckName(name); err != nil {
+		return pipeline.EventPage{}, err
+	}
+	query := url.Values{"from": {q.From.Format(time.RFC3339Nano)}, "to": {q.To.Format(time.RFC3339Nano)}, "cursor": {q.Cursor}}
+	return fetch[pipeline.EventPage](ctx, s.Client, call{method: http.MethodGet, path: "/v1/sinks/" + name + "/events?" + query.Encode(), slow: true})
 }
 
 func (s Sinks) change(ctx context.Context, method, name, verb string, in any) (pipeline.Sinks, error) {

@@ -2,31 +2,21 @@ package client
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
 // TargetVersion is one version of a domain, a layer or a segment.
-type TargetVersion struct {
-	Version    int64               `json:"version"`
-	At         time.Time           `json:"at"`
-	Author     string              `json:"author,omitempty"`
-	Reason     string              `json:"reason,omitempty"`
-	Changes    []experiment.Change `json:"changes,omitempty"`    // against the version before
-	Definition json.RawMessage     `json:"definition,omitempty"` // nil in a list
-}
+type TargetVersion = wire.TargetVersion
 
 // Versions returns all versions of a domain, a layer or a segment, the newest first.
 func (t Targets) Versions(ctx context.Context, kind experiment.TargetKind, key string) ([]TargetVersion, error) {
-	var out struct {
-		Versions []TargetVersion `json:"versions"`
-	}
+	var out wire.TargetVersions
 	err := t.c.do(ctx, call{method: http.MethodGet, path: targetPath(kind, key) + "/versions"}, &out)
 	return out.Versions, err
 }
@@ -43,16 +33,17 @@ func targetPath(kind experiment.TargetKind, key string) string {
 }
 
 func listPath(ctx context.Context, segment, unitType string) string {
-	path := notedTarget(ctx, targetPath(experiment.TargetSegment, segment)+"/units")
+	path := targetPathWithNote(ctx, targetPath(experiment.TargetSegment, segment)+"/units")
 	if strings.Contains(path, "?") {
 		return path + "&type=" + url.QueryEscape(unitType)
 	}
 	return path + "?type=" + url.QueryEscape(unitType)
 }
 
-// notedTarget is noted for changes that nobody refuses for their bias.
-func notedTarget(ctx context.Context, path string) string {
+// targetPathWithNote is like pathWithNote, for domains, layers, segments and shared metrics. It omits accept_bias,
+// because changes to these objects are never refused for bias.
+func targetPathWithNote(ctx context.Context, path string) string {
 	n := experiment.NoteOf(ctx)
 	n.AcceptBias = false
-	return noted(experiment.WithNote(ctx, n), path)
+	return pathWithNote(experiment.WithNote(ctx, n), path)
 }

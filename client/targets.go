@@ -7,73 +7,67 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Targets says whom experiments are for.
+// Targets manages the objects that determine an experiment's audience: domains, segments, testers and exclusions.
 type Targets struct{ c *Client }
 
-// NewTargets returns those of the cluster that c reaches.
-func NewTargets(c *Client) Targets { return Targets{c} }
+// Targets returns the accessor for domains, segments, testers and exclusions.
+func (c *Client) Targets() Targets { return Targets{c} }
 
-// CreateLayer creates a layer of a domain. One that is there already and the same is returned.
+// CreateLayer creates a layer in a domain. If an identical layer already exists, CreateLayer returns it.
 func (t Targets) CreateLayer(ctx context.Context, l experiment.Layer) (Layer, error) {
-	in := map[string]string{"key": l.Key, "unit_type": l.UnitType}
-	if l.Domain != "" {
-		in["domain"] = l.Domain
-	}
-	return fetch[Layer](ctx, t.c, call{method: http.MethodPost, path: notedTarget(ctx, "/v1/layers"), in: in})
+	in := wire.LayerDefinition{Key: l.Key, UnitType: l.UnitType, Domain: l.Domain}
+	return fetch[Layer](ctx, t.c, call{method: http.MethodPost, path: targetPathWithNote(ctx, "/v1/layers"), in: in})
 }
 
 // Domains returns all domains.
 func (t Targets) Domains(ctx context.Context) ([]experiment.Domain, error) {
-	var out struct {
-		Domains []experiment.Domain `json:"domains"`
-	}
+	var out wire.Domains
 	err := t.c.do(ctx, call{method: http.MethodGet, path: "/v1/domains"}, &out)
 	return out.Domains, err
 }
 
-// PutDomain makes a domain, or changes the given version of it; 0 stands for any.
+// PutDomain creates a domain or changes the given version. Version 0 matches any version.
 func (t Targets) PutDomain(ctx context.Context, d experiment.Domain, version int64) (experiment.Domain, error) {
-	return put[experiment.Domain](ctx, t.c, "/v1/domains/"+url.PathEscape(d.Key), version, d)
+	return putVersioned[experiment.Domain](ctx, t.c, "/v1/domains/"+url.PathEscape(d.Key), version, d)
 }
 
 // Segments returns all segments.
 func (t Targets) Segments(ctx context.Context) ([]experiment.Segment, error) {
-	var out struct {
-		Segments []experiment.Segment `json:"segments"`
-	}
+	var out wire.Segments
 	err := t.c.do(ctx, call{method: http.MethodGet, path: "/v1/segments"}, &out)
 	return out.Segments, err
 }
 
-// PutSegment makes a segment, or changes the given version of it; 0 stands for any. Its list
-// stays.
+// PutSegment creates an audience segment or changes the given version. Version 0 matches any version. The segment's
+// list of IDs is unchanged.
 func (t Targets) PutSegment(ctx context.Context, g experiment.Segment, version int64) (experiment.Segment, error) {
-	return put[experiment.Segment](ctx, t.c, "/v1/segments/"+url.PathEscape(g.Key), version, g)
+	return putVersioned[experiment.Segment](ctx, t.c, "/v1/segments/"+url.PathEscape(g.Key), version, g)
 }
 
-// ListUnits replaces the list of a segment by units of a type.
+// ListUnits replaces a segment's list of IDs with the given IDs, which all have the type unitType.
 func (t Targets) ListUnits(ctx context.Context, segment, unitType string, ids []string) (experiment.Segment, error) {
 	return fetch[experiment.Segment](ctx, t.c, call{
 		method: http.MethodPut, path: listPath(ctx, segment, unitType),
-		lines: []byte(strings.Join(ids, "\n") + "\n"), slow: true, patient: true,
+		lines: []byte(strings.Join(ids, "\n") + "\n"), slow: true, background: true,
 	})
 }
 
-// TryTreatment gives a unit a treatment of an experiment to try out, whatever the experiment's
-// state; an empty one ends that. Nothing counts what the unit does.
+// TryTreatment makes a unit a tester: it forces the unit's treatment, whatever the experiment's state. An empty
+// treatment removes the tester. Reports ignore testers.
 func (t Targets) TryTreatment(ctx context.Context, experimentKey string, u Unit, treatment string) error {
-	q := call{method: http.MethodPut, path: experimentPath(experimentKey) + "/testers/" + unitPath(u), in: map[string]string{"treatment": treatment}}
+	q := call{method: http.MethodPut, path: experimentPath(experimentKey) + "/testers/" + unitPath(u), in: wire.Tester{Treatment: treatment}}
 	if treatment == "" {
 		q.method, q.in = http.MethodDelete, nil
 	}
 	return t.c.do(ctx, q, nil)
 }
 
-// Exclude takes a unit out of all reports, those of the past too; an empty reason undoes that.
+// Exclude excludes a unit from all reports, including reports of past runs. An empty reason removes the exclusion.
 func (t Targets) Exclude(ctx context.Context, u Unit, reason string) error {
-	q := call{method: http.MethodPut, path: "/v1/units/" + unitPath(u) + "/exclusion", in: map[string]string{"reason": reason}}
+	q := call{method: http.MethodPut, path: "/v1/units/" + unitPath(u) + "/exclusion", in: wire.Exclusion{Reason: reason}}
 	if reason == "" {
 		q.method, q.in = http.MethodDelete, nil
 	}
@@ -82,8 +76,8 @@ func (t Targets) Exclude(ctx context.Context, u Unit, reason string) error {
 
 func unitPath(u Unit) string { return url.PathEscape(u.Type) + "/" + url.PathEscape(u.ID) }
 
-func put[T any](ctx context.Context, c *Client, path string, version int64, in T) (T, error) {
-	q := call{method: http.MethodPut, path: notedTarget(ctx, path), in: in}
+func putVersioned[T any](ctx context.Context, c *Client, path string, version int64, in T) (T, error) {
+	q := call{method: http.MethodPut, path: targetPathWithNote(ctx, path), in: in}
 	if version != 0 {
 		q.ifMatch = etag(version)
 	}

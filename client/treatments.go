@@ -9,50 +9,36 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
-// Treatment is what a unit gets from one experiment. Treatment and Values are
-// empty unless it is assigned, forced or shipped: see Reason.
-type Treatment struct {
-	Experiment string                      `json:"experiment"`
-	Treatment  string                      `json:"treatment"`
-	Values     map[string]experiment.Value `json:"values"`
-	Reason     experiment.Reason           `json:"reason"`
-	Detail     string                      `json:"detail"` // why a rule failed
-	Run        int                         `json:"run"`
-	Version    int64                       `json:"version"`
-}
+// Treatment is the treatment that a unit gets from one experiment. Read its values with StringOr and similar methods.
+type Treatment = wire.Decision
 
-// Treatments returns what the unit gets from the named experiments, or from all
-// that apply to it. The answer is durable.
+// Treatments returns the unit's treatments in the named experiments, or in all experiments that apply to the unit if
+// none is named. New assignments are stored durably before Treatments returns.
 func (c *Client) Treatments(ctx context.Context, u Unit, experiments ...string) (all []Treatment, _ error) {
-	defer func() { noteRuns(c.exposures, u, all) }()
+	defer func() { cacheRuns(c.exposures, u, all) }()
 	key := treatmentsKey{u, strings.Join(experiments, "\x00")}
 	had, ok := c.treatments.get(key)
-	if ok && time.Since(had.at) < c.keep {
-		return had.copy(), nil
+	if ok && time.Since(had.at) < c.treatmentTTL {
+		return had.clone(), nil
 	}
-	in := struct {
-		Unit        Unit     `json:"unit"`
-		Experiments []string `json:"experiments,omitempty"`
-	}{u, experiments}
-	var out struct {
-		Treatments []Treatment `json:"treatments"`
-	}
-	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/treatments", in: in, races: true}, &out)
+	in := Question{Unit: u, Experiments: experiments}
+	var out wire.TreatmentsResponse
+	err := c.do(ctx, call{method: http.MethodPost, path: "/v1/treatments", in: in, hedgeable: true}, &out)
 	if ok && errors.Is(err, ErrUnavailable) {
-		return had.copy(), nil
+		return had.clone(), nil
 	}
-	if err == nil && c.keep > 0 {
-		c.treatments.put(key, keptTreatments{out.Treatments, time.Now()})
-		return keptTreatments{of: out.Treatments}.copy(), nil
+	if err == nil && c.treatmentTTL > 0 {
+		c.treatments.put(key, cachedTreatments{out.Treatments, time.Now()})
+		return cachedTreatments{treatments: out.Treatments}.clone(), nil
 	}
 	return out.Treatments, err
 }
 
-// Treatment returns what the unit gets from one experiment. It can be used beside an error,
-// too: then StringOr and the like return their defaults.
+// Treatment returns the unit's treatment in one experiment. The result is usable even if there is an error: StringOr
+// and similar methods then return their defaults.
 func (c *Client) Treatment(ctx context.Context, u Unit, experiment string) (Treatment, error) {
 	all, err := c.Treatments(ctx, u, experiment)
 	if err != nil || len(all) == 0 {
@@ -66,14 +52,14 @@ type treatmentsKey struct {
 	experiments string
 }
 
-type keptTreatments struct {
-	of []Treatment
-	at time.Time
+type cachedTreatments struct {
+	treatments []Treatment
+	at         time.Time
 }
 
-// copy returns treatments that their reader may change.
-func (k keptTreatments) copy() []Treatment {
-	out := slices.Clone(k.of)
+// clone returns a copy of the treatments that the caller may modify.
+func (k cachedTreatments) clone() []Treatment {
+	out := slices.Clone(k.treatments)
 	for i := range out {
 		out[i].Values = maps.Clone(out[i].Values)
 	}

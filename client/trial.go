@@ -6,52 +6,45 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
-	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/failover/wire"
 )
 
-// TrialPlan is the trial of settings under way, and what another one would do now, as the
-// node SeenBy sees it.
-type TrialPlan struct {
-	failover.TrialPlan
+// Trials manages trials of PostgreSQL settings. Its methods need the role dba.
+type Trials struct{ c *Client }
 
-	SeenBy pgcluster.NodeID `json:"seen_by"`
+// Trials returns the API for trials of PostgreSQL settings.
+func (c *Client) Trials() Trials { return Trials{c} }
+
+// TrialPlan holds the running trial of settings and the dry run of a new trial, as one node sees them.
+type TrialPlan = wire.TrialPlan
+
+const trialPath = "/v1/cluster/trial"
+
+// Status returns the running trial and the dry run of a new trial. It changes nothing.
+func (t Trials) Status(ctx context.Context) (TrialPlan, error) {
+	return fetch[TrialPlan](ctx, t.c, call{method: http.MethodGet, path: trialPath})
 }
 
-type trialAnswer struct {
-	Trial *failover.Trial `json:"trial"`
-}
-
-// SettingsTrial returns the trial under way, and what another one would do. Nothing is done.
-func SettingsTrial(ctx context.Context, c *Client) (TrialPlan, error) {
-	return fetch[TrialPlan](ctx, c, call{method: http.MethodGet, path: "/v1/cluster/trial"})
-}
-
-// TrySettings begins to try settings of PostgreSQL: on one standby first, then on all nodes.
-// They go back by themselves if that does harm, or if nobody confirms them in time.
-func TrySettings(ctx context.Context, c *Client, w failover.Wish) (failover.Trial, error) {
-	in := struct {
-		Postgres map[string]string `json:"postgres"`
-		Watch    int64             `json:"watch_seconds"`
-		Within   int64             `json:"confirm_within_seconds"`
-		Reason   string            `json:"reason"`
-	}{w.Set, int64(w.Watch / time.Second), int64(w.Within / time.Second), w.Reason}
-	var out trialAnswer
-	if err := c.change(ctx, "try settings", http.MethodPost, "/v1/cluster/trial", in, &out); err != nil || out.Trial == nil {
+// Begin applies settings to one standby first, and then to all nodes. The cluster reverts the settings if they cause
+// harm or are not confirmed in time.
+func (t Trials) Begin(ctx context.Context, w failover.Wish) (failover.Trial, error) {
+	in := wire.TrialRequest{Postgres: w.Set, Watch: int64(w.Watch / time.Second), Within: int64(w.Within / time.Second), Reason: w.Reason}
+	var out wire.TrialAnswer
+	if err := t.c.change(ctx, "try settings", http.MethodPost, trialPath, in, &out); err != nil {
 		return failover.Trial{}, err
 	}
-	return *out.Trial, nil
+	return valueOrZero(out.Trial), nil
 }
 
-// ConfirmSettings lets the settings stay that are tried and that all nodes have.
-func ConfirmSettings(ctx context.Context, c *Client, reason string) error {
-	var out trialAnswer
-	return c.change(ctx, "confirm settings", http.MethodPost, "/v1/cluster/trial/confirm", map[string]string{"reason": reason}, &out)
+// Confirm keeps the settings of the running trial. All nodes must have them.
+func (t Trials) Confirm(ctx context.Context, reason string) error {
+	var out wire.TrialAnswer
+	return t.c.change(ctx, "confirm settings", http.MethodPost, trialPath+"/confirm", wire.ReasonRequest{Reason: reason}, &out)
 }
 
-// UndoSettings begins to take back the settings that are tried or, if none are, those that
-// were confirmed last. It returns what is under way then.
-func UndoSettings(ctx context.Context, c *Client, reason string) (*failover.Trial, error) {
-	var out trialAnswer
-	err := c.change(ctx, "take back settings", http.MethodDelete, "/v1/cluster/trial", map[string]string{"reason": reason}, &out)
+// Undo starts to revert the running trial or, if there is none, the last confirmed trial. It returns the trial that is running afterwards.
+func (t Trials) Undo(ctx context.Context, reason string) (*failover.Trial, error) {
+	var out wire.TrialAnswer
+	err := t.c.change(ctx, "take back settings", http.MethodDelete, trialPath, wire.ReasonRequest{Reason: reason}, &out)
 	return out.Trial, err
 }

@@ -46,7 +46,7 @@ func (a *answering) client(t *testing.T, o client.Options) *client.Client {
 }
 
 // A shop asks and confirms on every page; the service hears of the first exposure in each run.
-func TestExpose_remembers(t *testing.T) {
+func TestExpose_cachesExposures(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first := time.Date(2026, 5, 4, 3, 2, 1, 0, time.UTC)
@@ -58,7 +58,7 @@ func TestExpose_remembers(t *testing.T) {
 			t.Helper()
 			if run > 0 {
 				a.answers["/v1/treatments"] = fmt.Sprintf(`{"treatments":[{"experiment":"button","reason":"assigned","run":%d}]}`, run)
-				if _, err := client.Ask(t.Context(), c, client.Question{Unit: u}); err != nil {
+				if _, err := c.Ask(t.Context(), client.Question{Unit: u}); err != nil {
 					t.Error(err)
 				}
 			}

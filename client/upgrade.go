@@ -3,59 +3,65 @@ package client
 import (
 	"context"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"time"
 
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/wire"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Upgrades takes a cluster to another major version of PostgreSQL. It needs the role dba. Each change
-// returns at once; it has ended when Status is not busy any more.
+// Upgrades manages major upgrades of PostgreSQL. Its methods need the role dba. Each change returns immediately, and
+// has finished when Status no longer reports that the upgrade is busy.
 type Upgrades struct{ c *Client }
 
-// UpgradesOf returns those of c's cluster.
-func UpgradesOf(c *Client) Upgrades { return Upgrades{c} }
+// Upgrades returns the API for major upgrades of PostgreSQL.
+func (c *Client) Upgrades() Upgrades { return Upgrades{c} }
 
 const upgradePath = "/v1/cluster/upgrade"
 
-// Status returns where the last one stands.
+// Status returns the status of the latest upgrade.
 func (u Upgrades) Status(ctx context.Context) (failover.UpgradeStatus, error) {
 	return fetch[failover.UpgradeStatus](ctx, u.c, call{method: http.MethodGet, path: upgradePath})
 }
 
-func (u Upgrades) change(ctx context.Context, method, path string, in map[string]any) (failover.UpgradeStatus, error) {
+func (u Upgrades) change(ctx context.Context, method, path string, in any) (failover.UpgradeStatus, error) {
 	var out failover.UpgradeStatus
 	err := u.c.change(ctx, "upgrade", method, upgradePath+path, in, &out)
 	return out, err
 }
 
-func wholeSeconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }
+// wholeSeconds rounds d up to whole seconds, within the range of int32.
+func wholeSeconds(d time.Duration) int32 {
+	return int32(min(max(math.Ceil(d.Seconds()), math.MinInt32), math.MaxInt32))
+}
 
-// Begin starts one. It is given up if writes have waited for maxPause before its point of no
-// return; 0 is [failover.UsualMaxPause].
+// Begin starts an upgrade to the given major version. The upgrade is aborted if writes have been blocked for maxPause
+// before the point of no return. Zero means [failover.UsualMaxPause].
 func (u Upgrades) Begin(ctx context.Context, major int, maxPause time.Duration, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodPost, "", map[string]any{"to": major, "max_pause_seconds": wholeSeconds(maxPause), "reason": reason})
+	return u.change(ctx, http.MethodPost, "", wire.UpgradeRequest{To: major, MaxPause: wholeSeconds(maxPause), Reason: reason})
 }
 
-// Finish deletes the old version's data.
+// Finish completes an upgrade by deleting the old version's data. A rollback is impossible afterwards.
 func (u Upgrades) Finish(ctx context.Context, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodPost, "/finish", map[string]any{"reason": reason})
+	return u.change(ctx, http.MethodPost, "/finish", wire.ReasonRequest{Reason: reason})
 }
 
-// Undo goes back to the old version with all that was written since. If that cannot be, the stage
-// returns to upgraded, with a reason.
+// Undo rolls back to the old version and keeps all writes since the upgrade. If the rollback is not possible, the stage
+// returns to upgraded and the status gives the reason.
 func (u Upgrades) Undo(ctx context.Context, maxPause time.Duration, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodPost, "/undo", map[string]any{"max_pause_seconds": wholeSeconds(maxPause), "reason": reason})
+	return u.change(ctx, http.MethodPost, "/undo", wire.UndoRequest{MaxPause: wholeSeconds(maxPause), Reason: reason})
 }
 
-// Cancel gives up an upgrade or an undoing before its point of no return.
+// Cancel aborts an upgrade or a rollback before its point of no return.
 func (u Upgrades) Cancel(ctx context.Context, reason string) (failover.UpgradeStatus, error) {
-	return u.change(ctx, http.MethodDelete, "", map[string]any{"reason": reason})
+	return u.change(ctx, http.MethodDelete, "", wire.ReasonRequest{Reason: reason})
 }
 
-// UpgradePeer joins in and out with what a node has for others during an upgrade, until either side ends.
+// UpgradePeer connects in and out to a stream that a node serves to other nodes during an upgrade. The argument what
+// selects the stream. UpgradePeer returns when either side closes the stream.
 func (c *NodeClient) UpgradePeer(ctx context.Context, id pgcluster.NodeID, what string, in io.Reader, out io.Writer) error {
-	return c.join(ctx, id, "/v1/node/upgrade?"+url.Values{"what": {what}}.Encode(), in, out)
+	return c.tunnel(ctx, id, "/v1/node/upgrade?"+url.Values{"what": {what}}.Encode(), in, out)
 }

@@ -6,42 +6,36 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/wire"
 )
 
 // Version is one version of an experiment.
-type Version struct {
-	Version      int64               `json:"version"`
-	State        experiment.State    `json:"state"`
-	Run          int                 `json:"run,omitempty"` // 0 for a draft
-	At           time.Time           `json:"at"`
-	Author       string              `json:"author,omitempty"`
-	Reason       string              `json:"reason,omitempty"`
-	AcceptedBias bool                `json:"accepted_bias,omitempty"` // it was refused at first
-	Changes      []experiment.Change `json:"changes,omitempty"`       // against the version before
-	Definition   *Definition         `json:"definition,omitempty"`    // nil in a list
-}
+type Version = wire.Version
 
-// Versions returns all versions of an experiment, the newest first.
-func Versions(ctx context.Context, c *Client, key string) ([]Version, error) {
-	var out struct {
-		Versions []Version `json:"versions"`
-	}
-	err := c.do(ctx, call{method: http.MethodGet, path: experimentPath(key) + "/versions"}, &out)
+// ExperimentVersions reads the version history of experiments.
+type ExperimentVersions struct{ c *Client }
+
+// Versions returns the accessor that reads the version history of experiments.
+func (c *Client) Versions() ExperimentVersions { return ExperimentVersions{c} }
+
+// List returns all versions of an experiment, with the newest first.
+func (v ExperimentVersions) List(ctx context.Context, key string) ([]Version, error) {
+	var out wire.Versions
+	err := v.c.do(ctx, call{method: http.MethodGet, path: experimentPath(key) + "/versions"}, &out)
 	return out.Versions, err
 }
 
-// VersionOf returns a version of an experiment with its definition, which ReviseExperiment
-// takes to go back to it.
-func VersionOf(ctx context.Context, c *Client, key string, version int64) (Version, error) {
-	return fetch[Version](ctx, c, call{method: http.MethodGet, path: experimentPath(key) + "/versions/" + strconv.FormatInt(version, 10)})
+// Get returns one version of an experiment.
+// To revert to that version, pass its definition to Client.ReviseExperiment.
+func (v ExperimentVersions) Get(ctx context.Context, key string, version int64) (Version, error) {
+	return fetch[Version](ctx, v.c, call{method: http.MethodGet, path: experimentPath(key) + "/versions/" + strconv.FormatInt(version, 10)})
 }
 
-// noted returns the path of a change of an experiment with what the experiment.Note of ctx
-// says about it: the reason, and whether it is a dry run.
-func noted(ctx context.Context, path string) string {
+// pathWithNote adds the experiment.Note of ctx to path as query parameters: the reason for a change, whether it is a
+// dry run, and whether bias is accepted.
+func pathWithNote(ctx context.Context, path string) string {
 	n := experiment.NoteOf(ctx)
 	q := url.Values{}
 	if n.Reason != "" {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client/clienttest"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 type request struct{ name, path, body, header string }
@@ -33,7 +32,7 @@ func (q request) answer(t *testing.T, h http.Handler) string {
 // The same requests get the same answers as from an xpd on PostgreSQL.
 func TestService_answersAsXPD(t *testing.T) {
 	t.Parallel()
-	xpd, s := apitest.Serve(t, pgtest.New(t)).Routes, clienttest.New()
+	xpd, s := apitest.Serve(t, apitest.NewDB(t)).Routes, clienttest.New()
 	for key, unitType := range map[string]string{"button": "user", "prices": "company"} {
 		s.Assign(key, "green", map[string]any{key: "green"})
 		for _, q := range []request{

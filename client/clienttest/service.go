@@ -1,10 +1,10 @@
-// Package clienttest is an xpd for the unit tests of a shop: in the memory of the test,
-// without network and database. It gives the treatments that a test names, and shows what
-// the shop has reported.
+// Package clienttest provides an in-memory fake of xpd for an application's unit tests. It needs no network and no
+// database. It returns the treatments that the test configures, and lets the test inspect the exposures and events that
+// the application reported.
 //
-// It serves treatments, exposures, events and aliases only, by xpd's own routes, so it refuses
-// what xpd refuses. It draws nothing: a unit that the test gave no treatment gets none, and
-// only one that has asked for its treatment can be exposed to it.
+// The fake serves only treatments, exposures, events and aliases. It uses xpd's real HTTP handlers, so it rejects the
+// same requests as xpd. It does no bucketing: a unit gets only a treatment that the test has configured. A unit can be
+// exposed only after it has requested its treatment.
 package clienttest
 
 import (
@@ -17,24 +17,24 @@ import (
 	"sync"
 	"time"
 
-	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/experiment/httpapi"
 )
 
-// Service is an http.Handler, too: for programs that ask over a network. It is safe for
+// Service is a fake xpd. It is also an http.Handler, for programs that need to connect over a network. It is safe for
 // concurrent use.
 type Service struct {
 	routes http.Handler
 
-	mu        sync.Mutex
-	down      bool
-	given     map[string]map[client.Unit]experiment.Decision // by experiment; the zero unit is every other
-	unitTypes map[string]string                              // by experiment, once it is known
-	exposed   map[exposure]time.Time
-	people    people
-	events    []client.Event
-	recorded  map[experiment.EventID]bool
+	mu         sync.Mutex
+	down       bool
+	treatments map[string]map[client.Unit]experiment.Decision // by experiment; the zero Unit holds the default
+	unitTypes  map[string]string                              // by experiment, if known
+	exposed    map[exposure]time.Time
+	identities identities
+	events     []client.Event
+	recorded   map[experiment.EventID]bool
 }
 
 type exposure struct {
@@ -45,57 +45,56 @@ type exposure struct {
 // New returns a Service without any experiment.
 func New() *Service {
 	s := &Service{
-		given: map[string]map[client.Unit]experiment.Decision{}, unitTypes: map[string]string{},
-		exposed: map[exposure]time.Time{}, people: newPeople(), recorded: map[experiment.EventID]bool{},
+		treatments: map[string]map[client.Unit]experiment.Decision{}, unitTypes: map[string]string{},
+		exposed: map[exposure]time.Time{}, identities: newIdentities(), recorded: map[experiment.EventID]bool{},
 	}
-	s.routes = api.UnitHandler(store{s})
+	s.routes = httpapi.UnitHandler(store{s})
 	return s
 }
 
-// Client returns a client of s alone, set up as o says, but for its way to the service.
+// Client returns a client that calls s directly. It applies o, except for the fields HTTP, TLS and Token.
 func (s *Service) Client(o client.Options) *client.Client {
 	o.HTTP, o.TLS, o.Token = &http.Client{Transport: transport{s}}, nil, ""
 	c, err := client.NewWith([]string{"http://xpd.test"}, o)
 	if err != nil {
-		panic(fmt.Sprintf("clienttest: %v", err)) // nothing in o can be wrong now
+		panic(fmt.Sprintf("clienttest: %v", err)) // the remaining options cannot be invalid
 	}
 	return c
 }
 
-// Assign gives units a treatment of an experiment, with values that are strings, bools,
-// ints or floats; without units, it gives it to every one that has none of its own. It
-// panics if a value is anything else.
+// Assign configures the treatment that the given units get in an experiment. Without units, it sets the default for all
+// units that have no treatment of their own. Assign panics if a value is not a string, bool, int, int64 or float64.
 func (s *Service) Assign(experimentKey, treatment string, values map[string]any, units ...client.Unit) {
 	t := experiment.Decision{
 		Experiment: experimentKey, Treatment: treatment, Reason: experiment.ReasonAssigned, Run: 1, Version: 1,
 		Values: make(map[string]experiment.Value, len(values)),
 	}
 	for name, v := range values {
-		t.Values[name] = value(v)
+		t.Values[name] = toValue(v)
 	}
 	if len(units) == 0 {
 		units = []client.Unit{{}}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.given[experimentKey] == nil {
-		s.given[experimentKey] = map[client.Unit]experiment.Decision{}
+	if s.treatments[experimentKey] == nil {
+		s.treatments[experimentKey] = map[client.Unit]experiment.Decision{}
 	}
 	for _, u := range units {
-		s.given[experimentKey][u] = t
+		s.treatments[experimentKey][u] = t
 		s.unitTypes[experimentKey] = cmp.Or(s.unitTypes[experimentKey], u.Type)
 	}
 }
 
-// SetUnitType says of which type the units of an experiment are, as its layer does. Without that
-// it is the type of the first unit that Assign names, or else of the first that asks.
+// SetUnitType sets an experiment's unit type, as the experiment's layer does in xpd. The default is the type of the
+// first unit that is passed to Assign, or else of the first unit that requests a treatment.
 func (s *Service) SetUnitType(experimentKey, unitType string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unitTypes[experimentKey] = unitType
 }
 
-func value(v any) experiment.Value {
+func toValue(v any) experiment.Value {
 	switch x := v.(type) {
 	case string:
 		return experiment.StringValue(x)
@@ -111,37 +110,36 @@ func value(v any) experiment.Value {
 	panic(fmt.Sprintf("clienttest: no treatment has a value of type %T", v))
 }
 
-// SetDown makes every node refuse connections, or has them back.
+// SetDown starts or ends a simulated outage, during which the clients from Client get connection errors.
 func (s *Service) SetDown(down bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.down = down
 }
 
-// Exposed reports whether the shop confirmed that u, or the person whose id it is, saw its
-// treatment.
+// Exposed reports whether the application has recorded an exposure for u, or for an ID merged with u.
 func (s *Service) Exposed(u client.Unit, experimentKey string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.exposedAt(exposure{u, experimentKey}).IsZero()
 }
 
-// Events returns the events that were accepted, in their order.
+// Events returns the accepted events in order of arrival.
 func (s *Service) Events() []client.Event {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.events)
 }
 
-// ServeHTTP answers as an xpd does.
+// ServeHTTP serves xpd's API for treatments, exposures, events and aliases.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.routes.ServeHTTP(w, r)
 }
 
-// transport passes requests on without a network.
+// transport delivers requests to a Service without a network.
 type transport struct{ s *Service }
 
-// RoundTrip returns the answer of the service.
+// RoundTrip implements http.RoundTripper.
 func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	t.s.mu.Lock()
 	down := t.s.down
@@ -157,27 +155,27 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// treatmentOf returns what u gets from an experiment.
+// treatmentOf returns the decision for u in an experiment.
 func (s *Service) treatmentOf(u client.Unit, experimentKey string) experiment.Decision {
-	units, known := s.given[experimentKey]
+	units, known := s.treatments[experimentKey]
 	if !known {
 		return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonUnknownExperiment}
 	}
 	if u.Type != s.unitTypes[experimentKey] {
 		return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonWrongUnitType}
 	}
-	every, some := units[client.Unit{}]
-	for _, id := range s.people.ids(u, experimentKey) {
+	fallback, hasFallback := units[client.Unit{}]
+	for _, id := range s.identities.aliasesOf(u, experimentKey) {
 		t, ok := units[id]
-		if _, had := s.people.had[exposure{id, experimentKey}]; had && !ok {
-			t, ok = every, some
+		if _, had := s.identities.assigned[exposure{id, experimentKey}]; had && !ok {
+			t, ok = fallback, hasFallback
 		}
 		if ok {
 			return t
 		}
 	}
-	if some {
-		return every
+	if hasFallback {
+		return fallback
 	}
 	return experiment.Decision{Experiment: experimentKey, Reason: experiment.ReasonTraffic}
 }

@@ -61,7 +61,7 @@ func TestService_askedByAHandler(t *testing.T) {
 	shop := chi.NewRouter()
 	shop.Route("/cart", func(r chi.Router) {
 		r.Get("/items", func(_ http.ResponseWriter, r *http.Request) {
-			got, err = client.Ask(r.Context(), s.Client(client.Options{}), client.Question{
+			got, err = s.Client(client.Options{}).Ask(r.Context(), client.Question{
 				Unit: client.Unit{Type: "user", ID: "ann"}, Units: []client.Unit{{Type: "company", ID: "acme"}},
 			})
 		})

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// store is a Service as the routes see it. They have checked all that it is given.
+// store adapts a Service to httpapi.UnitStore. The handlers have already validated all arguments.
 type store struct{ *Service }
 
 func (s store) Treatments(ctx context.Context, u experiment.Unit, keys []string) ([]experiment.Decision, error) {
@@ -24,19 +24,19 @@ func (s store) Decide(_ context.Context, q experiment.Question) (experiment.Answ
 	defer s.mu.Unlock()
 	u, keys := client.Unit(q.Unit), q.Experiments
 	if keys == nil {
-		keys = slices.Sorted(maps.Keys(s.given))
+		keys = slices.Sorted(maps.Keys(s.treatments))
 	}
 	a := experiment.Answer{Values: map[string]experiment.Value{}}
 	for i, key := range keys {
-		if s.given[key] != nil && s.unitTypes[key] == "" {
+		if s.treatments[key] != nil && s.unitTypes[key] == "" {
 			s.unitTypes[key] = u.Type
 		}
 		d := s.treatmentOf(u, key)
 		if slices.Contains(keys[:i], key) || q.Experiments == nil && d.Reason == experiment.ReasonWrongUnitType {
 			continue
 		}
-		if x := (exposure{u, key}); d.Treatment != "" && s.people.had[x] == 0 {
-			s.people.had[x] = len(s.people.had) + 1
+		if x := (exposure{u, key}); d.Treatment != "" && s.identities.assigned[x] == 0 {
+			s.identities.assigned[x] = len(s.identities.assigned) + 1
 		}
 		a.Decisions = append(a.Decisions, d)
 	}
@@ -44,11 +44,11 @@ func (s store) Decide(_ context.Context, q experiment.Question) (experiment.Answ
 	return a, nil
 }
 
-// UnitTypes returns none until that of every experiment is known.
+// UnitTypes returns the experiments' unit types, or nil while the unit type of any experiment is unknown.
 func (s store) UnitTypes() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for key := range s.given {
+	for key := range s.treatments {
 		if s.unitTypes[key] == "" {
 			return nil
 		}
@@ -62,17 +62,17 @@ func (s store) Expose(_ context.Context, u experiment.Unit, reqs []experiment.Ex
 	out := make([]experiment.ExposureResult, len(reqs))
 	for i, req := range reqs {
 		out[i].Experiment = req.Experiment
-		out[i].Outcome, out[i].At = s.confirm(exposure{client.Unit(u), req.Experiment}, req.At)
+		out[i].Outcome, out[i].At = s.recordExposure(exposure{client.Unit(u), req.Experiment}, req.At)
 	}
 	return out, nil
 }
 
-func (s store) confirm(x exposure, at time.Time) (experiment.ExposureOutcome, time.Time) {
+func (s store) recordExposure(x exposure, at time.Time) (experiment.ExposureOutcome, time.Time) {
 	reason, first := s.treatmentOf(x.unit, x.experiment).Reason, s.exposedAt(x)
 	switch {
 	case reason == experiment.ReasonUnknownExperiment:
 		return experiment.ExposureUnknownExperiment, time.Time{}
-	case !s.people.told(x):
+	case !s.identities.isAssigned(x):
 		return experiment.ExposureNotAssigned, time.Time{}
 	case !first.IsZero():
 		return experiment.ExposureAlready, first
@@ -102,10 +102,10 @@ func (s store) Record(_ context.Context, events []experiment.Event) ([]experimen
 func (s store) Alias(_ context.Context, from, to experiment.Unit) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, err := s.people.of.Join(from.Key(), to.Key()); err != nil {
+	if _, err := s.identities.merged.Join(from.Key(), to.Key()); err != nil {
 		return err
 	}
-	s.people.units[from.Key()], s.people.units[to.Key()] = client.Unit(from), client.Unit(to)
+	s.identities.units[from.Key()], s.identities.units[to.Key()] = client.Unit(from), client.Unit(to)
 	return nil
 }
 

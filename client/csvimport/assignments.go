@@ -9,20 +9,20 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// Assignments says how lines are read as assignments.
+// Assignments maps the columns of a file to assignments.
 type Assignments struct {
 	Experiment       string
 	UnitType         string
 	UnitColumn       string
 	TreatmentColumn  string
 	AssignedAtColumn string    `json:",omitempty"`
-	AssignedAt       time.Time `json:",omitzero"`  // of all lines; zero, without a column too: the start of the run
-	NoExposure       bool      `json:",omitempty"` // assigned only; otherwise also exposed at that time
+	AssignedAt       time.Time `json:",omitzero"`  // for all lines; without this or a column, the start of the run
+	NoExposure       bool      `json:",omitempty"` // do not also record an exposure at the time of assignment
 
 	Reading
 }
 
-// AssignmentSender stores a batch. *client.Client is one.
+// AssignmentSender stores a batch of assignments. *client.Client implements it.
 type AssignmentSender interface {
 	ImportAssignments(ctx context.Context, batch client.AssignmentImport) (client.ImportResult, error)
 }
@@ -48,25 +48,25 @@ func ImportAssignments(ctx context.Context, to AssignmentSender, o Options, a As
 			return loader.LoadAssignments(ctx, part, batch(rows))
 		}
 	}
-	return run(ctx, o, p)
+	return runImport(ctx, o, p)
 }
 
-// assignmentLoader is an AssignmentSender that takes larger parts. *client.Client is one.
+// assignmentLoader is implemented by senders that support bulk imports, such as *client.Client.
 type assignmentLoader interface {
 	LoadAssignments(ctx context.Context, part client.ImportPart, batch client.AssignmentImport) (client.ImportResult, error)
 }
 
-// assignmentParser knows the places of the columns.
+// assignmentParser converts lines to assignments. Its int fields are column indexes.
 type assignmentParser struct {
 	*unitColumn
 
-	treatment int
-	at        *timeColumn
-	given     time.Time
+	treatment   int
+	at          *timeColumn
+	defaultTime time.Time
 }
 
 func (a Assignments) bind(t *tabular.Table) (parser[client.ImportedAssignment], error) {
-	p := &assignmentParser{given: a.AssignedAt}
+	p := &assignmentParser{defaultTime: a.AssignedAt}
 	var errs [3]error
 	p.unitColumn, errs[0] = newUnitColumn(t, a.UnitType, a.UnitColumn, a.Reading)
 	p.treatment, errs[1] = t.Column(a.TreatmentColumn)
@@ -74,9 +74,9 @@ func (a Assignments) bind(t *tabular.Table) (parser[client.ImportedAssignment], 
 	return p, errors.Join(errs[:]...)
 }
 
-func (p *assignmentParser) look(fields []string) bool { return p.at.look(fields) }
-func (p *assignmentParser) settle(bool) error         { return p.at.settle() }
-func (p *assignmentParser) restate(fields []string)   { p.at.restate(fields) }
+func (p *assignmentParser) inspect(fields []string) bool { return p.at.inspect(fields) }
+func (p *assignmentParser) resolveFormat(bool) error     { return p.at.resolveFormat() }
+func (p *assignmentParser) normalize(fields []string)    { p.at.normalize(fields) }
 
 func (p *assignmentParser) parse(fields []string) ([]client.ImportedAssignment, error) {
 	unit, err := p.unitID(fields)
@@ -87,14 +87,14 @@ func (p *assignmentParser) parse(fields []string) ([]client.ImportedAssignment, 
 	if treatment == "" {
 		return nil, errors.New("the treatment is empty")
 	}
-	at, err := p.at.read(fields, p.given)
+	at, err := p.at.read(fields, p.defaultTime)
 	if err != nil {
 		return nil, err
 	}
 	return []client.ImportedAssignment{{Unit: unit, Treatment: treatment, AssignedAt: at}}, nil
 }
 
-// describe says what an assignment is, for people.
+// describe formats an assignment for a dry run.
 func (p *assignmentParser) describe(a client.ImportedAssignment) string {
 	text := a.Unit + " has " + a.Treatment
 	if a.AssignedAt.IsZero() {

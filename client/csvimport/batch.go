@@ -13,14 +13,18 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// partOverhead is more than a row has in a part beyond what its line has: ids and numbers.
+// partOverhead is an upper bound on the bytes that IDs and numbers add to a row in a bulk import, beyond the size of
+// the input line.
 const partOverhead = 128
 
-// defaultPartRows makes parts that are worth a transaction and do not keep others waiting.
+// defaultPartRows is large enough to amortize a transaction, and small enough not to block other requests.
 const defaultPartRows = 25_000
 
-// isFull reports whether more rows have to wait for the next batch. Where the service takes
-// large parts, the usual number of rows is no more than a default.
+// maxHeldBytes bounds the memory for the lines of one batch, which are kept until the batch is stored.
+const maxHeldBytes = 16 << 20
+
+// isFull reports whether the given number of rows and bytes must wait for the next batch. In a bulk import,
+// defaultPartRows replaces the default batch size.
 func (im *importer[R]) isFull(rows, size int) bool {
 	b, limit, maxRows, maxBytes := &im.batch, im.o.BatchRows, client.MaxImportRows, maxBatchBytes
 	if im.plan.load != nil {
@@ -29,7 +33,7 @@ func (im *importer[R]) isFull(rows, size int) bool {
 			limit = defaultPartRows
 		}
 	}
-	return len(b.rows)+rows > maxRows || b.bytes+size > maxBytes || len(b.rows) >= limit || b.lines >= int64(limit)
+	return len(b.rows)+rows > maxRows || b.bytes+size > maxBytes || len(b.rows) >= limit || b.lines >= int64(limit) || b.held > maxHeldBytes
 }
 
 func jsonSize(row any) (int, error) {
@@ -37,9 +41,9 @@ func jsonSize(row any) (int, error) {
 	return len(text) + 1, err
 }
 
-// send sends rows as a part of a large import, or in batches if the service is of a version
-// that takes no parts. Batches have no order of their own, so they wait for the part before.
-func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPart, before *sending[R]) (client.ImportResult, error) {
+// send sends rows as one part of a bulk import, or as ordinary batches if the service is too old for bulk imports. The
+// service does not order batches, so send first waits for the previous upload, before.
+func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPart, before *upload[R]) (client.ImportResult, error) {
 	if im.plan.load == nil {
 		if err := before.wait(); err != nil {
 			return client.ImportResult{}, err
@@ -76,9 +80,9 @@ func (im *importer[R]) send(ctx context.Context, rows []R, part client.ImportPar
 	return all, nil
 }
 
-// add puts a record into the batch, which it sends first if there is no room.
-func (im *importer[R]) add(ctx context.Context, rec tabular.Row) error {
-	rows, size, reason := im.read(rec)
+// addRecord adds a record to the current batch. It flushes the batch first if the record does not fit.
+func (im *importer[R]) addRecord(ctx context.Context, rec tabular.Row) error {
+	rows, size, reason := im.parseRecord(rec)
 	if im.isFull(len(rows), size) {
 		if err := im.flush(ctx); err != nil {
 			return err
@@ -86,7 +90,7 @@ func (im *importer[R]) add(ctx context.Context, rec tabular.Row) error {
 	}
 	b := &im.batch
 	b.lines++
-	b.last = rec.Last
+	b.last, b.held = rec.Last, b.held+rec.Size()
 	if reason != "" {
 		b.rejects = append(b.rejects, reject{rec, reason})
 		return nil
@@ -99,14 +103,15 @@ func (im *importer[R]) add(ctx context.Context, rec tabular.Row) error {
 	return nil
 }
 
-// read returns the rows of a record and their size, or the reason to reject it.
-func (im *importer[R]) read(rec tabular.Row) (rows []R, size int, reason string) {
+// parseRecord returns the rows of a record and their size, or the reason to reject the record.
+func (im *importer[R]) parseRecord(rec tabular.Row) (rows []R, size int, reason string) {
 	if rec.Bad != "" {
 		return nil, 0, rec.Bad
 	}
 	if got, want := len(rec.Fields), len(im.src.Header); got != want {
 		return nil, 0, fmt.Sprintf("has %d fields, the header has %d", got, want)
 	}
+	im.protectNumbers(rec)
 	rows, err := im.parser.parse(rec.Fields)
 	if err != nil {
 		return nil, 0, err.Error()
@@ -128,20 +133,20 @@ func (im *importer[R]) read(rec tabular.Row) (rows []R, size int, reason string)
 	return rows, size, ""
 }
 
-// maxSent is how many parts are under way: while the service stores one it reads the next.
-const maxSent = 2
+// maxInFlight is the number of concurrent uploads. The service reads one part while it stores the previous part.
+const maxInFlight = 2
 
-// sending is a batch that is being stored.
-type sending[R any] struct {
+// upload is a batch that is being sent and stored.
+type upload[R any] struct {
 	batch[R]
 
 	result client.ImportResult
 	err    error
-	done   chan struct{} // closed when the two are there
+	done   chan struct{} // closed once result and err are set
 }
 
-// wait returns once the batch is stored, or why it is not. There may be none.
-func (s *sending[R]) wait() error {
+// wait blocks until the upload has finished and returns its error. A nil upload returns nil.
+func (s *upload[R]) wait() error {
 	if s == nil {
 		return nil
 	}
@@ -149,24 +154,24 @@ func (s *sending[R]) wait() error {
 	return s.err
 }
 
-// flush begins to send the batch, once there are not too many under way. Meanwhile the next one
-// is read.
+// flush starts to upload the current batch, after waiting until fewer than maxInFlight uploads are pending. The caller
+// can read the next batch during the upload.
 func (im *importer[R]) flush(ctx context.Context) error {
 	if im.batch.lines == 0 {
 		return nil
 	}
-	for len(im.sent) >= maxSent {
-		if err := im.settleFirst(); err != nil {
+	for len(im.uploads) >= maxInFlight {
+		if err := im.awaitOldest(); err != nil {
 			return err
 		}
 	}
-	b := &sending[R]{batch: im.batch, done: make(chan struct{})}
+	b := &upload[R]{batch: im.batch, done: make(chan struct{})}
 	b.read = im.src.raw.n
-	var before *sending[R]
-	if n := len(im.sent); n > 0 {
-		before = im.sent[n-1]
+	var before *upload[R]
+	if n := len(im.uploads); n > 0 {
+		before = im.uploads[n-1]
 	}
-	im.sent = append(im.sent, b)
+	im.uploads = append(im.uploads, b)
 	im.batch, im.spare = im.spare, batch[R]{}
 	if len(b.rows) == 0 {
 		close(b.done)
@@ -181,34 +186,33 @@ func (im *importer[R]) flush(ctx context.Context) error {
 	return nil
 }
 
-// settle waits for all batches that were sent.
-func (im *importer[R]) settle() error {
-	for len(im.sent) > 0 {
-		if err := im.settleFirst(); err != nil {
+// awaitAll waits for all pending uploads, in order.
+func (im *importer[R]) awaitAll() error {
+	for len(im.uploads) > 0 {
+		if err := im.awaitOldest(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// giveUp ends what is under way, and forgets it: nothing is done that comes after a batch that
-// is not.
-func (im *importer[R]) giveUp() {
+// abortUploads cancels and discards the pending uploads. No batch may be checkpointed after a batch that failed.
+func (im *importer[R]) abortUploads() {
 	im.cancel()
-	for _, b := range im.sent {
+	for _, b := range im.uploads {
 		<-b.done
 	}
-	im.sent = nil
+	im.uploads = nil
 }
 
-// settleFirst waits for the first of the batches that were sent, and notes that it is done.
-func (im *importer[R]) settleFirst() error {
-	b := im.sent[0]
+// awaitOldest waits for the oldest pending upload, writes its rejected lines and saves a checkpoint.
+func (im *importer[R]) awaitOldest() error {
+	b := im.uploads[0]
 	if err := b.wait(); err != nil {
-		im.giveUp()
+		im.abortUploads()
 		return err
 	}
-	im.sent = im.sent[1:]
+	im.uploads = im.uploads[1:]
 	next := im.state
 	next.Inserted += int64(b.result.Inserted)
 	next.Present += int64(b.result.Present)
@@ -221,7 +225,7 @@ func (im *importer[R]) settleFirst() error {
 	rejects := onePerLine(b.rejects)
 	for _, r := range rejects {
 		if len(r.Fields) == len(im.src.Header) {
-			im.parser.restate(r.Fields)
+			im.parser.normalize(r.Fields)
 		}
 	}
 	if err := im.rejects.add(rejects); err != nil {
@@ -232,19 +236,19 @@ func (im *importer[R]) settleFirst() error {
 	next.Line = b.last
 	next.RejectsBytes = im.rejects.size
 	im.state = next
-	if im.keepsNotes() {
+	if im.canCheckpoint() {
 		if err := next.save(im.o.File + stateSuffix); err != nil {
 			return fmt.Errorf("note progress: %w", err)
 		}
 	}
 	im.o.Progress(Progress{Bytes: b.read, Size: im.src.id.Size, Result: next.Result})
-	clear(b.records) // lets go of the lines
+	clear(b.records) // releases the lines' memory
+	clear(b.rejects)
 	im.spare = batch[R]{rows: b.rows[:0], records: b.records[:0], rejects: b.rejects[:0]}
 	return nil
 }
 
-// onePerLine sorts rejects and keeps the first of each line, which may have lost
-// several events.
+// onePerLine sorts rejects by line and keeps only the first for each line. A line can have several rejected events.
 func onePerLine(rejects []reject) []reject {
 	slices.SortStableFunc(rejects, func(a, b reject) int { return cmp.Compare(a.Line, b.Line) })
 	return slices.CompactFunc(rejects, func(a, b reject) bool { return a.Line == b.Line })

@@ -56,7 +56,7 @@ func (f *flaky) LoadEvents(ctx context.Context, part client.ImportPart, batch cl
 func TestImport_cookieCats(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(cookieCats); err != nil {
-		t.Skip(err)
+		t.Skipf("this test needs a public data set: %v", err)
 	}
 	s := serve(t)
 	s.experiment(t, "gate", cookieCatsMetrics(), "gate_30", "gate_40")

@@ -1,22 +1,19 @@
-// Package csvimport loads assignments and events from files into xpd: CSV and its
-// relatives, JSON, workbooks, plain or compressed.
+// Package csvimport loads assignments and events from files into xpd. It reads CSV and similar formats, JSON and
+// spreadsheets, optionally compressed.
 //
-// It holds one batch of lines at a time, whatever the size of the file. What
-// cannot be accepted goes, line by line, to a file of rejects, and the rest goes
-// on. After each batch that the service acknowledged it notes in a small file
-// beside the input how far it got, so that the same import carries on after an
-// interruption. It could as well begin anew: every row is idempotent. The notes
-// only save time.
+// Files are streamed in batches, so memory use does not depend on the file's size. Invalid lines are written to a
+// rejects file, and the import continues. After each acknowledged batch, a checkpoint is saved in a small file next to
+// the input, so that an interrupted import can resume. The checkpoint only saves time: every row is idempotent, so
+// starting over is safe too.
 //
-// Some cells mean nothing by themselves: 20 is euros beside 19.99 and cents beside
-// 1999. So it surveys such columns before it sends anything, of a file all lines, and
-// returns an error if they leave two readings open.
+// Some cells are ambiguous on their own. For example, 20 means euros in a column that also has 19.99, and cents in a
+// column that also has 1999. The importer therefore scans such columns before it sends anything, through to the end if
+// the input is a file. It returns an error if a column remains ambiguous.
 //
-// An event needs an id that is the same whenever its line is read again. It is
-// derived, as a version 5 UUID, from the column with the source's own id if there
-// is one, and else from everything the line says about the event: unit, type,
-// time and amounts. Lines that say the same are then one event. Neither the place
-// in the file nor its name is part of it, so that an export which holds some of
-// the lines of an earlier one adds only what is new. The price: a line whose
-// value was corrected since is another event, which only an id column can tell.
+// An event's ID must be the same every time its line is read. The ID is a version 5 UUID, derived from the source's ID
+// column if there is one, and otherwise from the event's content: unit, type, time and amounts. Identical lines then
+// count as one event. The ID depends on neither the file's name nor the line's position, so an export that overlaps an
+// earlier export adds only the new lines. The drawback is that without an ID column, a line with a corrected value
+// becomes a second event. Purchases with an order ID are the exception: the latest import determines an order's total
+// and buyer.
 package csvimport

@@ -12,45 +12,47 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tabular"
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// Events says how lines are read as events. Each of Columns, and the money columns
-// together, may give one event for a line.
+// Events maps the columns of a file to events. A line can yield one event for each entry of Columns, and one purchase
+// from the money columns.
 type Events struct {
 	UnitType   string
 	UnitColumn string
-	IDColumn   string `json:",omitempty"` // the source's own id of a line
+	IDColumn   string `json:",omitempty"` // the line's ID in the source system
 
 	OccurredAtColumn string    `json:",omitempty"`
-	OccurredAt       time.Time `json:",omitzero"` // of all lines; zero, without a column too: when it is stored
+	OccurredAt       time.Time `json:",omitzero"` // for all lines; without this or a column, the time of storage
 
 	Columns []EventColumn `json:",omitempty"`
 
-	// Of a log, where every line is one event, of the type in TypeColumn or of Type. Those that
-	// it calls PurchaseType, or purchase, have money.
+	// These fields describe an event log, in which every line is one event. The event's type is the value in
+	// TypeColumn, or else Type. Lines whose type is PurchaseType (by default "purchase") are read as purchases with
+	// amounts.
 	Type         string `json:",omitempty"`
 	TypeColumn   string `json:",omitempty"`
 	PurchaseType string `json:",omitempty"`
 	ValueColumn  string `json:",omitempty"`
 
-	// A purchase, if ItemsTotalColumn is named and its cell is not empty. Amounts
-	// are whole minor units, such as 1999, or have a fraction, such as 19.99.
+	// A line has a purchase if ItemsTotalColumn is set and its cell is not empty. Amounts are integers in minor units,
+	// such as 1999, or decimals, such as 19.99.
 	ItemsTotalColumn string `json:",omitempty"`
 	DiscountsColumn  string `json:",omitempty"`
 	CurrencyColumn   string `json:",omitempty"`
-	Currency         string `json:",omitempty"` // of all lines
-	OrderColumn      string `json:",omitempty"` // id of the order that a purchase belongs to
+	Currency         string `json:",omitempty"` // for all lines
+	OrderColumn      string `json:",omitempty"` // the ID of the purchase's order
 
-	PropertyColumns []string `json:",omitempty"` // besides those that say so by their names
-	ItemColumn      string   `json:",omitempty"` // becomes the property item, as text; the only one that tells events apart
+	PropertyColumns []string `json:",omitempty"` // in addition to columns whose names mark them as properties
+	ItemColumn      string   `json:",omitempty"` // becomes the string property "item", the only property that affects event IDs
 
 	Reading
 }
 
-// EventSender stores a batch. *client.Client is one.
+// EventSender stores a batch of events. *client.Client implements it.
 type EventSender interface {
 	ImportEvents(ctx context.Context, batch client.EventImport) (client.ImportResult, error)
 }
@@ -65,24 +67,37 @@ func ImportEvents(ctx context.Context, to EventSender, o Options, e Events) (Res
 	}
 	p := plan[client.ImportedEvent]{
 		name:    e,
-		columns: e.named(),
+		columns: e.mappedColumns(),
 		objects: []string{propertiesColumn},
+		others:  e.PropertyColumns,
 		bind:    e.bind,
 		send: func(ctx context.Context, rows []client.ImportedEvent) (client.ImportResult, error) {
 			return to.ImportEvents(ctx, client.EventImport{UnitType: e.UnitType, Rows: rows})
 		},
 	}
+	var notes serviceNotes
 	if loader, ok := to.(eventLoader); ok {
 		p.extra = propertyBytes
 		p.load = func(ctx context.Context, part client.ImportPart, rows []client.ImportedEvent) (client.ImportResult, error) {
-			return loader.LoadEvents(ctx, part, client.EventImport{UnitType: e.UnitType, Rows: rows})
+			if part.IDs = experiment.IDsFromContent; e.IDColumn != "" {
+				part.IDs = experiment.IDsFromColumn
+			}
+			result, err := loader.LoadEvents(ctx, part, client.EventImport{UnitType: e.UnitType, Rows: rows})
+			notes.addResult(result)
+			return result, err
 		}
 	}
-	return run(ctx, o, p)
+	result, err := runImport(ctx, o, p)
+	if o.Remark != nil {
+		for _, text := range notes.listRemarks() {
+			o.Remark(text)
+		}
+	}
+	return result, err
 }
 
-// named returns the columns that somebody has named; empty ones are none.
-func (e Events) named() []string {
+// mappedColumns returns the names of the columns that e maps to event fields. Unset columns are empty strings.
+func (e Events) mappedColumns() []string {
 	columns := []string{e.UnitColumn, e.IDColumn, e.OccurredAtColumn, e.ItemsTotalColumn, e.DiscountsColumn, e.CurrencyColumn, e.OrderColumn, e.TypeColumn, e.ValueColumn, e.ItemColumn}
 	for _, c := range e.Columns {
 		columns = append(columns, c.Column)
@@ -90,12 +105,12 @@ func (e Events) named() []string {
 	return columns
 }
 
-// eventLoader is an EventSender that takes larger parts. *client.Client is one.
+// eventLoader is implemented by senders that support bulk imports, such as *client.Client.
 type eventLoader interface {
 	LoadEvents(ctx context.Context, part client.ImportPart, batch client.EventImport) (client.ImportResult, error)
 }
 
-// eventParser knows the places of the columns; -1 is none.
+// eventParser converts lines to events. A column index of -1 means that the column is not used.
 type eventParser struct {
 	e Events
 	*unitColumn
@@ -104,68 +119,69 @@ type eventParser struct {
 	item       itemColumn
 	at         *timeColumn
 	values     []*valueColumn
-	log        *typedLines
+	log        *eventLog
 	money      *moneyColumns
 	properties *propertyColumns
-	seen       map[uint64]struct{} // ids without a source's own, to count repeats
+	seen       map[uint64]struct{} // prefixes of content-derived IDs, to count duplicates
 	repeats    int64
-	example    string // the first purchase
+	orders     repeatedOrders
+	example    string // a description of the first purchase
 }
 
-func counted(n int64, what string) string {
+func pluralize(n int64, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
 	return strconv.FormatInt(n, 10) + " " + what + "s"
 }
 
-// maxSeen bounds the memory for repeats.
+// maxSeen limits the memory that is used to detect duplicates.
 const maxSeen = 1 << 20
 
 func (e Events) bind(t *tabular.Table) (parser[client.ImportedEvent], error) {
 	p := &eventParser{e: e, seen: map[uint64]struct{}{}}
 	var errs [7]error
-	p.properties, errs[5] = newPropertyColumns(t, e.named(), e.PropertyColumns)
+	p.properties, errs[5] = newPropertyColumns(t, e.mappedColumns(), e.PropertyColumns)
 	p.unitColumn, errs[0] = newUnitColumn(t, e.UnitType, e.UnitColumn, e.Reading)
 	p.id, errs[1] = findOptional(t, e.IDColumn)
 	p.item = itemColumn{name: e.ItemColumn, exact: e.ExactIDs}
-	p.item.place, errs[6] = findOptional(t, e.ItemColumn)
+	p.item.index, errs[6] = findOptional(t, e.ItemColumn)
 	p.at, errs[2] = newTimeColumn(t, e.OccurredAtColumn, e.Reading)
 	p.money, errs[3] = newMoneyColumns(t, e)
-	p.log, errs[4] = newTypedLines(t, e)
+	p.log, errs[4] = newEventLog(t, e)
 	all := errs[:]
 	for _, c := range e.Columns {
-		place, err := t.Column(c.Column)
+		index, err := t.Column(c.Column)
 		all = append(all, err)
-		p.values = append(p.values, &valueColumn{EventColumn: c, place: place, mark: e.mark()})
+		p.values = append(p.values, &valueColumn{EventColumn: c, index: index, mark: e.mark()})
 	}
 	return p, errors.Join(all...)
 }
 
-func (p *eventParser) look(fields []string) bool {
-	enough := p.at.look(fields)
+func (p *eventParser) inspect(fields []string) bool {
+	enough := p.at.inspect(fields)
 	for _, c := range p.values {
-		enough = c.look(fields) && enough
+		enough = c.inspect(fields) && enough
 	}
-	enough = p.log.look(fields) && enough
-	return p.money.look(fields) && enough
+	enough = p.log.inspect(fields) && enough
+	return p.money.inspect(fields) && enough
 }
 
-func (p *eventParser) settle(all bool) error {
+func (p *eventParser) resolveFormat(all bool) error {
 	for _, c := range p.values {
-		c.settle()
+		c.resolveFormat()
 	}
-	p.log.settle()
-	return errors.Join(p.at.settle(), p.money.settle(all))
+	p.log.resolveFormat()
+	return errors.Join(p.at.resolveFormat(), p.money.resolveFormat(all))
 }
 
-func (p *eventParser) restate(fields []string) {
-	p.at.restate(fields)
-	p.money.restate(fields)
+func (p *eventParser) normalize(fields []string) {
+	p.at.normalize(fields)
+	p.money.normalize(fields)
 }
 
 func (p *eventParser) remarks() []string {
-	all := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks())
+	all := slices.Concat(p.unitColumn.remarks(), p.properties.remarks(), p.item.remarks(), p.orders.listRemarks())
 	for _, c := range p.values {
 		if text := c.remark(); text != "" {
 			all = append(all, text)
@@ -178,7 +194,7 @@ func (p *eventParser) remarks() []string {
 		all = append(all, "the first purchase is "+p.example)
 	}
 	if p.repeats > 0 {
-		all = append(all, counted(p.repeats, "event")+" said the same as an earlier one, which counts once: "+
+		all = append(all, pluralize(p.repeats, "event")+" said the same as an earlier one, which counts once: "+
 			"if each of them happened, tell them apart by --event-id-column or --occurred-at-column, or the lines of an order by --item-column")
 	}
 	return all
@@ -213,7 +229,7 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 			events = append(events, e)
 		}
 	}
-	purchase, happened, err := p.purchaseOr(fields, base, &events)
+	purchase, happened, err := p.readPurchase(fields, base, &events)
 	if err != nil {
 		return nil, err
 	}
@@ -225,14 +241,16 @@ func (p *eventParser) parse(fields []string) ([]client.ImportedEvent, error) {
 	}
 	for i := range events {
 		events[i].ID = p.eventID(sourceID, events[i])
-		p.count(sourceID, events[i].ID)
-		p.item.count(events[i])
+		p.countDuplicate(sourceID, events[i].ID)
+		p.item.countMissing(events[i])
+		p.orders.addEvent(events[i])
 	}
 	return events, nil
 }
 
-// purchaseOr returns the purchase of a line. Of a log it adds any other event to others.
-func (p *eventParser) purchaseOr(fields []string, base client.ImportedEvent, others *[]client.ImportedEvent) (client.ImportedEvent, bool, error) {
+// readPurchase returns the purchase of a line, and whether the line has one. In an event log, a line of any other type
+// is appended to others instead.
+func (p *eventParser) readPurchase(fields []string, base client.ImportedEvent, others *[]client.ImportedEvent) (client.ImportedEvent, bool, error) {
 	if p.log == nil {
 		return p.money.read(fields, base)
 	}
@@ -251,7 +269,7 @@ func (p *eventParser) purchaseOr(fields []string, base client.ImportedEvent, oth
 	return purchase, paid, err
 }
 
-// sourceID returns "" if the lines have none of their own.
+// sourceID returns the line's ID in the source system, or "" if there is no ID column.
 func (p *eventParser) sourceID(fields []string) (string, error) {
 	if p.id < 0 {
 		return "", nil
@@ -269,12 +287,13 @@ func (p *eventParser) sourceID(fields []string) (string, error) {
 	return id, nil
 }
 
-// count counts events that are one with an earlier one, as far as memory allows.
-func (p *eventParser) count(sourceID, id string) {
+// countDuplicate counts an event whose content-derived ID has occurred before. It stops counting after maxSeen distinct
+// IDs.
+func (p *eventParser) countDuplicate(sourceID, id string) {
 	if sourceID != "" || len(p.seen) >= maxSeen {
 		return
 	}
-	sum := uuid.MustParse(id) // made by eventID
+	sum := uuid.MustParse(id) // eventID always returns a valid UUID
 	short := binary.BigEndian.Uint64(sum[:])
 	if _, repeated := p.seen[short]; repeated {
 		p.repeats++
@@ -290,7 +309,7 @@ func describePurchase(e client.ImportedEvent) string {
 	return text
 }
 
-// describe says what an event is, for people.
+// describe formats an event for a dry run.
 func (p *eventParser) describe(e client.ImportedEvent) string {
 	text := e.Unit + ": " + e.Type
 	switch {
@@ -311,12 +330,12 @@ func (p *eventParser) describe(e client.ImportedEvent) string {
 // UUIDs. Changing it would import everything a second time.
 const eventNamespace = "6f0e0d5a-9d0b-4c39-8c7e-0f6f3a7b1c55"
 
-// eventID returns the same id whenever the line is read again; see the package
-// comment. Fields are length-prefixed, so that no two lists of them look alike. Properties do
-// not count, but for that of ItemColumn: a later file may tell more of them about the same event.
+// eventID returns an ID that is the same every time the line is read. See the package comment. Fields are
+// length-prefixed, so that different field lists never encode alike. Properties other than the item are not part of the
+// ID, because a later file may add properties to the same event.
 func (p *eventParser) eventID(sourceID string, e client.ImportedEvent) string {
 	if id, err := uuid.Parse(sourceID); err == nil && len(sourceID) == 36 && p.oneEventPerLine() {
-		return id.String() // the service may know the event already
+		return id.String() // the service may already have the event under this ID
 	}
 	fields := []string{p.e.UnitType, e.Unit, e.Type, sourceID}
 	if sourceID == "" {
@@ -336,7 +355,7 @@ func (p *eventParser) eventID(sourceID string, e client.ImportedEvent) string {
 	return uuid.NewSHA1(uuid.MustParse(eventNamespace), name).String()
 }
 
-// oneEventPerLine reports whether the id of a line can be that of its event.
+// oneEventPerLine reports whether a line yields at most one event, so that the line's ID can serve as the event's ID.
 func (p *eventParser) oneEventPerLine() bool {
 	return len(p.e.Columns) == 0 || len(p.e.Columns) == 1 && p.e.ItemsTotalColumn == ""
 }

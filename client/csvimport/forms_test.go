@@ -128,7 +128,7 @@ func TestImportEvents_flags(t *testing.T) {
 
 // A file of rejects is imported like its input once it is mended, and its amounts mean the
 // same without the lines that showed what they are. An import keeps the rejects of another.
-func TestImport_rejectsGivenBack(t *testing.T) {
+func TestImport_reimportsRejectsFile(t *testing.T) {
 	t.Parallel()
 	o := file(t, "customer;at;total;off;cur\na;2026-12-01T08:00:00Z;1234,5;;EUR\n;2026-12-02T08:00:00Z;20;;EUR\n")
 	m := newMemory()

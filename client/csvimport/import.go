@@ -15,38 +15,38 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// Suffixes that name the files beside an input.
+// Suffixes of the files that are written next to the input.
 const (
-	RejectsSuffix = ".rejects.csv" // by custom: Options say where rejects go
+	RejectsSuffix = ".rejects.csv" // the conventional suffix for Options.Rejects
 	stateSuffix   = ".xpd-import"
 )
 
-// DefaultBatchRows makes batches that take the service about a tenth of a second.
+// DefaultBatchRows is a batch size that the service stores in about 100 ms.
 const DefaultBatchRows = 5000
 
-// maxBatchBytes leaves room in a body for what is around the rows.
+// maxBatchBytes leaves space in the request body for the JSON around the rows.
 const maxBatchBytes = client.MaxImportBytes - 1024
 
-// Options say what to read and where to keep notes. File and Rejects are required.
+// Options specifies the input and the outputs of an import. File and Rejects are required.
 type Options struct {
-	File      string // path, or - for Stdin, of which no notes are kept
+	File      string // a path, or "-" for Stdin, which cannot be resumed
 	Stdin     io.Reader
-	Rejects   string         // file for the lines that are left out
-	BatchRows int            // 0: DefaultBatchRows
-	Restart   bool           // begin anew whatever the notes say
+	Rejects   string         // the path of the file for rejected lines
+	BatchRows int            // defaults to DefaultBatchRows
+	Restart   bool           // ignore any checkpoint and start over
 	Progress  func(Progress) // if set, called after each batch
 
 	Format  Format
 	DryRun  bool         // send nothing and write no file
 	Preview func(Line)   // if set, called for each line of a dry run
-	Remark  func(string) // if set, called at the end with how the file was read, where it is not a plain one
+	Remark  func(string) // if set, called at the end with notes on how an unusual file was read
 }
 
 // Line is one line of a dry run.
 type Line struct {
 	Number int64
-	Rows   []string // what it stands for
-	Reason string   // why it is left out, if it is
+	Rows   []string // descriptions of the line's assignments or events
+	Reason string   // why the line is rejected, or empty
 }
 
 func (o *Options) validate() error {
@@ -71,50 +71,62 @@ func (o *Options) validate() error {
 	return nil
 }
 
-// Progress tells after each batch how far an import is. Size is 0 if nobody knows.
+// Progress reports an import's progress after each batch. Size is 0 if the input's size is unknown.
 type Progress struct {
-	Bytes, Size int64 // of the input as it is stored
+	Bytes, Size int64 // bytes read and total bytes, before decompression
 	Result
 }
 
-// Result accounts for the lines below the header. Rows are assignments or events;
-// a line may hold several events, or none.
+// Result counts the lines after the header and the rows that they yield. A row is an assignment or an event. A line can
+// yield several events, or none.
 type Result struct {
 	Lines    int64 `json:"lines"`
-	Rejected int64 `json:"rejected"` // lines that are in the file of rejects
-	Inserted int64 `json:"inserted"` // rows
-	Present  int64 `json:"present"`  // rows that were stored before
+	Rejected int64 `json:"rejected"` // lines written to the rejects file
+	Inserted int64 `json:"inserted"` // rows that were newly stored
+	Present  int64 `json:"present"`  // rows that already existed
 }
 
-// plan is one way to read lines as rows.
+// plan describes how to parse lines into rows of type R and how to send the rows.
 type plan[R any] struct {
-	name    any      // identifies the plan, in JSON
-	columns []string // that it needs; empty ones are none
-	objects []string // of JSON, that it reads as a column each
+	name    any      // its JSON encoding identifies the plan in checkpoints
+	columns []string // required columns; empty names are ignored
+	objects []string // JSON objects that are each read as one column
+	others  []string // additional columns to read
 	bind    func(*tabular.Table) (parser[R], error)
 	send    func(ctx context.Context, rows []R) (client.ImportResult, error)
-	// load sends a part of a large import; nil: the service takes none.
+	// load sends one part of a bulk import. It is nil if the sender does not support bulk imports.
 	load  func(ctx context.Context, part client.ImportPart, rows []R) (client.ImportResult, error)
-	extra func(rows []R) int // bytes in a part, beyond those of their line; nil: none
+	extra func(rows []R) int // bytes that rows add to a part beyond their line; may be nil
 }
 
-// parser reads lines as rows, after it has surveyed some or all of them.
+// needsColumn reports whether the plan reads a column that is not in columns.
+func (p plan[R]) needsColumn(name string) bool {
+	header := tabular.Table{Header: []string{name}}
+	return isPropertyColumn(name) || slices.ContainsFunc(p.others, func(other string) bool {
+		_, err := header.Column(other)
+		return err == nil
+	})
+}
+
+// parser converts lines to rows, after a scan of some or all lines has determined the columns' formats.
 type parser[R any] interface {
-	surveyor
+	formatDetector
 
 	parse(fields []string) ([]R, error) // an error is the reason to reject the line
-	restate(fields []string)            // so that they mean the same in a file of rejects
-	describe(row R) string              // for people
-	remarks() []string                  // on what was read so far
+	normalize(fields []string)          // rewrites fields so that they are unambiguous in the rejects file
+	describe(row R) string              // formats a row for a dry run
+	remarks() []string                  // notes about the lines parsed so far
 }
 
-type surveyor interface {
-	look(fields []string) (enough bool)
-	settle(all bool) error        // ends the survey; all says that no line was left out
-	isTotal(fields []string) bool // the last line may be one that sums up the others
+// formatDetector scans lines to determine the formats of ambiguous columns. inspect examines one line and reports
+// whether further lines can be skipped.
+type formatDetector interface {
+	inspect(fields []string) (enough bool)
+	resolveFormat(all bool) error // ends the scan; all is true if every line was inspected
+	isTotal(fields []string) bool // reports whether the line looks like a row of totals
 }
 
-// importer is an import under way.
+// importer holds the state of a running import.
 type importer[R any] struct {
 	o       Options
 	plan    plan[R]
@@ -122,32 +134,34 @@ type importer[R any] struct {
 	parser  parser[R]
 	rejects *rejectsFile
 	remarks []string
-	state   state
+	state   checkpoint
 
-	batch batch[R]      // that is read
-	sent  []*sending[R] // in their order
-	spare batch[R]      // memory for the next one
-	end   int64         // the last line, once it is known
-	id    string
-	parts int
+	numericColumns []int // the indexes of the columns that are parsed as numbers
 
-	cancel context.CancelFunc // of what is under way
+	batch   batch[R]     // the batch that is being filled
+	uploads []*upload[R] // pending uploads, oldest first
+	spare   batch[R]     // buffers to reuse for the next batch
+	end     int64        // the number of the last line, once it is known
+	id      string
+	parts   int
+
+	cancel context.CancelFunc // cancels the pending uploads
 }
 
-// batch is what was read since the last acknowledged one.
+// batch is a group of consecutive lines whose rows are sent together.
 type batch[R any] struct {
 	rows    []R
-	records []tabular.Row // of each row
-	bytes   int           // of the rows' JSON form
+	records []tabular.Row // the source record of each row
+	bytes   int           // the encoded size of the rows
+	held    int           // bytes of the lines that the batch keeps in memory
 	rejects []reject
 	lines   int64
-	last    int64 // the last line in it
-	read    int64 // bytes of the input up to there, or a little further
+	last    int64 // the number of the batch's last line
+	read    int64 // input bytes consumed, including some read-ahead
 }
 
-// run imports a file to its end. An error leaves notes from which the next run of
-// the same import carries on.
-func run[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err error) {
+// runImport imports a whole file. After an error, the checkpoint lets the next run of the same import resume.
+func runImport[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err error) {
 	if err := o.validate(); err != nil {
 		return Result{}, err
 	}
@@ -155,7 +169,7 @@ func run[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err error)
 		return Result{}, fmt.Errorf("options: the file of rejects would replace the input %s", o.File)
 	}
 	p.columns = slices.DeleteFunc(p.columns, func(c string) bool { return c == "" })
-	src, err := open(o, p.columns, p.objects)
+	src, err := openSource(ctx, o, p)
 	if err != nil {
 		return Result{}, err
 	}
@@ -164,7 +178,10 @@ func run[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err error)
 	if im.parser, err = p.bind(src.Table); err != nil {
 		return Result{}, fmt.Errorf("columns of %s: %w", o.File, err)
 	}
-	if err := im.survey(); err != nil {
+	if numbers, ok := im.parser.(numberParser); ok {
+		im.numericColumns = numbers.numericColumns()
+	}
+	if err := im.detectFormats(ctx); err != nil {
 		return Result{}, fmt.Errorf("%s: %w", o.File, err)
 	}
 	if o.DryRun {
@@ -177,20 +194,25 @@ func run[R any](ctx context.Context, o Options, p plan[R]) (_ Result, err error)
 	if err := im.sendAll(ctx); err != nil {
 		return im.state.Result, err
 	}
-	im.remark()
-	return im.state.Result, im.forget()
+	im.reportRemarks()
+	return im.state.Result, im.removeCheckpoint()
 }
 
-// surveyRows are looked at of a stream, which can be read only once.
-const surveyRows = 2000
+// streamScanRows is how many lines of a stream are scanned. A stream can be read only once, so these lines are
+// buffered.
+const streamScanRows = 2000
 
-// survey lets the parser look at the lines before the first is read. Of a file it may
-// look at all.
-func (im *importer[R]) survey() error {
-	ahead, limit := -1, surveyRows
-	next := func() (tabular.Row, error) { ahead++; return im.src.Peek(ahead) }
+// detectFormats lets the parser inspect lines before any line is parsed. For a file, the scan can cover all lines.
+func (im *importer[R]) detectFormats(ctx context.Context) error {
+	ahead, limit, held := -1, streamScanRows, 0
+	next := func() (tabular.Row, error) {
+		ahead++
+		row, err := im.src.Peek(ahead)
+		held += row.Size()
+		return row, err
+	}
 	if im.o.File != "-" {
-		again, err := open(im.o, im.plan.columns, im.plan.objects)
+		again, err := openSource(ctx, im.o, im.plan)
 		if err != nil {
 			return err
 		}
@@ -200,42 +222,43 @@ func (im *importer[R]) survey() error {
 	for range limit {
 		row, err := next()
 		if errors.Is(err, io.EOF) {
-			return im.parser.settle(true)
+			return im.parser.resolveFormat(true)
 		}
 		if err != nil {
 			return err
 		}
-		if len(row.Fields) == len(im.src.Header) && im.parser.look(row.Fields) {
+		im.protectNumbers(row)
+		if len(row.Fields) == len(im.src.Header) && im.parser.inspect(row.Fields) || held > maxHeldBytes {
 			break
 		}
 	}
-	return im.parser.settle(false)
+	return im.parser.resolveFormat(false)
 }
 
-// remark tells how the file was read.
-func (im *importer[R]) remark() {
+// reportRemarks passes the notes on how the file was read to Options.Remark.
+func (im *importer[R]) reportRemarks() {
 	for _, text := range slices.Concat(im.src.Remarks(), im.remarks, im.parser.remarks()) {
 		im.o.Remark(text)
 	}
 }
 
-// preview reads the file as an import does, for people to see.
+// preview does a dry run: it parses the file and passes each line to Options.Preview.
 func (im *importer[R]) preview(ctx context.Context) (Result, error) {
 	r := &im.state.Result
 	for ctx.Err() == nil {
 		rec, err := im.src.Next()
 		if errors.Is(err, io.EOF) {
-			im.remark()
+			im.reportRemarks()
 			return *r, nil
 		}
 		if err != nil {
 			return *r, fmt.Errorf("read %s: %w", im.o.File, err)
 		}
-		if im.skipsTotal(rec) {
+		if im.skipIfTotal(rec) {
 			continue
 		}
 		r.Lines++
-		rows, _, reason := im.read(rec)
+		rows, _, reason := im.parseRecord(rec)
 		line := Line{Number: rec.Line, Reason: reason}
 		if reason != "" {
 			r.Rejected++
@@ -248,7 +271,7 @@ func (im *importer[R]) preview(ctx context.Context) (Result, error) {
 	return *r, ctx.Err()
 }
 
-// resume takes up the notes of an earlier try.
+// resume loads the checkpoint of an earlier attempt, if any, and opens the rejects file.
 func (im *importer[R]) resume() error {
 	name, errName := json.Marshal(im.plan.name)
 	format, errFormat := json.Marshal(im.o.Format)
@@ -259,14 +282,14 @@ func (im *importer[R]) resume() error {
 	if im.o.Format != (Format{}) {
 		name = append(name, format...)
 	}
-	im.state = state{Input: im.src.id, Import: string(name)}
+	im.state = checkpoint{Input: im.src.id, Import: string(name)}
 	if im.o.Restart {
-		if err := im.forget(); err != nil {
+		if err := im.removeCheckpoint(); err != nil {
 			return err
 		}
 	}
-	if im.keepsNotes() {
-		if im.state, err = loadState(im.o.File+stateSuffix, im.state); err != nil {
+	if im.canCheckpoint() {
+		if im.state, err = loadCheckpoint(im.o.File+stateSuffix, im.state); err != nil {
 			return err
 		}
 	}
@@ -277,23 +300,24 @@ func (im *importer[R]) resume() error {
 	return err
 }
 
-// keepsNotes reports whether the input can be told from another one later.
-func (im *importer[R]) keepsNotes() bool { return im.src.id != inputID{} }
+// canCheckpoint reports whether the input can be recognized again later, which is not the case for a stream.
+func (im *importer[R]) canCheckpoint() bool { return im.src.id != inputID{} }
 
-func (im *importer[R]) forget() error {
-	if !im.keepsNotes() {
+func (im *importer[R]) removeCheckpoint() error {
+	if !im.canCheckpoint() {
 		return nil
 	}
-	return forget(im.o.File + stateSuffix)
+	return removeCheckpoint(im.o.File + stateSuffix)
 }
 
-// sendAll reads and sends everything. After an error it notes what was stored up to there.
+// sendAll reads and sends the whole input. After an error, the checkpoint covers the batches that were stored before
+// it.
 func (im *importer[R]) sendAll(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	im.cancel = cancel
-	defer im.giveUp()
-	return errors.Join(im.readAll(ctx), im.settle())
+	defer im.abortUploads()
+	return errors.Join(im.readAll(ctx), im.awaitAll())
 }
 
 func (im *importer[R]) readAll(ctx context.Context) error {
@@ -306,17 +330,17 @@ func (im *importer[R]) readAll(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read %s after line %d: %w", im.o.File, im.batch.last, err)
 		}
-		if rec.Line <= im.state.Line || im.skipsTotal(rec) {
-			continue // done in an earlier try, or not to be done
+		if rec.Line <= im.state.Line || im.skipIfTotal(rec) {
+			continue // already imported by an earlier attempt, or a row of totals
 		}
-		if err := im.add(ctx, rec); err != nil {
+		if err := im.addRecord(ctx, rec); err != nil {
 			return err
 		}
 	}
 }
 
-// skipsTotal reports whether rec is the last row and sums up the ones before.
-func (im *importer[R]) skipsTotal(rec tabular.Row) bool {
+// skipIfTotal reports whether rec is a final row of totals, which must be skipped. If so, it adds a remark.
+func (im *importer[R]) skipIfTotal(rec tabular.Row) bool {
 	if len(rec.Fields) != len(im.src.Header) || !im.parser.isTotal(rec.Fields) {
 		return false
 	}

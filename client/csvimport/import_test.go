@@ -231,7 +231,7 @@ func TestImport_resumes(t *testing.T) {
 	}
 }
 
-func TestImport_otherNotes(t *testing.T) {
+func TestImport_mismatchedCheckpoint(t *testing.T) {
 	t.Parallel()
 	o := file(t, numbered(20))
 	o.BatchRows = 5

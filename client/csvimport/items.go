@@ -9,20 +9,21 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// itemColumn reads the item of a line as an id: 4711.0 would be another item than the shop's 4711.
+// itemColumn reads a line's item. The cell is normalized like an ID, because 4711.0 would otherwise not match the
+// application's item 4711.
 type itemColumn struct {
 	name    string
-	place   int // -1: there is none
+	index   int // -1 if there is no item column
 	exact   bool
-	lacking int64 // events that models would learn from
+	missing int64 // the number of recommendation events that have no item
 }
 
-// read returns "" for a line without one.
+// read returns the line's item, or "" if the line has none.
 func (c *itemColumn) read(fields []string) (string, error) {
-	if c.place < 0 {
+	if c.index < 0 {
 		return "", nil
 	}
-	item := tabular.Trim(fields[c.place])
+	item := tabular.Trim(fields[c.index])
 	if c.exact {
 		return item, nil
 	} else if cells.IsAbsent(item) {
@@ -35,19 +36,19 @@ func (c *itemColumn) read(fields []string) (string, error) {
 	return item, nil
 }
 
-func (c *itemColumn) count(e client.ImportedEvent) {
+func (c *itemColumn) countMissing(e client.ImportedEvent) {
 	if _, has := e.Properties[client.ItemProperty]; !has && slices.Contains([]string{client.EventViewed, client.EventBasket, client.EventBought, client.EventReturned}, e.Type) {
-		c.lacking++
+		c.missing++
 	}
 }
 
 func (c *itemColumn) remarks() []string {
 	switch {
-	case c.lacking == 0:
+	case c.missing == 0:
 		return nil
-	case c.place < 0:
-		return []string{"recommendations learn nothing from " + counted(c.lacking, "event") + " without an item: " +
+	case c.index < 0:
+		return []string{"recommendations learn nothing from " + pluralize(c.missing, "event") + " without an item: " +
 			"--item-column names it, and with it the same lines are other events"}
 	}
-	return []string{"recommendations learn nothing from " + counted(c.lacking, "event") + " whose " + c.name + " is empty"}
+	return []string{"recommendations learn nothing from " + pluralize(c.missing, "event") + " whose " + c.name + " is empty"}
 }

@@ -12,19 +12,18 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// moneyColumns read the purchase of a row. Numbers with a fraction are in major units,
-// such as euros, and whole numbers in minor ones, such as cents, unless the file shows
-// that its fractions are only left out where they are 0.
+// moneyColumns reads the purchase of a line. Decimals are in major units, such as euros. Integers are in minor units,
+// such as cents, unless the file shows that integers are major units whose zero fraction was omitted.
 type moneyColumns struct {
-	items, discounts, currency, order int // places; -1 is none
+	items, discounts, currency, order int // column indexes, or -1
 	names                             [2]string
-	given                             string // currency of all rows
+	defaultCurrency                   string // the currency of all lines, if there is no currency column
 	mark                              cells.Mark
 
-	whole, fraction string // the first of their kind, but for 0
+	whole, fraction string // the first nonzero integer and the first nonzero decimal
 	wholeIsMajor    bool
-	evidence        struct{ major, minor bool } // of what whole numbers are
-	decided, all    bool                        // by the caller; all rows were looked at
+	evidence        struct{ major, toMinorUnits bool } // which unit the data suggests for integers
+	decided, all    bool                               // the unit of integers is known; all lines were inspected
 	points, commas  bool
 }
 
@@ -40,11 +39,11 @@ func newMoneyColumns(t *tabular.Table, e Events) (*moneyColumns, error) {
 	m.discounts, errs[1] = findOptional(t, e.DiscountsColumn)
 	m.currency, errs[2] = findOptional(t, e.CurrencyColumn)
 	m.order, errs[4] = findOptional(t, e.OrderColumn)
-	m.given, errs[3] = cells.Currency(e.Currency)
+	m.defaultCurrency, errs[3] = cells.Currency(e.Currency)
 	return m, errors.Join(errs[:]...)
 }
 
-// findOptional returns -1 for an empty name.
+// findOptional returns the index of a column, or -1 if name is empty.
 func findOptional(t *tabular.Table, name string) (int, error) {
 	if name == "" {
 		return -1, nil
@@ -52,10 +51,10 @@ func findOptional(t *tabular.Table, name string) (int, error) {
 	return t.Column(name)
 }
 
-// currencyOf returns "" if only the amounts can tell it.
+// currencyOf returns the line's currency, or "" if the currency must come from the amount cells.
 func (m *moneyColumns) currencyOf(fields []string) (string, error) {
 	if m.currency < 0 {
-		return m.given, nil
+		return m.defaultCurrency, nil
 	}
 	cell := tabular.Trim(fields[m.currency])
 	if cells.IsAbsent(cell) {
@@ -64,12 +63,12 @@ func (m *moneyColumns) currencyOf(fields []string) (string, error) {
 	return cells.Currency(cell)
 }
 
-// amount reads the amount at a place. It returns false if there is none.
-func (m *moneyColumns) amount(fields []string, place int, currency string) (cells.Amount, bool, error) {
-	if place < 0 {
+// parseAmount parses the amount in a column. It returns false if the column or the cell is absent.
+func (m *moneyColumns) parseAmount(fields []string, index int, currency string) (cells.Amount, bool, error) {
+	if index < 0 {
 		return cells.Amount{}, false, nil
 	}
-	cell := tabular.Trim(fields[place])
+	cell := tabular.Trim(fields[index])
 	if cells.IsAbsent(cell) {
 		return cells.Amount{}, false, nil
 	}
@@ -77,8 +76,9 @@ func (m *moneyColumns) amount(fields []string, place int, currency string) (cell
 	return a, err == nil, err
 }
 
-// look surveys a row. It has seen enough only when there are no more.
-func (m *moneyColumns) look(fields []string) bool {
+// inspect collects evidence about the amounts' format. It returns false whenever there is a money column, because any
+// later line can change the result.
+func (m *moneyColumns) inspect(fields []string) bool {
 	if m.items < 0 {
 		return true
 	}
@@ -87,8 +87,8 @@ func (m *moneyColumns) look(fields []string) bool {
 		return false
 	}
 	var both [2]cells.Amount
-	for i, place := range []int{m.items, m.discounts} {
-		a, ok, err := m.amount(fields, place, currency)
+	for i, index := range []int{m.items, m.discounts} {
+		a, ok, err := m.parseAmount(fields, index, currency)
 		if err != nil || !ok {
 			continue
 		}
@@ -98,29 +98,30 @@ func (m *moneyColumns) look(fields []string) bool {
 		switch {
 		case a.Zero():
 		case !a.Whole():
-			m.fraction = first(m.fraction, tabular.Trim(fields[place]))
-			// 1234.5 was 1234.50 once, and 20 beside it 20.00.
+			m.fraction = firstNonEmpty(m.fraction, tabular.Trim(fields[index]))
+			// A single decimal digit shows that trailing zeros were dropped: 1234.5 was 1234.50, so 20 was 20.00.
 			m.evidence.major = m.evidence.major || a.Scale == 1
 		default:
-			m.whole = first(m.whole, tabular.Trim(fields[place]))
+			m.whole = firstNonEmpty(m.whole, tabular.Trim(fields[index]))
 		}
 	}
 	if both[0].Digits != "" && both[1].Digits != "" {
-		m.evidence.minor = m.evidence.minor || exceeds(both, true)
-		m.evidence.major = m.evidence.major || exceeds(both, false)
+		m.evidence.toMinorUnits = m.evidence.toMinorUnits || discountExceedsTotal(both, true)
+		m.evidence.major = m.evidence.major || discountExceedsTotal(both, false)
 	}
 	return false
 }
 
-func first(known, cell string) string {
+func firstNonEmpty(known, cell string) string {
 	if known != "" {
 		return known
 	}
 	return cell
 }
 
-// exceeds reports whether the discounts would be above the total, which they never are.
-func exceeds(amounts [2]cells.Amount, major bool) bool {
+// discountExceedsTotal reports whether the discount would exceed the total if integers were in major units (or minor
+// units, if major is false). That rules the unit out.
+func discountExceedsTotal(amounts [2]cells.Amount, major bool) bool {
 	items, err := amounts[0].Minor(amounts[0].Currency, major)
 	if err != nil || items < 0 {
 		return false
@@ -129,8 +130,8 @@ func exceeds(amounts [2]cells.Amount, major bool) bool {
 	return err == nil && discounts > items
 }
 
-// settle decides what whole numbers are, if there are fractions beside them.
-func (m *moneyColumns) settle(all bool) error {
+// resolveFormat chooses the decimal mark and, if integers and decimals are mixed, the unit of integers.
+func (m *moneyColumns) resolveFormat(all bool) error {
 	m.all = all
 	if m.mark == cells.MarkUnknown && m.points != m.commas {
 		m.mark = cells.Point
@@ -140,34 +141,34 @@ func (m *moneyColumns) settle(all bool) error {
 	}
 	switch {
 	case m.decided, m.fraction == "":
-	case m.evidence.major != m.evidence.minor:
+	case m.evidence.major != m.evidence.toMinorUnits:
 		m.wholeIsMajor, m.decided = m.evidence.major, true
 	case m.whole != "":
-		return m.doubt(m.whole)
+		return m.ambiguityError(m.whole)
 	}
 	return nil
 }
 
-func (m *moneyColumns) doubt(whole string) error {
+func (m *moneyColumns) ambiguityError(whole string) error {
 	return fmt.Errorf("%s: %w", m.names[0], &cells.DoubtError{
 		Text: whole, Readings: fmt.Sprintf("in minor units, such as cents, or in the units of %s, which is there too", m.fraction),
 		Decide: "--whole-amounts minor or major",
 	})
 }
 
-// minor returns an amount in minor units, as far as the survey has shown what it is.
-func (m *moneyColumns) minor(a cells.Amount, cell string) (int64, error) {
+// toMinorUnits converts an amount to minor units. It returns an error if the scan did not determine the amount's unit.
+func (m *moneyColumns) toMinorUnits(a cells.Amount, cell string) (int64, error) {
 	switch {
 	case m.decided || a.Zero():
 	case a.Whole() && m.fraction != "":
-		return 0, m.doubt(cell)
+		return 0, m.ambiguityError(cell)
 	case !a.Whole() && m.fraction == "" && !m.all:
 		return 0, fmt.Errorf("%s has a fraction, and the rows before have none, which counted as minor units: say --whole-amounts minor or major", cell)
 	}
 	return a.Minor(a.Currency, m.wholeIsMajor)
 }
 
-// read returns false if a row has no purchase.
+// read returns e with the line's purchase filled in. It returns false if the line has no purchase.
 func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.ImportedEvent, bool, error) {
 	if m.items < 0 || cells.IsAbsent(tabular.Trim(fields[m.items])) {
 		return e, false, nil
@@ -183,20 +184,20 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 			return e, false, fmt.Errorf("the order: %w", err)
 		}
 	}
-	for i, place := range []int{m.items, m.discounts} {
-		a, ok, err := m.amount(fields, place, currency)
+	for i, index := range []int{m.items, m.discounts} {
+		a, ok, err := m.parseAmount(fields, index, currency)
 		if err != nil {
 			return e, false, moneyError(m.names[i], err)
 		}
 		if !ok {
 			continue
 		}
-		n, err := m.minor(a, tabular.Trim(fields[place]))
+		n, err := m.toMinorUnits(a, tabular.Trim(fields[index]))
 		if err != nil {
 			return e, false, moneyError(m.names[i], err)
 		}
 		if i == 0 {
-			if !isCode(a.Currency) {
+			if !isCurrencyCode(a.Currency) {
 				return e, false, errors.New("the currency must be three letters, such as EUR")
 			}
 			e.ItemsTotal, e.Currency = &n, a.Currency
@@ -207,7 +208,7 @@ func (m *moneyColumns) read(fields []string, e client.ImportedEvent) (client.Imp
 	return e, true, nil
 }
 
-func isCode(s string) bool {
+func isCurrencyCode(s string) bool {
 	return len(s) == 3 && strings.Trim(s, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
 }
 
@@ -221,8 +222,8 @@ func moneyError(column string, err error) error {
 	return fmt.Errorf("%s %w", column, err)
 }
 
-// restate writes amounts so that they read the same beside any others.
-func (m *moneyColumns) restate(fields []string) {
+// normalize rewrites a line's amounts so that their meaning does not depend on other lines.
+func (m *moneyColumns) normalize(fields []string) {
 	if m.items < 0 || m.fraction == "" {
 		return
 	}
@@ -230,13 +231,13 @@ func (m *moneyColumns) restate(fields []string) {
 	if err != nil {
 		return
 	}
-	for _, place := range []int{m.items, m.discounts} {
-		a, ok, err := m.amount(fields, place, currency)
+	for _, index := range []int{m.items, m.discounts} {
+		a, ok, err := m.parseAmount(fields, index, currency)
 		if err != nil || !ok {
 			continue
 		}
-		if n, err := m.minor(a, ""); err == nil {
-			fields[place] = words.PlainAmount(n, a.Currency)
+		if n, err := m.toMinorUnits(a, ""); err == nil {
+			fields[index] = words.PlainAmount(n, a.Currency)
 		}
 	}
 }

@@ -5,21 +5,22 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// Header names the fields of lines that the caller reads itself.
+// Header describes the columns of lines that the caller reads from its own source.
 type Header struct {
 	Names    []string
 	Workbook bool // times may be serial numbers
-	Date1904 bool // which count from 1904
+	Date1904 bool // serial dates count from 1904
 }
 
 func (h Header) table() *tabular.Table {
 	return &tabular.Table{Header: h.Names, Workbook: h.Workbook, Date1904: h.Date1904}
 }
 
-// Parser reads such lines as an import would. Show it all of them by Look, then call Settle, then Parse.
+// Parser parses lines that the caller supplies, in the same way as an import. Call Look for every line, then Settle
+// once, and then Parse for every line.
 type Parser[R any] struct{ p parser[R] }
 
-// Parser returns one for events.
+// Parser returns a Parser that converts lines to events.
 func (e Events) Parser(h Header) (Parser[client.ImportedEvent], error) {
 	if err := e.validate(); err != nil {
 		return Parser[client.ImportedEvent]{}, err
@@ -28,12 +29,12 @@ func (e Events) Parser(h Header) (Parser[client.ImportedEvent], error) {
 	return Parser[client.ImportedEvent]{p}, err
 }
 
-// ID returns that of an event whose line has none of its own.
+// ID returns the content-derived ID of an event whose line has no ID of its own.
 func (e Events) ID(event client.ImportedEvent) string {
 	return (&eventParser{e: e}).eventID("", event)
 }
 
-// Parser returns one for assignments.
+// Parser returns a Parser that converts lines to assignments.
 func (a Assignments) Parser(h Header) (Parser[client.ImportedAssignment], error) {
 	if err := a.validate(); err != nil {
 		return Parser[client.ImportedAssignment]{}, err
@@ -42,14 +43,14 @@ func (a Assignments) Parser(h Header) (Parser[client.ImportedAssignment], error)
 	return Parser[client.ImportedAssignment]{p}, err
 }
 
-// Look surveys a line, and reports whether more would tell it nothing.
-func (p Parser[R]) Look(fields []string) (enough bool) { return p.p.look(fields) }
+// Look inspects a line to detect the columns' formats, and reports whether further lines can be skipped.
+func (p Parser[R]) Look(fields []string) (enough bool) { return p.p.inspect(fields) }
 
-// Settle returns an error if the lines leave two readings open.
-func (p Parser[R]) Settle() error { return p.p.settle(true) }
+// Settle ends the format detection. It returns an error if a column is still ambiguous.
+func (p Parser[R]) Settle() error { return p.p.resolveFormat(true) }
 
-// Parse returns the rows of a line, or the reason to leave it out.
+// Parse returns the rows of a line, or the reason to reject the line.
 func (p Parser[R]) Parse(fields []string) ([]R, error) { return p.p.parse(fields) }
 
-// Remarks tell what was odd in the lines that were parsed.
+// Remarks returns notes about anything unusual in the parsed lines.
 func (p Parser[R]) Remarks() []string { return p.p.remarks() }

@@ -11,43 +11,45 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/tabular"
+	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// propertiesColumn has an object with all properties of an event.
+// propertiesColumn is the name of the column that holds a JSON object with all properties of an event.
 const propertiesColumn = "properties"
 
-// propertyColumns read what rows say about their events, by the names of columns: no flag asks
-// for them. So what no event can have is left out as any other column is, with a remark.
+// propertyColumns reads event properties. Property columns are usually recognized by name, without the user asking for
+// them. An invalid property is therefore dropped with a remark, and does not reject the line.
 type propertyColumns struct {
-	object  int              // place of the column with all of them; -1: there is none
-	each    []propertyColumn // with one of them
-	flagged map[string]bool  // what flags have made something else of, such as the unit
+	object int              // the index of propertiesColumn, or -1
+	each   []propertyColumn // the columns that hold one property each
+	mapped map[string]bool  // properties that are mapped to another field, such as the unit
 
-	found   map[string]bool
-	refused int64
-	why     error // the first was
+	// found holds the names of the properties that were read.
+	found    map[string]bool
+	dropped  int64
+	firstErr error // the reason for the first dropped property
 }
 
 type propertyColumn struct {
-	place int
+	index int
 	name  string
 }
 
-// newPropertyColumns leaves out the columns that flags name for something else. Those in asked are
-// properties, too, whatever they are called.
+// newPropertyColumns finds the property columns of t. It skips the columns in named, which are mapped to other fields.
+// The columns in asked are properties regardless of their names.
 func newPropertyColumns(t *tabular.Table, named, asked []string) (*propertyColumns, error) {
-	p := &propertyColumns{object: -1, flagged: map[string]bool{}, found: map[string]bool{}}
-	var places []int
+	p := &propertyColumns{object: -1, mapped: map[string]bool{}, found: map[string]bool{}}
+	var indexes []int
 	for _, name := range named {
-		if place, err := findOptional(t, name); err == nil {
-			places = append(places, place)
+		if index, err := findOptional(t, name); err == nil {
+			indexes = append(indexes, index)
 		}
 	}
 	p.object = slices.IndexFunc(t.Header, func(name string) bool { return strings.EqualFold(tabular.Trim(name), propertiesColumn) })
-	if slices.Contains(places, p.object) {
+	if slices.Contains(indexes, p.object) {
 		p.object = -1
 	}
-	for place, header := range t.Header {
+	for index, header := range t.Header {
 		name, ofObject := cutPrefixFold(tabular.Trim(header), propertiesColumn+".")
 		if !ofObject {
 			var alone bool
@@ -56,18 +58,18 @@ func newPropertyColumns(t *tabular.Table, named, asked []string) (*propertyColum
 			}
 		}
 		switch {
-		case slices.Contains(places, place):
-			p.flagged[name] = true
-		case !ofObject || p.object < 0: // else the object has it, too, as what it was
-			p.each = append(p.each, propertyColumn{place, name})
+		case slices.Contains(indexes, index):
+			p.mapped[name] = true
+		case !ofObject || p.object < 0: // otherwise the object has the same property, with its original type
+			p.each = append(p.each, propertyColumn{index, name})
 		}
 	}
 	for _, name := range asked {
-		place, err := t.Column(name)
+		index, err := t.Column(name)
 		if err != nil {
 			return nil, err
 		}
-		p.each = append(p.each, propertyColumn{place, strings.Join(strings.Fields(name), "_")})
+		p.each = append(p.each, propertyColumn{index, strings.Join(strings.Fields(name), "_")})
 	}
 	return p, nil
 }
@@ -79,7 +81,8 @@ func cutPrefixFold(s, prefix string) (string, bool) {
 	return s[len(prefix):], true
 }
 
-// read returns nil if a row has no properties. item may be empty.
+// read returns the line's properties, or nil if it has none. A non-empty item is added as the ID of the purchased or
+// viewed item.
 func (p *propertyColumns) read(fields []string, item string) map[string]experiment.Value {
 	var all map[string]experiment.Value
 	if item != "" {
@@ -91,8 +94,10 @@ func (p *propertyColumns) read(fields []string, item string) map[string]experime
 		}
 	}
 	for _, c := range p.each {
-		if cell := tabular.Trim(fields[c.place]); cell != "" {
-			all = p.add(all, c.name, propertyOf(cell))
+		if cell := tabular.Trim(fields[c.index]); cell == tabular.Uncalculated {
+			p.drop(fmt.Errorf("%s %w", c.name, cells.ErrUncalculated))
+		} else if cell != "" {
+			all = p.add(all, c.name, parseProperty(cell))
 		}
 	}
 	return all
@@ -101,15 +106,15 @@ func (p *propertyColumns) read(fields []string, item string) map[string]experime
 func (p *propertyColumns) readObject(all map[string]experiment.Value, cell string) map[string]experiment.Value {
 	var members map[string]json.RawMessage
 	if json.Unmarshal([]byte(cell), &members) != nil {
-		p.refuse(fmt.Errorf("%s must be a JSON object", propertiesColumn))
+		p.drop(fmt.Errorf("%s must be a JSON object", propertiesColumn))
 		return all
 	}
-	for _, name := range slices.Sorted(maps.Keys(members)) { // sorted, so that it is the same each time
+	for _, name := range slices.Sorted(maps.Keys(members)) { // sorted for a deterministic result
 		var v experiment.Value
 		switch {
-		case p.flagged[name] || string(members[name]) == "null":
+		case p.mapped[name] || string(members[name]) == "null":
 		case v.UnmarshalJSON(members[name]) != nil:
-			p.refuse(fmt.Errorf("%s.%s must be a text, a number, true or false", propertiesColumn, name))
+			p.drop(fmt.Errorf("%s.%s must be a text, a number, true or false", propertiesColumn, name))
 		default:
 			all = p.add(all, name, v)
 		}
@@ -117,17 +122,18 @@ func (p *propertyColumns) readObject(all map[string]experiment.Value, cell strin
 	return all
 }
 
-// add returns all with one more, if there may be one more, and it has none of that name.
+// add adds a property to all and returns the map. It ignores a duplicate name, and drops a property that is invalid or
+// exceeds the limit.
 func (p *propertyColumns) add(all map[string]experiment.Value, name string, v experiment.Value) map[string]experiment.Value {
 	if _, known := all[name]; known {
 		return all
 	}
 	if err := experiment.ValidateProperty(name, v); err != nil {
-		p.refuse(err)
+		p.drop(err)
 		return all
 	}
 	if len(all) == experiment.MaxProperties {
-		p.refuse(fmt.Errorf("%s.%s is one more than the %d that an event can have", propertiesColumn, name, experiment.MaxProperties))
+		p.drop(fmt.Errorf("%s.%s is one more than the %d that an event can have", propertiesColumn, name, experiment.MaxProperties))
 		return all
 	}
 	if all == nil {
@@ -140,9 +146,9 @@ func (p *propertyColumns) add(all map[string]experiment.Value, name string, v ex
 	return all
 }
 
-func (p *propertyColumns) refuse(why error) {
-	if p.refused++; p.why == nil {
-		p.why = why
+func (p *propertyColumns) drop(why error) {
+	if p.dropped++; p.firstErr == nil {
+		p.firstErr = why
 	}
 }
 
@@ -153,15 +159,15 @@ func (p *propertyColumns) remarks() []string {
 	} else if len(names) > 0 {
 		all = append(all, "events have the properties "+strings.Join(names, ", "))
 	}
-	if p.refused > 0 {
-		all = append(all, fmt.Sprintf("properties were left out (%d), first because %v", p.refused, p.why))
+	if p.dropped > 0 {
+		all = append(all, fmt.Sprintf("properties were left out (%d), first because %v", p.dropped, p.firstErr))
 	}
 	return all
 }
 
-// propertyOf reads a cell by itself, whatever else its column has. 007, 12e5 and whole numbers
-// that are too long for 64 bits are rather codes.
-func propertyOf(cell string) experiment.Value {
+// parseProperty infers a cell's type from that cell alone. Values such as 007, 12e5 and integers that overflow 64 bits
+// are probably codes, and stay strings.
+func parseProperty(cell string) experiment.Value {
 	switch {
 	case strings.EqualFold(cell, "true"):
 		return experiment.BoolValue(true)
@@ -179,23 +185,23 @@ func propertyOf(cell string) experiment.Value {
 	return experiment.StringValue(cell)
 }
 
-// propertyBytes returns how much longer the properties make the lines of a part.
+// propertyBytes returns the bytes that the events' properties add to a part of a bulk import.
 func propertyBytes(events []client.ImportedEvent) int {
 	size := 0
 	for _, e := range events {
 		if len(e.Properties) > 0 {
-			n, _ := jsonSize(e.Properties) // they were read from JSON, or cells
+			n, _ := jsonSize(e.Properties) // parsed values can always be encoded
 			size += n
 		}
 	}
 	return size
 }
 
-// describeProperties says what e has beside its amounts, for people.
+// describeProperties formats the properties of e for a dry run.
 func describeProperties(e client.ImportedEvent) string {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(e.Properties)) {
-		value, _ := e.Properties[name].MarshalJSON() // likewise
+		value, _ := e.Properties[name].MarshalJSON() // parsed values can always be encoded
 		fmt.Fprintf(&text, ", %s %s", name, value)
 	}
 	return text.String()

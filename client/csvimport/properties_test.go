@@ -153,7 +153,7 @@ func TestImportEvents_items(t *testing.T) {
 	}
 }
 
-func TestImportEvents_spoiltItems(t *testing.T) {
+func TestImportEvents_mangledItemIDs(t *testing.T) {
 	t.Parallel()
 	const text = "user,sku\na,4711\nb,4711.0\nc,1.23457E+11\nd,\ne,NULL\n"
 	for _, tt := range []struct {

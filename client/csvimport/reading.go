@@ -12,14 +12,14 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// Reading decides what cells may leave open. The zero value decides nothing: an import
-// whose file has two readings then ends before it has sent anything.
+// Reading specifies how to interpret ambiguous cells. With the zero value, formats are detected from the data, and the
+// import of an ambiguous file fails before it sends anything.
 type Reading struct {
-	TimeZone     string `json:",omitempty"` // of times without an offset, such as UTC, Europe/Berlin or +01:00
-	DateOrder    string `json:",omitempty"` // dmy, mdy or ymd: that of 03/04/2026
-	DecimalMark  string `json:",omitempty"` // point or comma: that of 1,234
-	WholeAmounts string `json:",omitempty"` // minor or major: the units of 20 beside 19.99
-	ExactIDs     bool   `json:",omitempty"` // take ids as they are, with blanks and what looks like a spoilt number
+	TimeZone     string `json:",omitempty"` // for times without an offset: UTC, Europe/Berlin, +01:00 and so on
+	DateOrder    string `json:",omitempty"` // dmy, mdy or ymd, for dates such as 03/04/2026
+	DecimalMark  string `json:",omitempty"` // point or comma, for numbers such as 1,234
+	WholeAmounts string `json:",omitempty"` // minor or major: the unit of 20 in a column that also has 19.99
+	ExactIDs     bool   `json:",omitempty"` // keep IDs verbatim, even with spaces or if they look like mangled numbers
 }
 
 func (r Reading) validate() error {
@@ -36,7 +36,7 @@ func (r Reading) validate() error {
 	return err
 }
 
-// zone returns nil if none is given.
+// zone returns the configured time zone, or nil if there is none.
 func (r Reading) zone() (*time.Location, error) {
 	zone, err := cells.Zone(r.TimeZone)
 	if err != nil {
@@ -55,31 +55,31 @@ func (r Reading) mark() cells.Mark {
 	return cells.MarkUnknown
 }
 
-// unitColumn reads the ids of units.
+// unitColumn reads unit IDs.
 type unitColumn struct {
 	Reading
 
 	unitType, name string
-	place          int
+	index          int
 	trimmed        int64
-	doubt          string // about the first id that many may share
+	warning        string // about the first ID that looks shared by many users
 }
 
 func newUnitColumn(t *tabular.Table, unitType, name string, r Reading) (*unitColumn, error) {
-	place, err := t.Column(name)
-	return &unitColumn{Reading: r, unitType: unitType, name: name, place: place}, err
+	index, err := t.Column(name)
+	return &unitColumn{Reading: r, unitType: unitType, name: name, index: index}, err
 }
 
 func (c *unitColumn) unitID(fields []string) (string, error) {
-	cell := fields[c.place]
+	cell := fields[c.index]
 	if c.ExactIDs {
-		return cell, c.check(cell)
+		return cell, c.validateID(cell)
 	}
 	id, err := cells.ID(cell)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", c.name, err)
 	}
-	if err := c.check(id); err != nil {
+	if err := c.validateID(id); err != nil {
 		return "", err
 	}
 	if id != cell {
@@ -91,25 +91,26 @@ func (c *unitColumn) unitID(fields []string) (string, error) {
 func (c *unitColumn) remarks() []string {
 	var all []string
 	if c.trimmed > 0 {
-		all = append(all, counted(c.trimmed, "id")+" in "+c.name+" had blanks around, which are left out")
+		all = append(all, pluralize(c.trimmed, "id")+" in "+c.name+" had blanks around, which are left out")
 	}
-	if c.doubt != "" {
-		all = append(all, "all rows with one id in "+c.name+" count as one unit, but "+c.doubt)
+	if c.warning != "" {
+		all = append(all, "all rows with one id in "+c.name+" count as one unit, but "+c.warning)
 	}
 	return all
 }
 
-// isTotal reports whether a row sums up those above it.
+// isTotal reports whether a line looks like a row of totals.
 func (c *unitColumn) isTotal(fields []string) bool {
-	unit := tabular.Trim(fields[c.place])
+	unit := tabular.Trim(fields[c.index])
 	return cells.IsTotal(unit) || unit == "" && slices.ContainsFunc(fields, cells.IsTotal)
 }
 
-// check judges an id as the service will, from which JSON would hide bytes that are no UTF-8.
-func (c *unitColumn) check(id string) error {
+// validateID applies the service's validation to an ID. The service cannot do this reliably, because JSON encoding
+// replaces invalid UTF-8.
+func (c *unitColumn) validateID(id string) error {
 	u, err := experiment.AdmitUnit(c.unitType, id)
-	if c.doubt == "" {
-		c.doubt = u.Doubt()
+	if c.warning == "" {
+		c.warning = u.Doubt()
 	}
 	if e, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return fmt.Errorf("%s %s", e.Field, e.Reason)
@@ -117,20 +118,20 @@ func (c *unitColumn) check(id string) error {
 	return err
 }
 
-// timeColumn reads the times of a column, whose other cells may say what one leaves open.
+// timeColumn reads a column of times. Unambiguous cells determine the date order for the ambiguous cells.
 type timeColumn struct {
 	name  string
-	place int // -1: there is none
+	index int // -1 if there is no time column
 	clock cells.Clock
 
-	sure      bool   // a time was without doubt
-	doubtful  string // the first that was not
-	order     cells.Order
-	conflicts bool // about the order
+	sawUnambiguous bool   // at least one time was unambiguous
+	ambiguous      string // the first ambiguous time
+	order          cells.Order
+	conflicts      bool // the cells imply different date orders
 }
 
 func newTimeColumn(t *tabular.Table, name string, r Reading) (*timeColumn, error) {
-	c := &timeColumn{name: name, place: -1}
+	c := &timeColumn{name: name, index: -1}
 	if name == "" {
 		return c, nil
 	}
@@ -139,48 +140,49 @@ func newTimeColumn(t *tabular.Table, name string, r Reading) (*timeColumn, error
 		return nil, err
 	}
 	c.clock = cells.Clock{Zone: zone, Order: cells.Order(r.DateOrder), Workbook: t.Workbook, Date1904: t.Date1904}
-	c.place, err = t.Column(name)
+	c.index, err = t.Column(name)
 	return c, err
 }
 
-// look surveys a row, and reports whether it has seen enough.
-func (c *timeColumn) look(fields []string) bool {
-	if c.place < 0 {
+// inspect examines a line's time, and reports whether further lines can be skipped.
+func (c *timeColumn) inspect(fields []string) bool {
+	if c.index < 0 {
 		return true
 	}
-	cell := tabular.Trim(fields[c.place])
+	cell := tabular.Trim(fields[c.index])
 	_, err := c.clock.Parse(cell)
-	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt && c.doubtful == "" {
-		c.doubtful = cell
+	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt && c.ambiguous == "" {
+		c.ambiguous = cell
 	}
-	c.sure = c.sure || err == nil
+	c.sawUnambiguous = c.sawUnambiguous || err == nil
 	if order := cells.OrderShown(cell); order != "" {
 		c.conflicts = c.conflicts || c.order != "" && c.order != order
 		c.order = order
 	}
-	return c.sure && c.doubtful == "" && c.order == ""
+	return c.sawUnambiguous && c.ambiguous == "" && c.order == ""
 }
 
-// settle returns an error if no cell is without doubt. Single ones are left out.
-func (c *timeColumn) settle() error {
+// resolveFormat chooses the date order. It returns an error if all cells remain ambiguous. Otherwise, ambiguous cells
+// only cause their lines to be rejected.
+func (c *timeColumn) resolveFormat() error {
 	if c.clock.Order == "" && !c.conflicts {
 		c.clock.Order = c.order
 	}
-	if c.doubtful == "" || c.sure {
+	if c.ambiguous == "" || c.sawUnambiguous {
 		return nil
 	}
-	if _, err := c.clock.Parse(c.doubtful); err != nil {
+	if _, err := c.clock.Parse(c.ambiguous); err != nil {
 		return fmt.Errorf("%s: %w", c.name, err)
 	}
 	return nil
 }
 
-// read returns the time in a row, or what is given if there is no column.
+// read returns the line's time, or given if there is no time column.
 func (c *timeColumn) read(fields []string, given time.Time) (time.Time, error) {
-	if c.place < 0 {
+	if c.index < 0 {
 		return given, nil
 	}
-	t, err := c.clock.Parse(tabular.Trim(fields[c.place]))
+	t, err := c.clock.Parse(tabular.Trim(fields[c.index]))
 	if _, doubt := errors.AsType[*cells.DoubtError](err); doubt {
 		return t, fmt.Errorf("%s: %w", c.name, err)
 	}
@@ -190,15 +192,15 @@ func (c *timeColumn) read(fields []string, given time.Time) (time.Time, error) {
 	return t, err
 }
 
-// restate writes a time so that it reads the same in any other file.
-func (c *timeColumn) restate(fields []string) {
-	if c.place < 0 {
+// normalize rewrites a line's time as RFC 3339, so that its meaning does not depend on the file.
+func (c *timeColumn) normalize(fields []string) {
+	if c.index < 0 {
 		return
 	}
-	if _, err := time.Parse(time.RFC3339Nano, fields[c.place]); err == nil {
+	if _, err := time.Parse(time.RFC3339Nano, fields[c.index]); err == nil {
 		return
 	}
-	if t, err := c.clock.Parse(tabular.Trim(fields[c.place])); err == nil {
-		fields[c.place] = t.Format(time.RFC3339Nano)
+	if t, err := c.clock.Parse(tabular.Trim(fields[c.index])); err == nil {
+		fields[c.index] = t.Format(time.RFC3339Nano)
 	}
 }

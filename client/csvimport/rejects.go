@@ -16,27 +16,25 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// reject is a line that was left out.
+// reject is a rejected line with the reason.
 type reject struct {
 	tabular.Row
 
 	reason string
 }
 
-// rejectsFile is a CSV file of the lines that were left out. It exists only if there
-// are some. Behind the number of a line, the reason and the line as it was, it has the
-// columns of the input, so that it can be mended and imported in its turn.
+// rejectsFile is a CSV file of rejected lines. It is created on the first rejection. Each record has the line number,
+// the reason and the raw line, followed by the input's columns, so that the file can be corrected and imported itself.
 type rejectsFile struct {
 	path   string
-	header []string // of the input
+	header []string // the input's header
 	size   int64
 	file   *os.File // nil until the first reject
-	older  string   // where the file of an earlier import is now
+	older  string   // the new name of an earlier import's rejects file
 }
 
-// openRejects keeps the first size bytes of what an earlier try wrote, since what
-// follows belongs to a batch that will be sent again. The file of another import gets
-// another name.
+// openRejects prepares the rejects file. When an import resumes, the file is truncated to size, because the rest
+// belongs to a batch that will be sent again. If size is 0, an existing file is from another import and is renamed.
 func openRejects(path string, size int64, header []string) (*rejectsFile, error) {
 	r := &rejectsFile{path: path, size: size, header: header}
 	if size > 0 {
@@ -52,12 +50,13 @@ func openRejects(path string, size int64, header []string) (*rejectsFile, error)
 	if !info.Mode().IsRegular() {
 		return r, nil // such as /dev/null
 	}
-	r.older, err = putAside(path)
+	r.older, err = rotateFile(path)
 	return r, err
 }
 
-// putAside renames the file at path to the first name with a number that is free.
-func putAside(path string) (string, error) {
+// rotateFile renames the file at path by inserting the first unused number before the extension. It returns the new
+// name.
+func rotateFile(path string) (string, error) {
 	ending := filepath.Ext(path)
 	for i := 1; ; i++ {
 		name := strings.TrimSuffix(path, ending) + "." + strconv.Itoa(i) + ending
@@ -84,9 +83,9 @@ func (r *rejectsFile) open() error {
 	return nil
 }
 
-// ownColumns returns the names of the columns before those of the input, which may be a
-// file of rejects itself: then it has them, and they are written anew.
-func ownColumns(header []string) (own []string, inputHas bool) {
+// metadataColumns returns the names of the columns that precede the input's columns. inputHas is true if the input is
+// itself a rejects file, whose metadata columns are then replaced.
+func metadataColumns(header []string) (own []string, inputHas bool) {
 	own = []string{"line", "reason", "raw"}
 	if len(header) > len(own) && slices.Equal(header[:len(own)], own) {
 		return own, true
@@ -104,7 +103,7 @@ func (r *rejectsFile) add(rejects []reject) error {
 	if len(rejects) == 0 {
 		return nil
 	}
-	own, inputHas := ownColumns(r.header)
+	own, inputHas := metadataColumns(r.header)
 	skip := 0
 	if inputHas {
 		skip = len(own)
@@ -115,15 +114,15 @@ func (r *rejectsFile) add(rejects []reject) error {
 		if err := r.open(); err != nil {
 			return err
 		}
-		_ = w.Write(slices.Concat(own, r.header[skip:])) // to memory: cannot fail
+		_ = w.Write(slices.Concat(own, r.header[skip:])) // writing to memory cannot fail
 	}
 	for _, j := range rejects {
 		fields := j.Fields
 		if len(fields) != len(r.header) {
-			fields = make([]string, len(r.header)) // nobody knows which is which
+			fields = make([]string, len(r.header)) // the fields cannot be matched to columns
 		}
 		line := slices.Concat([]string{strconv.FormatInt(j.Line, 10), j.reason, j.Raw}, fields[skip:])
-		if tabular.IsExport(r.header) { // and so this file is read as one
+		if tabular.IsExport(r.header) { // this file will be read as an export too
 			sheet.EscapeFormulas(line)
 		}
 		_ = w.Write(line)

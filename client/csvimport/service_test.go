@@ -9,7 +9,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/pgstore"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // service is xpd's experiment side over HTTP, on a database of its own.
@@ -23,7 +22,7 @@ type service struct {
 
 func serve(tb testing.TB) service {
 	tb.Helper()
-	pool := pgtest.New(tb)
+	pool := apitest.NewDB(tb)
 	server := apitest.Serve(tb, pool)
 	c, err := client.New([]string{server.URL}, nil)
 	if err != nil {

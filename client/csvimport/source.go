@@ -1,20 +1,22 @@
 package csvimport
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// headBytes of an input identify it, with its size.
+// headBytes is the length of the prefix that, together with the size, identifies an input file.
 const headBytes = 64 << 10
 
-// source is an open input past its header.
+// source is an open input whose header has been read.
 type source struct {
 	*tabular.Table
 
@@ -23,21 +25,41 @@ type source struct {
 	close func() error
 }
 
-// inputID tells one input from another. It is zero for a stream.
+// inputID is the fingerprint of an input file. It is zero for a stream.
 type inputID struct {
 	Size int64  `json:"size"`
 	Head string `json:"head"` // SHA-256 of the first headBytes
 }
 
-// Format says how a file is to be read, where that shall not be recognised.
+// Format overrides the automatic detection of a file's format.
 type Format struct {
 	Separator string `json:",omitempty"` // comma, semicolon, tab or one character
 	Encoding  string `json:",omitempty"` // such as windows-1252
-	Sheet     string `json:",omitempty"` // of a workbook
+	Sheet     string `json:",omitempty"` // the sheet to read from a workbook
 }
 
-// open opens the input of an import that needs the columns, and reads objects as one each.
-func open(o Options, columns, objects []string) (*source, error) {
+// openSource opens the input with the columns that p needs. Reading stops when ctx ends.
+func openSource[R any](ctx context.Context, o Options, p plan[R]) (*source, error) {
+	s, err := openWithLateColumns(ctx, o, p, nil)
+	if err != nil || s.id == (inputID{}) { // a stream can be read only once
+		return s, err
+	}
+	missing := slices.DeleteFunc(slices.Concat(p.columns, p.others), func(name string) bool {
+		_, err := s.Column(name)
+		return err == nil
+	})
+	if len(missing) == 0 {
+		return s, nil
+	}
+	late, err := s.SearchColumns(missing)
+	if err = errors.Join(err, s.Close()); err != nil {
+		return nil, fmt.Errorf("read %s: %w", o.File, err)
+	}
+	return openWithLateColumns(ctx, o, p, late)
+}
+
+// openWithLateColumns opens the input with columns that first occur far down in a JSON file.
+func openWithLateColumns[R any](ctx context.Context, o Options, p plan[R], late []string) (*source, error) {
 	s := &source{raw: &countedReader{in: o.Stdin}, close: func() error { return nil }}
 	in := io.Reader(s.raw)
 	if o.File != "-" {
@@ -46,7 +68,7 @@ func open(o Options, columns, objects []string) (*source, error) {
 			return nil, err
 		}
 		s.close = f.Close
-		if s.id, err = identify(f); err != nil {
+		if s.id, err = fingerprint(f); err != nil {
 			return nil, errors.Join(fmt.Errorf("read %s: %w", o.File, err), f.Close())
 		}
 		s.raw.in = f
@@ -54,7 +76,8 @@ func open(o Options, columns, objects []string) (*source, error) {
 	}
 	var err error
 	s.Table, err = tabular.Open(in, tabular.Options{
-		Columns: columns, Objects: objects, Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet,
+		Columns: p.columns, Later: late, Objects: p.objects, Canceled: ctx.Err, Needed: p.needsColumn,
+		Separator: o.Format.Separator, Encoding: o.Format.Encoding, Sheet: o.Format.Sheet,
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read %s: %w", o.File, err), s.close())
@@ -62,18 +85,18 @@ func open(o Options, columns, objects []string) (*source, error) {
 	return s, nil
 }
 
-// Close lets go of the input.
+// Close closes the input.
 func (s *source) Close() error { return errors.Join(s.Table.Close(), s.close()) }
 
-// sameFile reports whether both paths lead to one file that is there.
+// sameFile reports whether both paths refer to the same existing file.
 func sameFile(a, b string) bool {
 	infoA, errA := os.Stat(a)
 	infoB, errB := os.Stat(b)
 	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
-// identify leaves f at its beginning.
-func identify(f *os.File) (inputID, error) {
+// fingerprint returns the inputID of f, and rewinds f.
+func fingerprint(f *os.File) (inputID, error) {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
 		return inputID{}, err
@@ -86,7 +109,7 @@ func identify(f *os.File) (inputID, error) {
 	return inputID{Size: info.Size(), Head: hex.EncodeToString(h.Sum(nil))}, err
 }
 
-// countedReader knows how far its input was read, for progress.
+// countedReader counts the bytes read, for progress reports.
 type countedReader struct {
 	in io.Reader
 	n  int64
@@ -99,7 +122,7 @@ func (c *countedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// countedFile is a file that can also be read in any order.
+// countedFile is a countedReader that also supports random access.
 type countedFile struct {
 	*countedReader
 
@@ -113,5 +136,5 @@ func (f countedFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// Stat returns what the system knows of the file.
+// Stat returns the file's metadata.
 func (f countedFile) Stat() (os.FileInfo, error) { return f.file.Stat() }

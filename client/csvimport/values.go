@@ -11,10 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// EventColumn makes events of one type from a column. TRUE is an event and FALSE
-// is none, in any of the usual words; a number is an event with that value; an empty
-// cell is none. If Bool, 1 and 0 mean TRUE and FALSE. In a column of nothing but 1 and 0
-// the 0 is no event either, unless Number.
+// EventColumn maps a column to events of one type. TRUE and its usual synonyms yield an event. FALSE and an empty cell
+// yield none. A number yields an event with that value.
+//
+// If Bool is set, 1 and 0 mean TRUE and FALSE. In a column that has only 1 and 0, a 0 also yields no event, unless
+// Number is set.
 type EventColumn struct {
 	Type   string
 	Column string
@@ -33,21 +34,21 @@ func ParseEventColumn(s string) (EventColumn, error) {
 	return EventColumn{Type: typ, Column: column, Bool: isBool, Number: isNumber}, nil
 }
 
-// valueColumn reads an EventColumn, whose other cells may say what one leaves open.
+// valueColumn reads an EventColumn. It scans the column to detect the decimal mark and the meaning of 0.
 type valueColumn struct {
 	EventColumn
 
-	place int
+	index int
 	mark  cells.Mark
 
-	zero, one, other bool // were seen; other numbers than that
+	zero, one, other bool // whether 0, 1 and any other number were seen
 	points, commas   bool
-	flags            bool // 0 is no event
+	zeroIsFalse      bool // 0 yields no event
 }
 
-// look surveys a row, and reports whether it has seen enough.
-func (c *valueColumn) look(fields []string) bool {
-	cell := tabular.Trim(fields[c.place])
+// inspect examines a line's cell, and reports whether further lines can be skipped.
+func (c *valueColumn) inspect(fields []string) bool {
+	cell := tabular.Trim(fields[c.index])
 	if _, isBool := cells.Bool(cell); c.Bool || isBool || cells.IsAbsent(cell) {
 		return c.Bool
 	}
@@ -69,16 +70,16 @@ func (c *valueColumn) look(fields []string) bool {
 	return c.other && !strings.Contains(cell, ",")
 }
 
-func (c *valueColumn) settle() {
+func (c *valueColumn) resolveFormat() {
 	if c.mark == cells.MarkUnknown && c.commas && !c.points {
 		c.mark = cells.Comma
 	}
-	c.flags = c.Bool || c.zero && !c.other && !c.Number
+	c.zeroIsFalse = c.Bool || c.zero && !c.other && !c.Number
 }
 
-// remark says how a column of 1 and 0 was read.
+// remark explains how a column of only 1 and 0 was read. It returns "" for other columns.
 func (c *valueColumn) remark() string {
-	if !c.flags || c.Bool {
+	if !c.zeroIsFalse || c.Bool {
 		return ""
 	}
 	return fmt.Sprintf("%s has only 1 and 0, so 0 is no event (%s=%s:number makes it one)", c.Column, c.Type, c.Column)
@@ -86,16 +87,19 @@ func (c *valueColumn) remark() string {
 
 // read returns whether a row has the event, and its value.
 func (c *valueColumn) read(fields []string) (value *float64, happened bool, err error) {
-	cell := tabular.Trim(fields[c.place])
+	cell := tabular.Trim(fields[c.index])
 	if cells.IsAbsent(cell) {
 		return nil, false, nil
+	}
+	if cell == tabular.Uncalculated {
+		return nil, false, fmt.Errorf("%s %w", c.Column, cells.ErrUncalculated)
 	}
 	if yes, ok := cells.Bool(cell); ok {
 		return nil, yes, nil
 	}
-	v, err := c.number(cell)
+	v, err := c.parseNumber(cell)
 	switch {
-	case err == nil && c.flags && v == 0:
+	case err == nil && c.zeroIsFalse && v == 0:
 		return nil, false, nil
 	case err == nil && c.Bool && v == 1:
 		return nil, true, nil
@@ -111,8 +115,8 @@ func (c *valueColumn) read(fields []string) (value *float64, happened bool, err 
 	return &v, true, nil
 }
 
-// number reads 1.234 as programs write it, unless the column has commas before fractions.
-func (c *valueColumn) number(cell string) (float64, error) {
+// parseNumber parses a cell with a decimal point, unless the column uses decimal commas.
+func (c *valueColumn) parseNumber(cell string) (float64, error) {
 	if c.mark != cells.Comma {
 		if v, err := strconv.ParseFloat(cell, 64); err == nil {
 			return v, nil

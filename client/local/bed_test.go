@@ -19,7 +19,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // bed is a node on a real PostgreSQL, with the layer shop.
@@ -33,7 +32,7 @@ type bed struct {
 
 func newBed(tb testing.TB, change ...func(*api.Options)) bed {
 	tb.Helper()
-	b := bed{TB: tb, pool: pgtest.New(tb)}
+	b := bed{TB: tb, pool: apitest.NewDB(tb)}
 	b.Server = apitest.Serve(tb, b.pool, change...)
 	b.c = must(client.New([]string{b.URL}, nil))(tb)
 	must(b.c.CreateLayer(tb.Context(), "shop", "user"))(tb)

@@ -1,17 +1,17 @@
-// Package local decides about treatments in the shop's own process, in microseconds, and they still
-// stay for good: a unit that has a treatment gets that one, here, in every other process and at
-// every node, whatever is edited.
+// Package local implements local evaluation: it assigns treatments inside the application's process, in microseconds.
+// Assignments are still sticky. A unit that has a treatment gets the same treatment from this process, from every other
+// process and from every node, even after the experiment is edited.
 //
 //	shop, err := local.New(ctx, c)
 //	defer shop.Close(ctx)
 //	t, err := shop.Treatment(ctx, user, "checkout")
 //	shop.Expose(user, t)
 //
-// A draw follows from the definitions and the unit. So a Client has the definitions, with a lease
-// that keeps them from being changed behind its back, and a filter of the units for which something
-// else is stored. It asks a node about those, and about whatever else it cannot know. What it has
-// decided is stored a moment later, and no other process knows of it before: docs/local.md says
-// what follows from that.
+// Bucketing depends only on the definitions and the unit. A Client therefore holds the definitions, an SDK lease that
+// prevents them from changing without its knowledge, and a filter of the units whose stored assignments differ from
+// their bucketing. It sends a request to a node for these units, and for anything else that it cannot evaluate. Local
+// assignments are stored shortly afterwards, and other processes cannot see them until then.
+// docs/sdks/local-evaluation.md describes the consequences.
 //
-// It is apart from package client as it links the language of rules.
+// The package is separate from package client because it links the targeting rule language.
 package local

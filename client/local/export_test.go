@@ -4,6 +4,6 @@ import "time"
 
 // Hurried returns o for a Client that renews more often than is good for a real cluster.
 func Hurried(o Options) Options {
-	o.every = 40 * time.Millisecond
+	o.renewInterval = 40 * time.Millisecond
 	return o
 }

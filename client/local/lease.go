@@ -15,37 +15,40 @@ import (
 )
 
 const (
-	renewEvery = 250 * time.Millisecond
-	renewTry   = 30 * time.Second // for which a renewal goes from node to node; then the log hears of it
-	probeTry   = time.Second      // for which a process without a lease looks for a node before it counts as alone
+	renewEvery   = 250 * time.Millisecond
+	renewTimeout = 30 * time.Second // how long a renewal is retried before a failure is logged
+	probeTimeout = time.Second      // how long a process without a lease tries to reach a node before it goes offline
+
+	// A process checks its token when no node has accepted a renewal for this long.
+	renewalOverdue = time.Second
 )
 
-// lease keeps that of a Client.
+// lease acquires, renews and releases the SDK lease of a Client.
 type lease struct {
 	l      *Client
 	o      Options
 	id     string
 	leases client.Leases
-	no     int64
-	rules  rules
+	seq    int64
+	rules  ruleCache
 }
 
-func (k *lease) begin(ctx context.Context) error {
+func (k *lease) acquire(ctx context.Context) error {
 	for {
 		_, err := k.renew(ctx)
 		if p, refused := errors.AsType[*client.Problem](err); refused && p.Status == http.StatusNotFound {
 			return fmt.Errorf("this xpd gives none, upgrade it first: %w", err)
 		}
-		if !errors.Is(err, client.ErrUnavailable) || !rest(ctx, renewEvery) {
+		if !errors.Is(err, client.ErrUnavailable) || !sleep(ctx, renewEvery) {
 			return err
 		}
 	}
 }
 
-// keep renews until ctx ends.
-func (k *lease) keep(ctx context.Context) {
+// renewLoop renews the lease until ctx ends.
+func (k *lease) renewLoop(ctx context.Context) {
 	failing := false
-	for wait := k.o.every; rest(ctx, wait); {
+	for wait := k.o.renewInterval; sleep(ctx, wait); {
 		began := time.Now()
 		recalled, err := k.renew(ctx)
 		switch {
@@ -56,28 +59,29 @@ func (k *lease) keep(ctx context.Context) {
 			k.o.Logger.InfoContext(ctx, "xpd: the lease is renewed again")
 		}
 		if err != nil {
-			k.letGo()
+			k.dropExpiredHolds()
 		}
-		if failing, wait = err != nil, k.o.every-time.Since(began); recalled {
-			wait = 0 // an edit waits to hear that the layer is free
+		if failing, wait = err != nil, k.o.renewInterval-time.Since(began); recalled {
+			wait = 0 // an edit is waiting for confirmation that the layer was released
 		}
 	}
 }
 
-// letGo gives the layers up once the lease has ended. Renewals whose answers fail would otherwise
-// hold them for ever.
-func (k *lease) letGo() {
+// dropExpiredHolds releases the held layers once the lease has expired. Otherwise, renewals that reach a node but whose
+// responses are lost would hold the layers forever.
+func (k *lease) dropExpiredHolds() {
 	l := k.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.view.holds) > 0 && !l.view.lasts(time.Now()) {
+	if len(l.view.holds) > 0 && !l.view.hasLease(time.Now()) {
 		l.view = l.view.withoutHolds()
-		l.announce()
+		l.notifyChanged()
 	}
 }
 
-// renew stores what was decided, and only then renews: so all is written about the layers that the
-// view does not hold. It reports whether the new view has lost one.
+// renew flushes pending decisions and then renews the lease. This order guarantees that all decisions are stored for
+// the layers that the view no longer holds. renew reports whether the service has recalled a layer that the old view
+// held.
 func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	l := k.l
 	if err := l.Flush(ctx); err != nil {
@@ -86,9 +90,9 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	l.mu.Lock()
 	old, written := l.view, l.written
 	l.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, renewTry)
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
-	r := k.next()
+	r := k.nextRenewal()
 	r.Holds, r.Cursor = old.holds, old.cursor
 	if old.snap != nil {
 		r.Version = old.snap.Version()
@@ -99,11 +103,11 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 		return false, err
 	}
 	people := experiment.ParsePrints(g.People)
-	v, err := old.after(g, people, sent, &k.rules)
+	v, err := old.applyGrant(g, people, sent, &k.rules)
 	if err != nil {
 		return false, err
 	}
-	v.ends, v.written = sent.Add(k.o.Lease), written
+	v.expiresAt, v.written = sent.Add(k.o.Lease), written
 	k.install(v, g.Whole, people)
 	for layer := range old.holds {
 		if _, still := v.holds[layer]; !still {
@@ -113,72 +117,110 @@ func (k *lease) renew(ctx context.Context) (recalled bool, err error) {
 	return false, nil
 }
 
-func (k *lease) next() experiment.Renewal {
-	k.no++
-	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.no}
+func (k *lease) nextRenewal() experiment.Renewal {
+	k.seq++
+	return experiment.Renewal{Form: experiment.LeaseForm, Name: k.o.Name, Seconds: k.o.Lease.Seconds(), No: k.seq}
 }
 
+// install makes v the current view. whole is true if the grant replaced all filters, and joined lists the units that
+// were merged since the last grant.
 func (k *lease) install(v *view, whole bool, joined []experiment.Print) {
 	l := k.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.view
 	l.view = v
-	if l.memory.settle(v.heard); !whole { // or nothing that is remembered is trusted
-		l.memory.join(joined, time.Now())
+	if l.cache.pruneMerged(v.renewedAt); !whole { // a full grant lists all merged units, not only the new ones
+		l.cache.markMerged(joined, time.Now())
 	}
-	if v.lasts(time.Now()) {
-		l.setAlone(false)
+	if v.hasLease(time.Now()) {
+		l.setOffline(false)
 	}
-	if old.snap != v.snap || !slices.Equal(old.asking(), v.asking()) {
-		l.announce()
+	if old.snap != v.snap || !slices.Equal(old.unheldLayers(), v.unheldLayers()) {
+		l.notifyChanged()
 	}
 }
 
-// watch finds out when the process is alone, until ctx ends. That a lease has ended does not say so:
-// the process may have been suspended, or have much to write, and then nodes answer for it.
-func (k *lease) watch(ctx context.Context) {
+// watchConnectivity switches the Client between online and offline until ctx ends. An expired lease alone does not mean
+// that the process is offline: the process may have been suspended or have a large backlog, and nodes can then serve
+// its requests.
+func (k *lease) watchConnectivity(ctx context.Context) {
 	l := k.l
-	lasts := func() bool { return l.view.lasts(time.Now()) }
-	for was := false; rest(ctx, k.o.every); {
+	hasLease := func() bool { return l.view.hasLease(time.Now()) }
+	for was := false; sleep(ctx, k.o.renewInterval); {
 		l.mu.Lock()
-		leased := lasts()
+		leased := hasLease()
 		l.mu.Unlock()
 		var why error
 		if !leased {
 			why = k.probe(ctx)
 		}
 		l.mu.Lock()
-		alone, age := why != nil && !lasts() && ctx.Err() == nil, time.Since(l.view.heard)
-		l.setAlone(alone)
+		offline, age := why != nil && !hasLease() && ctx.Err() == nil, time.Since(l.view.renewedAt)
+		l.setOffline(offline)
 		l.mu.Unlock()
 		switch {
-		case alone && !was:
+		case offline && !was:
 			k.o.Logger.WarnContext(ctx, "xpd: the lease has ended and no node serves this process: units that are known keep their treatments, and nobody is enrolled",
 				"definitions_age", age.Round(time.Second), "error", why)
-		case was && !alone && ctx.Err() == nil:
+		case was && !offline && ctx.Err() == nil:
 			k.o.Logger.InfoContext(ctx, "xpd: units are enrolled again")
 		}
-		was = alone
+		was = offline
 	}
 }
 
-// probe returns why no node can look a unit up. It stores nothing.
+// watchToken ends the lease when the token is refused, until ctx ends. Renewals cannot report that: they
+// retry a refusal for a long time, because another node may know the token. Without this check a
+// process with a revoked token would enroll units, and miss the kill switch, for the rest of its lease.
+func (k *lease) watchToken(ctx context.Context) {
+	l := k.l
+	for sleep(ctx, renewalOverdue/2) {
+		l.mu.Lock()
+		v := l.view
+		l.mu.Unlock()
+		if !v.hasLease(time.Now()) || time.Since(v.renewedAt) < renewalOverdue {
+			continue
+		}
+		p, refused := errors.AsType[*client.Problem](k.probe(ctx))
+		if !refused || !refusesToken(p) {
+			continue
+		}
+		l.mu.Lock()
+		overdue := l.view == v // otherwise a renewal has succeeded meanwhile
+		if overdue {
+			l.view = v.withoutHolds()
+			l.notifyChanged()
+		}
+		l.mu.Unlock()
+		if overdue {
+			k.o.Logger.ErrorContext(ctx, "xpd: the token is refused, so the lease has ended: restart the process with a valid token", "error", p)
+		}
+	}
+}
+
+// refusesToken reports whether p rejects the token. That includes the response that replaces 401 after many refused
+// requests from one address.
+func refusesToken(p *client.Problem) bool {
+	return p.Type == client.ProblemUnauthorized || p.Type == client.ProblemForbidden || p.Type == client.ProblemTooManyFailures
+}
+
+// probe returns an error if no node can look up a unit. It stores nothing.
 func (k *lease) probe(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTry)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	nobody := uuid.NewString() // whom no node remembers
-	_, err := client.Ask(ctx, k.l.c, client.Question{Unit: client.Unit{Type: "probe", ID: nobody}, Experiments: []string{nobody}})
+	nobody := uuid.NewString() // a random ID is in no node's cache
+	_, err := k.l.c.Ask(ctx, client.Question{Unit: client.Unit{Type: "probe", ID: nobody}, Experiments: []string{nobody}})
 	return err
 }
 
-// end gives the lease back, once nothing more is decided.
-func (k *lease) end(ctx context.Context) error {
+// release flushes pending decisions and releases the lease. The Client must have stopped making decisions.
+func (k *lease) release(ctx context.Context) error {
 	err := k.l.Flush(ctx)
 	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, min(k.o.Lease, renewTry)) // after that there is nothing to give back
+		ctx, cancel := context.WithTimeout(ctx, min(k.o.Lease, renewTimeout)) // the lease expires by itself after that
 		defer cancel()
-		r := k.next()
+		r := k.nextRenewal()
 		r.End = true
 		_, err = k.leases.Renew(ctx, k.id, r)
 	}
@@ -188,8 +230,8 @@ func (k *lease) end(ctx context.Context) error {
 	return nil
 }
 
-// rest waits for d, and returns false if ctx ends.
-func rest(ctx context.Context, d time.Duration) bool {
+// sleep waits for d, and returns false if ctx ends.
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 	case <-ctx.Done():

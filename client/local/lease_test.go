@@ -16,7 +16,7 @@ import (
 	"github.com/xpd-platform/xpd/client/local"
 )
 
-func TestEditWaitsForWhoIsCutOff(t *testing.T) {
+func TestEditWaitsForUnreachableProcess(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.start("button", only(0))
@@ -32,7 +32,7 @@ func TestEditWaitsForWhoIsCutOff(t *testing.T) {
 	}()
 	connected.await("it gives up the layer", func(st local.Status) bool { return slices.Equal(st.Asking, []string{"shop"}) })
 	b.eventually("only web-7 is waited for", func() bool {
-		l := must(client.NewLeases(b.c).List(t.Context()))(t)
+		l := must(b.c.Leases().List(t.Context()))(t)
 		return len(l) == 2 && l[0].Name == "web-7" && l[0].WaitedFor && !l[1].WaitedFor
 	})
 	if detail := <-heard; !strings.Contains(detail, "web-7") {
@@ -77,7 +77,7 @@ func TestLeaseEnds(t *testing.T) {
 
 // A process dies with decisions in its folder, somebody ends its lease and edits, and one of the
 // units comes again before the next process has sent them.
-func TestFolderComesAfterAnEdit(t *testing.T) {
+func TestSpooledDecisionsArriveAfterAnEdit(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.start("button", only(0))
@@ -88,7 +88,7 @@ func TestFolderComesAfterAnEdit(t *testing.T) {
 		b.check(dead.Expose(user(i), must(dead.Treatment(t.Context(), user(i), "button"))(t)))
 	}
 	dead.kill()
-	leases := client.NewLeases(b.c)
+	leases := b.c.Leases()
 	b.check(leases.End(t.Context(), must(leases.List(t.Context()))(t)[0].ID))
 	b.revise("button", only(1))
 	other := b.open(local.Options{})
@@ -108,7 +108,7 @@ func TestFolderComesAfterAnEdit(t *testing.T) {
 	}
 }
 
-func TestSchedulesGoByTheNodesClock(t *testing.T) {
+func TestSchedulesUseTheNodesClock(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, func(o *api.Options) { o.Now = func() time.Time { return time.Now().Add(-time.Hour) } })
 	b.start("button", func(d *client.Definition) { d.Start = new(time.Now().Add(-time.Minute)) })

@@ -18,7 +18,8 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// ReasonLeaseEnded says that the process has been alone for longer than its lease, and does not know the unit.
+// ReasonLeaseEnded means that the process has been offline for longer than its lease and has no cached treatment for
+// the unit.
 const ReasonLeaseEnded = experiment.ReasonLeaseEnded
 
 const (
@@ -26,100 +27,103 @@ const (
 	defaultUnits = 50_000
 )
 
-// Options may be left empty.
+// Options configures a Client. The zero value is valid.
 type Options struct {
-	// Name is what experimenters are told when an edit waits for the process; "": its host and number.
+	// Name identifies the process to experimenters whose edits are waiting for it. It defaults to the host name and
+	// process ID.
 	Name string
-	// Lease is how long the process enrols units without hearing from a node, and so how long an
-	// edit waits for it if it is killed, hangs or is cut off: 1 s to 1 h; 0: 10 s.
+	// Lease is how long the process continues to enroll units without contact with a node. It is also how long an edit
+	// must wait if the process is killed, hangs or is unreachable. It must be between 1 s and 1 h, and defaults to 10
+	// s.
 	Lease time.Duration
-	// Folder keeps decisions, exposures and events until the service has them, as client.OpenRecorder
-	// does; "": they are lost if the process ends without Close.
+	// Folder is a directory that buffers decisions, exposures and events until the service has stored them, as in
+	// client.OpenRecorder. If Folder is empty, they are lost if the process exits without calling Close.
 	Folder string
-	// Units is how many are remembered at least, and twice as many at most; 0: 50,000.
+	// Units is the size of the cache of recent units. The cache holds up to twice this number. It defaults to 50,000.
 	Units int
-	// Recorder says how exposures and events are sent. Its Room holds for decisions too.
+	// Recorder configures how exposures and events are sent. Its Room also limits the queue of decisions.
 	Recorder client.RecorderOptions
-	// Logger is told when the lease is in trouble; nil: slog.Default().
+	// Logger receives messages about problems with the lease. It defaults to slog.Default().
 	Logger *slog.Logger
 
-	every time.Duration // between two renewals; tests are in a hurry
+	renewInterval time.Duration // shortened by tests
 }
 
-// Status is how a Client stands.
+// Status is the current state of a Client.
 type Status struct {
-	Version int64         // of the definitions
-	Age     time.Duration // since they were last known to be current
-	Alone   bool          // the lease has ended, and no node answers
-	Stored  time.Time     // all that it has decided before is stored
+	Version int64         // the version of the definitions
+	Age     time.Duration // the time since the definitions were last confirmed as current
+	Alone   bool          // offline: the lease has expired and no node responds
+	Stored  time.Time     // all decisions made before this time are stored
 
-	// Asking has the layers about which nodes are asked for now, as they are being edited or their
-	// filters made, and experiment.Catalogue while an experiment is being started.
+	// Asking lists the layers that are temporarily evaluated by nodes, because the layers are being edited or their
+	// filters are being built. It includes experiment.Catalogue while an experiment is being started.
 	Asking []string
 
-	Answered, Asked uint64 // questions that it has answered by itself, and that it has passed on
+	Answered, Asked uint64 // requests evaluated locally, and requests forwarded to a node
 }
 
-// Client answers as a client.Client does. It is safe for concurrent use.
+// Client evaluates treatments locally, with the same results as a client.Client. It is safe for concurrent use.
 type Client struct {
 	c        *client.Client
 	recorder *client.Recorder
 	lease    *lease
-	stop     context.CancelFunc // renewing
+	stop     context.CancelFunc // stops the lease's goroutines
 	renewing sync.WaitGroup
 
-	answered, asked atomic.Uint64
+	answered, forwarded atomic.Uint64
 
-	// A decision is taken while its view is the current one, so none comes behind the flush
-	// that follows a new view.
-	mu      sync.Mutex
-	view    *view
-	memory  memory
-	taken   uint64 // counts decisions
-	written uint64 // of those, how many the service has
-	stored  time.Time
-	changed chan struct{}
-	alone   bool
-	closed  bool
-	company context.Context //nolint:containedctx // ends when it is alone, and with it all questions to nodes
-	part    context.CancelFunc
+	// A decision is queued under mu, and only while its view is current. No decision of an old view can therefore miss
+	// the flush that follows a new view.
+	mu           sync.Mutex
+	view         *view
+	cache        unitCache
+	queued       uint64 // the number of decisions queued so far
+	written      uint64 // the number of those decisions that are stored
+	stored       time.Time
+	changed      chan struct{}
+	offline      bool
+	closed       bool
+	onlineCtx    context.Context //nolint:containedctx // canceled when the process goes offline, which aborts all requests to nodes
+	cancelOnline context.CancelFunc
 }
 
-// New is NewWith without options.
+// New is like NewWith with default options.
 func New(ctx context.Context, c *client.Client) (*Client, error) { return NewWith(ctx, c, Options{}) }
 
-// NewWith returns once it has the definitions, or ctx ends. The token of c needs the role assign,
-// and ingest for events. The Client goes on until it is closed.
+// NewWith acquires a lease and returns once the definitions are loaded, or fails when ctx ends. The token of c needs
+// the role assign, and also ingest to record events. The Client runs until it is closed, independently of ctx.
 func NewWith(ctx context.Context, c *client.Client, o Options) (*Client, error) {
 	if o.Lease = cmp.Or(o.Lease, defaultLease); o.Lease < experiment.MinLease || o.Lease > experiment.MaxLease {
 		return nil, fmt.Errorf("local: a lease of %s: want %s to %s", o.Lease, experiment.MinLease, experiment.MaxLease)
 	}
 	if o.Name == "" {
-		host, _ := os.Hostname() // the number alone will do
+		host, _ := os.Hostname() // the process ID alone is enough
 		o.Name = fmt.Sprintf("%s[%d]", host, os.Getpid())
 	}
-	o.every = cmp.Or(o.every, renewEvery)
+	o.renewInterval = cmp.Or(o.renewInterval, renewEvery)
 	if o.Units <= 0 {
 		o.Units = defaultUnits
 	}
 	o.Logger = cmp.Or(o.Logger, o.Recorder.Logger, slog.Default())
 	o.Recorder.Logger = cmp.Or(o.Recorder.Logger, o.Logger)
-	l := &Client{c: c, view: &view{}, memory: newMemory(o.Units), changed: make(chan struct{})}
-	l.company, l.part = context.WithCancel(context.Background())
-	l.lease = &lease{l: l, o: o, id: uuid.NewString(), leases: client.NewLeases(c)}
+	l := &Client{c: c, view: &view{}, cache: newUnitCache(o.Units), changed: make(chan struct{})}
+	l.onlineCtx, l.cancelOnline = context.WithCancel(context.Background())
+	l.lease = &lease{l: l, o: o, id: uuid.NewString(), leases: c.Leases()}
 	var err error
-	if l.recorder, err = newRecorder(c, o); err != nil { //nolint:contextcheck // a Recorder ends by Close
+	if l.recorder, err = newRecorder(c, o); err != nil { //nolint:contextcheck // a Recorder runs until Close
 		return nil, err
 	}
-	if err := l.lease.begin(ctx); err != nil {
+	if err := l.lease.acquire(ctx); err != nil {
 		now, cancel := context.WithCancel(ctx)
 		cancel()
-		_ = l.recorder.Close(now) // it has only what is in the folder
+		_ = l.recorder.Close(now) // all of its entries are on disk
 		return nil, fmt.Errorf("local: take a lease: %w", err)
 	}
 	ctx, l.stop = context.WithCancel(context.WithoutCancel(ctx))
-	l.renewing.Go(func() { l.lease.keep(ctx) })
-	l.renewing.Go(func() { l.lease.watch(ctx) })
+	l.renewing.Go(func() { l.lease.renewLoop(ctx) })
+	l.renewing.Go(func() { l.lease.watchConnectivity(ctx) })
+	l.renewing.Go(func() { l.lease.watchToken(ctx) })
 	return l, nil
 }
 
@@ -130,7 +134,7 @@ func newRecorder(c *client.Client, o Options) (*client.Recorder, error) {
 	return client.OpenRecorder(c, o.Folder, o.Recorder)
 }
 
-// Alias is that of client.Client. Here both ids have the person's treatments at once.
+// Alias is like client.Client.Alias. In this process, the merge takes effect immediately.
 func (l *Client) Alias(ctx context.Context, from, to client.Unit) error {
 	if err := l.flushFor(ctx, from, to); err != nil {
 		return err
@@ -138,23 +142,24 @@ func (l *Client) Alias(ctx context.Context, from, to client.Unit) error {
 	err := l.c.Alias(ctx, from, to)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.memory.join([]experiment.Print{printOf(from), printOf(to)}, time.Now()) // it may be done in spite of an error
+	l.cache.markMerged([]experiment.Print{fingerprintOf(from), fingerprintOf(to)}, time.Now()) // the merge may have succeeded despite an error
 	return err
 }
 
-// Expose is that of client.Recorder. Use no other for treatments of l: they may not be stored yet.
+// Expose is like client.Recorder.Expose. Always use this method for treatments from l, because their assignments may
+// not be stored yet.
 func (l *Client) Expose(u client.Unit, seen ...client.Treatment) error {
 	return l.recorder.Expose(u, seen...)
 }
 
-// Record is that of client.Recorder.
+// Record is like client.Recorder.Record.
 func (l *Client) Record(e client.Event) error { return l.recorder.Record(e) }
 
-// Flush returns nil once all that was decided so far is stored. A page needs it only if another
-// program is about to ask for the same unit with other attributes, or to confirm its exposure.
+// Flush returns nil once all decisions made so far are stored. An application needs Flush only if another process is
+// about to request the same unit with different attributes, or to record the unit's exposure.
 func (l *Client) Flush(ctx context.Context) error {
 	l.mu.Lock()
-	taken, now := l.taken, time.Now()
+	taken, now := l.queued, time.Now()
 	l.mu.Unlock()
 	if err := l.recorder.Decisions().Flush(ctx); err != nil {
 		return fmt.Errorf("store decisions: %w", err)
@@ -167,10 +172,10 @@ func (l *Client) Flush(ctx context.Context) error {
 	return nil
 }
 
-// flushFor is Flush if anything about the units is not stored yet.
+// flushFor calls Flush if any of the units has a decision that is not stored yet.
 func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	l.mu.Lock()
-	waits := slices.ContainsFunc(units, func(u client.Unit) bool { return l.memory.get(printOf(u), u).taken > l.written })
+	waits := slices.ContainsFunc(units, func(u client.Unit) bool { return l.cache.get(fingerprintOf(u), u).lastDecision > l.written })
 	l.mu.Unlock()
 	if !waits {
 		return nil
@@ -180,34 +185,34 @@ func (l *Client) flushFor(ctx context.Context, units ...client.Unit) error {
 	return l.Flush(ctx)
 }
 
-// Definitions returns those that it goes by, without descriptions and metrics.
+// Definitions returns the definitions in use, without descriptions and metrics.
 func (l *Client) Definitions() *experiment.Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.view.snap
 }
 
-// Status returns how it stands now.
+// Status returns the Client's current state.
 func (l *Client) Status() Status {
 	l.mu.Lock()
-	v, alone, stored := l.view, l.alone, l.stored
+	v, offline, stored := l.view, l.offline, l.stored
 	l.mu.Unlock()
 	return Status{
-		Version: v.snap.Version(), Age: time.Since(v.heard), Alone: alone, Stored: stored, Asking: v.asking(),
-		Answered: l.answered.Load(), Asked: l.asked.Load(),
+		Version: v.snap.Version(), Age: time.Since(v.renewedAt), Alone: offline, Stored: stored, Asking: v.unheldLayers(),
+		Answered: l.answered.Load(), Asked: l.forwarded.Load(),
 	}
 }
 
-// Changed returns a channel that is closed when Version, Alone or Asking of the Status next change,
-// and by Close. Call it before Status, so that nothing is missed.
+// Changed returns a channel that is closed when Status.Version, Status.Alone or Status.Asking next changes, or when the
+// Client is closed. Call Changed before Status to avoid missing a change.
 func (l *Client) Changed() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.changed
 }
 
-// announce is called with the lock.
-func (l *Client) announce() {
+// notifyChanged wakes the callers that wait on Changed. The caller must hold l.mu.
+func (l *Client) notifyChanged() {
 	if l.closed {
 		return
 	}
@@ -215,38 +220,39 @@ func (l *Client) announce() {
 	l.changed = make(chan struct{})
 }
 
-// Close stores what waits, until ctx ends, and gives the lease back, so that no edit waits for it.
-// It returns an error if decisions could not be stored, or anything was lost; events and exposures
-// that stay in the folder are not. Questions that come later go to the nodes.
+// Close stores the queued data until ctx ends, and releases the lease so that no edit has to wait for it. It returns an
+// error if decisions could not be stored or if any data was lost. Events and exposures that remain on disk do not count
+// as lost. After Close, all requests are forwarded to the nodes.
 func (l *Client) Close(ctx context.Context) error {
 	l.stop()
 	l.renewing.Wait()
 	l.mu.Lock()
-	again := l.closed
-	if !again {
+	wasClosed := l.closed
+	if !wasClosed {
 		l.view, l.closed = l.view.withoutHolds(), true
-		l.setAlone(false)
+		l.setOffline(false)
 		close(l.changed)
 	}
 	l.mu.Unlock()
 	var err error
-	if !again {
-		err = l.lease.end(ctx)
+	if !wasClosed {
+		err = l.lease.release(ctx)
 	}
 	return errors.Join(err, l.recorder.Close(ctx))
 }
 
-// setAlone is called with the lock.
-func (l *Client) setAlone(alone bool) {
-	if l.alone == alone {
+// setOffline switches between online and offline. Going offline cancels all requests to nodes. The caller must hold
+// l.mu.
+func (l *Client) setOffline(offline bool) {
+	if l.offline == offline {
 		return
 	}
-	if l.alone = alone; alone {
-		l.part()
+	if l.offline = offline; offline {
+		l.cancelOnline()
 	} else {
-		l.company, l.part = context.WithCancel(context.Background())
+		l.onlineCtx, l.cancelOnline = context.WithCancel(context.Background())
 	}
-	l.announce()
+	l.notifyChanged()
 }
 
-func printOf(u client.Unit) experiment.Print { return experiment.Unit(u).Key().Print() }
+func fingerprintOf(u client.Unit) experiment.Print { return experiment.Unit(u).Key().Print() }

@@ -14,7 +14,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 )
 
 const people = 60
@@ -32,7 +31,7 @@ func answers(b bed, ask func(context.Context, client.Question) (client.Answer, e
 }
 
 func (b bed) ask(ctx context.Context, q client.Question) (client.Answer, error) {
-	return client.Ask(ctx, b.c, q)
+	return b.c.Ask(ctx, q)
 }
 
 func same(b bed, who string, want, got []client.Answer) {
@@ -42,10 +41,10 @@ func same(b bed, who string, want, got []client.Answer) {
 	}
 }
 
-func TestAsk_asANodeWithoutOne(t *testing.T) {
+func TestAsk_matchesNodeWithoutRequests(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	targets := client.NewTargets(b.c)
+	targets := b.c.Targets()
 	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "adults", Rule: "age >= 18"}, 0))(t)
 	must(targets.PutDomain(t.Context(), experiment.Domain{
 		Key: "half", Parent: "everyone", Slots: slots(0, 5000), Holdout: 2000, Values: map[string]experiment.Value{"font": experiment.IntValue(12)},
@@ -118,7 +117,7 @@ func TestEdits(t *testing.T) {
 			b.start("badge", nil)
 		},
 		"a holdout": func(b bed) {
-			must(client.NewTargets(b.c).PutDomain(b.Context(), experiment.Domain{Key: "everyone", Holdout: 5000}, 0))(b)
+			must(b.c.Targets().PutDomain(b.Context(), experiment.Domain{Key: "everyone", Holdout: 5000}, 0))(b)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -146,7 +145,7 @@ func TestEdits(t *testing.T) {
 	}
 }
 
-func TestAsk_onlyAboutStraysAndOnce(t *testing.T) {
+func TestAsk_forwardsOnlyFilteredUnitsOnce(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.start("button", nil)
@@ -198,13 +197,13 @@ func TestAsk_withOtherAttributes(t *testing.T) {
 	}
 }
 
-func TestAsk_whatOnlyNodesKnow(t *testing.T) {
+func TestAsk_forwardsWhatNeedsANode(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	targets := client.NewTargets(b.c)
+	targets := b.c.Targets()
 	must(targets.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0))(t)
 	must(targets.ListUnits(t.Context(), "staff", "user", []string{"u1"}))(t)
-	b.check(pgstore.FeedingOf(b.Store).NameAttributes(t.Context(), []string{"plan"}))
+	b.check(b.Store.Feeding().NameAttributes(t.Context(), []string{"plan"}))
 	must(b.pool.Exec(t.Context(), `INSERT INTO unit_attribute (unit_key, since, attributes) VALUES ($1, now(), '{"plan": "pro"}')`,
 		[16]byte(experiment.Unit(user(1)).Key())))(t)
 	for key, change := range map[string]func(*client.Definition){
@@ -300,7 +299,7 @@ func TestAlias_beforeTheDecision(t *testing.T) {
 	same(b, "the shop", answers(b, b.ask, n, 2*n, nil), had)
 }
 
-func TestForgottenUnitIsStoredAnew(t *testing.T) {
+func TestErasedUnitIsStoredAgain(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
 	b.start("button", nil)
@@ -314,7 +313,7 @@ func TestForgottenUnitIsStoredAnew(t *testing.T) {
 	if h := must(b.c.UnitHistory(t.Context(), user(1)))(t); len(h.Assignments) != 1 || h.Assignments[0].ExposedAt == nil {
 		t.Errorf("UnitHistory() = %+v, want an assignment and its exposure", h)
 	}
-	if leases := must(client.NewLeases(b.c).List(t.Context()))(t); len(leases) != 0 {
+	if leases := must(b.c.Leases().List(t.Context()))(t); len(leases) != 0 {
 		t.Errorf("after Close there are the leases %+v", leases)
 	}
 }

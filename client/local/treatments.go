@@ -11,66 +11,68 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// Beyond these a node says what is wrong with a question.
+// Requests beyond these limits are forwarded to a node, which returns the error.
 const (
 	maxUnits       = 8
 	maxExperiments = 1000
 )
 
-// Treatments is that of client.Client, but that the Values of treatments are shared and must not be
-// changed. Beside an error of a node that had to be asked it returns the treatments that it knows.
+// Treatments is like client.Client.Treatments, except that the treatments' Values are shared and must not be modified.
+// If a request to a node fails, Treatments returns the locally known treatments together with the error.
 func (l *Client) Treatments(ctx context.Context, u client.Unit, experiments ...string) ([]client.Treatment, error) {
-	a, err := l.answer(ctx, client.Question{Unit: u, Experiments: experiments}, false)
+	a, err := l.evaluate(ctx, client.Question{Unit: u, Experiments: experiments}, false)
 	return a.Treatments, err
 }
 
-// Treatment is that of client.Client.
+// Treatment is like client.Client.Treatment.
 func (l *Client) Treatment(ctx context.Context, u client.Unit, key string) (client.Treatment, error) {
-	a, err := l.answer(ctx, client.Question{Unit: u, Experiments: []string{key}}, false)
+	a, err := l.evaluate(ctx, client.Question{Unit: u, Experiments: []string{key}}, false)
 	return a.Treatment(key), err
 }
 
-// Ask is Treatments for what client.Ask takes. Only a node warns of ids that look wrong.
+// Ask is like client.Client.Ask. Warnings about suspicious IDs appear only if a node served the request.
 func (l *Client) Ask(ctx context.Context, q client.Question) (client.Answer, error) {
-	return l.answer(ctx, q, true)
+	return l.evaluate(ctx, q, true)
 }
 
-// question is one call.
-type question struct {
+// request is one call for treatments.
+type request struct {
 	experiment.Question
 
 	units  []client.Unit
-	values bool // of the answer as a whole are wanted
+	values bool // the caller needs the combined Answer.Values
 }
 
-func (l *Client) answer(ctx context.Context, in client.Question, values bool) (client.Answer, error) {
-	q := question{units: append([]client.Unit{in.Unit}, in.Units...), values: values}
+// evaluate answers a request locally if possible, and otherwise forwards it to a node. If no node responds, it falls
+// back to the cached treatments.
+func (l *Client) evaluate(ctx context.Context, in client.Question, values bool) (client.Answer, error) {
+	q := request{units: append([]client.Unit{in.Unit}, in.Units...), values: values}
 	if len(in.Experiments) > 0 {
 		q.Experiments = in.Experiments
 	}
 	var plain bool
 	q.Attributes, plain = targeting.Attributes(in.Attributes)
-	valid := q.valid()
+	valid := q.isValid()
 	if valid && plain && len(in.Previews) == 0 {
-		if a, sure := l.decide(q, false); sure {
+		if a, sure := l.evaluateLocally(q, false); sure {
 			l.answered.Add(1)
 			return a, nil
 		}
 	}
-	l.asked.Add(1)
-	a, alone, err := l.ask(ctx, in, q)
-	if p, refused := errors.AsType[*client.Problem](err); err == nil || !valid || refused && p.Status < 500 && !alone {
+	l.forwarded.Add(1)
+	a, offline, err := l.forward(ctx, in, q)
+	if p, refused := errors.AsType[*client.Problem](err); err == nil || !valid || refused && p.Status < 500 && !offline {
 		return a, err
 	}
-	a, _ = l.decide(q, true)
-	if alone {
+	a, _ = l.evaluateLocally(q, true)
+	if offline {
 		return a, nil
 	}
 	a.Treatments = slices.DeleteFunc(a.Treatments, func(t client.Treatment) bool { return t.Reason == ReasonLeaseEnded })
 	return a, err
 }
 
-func (q question) valid() bool {
+func (q request) isValid() bool {
 	if len(q.units) > maxUnits || len(q.Experiments) > maxExperiments {
 		return false
 	}
@@ -83,12 +85,13 @@ func (q question) valid() bool {
 	return true
 }
 
-// decide answers if it is sure. With onlyKnown it enrols nobody, and always is.
-func (l *Client) decide(q question, onlyKnown bool) (client.Answer, bool) {
+// evaluateLocally returns false if the request cannot be answered without a node. With onlyKnown, it enrolls no new
+// units and always returns true.
+func (l *Client) evaluateLocally(q request, onlyKnown bool) (client.Answer, bool) {
 	var whole experiment.Answer
 	for i, u := range q.units {
 		q.Unit = experiment.Unit(u)
-		snap, decisions, sure := l.decideUnit(q, onlyKnown)
+		snap, decisions, sure := l.evaluateUnit(q, onlyKnown)
 		if !sure {
 			return client.Answer{}, false
 		}
@@ -112,36 +115,37 @@ func (l *Client) decide(q question, onlyKnown bool) (client.Answer, bool) {
 	return out, true
 }
 
-func (l *Client) decideUnit(q question, onlyKnown bool) (_ *experiment.Snapshot, _ []experiment.Decision, sure bool) {
+func (l *Client) evaluateUnit(q request, onlyKnown bool) (_ *experiment.Snapshot, _ []experiment.Decision, sure bool) {
 	u, p := client.Unit(q.Unit), q.Unit.Key().Print()
 	for {
 		l.mu.Lock()
-		v, ended, had := l.view, onlyKnown || l.alone, l.memory.get(p, u)
-		_, joined := l.memory.joined[p]
+		v, ended, cached := l.view, onlyKnown || l.offline, l.cache.get(p, u)
+		_, joined := l.cache.merged[p]
 		l.mu.Unlock()
 		now := time.Now()
 		in := v.period(now)
-		with := experiment.Alone{
-			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.heard.Add(v.ahead), Ended: ended,
-			Print: p, Person: joined || v.people.Has(p), Memos: had.in(in).memos,
+		state := experiment.Alone{
+			Layers: v.layers, Catalogue: v.layers[experiment.Catalogue] != nil, Heard: v.renewedAt.Add(v.clockOffset), Ended: ended,
+			Print: p, Person: joined || v.people.Has(p), Memos: cached.forPeriod(in).memos,
 		}
-		unheard := had.period != in && had.taken > v.written // its own decision, which no filter has yet
-		if !ended && (!v.lasts(now) || unheard || q.values && with.Person && v.snap.ValuesByUnit()) {
+		notInFilter := cached.period != in && cached.lastDecision > v.written // the unit has a local decision that no filter includes yet
+		if !ended && (!v.hasLease(now) || notInFilter || q.values && state.Person && v.snap.ValuesByUnit()) {
 			return nil, nil, false
 		}
-		at := now.Add(v.ahead)
-		decisions, drawn, sure := v.snap.DecideAlone(q.Question, with, at)
+		at := now.Add(v.clockOffset)
+		decisions, drawn, sure := v.snap.DecideAlone(q.Question, state, at)
 		if len(drawn.Given) == 0 {
 			return v.snap, decisions, sure
 		}
-		if taken, err := l.take(v, in, q.Unit, p, at, drawn); taken || err != nil {
+		if taken, err := l.queueDecision(v, in, q.Unit, p, at, drawn); taken || err != nil {
 			return v.snap, decisions, taken
 		}
 	}
 }
 
-// take has what was drawn stored, unless there is another view by now.
-func (l *Client) take(v *view, in period, u experiment.Unit, p experiment.Print, at time.Time, drawn experiment.Enrolled) (bool, error) {
+// queueDecision queues and caches new assignments. It returns false if v is no longer the current view, in which case
+// the caller must evaluate again.
+func (l *Client) queueDecision(v *view, in period, u experiment.Unit, p experiment.Print, at time.Time, drawn experiment.Enrolled) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.view != v {
@@ -150,63 +154,64 @@ func (l *Client) take(v *view, in period, u experiment.Unit, p experiment.Print,
 	if err := l.recorder.Decisions().Take(client.Unit(u), at, drawn.Given); err != nil {
 		return false, err
 	}
-	l.taken++
-	r := l.memory.get(p, client.Unit(u)).in(in)
-	if r.taken = l.taken; len(r.memos) > 0 {
+	l.queued++
+	r := l.cache.get(p, client.Unit(u)).forPeriod(in)
+	if r.lastDecision = l.queued; len(r.memos) > 0 {
 		drawn.Memos = experiment.WithMemos(r.memos, drawn.Memos)
 	}
 	r.memos = drawn.Memos
-	l.memory.put(p, r)
+	l.cache.put(p, r)
 	return true, nil
 }
 
-// ask passes a question on, until the process is alone.
-func (l *Client) ask(ctx context.Context, in client.Question, q question) (_ client.Answer, alone bool, _ error) {
+// forward sends a request to a node and caches the response. The request is aborted if the process goes offline.
+func (l *Client) forward(ctx context.Context, in client.Question, q request) (_ client.Answer, offline bool, _ error) {
 	l.mu.Lock()
-	v, company := l.view, l.company
+	v, onlineCtx := l.view, l.onlineCtx
 	l.mu.Unlock()
-	if company.Err() != nil {
+	if onlineCtx.Err() != nil {
 		return client.Answer{}, true, client.ErrUnavailable
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(company, cancel)() //nolint:contextcheck // either ends it
+	defer context.AfterFunc(onlineCtx, cancel)() //nolint:contextcheck // either context cancels the request
 	if err := l.flushFor(ctx, q.units...); err != nil {
-		return client.Answer{}, company.Err() != nil, err
+		return client.Answer{}, onlineCtx.Err() != nil, err
 	}
 	began := time.Now()
-	a, err := client.Ask(ctx, l.c, in)
+	a, err := l.c.Ask(ctx, in)
 	if err != nil {
-		return a, company.Err() != nil, err
+		return a, onlineCtx.Err() != nil, err
 	}
 	if len(in.Previews) == 0 {
-		l.remember(v, began, q.units, a.Treatments)
+		l.cacheResponse(v, began, q.units, a.Treatments)
 	}
 	return a, false, nil
 }
 
-// remember keeps what a node has said. It is trusted if that node cannot have lagged behind the view.
-func (l *Client) remember(v *view, began time.Time, units []client.Unit, told []client.Treatment) {
+// cacheResponse caches the treatments that a node returned. They are marked as stale unless the node's definitions must
+// have been as new as the view's.
+func (l *Client) cacheResponse(v *view, began time.Time, units []client.Unit, treatments []client.Treatment) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	in := l.view.period(now)
 	for _, u := range units {
-		p, trust := printOf(u), experiment.TrustStale
-		if _, joined := l.memory.joined[p]; !joined && now.Sub(began) < hearing && v.settled(began) && v.period(began) == in {
+		p, trust := fingerprintOf(u), experiment.TrustStale
+		if _, joined := l.cache.merged[p]; !joined && now.Sub(began) < propagationDelay && v.isStable(began) && v.period(began) == in {
 			trust = experiment.TrustTold
 		}
 		var memos []experiment.Memo
-		for _, t := range told {
+		for _, t := range treatments {
 			d := experiment.Decision{Experiment: t.Experiment, Treatment: t.Treatment, Reason: t.Reason, Run: t.Run, Version: t.Version}
 			if m, ok := in.snap.Memo(u.Type, d, trust); ok {
 				memos = append(memos, m)
 			}
 		}
 		if len(memos) > 0 {
-			r := l.memory.get(p, u).in(in)
+			r := l.cache.get(p, u).forPeriod(in)
 			r.memos = experiment.WithMemos(r.memos, memos)
-			l.memory.put(p, r)
+			l.cache.put(p, r)
 		}
 	}
 }

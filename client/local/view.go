@@ -10,27 +10,27 @@ import (
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// view is all that one grant lets the process know. It is never changed once it is installed.
+// view holds the definitions and filters from one lease grant. It is immutable once it is installed.
 type view struct {
 	snap   *experiment.Snapshot
-	since  time.Time // the process has had snap
+	since  time.Time // when the process received snap
 	holds  map[string]int64
 	layers map[string]*experiment.LayerFilter
 	people experiment.Filter
 	cursor string
 
-	heard   time.Time     // when the renewal was sent: all that was stored before is in the filters
-	ends    time.Time     // the lease
-	ahead   time.Duration // of this host's clock, that of the nodes
-	written uint64        // decisions that were stored before it was heard
+	renewedAt   time.Time     // when the renewal was sent; the filters cover everything stored before
+	expiresAt   time.Time     // when the lease expires
+	clockOffset time.Duration // how far the nodes' clock is ahead of this host's
+	written     uint64        // the number of decisions that were stored before renewedAt
 }
 
-// after returns the view that a grant leads to.
-func (v *view) after(g experiment.Grant, people []experiment.Print, sent time.Time, rules *rules) (*view, error) {
+// applyGrant returns the view that results from applying g to v.
+func (v *view) applyGrant(g experiment.Grant, people []experiment.Print, sent time.Time, rules *ruleCache) (*view, error) {
 	now := time.Now()
 	next := &view{
-		snap: v.snap, since: v.since, holds: g.Holds, layers: map[string]*experiment.LayerFilter{}, cursor: g.Cursor, heard: sent,
-		ahead: min(max(v.ahead, g.Now.Sub(now)), g.Now.Sub(sent)), // the node has looked at its clock in between
+		snap: v.snap, since: v.since, holds: g.Holds, layers: map[string]*experiment.LayerFilter{}, cursor: g.Cursor, renewedAt: sent,
+		clockOffset: min(max(v.clockOffset, g.Now.Sub(now)), g.Now.Sub(sent)), // the node read its clock between sent and now
 	}
 	if g.Definitions != nil {
 		var err error
@@ -58,19 +58,21 @@ func (v *view) after(g experiment.Grant, people []experiment.Print, sent time.Ti
 	return next, nil
 }
 
-// lasts goes by both clocks: the monotonic one stands still while a host sleeps, the other can be set back.
-func (v *view) lasts(now time.Time) bool {
-	return now.Before(v.ends) && now.UnixNano() < v.ends.UnixNano()
+// hasLease reports whether the lease is still valid. It checks both clocks, because the monotonic clock stops while the
+// host is suspended, and the wall clock can be set back.
+func (v *view) hasLease(now time.Time) bool {
+	return now.Before(v.expiresAt) && now.UnixNano() < v.expiresAt.UnixNano()
 }
 
 func (v *view) withoutHolds() *view {
 	next := *v
-	next.holds, next.layers, next.ends = nil, nil, time.Time{}
+	next.holds, next.layers, next.expiresAt = nil, nil, time.Time{}
 	return &next
 }
 
-// asking returns what it does not hold.
-func (v *view) asking() []string {
+// unheldLayers returns the layers that the view does not hold, which nodes must evaluate. The result can include
+// experiment.Catalogue.
+func (v *view) unheldLayers() []string {
 	if v.snap == nil {
 		return nil
 	}
@@ -81,37 +83,38 @@ func (v *view) asking() []string {
 	return slices.DeleteFunc(all, func(layer string) bool { return v.layers[layer] != nil })
 }
 
-// period is one in which what a node has said of a unit stays true.
+// period identifies a span of time in which the definitions and schedules are constant, so that a node's response about
+// a unit stays valid.
 type period struct {
 	snap       *experiment.Snapshot
 	generation int
 }
 
 func (v *view) period(now time.Time) period {
-	return period{v.snap, v.snap.Generation(now.Add(v.ahead))}
+	return period{v.snap, v.snap.Generation(now.Add(v.clockOffset))}
 }
 
-// settled reports whether every node has gone by the definitions and schedules of v for a while.
-func (v *view) settled(now time.Time) bool {
+// isStable reports whether all nodes have had time to receive the view's definitions, and no scheduled change is near.
+func (v *view) isStable(now time.Time) bool {
 	const margin = experiment.ScheduleMargin
-	return now.Sub(v.since) >= hearing && v.period(now.Add(-margin)) == v.period(now.Add(margin))
+	return now.Sub(v.since) >= propagationDelay && v.period(now.Add(-margin)) == v.period(now.Add(margin))
 }
 
-// rules compiles each text once for as long as the definitions have it.
-type rules struct{ compiled map[string]compiled }
+// ruleCache compiles each targeting rule once, and keeps it as long as the definitions contain the rule.
+type ruleCache struct{ compiled map[string]compiledRule }
 
-type compiled struct {
+type compiledRule struct {
 	rule experiment.Rule
 	err  error
 }
 
-func (r *rules) snapshot(p *experiment.Portable, version int64) (*experiment.Snapshot, error) {
-	old, all := r.compiled, map[string]compiled{}
+func (r *ruleCache) snapshot(p *experiment.Portable, version int64) (*experiment.Snapshot, error) {
+	old, all := r.compiled, map[string]compiledRule{}
 	r.compiled = all
 	done := false
 	defer func() { done = true }()
 	return p.Snapshot(version, func(text string) (experiment.Rule, error) {
-		if done { // for an explanation, by whoever has the definitions
+		if done { // a later call for an explanation, possibly from another goroutine
 			return targeting.Rules()(text)
 		}
 		c, ok := all[text]

@@ -12,40 +12,41 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// Step is one change that makes a cluster what files say.
+// Step is one change that brings the cluster closer to the declared state.
 type Step struct {
-	What     string   `json:"what"` // such as change experiment button
+	What     string   `json:"what"` // such as "change experiment button"
 	Changes  []string `json:"changes,omitempty"`
-	Warnings []string `json:"warnings,omitempty"` // of the cluster, where it could try the step
+	Warnings []string `json:"warnings,omitempty"` // from the cluster's dry run, if the dry run succeeded
 
-	needs []string // what earlier steps may change about its fate, such as layer page; a kind alone stands for all of it
-	take  func(ctx context.Context) (warnings []string, err error)
+	needs []string // dependencies, such as "layer page"; a bare kind, such as "segment ", matches all objects of that kind
+	apply func(ctx context.Context) (warnings []string, err error)
 }
 
-// Plan compares what files declare with what the cluster has. What files do not name stays. It
-// returns an error if the cluster would refuse a step, as far as that can be known before the first.
+// Plan compares the declared objects with the cluster and returns the steps that reconcile them. Objects that are not
+// declared are left unchanged. Plan returns an error if it can determine in advance that the cluster would refuse a
+// step.
 func Plan(ctx context.Context, c *client.Client, want Set) ([]Step, error) {
-	p := planner{c: c, targets: client.NewTargets(c)}
-	for _, part := range []func(context.Context, Set) error{p.domains, p.segments, p.layers, p.metrics, p.experiments} {
+	p := planner{c: c, targets: c.Targets()}
+	for _, part := range []func(context.Context, Set) error{p.planDomains, p.planSegments, p.planLayers, p.planMetrics, p.planExperiments} {
 		if err := part(ctx, want); err != nil {
 			return nil, err
 		}
 	}
-	return p.steps, p.try(ctx)
+	return p.steps, p.dryRun(ctx)
 }
 
-// Take carries a step out, and returns what the cluster says may be wrong about it.
-func (s Step) Take(ctx context.Context) (warnings []string, err error) { return s.take(ctx) }
+// Take applies the step and returns the cluster's warnings.
+func (s Step) Take(ctx context.Context) (warnings []string, err error) { return s.apply(ctx) }
 
 type planner struct {
 	c       *client.Client
 	targets client.Targets
 	steps   []Step
-	shared  []experiment.SharedMetric // once all is done
-	clashes map[string][]string       // once all is done, by what steps call an experiment
+	shared  []experiment.SharedMetric // the shared metrics after all steps
+	clashes map[string][]string       // parameter conflicts after all steps, by "experiment KEY"
 }
 
-func (p *planner) domains(ctx context.Context, want Set) error {
+func (p *planner) planDomains(ctx context.Context, want Set) error {
 	if len(want.Domains) == 0 {
 		return nil
 	}
@@ -60,7 +61,7 @@ func (p *planner) domains(ctx context.Context, want Set) error {
 	for _, d := range parentsFirst(want.Domains) {
 		old, exists := byKey[d.Key]
 		d.Version, d.CreatedAt, d.UpdatedAt = old.Version, old.CreatedAt, old.UpdatedAt
-		p.put("domain "+d.Key, exists, old, d, []string{"domain "}, func(ctx context.Context) ([]string, error) {
+		p.addPutStep("domain "+d.Key, exists, old, d, []string{"domain "}, func(ctx context.Context) ([]string, error) {
 			_, err := p.targets.PutDomain(ctx, d, old.Version)
 			return nil, err
 		})
@@ -74,13 +75,13 @@ func parentsFirst(all []experiment.Domain) []experiment.Domain {
 		ready := func(d experiment.Domain) bool {
 			return !slices.ContainsFunc(left, func(o experiment.Domain) bool { return o.Key == d.Parent })
 		}
-		i := max(0, slices.IndexFunc(left, ready)) // in a circle any: the cluster names it
+		i := max(0, slices.IndexFunc(left, ready)) // in a cycle, take any domain; the cluster reports the cycle
 		out, left = append(out, left[i]), slices.Delete(left, i, i+1)
 	}
 	return out
 }
 
-func (p *planner) segments(ctx context.Context, want Set) error {
+func (p *planner) planSegments(ctx context.Context, want Set) error {
 	if len(want.Segments) == 0 {
 		return nil
 	}
@@ -95,7 +96,7 @@ func (p *planner) segments(ctx context.Context, want Set) error {
 			old = have[i]
 		}
 		g.Version, g.CreatedAt, g.UpdatedAt, g.Listed = old.Version, old.CreatedAt, old.UpdatedAt, old.Listed
-		p.put("segment "+g.Key, i >= 0, old, g, []string{"segment "}, func(ctx context.Context) ([]string, error) {
+		p.addPutStep("segment "+g.Key, i >= 0, old, g, []string{"segment "}, func(ctx context.Context) ([]string, error) {
 			_, err := p.targets.PutSegment(ctx, g, old.Version)
 			return nil, err
 		})
@@ -103,7 +104,7 @@ func (p *planner) segments(ctx context.Context, want Set) error {
 	return nil
 }
 
-func (p *planner) layers(ctx context.Context, want Set) error {
+func (p *planner) planLayers(ctx context.Context, want Set) error {
 	if len(want.Layers) == 0 {
 		return nil
 	}
@@ -115,7 +116,7 @@ func (p *planner) layers(ctx context.Context, want Set) error {
 		i := slices.IndexFunc(have, func(o client.Layer) bool { return o.Key == l.Key })
 		switch {
 		case i < 0:
-			p.put("layer "+l.Key, false, nil, l, []string{"domain " + l.Domain}, func(ctx context.Context) ([]string, error) {
+			p.addPutStep("layer "+l.Key, false, nil, l, []string{"domain " + l.Domain}, func(ctx context.Context) ([]string, error) {
 				_, err := p.targets.CreateLayer(ctx, l)
 				return nil, err
 			})
@@ -127,7 +128,7 @@ func (p *planner) layers(ctx context.Context, want Set) error {
 	return nil
 }
 
-func (p *planner) experiments(ctx context.Context, want Set) error {
+func (p *planner) planExperiments(ctx context.Context, want Set) error {
 	if len(want.Experiments) == 0 {
 		return nil
 	}
@@ -135,7 +136,7 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 	if err != nil {
 		return err
 	}
-	if err := p.checkPlaces(ctx, have, want); err != nil {
+	if err := p.checkLayersAndSlots(ctx, have, want); err != nil {
 		return err
 	}
 	byKey := map[string]client.Experiment{}
@@ -148,25 +149,25 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 		if !exists {
 			state = experiment.StateDraft
 		}
-		send, then := p.revision(old, e.Definition)
-		p.put("experiment "+e.Key, exists, old.Definition, then, needs(e.Definition), func(ctx context.Context) ([]string, error) {
+		send, stored := p.revision(old, e.Definition)
+		p.addPutStep("experiment "+e.Key, exists, old.Definition, stored, dependenciesOf(e.Definition), func(ctx context.Context) ([]string, error) {
 			if exists {
 				revised, err := p.c.ReviseExperiment(ctx, send, old.Version)
 				return revised.Warnings, err
 			}
-			made, err := p.c.CreateExperiment(unbiased(ctx), e.Definition)
+			made, err := p.c.CreateExperiment(withoutAcceptBias(ctx), e.Definition)
 			return made.Warnings, err
 		})
 		if e.State == "" || e.State == state {
 			continue
 		}
-		way, err := steps(state, e.State)
+		transitions, err := transitionsBetween(state, e.State)
 		if err != nil {
 			return fmt.Errorf("experiment %s: %w", e.Key, err)
 		}
-		for _, step := range way {
-			p.steps = append(p.steps, Step{What: string(step) + " experiment " + e.Key, needs: append(needs(e.Definition), "experiment "+e.Key), take: func(ctx context.Context) ([]string, error) {
-				moved, err := p.c.MoveExperiment(unbiased(ctx), e.Key, step, 0)
+		for _, step := range transitions {
+			p.steps = append(p.steps, Step{What: string(step) + " experiment " + e.Key, needs: append(dependenciesOf(e.Definition), "experiment "+e.Key), apply: func(ctx context.Context) ([]string, error) {
+				moved, err := p.c.MoveExperiment(withoutAcceptBias(ctx), e.Key, step, 0)
 				return moved.Warnings, err
 			}})
 		}
@@ -174,15 +175,16 @@ func (p *planner) experiments(ctx context.Context, want Set) error {
 	return nil
 }
 
-// unbiased is ctx for what cannot bias a result, and whose route refuses to be told to accept that.
-func unbiased(ctx context.Context) context.Context {
+// withoutAcceptBias returns ctx without the AcceptBias flag, for changes that cannot bias results. Their routes reject
+// the flag.
+func withoutAcceptBias(ctx context.Context) context.Context {
 	note := experiment.NoteOf(ctx)
 	note.AcceptBias = false
 	return experiment.WithNote(ctx, note)
 }
 
-// steps returns the way from one state to another.
-func steps(from, to experiment.State) ([]client.Step, error) {
+// transitionsBetween returns the steps that move an experiment from one state to another.
+func transitionsBetween(from, to experiment.State) ([]client.Step, error) {
 	type way struct{ from, to experiment.State }
 	all := map[way][]client.Step{
 		{experiment.StateDraft, experiment.StateRunning}:    {client.Start},
@@ -203,9 +205,9 @@ func steps(from, to experiment.State) ([]client.Step, error) {
 	return found, nil
 }
 
-// put plans to make or change something, unless it is as it should be.
-func (p *planner) put(name string, exists bool, old, want any, needs []string, take func(context.Context) ([]string, error)) {
-	step := Step{What: "create " + name, needs: needs, take: take}
+// addPutStep adds a step that creates or updates an object, unless the object already matches want.
+func (p *planner) addPutStep(name string, exists bool, old, want any, needs []string, apply func(context.Context) ([]string, error)) {
+	step := Step{What: "create " + name, needs: needs, apply: apply}
 	if exists {
 		step.What, step.Changes = "change "+name, differences(old, want)
 		if len(step.Changes) == 0 {
@@ -215,11 +217,11 @@ func (p *planner) put(name string, exists bool, old, want any, needs []string, t
 	p.steps = append(p.steps, step)
 }
 
-// differences lists what differs between the JSON forms of a and b, a field a line.
+// differences compares the JSON forms of a and b, and returns one line for each field that differs.
 func differences(a, b any) []string {
 	had, has := map[string]string{}, map[string]string{}
-	flatten("", plain(a), had)
-	flatten("", plain(b), has)
+	flatten("", toJSONValue(a), had)
+	flatten("", toJSONValue(b), has)
 	var out []string
 	for _, path := range slices.Sorted(maps.Keys(has)) {
 		switch old, ok := had[path]; {
@@ -237,7 +239,7 @@ func differences(a, b any) []string {
 	return out
 }
 
-func plain(v any) any {
+func toJSONValue(v any) any {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return nil
@@ -245,12 +247,12 @@ func plain(v any) any {
 	dec := json.NewDecoder(strings.NewReader(string(text)))
 	dec.UseNumber()
 	var out any
-	_ = dec.Decode(&out) // it was written just now
+	_ = dec.Decode(&out) // the text was just encoded
 	return out
 }
 
-// flatten writes every value that has no parts under its path. Parts of a list are called by
-// their keys, if they have one, so that one more in the middle is one line.
+// flatten stores each scalar value of v in into, under its path. List elements are named by their key if they have one,
+// so that an insertion does not make all later elements differ.
 func flatten(path string, v any, into map[string]string) {
 	switch x := v.(type) {
 	case map[string]any:
@@ -268,8 +270,8 @@ func flatten(path string, v any, into map[string]string) {
 	default:
 		var b strings.Builder
 		enc := json.NewEncoder(&b)
-		enc.SetEscapeHTML(false) // people read it
-		_ = enc.Encode(x)        // as it came from JSON
+		enc.SetEscapeHTML(false) // the output is shown in a terminal
+		_ = enc.Encode(x)        // a decoded JSON value can always be encoded
 		into[path] = strings.TrimSpace(b.String())
 	}
 }

@@ -1,19 +1,17 @@
-// Package manifest keeps experiments in files, as teams do who review them like code: it
-// reads layers, domains, segments, shared metrics and experiments from YAML or JSON, says in which line
-// something is wrong, compares them with what a cluster has, and makes it so.
+// Package manifest implements experiments as code. It reads layers, domains, segments, shared metrics and experiments
+// from YAML or JSON files, reports errors with line numbers, compares the files with a cluster, and applies the
+// differences.
 //
-// A file lists them under the names layers, domains, segments, metrics and experiments, in the form of
-// the HTTP API. An experiment may also say in which state it should be.
+// A file lists its objects under the keys layers, domains, segments, metrics and experiments, in the format of the HTTP
+// API. An experiment may also declare its desired state.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
 package manifest
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -24,10 +22,11 @@ import (
 
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// Problem is something wrong in a file.
-type Problem struct { //nolint:errname // people read it, no program matches it
+// Problem is an error in a file, with its location.
+type Problem struct { //nolint:errname // shown to users, never matched by programs
 	File   string `json:"file"`
 	Line   int    `json:"line"`
 	Field  string `json:"field,omitempty"`
@@ -41,7 +40,7 @@ func (p Problem) Error() string {
 	return fmt.Sprintf("%s:%d: %s: %s", p.File, p.Line, p.Field, p.Reason)
 }
 
-// Set is all that files declare.
+// Set holds all objects that the files declare.
 type Set struct {
 	Domains     []experiment.Domain
 	Segments    []experiment.Segment
@@ -50,19 +49,19 @@ type Set struct {
 	Experiments []Experiment
 }
 
-// Experiment is a definition with the state that it should be in; empty: whatever it is.
+// Experiment is a definition with its desired state. An empty State leaves the current state unchanged.
 type Experiment struct {
 	experiment.Definition
 	State experiment.State
 }
 
-// Rules compiles the text of a rule, to find out whether it is one.
+// Rules compiles a targeting rule, so that the reader can validate it.
 type Rules func(text string) (experiment.Rule, error)
 
-// Read reads files and, of folders, all files that end in .yaml, .yml or .json. All that is
-// wrong is returned, not only the first.
+// Read reads the given files, and all .yaml, .yml and .json files in the given directories. It returns all problems,
+// not only the first.
 func Read(paths []string, rules Rules) (Set, []Problem) {
-	r := reader{rules: rules, places: map[string]string{}}
+	r := reader{rules: rules, declaredAt: map[string]string{}}
 	for _, path := range paths {
 		err := filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
 			switch {
@@ -73,7 +72,7 @@ func Read(paths []string, rules Rules) (Set, []Problem) {
 			case entry.IsDir(), file != path && !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(file)):
 				return nil
 			}
-			return r.file(file)
+			return r.readFile(file)
 		})
 		if err != nil {
 			r.problems = append(r.problems, Problem{File: path, Reason: err.Error()})
@@ -82,67 +81,59 @@ func Read(paths []string, rules Rules) (Set, []Problem) {
 	return r.set, r.problems
 }
 
-// Parse is Read for the text of one file.
+// Parse is like Read for the contents of one file.
 func Parse(name string, text []byte, rules Rules) (Set, []Problem) {
-	r := reader{rules: rules, places: map[string]string{}}
-	r.text(name, text)
+	r := reader{rules: rules, declaredAt: map[string]string{}}
+	r.readText(name, text)
 	return r.set, r.problems
 }
 
 type reader struct {
-	rules    Rules
-	path     string
-	set      Set
-	places   map[string]string // where each key was declared
-	problems []Problem
+	rules      Rules
+	path       string
+	set        Set
+	declaredAt map[string]string // where each key was declared
+	problems   []Problem
 }
 
-func (r *reader) file(path string) error {
+func (r *reader) readFile(path string) error {
 	text, err := os.ReadFile(path)
 	if err == nil {
-		r.text(path, text)
+		r.readText(path, text)
 	}
 	return err
 }
 
-func (r *reader) text(path string, text []byte) {
+func (r *reader) readText(path string, text []byte) {
 	r.path = path
-	defer r.blameBlanks(text, len(r.problems))
-	documents := yaml.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
-	for {
-		var doc yaml.Node
-		err := documents.Decode(&doc)
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		if err != nil {
-			line, reason := syntaxError(err, text)
-			r.wrong(line, "", reason)
-			return
-		}
-		r.document(doc.Content[0])
+	defer r.reportNoBreakSpace(text, len(r.problems))
+	docs, err := yamlfile.ParseAll(text)
+	for _, doc := range docs {
+		r.readDocument(doc.Content[0])
+	}
+	if err != nil {
+		r.addError(nil, err)
 	}
 }
 
-func (r *reader) document(top *yaml.Node) {
+func (r *reader) readDocument(top *yaml.Node) {
 	if top.Kind != yaml.MappingNode {
-		r.wrong(top.Line, "", "want lists called layers, domains, segments, metrics and experiments")
+		r.addProblem(top.Line, "", "want lists called layers, domains, segments, metrics and experiments")
 		return
 	}
-	if child(top, "treatments") != nil || child(top, "factors") != nil { // a file for each experiment
-		r.experiment(top)
+	if yamlfile.Child(top, "treatments") != nil || yamlfile.Child(top, "factors") != nil { // the document is a single experiment
+		r.readExperiment(top)
 		return
 	}
-	kinds := map[string]func(*yaml.Node){"layers": r.layer, "domains": r.domain, "segments": r.segment, "metrics": r.metric, "experiments": r.experiment}
-	for i := 0; i < len(top.Content); i += 2 {
-		name, list := top.Content[i], top.Content[i+1]
+	kinds := map[string]func(*yaml.Node){"layers": r.readLayer, "domains": r.readDomain, "segments": r.readSegment, "metrics": r.readMetric, "experiments": r.readExperiment}
+	for name, list := range yamlfile.Fields(top) {
 		read, ok := kinds[name.Value]
 		switch {
 		case !ok:
-			r.wrong(name.Line, name.Value, "is none of layers, domains, segments, metrics and experiments")
+			r.addProblem(name.Line, name.Value, "is none of layers, domains, segments, metrics and experiments")
 		case list.ShortTag() == "!!null":
 		case list.Kind != yaml.SequenceNode:
-			r.wrong(list.Line, name.Value, "must be a list")
+			r.addProblem(list.Line, name.Value, "must be a list")
 		default:
 			for _, one := range list.Content {
 				read(one)
@@ -151,17 +142,18 @@ func (r *reader) document(top *yaml.Node) {
 	}
 }
 
-func (r *reader) wrong(line int, field, reason string) {
+func (r *reader) addProblem(line int, field, reason string) {
 	r.problems = append(r.problems, Problem{r.path, line, field, reason})
 }
 
-// refuse says what is wrong with node, in the line of the field that an error names.
-func (r *reader) refuse(node *yaml.Node, err error) {
-	if at, ok := errors.AsType[lineError](err); ok {
-		if p, ok := errors.AsType[*problem.Problem](at.err); ok {
-			r.wrong(at.line, p.Field, p.Detail)
+// addError records err as a problem at the line of the field that err names within node. For a *yamlfile.Error, which
+// has its own line, node may be nil.
+func (r *reader) addError(node *yaml.Node, err error) {
+	if at, ok := errors.AsType[*yamlfile.Error](err); ok {
+		if p, ok := errors.AsType[*problem.Problem](at.Err); ok {
+			r.addProblem(at.Line, p.Field, p.Detail)
 		} else {
-			r.wrong(at.line, "", at.err.Error())
+			r.addProblem(max(at.Line, 1), "", at.Err.Error())
 		}
 		return
 	}
@@ -171,24 +163,24 @@ func (r *reader) refuse(node *yaml.Node, err error) {
 	} else if p, ok := errors.AsType[*problem.Problem](err); ok {
 		field, reason = p.Field, p.Detail
 	}
-	r.wrong(lineOf(node, field, reason), field, reason)
+	r.addProblem(lineOf(node, field, reason), field, reason)
 }
 
-// declare notes that a key is there, and reports whether it is the first one.
+// declare registers an object's key. For a duplicate key, it records a problem and returns false.
 func (r *reader) declare(kind, key string, node *yaml.Node) bool {
 	name := kind + " " + key
-	if before, ok := r.places[name]; ok {
-		r.wrong(node.Line, "key", fmt.Sprintf("%s is declared in %s already", name, before))
+	if before, ok := r.declaredAt[name]; ok {
+		r.addProblem(node.Line, "key", fmt.Sprintf("%s is declared in %s already", name, before))
 		return false
 	}
-	r.places[name] = fmt.Sprintf("%s:%d", r.path, node.Line)
+	r.declaredAt[name] = fmt.Sprintf("%s:%d", r.path, node.Line)
 	return true
 }
 
-func (r *reader) experiment(node *yaml.Node) {
+func (r *reader) readExperiment(node *yaml.Node) {
 	e, err := r.parseExperiment(node)
 	if err != nil {
-		r.refuse(node, placed(node, err, func() error {
+		r.addError(node, locateUnknownField(node, err, func() error {
 			_, err := r.parseExperiment(node)
 			return err
 		}))
@@ -199,9 +191,9 @@ func (r *reader) experiment(node *yaml.Node) {
 
 func (r *reader) parseExperiment(node *yaml.Node) (e Experiment, err error) {
 	var in experiment.DefinitionInput
-	text, err := toJSON(node, 0)
+	text, err := yamlfile.ToJSON(node)
 	if err == nil {
-		text, e.State, err = takeState(text)
+		text, e.State, err = extractState(text)
 	}
 	if err == nil {
 		err = problem.Unmarshal(text, &in)
@@ -210,13 +202,14 @@ func (r *reader) parseExperiment(node *yaml.Node) (e Experiment, err error) {
 		e.Definition, err = in.Parse()
 	}
 	if err == nil {
-		err = r.rule("eligible", e.Eligible)
+		err = r.validateRule("eligible", e.Eligible)
 	}
 	return e, err
 }
 
-// takeState parts the state, which the API changes otherwise, from the definition.
-func takeState(text json.RawMessage) (json.RawMessage, experiment.State, error) {
+// extractState removes the field state from a definition and returns it separately, because the API changes states
+// through other routes.
+func extractState(text json.RawMessage) (json.RawMessage, experiment.State, error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(text, &fields); err != nil {
 		return nil, "", errors.New("must be an experiment")
@@ -226,7 +219,7 @@ func takeState(text json.RawMessage) (json.RawMessage, experiment.State, error) 
 		return text, "", nil
 	}
 	var name string
-	_ = json.Unmarshal(raw, &name) // what is no text is no state either
+	_ = json.Unmarshal(raw, &name) // a non-string leaves name empty, which ParseState rejects
 	state, err := experiment.ParseState(name)
 	if err != nil {
 		return nil, "", err
@@ -236,7 +229,7 @@ func takeState(text json.RawMessage) (json.RawMessage, experiment.State, error) 
 	return text, state, err
 }
 
-func (r *reader) rule(field, text string) error {
+func (r *reader) validateRule(field, text string) error {
 	if text == "" || r.rules == nil {
 		return nil
 	}
@@ -246,16 +239,16 @@ func (r *reader) rule(field, text string) error {
 	return nil
 }
 
-func (r *reader) layer(node *yaml.Node) {
+func (r *reader) readLayer(node *yaml.Node) {
 	var l experiment.Layer
 	if err := decode(node, &l, func() error { return l.Validate() }); err != nil {
-		r.refuse(node, err)
+		r.addError(node, err)
 	} else if r.declare("layer", l.Key, node) {
 		r.set.Layers = append(r.set.Layers, l)
 	}
 }
 
-func (r *reader) domain(node *yaml.Node) {
+func (r *reader) readDomain(node *yaml.Node) {
 	var d experiment.Domain
 	err := decode(node, &d, func() error {
 		if d.Parent == "" && d.Key != experiment.EveryoneDomain {
@@ -264,17 +257,17 @@ func (r *reader) domain(node *yaml.Node) {
 		return d.Validate()
 	})
 	if err != nil {
-		r.refuse(node, err)
+		r.addError(node, err)
 	} else if r.declare("domain", d.Key, node) {
 		r.set.Domains = append(r.set.Domains, d)
 	}
 }
 
-func (r *reader) segment(node *yaml.Node) {
+func (r *reader) readSegment(node *yaml.Node) {
 	var g experiment.Segment
-	err := decode(node, &g, func() error { return errors.Join(g.Validate(), r.rule("rule", g.Rule)) })
+	err := decode(node, &g, func() error { return errors.Join(g.Validate(), r.validateRule("rule", g.Rule)) })
 	if err != nil {
-		r.refuse(node, err)
+		r.addError(node, err)
 	} else if r.declare("segment", g.Key, node) {
 		r.set.Segments = append(r.set.Segments, g)
 	}
@@ -282,14 +275,14 @@ func (r *reader) segment(node *yaml.Node) {
 
 func decode(node *yaml.Node, into any, validate func() error) error {
 	unmarshal := func() error {
-		text, err := toJSON(node, 0)
+		text, err := yamlfile.ToJSON(node)
 		if err != nil {
 			return err
 		}
 		return problem.Unmarshal(text, into)
 	}
 	if err := unmarshal(); err != nil {
-		return placed(node, err, unmarshal)
+		return locateUnknownField(node, err, unmarshal)
 	}
 	return validate()
 }

@@ -12,22 +12,22 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-func (r *reader) metric(node *yaml.Node) {
+func (r *reader) readMetric(node *yaml.Node) {
 	var m experiment.SharedMetric
 	if err := decode(node, &m, func() error { return m.Validate() }); err != nil {
-		r.refuse(node, err)
+		r.addError(node, err)
 	} else if r.declare("metric", m.Key, node) {
 		r.set.Metrics = append(r.set.Metrics, m)
 	}
 }
 
-// metrics plans the shared ones, and notes what all of them are once that is done.
-func (p *planner) metrics(ctx context.Context, want Set) (err error) {
+// planMetrics plans the changes to shared metrics, and records the resulting metrics in p.shared.
+func (p *planner) planMetrics(ctx context.Context, want Set) (err error) {
 	if len(want.Metrics)+len(want.Experiments) == 0 {
 		return nil
 	}
-	if p.shared, err = client.SharedMetrics(ctx, p.c); err != nil {
-		if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound && len(want.Metrics) == 0 { // an older xpd shares none
+	if p.shared, err = p.c.SharedMetrics().List(ctx); err != nil {
+		if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound && len(want.Metrics) == 0 { // an older xpd has no shared metrics
 			return nil
 		}
 		return err
@@ -39,8 +39,8 @@ func (p *planner) metrics(ctx context.Context, want Set) (err error) {
 		}
 		old := p.shared[i]
 		m.Version, m.UpdatedAt = old.Version, old.UpdatedAt
-		p.put("metric "+m.Key, old.Version != 0, old, m, []string{"metric "}, func(ctx context.Context) ([]string, error) {
-			_, err := client.PutSharedMetric(ctx, p.c, m, old.Version)
+		p.addPutStep("metric "+m.Key, old.Version != 0, old, m, []string{"metric "}, func(ctx context.Context) ([]string, error) {
+			_, err := p.c.SharedMetrics().Put(ctx, m, old.Version)
 			return nil, err
 		})
 		if p.shared[i] = m; len(differences(old, m)) > 0 {
@@ -50,9 +50,9 @@ func (p *planner) metrics(ctx context.Context, want Set) (err error) {
 	return nil
 }
 
-// revision returns what to send for old to become d, and what it is then. It keeps the metrics that
-// it began with by default, which no file needs to name.
-func (p *planner) revision(old client.Experiment, d experiment.Definition) (send, then experiment.Definition) {
+// revision returns the definition to send to change old into d, and the definition that the cluster will then store. It
+// keeps the default metrics that the experiment already has, which files need not list.
+func (p *planner) revision(old client.Experiment, d experiment.Definition) (send, stored experiment.Definition) {
 	var began []experiment.SharedMetric
 	for _, m := range old.Metrics {
 		if m.Shared && slices.ContainsFunc(p.shared, func(s experiment.SharedMetric) bool { return s.Key == m.Key && s.Default }) {
@@ -60,15 +60,15 @@ func (p *planner) revision(old client.Experiment, d experiment.Definition) (send
 		}
 	}
 	if send = d.WithDefaults(began); send.Slots == nil {
-		send.Slots = []experiment.SlotRange{} // as the cluster has it, or the two would differ for ever
+		send.Slots = []experiment.SlotRange{} // match the cluster's form, or the plan would always show a difference
 	}
 	was := experiment.Experiment{Definition: old.Definition}
 	if old.Run != nil {
 		was.Run = &experiment.Run{}
 	}
-	then, err := send.WithShared(p.shared, &was)
+	stored, err := send.WithShared(p.shared, &was)
 	if err != nil {
-		return send, send // the cluster will say what is wrong
+		return send, send // the cluster will report the error
 	}
-	return send, then
+	return send, stored
 }

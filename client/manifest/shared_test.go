@@ -10,7 +10,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
@@ -34,7 +33,7 @@ func TestSharedMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c, err := client.New([]string{apitest.Serve(t, pgtest.New(t)).URL}, nil)
+	c, err := client.New([]string{apitest.Serve(t, apitest.NewDB(t)).URL}, nil)
 	must(nil, err)
 	apply := func(kind, want string) {
 		t.Helper()
@@ -99,15 +98,15 @@ func TestSharedMetrics(t *testing.T) {
 	live.Metrics[0] = client.Metric{Key: "odres", Shared: true}
 	refused("metrics[0].shared")(c.ReviseExperiment(ctx, live.Definition, live.Version))
 	orders := client.SharedMetric{Metric: client.Metric{Key: "orders", Kind: experiment.MetricSales, Event: "view"}}
-	refused("event")(client.PutSharedMetric(ctx, c, orders, 0))
+	refused("event")(c.SharedMetrics().Put(ctx, orders, 0))
 
 	// One that is deleted stays in its runs, and its versions are not given again.
-	must(nil, client.DeleteSharedMetric(ctx, c, "orders", 2))
+	must(nil, c.SharedMetrics().Delete(ctx, "orders", 2))
 	live.Metrics[0] = client.Metric{Key: "orders", Shared: true}
 	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
 	live = has("live", "Orders count 2, returns count 1 pause")
 	orders.Event = "purchase"
-	must(client.PutSharedMetric(ctx, c, orders, 0))
+	must(c.SharedMetrics().Put(ctx, orders, 0))
 	live.Metrics[0].SharedVersion = 4
 	must(c.ReviseExperiment(ctx, live.Definition, live.Version))
 	has("live", "orders sales 4, returns count 1 pause")

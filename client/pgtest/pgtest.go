@@ -1,18 +1,18 @@
-// Package pgtest gives each test a database of its own in a real PostgreSQL. It has nothing of xpd's
-// in it, and is for any program's tests:
+// Package pgtest gives each test its own database in a real PostgreSQL server. It does not depend on xpd's schema, and
+// can be used in the tests of any program:
 //
 //	//go:embed schema.sql
-//	var snapshot string // of pg_dump --schema-only
+//	var snapshot string // output of pg_dump --schema-only
 //
 //	func TestRefunds(t *testing.T) {
 //		db := pgtest.New(t, pgtest.Schema{SQL: snapshot, Tables: []string{"orders", "refunds"}})
 //		db.Pool.Exec(t.Context(), `INSERT INTO orders …`) // or any driver, with db.URL
 //	}
 //
-// It needs PostgreSQL's programs on a Linux host, and neither a running server nor Docker nor a
-// TestMain. The first database of a process starts a server, which takes about a second; the first
-// of each Schema builds it; all others are copies of that. Server and files go with the process,
-// however it ends. The environment variable XPD_PG chooses among installed versions, such as 17.
+// It needs PostgreSQL's binaries on a Linux host, but no running server, Docker or TestMain. The first database of a
+// process starts a server, which takes about a second. Each Schema is built once as a template, and every database is a
+// copy of its template. The server and its files are removed when the process exits, even after a crash. The
+// environment variable XPD_PG selects an installed version, such as 17.
 package pgtest
 
 import (
@@ -30,10 +30,10 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// patience bounds every wait of this package.
-const patience = time.Minute
+// timeout limits every wait in this package.
+const timeout = time.Minute
 
-// TB is what New needs of a *testing.T or *testing.B.
+// TB is the subset of testing.TB that New needs.
 type TB interface {
 	Helper()
 	Context() context.Context
@@ -41,16 +41,16 @@ type TB interface {
 	Fatal(args ...any)
 }
 
-// Database is one that nobody else uses.
+// Database is a temporary database for one test.
 type Database struct {
-	URL  string        // as its superuser; every other role gets in without a password, too
-	Pool *pgxpool.Pool // to there
+	URL  string        // connects as the superuser; no role needs a password
+	Pool *pgxpool.Pool // connected to URL
 
 	name   string
 	server *server
 }
 
-// New returns one that is dropped when the test ends.
+// New creates a database with the given schema, and drops it when the test ends.
 func New(tb TB, s Schema) *Database {
 	tb.Helper()
 	db, err := Open(tb.Context(), s)
@@ -65,9 +65,9 @@ func New(tb TB, s Schema) *Database {
 	return db
 }
 
-// Open is New for programs that are no tests.
+// Open is like New, for use outside of tests. The caller must close the database.
 func Open(ctx context.Context, s Schema) (*Database, error) {
-	server, err := theServer()
+	server, err := sharedServer()
 	if err != nil {
 		return nil, fmt.Errorf("start a temporary PostgreSQL: %w", err)
 	}
@@ -76,7 +76,7 @@ func Open(ctx context.Context, s Schema) (*Database, error) {
 		return nil, fmt.Errorf("build the schema: %w", err)
 	}
 	db := &Database{server: server}
-	if db.name, err = server.create(ctx, template); err != nil {
+	if db.name, err = server.createDatabase(ctx, template); err != nil {
 		return nil, fmt.Errorf("create a database: %w", err)
 	}
 	db.URL = server.url(db.name)
@@ -84,9 +84,9 @@ func Open(ctx context.Context, s Schema) (*Database, error) {
 	return db, err
 }
 
-// Close drops it, and ends all its sessions.
+// Close terminates the database's sessions and drops the database.
 func (db *Database) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	closed := make(chan struct{})
 	go func() {
@@ -97,7 +97,7 @@ func (db *Database) Close() error {
 	select {
 	case <-closed:
 		return err
-	case <-time.After(patience / 10):
+	case <-time.After(timeout / 10):
 		return errors.Join(err, errors.New("a connection of the pool was not released: close all rows, and end all transactions"))
 	}
 }
@@ -105,20 +105,20 @@ func (db *Database) Close() error {
 type server struct {
 	*pgtemp.Server
 
-	dir       *pgtemp.Dir // ends with the process
+	dir       *pgtemp.Dir // removed when the process exits
 	databases atomic.Uint32
-	templates sync.Map // of func() (string, error), by what the Schema says
+	templates sync.Map // a func() (string, error) for each Schema, which returns the template's name
 }
 
 //nolint:gochecknoglobals // one for each process
-var theServer = sync.OnceValues(func() (*server, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+var sharedServer = sync.OnceValues(func() (*server, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	dir, err := pgtemp.NewDir()
 	if err != nil {
 		return nil, err
 	}
-	if err := os.Chmod(dir.Path, 0o700); err != nil { //nolint:gosec // a folder: other users of the host must not reach the socket
+	if err := os.Chmod(dir.Path, 0o700); err != nil { //nolint:gosec // a directory; other users of the host must not reach the socket
 		return nil, err
 	}
 	s := &server{dir: dir}
@@ -134,7 +134,7 @@ func (s *server) url(database string) string {
 	return "postgres://postgres@/" + database + "?" + url.Values{"host": {s.dir.Path}, "port": {"5432"}, "sslmode": {"disable"}}.Encode()
 }
 
-func (s *server) create(ctx context.Context, template string) (string, error) {
+func (s *server) createDatabase(ctx context.Context, template string) (string, error) {
 	name := fmt.Sprint("test", s.databases.Add(1))
 	return name, s.Exec(ctx, "CREATE DATABASE "+name+" TEMPLATE "+template+" STRATEGY file_copy")
 }

@@ -17,47 +17,48 @@ import (
 	"github.com/xpd-platform/xpd/internal/pgtemp"
 )
 
-// Schema is what a database begins with. The zero value is nothing.
+// Schema is the initial content of a database. The zero value is an empty database.
 type Schema struct {
-	// SQL is any statements, such as what Snapshot or pg_dump --schema-only has written. The owners and
-	// grants of a dump are left out, as their roles are not here.
+	// SQL holds arbitrary statements, such as the output of Snapshot or pg_dump --schema-only. A dump's owners and
+	// grants are ignored, because their roles do not exist on the temporary server.
 	SQL string
-	// Tables, if there are any, are the only ones to keep, by names such as orders or shop.orders.
-	// Foreign keys, views and triggers that name others go with those.
+	// Tables, if not empty, lists the only tables to keep, such as orders or shop.orders. Foreign keys, views and
+	// triggers that refer to other tables are dropped with those tables.
 	Tables []string
 }
 
-// Snapshot returns the schema of the database at a URL, to be kept beside the tests.
+// Snapshot dumps the schema of the database at url, for use as Schema.SQL.
 func Snapshot(ctx context.Context, url string) (string, error) {
 	bin, err := pgtemp.BinDir()
 	if err != nil {
 		return "", err
 	}
-	var said bytes.Buffer
+	var stderr bytes.Buffer
 	dump := exec.CommandContext(ctx, filepath.Join(bin, "pg_dump"), "--schema-only", "--no-publications", "--no-subscriptions", "--no-tablespaces", "--dbname="+url)
-	dump.Stderr = &said
+	dump.Stderr = &stderr
 	sql, err := dump.Output()
 	if err != nil {
-		return "", fmt.Errorf("pg_dump: %w: %s", err, bytes.TrimSpace(said.Bytes()))
+		return "", fmt.Errorf("pg_dump: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
 	}
-	return portable(string(sql)), nil
+	return stripServerSpecifics(string(sql)), nil
 }
 
-var ofItsServer = regexp.MustCompile(`(?m)^(\\(un)?restrict .*|(ALTER .* OWNER TO|GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SET transaction_timeout) .*;)\r?$`)
+var serverSpecific = regexp.MustCompile(`(?m)^(\\(un)?restrict .*|(ALTER .* OWNER TO|GRANT|REVOKE|ALTER DEFAULT PRIVILEGES|SET transaction_timeout) .*;)\r?$`)
 
-// portable keeps the numbers of the lines.
-func portable(sql string) string {
+// stripServerSpecifics removes the statements of a dump that work only on the original server. It preserves line
+// numbers.
+func stripServerSpecifics(sql string) string {
 	if !strings.Contains(sql, "-- PostgreSQL database dump") {
 		return sql
 	}
-	return ofItsServer.ReplaceAllString(sql, "")
+	return serverSpecific.ReplaceAllString(sql, "")
 }
 
 func (s *server) templateOf(ctx context.Context, schema Schema) (string, error) {
 	build, _ := s.templates.LoadOrStore(strings.Join(schema.Tables, "\x00")+"\x00\x00"+schema.SQL, sync.OnceValues(func() (string, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience) // others wait for it, too
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // other tests share this build
 		defer cancel()
-		name, err := s.create(ctx, "template0")
+		name, err := s.createDatabase(ctx, "template0")
 		if err != nil {
 			return "", err
 		}
@@ -70,8 +71,9 @@ func (s *server) templateOf(ctx context.Context, schema Schema) (string, error) 
 	return build.(func() (string, error))()
 }
 
-// othersSQL drops the tables that are not among $1 or their partitions.
-const othersSQL = `
+// dropOthersSQL generates the statements that drop all tables except $1 and their partitions, and the triggers that
+// refer to the dropped tables.
+const dropOthersSQL = `
 WITH other AS (
 	SELECT c.oid::regclass AS whole, relname
 	FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
@@ -86,7 +88,7 @@ UNION ALL
 SELECT format('DROP TABLE IF EXISTS %s CASCADE', whole) FROM other`
 
 func (s Schema) build(ctx context.Context, conn *pgx.Conn) error {
-	sql := portable(strings.TrimPrefix(s.SQL, "\ufeff"))
+	sql := stripServerSpecifics(strings.TrimPrefix(s.SQL, "\ufeff"))
 	_, err := conn.Exec(ctx, sql+"\n;RESET ALL")
 	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && answer.Position > 0 {
 		runes := []rune(sql)
@@ -95,7 +97,7 @@ func (s Schema) build(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil || len(s.Tables) == 0 {
 		return err
 	}
-	rows, _ := conn.Query(ctx, othersSQL, s.Tables) // its error is that of the rows
+	rows, _ := conn.Query(ctx, dropOthersSQL, s.Tables) // CollectRows returns the error
 	drops, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	if err == nil {
 		_, err = conn.Exec(ctx, strings.Join(drops, ";"))

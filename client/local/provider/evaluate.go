@@ -16,43 +16,43 @@ import (
 	"github.com/xpd-platform/xpd/experiment/flags"
 )
 
-// BooleanEvaluation is for the SDK.
-func (p *Provider) BooleanEvaluation(ctx context.Context, flag string, otherwise bool, who openfeature.FlattenedContext) openfeature.BoolResolutionDetail {
-	return resolve(ctx, p, flag, otherwise, who)
+// BooleanEvaluation implements openfeature.FeatureProvider.
+func (p *Provider) BooleanEvaluation(ctx context.Context, flag string, defaultValue bool, evalCtx openfeature.FlattenedContext) openfeature.BoolResolutionDetail {
+	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
-// StringEvaluation is for the SDK.
-func (p *Provider) StringEvaluation(ctx context.Context, flag, otherwise string, who openfeature.FlattenedContext) openfeature.StringResolutionDetail {
-	return resolve(ctx, p, flag, otherwise, who)
+// StringEvaluation implements openfeature.FeatureProvider.
+func (p *Provider) StringEvaluation(ctx context.Context, flag, defaultValue string, evalCtx openfeature.FlattenedContext) openfeature.StringResolutionDetail {
+	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
-// FloatEvaluation is for the SDK. It takes any number.
-func (p *Provider) FloatEvaluation(ctx context.Context, flag string, otherwise float64, who openfeature.FlattenedContext) openfeature.FloatResolutionDetail {
-	return resolve(ctx, p, flag, otherwise, who)
+// FloatEvaluation implements openfeature.FeatureProvider. It also accepts integer values.
+func (p *Provider) FloatEvaluation(ctx context.Context, flag string, defaultValue float64, evalCtx openfeature.FlattenedContext) openfeature.FloatResolutionDetail {
+	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
-// IntEvaluation is for the SDK. It takes 4.0 too.
-func (p *Provider) IntEvaluation(ctx context.Context, flag string, otherwise int64, who openfeature.FlattenedContext) openfeature.IntResolutionDetail {
-	return resolve(ctx, p, flag, otherwise, who)
+// IntEvaluation implements openfeature.FeatureProvider. It also accepts whole floats, such as 4.0.
+func (p *Provider) IntEvaluation(ctx context.Context, flag string, defaultValue int64, evalCtx openfeature.FlattenedContext) openfeature.IntResolutionDetail {
+	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
-// ObjectEvaluation is for the SDK. It returns a value of any type.
-func (p *Provider) ObjectEvaluation(ctx context.Context, flag string, otherwise any, who openfeature.FlattenedContext) openfeature.InterfaceResolutionDetail {
-	return resolve(ctx, p, flag, otherwise, who)
+// ObjectEvaluation implements openfeature.FeatureProvider. It returns a value of any type.
+func (p *Provider) ObjectEvaluation(ctx context.Context, flag string, defaultValue any, evalCtx openfeature.FlattenedContext) openfeature.InterfaceResolutionDetail {
+	return resolve(ctx, p, flag, defaultValue, evalCtx)
 }
 
-func resolve[T any](ctx context.Context, p *Provider, flag string, otherwise T, who openfeature.FlattenedContext) openfeature.GenericResolutionDetail[T] {
-	out := openfeature.GenericResolutionDetail[T]{Value: otherwise}
-	e, err := p.evaluate(ctx, flag, who)
+func resolve[T any](ctx context.Context, p *Provider, flag string, defaultValue T, evalCtx openfeature.FlattenedContext) openfeature.GenericResolutionDetail[T] {
+	out := openfeature.GenericResolutionDetail[T]{Value: defaultValue}
+	e, err := p.evaluate(ctx, flag, evalCtx)
 	if err != nil {
-		out.Reason, out.ResolutionError = openfeature.ErrorReason, errorOf(err)
+		out.Reason, out.ResolutionError = openfeature.ErrorReason, toResolutionError(err)
 		return out
 	}
 	if e.Value != nil {
-		value, ok := as[T](e.Value.Any())
+		value, ok := convertTo[T](e.Value.Any())
 		if !ok {
 			out.Reason = openfeature.ErrorReason
-			out.ResolutionError = openfeature.NewTypeMismatchResolutionError(fmt.Sprintf("%s is %#v, which is no %T", flag, e.Value.Any(), otherwise))
+			out.ResolutionError = openfeature.NewTypeMismatchResolutionError(fmt.Sprintf("%s is %#v, which is no %T", flag, e.Value.Any(), defaultValue))
 			return out
 		}
 		out.Value = value
@@ -61,8 +61,8 @@ func resolve[T any](ctx context.Context, p *Provider, flag string, otherwise T, 
 	return out
 }
 
-// as returns v as a T, a number also as the other kind of number if that loses nothing.
-func as[T any](v any) (T, bool) {
+// convertTo returns v as a T. It converts an integer to a float, and a whole float to an integer.
+func convertTo[T any](v any) (T, bool) {
 	if same, ok := v.(T); ok {
 		return same, true
 	}
@@ -78,12 +78,12 @@ func as[T any](v any) (T, bool) {
 	return other, ok
 }
 
-func (p *Provider) evaluate(ctx context.Context, key string, who openfeature.FlattenedContext) (flags.Evaluation, error) {
+func (p *Provider) evaluate(ctx context.Context, key string, evalCtx openfeature.FlattenedContext) (flags.Evaluation, error) {
 	l := p.Client()
 	if l == nil {
 		return flags.Evaluation{}, errNotReady
 	}
-	person, err := flags.ReadPerson(asSent(who))
+	person, err := flags.ReadPerson(encodeAttributes(evalCtx))
 	if err != nil {
 		return flags.Evaluation{}, err
 	}
@@ -93,23 +93,23 @@ func (p *Provider) evaluate(ctx context.Context, key string, who openfeature.Fla
 		return flags.Evaluation{}, flags.ErrNoFlag
 	}
 	found, err := flags.Decide(person, definitions.DomainUnits(), []experiment.Flag{flag}, func(q experiment.Question) (experiment.Answer, error) {
-		return ask(ctx, l, definitions, q)
+		return requestTreatments(ctx, l, definitions, q)
 	})
 	if err != nil {
 		return flags.Evaluation{}, err
 	}
 	if person.Exposes {
 		for u, d := range found.Seen() {
-			// If there is no room, the next evaluation makes up for it.
+			// If the queue is full, the next evaluation records the exposure.
 			_ = l.Expose(client.Unit{Type: u.Type, ID: u.ID}, client.Treatment{Experiment: d.Experiment, Reason: d.Reason, Run: d.Run})
 		}
 	}
 	return found.Evaluate(flag), nil
 }
 
-func ask(ctx context.Context, l *local.Client, by *experiment.Snapshot, q experiment.Question) (experiment.Answer, error) {
-	if len(q.Experiments) == 0 { // a value of domains alone; to a client, none means all
-		return by.Answer(q.Unit, nil), nil
+func requestTreatments(ctx context.Context, l *local.Client, definitions *experiment.Snapshot, q experiment.Question) (experiment.Answer, error) {
+	if len(q.Experiments) == 0 { // only domain defaults apply; an empty list would request all experiments
+		return definitions.Answer(q.Unit, nil), nil
 	}
 	a, err := l.Ask(ctx, client.Question{Unit: client.Unit{Type: q.Unit.Type, ID: q.Unit.ID}, Attributes: q.Attributes, Experiments: q.Experiments})
 	out := experiment.Answer{Values: a.Values, Decisions: make([]experiment.Decision, len(a.Treatments))}
@@ -121,11 +121,11 @@ func ask(ctx context.Context, l *local.Client, by *experiment.Snapshot, q experi
 	return out, err
 }
 
-// asSent returns a context as a node would get it, so that rules see the same in both. What JSON
-// cannot say is left out.
-func asSent(who map[string]any) map[string]json.RawMessage {
-	sent := make(map[string]json.RawMessage, len(who))
-	for name, v := range who {
+// encodeAttributes encodes an evaluation context as a node would receive it, so that targeting rules see the same
+// values locally and remotely. Values that JSON cannot represent are dropped.
+func encodeAttributes(evalCtx map[string]any) map[string]json.RawMessage {
+	sent := make(map[string]json.RawMessage, len(evalCtx))
+	for name, v := range evalCtx {
 		if text, err := json.Marshal(v); err == nil {
 			sent[name] = text
 		}
@@ -149,7 +149,7 @@ func metadataOf(m flags.Metadata) openfeature.FlagMetadata {
 	return out
 }
 
-func errorOf(err error) openfeature.ResolutionError {
+func toResolutionError(err error) openfeature.ResolutionError {
 	if _, ok := errors.AsType[*experiment.InvalidError](err); ok {
 		return openfeature.NewInvalidContextResolutionError(err.Error())
 	}

@@ -1,10 +1,10 @@
-// Package provider is package local for OpenFeature's Go SDK: flags are decided in the shop's own
-// process, and are those that nodes answer by OFREP.
+// Package provider is a provider for OpenFeature's Go SDK, based on package local. It evaluates flags inside the
+// application's process, with the same results as the nodes' OFREP endpoints.
 //
 //	err := openfeature.SetProviderAndWait(provider.New(xpd, local.Options{Folder: "/var/lib/shop/xpd"}))
 //	defer openfeature.Shutdown()
 //
-// Evaluating a flag confirms the exposure, unless the context has "xpd.exposure": false.
+// Evaluating a flag records an exposure, unless the evaluation context has "xpd.exposure": false.
 package provider
 
 import (
@@ -24,22 +24,22 @@ import (
 )
 
 const (
-	name     = "xpd"
-	patience = 10 * time.Second // to start and to end, where the caller's context has no deadline
-	pause    = time.Second      // between two tries to start
+	name           = "xpd"
+	defaultTimeout = 10 * time.Second // for Init and Shutdown, if the caller's context has no deadline
+	retryDelay     = time.Second      // between attempts to start
 )
 
-// Provider is for openfeature.SetProvider. It is safe for concurrent use.
+// Provider is an OpenFeature provider. Pass it to openfeature.SetProvider. It is safe for concurrent use.
 type Provider struct {
 	c      *client.Client
 	o      local.Options
 	events chan openfeature.Event
 	local  atomic.Pointer[local.Client]
 
-	early early
+	early earlyEvents
 
 	mu  sync.Mutex
-	run *run // nil before Init and after Shutdown
+	run *lifecycle // nil before Init and after Shutdown
 }
 
 var (
@@ -49,105 +49,107 @@ var (
 	_ openfeature.Tracker                  = (*Provider)(nil)
 )
 
-// run is the time from Init to Shutdown.
-type run struct {
-	stop    context.CancelFunc
-	settled chan struct{} // closed once the first try has ended
-	first   error         // of that try
-	done    chan struct{}
+// lifecycle tracks the background goroutine that runs from Init to Shutdown.
+type lifecycle struct {
+	stop      context.CancelFunc
+	attempted chan struct{} // closed once the first attempt to start has ended
+	firstErr  error         // the error of that attempt
+	done      chan struct{}
 }
 
-// New returns a Provider that takes its definitions from c once the SDK starts it.
+// New returns a Provider that loads its definitions through c when the SDK initializes it.
 func New(c *client.Client, o local.Options) *Provider {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return &Provider{c: c, o: o, events: make(chan openfeature.Event)}
 }
 
-// Client returns what decides, for all that OpenFeature has no call for, such as Alias. It is nil
-// until the Provider is ready, and after Shutdown.
+// Client returns the underlying local.Client, for operations that OpenFeature lacks, such as Alias. It returns nil
+// before the Provider is ready and after Shutdown.
 func (p *Provider) Client() *local.Client { return p.local.Load() }
 
-// Metadata is for the SDK.
+// Metadata implements openfeature.FeatureProvider.
 func (*Provider) Metadata() openfeature.Metadata { return openfeature.Metadata{Name: name} }
 
-// Hooks is for the SDK.
+// Hooks implements openfeature.FeatureProvider. The Provider has no hooks.
 func (*Provider) Hooks() []openfeature.Hook { return nil }
 
-// EventChannel tells the SDK of edits, that the lease has ended (stale), and that there is one again (ready).
+// EventChannel implements openfeature.EventHandler. The Provider emits a configuration change after an edit, a stale
+// event when it goes offline, and a ready event when it is online again.
 func (p *Provider) EventChannel() <-chan openfeature.Event { return p.events }
 
-// Init is InitWithContext without one.
+// Init calls InitWithContext with a background context.
 func (p *Provider) Init(e openfeature.EvaluationContext) error {
 	return p.InitWithContext(context.Background(), e)
 }
 
-// InitWithContext waits for the definitions, for 10 s unless ctx has a deadline. After an error
-// the Provider goes on trying, and flags have their defaults until it says that it is ready.
+// InitWithContext waits for the definitions until the deadline of ctx, or for 10 s if ctx has none. After an error, the
+// Provider keeps trying in the background. Flags have their default values until the Provider emits a ready event.
 func (p *Provider) InitWithContext(ctx context.Context, _ openfeature.EvaluationContext) error {
 	p.mu.Lock()
 	r := p.run
 	if r == nil {
 		life, stop := context.WithCancel(context.WithoutCancel(ctx))
-		r = &run{stop: stop, settled: make(chan struct{}), done: make(chan struct{})}
+		r = &lifecycle{stop: stop, attempted: make(chan struct{}), done: make(chan struct{})}
 		p.run = r
-		go p.live(life, ctx, r)
+		go p.runLifecycle(life, ctx, r)
 	}
 	p.mu.Unlock()
-	if <-r.settled; p.Client() == nil {
-		return fmt.Errorf("xpd: flags have their defaults until there are definitions: %w", r.first)
+	if <-r.attempted; p.Client() == nil {
+		return fmt.Errorf("xpd: flags have their defaults until there are definitions: %w", r.firstErr)
 	}
 	return nil
 }
 
-// live has a client made, and tells of its changes until ctx ends. The first try ends with start.
-func (p *Provider) live(ctx, start context.Context, r *run) {
+// runLifecycle creates the local.Client, retrying as necessary, and then emits its changes until ctx ends. The context
+// start limits the first attempt.
+func (p *Provider) runLifecycle(ctx, start context.Context, r *lifecycle) {
 	defer close(r.done)
-	first, cancel := bounded(start)
+	first, cancel := withDefaultTimeout(start)
 	unhook := context.AfterFunc(ctx, cancel)
-	l, err := p.open(first)
+	l, err := p.openClient(first)
 	unhook()
 	cancel()
 	var known local.Status
 	if err == nil {
-		known = l.Status() // before Init returns, so that no later edit goes untold
+		known = l.Status() // read before Init returns, so that every later edit emits an event
 	}
-	r.first = err
-	close(r.settled)
+	r.firstErr = err
+	close(r.attempted)
 	for err != nil {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(retryDelay):
 		}
-		if l, err = p.open(ctx); err == nil {
+		if l, err = p.openClient(ctx); err == nil {
 			known = l.Status()
-			p.tell(ctx, openfeature.ProviderReady, "")
+			p.emit(ctx, openfeature.ProviderReady, "")
 		}
 	}
-	p.follow(ctx, l, known)
+	p.watchStatus(ctx, l, known)
 }
 
-func (p *Provider) open(ctx context.Context) (*local.Client, error) {
+func (p *Provider) openClient(ctx context.Context) (*local.Client, error) {
 	l, err := local.NewWith(ctx, p.c, p.o)
 	if err == nil {
 		p.local.Store(l)
-		p.catchUp(ctx)
+		p.flushEarlyEvents(ctx)
 	}
 	return l, err
 }
 
-func (p *Provider) follow(ctx context.Context, l *local.Client, known local.Status) {
+func (p *Provider) watchStatus(ctx context.Context, l *local.Client, known local.Status) {
 	for {
 		changed := l.Changed()
 		now := l.Status()
 		switch {
 		case now.Alone && !known.Alone:
-			p.tell(ctx, openfeature.ProviderStale, fmt.Sprintf("no node has answered for %s: only units that this process knows get their treatments", now.Age.Round(time.Second)))
+			p.emit(ctx, openfeature.ProviderStale, fmt.Sprintf("no node has answered for %s: only units that this process knows get their treatments", now.Age.Round(time.Second)))
 		case known.Alone && !now.Alone:
-			p.tell(ctx, openfeature.ProviderReady, "")
+			p.emit(ctx, openfeature.ProviderReady, "")
 		}
 		if now.Version != known.Version {
-			p.tell(ctx, openfeature.ProviderConfigChange, fmt.Sprintf("definitions of version %d", now.Version))
+			p.emit(ctx, openfeature.ProviderConfigChange, fmt.Sprintf("definitions of version %d", now.Version))
 		}
 		known = now
 		select {
@@ -158,8 +160,8 @@ func (p *Provider) follow(ctx context.Context, l *local.Client, known local.Stat
 	}
 }
 
-// tell may wait for an SDK that does not listen. Decisions do not wait for it.
-func (p *Provider) tell(ctx context.Context, what openfeature.EventType, message string) {
+// emit sends an event to the SDK. It blocks if the SDK is not listening, which does not affect evaluations.
+func (p *Provider) emit(ctx context.Context, what openfeature.EventType, message string) {
 	e := openfeature.Event{ProviderName: name, EventType: what}
 	e.Message = message
 	select {
@@ -168,14 +170,15 @@ func (p *Provider) tell(ctx context.Context, what openfeature.EventType, message
 	}
 }
 
-// Shutdown is ShutdownWithContext without one. It logs what that returns.
+// Shutdown calls ShutdownWithContext with a background context, and logs any error.
 func (p *Provider) Shutdown() {
 	if err := p.ShutdownWithContext(context.Background()); err != nil {
 		p.o.Logger.Error("xpd: not all was written", "error", err)
 	}
 }
 
-// ShutdownWithContext writes what waits, for 10 s unless ctx has a deadline, and gives the lease back.
+// ShutdownWithContext flushes queued data and releases the lease. It waits until the deadline of ctx, or for 10 s if
+// ctx has none.
 func (p *Provider) ShutdownWithContext(ctx context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -185,21 +188,21 @@ func (p *Provider) ShutdownWithContext(ctx context.Context) error {
 	p.run.stop()
 	<-p.run.done
 	p.run = nil
-	p.catchUp(ctx)
+	p.flushEarlyEvents(ctx)
 	l := p.local.Swap(nil)
 	if l == nil {
 		return nil
 	}
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	return l.Close(ctx)
 }
 
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, has := ctx.Deadline(); has {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, patience)
+	return context.WithTimeout(ctx, defaultTimeout)
 }
 
 var errNotReady = errors.New("there are no definitions yet")

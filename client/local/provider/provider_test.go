@@ -19,7 +19,6 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/client/local/provider"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // node is a real one, behind a door that can be shut.
@@ -40,7 +39,7 @@ func check(t *testing.T, err error) {
 
 func serve(t *testing.T) *node {
 	t.Helper()
-	n := &node{t: t, Server: apitest.Serve(t, pgtest.New(t))}
+	n := &node{t: t, Server: apitest.Serve(t, apitest.NewDB(t))}
 	door := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if n.shut.Load() {
 			panic(http.ErrAbortHandler)
@@ -138,7 +137,7 @@ func TestProvider_answersAsNodesDo(t *testing.T) {
 	}
 }
 
-func TestProvider_writesAllBeforeItEnds(t *testing.T) {
+func TestProvider_flushesOnShutdown(t *testing.T) {
 	t.Parallel()
 	n, ctx := serve(t), t.Context()
 	p := n.provider(local.Options{})
@@ -172,7 +171,7 @@ func TestProvider_writesAllBeforeItEnds(t *testing.T) {
 }
 
 // A shop that starts while xpd is away has its defaults, and needs no restart.
-func TestProvider_tellsHowItStands(t *testing.T) {
+func TestProvider_emitsStatusEvents(t *testing.T) {
 	t.Parallel()
 	n, ctx := serve(t), patient(t)
 	p := n.provider(local.Options{Lease: 2 * time.Second})

@@ -16,64 +16,65 @@ import (
 	"github.com/xpd-platform/xpd/experiment/flags"
 )
 
-// Track queues an event of the person as a unit of the oldest layer's type. Of the details, id,
-// items_total, discounts, currency and order_id are those fields of a client.Event, and the others
-// its properties. OpenFeature returns no error here, so one is logged.
-func (p *Provider) Track(ctx context.Context, event string, who openfeature.EvaluationContext, details openfeature.TrackingEventDetails) {
-	t := tracked{event, time.Now(), who, details.Copy(details.Value())}
+// Track queues an event for the user in the evaluation context. The unit type is that of the oldest layer. The details
+// id, items_total, discounts, currency and order_id set the corresponding fields of client.Event, and all other details
+// become properties. OpenFeature's Track returns no error, so errors are logged.
+func (p *Provider) Track(ctx context.Context, event string, evalCtx openfeature.EvaluationContext, details openfeature.TrackingEventDetails) {
+	t := trackedEvent{event, time.Now(), evalCtx, details.Copy(details.Value())}
 	p.early.mu.Lock()
-	waits := p.Client() == nil && len(p.early.all) < maxEarly
+	waits := p.Client() == nil && len(p.early.all) < maxEarlyEvents
 	if waits {
 		p.early.all = append(p.early.all, t)
 	}
 	p.early.mu.Unlock()
 	if !waits {
-		p.record(ctx, t)
+		p.recordOrLog(ctx, t)
 	}
 }
 
-const maxEarly = 10_000
+const maxEarlyEvents = 10_000
 
-// early has the events from before there are definitions, which tell the type of their unit.
-type early struct {
+// earlyEvents buffers the events that are tracked before the definitions arrive, because the definitions determine an
+// event's unit type.
+type earlyEvents struct {
 	mu  sync.Mutex
-	all []tracked
+	all []trackedEvent
 }
 
-type tracked struct {
+type trackedEvent struct {
 	event   string
 	at      time.Time
-	who     openfeature.EvaluationContext
+	evalCtx openfeature.EvaluationContext
 	details openfeature.TrackingEventDetails
 }
 
-// catchUp records the early events, or else says that they are lost.
-func (p *Provider) catchUp(ctx context.Context) {
+// flushEarlyEvents records the buffered events. If the Provider is not ready, it logs them as lost.
+func (p *Provider) flushEarlyEvents(ctx context.Context) {
 	p.early.mu.Lock()
 	all := p.early.all
 	p.early.all = nil
 	p.early.mu.Unlock()
 	for _, t := range all {
-		p.record(ctx, t)
+		p.recordOrLog(ctx, t)
 	}
 }
 
-func (p *Provider) record(ctx context.Context, t tracked) {
-	if err := p.track(t.event, t.at, t.who, t.details); err != nil {
+func (p *Provider) recordOrLog(ctx context.Context, t trackedEvent) {
+	if err := p.recordEvent(t.event, t.at, t.evalCtx, t.details); err != nil {
 		p.o.Logger.ErrorContext(ctx, "xpd: an event is lost", "type", t.event, "error", err)
 	}
 }
 
-func (p *Provider) track(event string, at time.Time, who openfeature.EvaluationContext, details openfeature.TrackingEventDetails) error {
+func (p *Provider) recordEvent(event string, at time.Time, evalCtx openfeature.EvaluationContext, details openfeature.TrackingEventDetails) error {
 	l := p.Client()
 	if l == nil {
 		return errNotReady
 	}
-	entries := who.Attributes()
-	if id := who.TargetingKey(); id != "" {
+	entries := evalCtx.Attributes()
+	if id := evalCtx.TargetingKey(); id != "" {
 		entries[flags.TargetingKey] = id
 	}
-	person, err := flags.ReadPerson(asSent(entries))
+	person, err := flags.ReadPerson(encodeAttributes(entries))
 	if err != nil {
 		return err
 	}
@@ -82,11 +83,11 @@ func (p *Provider) track(event string, at time.Time, who openfeature.EvaluationC
 		return err
 	}
 	e := client.Event{Unit: client.Unit{Type: u.Type, ID: u.ID}, Type: event, OccurredAt: at, Properties: map[string]experiment.Value{}}
-	if value := details.Value(); value != 0 { // which is all that the SDK has for none
+	if value := details.Value(); value != 0 { // the SDK cannot distinguish 0 from no value
 		e.Value = &value
 	}
 	fields := map[string]any{"id": &e.ID, "items_total": &e.ItemsTotal, "discounts": &e.Discounts, "currency": &e.Currency, "order_id": &e.OrderID}
-	for name, text := range asSent(details.Attributes()) {
+	for name, text := range encodeAttributes(details.Attributes()) {
 		if name == "order_id" && strings.Trim(string(text), "0123456789") == "" {
 			e.OrderID = string(text)
 			continue
@@ -98,7 +99,7 @@ func (p *Provider) track(event string, at time.Time, who openfeature.EvaluationC
 			continue
 		}
 		var v experiment.Value
-		_ = v.UnmarshalJSON(text) // the recorder leaves out an empty one, and says so
+		_ = v.UnmarshalJSON(text) // the recorder drops an empty value and logs a warning
 		e.Properties[name] = v
 	}
 	if event == experiment.EventPurchase && e.ItemsTotal == nil {

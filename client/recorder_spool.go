@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// A line of a file is one of these words, a blank, and JSON as the service takes it.
+// Each line of a segment file has one of these kinds, a space, and the entry's JSON in the format of the API.
 const (
 	kindEvent    = "event"
 	kindExposure = "exposure"
@@ -30,45 +30,47 @@ const (
 	segmentLines  = 1000
 )
 
-// folder keeps the entries of a Recorder in files that are only appended to, and removed once all
-// their entries are done with. Which of them are is not written down: to send one again does no harm.
+// spool stores a Recorder's entries on disk in append-only segment files. A file is removed once all of its entries
+// have been delivered or dropped. The spool does not record which entries are finished, because sending an entry twice
+// is harmless.
 //
-// A process holds a lock on each of its files, so a file without one is anybody's to send.
-type folder struct {
+// A process locks each of its files, so any process may adopt and send an unlocked file.
+type spool struct {
 	dir    string
 	logger *slog.Logger
 
 	mu      sync.Mutex
-	held    map[*segment]bool // true: it was written to since it was synced
-	current *segment          // takes new entries; nil: none does yet
+	held    map[*segment]bool // the open segments; true if written since the last sync
+	current *segment          // receives new entries; nil until the next write
 	failing bool
 }
 
+// segment is one file of a spool. It counts the lines written and the entries that are not yet finished.
 type segment struct {
 	*os.File
 
 	lines, waiting int
 }
 
-// openFolder returns an error unless files can be made in dir.
-func openFolder(dir string, logger *slog.Logger) (*folder, error) {
+// openSpool creates dir if necessary, and returns an error if files cannot be created there.
+func openSpool(dir string, logger *slog.Logger) (*spool, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	f := &folder{dir: dir, logger: logger, held: map[*segment]bool{}}
+	f := &spool{dir: dir, logger: logger, held: map[*segment]bool{}}
 	var err error
-	f.current, err = f.create()
+	f.current, err = f.createSegment()
 	return f, err
 }
 
-// create makes a file whose name sorts after the earlier ones.
-func (f *folder) create() (*segment, error) {
+// createSegment creates and locks a file whose name sorts after the earlier files.
+func (f *spool) createSegment() (*segment, error) {
 	file, err := os.CreateTemp(f.dir, time.Now().UTC().Format("20060102T150405.000000000")+"-*"+segmentSuffix)
 	if err != nil {
 		return nil, err
 	}
 	s := &segment{File: file}
-	if err := lock(file); err != nil {
+	if err := lockFile(file); err != nil {
 		f.remove(s)
 		return nil, fmt.Errorf("lock %s: %w", file.Name(), err)
 	}
@@ -76,13 +78,14 @@ func (f *folder) create() (*segment, error) {
 	return s, nil
 }
 
-// write returns the file that has the entry now, or nil: a full disk is no reason not to send it.
-func (f *folder) write(kind string, text []byte) *segment {
+// write appends an entry and returns its segment. If writing fails, it logs the error and returns nil, because the
+// entry can still be sent from memory.
+func (f *spool) write(kind string, text []byte) *segment {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var err error
 	if f.current == nil || f.current.lines == segmentLines {
-		f.current, err = f.create()
+		f.current, err = f.createSegment()
 	}
 	s := f.current
 	if err == nil {
@@ -92,7 +95,7 @@ func (f *folder) write(kind string, text []byte) *segment {
 		f.logger.Error("xpd: events wait in memory only", "error", err)
 	}
 	if f.failing = err != nil; f.failing {
-		if f.current = nil; s != nil && s.waiting == 0 { // nothing may follow half a line
+		if f.current = nil; s != nil && s.waiting == 0 { // never append after a partial line
 			f.remove(s)
 		}
 		return nil
@@ -101,8 +104,8 @@ func (f *folder) write(kind string, text []byte) *segment {
 	return s
 }
 
-// release notes that an entry of s is done with.
-func (f *folder) release(s *segment) {
+// release marks one entry of s as finished, and removes s after its last entry.
+func (f *spool) release(s *segment) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if s.waiting--; s.waiting == 0 {
@@ -110,17 +113,17 @@ func (f *folder) release(s *segment) {
 	}
 }
 
-func (f *folder) remove(s *segment) {
+func (f *spool) remove(s *segment) {
 	if f.current == s {
 		f.current = nil
 	}
 	delete(f.held, s)
-	_ = s.Close()           // nothing in it is needed
-	_ = os.Remove(s.Name()) // or it is sent once more
+	_ = s.Close()           // the contents are no longer needed
+	_ = os.Remove(s.Name()) // at worst, the entries are sent again
 }
 
-// adopt returns the entries of the files that nobody holds by their kind, the oldest first.
-func (f *folder) adopt() map[string][]entry {
+// adoptOrphans takes over the files that no process has locked, and returns their entries by kind, oldest first.
+func (f *spool) adoptOrphans() map[string][]entry {
 	found := map[string][]entry{}
 	files, err := os.ReadDir(f.dir)
 	if err != nil {
@@ -130,7 +133,7 @@ func (f *folder) adopt() map[string][]entry {
 		if !strings.HasSuffix(file.Name(), segmentSuffix) {
 			continue
 		}
-		s, text, err := claim(filepath.Join(f.dir, file.Name()))
+		s, text, err := claimSegment(filepath.Join(f.dir, file.Name()))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			f.logger.Error("xpd: a file of events cannot be read", "error", err)
 		}
@@ -154,17 +157,17 @@ func (f *folder) adopt() map[string][]entry {
 	return found
 }
 
-// claim locks and reads a file. It returns none if that is another's.
-func claim(path string) (*segment, []byte, error) {
+// claimSegment locks and reads a file. It returns a nil segment if another Recorder owns the file.
+func claimSegment(path string) (*segment, []byte, error) {
 	info, err := os.Stat(path)
-	if err != nil || info.Size() == 0 && time.Since(info.ModTime()) < time.Hour { // its maker may be about to lock it
+	if err != nil || info.Size() == 0 && time.Since(info.ModTime()) < time.Hour { // the creator may be about to lock the file
 		return nil, nil, err
 	}
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	if lock(file) != nil {
+	if lockFile(file) != nil {
 		return nil, nil, file.Close()
 	}
 	text, err := io.ReadAll(file)
@@ -174,8 +177,9 @@ func claim(path string) (*segment, []byte, error) {
 	return &segment{File: file}, text, nil
 }
 
-// keepSynced takes what was written to the disk, so that no page waits for that.
-func (f *folder) keepSynced(ctx context.Context, every time.Duration) {
+// syncPeriodically syncs the written files in the background until ctx ends, so that callers of Record never wait for
+// fsync.
+func (f *spool) syncPeriodically(ctx context.Context, every time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -189,7 +193,7 @@ func (f *folder) keepSynced(ctx context.Context, every time.Duration) {
 	}
 }
 
-func (f *folder) sync() error {
+func (f *spool) sync() error {
 	f.mu.Lock()
 	var written []*segment
 	for s, dirty := range f.held {
@@ -203,19 +207,19 @@ func (f *folder) sync() error {
 	}
 	var failed error
 	for _, s := range written {
-		if err := s.Sync(); err != nil && !errors.Is(err, os.ErrClosed) { // it is done with meanwhile
+		if err := s.Sync(); err != nil && !errors.Is(err, os.ErrClosed) { // a closed segment is already finished
 			failed = err
 		}
 	}
 	if dir, err := os.Open(f.dir); err == nil {
-		_ = dir.Sync() // not every system can
+		_ = dir.Sync() // not every system can sync a directory
 		_ = dir.Close()
 	}
 	return failed
 }
 
-// close leaves the files in which something waits to the next Recorder.
-func (f *folder) close() {
+// close closes all files. Files with unfinished entries remain for the next Recorder.
+func (f *spool) close() {
 	err := f.sync()
 	f.mu.Lock()
 	defer f.mu.Unlock()

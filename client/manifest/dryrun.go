@@ -12,26 +12,26 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// try has the cluster judge each step by a dry run. That knows nothing of the steps before, so what
-// they might mend is no refusal yet.
-func (p *planner) try(ctx context.Context) error {
+// dryRun validates each step with a dry run on the cluster. A dry run does not see the effects of earlier steps, so a
+// refusal is ignored if an earlier step may resolve it.
+func (p *planner) dryRun(ctx context.Context) error {
 	note := experiment.NoteOf(ctx)
 	note.DryRun = true
 	for i, step := range p.steps {
 		var err error
-		p.steps[i].Warnings, err = step.take(experiment.WithNote(ctx, note))
+		p.steps[i].Warnings, err = step.apply(experiment.WithNote(ctx, note))
 		_, name, _ := strings.Cut(step.What, " ")
 		for _, w := range p.clashes[name] {
 			if !slices.Contains(p.steps[i].Warnings, w) {
 				p.steps[i].Warnings = append(p.steps[i].Warnings, w)
 			}
 		}
-		delete(p.clashes, name) // once is enough
+		delete(p.clashes, name) // warn only once per experiment
 		refusal, answered := errors.AsType[*client.Problem](err)
 		switch {
 		case err == nil:
-		case answered && refusal.Type == client.ProblemSlotsTaken && strings.Contains(step.What, " experiment "): // checkPlaces knows better
-		case answered && refusal.Type != client.ProblemBias && slices.ContainsFunc(p.steps[:i], step.follows):
+		case answered && refusal.Type == client.ProblemSlotsTaken && strings.Contains(step.What, " experiment "): // checkLayersAndSlots accounts for earlier steps
+		case answered && refusal.Type != client.ProblemBias && slices.ContainsFunc(p.steps[:i], step.dependsOn):
 		default:
 			return fmt.Errorf("nothing was changed, as this would fail: %s: %w", step.What, err)
 		}
@@ -39,15 +39,15 @@ func (p *planner) try(ctx context.Context) error {
 	return nil
 }
 
-// follows reports whether an earlier step changes something that s needs.
-func (s Step) follows(earlier Step) bool {
+// dependsOn reports whether the earlier step changes something that s needs.
+func (s Step) dependsOn(earlier Step) bool {
 	_, name, _ := strings.Cut(earlier.What, " ")
 	return slices.ContainsFunc(s.needs, func(need string) bool {
 		return need == name || strings.HasSuffix(need, " ") && strings.HasPrefix(name, need)
 	})
 }
 
-func needs(d experiment.Definition) []string {
+func dependenciesOf(d experiment.Definition) []string {
 	all := []string{"layer " + d.Layer}
 	if d.Eligible != "" {
 		all = append(all, "segment ")
@@ -63,9 +63,9 @@ func needs(d experiment.Definition) []string {
 	return all
 }
 
-// checkPlaces finds the experiments whose layer will not be there when their turn comes, or whose
-// slots another one will have, and notes which will set the same values.
-func (p *planner) checkPlaces(ctx context.Context, have []client.Experiment, want Set) error {
+// checkLayersAndSlots returns an error if an experiment's layer will be missing when its step runs, or if another
+// experiment will own its slots. It also records in p.clashes which experiments will set the same parameters.
+func (p *planner) checkLayersAndSlots(ctx context.Context, have []client.Experiment, want Set) error {
 	layers, err := p.c.Layers(ctx)
 	if err != nil {
 		return err

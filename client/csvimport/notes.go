@@ -1,0 +1,43 @@
+package csvimport
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// maxServiceRemarks bounds the remarks of one import. Every part can add some.
+const maxServiceRemarks = 8
+
+// serviceNotes collects what the service reports about the parts of an import, which are sent concurrently.
+type serviceNotes struct {
+	mu               sync.Mutex
+	corrected, moved int
+	remarks          []string
+}
+
+func (n *serviceNotes) addResult(r client.ImportResult) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.corrected, n.moved = n.corrected+r.Corrected, n.moved+r.Moved
+	for _, text := range r.Remarks {
+		if len(n.remarks) < maxServiceRemarks && !slices.Contains(n.remarks, text) {
+			n.remarks = append(n.remarks, text)
+		}
+	}
+}
+
+func (n *serviceNotes) listRemarks() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var all []string
+	if n.corrected > 0 {
+		all = append(all, "corrected the total of "+words.Counted(n.corrected, "order"))
+	}
+	if n.moved > 0 {
+		all = append(all, "corrected the buyer of "+words.Counted(n.moved, "order"))
+	}
+	return append(all, n.remarks...)
+}

@@ -1,0 +1,47 @@
+package csvimport
+
+import (
+	"fmt"
+	"hash/maphash"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+)
+
+// maxRecentOrders bounds the memory of repeatedOrders. The rows of one order are usually close together.
+const maxRecentOrders = 1 << 18
+
+// repeatedOrders counts the purchases that replace an earlier purchase of the same file, which loses
+// money if the rows are line items.
+type repeatedOrders struct {
+	seed   maphash.Seed
+	latest map[uint64]uint64 // the hash of the latest event ID, by the hash of unit and order
+	rows   int64
+	first  string
+}
+
+func (r *repeatedOrders) addEvent(e client.ImportedEvent) {
+	if e.OrderID == "" || e.ItemsTotal == nil || *e.ItemsTotal < 0 {
+		return
+	}
+	if r.latest == nil || len(r.latest) >= maxRecentOrders {
+		r.seed, r.latest = maphash.MakeSeed(), map[uint64]uint64{}
+	}
+	order, id := maphash.Comparable(r.seed, [2]string{e.Unit, e.OrderID}), maphash.String(r.seed, e.ID)
+	if earlier, seen := r.latest[order]; seen && earlier != id {
+		if r.rows++; r.rows == 1 {
+			r.first = strings.Clone(e.OrderID)
+		}
+	}
+	r.latest[order] = id
+}
+
+// listRemarks returns one remark or none. A feed with sum_lines omits remarks that contain "counts once".
+func (r *repeatedOrders) listRemarks() []string {
+	if r.rows == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s repeated the order ID of an earlier row, first for order %q: the amounts are not added up, "+
+		"and each order counts once, with its latest total; if the rows are line items, use a feed with sum_lines, or load one row per order",
+		pluralize(r.rows, "row"), r.first)}
+}

@@ -1,0 +1,13 @@
+package client
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// EventTypes returns the types of the stored events, for checking the event names of metrics.
+func (c *Client) EventTypes(ctx context.Context) (experiment.EventTypes, error) {
+	return fetch[experiment.EventTypes](ctx, c, call{method: http.MethodGet, path: "/v1/event-types"})
+}
