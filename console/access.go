@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// accessPage lists tokens or people, and has the form for another one.
+// accessPage is the page that lists tokens or console users, with a form to add another.
 type accessPage struct {
 	pgcluster.Holders
 
@@ -22,7 +22,7 @@ type accessPage struct {
 	Made     *pgcluster.NewToken
 	Did      string
 	Problem  string
-	Open     string // why there is nothing to manage
+	Open     string // why there is nothing to manage, if access control is off
 
 	Name, Person, Owners string
 	Choices              []roleChoice
@@ -41,7 +41,7 @@ type holderRow struct {
 type roleChoice struct {
 	Role   access.Role
 	Text   string
-	People bool // it is of use in the console
+	People bool // the role is useful for console users
 	Chosen bool
 }
 
@@ -65,7 +65,7 @@ func roleChoices() []roleChoice {
 
 func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
 	row := holderRow{
-		Holder: h, You: h.Name == v.name && person == (v.who != ""), Expired: !h.Expires.IsZero() && !v.c.Now().Before(h.Expires),
+		Holder: h, You: h.Name == v.name && person == (v.proxyUser != ""), Expired: !h.Expires.IsZero() && !v.c.Now().Before(h.Expires),
 		MayChange: !h.Revoked && (!person || !h.OnHost),
 	}
 	names := slices.Clone(h.Roles)
@@ -79,7 +79,7 @@ func newHolderRow(v *visit, h pgcluster.Holder, person bool) holderRow {
 	return row
 }
 
-// chosenRoles returns those of a form that was sent.
+// chosenRoles returns the roles that a submitted form selects.
 func chosenRoles(r *http.Request) []string {
 	roles := slices.Clone(r.PostForm["role"])
 	for owner := range strings.Lines(r.PostFormValue("owners")) {
@@ -90,12 +90,13 @@ func chosenRoles(r *http.Request) []string {
 	return roles
 }
 
-// showAccess fills the form with roles or, where a link names a person, with theirs.
+// showAccess renders the page of tokens or users. The form preselects roles, or the roles of the user whom the URL
+// names.
 func showAccess(v *visit, status int, page accessPage, roles []string) (err error) {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	page.Holders, err = client.NewAccess(v.api).Holders(ctx)
-	if p, ok := refused(err); ok && p.Status == http.StatusConflict {
+	page.Holders, err = v.api.Access().Holders(ctx)
+	if p, ok := asProblem(err); ok && p.Status == http.StatusConflict {
 		page.Open = sentence(p.Detail)
 	} else if err != nil {
 		return err
@@ -128,16 +129,17 @@ func showAccess(v *visit, status int, page accessPage, roles []string) (err erro
 	return v.show(status, name, title, page)
 }
 
-// accessProblem returns what is wrong with a form that its sender can mend, "" for other errors.
-func accessProblem(err error) (status int, text string) {
-	p, ok := refused(err)
+// accessProblem returns the status and message for an error that the user can fix in the form. The message is empty for
+// other errors.
+func accessProblem(err error) (status int, message string) {
+	p, ok := asProblem(err)
 	if !ok || p.Status == http.StatusUnauthorized || p.Status >= http.StatusInternalServerError {
 		return 0, ""
 	}
 	if strings.HasPrefix(p.Detail, "must ") || strings.HasPrefix(p.Detail, "is ") {
 		return p.Status, sentence(p.Field + " " + p.Detail)
 	}
-	return p.Status, strings.TrimSuffix(p.Detail, ".") + "." // it may begin with a name, whose case counts
+	return p.Status, strings.TrimSuffix(p.Detail, ".") + "." // not capitalized, because it may start with a case-sensitive name
 }
 
 func tokensPage(v *visit) error {
@@ -148,12 +150,12 @@ func tokensPage(v *visit) error {
 	return showAccess(v, http.StatusOK, page, nil)
 }
 
-func makeToken(v *visit) error {
-	ctx, cancel := v.soon()
+func createToken(v *visit) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	want := pgcluster.Holder{Name: strings.TrimSpace(v.r.PostFormValue("name")), Person: v.r.PostFormValue("person"), Roles: chosenRoles(v.r)}
 	if span := v.r.PostFormValue("days"); span != "never" {
-		days, _ := strconv.ParseInt(span, 10, 16) // the API refuses what is no time to come
+		days, _ := strconv.ParseInt(span, 10, 16) // the API rejects an expiry that is not in the future
 		want.Expires = v.c.Now().AddDate(0, 0, int(days)).Truncate(time.Second)
 	}
 	again := accessPage{Name: want.Name, Person: want.Person}
@@ -161,7 +163,7 @@ func makeToken(v *visit) error {
 		again.Problem = "Choose what the token may do."
 		return showAccess(v, http.StatusUnprocessableEntity, again, nil)
 	}
-	made, err := client.NewAccess(v.api).AddToken(ctx, want)
+	made, err := v.api.Access().AddToken(ctx, want)
 	if status, text := accessProblem(err); text != "" {
 		again.Problem = text
 		return showAccess(v, status, again, want.Roles)
@@ -169,15 +171,15 @@ func makeToken(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, "tokens", "The token is made", accessPage{Made: &made}) // which asks nothing more that could fail
+	return v.show(http.StatusOK, "tokens", "The token is made", accessPage{Made: &made}) // no further request may fail before the token is shown
 }
 
-func revokeForm(v *visit) error { return askRevoke(v, http.StatusOK, "") }
+func revokeForm(v *visit) error { return showRevokeForm(v, http.StatusOK, "") }
 
-func askRevoke(v *visit, status int, problem string) error {
-	ctx, cancel := v.soon()
+func showRevokeForm(v *visit, status int, problem string) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := client.NewAccess(v.api).Holders(ctx)
+	all, err := v.api.Access().Holders(ctx)
 	if err != nil {
 		return err
 	}
@@ -191,16 +193,16 @@ func askRevoke(v *visit, status int, problem string) error {
 }
 
 func revokeToken(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	_, err := client.NewAccess(v.api).RevokeToken(ctx, v.r.PostFormValue("name"))
+	_, err := v.api.Access().RevokeToken(ctx, v.r.PostFormValue("name"))
 	if status, text := accessProblem(err); text != "" {
-		return askRevoke(v, status, text)
+		return showRevokeForm(v, status, text)
 	}
 	if err != nil {
 		return err
 	}
-	return v.goTo(Root + "access?revoked")
+	return v.redirect(Root + "access?revoked")
 }
 
 func peoplePage(v *visit) error {
@@ -213,16 +215,16 @@ func peoplePage(v *visit) error {
 }
 
 func changePerson(v *visit) (err error) {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	again, roles := accessPage{OfPeople: true, Name: strings.TrimSpace(v.r.PostFormValue("name"))}, chosenRoles(v.r)
 	switch {
 	case again.Name == "":
 		err = &client.Problem{Status: http.StatusUnprocessableEntity, Field: "name", Detail: "must not be empty"}
 	case v.r.PostFormValue("do") == "remove":
-		_, err = client.NewAccess(v.api).RemovePerson(ctx, again.Name)
+		_, err = v.api.Access().RemovePerson(ctx, again.Name)
 	default:
-		_, err = client.NewAccess(v.api).SetPerson(ctx, again.Name, roles)
+		_, err = v.api.Access().SetPerson(ctx, again.Name, roles)
 	}
 	if status, text := accessProblem(err); text != "" {
 		again.Problem = text
@@ -231,5 +233,5 @@ func changePerson(v *visit) (err error) {
 	if err != nil {
 		return err
 	}
-	return v.goTo(Root + "access/people?saved")
+	return v.redirect(Root + "access/people?saved")
 }

@@ -13,48 +13,48 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// breakdownPage is a result by a property, or by days since the exposure, one metric at a time.
+// breakdownPage shows one metric of a report, broken down by a property or by days since exposure.
 type breakdownPage struct {
 	pending
 
 	Experiment client.Experiment
-	Asked      int // the run; 0: the latest
+	Asked      int // the requested run, or 0 for the latest
 	By         string
 	Days       int
 	Properties []string
 	Units      string
 
 	Metrics  []metricTab
-	Metric   metricView // with the rows of all parts
+	Metric   metricView // has the rows of all groups
 	Findings []label
 }
 
-// metricTab leads to the same page for another metric.
+// metricTab links to the same breakdown for another metric.
 type metricTab struct {
 	Key, Name string
 	Current   bool
 }
 
-// breakdownPart is a segment or a day.
+// breakdownPart is one group of a breakdown: a property value or a day.
 type breakdownPart struct {
 	name    string
-	order   int // of days
+	order   int // the day's number, for sorting
 	metrics []content.Metric
 }
 
-func breakdown(v *visit) error {
+func serveBreakdown(v *visit) error {
 	e, unit, err := v.experimentWithUnit()
 	if err != nil {
 		return err
 	}
-	page := breakdownPage{Experiment: e, Asked: v.run(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
+	page := breakdownPage{Experiment: e, Asked: v.requestedRun(), By: strings.TrimSpace(v.r.FormValue("by")), Units: words.Plural(unit)}
 	if page.By == "" {
-		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // what is no number asks for none
+		page.Days, _ = strconv.Atoi(v.r.FormValue("days")) // an invalid number means no breakdown by days
 	}
 	s := content.Settings{Run: page.Asked, By: page.By, Days: page.Days}
-	var found fetched
-	if s.By == "" && s.Days == 0 { // there is only the choice
-		found.preview, err = client.PreviewReport(v.ctx, v.api, e.Key, s)
+	var found fetchedReport
+	if s.By == "" && s.Days == 0 { // nothing is selected yet, so show only the form
+		found.preview, err = v.api.Reports().Preview(v.ctx, e.Key, s)
 	} else {
 		found, err = v.fetchReport(e.Key, s)
 	}
@@ -75,9 +75,9 @@ func breakdown(v *visit) error {
 	return v.showOrPart("breakdown", e.Title()+" broken down", page)
 }
 
-// experimentWithUnit returns the experiment of the path, and what it treats.
+// experimentWithUnit returns the experiment that the URL names, and its unit type.
 func (v *visit) experimentWithUnit() (client.Experiment, string, error) {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
@@ -117,7 +117,7 @@ func (p *breakdownPage) fill(r content.Report, unit, asked string) {
 	if len(whole.Others) > 0 {
 		p.Metric.Notes = []string{"What was sold in other currencies is not broken down here."}
 	}
-	scale := scaleOfParts(r, whole, parts)
+	scale := commonScale(r, whole, parts)
 	var effects []figure.Effect
 	for _, part := range parts {
 		rows, of := resultRows(r, part.metrics[0], scale, unit)
@@ -126,11 +126,11 @@ func (p *breakdownPage) fill(r content.Report, unit, asked string) {
 		}
 		p.Metric.Rows, effects = append(p.Metric.Rows, rows...), append(effects, of...)
 	}
-	p.Metric.draw(effects, scale)
-	p.judge(r, whole)
+	p.Metric.plotEffects(effects, scale)
+	p.addFindings(r, whole)
 }
 
-// inCurrency is m.In, but a part that has sold nothing in it keeps its rows.
+// inCurrency is like m.In, but keeps the rows of a group that has no sales in the currency.
 func inCurrency(m content.Metric, currency string) content.Metric {
 	in := m.In(currency)
 	if len(in.Results) > 0 {
@@ -138,7 +138,7 @@ func inCurrency(m content.Metric, currency string) content.Metric {
 	}
 	for _, r := range m.Results {
 		none := content.Result{Treatment: r.Treatment}
-		if m.DefinedAs == nil || m.DefinedAs.Per == "" { // of no orders there is no mean
+		if m.DefinedAs == nil || m.DefinedAs.Per == "" { // a mean per order is undefined without orders
 			none.Units, none.Value = r.Units, figure.Number{Defined: r.Units > 0}
 		}
 		if r.Comparison != nil {
@@ -149,7 +149,7 @@ func inCurrency(m content.Metric, currency string) content.Metric {
 	return in
 }
 
-// cells returns all metrics as one table.
+// cells returns the breakdowns of all metrics as one table, for a download.
 func (p *breakdownPage) cells(r content.Report, unit string) [][]sheetCell {
 	var all result
 	for _, m := range r.Metrics {
@@ -173,8 +173,9 @@ func partsOf(r content.Report) (out []breakdownPart) {
 	return out
 }
 
-// scaleOfParts is one for all, so that they can be compared: lifts, if most of them have one.
-func scaleOfParts(r content.Report, whole content.Metric, parts []breakdownPart) content.Scale {
+// commonScale returns one scale for all groups, so that they can be compared. The scale is relative if most groups have
+// a lift.
+func commonScale(r content.Report, whole content.Metric, parts []breakdownPart) content.Scale {
 	lead := 0
 	for _, part := range parts {
 		switch m := part.metrics[0]; {
@@ -187,11 +188,14 @@ func scaleOfParts(r content.Report, whole content.Metric, parts []breakdownPart)
 	return content.Scale{Kind: whole.Kind, Currency: whole.Currency, Relative: lead > 0}
 }
 
-// judge says whether the parts differ by more than chance.
-func (p *breakdownPage) judge(r content.Report, whole content.Metric) {
+// addFindings adds the findings on whether the effect differs significantly between the groups.
+func (p *breakdownPage) addFindings(r content.Report, whole content.Metric) {
 	if r.Standing() == content.Invalid {
 		p.Findings = []label{{"bad", "⚠", r.Answer}}
 		return
+	}
+	if warning := r.Breakdown.Warning(); warning != "" {
+		p.Findings = append(p.Findings, label{"warn", "⚠", withNoBreakSpaces(warning)})
 	}
 	for _, d := range r.Differing {
 		switch what := fmt.Sprintf("“%s” does to %s", d.Treatment, d.Metric); {

@@ -11,38 +11,39 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// A chart is stretched to the width that there is, so its text stands beside it.
+// The size of a chart's SVG coordinate system. A chart is stretched to the available width, so its labels are outside
+// the SVG.
 const (
 	chartWidth  = 1000.0
 	chartHeight = 180.0
 )
 
-// chart is a figure over time, with a line for each treatment.
-type chart struct { //nolint:recvcheck // templates get it by value
+// chart is a line chart of a time series, with one line per treatment.
+type chart struct { //nolint:recvcheck // templates receive it by value
 	Name   string
-	Scale  []string // from top to bottom
-	Grid   string   // a line for each of them
+	Scale  []string // y-axis labels, from top to bottom
+	Grid   string   // SVG path of the grid lines
 	Dates  []string
 	Lines  []chartLine
 	Points []chartPoint
-	Sum    string // in words, for those who do not see it
+	Sum    string // text alternative for screen readers
 
-	Note  string  // beside the name
-	Zero  string  // the line of 0, where there is less
-	Band  string  // an interval
-	Broke float64 // a mark for the day on which something went wrong; 0: none
+	Note  string  // shown next to the name
+	Zero  string  // SVG path of the zero line, if values can be negative
+	Band  string  // SVG path of the confidence band
+	Broke float64 // x position of the day on which an SRM began, or 0
 
-	Unfinished []chartLine // dots for a period that is not over: a line to it would look like a plunge
+	Unfinished []chartLine // dots for an incomplete period, where a line would look like a drop
 	Marks      []chartMark
 
-	days    []string // of its periods
-	lastDay string   // of the last period, if that is another
+	days    []string // the date of each period
+	lastDay string   // the last day of the last period, if known
 }
 
-// chartLine has a class that gives it a colour and a pattern of its own.
+// chartLine is one line of a chart. Its CSS class gives it a distinct color and dash pattern.
 type chartLine struct{ Class, Name, Path string }
 
-// chartPoint is a period, which tells its figures where a pointer rests.
+// chartPoint is the hover area of one period, with the tooltip text.
 type chartPoint struct {
 	X, Width float64
 	Text     string
@@ -64,7 +65,7 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 	}
 	step := niceStep((max(most, 0) - min(least, 0)) / 2)
 	low, high := step*math.Floor(min(least, 0)/step), step*math.Ceil(max(most, 0)/step)
-	y := func(v float64) float64 { return pixel(chartHeight * (high - v) / (high - low)) }
+	y := func(v float64) float64 { return roundPixel(chartHeight * (high - v) / (high - low)) }
 	for n := math.Round(high / step); n*step > low-step/2; n-- {
 		c.Scale = append(c.Scale, show(n*step))
 		c.Grid += fmt.Sprintf("M0 %vH%v", y(n*step), chartWidth)
@@ -73,7 +74,7 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 		c.Zero = fmt.Sprintf("M0 %vH%v", y(0), chartWidth)
 	}
 	width := chartWidth / float64(periods)
-	at := func(i int, v float64) string { return fmt.Sprintf("%v %v", pixel((float64(i)+.5)*width), y(v)) }
+	at := func(i int, v float64) string { return fmt.Sprintf("%v %v", roundPixel((float64(i)+.5)*width), y(v)) }
 	whole := periods
 	if c.lastDay = lastDayOf(s); periods > 1 && !isOver(c.lastDay, s) {
 		whole, c.Note = periods-1, "the dot: "+cmp.Or(map[content.Period]string{content.ByDay: "today", content.ByWeek: "this week", content.ByMonth: "this month"}[s.By], "today")+" so far"
@@ -98,7 +99,7 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 		for j, treatment := range names {
 			texts = append(texts, strings.TrimSpace(treatment+" "+show(of(s.Points[i*len(names)+j]))))
 		}
-		c.Points = append(c.Points, chartPoint{pixel(float64(i) * width), pixel(width), dateText(s.Points[i*len(names)].Date) + ": " + strings.Join(texts, ", ")})
+		c.Points = append(c.Points, chartPoint{roundPixel(float64(i) * width), roundPixel(width), dateText(s.Points[i*len(names)].Date) + ": " + strings.Join(texts, ", ")})
 	}
 	c.Dates = []string{dateText(s.Points[0].Date)}
 	if periods > 2 {
@@ -111,9 +112,9 @@ func newChart(name string, show func(float64) string, s content.Series, of func(
 	return c
 }
 
-// lastDayOf returns that of the last period of s.
+// lastDayOf returns the last day of the last period in s.
 func lastDayOf(s content.Series) string {
-	day, _ := time.Parse(time.DateOnly, s.Points[len(s.Points)-1].Date) // the API has written it
+	day, _ := time.Parse(time.DateOnly, s.Points[len(s.Points)-1].Date) // the API returns valid dates
 	switch s.By {
 	case content.ByWeek:
 		day = day.AddDate(0, 0, (7-int(day.Weekday()))%7)
@@ -124,18 +125,18 @@ func lastDayOf(s content.Series) string {
 	return day.Format(time.DateOnly)
 }
 
-// isOver reports whether a day had ended when s was made.
+// isOver reports whether day had ended when s was computed.
 func isOver(day string, s content.Series) bool {
 	zone, err := time.LoadLocation(s.TimeZone)
 	return err != nil || s.GeneratedAt.IsZero() || day < s.GeneratedAt.In(zone).Format(time.DateOnly)
 }
 
-// Many reports whether the lines need names.
+// Many reports whether the chart has named lines and needs a legend.
 func (c chart) Many() bool {
 	return slices.ContainsFunc(c.Lines, func(l chartLine) bool { return l.Name != "" })
 }
 
-// dateText is a date of a series as people read it.
+// dateText formats a date such as 2026-05-04 for display.
 func dateText(date string) string {
 	at, err := time.Parse(time.DateOnly, date)
 	if err != nil {

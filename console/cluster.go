@@ -12,11 +12,12 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// maxEvents is how far back the page looks in the cluster's history.
+// maxEvents is the number of history events that the cluster page shows.
 const maxEvents = 20
 
 type clusterPage struct {
@@ -25,12 +26,12 @@ type clusterPage struct {
 	Verdict label
 	Summary string
 	Rows    []nodeRow
-	Phases  string // of an operation under way, so far
+	Phases  string // the phases of the running operation so far
 	Wrong   []failover.Finding
 	Events  []eventRow
 }
 
-// nodeRow is a node as people see it.
+// nodeRow is a node's status, formatted for display.
 type nodeRow struct {
 	failover.NodeStatus
 
@@ -38,7 +39,7 @@ type nodeRow struct {
 	Health     label
 	Seen       string
 	Behind     string
-	Waits      string // whether commits wait for it
+	Waits      string // whether the node is in the sync set
 	Loss       *failover.Loss
 }
 
@@ -52,24 +53,24 @@ type eventRow struct {
 }
 
 func (c *console) cluster(v *visit) error {
-	page, err := v.seeCluster()
+	page, err := v.loadClusterPage()
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "cluster", "Cluster", page)
 }
 
-// clusterNow is the part of the page that changes.
+// clusterNow renders the part of the cluster page that is refreshed periodically.
 func (c *console) clusterNow(v *visit) error {
-	page, err := v.seeCluster()
+	page, err := v.loadClusterPage()
 	if err != nil {
 		return err
 	}
-	return v.write(http.StatusOK, "cluster", "now", "", page)
+	return v.render(http.StatusOK, "cluster", "now", "", page)
 }
 
-func (v *visit) seeCluster() (clusterPage, error) {
-	ctx, cancel := v.soon()
+func (v *visit) loadClusterPage() (clusterPage, error) {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	now, err := v.api.Cluster(ctx)
 	if err != nil {
@@ -84,11 +85,11 @@ func (v *visit) seeCluster() (clusterPage, error) {
 		page.Rows = append(page.Rows, newNodeRow(now, n))
 	}
 	if now.Op != nil && len(now.Op.Steps) > 0 {
-		page.Phases = phases(now.Op.Steps, now.Op.Steps[len(now.Op.Steps)-1].At)
+		page.Phases = formatPhases(now.Op.Steps, now.Op.Steps[len(now.Op.Steps)-1].At)
 	}
 	page.Wrong = now.Findings
 	for _, e := range slices.Backward(events) {
-		row := eventRow{Event: e, What: eventName(e), Phases: phases(e.Steps, e.At)}
+		row := eventRow{Event: e, What: eventName(e), Phases: formatPhases(e.Steps, e.At)}
 		if e.Took > 0 {
 			row.Took = words.Elapsed(e.Took)
 		}
@@ -98,10 +99,13 @@ func (v *visit) seeCluster() (clusterPage, error) {
 }
 
 func verdictOf(c client.Cluster) label {
+	_, planned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
 		return label{"warning", "?", "not sure"}
-	case c.Level == failover.LevelOK && explain.Verdict(c.Findings) == "ok":
+	case planned:
+		return label{"degraded", "!", "planned pause"}
+	case c.Level == failover.LevelOK && finding.Verdict(c.Findings) == "ok":
 		return label{"ok", "✓", "all is well"}
 	case c.Level == failover.LevelOK, c.Level == failover.LevelDegraded:
 		return label{"degraded", "!", "works, but look at it"}
@@ -167,8 +171,8 @@ func eventName(e failover.Event) string {
 	return strings.TrimSuffix(fmt.Sprintf("%s: %s", sentenceCase(e.Kind), e.Node), ": ")
 }
 
-// phases says how long each phase of an operation took that was over at end.
-func phases(steps []failover.PhaseTime, end time.Time) string {
+// formatPhases lists an operation's phases with their durations. The last phase lasts until end.
+func formatPhases(steps []failover.PhaseTime, end time.Time) string {
 	var out []string
 	for i, s := range steps {
 		until := end
@@ -186,27 +190,27 @@ func phases(steps []failover.PhaseTime, end time.Time) string {
 
 type switchoverPage struct {
 	Plan    client.ClusterPlan
-	Nodes   []choice
+	Nodes   []switchoverCandidate
 	To      pgcluster.NodeID
 	Reason  string
 	Problem string
 	Pause   string
 }
 
-// choice is a node that may become primary.
-type choice struct {
+// switchoverCandidate is a node that the switchover form offers as the new primary.
+type switchoverCandidate struct {
 	failover.PlannedNode
 
 	Text string
 }
 
 func (c *console) switchoverForm(v *visit) error {
-	return v.askSwitchover(http.StatusOK, pgcluster.NodeID(v.r.FormValue("to")), "")
+	return v.showSwitchoverForm(http.StatusOK, pgcluster.NodeID(v.r.FormValue("to")), "")
 }
 
-// askSwitchover shows what a switchover would do.
-func (v *visit) askSwitchover(status int, to pgcluster.NodeID, problem string) error {
-	ctx, cancel := v.soon()
+// showSwitchoverForm renders the switchover form with the result of a dry run.
+func (v *visit) showSwitchoverForm(status int, to pgcluster.NodeID, problem string) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	plan, err := v.api.ClusterPlan(ctx, failover.KindSwitchover, to)
 	if err != nil {
@@ -227,29 +231,29 @@ func (v *visit) askSwitchover(status int, to pgcluster.NodeID, problem string) e
 		if n.Why != failover.WhyNone && n.Why != "" {
 			text += ": " + n.Why
 		}
-		page.Nodes = append(page.Nodes, choice{n, text})
+		page.Nodes = append(page.Nodes, switchoverCandidate{n, text})
 	}
 	return v.show(status, "switchover", "Switchover", page)
 }
 
 func (c *console) switchover(v *visit) error {
-	ctx, cancel := context.WithTimeout(v.ctx, pageTime)
+	ctx, cancel := context.WithTimeout(v.ctx, pageTimeout)
 	defer cancel()
 	to := pgcluster.NodeID(v.r.PostFormValue("to"))
 	if v.r.PostFormValue("do") == "preview" {
-		return v.askSwitchover(http.StatusOK, to, "")
+		return v.showSwitchoverForm(http.StatusOK, to, "")
 	}
 	_, err := v.api.Switchover(ctx, to, v.r.PostFormValue("reason"))
-	p, answered := refused(err)
+	p, answered := asProblem(err)
 	switch {
 	case err == nil:
-		return v.goTo(Root + "cluster?done=switchover")
+		return v.redirect(Root + "cluster?done=switchover")
 	case answered && p.Status/100 == 4 && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized:
-		return v.askSwitchover(http.StatusConflict, to, "It was refused, and nothing was done: "+sentence(p.Detail))
+		return v.showSwitchoverForm(http.StatusConflict, to, "It was refused, and nothing was done: "+sentence(p.Detail))
 	case errors.Is(err, failover.ErrUncertain):
-		return v.askSwitchover(http.StatusBadGateway, to, "It is not known whether it has begun: look at the page Cluster before you try again.")
+		return v.showSwitchoverForm(http.StatusBadGateway, to, "It is not known whether it has begun: look at the page Cluster before you try again.")
 	case errors.Is(err, context.DeadlineExceeded):
-		return v.askSwitchover(http.StatusServiceUnavailable, to, "No leader of the cluster is heard, and without one nothing is changed. Nothing was done.")
+		return v.showSwitchoverForm(http.StatusServiceUnavailable, to, "No leader of the cluster is heard, and without one nothing is changed. Nothing was done.")
 	}
 	return err
 }

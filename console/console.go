@@ -1,15 +1,13 @@
-// Package console serves the web console: pages for people who run experiments, look a
-// customer up or watch the cluster, and who need not know the API.
+// Package console serves the web console, in which users run experiments, look up customers and monitor the cluster
+// without knowing the API.
 //
-// It knows nothing that the API does not tell, and decides nothing. Each page asks the API of
-// the same process, with the token of whoever looks at it, so that the rules, the roles and the
-// messages are those of the API.
+// The console has no data or business logic of its own. Each page calls the API of the same process with the viewer's
+// token, so validation, roles and messages are those of the API.
 //
-// Pages are made here, charts too, and work without a script; the one there is loads what takes
-// long, and repeats what changes. Nothing comes from another host, and what people have written
-// is text everywhere.
+// Pages and charts are rendered on the server and work without JavaScript. A single script loads slow page parts and
+// refreshes live parts. Nothing is loaded from another host, and user input is always escaped.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
 package console
 
 import (
@@ -23,7 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// Root is the path below which the console is.
+// Root is the URL path prefix of the console.
 const Root = "/console/"
 
 //go:embed pages/*.html
@@ -32,49 +30,50 @@ var pageFiles embed.FS
 //go:embed static/*
 var staticFiles embed.FS
 
-// Options is what a console is made of. API and Logger are required.
+// Options configures the console. API and Logger are required.
 type Options struct {
-	API http.Handler // of the same process
-	// Tokens are those that the API asks for; nil: nobody has to sign in.
+	API http.Handler // the API handler of the same process
+	// Tokens holds the tokens that the API requires. If Tokens is nil, no sign-in is needed.
 	Tokens   *access.Tokens
 	Sessions *session.Store // required with Tokens
-	// Proxy has people sign in before they come here; nil: there is none.
+	// Proxy describes the authenticating reverse proxy in front of the console. It is nil if there is none.
 	Proxy *access.Proxy
-	// Transport reaches the other nodes, of which each knows alone what it sees; nil: any.
+	// Transport is used for requests to other nodes, which report their own view of the cluster. Nil means the default
+	// transport.
 	Transport http.RoundTripper
-	// Forward makes a request to another node one of a viewer whom Proxy has named.
+	// Forward makes out, a request to another node, act on behalf of the viewer whom Proxy authenticated.
 	Forward func(out, viewer *http.Request)
-	Secure  bool             // they speak TLS
+	Secure  bool             // the other nodes use TLS
 	Now     func() time.Time // default time.Now
 	Logger  *slog.Logger
 }
 
-// bounds of a page: what the API takes longer for is told as that.
+// The timeouts of pages, and the size limit of forms. A page reports an API call that takes longer as a timeout.
 const (
-	pageTime   = 10 * time.Second
-	reportTime = 45 * time.Second
-	maxForm    = 256 << 10
+	pageTimeout   = 10 * time.Second
+	reportTimeout = 45 * time.Second
+	maxFormBytes  = 256 << 10
 )
 
 type console struct {
 	Options
 
 	pages   pages
-	static  static
+	static  staticAssets
 	origins *http.CrossOriginProtection
 }
 
-// New returns the handler of everything below Root. Like regexp's MustCompile it panics if a
-// page in the program itself is no template.
+// New returns the handler for all paths below Root. Like regexp.MustCompile, it panics if an embedded template is
+// invalid.
 func New(o Options) http.Handler {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	files := newStatic()
+	files := newStaticAssets()
 	c := &console{Options: o, pages: parsePages(files), static: files, origins: http.NewCrossOriginProtection()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+Root+"static/{file}", files.serve)
-	for _, routes := range []map[string]handler{c.routes(), makingRoutes(c), rightsRoutes(c), feedRoutes(c), modelRoutes(), leaseRoutes()} {
+	for _, routes := range []map[string]handler{c.routes(), libraryRoutes(c), accessRoutes(c), feedRoutes(c), modelRoutes(), leaseRoutes()} {
 		for pattern, h := range routes {
 			method, path, _ := strings.Cut(pattern, " ")
 			mux.HandleFunc(method+" "+Root+path, c.serve(h))
@@ -84,7 +83,7 @@ func New(o Options) http.Handler {
 	return withSecurityHeaders(mux)
 }
 
-// routes lists the pages and forms that no other file does.
+// routes returns the core routes. Some features declare further routes in their own files.
 func (c *console) routes() map[string]handler {
 	return map[string]handler{
 		"GET {$}":                             c.home,
@@ -92,38 +91,38 @@ func (c *console) routes() map[string]handler {
 		"POST sign-in":                        c.signIn,
 		"POST sign-out":                       c.signOut,
 		"GET new-experiment":                  c.newExperiment,
-		"POST new-experiment":                 c.create,
-		"GET experiments/{key}/edit":          c.edit,
-		"POST experiments/{key}/edit":         c.change,
+		"POST new-experiment":                 c.createExperiment,
+		"GET experiments/{key}/edit":          c.editExperiment,
+		"POST experiments/{key}/edit":         c.updateExperiment,
 		"GET customers":                       c.customer,
-		"GET figures":                         c.figures,
-		"GET figures/series.csv":              c.figuresFile,
+		"GET figures":                         c.serveSeries,
+		"GET figures/series.csv":              c.serveSeriesCSV,
 		"GET sinks":                           c.sinks,
 		"POST sinks":                          c.changeSink,
 		"GET cluster":                         c.cluster,
 		"GET cluster/now":                     c.clusterNow,
-		"GET cluster/reach":                   c.reach,
+		"GET cluster/reach":                   c.serveReachability,
 		"GET top":                             c.top,
 		"GET top/now":                         c.topNow,
 		"GET cluster/switchover":              c.switchoverForm,
 		"POST cluster/switchover":             c.switchover,
 		"GET experiments":                     c.experiments,
 		"GET experiments/{key}":               c.experiment,
-		"GET experiments/{key}/summary":       c.summary,
-		"GET experiments/{key}/breakdown":     breakdown,
+		"GET experiments/{key}/summary":       c.serveSummary,
+		"GET experiments/{key}/breakdown":     serveBreakdown,
 		"POST experiments/{key}/notes":        changeNotes,
 		"GET domains/{key}/result":            holdoutResult,
-		"GET overview":                        overview,
-		"GET overview/lessons":                lessons,
-		"GET power":                           power,
+		"GET overview":                        serveOverview,
+		"GET overview/lessons":                serveLessons,
+		"GET power":                           servePower,
 		"GET experiments/{key}/history":       c.history,
 		"GET experiments/{key}/steps/{step}":  c.stepForm,
 		"POST experiments/{key}/steps/{step}": c.takeStep,
 	}
 }
 
-// Beside serves the console below Root, and api for everything else. A browser that asks for
-// the root finds the console.
+// Beside returns a handler that serves the console below Root, and api for all other paths. It redirects a browser from
+// / to the console.
 func Beside(api http.Handler, o Options) http.Handler {
 	o.API = api
 	pages := New(o)
@@ -139,8 +138,7 @@ func Beside(api http.Handler, o Options) http.Handler {
 	})
 }
 
-// withSecurityHeaders has browsers load nothing but what is served here, run no script in a page, and
-// show no page in another one.
+// withSecurityHeaders adds headers that forbid resources from other origins, inline scripts and framing.
 func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -151,7 +149,7 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 		h.Set("Referrer-Policy", "same-origin")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		h.Set("Cache-Control", "no-store") // of what is not static
+		h.Set("Cache-Control", "no-store") // static files override this
 		next.ServeHTTP(w, r)
 	})
 }

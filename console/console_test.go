@@ -50,7 +50,7 @@ func TestPages(t *testing.T) {
 		"/console/experiments/button/summary":      {"1,975 took part, 43 active today", "split is fine"},
 		"/console/experiments/button?part=1":       {"green is ahead"},
 		"/console/experiments/button/edit":         {"See what it does", "view, cart", "Team <script>"},
-		"/console/experiments/button/steps/stop":   {"Everybody gets <b>green</b>"},
+		"/console/experiments/button/steps/stop":   {"Ship <b>green</b>", "The tested audience"},
 		"/console/experiments/button/steps/pause":  {"Nobody new joins"},
 		"/console/new-experiment":                  {"Add a treatment"},
 		"/console/customers":                       {"Look up"},
@@ -205,7 +205,7 @@ func TestSignIn_byProxy(t *testing.T) {
 }
 
 // A person who follows a link in a mail comes without cookies, and must not lose them.
-func TestLinksFromElsewhere(t *testing.T) {
+func TestCrossSiteLinks(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t, newService(t))
 	b.header.Set("Sec-Fetch-Site", "cross-site")
@@ -219,7 +219,7 @@ func TestLinksFromElsewhere(t *testing.T) {
 }
 
 // A form from elsewhere changes nothing.
-func TestForeignForms(t *testing.T) {
+func TestCSRF(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
 	b := newBrowser(t, api)

@@ -17,38 +17,38 @@ import (
 )
 
 type customerPage struct {
-	mistakes
+	formErrors
 
 	Type, ID   string
-	Attributes string // that the shop would send, a line each
+	Attributes string // the attributes that the application would send, one per line
 	Types      []string
-	Found      *person
-	Asked      string   // the experiment that is told step by step
-	Steps      []option // of that
+	Found      *customerProfile
+	Asked      string   // the key of the experiment to explain
+	Steps      []option // the steps of that explanation
 }
 
-// maxMoments bounds the part of a timeline that a page shows.
-const maxMoments = 200
+// maxTimelineEntries limits the timeline entries on one page.
+const maxTimelineEntries = 200
 
-// person is what is known of a customer, for people who have never seen the API.
-type person struct {
+// customerProfile is everything that xpd knows about a customer, formatted for display.
+type customerProfile struct {
 	client.History
 
-	Others []client.Unit // ids, besides the one that was looked for
-	Gets   []gotten
-	Knows  bool // the viewer may know what these are
+	Others []client.Unit // merged IDs, other than the requested ID
+	Gets   []currentTreatment
+	Knows  bool // the viewer is allowed to see Gets
 	Offers []client.Recommendations
 	Orders []order
-	Days   []day
-	Before int // where the part of the timeline before this one begins; 0: there is none
+	Days   []timelineDay
+	Before int // the offset of the next older timeline page, or 0 if there is none
 }
 
-// Nothing reports whether nothing is known.
-func (p person) Nothing() bool {
+// Nothing reports whether xpd has no data about the customer.
+func (p customerProfile) Nothing() bool {
 	return len(p.Assignments)+len(p.Events)+len(p.Others)+len(p.Attributes) == 0 && p.Excluded == ""
 }
 
-// order is what purchases of one order_id have come to.
+// order summarizes the purchase events that share an order ID.
 type order struct {
 	ID        string
 	At        time.Time
@@ -57,8 +57,8 @@ type order struct {
 	State     string
 }
 
-// day is a part of a timeline.
-type day struct {
+// timelineDay holds the timeline entries of one day.
+type timelineDay struct {
 	At      time.Time
 	Moments []timelineEntry
 }
@@ -69,15 +69,15 @@ type timelineEntry struct {
 	Sign   string
 	Text   string
 	Detail string
-	Link   string // key of an experiment
-	Unit   string // the id that did it, of a person with several
+	Link   string // the key of the experiment to link to
+	Unit   string // the merged ID that the entry belongs to, if not the requested ID
 }
 
 func (c *console) customer(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	page := &customerPage{mistakes: newMistakes(), Attributes: tidied(v.r.FormValue("attributes")), Asked: v.r.FormValue("why"), Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"}}
-	// A person who looks customers up need not be allowed to see experiments.
+	page := &customerPage{formErrors: newFormErrors(), Attributes: normalizeInput(v.r.FormValue("attributes")), Asked: v.r.FormValue("why"), Type: cmp.Or(v.r.FormValue("type"), "user"), ID: strings.TrimSpace(v.r.FormValue("id")), Types: []string{"user"}}
+	// Ignore errors: a user who may look up customers may lack access to experiments.
 	if layers, err := v.api.Layers(ctx); err == nil {
 		for _, l := range layers {
 			page.Types = append(page.Types, l.UnitType)
@@ -90,44 +90,44 @@ func (c *console) customer(v *visit) error {
 	}
 	h, err := v.api.UnitHistory(ctx, client.Unit{Type: page.Type, ID: page.ID})
 	if err == nil {
-		skip, _ := strconv.Atoi(v.r.FormValue("before")) // else from the newest
-		page.Found = newPerson(h, v.zone, max(0, skip))
-		page.Found.Offers = offers(ctx, v.api, h.Unit)
+		skip, _ := strconv.Atoi(v.r.FormValue("before")) // an invalid offset starts at the newest entry
+		page.Found = newCustomerProfile(h, v.zone, max(0, skip))
+		page.Found.Offers = recommendationsFor(ctx, v.api, h.Unit)
 		err = page.explain(ctx, v)
 	}
-	if err := page.takeOfUnit(err, "attributes"); err != nil {
+	if err := page.addUnitAPIError(err, "attributes"); err != nil {
 		return err
 	}
 	return v.show(page.status(), "customer", page.ID, page)
 }
 
-// explain adds what the customer gets, and why.
+// explain adds the customer's current treatments, and the step-by-step explanation if one was requested.
 func (p *customerPage) explain(ctx context.Context, v *visit) (err error) {
 	attributes := map[string]any{}
 	for line := range strings.Lines(p.Attributes) {
 		name, text, _ := strings.Cut(line, ":")
-		var list []any // which no value of a treatment can be
+		var list []any // attributes can be lists, which parseValues does not support
 		if json.Unmarshal([]byte(text), &list) == nil {
 			attributes[strings.TrimSpace(name)] = list
 			continue
 		}
-		for name, value := range p.Problems.values("attributes", line) {
+		for name, value := range p.Problems.parseValues("attributes", line) {
 			attributes[name] = value
 		}
 	}
-	if p.Found.Gets, p.Found.Knows, err = gets(ctx, v.api, p.Found.History, attributes); err != nil || p.Asked == "" || !p.Found.Knows {
+	if p.Found.Gets, p.Found.Knows, err = currentTreatments(ctx, v.api, p.Found.History, attributes); err != nil || p.Asked == "" || !p.Found.Knows {
 		return err
 	}
-	found, err := client.Explain(ctx, v.api, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
+	found, err := v.api.Explain(ctx, p.Asked, client.Question{Unit: p.Found.Unit, Attributes: attributes})
 	for _, step := range found.Steps {
 		p.Steps = append(p.Steps, option{stepName(step), cmp.Or(map[string]string{"true": "yes", "false": "no"}[step.Found], step.Found)})
 	}
 	return err
 }
 
-func newPerson(h client.History, zone *time.Location, skip int) *person {
+func newCustomerProfile(h client.History, zone *time.Location, skip int) *customerProfile {
 	overruled := overruledIn(h)
-	p := &person{History: h, Orders: orders(slices.DeleteFunc(slices.Clone(h.Events), overruled), h.Received)}
+	p := &customerProfile{History: h, Orders: summarizeOrders(slices.DeleteFunc(slices.Clone(h.Events), overruled), h.Received)}
 	for _, id := range h.IDs {
 		if id != h.Unit {
 			p.Others = append(p.Others, id)
@@ -144,7 +144,7 @@ func newPerson(h client.History, zone *time.Location, skip int) *person {
 		}
 	}
 	for _, e := range h.Events {
-		happened := tell(e)
+		happened := describeEvent(e)
 		if overruled(e) {
 			happened.Text += " (says a page; it does not count, as a more trusted sender reported the order)"
 		}
@@ -152,14 +152,14 @@ func newPerson(h client.History, zone *time.Location, skip int) *person {
 		all = append(all, happened)
 	}
 	slices.SortStableFunc(all, func(a, b timelineEntry) int { return b.At.Compare(a.At) })
-	if all = all[min(skip, len(all)):]; len(all) > maxMoments {
-		all, p.Before = all[:maxMoments], skip+maxMoments
+	if all = all[min(skip, len(all)):]; len(all) > maxTimelineEntries {
+		all, p.Before = all[:maxTimelineEntries], skip+maxTimelineEntries
 	}
 	for _, one := range all {
 		y, m, d := one.At.In(zone).Date()
 		at := time.Date(y, m, d, 0, 0, 0, 0, zone)
 		if n := len(p.Days); n == 0 || !p.Days[n-1].At.Equal(at) {
-			p.Days = append(p.Days, day{At: at})
+			p.Days = append(p.Days, timelineDay{At: at})
 		}
 		last := &p.Days[len(p.Days)-1]
 		last.Moments = append(last.Moments, one)
@@ -167,7 +167,8 @@ func newPerson(h client.History, zone *time.Location, skip int) *person {
 	return p
 }
 
-// overruledIn tells the purchases whose order has a total from a more trusted sender.
+// overruledIn returns a predicate for the purchases that do not count, because a more trusted sender reported the
+// order's total.
 func overruledIn(h client.History) func(client.Event) bool {
 	pages := []string{experiment.SenderSignedPage.String(), experiment.SenderUnsignedPage.String()}
 	rank := func(e client.Event) int { return slices.Index(pages, h.PageEvents[e.ID]) } // -1 for a server
@@ -184,7 +185,7 @@ func overruledIn(h client.History) func(client.Event) bool {
 	}
 }
 
-// otherID names an id that is not the one that was looked for.
+// otherID returns the ID of u, or "" if u is the requested unit.
 func otherID(h client.History, u client.Unit) string {
 	if u == h.Unit {
 		return ""
@@ -192,14 +193,14 @@ func otherID(h client.History, u client.Unit) string {
 	return u.ID
 }
 
-// tell says in plain words what an event was.
-func tell(e client.Event) timelineEntry {
-	out := timelineEntry{At: e.OccurredAt, Sign: "•", Text: "Did “" + e.Type + "”", Detail: properties(e)}
+// describeEvent converts an event to a timeline entry.
+func describeEvent(e client.Event) timelineEntry {
+	out := timelineEntry{At: e.OccurredAt, Sign: "•", Text: "Did “" + e.Type + "”", Detail: describeProperties(e)}
 	switch {
 	case e.Type == experiment.EventSession:
 		out.Sign, out.Text = "→", "Came to the shop"
 	case e.Type == experiment.EventPurchase && e.ItemsTotal != nil:
-		out.Sign, out.Text = "€", purchase(e)
+		out.Sign, out.Text = "€", describePurchase(e)
 		if e.Currency != "EUR" {
 			out.Sign = "$"
 		}
@@ -207,7 +208,7 @@ func tell(e client.Event) timelineEntry {
 	return out
 }
 
-func purchase(e client.Event) string {
+func describePurchase(e client.Event) string {
 	of := ""
 	if e.OrderID != "" {
 		of = " " + e.OrderID
@@ -216,19 +217,19 @@ func purchase(e client.Event) string {
 	if e.Discounts != nil {
 		off = *e.Discounts
 	}
-	paid := amount(float64(total-off), e.Currency)
+	paid := formatMoney(float64(total-off), e.Currency)
 	switch {
 	case total < 0:
-		return fmt.Sprintf("Got %s back for the order%s", amount(float64(off-total), e.Currency), of)
+		return fmt.Sprintf("Got %s back for the order%s", formatMoney(float64(off-total), e.Currency), of)
 	case total == 0 && of != "":
 		return "Cancelled the order" + of
 	case off > 0:
-		return fmt.Sprintf("Ordered%s for %s, after %s off", of, paid, amount(float64(off), e.Currency))
+		return fmt.Sprintf("Ordered%s for %s, after %s off", of, paid, formatMoney(float64(off), e.Currency))
 	}
 	return fmt.Sprintf("Ordered%s for %s", of, paid)
 }
 
-func properties(e client.Event) string {
+func describeProperties(e client.Event) string {
 	var parts []string
 	if e.Value != nil {
 		parts = append(parts, significant(*e.Value, 6))
@@ -239,16 +240,17 @@ func properties(e client.Event) string {
 	return strings.Join(parts, ", ")
 }
 
-// orders sums up purchases by their order as reports do, the newest first. Each without an id is one.
-func orders(events []client.Event, received map[string]time.Time) []order {
-	var all []*purchases
+// summarizeOrders groups purchases into orders as reports do, newest first. A purchase without an order ID is its own
+// order.
+func summarizeOrders(events []client.Event, received map[string]time.Time) []order {
+	var all []*orderEvents
 	for _, e := range events {
 		if e.Type != experiment.EventPurchase || e.ItemsTotal == nil {
 			continue
 		}
-		i := slices.IndexFunc(all, func(p *purchases) bool { return e.OrderID != "" && p.id == e.OrderID && p.currency == e.Currency })
+		i := slices.IndexFunc(all, func(p *orderEvents) bool { return e.OrderID != "" && p.id == e.OrderID && p.currency == e.Currency })
 		if i < 0 {
-			i, all = len(all), append(all, &purchases{id: e.OrderID, currency: e.Currency})
+			i, all = len(all), append(all, &orderEvents{id: e.OrderID, currency: e.Currency})
 		}
 		t := experiment.OrderTotal{ItemsTotal: *e.ItemsTotal, Discounts: *cmp.Or(e.Discounts, new(int64)), OccurredAt: e.OccurredAt, ReceivedAt: received[e.ID]}
 		if t.ItemsTotal < 0 {
@@ -259,19 +261,19 @@ func orders(events []client.Event, received map[string]time.Time) []order {
 	}
 	out := make([]order, len(all))
 	for i, p := range all {
-		out[i] = p.order()
+		out[i] = p.summarize()
 	}
 	slices.SortStableFunc(out, func(a, b order) int { return b.At.Compare(a.At) })
 	return out
 }
 
-// purchases are those of one order.
-type purchases struct {
+// orderEvents holds the totals and refunds of one order.
+type orderEvents struct {
 	id, currency    string
 	totals, refunds []experiment.OrderTotal
 }
 
-func (p purchases) order() order {
+func (p orderEvents) summarize() order {
 	o := order{ID: p.id}
 	var sum experiment.OrderTotal
 	if len(p.totals) > 0 {
@@ -280,12 +282,12 @@ func (p purchases) order() order {
 		o.At = experiment.Placed(p.refunds)
 	}
 	if len(p.totals) > 0 && sum.ItemsTotal == 0 {
-		p.refunds = nil // they have nothing to come off
+		p.refunds = nil // refunds do not apply to a canceled order
 	}
 	for _, r := range p.refunds {
 		sum.ItemsTotal, sum.Discounts = sum.ItemsTotal+r.ItemsTotal, sum.Discounts+r.Discounts
 	}
-	o.Total, o.Discounts = amount(float64(sum.ItemsTotal-sum.Discounts), p.currency), amount(float64(sum.Discounts), p.currency)
+	o.Total, o.Discounts = formatMoney(float64(sum.ItemsTotal-sum.Discounts), p.currency), formatMoney(float64(sum.Discounts), p.currency)
 	switch refunded := len(p.refunds) > 0; {
 	case sum.ItemsTotal <= 0 && refunded:
 		o.State = "paid back"

@@ -9,7 +9,7 @@ import (
 )
 
 // A customer's orders come to what they do in reports.
-func TestCustomer_pageCannotCancel(t *testing.T) {
+func TestCustomer_browserCannotCancelOrder(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
 	_, err := api.store.Record(t.Context(), []experiment.Event{{
@@ -21,7 +21,7 @@ func TestCustomer_pageCannotCancel(t *testing.T) {
 }
 
 // A customer's page says what the shop is answered now, once for each experiment.
-func TestCustomer_gets(t *testing.T) {
+func TestCustomer_currentTreatments(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	for key, step := range map[string]experiment.Step{

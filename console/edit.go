@@ -17,61 +17,61 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// formPage is the form about an experiment, with what is wrong in it or what it would do.
+// formPage is the page that creates or edits an experiment, with validation errors or a preview.
 type formPage struct {
 	draft
-	mistakes
+	formErrors
 
-	Was     *client.Experiment // that is changed; nil: a new one is made
-	Places  []option           // layers that it may share with others
-	Types   []string           // of units that are known
-	Domains []string           // but for everyone
-	Bias    string             // why it is refused, which may be insisted on
-	Notice  string             // what the form has done by itself
+	Was     *client.Experiment // the experiment being edited, or nil for a new experiment
+	Places  []option           // the existing layers to choose from
+	Types   []string           // the known unit types
+	Domains []string           // all domains except "everyone"
+	Bias    string             // the API's refusal for bias, which the user can override
+	Notice  string             // describes an automatic change to the form
 	Preview *preview
-	Others  []string // experiments that this one may require
+	Others  []string // experiments that can be prerequisites
 
 	shared []experiment.SharedMetric
 }
 
-// maxOptions bounds a list to choose from. What is not in it can be typed.
+// maxOptions limits the length of a selection list. Values that are not listed can be typed.
 const maxOptions = 200
 
-// Ran reports whether units have treatments, which stay theirs.
+// Ran reports whether the experiment has been started, so that units have sticky assignments.
 func (p *formPage) Ran() bool { return p.Was != nil && p.Was.Run != nil }
 
-// Settled reports whether a treatment has run, so that its key stays.
+// Settled reports whether a treatment has been part of a run, so that its key cannot change.
 func (p *formPage) Settled(key string) bool {
 	return p.Ran() && slices.ContainsFunc(p.Was.Treatments, func(t experiment.Treatment) bool { return t.Key == key })
 }
 
-// ManyPlaces reports whether there are more layers than a list can offer.
+// ManyPlaces reports whether the list of layers may be truncated.
 func (p *formPage) ManyPlaces() bool { return len(p.Places) == maxOptions }
 
-// surroundings are what there is beside the experiment of a form.
-type surroundings struct {
-	layers  []client.Layer
-	all     []client.Experiment
-	domains []experiment.Domain
-	shared  []experiment.SharedMetric
+// catalog holds all layers, experiments, domains and shared metrics, as context for a form.
+type catalog struct {
+	layers      []client.Layer
+	experiments []client.Experiment
+	domains     []experiment.Domain
+	shared      []experiment.SharedMetric
 }
 
-func (v *visit) surroundings(ctx context.Context) (s surroundings, err error) {
+func (v *visit) loadCatalog(ctx context.Context) (s catalog, err error) {
 	if s.layers, err = v.api.Layers(ctx); err != nil {
 		return s, err
 	}
-	if s.domains, err = client.NewTargets(v.api).Domains(ctx); err != nil {
+	if s.domains, err = v.api.Targets().Domains(ctx); err != nil {
 		return s, err
 	}
-	if s.shared, err = client.SharedMetrics(ctx, v.api); err != nil {
+	if s.shared, err = v.api.SharedMetrics().List(ctx); err != nil {
 		return s, err
 	}
-	s.all, err = v.api.Experiments(ctx, "")
+	s.experiments, err = v.api.Experiments(ctx, "")
 	return s, err
 }
 
-// layer returns the zero one if there is none with the key.
-func (s surroundings) layer(key string) client.Layer {
+// layer returns the layer with the given key, or the zero Layer.
+func (s catalog) layer(key string) client.Layer {
 	if i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.Key == key }); i >= 0 {
 		return s.layers[i]
 	}
@@ -79,9 +79,9 @@ func (s surroundings) layer(key string) client.Layer {
 }
 
 func (c *console) newExperiment(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	s, err := v.surroundings(ctx)
+	s, err := v.loadCatalog(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,14 +105,14 @@ func (c *console) newExperiment(v *visit) error {
 	return v.showForm(p)
 }
 
-func (c *console) edit(v *visit) error {
-	ctx, cancel := v.soon()
+func (c *console) editExperiment(v *visit) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	s, err := v.surroundings(ctx)
+	s, err := v.loadCatalog(ctx)
 	if err != nil {
 		return err
 	}
@@ -123,10 +123,10 @@ func (c *console) edit(v *visit) error {
 	return v.showForm(newFormPage(d, &e, s))
 }
 
-func newFormPage(d draft, was *client.Experiment, s surroundings) *formPage {
-	p := &formPage{draft: d, Was: was, mistakes: newMistakes(), shared: s.shared}
+func newFormPage(d draft, was *client.Experiment, s catalog) *formPage {
+	p := &formPage{draft: d, Was: was, formErrors: newFormErrors(), shared: s.shared}
 	inLayer := map[string][]client.Experiment{}
-	for _, e := range s.all {
+	for _, e := range s.experiments {
 		inLayer[e.Layer] = append(inLayer[e.Layer], e)
 		if e.Key != d.Key && e.State != experiment.StateArchived && (was == nil || e.Layer != was.Layer) && len(p.Others) < maxOptions {
 			p.Others = append(p.Others, e.Key)
@@ -136,7 +136,7 @@ func newFormPage(d draft, was *client.Experiment, s surroundings) *formPage {
 		if !slices.Contains(p.Types, l.UnitType) {
 			p.Types = append(p.Types, l.UnitType)
 		}
-		if free := share(freeIn(l.Key, d.Key, inLayer[l.Key])); len(p.Places) < maxOptions {
+		if free := shareOf(freeSlots(l.Key, d.Key, inLayer[l.Key])); len(p.Places) < maxOptions {
 			p.Places = append(p.Places, option{l.Key, fmt.Sprintf("%s (%s, %s free)", l.Key, words.Plural(l.UnitType), percent(free))})
 		}
 	}
@@ -159,44 +159,45 @@ func (v *visit) showForm(p *formPage) error {
 	return v.show(status, "edit", title, p)
 }
 
-func (c *console) create(v *visit) error { return v.submit(nil) }
+func (c *console) createExperiment(v *visit) error { return v.submitExperiment(nil) }
 
-func (c *console) change(v *visit) error {
-	ctx, cancel := v.soon()
+func (c *console) updateExperiment(v *visit) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
 		return err
 	}
-	return v.submit(&e)
+	return v.submitExperiment(&e)
 }
 
-// submit saves a form, or shows it again: with what it would do, or with what is wrong.
-func (v *visit) submit(was *client.Experiment) error {
-	ctx, cancel := v.soon()
+// submitExperiment handles a submitted experiment form. It saves the form, or renders it again with a preview or with
+// errors.
+func (v *visit) submitExperiment(was *client.Experiment) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	d := readDraft(v.r.PostForm)
 	if was != nil {
 		d.Key, d.Layer = was.Key, was.Layer
 	}
-	s, err := v.surroundings(ctx)
+	s, err := v.loadCatalog(ctx)
 	if err != nil {
 		return err
 	}
 	p := newFormPage(d, was, s)
 	switch button := v.r.PostFormValue("do"); {
-	case p.shape(button), p.share(button, v.posted("shared")):
+	case p.handleRowButton(button), p.handleSharedMetricButton(button, v.posted("shared")):
 	case button == "cross":
-		p.cross()
+		p.crossFactors()
 	case button == "propose":
-		err = p.propose(ctx, v)
+		err = p.proposeSampleSize(ctx, v)
 	default:
-		if p.crossIfMeant() {
+		if p.crossFactorsIfNeeded() {
 			button = "preview"
 		}
 		var done string
-		if done, err = p.carryOut(ctx, v, s, button); done != "" {
-			return v.goTo(done)
+		if done, err = p.saveOrPreview(ctx, v, s, button); done != "" {
+			return v.redirect(done)
 		}
 	}
 	if err != nil {
@@ -205,10 +206,11 @@ func (v *visit) submit(was *client.Experiment) error {
 	return v.showForm(p)
 }
 
-// carryOut saves the form and returns where to go then, or leaves in p why not, or what it would do.
-func (p *formPage) carryOut(ctx context.Context, v *visit, s surroundings, button string) (next string, err error) {
-	def, layer := p.define(v, s)
-	if p.any() {
+// saveOrPreview saves the form and returns the redirect target. After a validation error or a dry run, it returns ""
+// and leaves the problems or the preview in p.
+func (p *formPage) saveOrPreview(ctx context.Context, v *visit, s catalog, button string) (next string, err error) {
+	def, layer := p.buildDefinition(v, s)
+	if p.hasErrors() {
 		return "", nil
 	}
 	note := experiment.Note{Reason: p.Reason, AcceptBias: p.Was != nil && (p.AcceptBias || button == "insist"), DryRun: button != "save" && button != "insist"}
@@ -217,57 +219,59 @@ func (p *formPage) carryOut(ctx context.Context, v *visit, s surroundings, butto
 	switch {
 	case button == "rerun" && p.Ran():
 		note.DryRun, done = false, string(client.NewRun)
-		e, err = p.rerun(ctx, v, def)
+		e, err = p.saveAsNewRun(ctx, v, def)
 	case p.Was == nil:
 		done = "created"
 		fallthrough
 	default:
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
-	if problem, ok := refused(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
-		// What the form would do now, so that nothing has to be typed again.
+	if problem, ok := asProblem(err); ok && problem.Type == client.ProblemStaleETag && p.Was != nil {
+		// Preview the form against the current version, so that the user's input is not lost.
 		p.Version, note.DryRun = p.Was.Version, true
 		p.General = append(p.General, "Somebody else has changed the experiment meanwhile. Nothing is saved yet: see below what this form would change now, as it may take back what they did.")
 		e, err = p.save(experiment.WithNote(ctx, note), v, def, layer, s)
 	}
-	if problem, ok := mendable(err); ok {
-		p.refuse(problem)
+	if problem, ok := asFixableProblem(err); ok {
+		p.addRefusal(problem)
 		return "", nil
 	}
 	switch {
 	case err != nil:
 	case note.DryRun:
-		p.Preview = newPreview(p, def, e, *cmp.Or(layer, new(s.layer(def.Layer))), v.zone)
-	case !p.any():
+		if p.Preview = newPreview(ctx, v, p, def, e); p.Was == nil {
+			p.Preview.Text = enrollmentText(def, *cmp.Or(layer, new(s.layer(def.Layer))), s.domains, v)
+		}
+	case !p.hasErrors():
 		next = Root + "experiments/" + url.PathEscape(e.Key) + "?done=" + done
 	}
 	return next, err
 }
 
-// cross makes a treatment for each combination of levels.
-func (p *formPage) cross() {
-	cells, err := experiment.Cross(p.factors())
+// crossFactors replaces the treatments with one treatment per combination of factor levels.
+func (p *formPage) crossFactors() {
+	cells, err := experiment.Cross(p.parseFactors())
 	if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok {
-		p.complain(invalid.Field, invalid.Reason)
+		p.addFieldError(invalid.Field, invalid.Reason)
 		return
 	}
 	p.Treatments, p.Control = nil, "0"
 	for _, t := range cells {
-		p.Treatments = append(p.Treatments, armDraftOf(t))
+		p.Treatments = append(p.Treatments, treatmentDraftOf(t))
 	}
 }
 
-// crossIfMeant is cross for somebody who has named factors and left the treatments alone, or has added a
-// factor since. It reports whether it has done so.
-func (p *formPage) crossIfMeant() bool {
-	factors, whole := p.factors(), true
+// crossFactorsIfNeeded calls crossFactors if the user entered factors without editing the treatments, or has added a
+// factor since. It reports whether it did.
+func (p *formPage) crossFactorsIfNeeded() bool {
+	factors, whole := p.parseFactors(), true
 	if _, err := experiment.Cross(factors); len(factors) == 0 || p.Ran() || err != nil {
 		return false
 	}
-	for _, t := range p.treatments(problems{}) {
+	for _, t := range p.parseTreatments(problems{}) {
 		for name, value := range t.Values {
 			if !slices.ContainsFunc(factors, func(f experiment.Factor) bool { return f.Name == name && slices.Contains(f.Levels, value) }) {
-				return false // it would be lost
+				return false // crossing would discard this value
 			}
 		}
 		whole = whole && len(t.Values) == len(factors)
@@ -275,13 +279,14 @@ func (p *formPage) crossIfMeant() bool {
 	if whole && len(p.Treatments) > 0 {
 		return false
 	}
-	p.cross()
+	p.crossFactors()
 	p.Notice = fmt.Sprintf("Each combination of the levels is a treatment now, %d in all. You may name and weigh them below.", len(p.Treatments))
 	return true
 }
 
-// define returns what the form says, and the layer that it needs if that is not there yet.
-func (p *formPage) define(v *visit, s surroundings) (experiment.Definition, *client.Layer) {
+// buildDefinition converts the form to a definition and records validation errors in p. It also returns the
+// experiment's dedicated layer, if the form selects no existing layer.
+func (p *formPage) buildDefinition(v *visit, s catalog) (experiment.Definition, *client.Layer) {
 	var base experiment.Definition
 	if p.Was != nil {
 		base = p.Was.Definition
@@ -291,23 +296,23 @@ func (p *formPage) define(v *visit, s surroundings) (experiment.Definition, *cli
 	if owners := v.owners(); len(owners) > 0 && !v.mayChange(def.Owner) {
 		bad["owner"] = "You may make and change only the experiments of " + strings.Join(owners, " and ") + "."
 	}
-	if p.Was == nil && slices.ContainsFunc(s.all, func(e client.Experiment) bool { return e.Key == def.Key }) {
+	if p.Was == nil && slices.ContainsFunc(s.experiments, func(e client.Experiment) bool { return e.Key == def.Key }) {
 		bad["key"] = fmt.Sprintf("There is an experiment %s already: choose another name, or another key.", def.Key)
 	}
 	var layer *client.Layer
 	if p.Layer == "" {
-		l := ownLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: keyFrom(p.UnitType), Domain: p.Domain}, s)
+		l := dedicatedLayer(client.Layer{Key: cmp.Or(def.Key, "new"), UnitType: keyFrom(p.UnitType), Domain: p.Domain}, s)
 		if layer, def.Layer = &l, l.Key; l.UnitType == "" {
 			bad["unit_type"] = "Say what is treated, such as user."
 		}
 	}
-	p.allot(&def, base.Slots, freeIn(def.Layer, def.Key, s.all))
+	p.allocateSlots(&def, base.Slots, freeSlots(def.Layer, def.Key, s.experiments))
 	if strings.TrimSpace(p.More) != "" {
 		more, err := manifest.Extend(def, p.More)
 		if at, ok := errors.AsType[manifest.Problem](err); ok {
-			bad["more"] = lineText(at.Line, at.Field, at.Reason)
-		} else if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok { // in a field of the form, perhaps only beside the text
-			p.complain(invalid.Field, invalid.Reason)
+			bad["more"] = formatLineError(at.Line, at.Field, at.Reason)
+		} else if invalid, ok := errors.AsType[*experiment.InvalidError](err); ok { // a form input is invalid, possibly only in combination with the YAML
+			p.addFieldError(invalid.Field, invalid.Reason)
 		} else if err != nil {
 			bad["more"] = sentence(err.Error())
 		} else {
@@ -315,36 +320,36 @@ func (p *formPage) define(v *visit, s surroundings) (experiment.Definition, *cli
 		}
 	}
 	for _, m := range def.Mistakes() {
-		p.complain(m.Field, m.Reason)
+		p.addFieldError(m.Field, m.Reason)
 	}
-	if p.any() && def.Eligible != "" && def.Eligible != base.Eligible { // else the API tells
+	if p.hasErrors() && def.Eligible != "" && def.Eligible != base.Eligible { // without other errors, the API validates the rule
 		if _, err := compileRule(def.Eligible); err != nil {
-			p.complain("eligible", err.Error())
+			p.addFieldError("eligible", err.Error())
 		}
 	}
 	return def, layer
 }
 
-// allot gives def the share that the form asks for.
-func (p *formPage) allot(def *experiment.Definition, has, free []experiment.SlotRange) {
+// allocateSlots gives def the slots for the traffic share in the form.
+func (p *formPage) allocateSlots(def *experiment.Definition, has, free []experiment.SlotRange) {
 	bad := p.Problems
-	switch want := slotsOf(bad.number("slots", p.Share)); {
+	switch want := slotsOf(bad.parseNumber("slots", p.Share)); {
 	case bad["slots"] != "":
 	case want < 1 && p.Was == nil && p.Share != "0" || want < 0 || want > experiment.SlotCount:
 		bad["slots"] = "Must be between 0.01 and 100."
 	case want > slotsIn(free) && want != slotsIn(has):
-		bad["slots"] = fmt.Sprintf("Only %s of this layer is free: other experiments have the rest.", percent(share(free)))
+		bad["slots"] = fmt.Sprintf("Only %s of this layer is free: other experiments have the rest.", percent(shareOf(free)))
 	default:
-		def.Slots = allot(has, free, want)
+		def.Slots = allocateSlots(has, free, want)
 		for i, step := range def.Ramp {
-			if step.Slots < 1 || step.Slots > want { // in percent, as the form has it
+			if step.Slots < 1 || step.Slots > want { // report it here in percent, as the form shows it
 				bad[fmt.Sprintf("ramp[%d].slots", i)] = fmt.Sprintf("Must be between 0.01 and %s, the share of all who take part.", shareText(want))
 			}
 		}
 	}
 }
 
-// compileRule compiles one that somebody has just written.
+// compileRule checks a new targeting rule against the limits and compiles it.
 func compileRule(text string) (experiment.Rule, error) {
 	if err := targeting.CheckLimits(text); err != nil {
 		return nil, err
@@ -352,45 +357,45 @@ func compileRule(text string) (experiment.Rule, error) {
 	return targeting.Rules()(text)
 }
 
-// lineText tells a mistake in a text.
-func lineText(line int, field, reason string) string {
+// formatLineError formats an error at a line of a YAML text.
+func formatLineError(line int, field, reason string) string {
 	return sentence(fmt.Sprintf("line %d: %s", line, strings.TrimPrefix(field+": "+reason, ": ")))
 }
 
-// ownLayer returns a layer for an experiment that shares none: one that nobody uses, such as
-// that of a try before, or a new one.
-func ownLayer(want client.Layer, s surroundings) client.Layer {
+// dedicatedLayer returns a layer for an experiment that shares no layer. It reuses a matching unused layer, such as one
+// from an earlier attempt, or else returns a new layer with a free key.
+func dedicatedLayer(want client.Layer, s catalog) client.Layer {
 	key := want.Key
 	for n := 2; ; n++ {
 		l := s.layer(want.Key)
 		if l.Key == "" {
 			return want
 		}
-		used := slices.ContainsFunc(s.all, func(e client.Experiment) bool { return e.Layer == l.Key })
+		used := slices.ContainsFunc(s.experiments, func(e client.Experiment) bool { return e.Layer == l.Key })
 		if !used && l.UnitType == want.UnitType && l.Domain == want.Domain {
 			return l
 		}
-		want.Key = fmt.Sprintf("%.*s_%d", maxKey, key, n)
+		want.Key = fmt.Sprintf("%.*s_%d", maxKeyLength, key, n)
 	}
 }
 
-// save creates or changes the experiment, or says what that would do.
-func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s surroundings) (client.Experiment, error) {
+// save creates or updates the experiment, or does a dry run if ctx asks for one.
+func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition, layer *client.Layer, s catalog) (client.Experiment, error) {
 	dry := experiment.NoteOf(ctx).DryRun
 	switch {
 	case p.Was != nil:
 		return v.api.ReviseExperiment(ctx, def, p.Version)
 	case layer == nil:
 	case !dry:
-		if _, err := client.NewTargets(v.api).CreateLayer(ctx, experiment.Layer{Key: layer.Key, UnitType: layer.UnitType, Domain: layer.Domain}); err != nil {
+		if _, err := v.api.Targets().CreateLayer(ctx, experiment.Layer{Key: layer.Key, UnitType: layer.UnitType, Domain: layer.Domain}); err != nil {
 			return client.Experiment{}, err
 		}
 	case layer.CreatedAt.IsZero():
-		// A layer is for ever, so none is made for a try: another one of such units will do,
-		// of which the experiment takes nothing.
+		// Layers cannot be deleted, so a dry run creates none. It uses an existing layer of the same unit type instead,
+		// without taking any slots.
 		tried := def
-		i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType && !s.required(def, l.Key) })
-		if i < 0 { // what it requires is judged when it is saved
+		i := slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType && !s.hasPrerequisiteOf(def, l.Key) })
+		if i < 0 { // the prerequisites are validated on saving
 			tried.Requires = nil
 			i = slices.IndexFunc(s.layers, func(l client.Layer) bool { return l.UnitType == layer.UnitType })
 		}
@@ -399,15 +404,15 @@ func (p *formPage) save(ctx context.Context, v *visit, def experiment.Definition
 		}
 		tried.Layer, tried.Slots, tried.Ramp = s.layers[i].Key, []experiment.SlotRange{}, nil
 		e, err := v.api.CreateExperiment(ctx, tried)
-		e.Definition, e.Warnings = def, nil // which would be about the other layer
+		e.Definition, e.Warnings = def, nil // the warnings would refer to the substitute layer
 		return e, err
 	}
 	return v.api.CreateExperiment(ctx, def)
 }
 
-// required reports whether a layer has an experiment that d requires: d cannot be in it.
-func (s surroundings) required(d experiment.Definition, layer string) bool {
-	return slices.ContainsFunc(s.all, func(e client.Experiment) bool {
+// hasPrerequisiteOf reports whether a layer contains a prerequisite of d, in which case d cannot be in that layer.
+func (s catalog) hasPrerequisiteOf(d experiment.Definition, layer string) bool {
+	return slices.ContainsFunc(s.experiments, func(e client.Experiment) bool {
 		return e.Layer == layer && slices.ContainsFunc(d.Requires, func(r experiment.Requirement) bool { return r.Experiment == e.Key })
 	})
 }

@@ -92,7 +92,7 @@ func TestCreate(t *testing.T) {
 	w = b.send("/console/new-experiment", filled(url.Values{
 		"do": {"preview"}, "eligible": {"age > 7"}, "requires[0].experiment": {"button"}, "ramp[0].at": {"2026-05-04T08:00"}, "ramp[0].slots": {"1"},
 	}))
-	shows(t, w.Body.String(), "100 % of all users who match the rule and are in button take part.", "from 4 May 2026, 08:00, with 1 % first.")
+	shows(t, w.Body.String(), "1 % of all users who match the rule and are in button take part.", "from 4 May 2026, 08:00, with 1 % first.")
 	w = b.send("/console/new-experiment", filled(nil))
 	if to := w.Header().Get("Location"); to != "/console/experiments/fresh?done=created" {
 		t.Errorf("sent to %q: %s", to, w.Body)
@@ -205,7 +205,7 @@ func textOf(n *html.Node) string {
 }
 
 // The slower of two editors sees what the form would do to the experiment as it is now, and may go on.
-func TestChange_meanwhile(t *testing.T) {
+func TestChange_concurrentEdit(t *testing.T) {
 	t.Parallel()
 	api := newService(t)
 	b := newBrowser(t, api)

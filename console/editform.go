@@ -12,21 +12,21 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// mistakes are what is wrong in a form.
-type mistakes struct {
+// formErrors holds the validation errors of a form.
+type formErrors struct {
 	Problems problems
-	General  []string // of no field
+	General  []string // errors that belong to no field
 }
 
-func newMistakes() mistakes { return mistakes{Problems: problems{}} }
+func newFormErrors() formErrors { return formErrors{Problems: problems{}} }
 
-func (m *mistakes) any() bool { return len(m.Problems)+len(m.General) > 0 }
+func (m *formErrors) hasErrors() bool { return len(m.Problems)+len(m.General) > 0 }
 
-// Wrong lists the fields that something is wrong with.
-func (m *mistakes) Wrong() []string { return slices.Sorted(maps.Keys(m.Problems)) }
+// Wrong returns the names of the fields that have errors.
+func (m *formErrors) Wrong() []string { return slices.Sorted(maps.Keys(m.Problems)) }
 
-// Where names a field in a list of mistakes, such as "Treatment 2, weight".
-func (*mistakes) Where(field string) string {
+// Where returns a field's label for the error summary, such as "Treatment 2, weight".
+func (*formErrors) Where(field string) string {
 	row, rest, inRow := strings.Cut(field, "].")
 	if !inRow {
 		row, rest = "", field
@@ -34,18 +34,18 @@ func (*mistakes) Where(field string) string {
 	known := map[string]string{"slots": "share", "eligible": "rule", "more": "further fields", "start": "from", "end": "until", "at": "from"}
 	text := strings.NewReplacer("_", " ", ".", " ").Replace(cmp.Or(known[rest], rest))
 	if list, at, ok := strings.Cut(row, "["); ok {
-		i, _ := strconv.Atoi(at) // as the form has made it
+		i, _ := strconv.Atoi(at) // the form generates valid indexes
 		rows := map[string]string{"ramp": "step", "requires": "required experiment"}
 		text = fmt.Sprintf("%s %d, %s", cmp.Or(rows[list], strings.TrimSuffix(list, "s")), i+1, text)
 	}
 	return sentenceCase(text)
 }
 
-// input is a field with its label and what is wrong with it.
+// input is a form input with its label and its error.
 type input struct{ Name, Label, Value, Hint, Problem, Type string }
 
-// Input returns a field for the template that draws it.
-func (m *mistakes) Input(name, label, value, hint string) input {
+// Input returns the template data for one form input.
+func (m *formErrors) Input(name, label, value, hint string) input {
 	in := input{name, label, value, hint, m.Problems[name], "text"}
 	if name == "start" || name == "end" || strings.HasSuffix(name, "].at") {
 		in.Type = "datetime-local"
@@ -53,19 +53,19 @@ func (m *mistakes) Input(name, label, value, hint string) input {
 	return in
 }
 
-// Rows is how high a field for lines is.
+// Rows returns the height of a text area, in lines.
 func (i input) Rows() int { return min(20, max(2, 1+strings.Count(i.Value, "\n"))) }
 
-// HasProblems reports whether something is wrong in a part of the form.
-func (m *mistakes) HasProblems(fields ...string) bool {
+// HasProblems reports whether any field whose name starts with one of the given prefixes has an error.
+func (m *formErrors) HasProblems(fields ...string) bool {
 	return slices.ContainsFunc(m.Wrong(), func(name string) bool {
 		return slices.ContainsFunc(fields, func(part string) bool { return strings.HasPrefix(name, part) })
 	})
 }
 
-// put places a message at the one of names that it is about, or at the one nearest to it. What was
-// said of a field first stays.
-func (m *mistakes) put(names []string, field, message string) {
+// addError attaches a message to the input in names that matches field, or else its nearest parent. Without a match,
+// the message becomes a general error. An input keeps its first error.
+func (m *formErrors) addError(names []string, field, message string) {
 	for at := field; at != ""; {
 		i := slices.IndexFunc(names, func(name string) bool { return name == at || strings.HasPrefix(name, at+".") })
 		if i >= 0 {
@@ -79,9 +79,10 @@ func (m *mistakes) put(names []string, field, message string) {
 	m.General = append(m.General, sentence(strings.TrimPrefix(field+": "+message, ": ")))
 }
 
-// take notes what the API has against a form with these fields, and returns any other error.
-func (m *mistakes) take(err error, names ...string) error {
-	p, ok := mendable(err)
+// addAPIError records err if it is an API refusal that the user can fix in a form with the given inputs. It returns any
+// other error.
+func (m *formErrors) addAPIError(err error, names ...string) error {
+	p, ok := asFixableProblem(err)
 	switch {
 	case !ok:
 		return err
@@ -90,40 +91,41 @@ func (m *mistakes) take(err error, names ...string) error {
 	case p.Type == client.ProblemLeased:
 		m.General = append(m.General, leasedText(p))
 	default:
-		m.put(names, p.Field, p.Detail)
+		m.addError(names, p.Field, p.Detail)
 	}
 	return nil
 }
 
-// status is that of the page that shows the form again.
-func (m *mistakes) status() int {
-	if m.any() {
+// status returns the HTTP status for rendering the form.
+func (m *formErrors) status() int {
+	if m.hasErrors() {
 		return http.StatusUnprocessableEntity
 	}
 	return http.StatusOK
 }
 
-// mendable returns the refusal that err is, if another input, or the same one later, may do away with it.
-func mendable(err error) (*client.Problem, bool) {
-	p, ok := refused(err)
+// asFixableProblem returns err as a Problem, and reports whether different input or a later retry can resolve it.
+func asFixableProblem(err error) (*client.Problem, bool) {
+	p, ok := asProblem(err)
 	if ok && p.Type == client.ProblemLeased {
 		return p, true
 	}
 	return p, ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden && p.Status != http.StatusUnauthorized
 }
 
-// posted returns a field of the form that was sent, without blanks around it, and with the ends of lines
-// that browsers had before they sent it.
-func (v *visit) posted(name string) string { return tidied(v.r.PostFormValue(name)) }
+// posted returns a field of the submitted form, trimmed and with CRLF converted to LF.
+func (v *visit) posted(name string) string { return normalizeInput(v.r.PostFormValue(name)) }
 
-func tidied(text string) string { return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n")) }
+func normalizeInput(text string) string {
+	return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n"))
+}
 
-// needsRole refuses a page that would ask the API nothing that it could refuse.
-func needsRole(roles string) error {
+// missingRoleError returns a 403 error, for pages that make no API call that would check the role.
+func missingRoleError(roles string) error {
 	return &client.Problem{Status: http.StatusForbidden, Detail: "it takes the role " + roles}
 }
 
-// noSuch is what the API answers for a key that it does not know.
-func noSuch(kind, key string) error {
+// notFoundError returns a 404 error like the API's error for an unknown key.
+func notFoundError(kind, key string) error {
 	return &client.Problem{Status: http.StatusNotFound, Detail: "there is no " + kind + " " + key}
 }

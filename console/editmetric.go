@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// metricDraft has as text what a metric has in several forms.
+// metricDraft holds the raw form input for a metric. Several forms use it.
 type metricDraft struct {
 	Key, Name, Kind, Event, Role, Margin                                     string
 	LowerIsBetter, SkipUnsigned                                              bool
@@ -21,18 +21,18 @@ type metricDraft struct {
 	Where                                                                    string
 
 	Shared  bool
-	Version int64 // of the shared one
-	Newest  int64 // the version that is to be taken instead; 0: none
+	Version int64 // the version of the shared metric
+	Newest  int64 // the version to upgrade to, or 0
 }
 
-// Roles of metrics. What a guardrail does on harm follows its role after a colon.
+// The roles of metrics. A guardrail's action on harm is appended to its role after a colon.
 const (
 	roleGoal      = "goal"
 	roleGuardrail = "guardrail"
 	roleObserved  = "observed"
 )
 
-// option is one of a list to choose from.
+// option is an entry of a selection list.
 type option struct{ Key, Text string }
 
 func metricRoles() []option {
@@ -78,37 +78,38 @@ func metricDraftOf(m experiment.Metric) metricDraft {
 	return d
 }
 
-// readMetricDraft reads the fields whose names begin with at.
+// readMetricDraft reads the inputs whose names start with the prefix at.
 func readMetricDraft(q url.Values, at string) metricDraft {
-	get := func(name string) string { return tidied(q.Get(at + name)) }
+	get := func(name string) string { return normalizeInput(q.Get(at + name)) }
 	d := metricDraft{
 		Key: get("key"), Name: get("name"), Kind: get("kind"), Event: get("event"), Role: get("role"), LowerIsBetter: q.Has(at + "lower_is_better"),
 		SkipUnsigned: q.Has(at + "skip_unsigned"), Shared: q.Has(at + "shared_version"),
 		Margin: get("margin"), Steps: get("steps"), Per: get("per"), FromHours: get("window.from_hours"), ToHours: get("window.to_hours"),
 		Quantile: get("quantile"), BaselineDays: get("baseline_days"), Cap: get("cap"), CapQuantile: get("cap_quantile"), Where: get("where"),
 	}
-	d.Version, _ = strconv.ParseInt(get("shared_version"), 10, 64) // 0 leaves it to the API
+	d.Version, _ = strconv.ParseInt(get("shared_version"), 10, 64) // 0 lets the API choose the version
 	d.Newest, _ = strconv.ParseInt(get("newest"), 10, 64)
 	return d
 }
 
-// metricFields are those of a metric, from top to bottom.
+// metricFields returns the names of a metric's inputs, in page order.
 func metricFields() []string {
 	return []string{
 		"name", "event", "kind", "role", "key", "margin", "steps", "per", "window.from_hours", "window.to_hours", "quantile", "baseline_days", "cap", "cap_quantile", "where",
 	}
 }
 
-// More reports whether a metric has something that most have not.
+// More reports whether the metric uses any advanced setting.
 func (m metricDraft) More() bool {
 	return m.SkipUnsigned || m.Steps+m.Per+m.FromHours+m.ToHours+m.Quantile+m.BaselineDays+m.Cap+m.CapQuantile+m.Where+m.Margin != ""
 }
 
-// metric returns what m says; of a shared one only its role, as the API fills in the rest.
-func (m metricDraft) metric(bad problems, field string) experiment.Metric {
+// toMetric converts the input to a metric. For a shared metric it sets only the role and the version, because the API
+// fills in the rest.
+func (m metricDraft) toMetric(bad problems, field string) experiment.Metric {
 	role, harm, _ := strings.Cut(m.Role, ":")
 	out := experiment.Metric{
-		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: bad.number(field+"margin", m.Margin) / 100,
+		Key: m.Key, Guardrail: role == roleGuardrail, OnHarm: experiment.OnHarm(harm), Observed: role == roleObserved, Margin: bad.parseNumber(field+"margin", m.Margin) / 100,
 	}
 	if m.Shared {
 		out.Shared, out.SharedVersion = true, cmp.Or(m.Newest, m.Version)
@@ -116,8 +117,8 @@ func (m metricDraft) metric(bad problems, field string) experiment.Metric {
 	}
 	out.Name, out.Kind, out.Event, out.Per = m.Name, experiment.MetricKind(m.Kind), keyFrom(m.Event), keyFrom(m.Per)
 	out.LowerIsBetter, out.SkipUnsigned = m.LowerIsBetter, m.SkipUnsigned
-	out.Quantile, out.CapQuantile = bad.number(field+"quantile", m.Quantile), bad.number(field+"cap_quantile", m.CapQuantile)
-	out.BaselineDays = int(bad.whole(field+"baseline_days", m.BaselineDays))
+	out.Quantile, out.CapQuantile = bad.parseNumber(field+"quantile", m.Quantile), bad.parseNumber(field+"cap_quantile", m.CapQuantile)
+	out.BaselineDays = int(bad.parseInt(field+"baseline_days", m.BaselineDays))
 	if out.Event == "" && out.Kind.Traits().Money {
 		out.Event = experiment.EventPurchase
 	}
@@ -128,24 +129,24 @@ func (m metricDraft) metric(bad problems, field string) experiment.Metric {
 		out.Steps = (*experiment.Steps)(&steps)
 	}
 	if m.FromHours+m.ToHours != "" {
-		out.Window = &experiment.Window{FromHours: bad.number(field+"window.from_hours", m.FromHours), ToHours: bad.number(field+"window.to_hours", m.ToHours)}
+		out.Window = &experiment.Window{FromHours: bad.parseNumber(field+"window.from_hours", m.FromHours), ToHours: bad.parseNumber(field+"window.to_hours", m.ToHours)}
 	}
 	if m.Cap != "" {
-		out.Cap = new(bad.number(field+"cap", m.Cap))
-		if out.Kind.Traits().Money && m.Cap != numberText(*out.Cap) { // 500.00 is meant as euros
+		out.Cap = new(bad.parseNumber(field+"cap", m.Cap))
+		if out.Kind.Traits().Money && m.Cap != numberText(*out.Cap) { // a value such as 500.00 is probably meant in major units
 			bad[field+"cap"] = "Write money in cents, in digits alone: 50000 for 500.00."
 		}
 	}
-	if where := bad.values(field+"where", m.Where); where != nil {
+	if where := bad.parseValues(field+"where", m.Where); where != nil {
 		out.Where = (*experiment.Conditions)(&where)
 	}
 	return out
 }
 
-// measures says in a line what a metric is. It names all by which two definitions may differ.
-func measures(m experiment.Metric) string {
+// describeMetric describes a metric in one line. It mentions everything in which two definitions can differ.
+func describeMetric(m experiment.Metric) string {
 	event := m.Event
-	if event != experiment.EventPurchase { // which alone is known to be a noun
+	if event != experiment.EventPurchase { // only "purchase" is known to be a noun
 		event = "“" + event + "” event"
 	}
 	text := content.Metric{Kind: m.Kind, Event: event, DefinedAs: &m}.Caption("customer")
@@ -167,35 +168,35 @@ func measures(m experiment.Metric) string {
 	return text
 }
 
-// metricForm is the fields of one metric in a form.
+// metricForm is the template data for the inputs of one metric.
 type metricForm struct {
 	metricDraft
-	*mistakes
+	*formErrors
 
-	At    string // what their names begin with
-	Fixed bool   // its key cannot be changed
+	At    string // the prefix of the inputs' names
+	Fixed bool   // the metric's key cannot be changed
 
-	// Of a shared one.
+	// The following fields apply only to a shared metric.
 	Is      experiment.Metric
 	Newer   *experiment.SharedMetric
-	Default bool // the experiment cannot begin without it
+	Default bool // every new experiment must have this metric
 }
 
-// Field returns one for the template that draws it.
+// Field returns the template data for one of the metric's inputs.
 func (f metricForm) Field(name, label, value, hint string) input {
 	return f.Input(f.At+name, label, value, hint)
 }
 
-// Kinds are those that people choose from.
+// Kinds returns the metric kinds to choose from.
 func (metricForm) Kinds() []experiment.MetricTraits { return experiment.MetricKinds() }
 
-// Roles are those that people choose from.
+// Roles returns the metric roles to choose from.
 func (metricForm) Roles() []option { return metricRoles() }
 
-// Measures is measures for templates.
-func (metricForm) Measures(m experiment.Metric) string { return measures(m) }
+// Measures makes describeMetric available to templates.
+func (metricForm) Measures(m experiment.Metric) string { return describeMetric(m) }
 
-// Open reports whether the fields that few need are shown.
+// Open reports whether the advanced settings are expanded.
 func (f metricForm) Open() bool {
 	return f.More() || slices.ContainsFunc(metricFields()[4:], func(name string) bool { return f.Problems[f.At+name] != "" })
 }
@@ -204,9 +205,9 @@ func (f metricForm) Open() bool {
 func (p *formPage) MetricForms() []metricForm {
 	out := make([]metricForm, len(p.Metrics))
 	for i, m := range p.Metrics {
-		f := metricForm{metricDraft: m, mistakes: &p.mistakes, At: fmt.Sprintf("metrics[%d].", i)}
+		f := metricForm{metricDraft: m, formErrors: &p.formErrors, At: fmt.Sprintf("metrics[%d].", i)}
 		if m.Shared {
-			f.Is = p.sharedAs(m)
+			f.Is = p.resolveShared(m)
 			if newer, ok := f.Is.Newer(p.shared); ok {
 				f.Newer = &newer
 			}
@@ -217,8 +218,8 @@ func (p *formPage) MetricForms() []metricForm {
 	return out
 }
 
-// sharedAs returns what a shared metric of the form stands for now.
-func (p *formPage) sharedAs(m metricDraft) experiment.Metric {
+// resolveShared returns the definition that a shared metric in the form currently refers to.
+func (p *formPage) resolveShared(m metricDraft) experiment.Metric {
 	var was *experiment.Experiment
 	if p.Was != nil {
 		was = &experiment.Experiment{Definition: p.Was.Definition}
@@ -229,22 +230,23 @@ func (p *formPage) sharedAs(m metricDraft) experiment.Metric {
 	named := experiment.Metric{Key: m.Key, Shared: true, SharedVersion: m.Version}
 	d, err := experiment.Definition{Metrics: []experiment.Metric{named}}.WithShared(p.shared, was)
 	if err != nil {
-		return named // it was deleted meanwhile, which saving will say
+		return named // the metric was deleted, which saving will report
 	}
 	return d.Metrics[0]
 }
 
-// Unused returns the shared metrics that the form does not have.
+// Unused returns the shared metrics that the form does not include.
 func (p *formPage) Unused() []experiment.SharedMetric {
 	return slices.DeleteFunc(slices.Clone(p.shared), func(s experiment.SharedMetric) bool {
 		return slices.ContainsFunc(p.Metrics, func(m metricDraft) bool { return m.Shared && m.Key == s.Key })
 	})
 }
 
-// share carries out a button about shared metrics, and reports whether it was one.
-func (p *formPage) share(button, chosen string) bool {
+// handleSharedMetricButton handles a button that adds a shared metric or makes it private. It returns false for any
+// other button.
+func (p *formPage) handleSharedMetricButton(button, chosen string) bool {
 	verb, at, _ := strings.Cut(button, " ")
-	i, _ := strconv.Atoi(at) // 0 for a button that needs none
+	i, _ := strconv.Atoi(at) // 0 for a button without an index
 	switch {
 	case verb == "add-shared":
 		for _, s := range p.Unused() {
@@ -253,7 +255,7 @@ func (p *formPage) share(button, chosen string) bool {
 			}
 		}
 	case verb == "own-metric" && i >= 0 && i < len(p.Metrics):
-		own := metricDraftOf(p.sharedAs(p.Metrics[i]))
+		own := metricDraftOf(p.resolveShared(p.Metrics[i]))
 		own.Shared, own.Role, own.Margin = false, p.Metrics[i].Role, p.Metrics[i].Margin
 		p.Metrics[i] = own
 	default:
@@ -262,10 +264,10 @@ func (p *formPage) share(button, chosen string) bool {
 	return true
 }
 
-// addDefaults gives a new experiment the metrics that all begin with.
+// addDefaults adds the default shared metrics that a new experiment lacks.
 func (d *draft) addDefaults(shared []experiment.SharedMetric) {
 	for _, s := range shared {
-		has := func(m metricDraft) bool { return naming{m.Key, m.Name}.settled().Key == s.Key }
+		has := func(m metricDraft) bool { return keyAndName{m.Key, m.Name}.normalized().Key == s.Key }
 		if s.Default && !slices.ContainsFunc(d.Metrics, has) {
 			d.Metrics = append(d.Metrics, metricDraftOf(s.Taken()))
 		}

@@ -1,8 +1,11 @@
 package console
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,57 +14,92 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// preview is what saving a form would do.
+// preview describes the effect that saving a form would have.
 type preview struct {
 	Text     string
-	Keys     string // what the shop calls things
+	Keys     string // the keys that the application uses
 	Changes  []change
 	Units    *int64
 	Warnings []string
 	Biased   bool
+	Values   []treatmentValues
+	Launch   *launchSummary
 }
 
-func newPreview(p *formPage, def experiment.Definition, e client.Experiment, layer client.Layer, zone *time.Location) *preview {
-	out := &preview{Changes: newChanges(inZone(e.Changes, zone)), Biased: len(experiment.Biased(e.Changes)) > 0}
+type treatmentValues struct{ Treatment, Values string }
+
+func newPreview(ctx context.Context, v *visit, p *formPage, def experiment.Definition, e client.Experiment) *preview {
+	stored := e.Definition // has the shared metrics filled in
+	if p.Was == nil {
+		stored = def.WithNewest(p.shared) // the dry run for a new layer does not return the real definition
+	}
+	out := &preview{
+		Changes: newChanges(inZone(e.Changes, v.zone)), Biased: len(experiment.Biased(e.Changes)) > 0,
+		Launch: v.launchSummary(ctx, stored), Warnings: p.rewrittenNumbers(),
+	}
 	if e.Units != nil && *e.Units > 0 {
 		out.Units = e.Units
 	}
 	for _, w := range e.Warnings {
-		if slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) }) {
-			continue // the change says so itself
+		saidByChange := slices.ContainsFunc(e.Changes, func(c experiment.Change) bool { return c.Why != "" && strings.Contains(w, c.Why) })
+		if !saidByChange && !slices.Contains(def.ValueWarnings(), w) { // the launch summary shows the value warnings
+			out.Warnings = append(out.Warnings, sentence(w))
 		}
-		out.Warnings = append(out.Warnings, sentence(w))
 	}
-	if p.Was != nil {
-		if len(out.Changes) == 0 {
-			out.Text = "This is as it was: there is nothing to save."
+	var keys []string
+	for _, t := range def.Treatments {
+		if keys = append(keys, t.Key); len(t.Values) > 0 {
+			out.Values = append(out.Values, treatmentValues{t.Title(), jsonValues(t.Values)})
 		}
-		return out
 	}
-	out.Changes = nil // against nothing
+	switch {
+	case p.Was == nil:
+		out.Changes = nil // there is no previous version
+		out.Keys = fmt.Sprintf("Your shop asks for it as %s, and is told %s.", def.Key, strings.Join(keys, " or "))
+	case len(out.Changes) == 0:
+		out.Text = "This is as it was: there is nothing to save."
+	}
+	return out
+}
+
+// jsonValues formats parameters as an application receives them, so that strings and numbers look different.
+func jsonValues(values map[string]experiment.Value) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		text := valueText(values[name])
+		if s, isString := values[name].Any().(string); isString {
+			text = strconv.Quote(s)
+		}
+		parts = append(parts, name+": "+text)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// enrollmentText says which share of all units a draft will enroll, and how it divides them.
+func enrollmentText(def experiment.Definition, layer client.Layer, domains []experiment.Domain, v *visit) string {
 	weights := 0
 	for _, t := range def.Treatments {
 		weights += t.Weight
 	}
-	var shares, keys []string
+	var shares []string
 	for _, t := range def.Treatments {
-		shares, keys = append(shares, fmt.Sprintf("%s get %s", percent(float64(t.Weight)/float64(weights)), t.Title())), append(keys, t.Key)
+		shares = append(shares, fmt.Sprintf("%s get %s", percent(float64(t.Weight)/float64(weights)), t.Title()))
 	}
-	units := words.Plural(layer.UnitType)
-	if layer.Domain != "" && layer.Domain != experiment.EveryoneDomain {
-		units += " of the domain " + layer.Domain
+	traffic := trafficOf(layer, domains)
+	text := fmt.Sprintf("Once you start it, %s of all %s%s take part%s. Of those %s.",
+		traffic.At(def, v.c.Now()), words.Plural(layer.UnitType), describeAudience(def), describeSchedule(def, v.zone), strings.Join(shares, ", "))
+	if n := len(def.Ramp); n > 0 {
+		text += fmt.Sprintf(" It opens step by step from %s, with %s first", dayAndTime(def.Ramp[0].At, v.zone), traffic.Of(def.Ramp[0].Slots))
+		if n > 1 {
+			text += fmt.Sprintf(" and %s from %s", traffic.Of(def.Ramp[n-1].Slots), dayAndTime(def.Ramp[n-1].At, v.zone))
+		}
+		text += "."
 	}
-	out.Text = fmt.Sprintf("Once you start it, %s of all %s%s take part%s. Of those %s.",
-		percent(share(def.Slots)), units, onlyWho(def), onlyWhen(def, zone), strings.Join(shares, ", "))
-	if len(def.Ramp) > 0 {
-		out.Text += fmt.Sprintf(" It opens step by step from %s, with %s first.", dayAndTime(def.Ramp[0].At, zone), percent(float64(def.Ramp[0].Slots)/experiment.SlotCount))
-	}
-	out.Keys = fmt.Sprintf("Your shop asks for it as %s, and is told %s.", def.Key, strings.Join(keys, " or "))
-	return out
+	return strings.TrimSpace(text + " " + traffic.Limit())
 }
 
-// onlyWho says which units may take part, if not all.
-func onlyWho(d experiment.Definition) string {
+// describeAudience returns a clause that describes the targeting, or "" if all units are eligible.
+func describeAudience(d experiment.Definition) string {
 	var must []string
 	if d.Eligible != "" {
 		must = append(must, "match the rule")
@@ -75,8 +113,8 @@ func onlyWho(d experiment.Definition) string {
 	return " who " + strings.Join(must, " and ")
 }
 
-// onlyWhen says when they may, if not always.
-func onlyWhen(d experiment.Definition, zone *time.Location) string {
+// describeSchedule returns a clause that describes the schedule and the enrollment limit, or "" if there are none.
+func describeSchedule(d experiment.Definition, zone *time.Location) string {
 	text := ""
 	if d.Start != nil {
 		text += ", but not before " + dayAndTime(*d.Start, zone)
@@ -94,7 +132,7 @@ func dayAndTime(t time.Time, zone *time.Location) string {
 	return t.In(zone).Format(dayLayout + ", 15:04")
 }
 
-// inZone returns changes with the times that the form has, not those of the API.
+// inZone returns the changes with their times formatted in the viewer's time zone, as in the form.
 func inZone(all []experiment.Change, zone *time.Location) []experiment.Change {
 	var local func(v any) any
 	local = func(v any) any {
@@ -106,7 +144,7 @@ func inZone(all []experiment.Change, zone *time.Location) []experiment.Change {
 		case []any:
 			steps := make([]any, len(x))
 			for i, one := range x {
-				step, _ := one.(map[string]any) // as a ramp has no other
+				step, _ := one.(map[string]any) // only a ramp is a list, and its steps are objects
 				slots, _ := step["slots"].(float64)
 				steps[i] = fmt.Sprintf("%s from %v", percent(slots/experiment.SlotCount), local(step["at"]))
 			}

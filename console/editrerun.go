@@ -8,9 +8,9 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// rerun saves a change for a new run. The one before is stopped first, so that its result is of the
-// definition that it had; people keep their treatments until the new one has begun.
-func (p *formPage) rerun(ctx context.Context, v *visit, def experiment.Definition) (client.Experiment, error) {
+// saveAsNewRun saves a change and starts a new run. It stops the current run first, so that the run's results keep the
+// old definition. Units keep their treatments until the new run starts.
+func (p *formPage) saveAsNewRun(ctx context.Context, v *visit, def experiment.Definition) (client.Experiment, error) {
 	note := experiment.Note{Reason: p.Reason, AcceptBias: true, DryRun: true}
 	e, err := v.api.ReviseExperiment(experiment.WithNote(ctx, note), def, p.Version)
 	if err != nil {
@@ -33,7 +33,7 @@ func (p *formPage) rerun(ctx context.Context, v *visit, def experiment.Definitio
 	}
 	if err != nil {
 		detail := err.Error()
-		if problem, ok := refused(err); ok {
+		if problem, ok := asProblem(err); ok {
 			detail = problemText(problem)
 		}
 		p.General = append(p.General, fmt.Sprintf("The run is stopped, but no new one has begun: %s Look at the experiment, and press “New run” there.", sentence(detail)))

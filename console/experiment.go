@@ -15,32 +15,34 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-type experimentPage struct { //nolint:recvcheck // templates get it by value
+type experimentPage struct { //nolint:recvcheck // templates receive it by value
 	client.Experiment
 	pending
 
-	Unit         string // what is treated: user
-	Units        string // the same for many
-	Share        string // of the layer
+	Unit         string // the unit type, such as "user"
+	Units        string // the plural of Unit
+	Share        string // the share of all units that the experiment enrolls
+	Traffic      traffic
+	Launch       *launchSummary // set for a draft, and while an approval is pending
 	Beside       []string
-	Arms         []arm
-	Values       []string // names of what treatments set
+	Arms         []treatmentRow
+	Values       []string // the names of the treatments' parameters
 	Steps        []stepLink
 	Result       *result
-	Properties   []string // that it can be broken down by
-	VersionsLate bool     // the script fetches them
+	Properties   []string // the properties that are available for a breakdown
+	VersionsLate bool     // the script loads Versions later
 	Notes        notesPart
-	Past         bool // it has come about somehow
-	Soon         bool // and that takes no longer to tell than the report
+	Past         bool // the run has a history of results to show
+	Soon         bool // that history loads about as fast as the report
 	Versions     []version
-	Asked        int    // the run whose result is shown; 0: the latest
-	Ask          string // how a shop asks for it
-	Alone        bool   // for somebody without a token: the result, and no link to anything else
-	Making       makingPart
+	Asked        int    // the requested run, or 0 for the latest
+	Ask          string // example API requests for the application
+	Alone        bool   // for a share link: only the results, without links to other pages
+	Making       definitionNotices
 	Rights       rightsPart
 }
 
-// Runs returns the numbers of all, if there are several.
+// Runs returns all run numbers, or nil if there is at most one run.
 func (p experimentPage) Runs() []int {
 	var all []int
 	for no := 1; p.Run != nil && p.Run.No > 1 && no <= p.Run.No; no++ {
@@ -49,18 +51,18 @@ func (p experimentPage) Runs() []int {
 	return all
 }
 
-// Shown is the number of the run whose result the page has.
+// Shown returns the number of the run whose results the page shows.
 func (p experimentPage) Shown() int { return cmp.Or(p.Asked, p.Run.No) }
 
-// arm is a treatment as people read it.
-type arm struct {
+// treatmentRow is a treatment, formatted for display.
+type treatmentRow struct {
 	experiment.Treatment
 
 	Share  string
-	Values []string // in the order of the page's names
+	Values []string // in the order of experimentPage.Values
 }
 
-// version is one change in the history, with its differences.
+// version is one entry of an experiment's version history, with its changes.
 type version struct {
 	client.Version
 
@@ -77,70 +79,80 @@ type change struct {
 
 func (c *console) experiment(v *visit) error {
 	if v.r.FormValue(partParam) == "versions" {
-		versions, err := v.versions(v.r.PathValue("key"))
+		e, err := v.api.Experiment(v.ctx, v.r.PathValue("key"))
 		if err != nil {
 			return err
 		}
-		return v.write(http.StatusOK, "experiment", "versions", "", experimentPage{Versions: versions})
+		versions, err := v.loadVersions(e.Key, content.NamesOf(e.Definition))
+		if err != nil {
+			return err
+		}
+		return v.render(http.StatusOK, "experiment", "versions", "", experimentPage{Versions: versions})
 	}
 	if q := v.r.URL.Query(); q.Has(partParam) || isResultFile(q.Get(downloadParam)) {
-		return c.late(v)
+		return c.serveResultPart(v)
 	}
-	page, err := v.experimentPage()
+	page, err := v.loadExperimentPage()
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "experiment", page.Title(), page)
 }
 
-func (v *visit) experimentPage() (page experimentPage, err error) {
-	ctx, cancel := v.soon()
+func (v *visit) loadExperimentPage() (page experimentPage, err error) {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil {
 		return page, err
 	}
-	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.run()}
-	if err := page.describe(ctx, v.api); err != nil {
+	page = experimentPage{Experiment: e, Steps: stepsFrom(e), Asked: v.requestedRun()}
+	if err := page.addSetup(ctx, v); err != nil {
 		return page, err
 	}
 	if page.Notes, err = v.notesPart(ctx, e.Key); err != nil {
 		return page, err
 	}
-	if page.Making, err = newMakingPart(ctx, v, e); err != nil {
+	if page.Making, err = newDefinitionNotices(ctx, v, e); err != nil {
 		return page, err
 	}
 	if page.Rights, err = newRightsPart(ctx, v, e); err != nil {
 		return page, err
 	}
+	if e.State == experiment.StateDraft || page.Rights.Review.Waits {
+		page.Launch = v.launchSummary(ctx, e.Definition)
+	}
 	if e.Run != nil {
-		err = page.report(v)
+		err = page.addReport(v)
 	}
 	if err == nil && !page.VersionsLate {
-		page.Versions, err = v.versions(e.Key)
+		page.Versions, err = v.loadVersions(e.Key, content.NamesOf(e.Definition))
 	}
 	return page, err
 }
 
-func (v *visit) versions(key string) (out []version, err error) {
-	ctx, cancel := v.soon()
+func (v *visit) loadVersions(key string, names content.Names) (out []version, err error) {
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := client.Versions(ctx, v.api, key)
+	all, err := v.api.Versions().List(ctx, key)
 	for _, one := range all {
+		if one.Author == "xpd" {
+			one.Reason = names.Reason(one.Reason)
+		}
 		out = append(out, newVersion(one))
 	}
 	return out, err
 }
 
-// describe says who gets what.
-func (p *experimentPage) describe(ctx context.Context, api *client.Client) error {
-	layers, err := api.Layers(ctx)
+// addSetup adds the traffic share, the other experiments of the layer, the treatments and the example requests.
+func (p *experimentPage) addSetup(ctx context.Context, v *visit) error {
+	layer, domains, err := v.layerAndDomains(ctx, p.Layer)
 	if err != nil {
 		return err
 	}
-	p.Unit = unitType(layers, p.Layer)
-	p.Units, p.Share = words.Plural(p.Unit), percent(share(p.Slots))
-	all, err := api.Experiments(ctx, "")
+	p.Unit, p.Traffic = layer.UnitType, trafficOf(layer, domains)
+	p.Units, p.Share = words.Plural(p.Unit), p.Traffic.At(p.Definition, lastEnrolling(p.Experiment, v.c.Now()))
+	all, err := v.api.Experiments(ctx, "")
 	if err != nil {
 		return err
 	}
@@ -158,11 +170,11 @@ func (p *experimentPage) describe(ctx context.Context, api *client.Client) error
 	}
 	p.Values = slices.Sorted(maps.Keys(names))
 	for _, t := range p.Treatments {
-		a := arm{Treatment: t, Share: percent(float64(t.Weight) / float64(max(1, weights)))}
+		a := treatmentRow{Treatment: t, Share: percent(float64(t.Weight) / float64(max(1, weights)))}
 		for _, name := range p.Values {
 			text := undefined
 			if value, ok := t.Values[name]; ok {
-				text = fmt.Sprint(value.Any())
+				text = valueText(value)
 			}
 			a.Values = append(a.Values, text)
 		}
@@ -176,15 +188,15 @@ POST /v1/exposures
 	return nil
 }
 
-// report adds the result, unless it takes long.
-func (p *experimentPage) report(v *visit) error {
+// addReport adds the results, unless they take too long to compute.
+func (p *experimentPage) addReport(v *visit) error {
 	found, err := v.fetchReport(p.Key, content.Settings{Run: p.Asked, Outlook: true})
 	if err != nil {
 		return err
 	}
 	p.pending, p.Properties = found.pending, found.preview.Properties
-	// To tell whether an edit biased the result, the API may have to count units.
-	p.VersionsLate = v.patience() == atOnce && found.preview.Seconds > quickly.Seconds()
+	// Listing the versions can be slow, because the API may have to count units to detect a biasing edit.
+	p.VersionsLate = v.timeBudget() == budgetWithScript && found.preview.Seconds > budgetWithoutScript.Seconds()
 	p.Past, p.Soon = p.Late, !found.preview.Large
 	if r := found.report; r != nil {
 		p.Result, p.Past = newNamedResult(*r, p.Definition, p.Unit), !r.MovedOut && r.Exposed() > 0
@@ -192,20 +204,20 @@ func (p *experimentPage) report(v *visit) error {
 	return nil
 }
 
-// late is the result alone, which the script puts into the page, or a file of it.
-func (c *console) late(v *visit) error {
+// serveResultPart serves only the results: as a fragment for the script, or as a download.
+func (c *console) serveResultPart(v *visit) error {
 	e, unit, err := v.experimentWithUnit()
 	if err != nil {
 		return err
 	}
-	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.run()}
-	if err := page.report(v); err != nil {
+	page := experimentPage{Experiment: e, Unit: unit, Units: words.Plural(unit), Asked: v.requestedRun()}
+	if err := page.addReport(v); err != nil {
 		return err
 	}
 	if file := v.r.FormValue(downloadParam); page.Result != nil && isResultFile(file) {
 		return v.sendSheet(file, page.Result.cells(""))
 	}
-	return v.write(http.StatusOK, "experiment", "part", "", page)
+	return v.render(http.StatusOK, "experiment", "part", "", page)
 }
 
 func newVersion(v client.Version) version {
@@ -216,18 +228,18 @@ func newVersion(v client.Version) version {
 	case len(v.Changes) == 0:
 		out.Title = "Saved without a change"
 	default:
-		out.Title = titleOf(v.Changes)
+		out.Title = summarizeChanges(v.Changes)
 	}
 	return out
 }
 
-// titleOf sums up what was changed.
-func titleOf(changes []experiment.Change) string {
+// summarizeChanges returns a title for a version with the given changes.
+func summarizeChanges(changes []experiment.Change) string {
 	var names []string
 	for _, c := range changes {
 		switch c.Field {
 		case "state":
-			return sentenceCase(stateVerb(plain(c.To), plain(c.From)))
+			return sentenceCase(stateVerb(formatJSONValue(c.To), formatJSONValue(c.From)))
 		case "switched_off":
 			if c.To == nil {
 				return "Switched on again"
@@ -255,7 +267,7 @@ func stateVerb(to, from string) string {
 
 func sentenceCase(s string) string { return strings.TrimSuffix(sentence(s), ".") }
 
-// fieldName is the name of a part of an experiment without what code needs.
+// fieldName converts the path of an experiment's field to a readable name.
 func fieldName(field string) string {
 	parts := strings.Split(field, ".")
 	switch kind := strings.TrimSuffix(parts[0], "s"); {
@@ -268,7 +280,7 @@ func fieldName(field string) string {
 	}
 	return cmp.Or(map[string]string{
 		"eligible": "rule for who takes part", "slots": "share of the traffic", "requires": "required experiments", "aa": "A/A test",
-		"withhold_shipped": "keeping back of what is shipped", "max_units": "largest size", "planned_units": "planned size",
+		"withhold_shipped": "keeping back of what is shipped", "max_units": "largest size", "planned_units": "planned size", "follow_up_hours": "follow-up period",
 		"expected_units": "expected size", "fixed_horizon": "way of judging", "emptied": "withdrawal", "start": "start date", "end": "end date",
 	}[field], strings.ReplaceAll(field, "_", " "))
 }
@@ -276,13 +288,13 @@ func fieldName(field string) string {
 func newChanges(all []experiment.Change) []change {
 	out := make([]change, 0, len(all))
 	for _, c := range all {
-		from, to := plainly(c)
+		from, to := formatChange(c)
 		out = append(out, change{Field: fieldName(c.Field), From: from, To: to, Effect: effectOf(c.Effect), Why: sentence(c.Why)})
 	}
 	return out
 }
 
-// effectOf says whom a change is for.
+// effectOf returns the label that says which units a change affects.
 func effectOf(e experiment.Effect) label {
 	switch e {
 	case experiment.EffectNothing:

@@ -14,39 +14,40 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// listedAtOnce is how many rows the list shows.
-const listedAtOnce = 50
+// listPageSize is the number of rows on one page of the experiment list.
+const listPageSize = 50
 
 type experimentList struct {
-	Unseen int // rows beyond the first ones, which need only be counted
+	Unseen int // the number of rows after the first page, which are not rendered
 	Query  string
-	State  string // "" is all but archived ones
+	State  string // the state filter; empty means all except archived
 	Tabs   []tab
-	Rows   []listed
-	Any    bool // there are some, whatever is looked for
+	Rows   []experimentRow
+	Any    bool // at least one experiment exists, regardless of filters
+	File   bool // the list is downloaded, with one fact per column
 }
 
-// tab is a filter with how many it leaves.
+// tab is a state filter with its number of matches.
 type tab struct {
 	Name, State string
 	Count       int
 	Current     bool
 }
 
-// listed is an experiment with what the list says of its layer.
-type listed struct {
+// experimentRow is one row of the experiment list.
+type experimentRow struct {
 	client.Experiment
 
-	Units string        // what they are called
-	Share string        // of the layer's units
-	Gist  *content.Gist // until the script has loaded the result
+	Units string        // the plural of the unit type
+	Share string        // the share of all units that the experiment enrolls
+	Gist  *content.Gist // the saved summary, shown until the script has loaded the results
 }
 
-// Load reports whether there is a result to be loaded.
-func (l listed) Load() bool { return l.Run != nil && l.State != experiment.StateArchived }
+// Load reports whether the script should load the experiment's results.
+func (l experimentRow) Load() bool { return l.Run != nil && l.State != experiment.StateArchived }
 
 func (c *console) experiments(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	all, err := v.api.Experiments(ctx, "")
 	if err != nil {
@@ -56,29 +57,38 @@ func (c *console) experiments(v *visit) error {
 	if err != nil {
 		return err
 	}
-	gists, err := v.gists()
+	domains, err := v.api.Targets().Domains(ctx)
 	if err != nil {
 		return err
 	}
 	page := experimentList{Query: strings.TrimSpace(v.r.FormValue("q")), State: v.r.FormValue("state"), Any: len(all) > 0}
-	all = slices.DeleteFunc(all, func(e client.Experiment) bool { return !matches(e, page.Query) })
-	page.Tabs = tabs(all, page.State)
-	for _, e := range all {
-		if inTab(e, page.State) {
-			page.Rows = append(page.Rows, listed{e, words.Plural(unitType(layers, e.Layer)), percent(share(e.Slots)), gists[e.Key]})
-		}
+	all = slices.DeleteFunc(all, func(e client.Experiment) bool { return !matchesQuery(e, page.Query) })
+	page.Tabs = stateTabs(all, page.State)
+	all = slices.DeleteFunc(all, func(e client.Experiment) bool { return !inTab(e, page.State) })
+	var gists map[string]*content.Gist
+	if page.File = v.r.URL.Query().Has(downloadParam); page.File {
+		gists, err = v.currentSummaries(all)
+	} else {
+		gists, err = v.savedSummaries()
 	}
-	slices.SortFunc(page.Rows, func(a, b listed) int {
-		return cmp.Or(cmp.Compare(rank(a.State), rank(b.State)), b.UpdatedAt.Compare(a.UpdatedAt), strings.Compare(a.Key, b.Key))
+	if err != nil {
+		return err
+	}
+	for _, e := range all {
+		traffic := trafficOf(catalog{layers: layers}.layer(e.Layer), domains)
+		page.Rows = append(page.Rows, experimentRow{e, words.Plural(unitType(layers, e.Layer)), traffic.At(e.Definition, lastEnrolling(e, v.c.Now())), gists[e.Key]})
+	}
+	slices.SortFunc(page.Rows, func(a, b experimentRow) int {
+		return cmp.Or(cmp.Compare(stateRank(a.State), stateRank(b.State)), b.UpdatedAt.Compare(a.UpdatedAt), strings.Compare(a.Key, b.Key))
 	})
-	if q := v.r.URL.Query(); !q.Has(sortParam) && !q.Has(rowsParam) && !q.Has(downloadParam) && len(page.Rows) > listedAtOnce {
-		page.Rows, page.Unseen = page.Rows[:listedAtOnce], len(page.Rows)-listedAtOnce
+	if q := v.r.URL.Query(); !q.Has(sortParam) && !q.Has(rowsParam) && !page.File && len(page.Rows) > listPageSize {
+		page.Rows, page.Unseen = page.Rows[:listPageSize], len(page.Rows)-listPageSize
 	}
 	return v.show(http.StatusOK, "experiments", "Experiments", page)
 }
 
-// matches reports whether every word of query is in what people have written about e.
-func matches(e client.Experiment, query string) bool {
+// matchesQuery reports whether every word of query occurs in the searchable fields of e.
+func matchesQuery(e client.Experiment, query string) bool {
 	parts := []string{e.Key, e.Name, e.Description, e.Owner, e.Layer, string(e.State)}
 	for _, t := range e.Treatments {
 		parts = append(parts, t.Key, t.Name)
@@ -96,12 +106,12 @@ func inTab(e client.Experiment, state string) bool {
 	return string(e.State) == state || state == "all" || state == "" && e.State != experiment.StateArchived
 }
 
-func tabs(all []client.Experiment, current string) []tab {
+func stateTabs(all []client.Experiment, current string) []tab {
 	out := []tab{{Name: "All"}}
 	if current == "all" || slices.ContainsFunc(all, func(e client.Experiment) bool { return e.State == experiment.StateArchived }) {
 		out = []tab{{Name: "All", State: "all"}, {Name: "Not archived"}}
 	}
-	for _, s := range states() {
+	for _, s := range statesInOrder() {
 		name := string(s)
 		out = append(out, tab{Name: strings.ToUpper(name[:1]) + name[1:], State: name})
 	}
@@ -116,12 +126,12 @@ func tabs(all []client.Experiment, current string) []tab {
 	return slices.DeleteFunc(out, func(t tab) bool { return t.Count == 0 && t.State != "" && !t.Current })
 }
 
-// states returns all in the order in which people care for them.
-func states() []experiment.State {
+// statesInOrder returns all states in display order, most relevant first.
+func statesInOrder() []experiment.State {
 	return []experiment.State{experiment.StateRunning, experiment.StatePaused, experiment.StateDraft, experiment.StateStopped, experiment.StateArchived}
 }
 
-func rank(s experiment.State) int { return slices.Index(states(), s) }
+func stateRank(s experiment.State) int { return slices.Index(statesInOrder(), s) }
 
 func unitType(layers []client.Layer, key string) string {
 	i := slices.IndexFunc(layers, func(l client.Layer) bool { return l.Key == key })
@@ -131,16 +141,17 @@ func unitType(layers []client.Layer, key string) string {
 	return layers[i].UnitType
 }
 
-// summaryPart is what the list tells of a report.
+// summaryPart is the summary of a report in the experiment list.
 type summaryPart struct {
 	Report  *content.Report
+	Gist    *content.Gist
 	Problem string
 	Units   int64
-	Today   int64 // that did something
+	Today   int64 // the number of units that were active today
 }
 
-// summary is for the list, which does not wait for reports.
-func (c *console) summary(v *visit) error {
+// serveSummary serves one experiment's summary as a fragment, so that the list need not wait for reports.
+func (c *console) serveSummary(v *visit) error {
 	e, err := v.api.Experiment(v.ctx, v.r.PathValue("key"))
 	if err != nil {
 		return err
@@ -155,18 +166,19 @@ func (c *console) summary(v *visit) error {
 	}
 	if r := found.report; r != nil {
 		content.NamesOf(e.Definition).Put(r)
-		if part.Units = r.Exposed(); !found.preview.Large && e.State.Live() { // today's figures are read from the events
-			part.Today = v.today(e.Key)
+		part.Gist = new(r.Gist())
+		if part.Units = r.Exposed(); !found.preview.Large && e.State.Live() { // today's count reads raw events, which is slow for a large run
+			part.Today = v.activeToday(e.Key)
 		}
 	}
 	return v.fragment("summary", part)
 }
 
-// today returns how many units of an experiment have done something on this day of the viewer,
-// 0 if that is not known.
-func (v *visit) today(key string) int64 {
+// activeToday returns the number of an experiment's units that had an event today in the viewer's time zone, or 0 if
+// the request fails.
+func (v *visit) activeToday(key string) int64 {
 	day := v.c.Now().In(v.zone).Format(time.DateOnly)
-	s, err := client.Series(v.ctx, v.api, content.SeriesQuery{From: day, TimeZone: v.zone.String(), Experiment: key})
+	s, err := v.api.Reports().Series(v.ctx, content.SeriesQuery{From: day, TimeZone: v.zone.String(), Experiment: key})
 	n := int64(0)
 	for _, p := range s.Points {
 		if err == nil && p.Date == day {
@@ -176,8 +188,8 @@ func (v *visit) today(key string) int64 {
 	return n
 }
 
-// run returns the number of the one that the viewer asks for; 0 is the latest.
-func (v *visit) run() int {
-	no, _ := strconv.Atoi(v.r.FormValue("run")) // what is no number asks for none
+// requestedRun returns the run number in the request, or 0 for the latest run.
+func (v *visit) requestedRun() int {
+	no, _ := strconv.Atoi(v.r.FormValue("run")) // an invalid number selects the latest run
 	return max(no, 0)
 }

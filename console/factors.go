@@ -10,16 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// factorRow is what a level of a factor does on average over the others, or what several do
-// together beyond that.
+// factorRow is the main effect of a factor's level, or an interaction effect of several factors.
 type factorRow struct {
 	resultRow
 
 	Factor, Levels string
 }
 
-// tellFactors adds the effects of m's factors, which defined tells the first levels of.
-func (v *metricView) tellFactors(r content.Report, m content.Metric, defined []experiment.Factor) {
+// addFactors adds the factor effects of m. The first level of each factor in defined is the reference level.
+func (v *metricView) addFactors(r content.Report, m content.Metric, defined []experiment.Factor) {
 	scale := content.Scale{Kind: m.Kind, Currency: m.Currency}
 	var effects []figure.Effect
 	for _, f := range m.Factors {
@@ -29,8 +28,8 @@ func (v *metricView) tellFactors(r content.Report, m content.Metric, defined []e
 				levels[i] = fmt.Sprint(level.Any())
 			}
 			row := factorRow{Factor: strings.Join(f.Factors, " with "), Levels: strings.Join(levels, " with ")}
-			row.Change, row.Interval = changeOf(c.Difference, scale)
-			row.Chance, row.Verdict = pValue(c.P), labelOf(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P}))
+			row.setEffect(c.Difference, c.P, scale)
+			row.Verdict = labelOf(r.Find(m, content.Comparison{Difference: c.Difference, P: c.P, Decisive: c.P}))
 			i := slices.IndexFunc(defined, func(d experiment.Factor) bool { return d.Name == f.Factors[0] })
 			switch {
 			case len(f.Factors) > 1:

@@ -12,7 +12,7 @@ func feedRoutes(*console) map[string]handler {
 	return map[string]handler{"GET feeds": feedsPage, "GET feeds/{name}": feedPage, "POST feeds/{name}": changeFeed}
 }
 
-func feedPlaces() []navEntry {
+func feedNavEntries() []navEntry {
 	return []navEntry{{Path: "feeds", Name: "Feeds", Roles: []access.Role{access.RoleDBA, access.RoleExperimenter}, Order: 65}}
 }
 
@@ -33,9 +33,9 @@ func newFeedRow(f client.Feed) feedRow {
 }
 
 func feedsPage(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := client.Feeds{Client: v.api}.List(ctx)
+	all, err := v.api.Feeds().List(ctx)
 	if err != nil {
 		return err
 	}
@@ -49,9 +49,9 @@ func feedsPage(v *visit) error {
 func feedPage(v *visit) error { return showFeed(v, http.StatusOK, "") }
 
 func showFeed(v *visit, status int, problem string) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	feeds, name := client.Feeds{Client: v.api}, v.r.PathValue("name")
+	feeds, name := v.api.Feeds(), v.r.PathValue("name")
 	f, err := feeds.Get(ctx, name)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func showFeed(v *visit, status int, problem string) error {
 }
 
 func changeFeed(v *visit) (err error) {
-	feeds, name := client.Feeds{Client: v.api}, v.r.PathValue("name")
+	feeds, name := v.api.Feeds(), v.r.PathValue("name")
 	switch do := v.r.PostFormValue("do"); do {
 	case "run":
 		_, err = feeds.Run(v.ctx, name, client.FeedRange{})
@@ -82,10 +82,10 @@ func changeFeed(v *visit) (err error) {
 	default:
 		return errNoPage
 	}
-	if p, answered := refused(err); answered && p.Status == http.StatusUnprocessableEntity {
+	if p, answered := asProblem(err); answered && p.Status == http.StatusUnprocessableEntity {
 		return showFeed(v, p.Status, "Nothing was done: "+p.Detail)
 	} else if err != nil {
 		return err
 	}
-	return v.goTo(Root + "feeds/" + url.PathEscape(name) + "?done=changed")
+	return v.redirect(Root + "feeds/" + url.PathEscape(name) + "?done=changed")
 }

@@ -11,16 +11,16 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// maxKey leaves room for the number that tells two keys apart.
-const maxKey = 60
+// maxKeyLength leaves space for the numeric suffix that makes a key unique.
+const maxKeyLength = 60
 
 var (
-	validKey  = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
-	notForKey = regexp.MustCompile(`[^a-z0-9-]+`)
+	validKey        = regexp.MustCompile(`^[a-z0-9_-]{1,64}$`)
+	invalidKeyChars = regexp.MustCompile(`[^a-z0-9-]+`)
 )
 
-// keyFrom makes a key of what people call something, such as gruener_knopf of "Grüner Knopf". It is
-// empty if the name has no Latin letter and no digit.
+// keyFrom derives a key from a display name, such as gruener_knopf from "Grüner Knopf". It returns "" if the name has
+// no Latin letter and no digit.
 func keyFrom(name string) string {
 	if validKey.MatchString(name) {
 		return name
@@ -32,18 +32,17 @@ func keyFrom(name string) string {
 		}
 		return r
 	}, norm.NFD.String(name))
-	key := strings.Trim(notForKey.ReplaceAllString(name, "_"), "_-")
-	return strings.TrimRight(key[:min(len(key), maxKey)], "_-")
+	key := strings.Trim(invalidKeyChars.ReplaceAllString(name, "_"), "_-")
+	return strings.TrimRight(key[:min(len(key), maxKeyLength)], "_-")
 }
 
-// naming is a key and a name as people have typed them: either may be left out, and a name may
-// stand where the key should.
-type naming struct{ Key, Name string }
+// keyAndName is a key and a name as the user typed them. Either may be empty, and the key input may contain a name.
+type keyAndName struct{ Key, Name string }
 
-// settled returns both as they are stored.
-func (n naming) settled() naming {
+// normalized returns the key and the name to store.
+func (n keyAndName) normalized() keyAndName {
 	if !validKey.MatchString(n.Key) {
-		n = naming{keyFrom(cmp.Or(n.Key, n.Name)), cmp.Or(n.Name, n.Key)}
+		n = keyAndName{keyFrom(cmp.Or(n.Key, n.Name)), cmp.Or(n.Name, n.Key)}
 		if n.Name == n.Key {
 			n.Name = ""
 		}
@@ -51,16 +50,16 @@ func (n naming) settled() naming {
 	return n
 }
 
-// settleAll is settled for the rows of a list. Keys that it makes differ from all others, also where
-// names give none, or the same.
-func settleAll(kind string, all []naming) []naming {
+// normalizeAll normalizes the rows of a list. Every key that it derives is unique, even if the names are equal or yield
+// no key.
+func normalizeAll(kind string, all []keyAndName) []keyAndName {
 	out := slices.Clone(all)
 	for i, typed := range all {
-		n := typed.settled()
+		n := typed.normalized()
 		if !validKey.MatchString(typed.Key) && n.Name != "" {
 			base := cmp.Or(n.Key, fmt.Sprintf("%s_%d", kind, i+1))
 			n.Key = base
-			for no := 2; slices.ContainsFunc(out, func(o naming) bool { return o.Key == n.Key }); no++ {
+			for no := 2; slices.ContainsFunc(out, func(o keyAndName) bool { return o.Key == n.Key }); no++ {
 				n.Key = fmt.Sprintf("%s_%d", base, no)
 			}
 		}

@@ -15,11 +15,11 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// problems are messages by the field that they are about.
+// problems maps field names to error messages. Its parse methods record an error for the field if the text is invalid.
 type problems map[string]string
 
-// number reads a number that may be left out.
-func (p problems) number(field, text string) float64 {
+// parseNumber parses an optional number.
+func (p problems) parseNumber(field, text string) float64 {
 	if text == "" {
 		return 0
 	}
@@ -37,15 +37,15 @@ func (p problems) number(field, text string) float64 {
 
 func withoutPercent(text string) string { return strings.TrimSpace(strings.TrimSuffix(text, "%")) }
 
-// groupedDigits is a number with a mark between its thousands.
+// groupedDigits matches a number with thousands separators.
 var groupedDigits = regexp.MustCompile(`^[1-9]\d{0,2}([,.' \x{a0}\x{202f}]\d{3})+$`)
 
-// whole reads a whole number that may be left out, also as 10,000 or, of a weight, as 50 %.
-func (p problems) whole(field, text string) int64 {
+// parseInt parses an optional integer. It also accepts forms such as 10,000 and, for a weight, 50 %.
+func (p problems) parseInt(field, text string) int64 {
 	if text == "" {
 		return 0
 	}
-	if groupedDigits.MatchString(text) && !strings.HasSuffix(field, ".weight") { // 33.333 is a third
+	if groupedDigits.MatchString(text) && !strings.HasSuffix(field, ".weight") { // as a weight, 33.333 is a decimal
 		text = strings.Join(strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsDigit(r) }), "")
 	}
 	n, err := strconv.ParseInt(withoutPercent(text), 10, 64)
@@ -55,8 +55,8 @@ func (p problems) whole(field, text string) int64 {
 	return n
 }
 
-// time reads a time that may be left out. One that is as it was keeps its seconds.
-func (p problems) time(field, text string, was *time.Time, zone *time.Location) *time.Time {
+// parseTime parses an optional time. A time that is unchanged from was keeps its seconds.
+func (p problems) parseTime(field, text string, was *time.Time, zone *time.Location) *time.Time {
 	if text == localTime(was, zone) {
 		return was
 	}
@@ -71,19 +71,16 @@ func (p problems) time(field, text string, was *time.Time, zone *time.Location) 
 	return &at
 }
 
-// values reads a line for each value, such as button: green. What looks like a number is one,
-// unless it stands in quotes.
-func (p problems) values(field, text string) map[string]experiment.Value {
+// parseValues parses one parameter per line, such as "button: green". A value that looks like a number is a number,
+// unless it is quoted.
+func (p problems) parseValues(field, text string) map[string]experiment.Value {
 	var out map[string]experiment.Value
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line == "" {
 			continue
 		}
-		name, value, found := strings.Cut(line, ":")
-		if !found {
-			name, value, found = strings.Cut(line, "=")
-		}
+		name, value, found := cutValue(line)
 		if !found {
 			p[field] = "Write a line for each, such as: button: green"
 			return out
@@ -91,20 +88,31 @@ func (p problems) values(field, text string) map[string]experiment.Value {
 		if out == nil {
 			out = map[string]experiment.Value{}
 		}
-		out[strings.TrimSpace(name)] = valueFrom(strings.TrimSpace(value))
+		out[name] = valueFrom(value)
 	}
 	return out
 }
 
-func valueFrom(text string) experiment.Value {
-	var v experiment.Value
-	if json.Unmarshal([]byte(text), &v) == nil {
-		return v
+// cutValue splits a line such as button: green.
+func cutValue(line string) (name, value string, found bool) {
+	if name, value, found = strings.Cut(line, ":"); !found {
+		name, value, found = strings.Cut(line, "=")
 	}
-	return experiment.StringValue(text)
+	return strings.TrimSpace(name), strings.TrimSpace(value), found
 }
 
-// valuesText is what values reads.
+// valueFrom reads text as JSON if it can. Digits that do not fit an integer stay a string, because
+// they are an id that a float would round.
+func valueFrom(text string) experiment.Value {
+	var v experiment.Value
+	err := json.Unmarshal([]byte(text), &v)
+	if _, isFloat := v.Any().(float64); err != nil || isFloat && !strings.ContainsAny(text, ".eE") {
+		return experiment.StringValue(text)
+	}
+	return v
+}
+
+// valuesText is the inverse of parseValues.
 func valuesText(all map[string]experiment.Value) string {
 	lines := make([]string, 0, len(all))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -113,7 +121,7 @@ func valuesText(all map[string]experiment.Value) string {
 	return strings.Join(lines, "\n")
 }
 
-// valueText is what valueFrom reads.
+// valueText is the inverse of valueFrom.
 func valueText(v experiment.Value) string {
 	s, isText := v.Any().(string)
 	if isText && s != "" && valueFrom(s).Equal(v) && s == strings.TrimSpace(s) && !strings.Contains(s, "\n") {
@@ -126,8 +134,8 @@ func valueText(v experiment.Value) string {
 	return string(text)
 }
 
-// levels reads a value a line.
-func levels(text string) []experiment.Value {
+// parseLevels parses one factor level per line.
+func parseLevels(text string) []experiment.Value {
 	var out []experiment.Value
 	for line := range strings.Lines(text) {
 		if line = strings.TrimSpace(line); line != "" {
@@ -137,7 +145,7 @@ func levels(text string) []experiment.Value {
 	return out
 }
 
-// levelsText is what levels reads.
+// levelsText is the inverse of parseLevels.
 func levelsText(all []experiment.Value) string {
 	lines := make([]string, len(all))
 	for i, v := range all {
@@ -146,7 +154,7 @@ func levelsText(all []experiment.Value) string {
 	return strings.Join(lines, "\n")
 }
 
-// splitList reads a list of names, nil if there are none.
+// splitList splits names at commas and spaces. It returns nil if there are none.
 func splitList(text string) []string {
 	all := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 	if len(all) == 0 {
@@ -155,7 +163,7 @@ func splitList(text string) []string {
 	return all
 }
 
-// localLayout is that of a field for a day and a time.
+// localLayout is the format of a datetime-local input.
 const localLayout = "2006-01-02T15:04"
 
 func localTime(t *time.Time, zone *time.Location) string {
@@ -172,7 +180,7 @@ func numberText(v float64) string {
 	return strconv.FormatFloat(v, 'f', -1, 64)
 }
 
-// shareText is a number of slots in percent, as slotsOf takes it.
+// shareText formats a number of slots as a percentage. It is the inverse of slotsOf.
 func shareText(slots int) string { return strconv.FormatFloat(float64(slots)/100, 'f', -1, 64) }
 
 func slotsOf(percent float64) int { return int(math.Round(100 * percent)) }

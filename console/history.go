@@ -4,15 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// historyPage is how the result of an experiment came about.
+// historyPage shows how an experiment's results developed over time.
 type historyPage struct {
 	pending
 	content.History
@@ -21,57 +21,66 @@ type historyPage struct {
 	Name   string
 	Dated  []note
 	Called content.Names
-	Asked  int      // the run; 0: the latest
-	Metric string   // that is shown
-	Names  []string // of all metrics
-	Split  string   // when it broke
+	Asked  int      // the requested run, or 0 for the latest
+	Metric string   // the key of the selected metric
+	Names  []string // the keys of all metrics
+	Split  string   // describes when a sample ratio mismatch began
 	Notes  []string
 	Charts []chart
-	Head   []string
-	Lines  [][]string
+	Head   []historyCell
+	Lines  [][]historyCell
+
+	AnalysisRows []analysisRow // the interim analyses of a group sequential test
 }
+
+// historyCell is a heading or a cell in the table of days. File holds the cell's columns for a download, if they differ
+// from Text.
+type historyCell struct{ Text, File string }
 
 func (c *console) history(v *visit) error {
 	e, unit, err := v.experimentWithUnit()
 	if err != nil {
 		return err
 	}
-	page := historyPage{Key: e.Key, Name: e.Title(), Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.run()}
+	page := historyPage{Key: e.Key, Name: e.Title(), Called: content.NamesOf(e.Definition), Metric: v.r.FormValue("metric"), Asked: v.requestedRun()}
 	if e.Run != nil && page.Asked != 0 && page.Asked != e.Run.No {
-		e.Metrics = nil // it may have had others: the history names them
+		e.Metrics = nil // an earlier run may have had other metrics, which the history lists
 	}
 	if page.Metric == "" {
 		page.Metric = mainMetric(e.Metrics)
 	}
 	q := content.HistoryQuery{TimeZone: v.zone.String(), Settings: content.Settings{Run: page.Asked}}
-	if len(e.Metrics) > 0 { // else there are only the usual two
+	if len(e.Metrics) > 0 { // otherwise there are only the two default metrics
 		q.Metrics = []string{page.Metric}
 	}
 	for _, m := range e.Metrics {
 		page.Names = append(page.Names, m.Key)
 	}
-	notes, err := v.notes(v.ctx, e.Key)
+	notes, err := v.loadNotes(v.ctx, e.Key)
 	if err != nil {
 		return err
 	}
-	page.pending, err = v.later(func(ctx context.Context) error {
-		h, err := client.ReportHistory(ctx, v.api, e.Key, q)
+	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
+		h, err := v.api.Reports().History(ctx, e.Key, q)
 		if err == nil {
 			page.fill(h, words.Plural(unit))
-			page.Dated = markAll(page.Charts, notes, true)
+			if v.r.FormValue(partParam) != "whole" { // the experiment page already lists the analyses
+				page.AnalysisRows = analysisRows(h.Analyses, page.Called)
+			}
+			page.Dated = markCharts(page.Charts, notes, true)
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if v.r.FormValue(partParam) == "whole" { // for the experiment's page
+	if v.r.FormValue(partParam) == "whole" { // embedded in the experiment page
 		return v.fragment("history", page)
 	}
 	return v.showOrPart("history", "How "+page.Name+" came about", page)
 }
 
-// mainMetric returns the first goal.
+// mainMetric returns the key of the first goal, or else of the first metric.
 func mainMetric(all []experiment.Metric) string {
 	if i := slices.IndexFunc(all, experiment.Metric.IsGoal); i >= 0 {
 		return all[i].Key
@@ -100,11 +109,11 @@ func (p *historyPage) fill(h content.History, units string) {
 	if text := h.MethodText(); text != "" {
 		p.Notes = append(p.Notes, text)
 	}
-	p.Head = []string{"Day"}
+	p.Head = []historyCell{{Text: "Day"}}
 	for _, day := range h.Days {
-		p.Lines = append(p.Lines, []string{dateText(day.Date)})
+		p.Lines = append(p.Lines, []historyCell{{Text: dateText(day.Date)}})
 	}
-	p.countUnits(units)
+	p.addNewUnits(units)
 	shown, rest := h.ShownMetrics()
 	if rest != "" {
 		p.Notes = append(p.Notes, rest)
@@ -117,21 +126,21 @@ func (p *historyPage) fill(h content.History, units string) {
 			p.Notes = append(p.Notes, sentence(p.Called.Metric(m.Metric)+": "+m.Problem))
 		}
 		if len(m.Days) > 0 {
-			p.compare(m)
+			p.addComparisons(m)
 		}
 	}
 }
 
-// countUnits draws how many units were new, and where their split broke.
-func (p *historyPage) countUnits(units string) {
+// addNewUnits adds the columns and the chart of new units per day, and marks the start of a sample ratio mismatch.
+func (p *historyPage) addNewUnits(units string) {
 	s := content.Series{TimeZone: p.TimeZone, GeneratedAt: p.GeneratedAt}
 	broke := -1
 	for i, day := range p.Days {
 		for _, t := range day.Treatments {
 			s.Points = append(s.Points, content.SeriesPoint{Date: day.Date, Treatment: p.Called.Treatment(t.Treatment), Units: t.New})
-			p.Lines[i] = append(p.Lines[i], words.Count(t.New))
+			p.Lines[i] = append(p.Lines[i], historyCell{Text: words.Count(t.New)})
 			if i == 0 {
-				p.Head = append(p.Head, "New in "+p.Called.Treatment(t.Treatment))
+				p.Head = append(p.Head, historyCell{Text: "New in " + p.Called.Treatment(t.Treatment)})
 			}
 		}
 		if broke < 0 && p.SplitBroke != "" && day.Date >= p.SplitBroke {
@@ -143,13 +152,13 @@ func (p *historyPage) countUnits(units string) {
 		return
 	}
 	if broke >= 0 {
-		c.Broke, c.Note = pixel((float64(broke)+.5)*chartWidth/float64(len(p.Days))), "⚠ split broken by "+dateText(p.SplitBroke)
+		c.Broke, c.Note = roundPixel((float64(broke)+.5)*chartWidth/float64(len(p.Days))), "⚠ split broken by "+dateText(p.SplitBroke)
 	}
 	p.Charts = append(p.Charts, c)
 }
 
-// compare draws a metric, with a chart for each treatment but the control.
-func (p *historyPage) compare(m content.MetricHistory) {
+// addComparisons adds columns and a chart for each treatment's effect on a metric.
+func (p *historyPage) addComparisons(m content.MetricHistory) {
 	last := m.Days[len(m.Days)-1].Results
 	scale := m.Scale()
 	for j, r := range last {
@@ -160,15 +169,17 @@ func (p *historyPage) compare(m content.MetricHistory) {
 		if m.Currency != "" {
 			name += ", in " + m.Currency
 		}
-		p.Head = append(p.Head, name, "Interval")
-		t := trend{name: name, scale: scale, decides: !p.FixedHorizon}
+		p.Head = append(p.Head, historyCell{name, strings.ReplaceAll(name, "|", "/") + "|Change in"}, historyCell{"Interval", "Interval from|Interval to"})
+		t := trend{name: name, scale: scale, sequential: !p.FixedHorizon}
 		for i, day := range m.Days {
 			effect := scale.Effect(*day.Results[j].Difference, *day.Results[j].Lift)
-			change, within := changeOf(effect, scale)
-			p.Lines[i] = append(p.Lines[i], change, within)
+			var row resultRow
+			row.setEffect(effect, day.Results[j].P, scale)
+			f := row.File
+			p.Lines[i] = append(p.Lines[i], historyCell{row.Change, f.Change + "|" + f.ChangeIn}, historyCell{row.Interval, f.Low + "|" + f.High})
 			t.dates, t.effects = append(t.dates, day.Date), append(t.effects, effect)
 		}
-		if c, ok := t.draw(); ok {
+		if c, ok := t.toChart(); ok {
 			p.Charts = slices.Insert(p.Charts, max(0, len(p.Charts)-1), c)
 		}
 	}
@@ -177,8 +188,9 @@ func (p *historyPage) compare(m content.MetricHistory) {
 	}
 }
 
-// clearSince says from when on an interval has been on one side of no effect, or returns "".
-func clearSince(dates []string, effects []figure.Effect) string {
+// significantSince describes since when the confidence interval has excluded zero. It returns "" if the latest interval
+// includes zero.
+func significantSince(dates []string, effects []figure.Effect) string {
 	side := func(i figure.Interval) string {
 		switch {
 		case i.Defined && i.Low > 0:

@@ -12,16 +12,16 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// holdoutPage is what all experiments of a domain have brought together.
+// holdoutPage shows the combined effect of all experiments in a domain.
 type holdoutPage struct {
 	pending
 	content.HoldoutQuery
 
-	Keys   []string // of experiments, whose metrics it may be judged by
+	Keys   []string // the keys of the experiments whose metrics can be used
 	Result *result
 }
 
-// Ask is a field of the form.
+// Ask returns the template data for one form input.
 func (p holdoutPage) Ask(name, label, value, kind string) field {
 	f := field{Name: name, Label: label, Value: value, Type: kind}
 	if p.Field == name {
@@ -54,8 +54,8 @@ func holdoutResult(v *visit) error {
 		}
 		unit = layer.UnitType
 	}
-	page.pending, err = v.later(func(ctx context.Context) error {
-		r, err := client.Holdout(ctx, v.api, page.HoldoutQuery)
+	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
+		r, err := v.api.Reports().Holdout(ctx, page.HoldoutQuery)
 		if err == nil {
 			judged.Treatments = []client.Arm{{Key: "holdout", Name: "Held out"}, {Key: "experiments", Name: "With experiments"}}
 			if len(judged.Metrics) == 0 {
@@ -73,7 +73,7 @@ func holdoutResult(v *visit) error {
 	case page.Result != nil && isResultFile(file):
 		return v.sendSheet(file, page.Result.cells(""))
 	case get(partParam) == "brief":
-		return v.write(http.StatusOK, "holdout", "brief", "", page)
+		return v.render(http.StatusOK, "holdout", "brief", "", page)
 	}
 	return v.showOrPart("holdout", "What experiments brought in "+page.Domain, page)
 }

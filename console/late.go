@@ -11,62 +11,64 @@ import (
 )
 
 const (
-	partParam = "part" // the script asks for the part of a page that takes long
-	waitParam = "wait" // somebody asks for the whole page, however long it takes
+	partParam = "part" // set by the script to request only the slow part of a page
+	waitParam = "wait" // requests the whole page, however long it takes
 )
 
-// How long a page waits for figures.
+// How long a page waits for results.
 const (
-	atOnce  = 80 * time.Millisecond // where the script can fetch them afterwards
-	quickly = 2 * time.Second       // where people would have to ask once more
+	budgetWithScript    = 80 * time.Millisecond // if the script can fetch the results afterwards
+	budgetWithoutScript = 2 * time.Second       // if the user would have to reload the page
 )
 
 const tooSlow = "This takes too long at the moment: load the page again in a while."
 
-// waits reports whether the viewer wants the figures, however long they take.
-func (v *visit) waits() bool {
+// waitsForResults reports whether the request wants the results, however long they take.
+func (v *visit) waitsForResults() bool {
 	q := v.r.URL.Query()
 	return q.Has(partParam) || q.Has(waitParam) || q.Has(downloadParam)
 }
 
-// patience returns how long the page may take. Only the script tells the zone.
-func (v *visit) patience() time.Duration {
+// timeBudget returns how long the page may wait for results. The time zone cookie shows that the script is running,
+// because only the script sets it.
+func (v *visit) timeBudget() time.Duration {
 	switch {
-	case v.waits():
-		return reportTime
-	case wantedZone(v.r) != "":
-		return atOnce
+	case v.waitsForResults():
+		return reportTimeout
+	case browserZoneName(v.r) != "":
+		return budgetWithScript
 	}
-	return quickly
+	return budgetWithoutScript
 }
 
-// pending is why a page lacks its figures. Templates show it by "pending".
+// pending explains why a page has no results yet. The template "pending" renders it.
 type pending struct {
-	Late    bool   // they are on their way
-	Coming  string // their sums have to be worked out first, which takes about so long
-	Problem string // there are none
-	Field   string // of the question, that Problem is about
+	Late    bool   // the results are still loading
+	Coming  string // the estimated time to build the incremental aggregates
+	Problem string // why the results cannot be computed
+	Field   string // the query field that Problem refers to
 }
 
-// later runs what reads events, and so takes the longer the more there are. Where the script can
-// ask for it afterwards it is not begun: to call it off takes a while, too.
-func (v *visit) later(ask func(context.Context) error) (pending, error) {
-	if v.patience() == atOnce {
+// runOrDefer runs a query that scans events and can therefore be slow. If the script can request the result afterwards,
+// the query is not started, because canceling it would take time too.
+func (v *visit) runOrDefer(query func(context.Context) error) (pending, error) {
+	if v.timeBudget() == budgetWithScript {
 		return pending{Late: true}, nil
 	}
-	return v.within(reportTime, ask)
+	return v.runWithin(reportTimeout, query)
 }
 
-// within runs what may take long. It returns the errors that leave nothing of a page.
-func (v *visit) within(patience time.Duration, ask func(context.Context) error) (pending, error) {
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+// runWithin runs a slow query with a timeout. It converts timeouts and invalid queries to a pending, and returns only
+// the errors that fail the whole page.
+func (v *visit) runWithin(timeout time.Duration, query func(context.Context) error) (pending, error) {
+	ctx, cancel := context.WithTimeout(v.ctx, timeout)
 	defer cancel()
-	err := ask(ctx)
-	p, answered := refused(err)
+	err := query(ctx)
+	p, answered := asProblem(err)
 	switch {
 	case err == nil:
 		return pending{}, nil
-	case ctx.Err() != nil && !v.waits():
+	case ctx.Err() != nil && !v.waitsForResults():
 		return pending{Late: true}, nil
 	case answered && p.Status == http.StatusUnprocessableEntity:
 		subject := ""
@@ -80,24 +82,24 @@ func (v *visit) within(patience time.Duration, ask func(context.Context) error) 
 	return pending{}, err
 }
 
-// showOrPart answers with a page, or with its template "part" if the script asks for that.
+// showOrPart renders a page, or only its template "part" if the script requests that.
 func (v *visit) showOrPart(name, title string, data any) error {
 	if v.r.URL.Query().Has(partParam) {
-		return v.write(http.StatusOK, name, "part", "", data)
+		return v.render(http.StatusOK, name, "part", "", data)
 	}
 	return v.show(http.StatusOK, name, title, data)
 }
 
-// With returns the address of the page with other values of some parameters, given in pairs.
+// With returns the page's URL with some query parameters replaced. The arguments are pairs of name and value.
 func (f frame) With(pairs ...string) string {
 	page := pageOf(*f.visit.r.URL)
-	if !f.Again { // it answers a form, which is sent to an address below it
+	if !f.Again { // this is the response to a form, whose action is a path below the page
 		page.Path, page.RawPath = path.Dir(page.Path), ""
 	}
-	return changed(page, pairs...)
+	return withParams(page, pairs...)
 }
 
-// Asks reports whether the address of the page has one of some parameters.
+// Asks reports whether the page's URL has any of the given query parameters.
 func (f frame) Asks(names ...string) bool {
 	return slices.ContainsFunc(names, f.visit.r.URL.Query().Has)
 }

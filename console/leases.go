@@ -10,14 +10,14 @@ func leaseRoutes() map[string]handler {
 	return map[string]handler{"GET leases": leasesPage, "POST leases": endLease}
 }
 
-func leasePlaces() []navEntry {
-	return []navEntry{{Path: "leases", Name: "Leases", Roles: readers(), Order: 68}}
+func leaseNavEntries() []navEntry {
+	return []navEntry{{Path: "leases", Name: "Leases", Roles: readerRoles(), Order: 68}}
 }
 
 func leasesPage(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := client.NewLeases(v.api).List(ctx)
+	all, err := v.api.Leases().List(ctx)
 	if err != nil {
 		return err
 	}
@@ -25,15 +25,15 @@ func leasesPage(v *visit) error {
 }
 
 func endLease(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	if err := client.NewLeases(v.api).End(ctx, v.posted("id")); err != nil {
+	if err := v.api.Leases().End(ctx, v.posted("id")); err != nil {
 		return err
 	}
-	return v.goTo(Root + "leases")
+	return v.redirect(Root + "leases")
 }
 
-// leasedText says for whom a change has waited in vain.
+// leasedText returns the message for a change that timed out while waiting for SDK leases.
 func leasedText(p *client.Problem) string {
 	return "Nothing is changed yet. " + sentence(p.Detail) + " Send it again then; the page Leases has more. To switch an experiment off never waits."
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 )
 
 func TestLeases(t *testing.T) {
@@ -18,7 +17,7 @@ func TestLeases(t *testing.T) {
 	b := newBrowser(t, f)
 	shows(t, b.get("/console/leases").Body.String(), "No process has one")
 	id := uuid.New()
-	if _, err := pgstore.LeasesOf(f.store).Renew(t.Context(), id, experiment.Renewal{Form: 1, Name: "<b>web-7", Seconds: 3600, No: 1}); err != nil {
+	if _, err := f.store.Leases().Renew(t.Context(), id, experiment.Renewal{Form: 1, Name: "<b>web-7", Seconds: 3600, No: 1}); err != nil {
 		t.Fatal(err)
 	}
 	shows(t, b.get("/console/leases").Body.String(), "End the lease of <b>web-7")

@@ -12,15 +12,15 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// users are the experiments that depend on something.
-type users []client.Experiment
+// dependents lists the experiments that use a domain, a segment or a shared metric.
+type dependents []client.Experiment
 
-// maxUsers bounds those that a page names.
-const maxUsers = 20
+// maxDependents limits how many dependent experiments a page names.
+const maxDependents = 20
 
-// usersAmong returns those of all that are not archived and use something, the live ones first.
-func usersAmong(all []client.Experiment, uses func(client.Experiment) bool) users {
-	var live, others users
+// findDependents returns the unarchived experiments for which uses returns true, with the live experiments first.
+func findDependents(all []client.Experiment, uses func(client.Experiment) bool) dependents {
+	var live, others dependents
 	for _, e := range all {
 		switch {
 		case e.State == experiment.StateArchived || !uses(e):
@@ -33,21 +33,21 @@ func usersAmong(all []client.Experiment, uses func(client.Experiment) bool) user
 	return slices.Concat(live, others)
 }
 
-// First returns those that are named.
-func (u users) First() users { return u[:min(len(u), maxUsers)] }
+// First returns the experiments that the page names.
+func (u dependents) First() dependents { return u[:min(len(u), maxDependents)] }
 
-// Others is how many are not.
-func (u users) Others() int { return max(0, len(u)-maxUsers) }
+// Others returns the number of experiments that First omits.
+func (u dependents) Others() int { return max(0, len(u)-maxDependents) }
 
-// targetForm is what the forms about domains, segments and shared metrics have in common.
+// targetForm holds the state that is common to the forms for domains, segments and shared metrics.
 type targetForm struct {
-	mistakes
+	formErrors
 
 	New     bool
 	Version int64
 	Reason  string
 	Preview *preview
-	Users   users
+	Users   dependents
 	History []targetVersion
 }
 
@@ -60,18 +60,19 @@ type targetVersion struct {
 }
 
 func newTargetForm(v *visit) targetForm {
-	return targetForm{mistakes: newMistakes(), New: v.r.PathValue("key") == "", Version: versionOf(v.r), Reason: v.posted("reason")}
+	return targetForm{formErrors: newFormErrors(), New: v.r.PathValue("key") == "", Version: versionOf(v.r), Reason: v.posted("reason")}
 }
 
-func (v *visit) posts() bool { return v.r.Method == http.MethodPost }
+func (v *visit) isPost() bool { return v.r.Method == http.MethodPost }
 
-// noted returns ctx for what the form asks: to save, or else to see what that would do.
-func (f *targetForm) noted(ctx context.Context, v *visit) context.Context {
+// withNote adds the form's reason to ctx, and requests a dry run unless the save button was pressed.
+func (f *targetForm) withNote(ctx context.Context, v *visit) context.Context {
 	return experiment.WithNote(ctx, experiment.Note{Reason: f.Reason, DryRun: v.posted("do") != "save"})
 }
 
-// freeKey makes the key of something new, and minds one that is taken: to save would replace that one.
-func (f *targetForm) freeKey(field, typed string, taken func(key string) bool) string {
+// newKey derives the key for a new object. It records an error if the key is empty or taken, because saving would
+// overwrite the existing object.
+func (f *targetForm) newKey(field, typed string, taken func(key string) bool) string {
 	key := keyFrom(typed)
 	switch {
 	case key == "":
@@ -82,8 +83,8 @@ func (f *targetForm) freeKey(field, typed string, taken func(key string) bool) s
 	return key
 }
 
-// foresee says what saving would do.
-func (f *targetForm) foresee(text string, changes []experiment.Change) {
+// setPreview sets the description of what saving would do.
+func (f *targetForm) setPreview(text string, changes []experiment.Change) {
 	f.Preview = &preview{Text: text}
 	if f.New {
 		return
@@ -92,22 +93,22 @@ func (f *targetForm) foresee(text string, changes []experiment.Change) {
 		f.Preview.Text = "This is as it was: there is nothing to save."
 	}
 	if !slices.ContainsFunc(f.Users, func(e client.Experiment) bool { return e.State.Live() }) {
-		for i, c := range changes { // there is no result to bias
+		for i, c := range changes { // no experiment is live, so no result can be biased
 			if c.Effect == experiment.EffectBias {
 				changes[i].Effect, changes[i].Why = experiment.EffectNewUnits, ""
 			}
 		}
 	}
-	var sent []experiment.Change // as the API would have answered them, which is how they are put into words
+	var sent []experiment.Change // newChanges expects values as decoded from JSON
 	if text, err := json.Marshal(changes); err == nil && json.Unmarshal(text, &sent) == nil {
 		f.Preview.Changes, f.Preview.Biased = newChanges(sent), len(experiment.Biased(sent)) > 0
 	}
 }
 
-// recall reads the latest versions.
-func (f *targetForm) recall(ctx context.Context, v *visit, kind experiment.TargetKind, key string) error {
+// loadHistory loads the latest versions into f.History.
+func (f *targetForm) loadHistory(ctx context.Context, v *visit, kind experiment.TargetKind, key string) error {
 	const most = 30
-	all, err := client.NewTargets(v.api).Versions(ctx, kind, key)
+	all, err := v.api.Targets().Versions(ctx, kind, key)
 	for _, one := range all[:min(len(all), most)] {
 		f.History = append(f.History, targetVersion{one.Version, one.At, one.Author, one.Reason, newChanges(one.Changes)})
 	}

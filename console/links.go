@@ -21,9 +21,9 @@ type resultLinks struct {
 	client.Experiment
 
 	Links   []experiment.Link
-	Runs    []int // the latest first, if there are several
+	Runs    []int // newest first; empty if there is only one run
 	Made    *experiment.Link
-	Origin  string // as the browser has it
+	Origin  string // the origin as the browser sees it
 	For     string
 	Ended   bool
 	Problem string
@@ -34,12 +34,12 @@ func linksPage(v *visit) error {
 }
 
 func showLinks(v *visit, status int, page resultLinks) (err error) {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	if page.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
 		return err
 	}
-	if page.Links, err = client.NewLinks(v.api).Of(ctx, page.Key); err != nil {
+	if page.Links, err = v.api.Links().Of(ctx, page.Key); err != nil {
 		return err
 	}
 	if page.Run != nil && page.Run.No > 1 {
@@ -51,20 +51,20 @@ func showLinks(v *visit, status int, page resultLinks) (err error) {
 }
 
 func changeLinks(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	key, links := v.r.PathValue("key"), client.NewLinks(v.api)
+	key, links := v.r.PathValue("key"), v.api.Links()
 	if id := v.r.PostFormValue("end"); id != "" {
 		err := links.End(ctx, key, id)
-		if p, ok := refused(err); err != nil && (!ok || p.Status != http.StatusNotFound) { // else it has ended before
+		if p, ok := asProblem(err); err != nil && (!ok || p.Status != http.StatusNotFound) { // 404 means that the link was already revoked
 			return err
 		}
-		return v.goTo(Root + "experiments/" + url.PathEscape(key) + "/links?ended")
+		return v.redirect(Root + "experiments/" + url.PathEscape(key) + "/links?ended")
 	}
-	days, _ := strconv.ParseInt(v.r.PostFormValue("days"), 10, 16) // the API refuses what is no time to come
+	days, _ := strconv.ParseInt(v.r.PostFormValue("days"), 10, 16) // the API rejects an expiry that is not in the future
 	page := resultLinks{For: v.r.PostFormValue("for"), Origin: originOf(v.r)}
-	made, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.run(), For: page.For, ExpiresAt: v.c.Now().Add(time.Duration(days) * 24 * time.Hour)})
-	if p, ok := refused(err); ok && p.Status == http.StatusUnprocessableEntity {
+	made, err := links.Share(ctx, experiment.Link{Experiment: key, Run: v.requestedRun(), For: page.For, ExpiresAt: v.c.Now().Add(time.Duration(days) * 24 * time.Hour)})
+	if p, ok := asProblem(err); ok && p.Status == http.StatusUnprocessableEntity {
 		subject := map[string]string{"experiment": "the experiment", "run": "the run", "for": "for whom it is", "expires_at": "its end"}
 		page.Problem = sentence(subject[p.Field] + " " + p.Detail)
 		return showLinks(v, p.Status, page)
@@ -76,7 +76,8 @@ func changeLinks(v *visit) error {
 	return showLinks(v, http.StatusOK, page)
 }
 
-// originOf returns where the browser that has sent a form is, which a proxy may hide.
+// originOf returns the origin of the page that submitted a form. It prefers the Origin header, because a proxy may
+// change the scheme and the host.
 func originOf(r *http.Request) string {
 	if origin := r.Header.Get("Origin"); origin != "" && origin != "null" {
 		return origin
@@ -87,27 +88,27 @@ func originOf(r *http.Request) string {
 	return "http://" + r.Host
 }
 
-// sharedResult shows what a link is for. The console asks the API as a viewer here, so nothing of
-// the request but the link's secret may go into what it asks.
-func sharedResult(v *visit) error {
+// serveSharedResult shows the results behind a share link. It calls the API with the viewer role without any sign-in,
+// so the link's secret must be the only part of the request that reaches the API.
+func serveSharedResult(v *visit) error {
 	v.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
 	ctx := access.Vouch(v.ctx, access.Principal{Name: "a shared link", Roles: []access.Role{access.RoleViewer}})
 	secret := v.r.URL.Query().Get("link")
-	link, err := client.NewLinks(v.api).Find(ctx, secret[:min(len(secret), 100)])
-	if p, ok := refused(err); ok && p.Status < http.StatusInternalServerError {
+	link, err := v.api.Links().Find(ctx, secret[:min(len(secret), 100)])
+	if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError {
 		return errNoLink
 	}
 	if err != nil {
 		return err
 	}
-	page, err := resultAlone(ctx, v.api, link)
+	page, err := loadSharedResult(ctx, v.api, link)
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "experiment", page.Title(), page)
 }
 
-func resultAlone(ctx context.Context, api *client.Client, link experiment.Link) (experimentPage, error) {
+func loadSharedResult(ctx context.Context, api *client.Client, link experiment.Link) (experimentPage, error) {
 	e, err := api.Experiment(ctx, link.Experiment)
 	if err != nil {
 		return experimentPage{}, err
@@ -121,9 +122,9 @@ func resultAlone(ctx context.Context, api *client.Client, link experiment.Link) 
 		return experimentPage{}, err
 	}
 	for i := range r.Edits {
-		r.Edits[i].Author = "" // names of tokens are not for outsiders
+		r.Edits[i].Author = "" // hide token names from outsiders
 	}
-	e.Description, e.Owner = "", "" // written for colleagues
+	e.Description, e.Owner = "", "" // internal information
 	if link.Run < e.Run.No {
 		e.State, e.SwitchedOff = experiment.StateStopped, false
 	}

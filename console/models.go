@@ -19,15 +19,15 @@ func modelRoutes() map[string]handler {
 	}
 }
 
-func modelPlaces() []navEntry {
-	return []navEntry{{Path: "models", Name: "Models", Roles: readers(), Order: 60}}
+func modelNavEntries() []navEntry {
+	return []navEntry{{Path: "models", Name: "Models", Roles: readerRoles(), Order: 60}}
 }
 
 type modelRow struct {
 	client.Model
 
 	Label    label
-	Versions []versionRow // the one that serves first
+	Versions []versionRow // the serving version comes first
 }
 
 type versionRow struct {
@@ -58,9 +58,9 @@ func newModelRow(m client.Model) modelRow {
 }
 
 func showModels(v *visit, status int, problem string) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	models := client.Models{Client: v.api}
+	models := v.api.Models()
 	all, err := models.List(ctx)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func showModels(v *visit, status int, problem string) error {
 	page := struct {
 		Models  []modelRow
 		Rules   []option
-		Kinds   []string // after which no model is called yet
+		Kinds   []string // the kinds that have no model of the same name yet
 		Problem string
 	}{Problem: problem}
 	taken := map[string]bool{}
@@ -90,32 +90,33 @@ func showModels(v *visit, status int, problem string) error {
 	return v.show(status, "models", "Models", page)
 }
 
-// addModel leaves one as it is that somebody else has made meanwhile.
+// addModel creates a model that is named after its kind. It leaves the model unchanged if another user has created it
+// in the meantime.
 func addModel(v *visit) error {
-	models, name := client.Models{Client: v.api}, v.r.PostFormValue("kind")
+	models, name := v.api.Models(), v.r.PostFormValue("kind")
 	if name == "" {
 		return errNoPage
 	}
 	_, err := models.Get(v.ctx, name)
-	if p, answered := refused(err); answered && p.Status == http.StatusNotFound {
+	if p, answered := asProblem(err); answered && p.Status == http.StatusNotFound {
 		_, err = models.Apply(v.ctx, name, client.ModelSettings{})
 	}
 	return afterModelChange(v, name, err, showModels)
 }
 
 func afterModelChange(v *visit, name string, err error, show func(*visit, int, string) error) error {
-	if p, answered := refused(err); answered && p.Status == http.StatusUnprocessableEntity {
+	if p, answered := asProblem(err); answered && p.Status == http.StatusUnprocessableEntity {
 		return show(v, p.Status, "Nothing was done: the "+p.Field+" "+p.Detail)
 	} else if err != nil {
 		return err
 	}
-	return v.goTo(Root + "models/" + url.PathEscape(name) + "?done=changed")
+	return v.redirect(Root + "models/" + url.PathEscape(name) + "?done=changed")
 }
 
 func showModel(v *visit, status int, problem string) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	m, err := client.Models{Client: v.api}.Get(ctx, v.r.PathValue("name"))
+	m, err := v.api.Models().Get(ctx, v.r.PathValue("name"))
 	if err != nil {
 		return err
 	}
@@ -127,7 +128,7 @@ func showModel(v *visit, status int, problem string) error {
 }
 
 func changeModel(v *visit) error {
-	models, name := client.Models{Client: v.api}, v.r.PathValue("name")
+	models, name := v.api.Models(), v.r.PathValue("name")
 	version, err := strconv.Atoi(v.r.PostFormValue("serve"))
 	switch {
 	case v.r.PostFormValue("do") == "train":
@@ -140,13 +141,13 @@ func changeModel(v *visit) error {
 	return afterModelChange(v, name, err, showModel)
 }
 
-// offers returns what each model would recommend. Who looks customers up need not be allowed to
-// see models, and the rest of that page does without them.
-func offers(ctx context.Context, api *client.Client, u client.Unit) []client.Recommendations {
-	models, _ := client.Models{Client: api}.List(ctx)
+// recommendationsFor returns each model's recommendations for a unit. It ignores errors, because a user who may look up
+// customers may lack access to models, and the rest of the page works without them.
+func recommendationsFor(ctx context.Context, api *client.Client, u client.Unit) []client.Recommendations {
+	models, _ := api.Models().List(ctx)
 	var all []client.Recommendations
 	for _, m := range models {
-		if one, err := client.Recommend(ctx, api, client.RecommendQuery{Unit: u, Model: m.Name}); err == nil {
+		if one, err := api.Models().Recommend(ctx, client.RecommendQuery{Unit: u, Model: m.Name}); err == nil {
 			all = append(all, one)
 		}
 	}

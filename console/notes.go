@@ -8,18 +8,17 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// note is one with the number that charts show for it, if it speaks of days.
+// note is a note on an experiment. No is its number in charts, or 0 if the note has no date.
 type note struct {
 	content.Note
 
 	No int
 }
 
-// Days says which ones it speaks of.
+// Days formats the note's date or date range.
 func (n note) Days() string {
 	if n.LastDay == "" || n.LastDay == n.FirstDay {
 		return dateText(n.FirstDay)
@@ -27,25 +26,25 @@ func (n note) Days() string {
 	return dateText(n.FirstDay) + " to " + dateText(n.LastDay)
 }
 
-// notesPart is the notes on an experiment, with the form for one more.
+// notesPart holds an experiment's notes and the form to add a note.
 type notesPart struct {
 	All      []note
-	More     int // that are not shown
+	More     int // the number of notes that are not shown
 	Draft    content.Note
 	Problems problems
 }
 
-// Field is one of the form.
+// Field returns the template data for one form input.
 func (p notesPart) Field(name, label, value, kind string) field {
 	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
 }
 
-// field is one of a form that only asks, with what is wrong with it.
+// field is an input of a simple form, with its error.
 type field struct{ Name, Label, Value, Type, Hint, Problem string }
 
-// notes returns those on an experiment, the latest first. They are numbered by their days.
-func (v *visit) notes(ctx context.Context, key string) ([]note, error) {
-	all, err := client.Notes(ctx, v.api, key)
+// loadNotes returns an experiment's notes, newest first. Dated notes are numbered in date order.
+func (v *visit) loadNotes(ctx context.Context, key string) ([]note, error) {
+	all, err := v.api.Notes().List(ctx, key)
 	out := make([]note, len(all))
 	var dated []*note
 	for i, n := range all {
@@ -62,7 +61,7 @@ func (v *visit) notes(ctx context.Context, key string) ([]note, error) {
 
 func (v *visit) notesPart(ctx context.Context, key string) (notesPart, error) {
 	const shown = 20
-	all, err := v.notes(ctx, key)
+	all, err := v.loadNotes(ctx, key)
 	p := notesPart{All: all, Draft: content.Note{ID: rand.Text()}}
 	if len(all) > shown && !v.r.URL.Query().Has("notes") {
 		p.All, p.More = all[:shown], len(all)-shown
@@ -70,20 +69,20 @@ func (v *visit) notesPart(ctx context.Context, key string) (notesPart, error) {
 	return p, err
 }
 
-// changeNotes adds one or removes one. A form that is sent twice has the same id both times.
+// changeNotes adds or removes a note. The form carries the note's ID, so submitting it twice adds only one note.
 func changeNotes(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	key, get := v.r.PathValue("key"), v.r.PostFormValue
 	n := content.Note{ID: cmp.Or(get("id"), rand.Text()), Text: strings.TrimSpace(strings.ReplaceAll(get("text"), "\r\n", "\n")), FirstDay: get("first_day"), LastDay: get("last_day")}
 	var err error
 	if id := get("remove"); id != "" {
-		err = client.DeleteNote(ctx, v.api, key, id)
+		err = v.api.Notes().Delete(ctx, key, id)
 	} else {
-		_, err = client.PutNote(ctx, v.api, key, n)
+		_, err = v.api.Notes().Put(ctx, key, n)
 	}
-	if p, ok := refused(err); ok && p.Status == http.StatusUnprocessableEntity && p.Field != "id" {
-		page, err := v.experimentPage()
+	if p, ok := asProblem(err); ok && p.Status == http.StatusUnprocessableEntity && p.Field != "id" {
+		page, err := v.loadExperimentPage()
 		if err != nil {
 			return err
 		}
@@ -93,18 +92,19 @@ func changeNotes(v *visit) error {
 	if err != nil {
 		return err
 	}
-	return v.goTo(Root + "experiments/" + key + "#notes")
+	return v.redirect(Root + "experiments/" + key + "#notes")
 }
 
-// chartMark is the days of a note in a chart.
+// chartMark highlights a note's date range in a chart.
 type chartMark struct {
 	X, Width float64
-	Middle   float64 // in percent
+	Middle   float64 // the label's position, as a percentage of the width
 	Label    string
 }
 
-// mark shows the days of notes. Each of c's periods ends with its day, or begins with it.
-func (c *chart) mark(notes []note, periodsEnd bool) {
+// markNotes adds a mark for each dated note. If periodsEnd is true, each date in c.days is the end of its period, and
+// otherwise the start.
+func (c *chart) markNotes(notes []note, periodsEnd bool) {
 	if len(c.days) == 0 {
 		return
 	}
@@ -123,8 +123,8 @@ func (c *chart) mark(notes []note, periodsEnd bool) {
 			continue
 		}
 		from, to := float64(place(n.FirstDay)), float64(place(last)+1)
-		m := chartMark{pixel(from * width), pixel((to - from) * width), pixel(100 * (from + to) / 2 * width / chartWidth), significant(float64(n.No), 3)}
-		// Numbers that would stand on each other share a place.
+		m := chartMark{roundPixel(from * width), roundPixel((to - from) * width), roundPixel(100 * (from + to) / 2 * width / chartWidth), significant(float64(n.No), 3)}
+		// Merge labels that would overlap.
 		const room = 6
 		if i := slices.IndexFunc(c.Marks, func(o chartMark) bool { return o.Label != "" && max(o.Middle-m.Middle, m.Middle-o.Middle) < room }); i >= 0 {
 			c.Marks[i].Label, m.Label = strings.TrimSuffix(c.Marks[i].Label, "+")+"+", ""
@@ -133,10 +133,10 @@ func (c *chart) mark(notes []note, periodsEnd bool) {
 	}
 }
 
-// markAll marks charts, and returns the notes that speak of days, in their order.
-func markAll(charts []chart, notes []note, periodsEnd bool) []note {
+// markCharts marks the notes in all charts, and returns the dated notes in date order.
+func markCharts(charts []chart, notes []note, periodsEnd bool) []note {
 	for i := range charts {
-		charts[i].mark(notes, periodsEnd)
+		charts[i].markNotes(notes, periodsEnd)
 	}
 	notes = slices.DeleteFunc(slices.Clone(notes), func(n note) bool { return n.No == 0 })
 	slices.SortFunc(notes, func(a, b note) int { return a.No - b.No })

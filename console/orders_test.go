@@ -11,7 +11,6 @@ import (
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -26,7 +25,7 @@ type shop struct {
 
 func newShop(t *testing.T) shop {
 	t.Helper()
-	return newShopOn(t, pgtest.New(t))
+	return newShopOn(t, apitest.NewDB(t))
 }
 
 func newShopOn(t *testing.T, pool *pgxpool.Pool) shop {
@@ -73,7 +72,7 @@ func bought(id, order string, at time.Time, total int64, currency string) experi
 
 // An order comes to the same in the report, in the series and on its customer's page, whatever the
 // clocks of its senders say.
-func TestOrders_whateverTheClocksSay(t *testing.T) {
+func TestOrders_withClockSkew(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	type total struct {
@@ -123,7 +122,7 @@ func TestOrders_whateverTheClocksSay(t *testing.T) {
 		if buyers, sales := r.Metrics[0].Results[0], r.Metrics[1].Results[0]; sales.Value.Value != float64(c.want) || buyers.Converted != min(c.want, 1) {
 			t.Errorf("%s: the report has %d buyers of %v, want %d", c.name, buyers.Converted, sales.Value.Value, c.want)
 		}
-		series, err := client.Series(t.Context(), s.api, content.SeriesQuery{Experiment: key})
+		series, err := s.api.Reports().Series(t.Context(), content.SeriesQuery{Experiment: key})
 		check(t, err)
 		var sales int64
 		for _, p := range series.Points {

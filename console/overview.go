@@ -14,15 +14,15 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// summed is an experiment with the gist of its report, if one was made.
-type summed struct {
+// summaryRow is an experiment with the summary of its report. Gist is nil if no summary has been computed.
+type summaryRow struct {
 	client.Experiment
 
 	Gist *content.Gist
 }
 
-// Verdict is what it has come to.
-func (s summed) Verdict() label {
+// Verdict returns the label for the experiment's outcome.
+func (s summaryRow) Verdict() label {
 	switch {
 	case s.Gist == nil:
 		return label{"none", "…", "not worked out yet"}
@@ -42,21 +42,22 @@ func (s summed) Verdict() label {
 	return label{"none", "…", "no answer yet"}
 }
 
-// Change is that of the treatment that matters most.
-func (s summed) Change() string {
+// Change returns the effect of the most relevant treatment.
+func (s summaryRow) Change() string {
 	if s.Gist == nil {
 		return ""
 	}
 	return typeset(s.Gist.Change)
 }
 
-// Shows reports whether that change is more than chance explains.
-func (s summed) Shows() bool {
+// Shows reports whether that effect is statistically significant.
+func (s summaryRow) Shows() bool {
 	return !s.AA && (s.Gist.Outcome == content.OutcomeWon || s.Gist.Outcome == content.OutcomeLost)
 }
 
-// Wait orders experiments by how soon they have an answer.
-func (s summed) Wait() int {
+// Wait returns the estimated days until the experiment has a result, for sorting. It is 0 if the result is already
+// known.
+func (s summaryRow) Wait() int {
 	const unknown = 1 << 20
 	switch {
 	case s.Gist == nil:
@@ -68,53 +69,60 @@ func (s summed) Wait() int {
 	return unknown
 }
 
-// many is some experiments whose gists are brought up to date while people look at them.
-type many struct {
-	Rows  []summed
-	Stale int    // how many are still to come
-	After string // key of the last one that was tried
+// summaryList is a list of experiments whose summaries are refreshed incrementally while the page is open.
+type summaryList struct {
+	Rows  []summaryRow
+	Stale int    // the number of summaries that still need a refresh
+	After string // a cursor: the key of the last experiment whose refresh was attempted
 }
 
-// sumUp returns the experiments that a page is about. It makes no report while somebody waits for
-// the page and the script can ask for that afterwards, and else as many as there is time for.
-func (v *visit) sumUp(about func(client.Experiment) bool) (out many, err error) {
+// loadSummaries returns the experiments that match about, with their summaries. It computes no report if the script can
+// request the refresh afterwards. Otherwise it computes as many reports as the time budget allows.
+func (v *visit) loadSummaries(about func(client.Experiment) bool) (summaryList, error) {
+	switch q := v.r.URL.Query(); {
+	case q.Has(waitParam):
+		return v.loadSummariesWithin(maxSummaryBudget, about)
+	case q.Has(downloadParam), v.timeBudget() == budgetWithScript:
+		return v.loadSummariesWithin(0, about)
+	}
+	return v.loadSummariesWithin(budgetWithoutScript, about)
+}
+
+// maxSummaryBudget leaves time for the last summary and for the response.
+const maxSummaryBudget = reportTimeout - 2*aggregationTriggerTime
+
+// loadSummariesWithin is like loadSummaries, but starts no new report after the given budget is spent.
+func (v *visit) loadSummariesWithin(budget time.Duration, about func(client.Experiment) bool) (out summaryList, err error) {
 	all, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
 		return out, err
 	}
-	gists, err := v.gists()
+	gists, err := v.savedSummaries()
 	if err != nil {
 		return out, err
 	}
-	budget, q := quickly, v.r.URL.Query()
-	switch {
-	case q.Has(waitParam):
-		budget = reportTime - 2*asking
-	case q.Has(downloadParam), v.patience() == atOnce:
-		budget = 0
-	}
 	going, cancel := context.WithTimeout(v.ctx, budget)
 	defer cancel()
-	out.After = q.Get("after")
+	out.After = v.r.URL.Query().Get("after")
 	slices.SortFunc(all, func(a, b client.Experiment) int { return strings.Compare(a.Key, b.Key) })
 	for _, e := range all {
 		if e.Run == nil || !about(e) {
 			continue
 		}
-		row := summed{e, gists[e.Key]}
+		row := summaryRow{e, gists[e.Key]}
 		switch stale := e.Key > out.After && (row.Gist == nil || row.Gist.Stale(e.Version, e.Run.StoppedAt, v.c.Now())); {
 		case stale && going.Err() != nil:
 			out.Stale++
 		case stale:
-			out.After, row.Gist = e.Key, cmp.Or(v.gist(e.Key), row.Gist)
+			out.After, row.Gist = e.Key, cmp.Or(v.refreshSummary(e.Key), row.Gist)
 		}
 		out.Rows = append(out.Rows, row)
 	}
 	return out, nil
 }
 
-func (v *visit) gists() (map[string]*content.Gist, error) {
-	all, err := client.Gists(v.ctx, v.api)
+func (v *visit) savedSummaries() (map[string]*content.Gist, error) {
+	all, err := v.api.Reports().Gists(v.ctx)
 	out := make(map[string]*content.Gist, len(all))
 	for i, g := range all {
 		out[g.Experiment] = &all[i]
@@ -122,45 +130,45 @@ func (v *visit) gists() (map[string]*content.Gist, error) {
 	return out, err
 }
 
-// gist returns nil if there is none now. The page then shows the last one with its age, and the
-// experiment's own says why.
-func (v *visit) gist(key string) *content.Gist {
-	ctx, cancel := context.WithTimeout(v.ctx, asking)
+// refreshSummary computes an experiment's summary, and returns nil on failure. The page then shows the saved summary
+// with its age, and the experiment's own page explains the failure.
+func (v *visit) refreshSummary(key string) *content.Gist {
+	ctx, cancel := context.WithTimeout(v.ctx, aggregationTriggerTime)
 	defer cancel()
-	g, err := client.Gist(ctx, v.api, key)
+	g, err := v.api.Reports().Gist(ctx, key)
 	if err != nil {
 		return nil
 	}
 	return &g
 }
 
-// overviewPage is all experiments that go on.
+// overviewPage lists all live experiments.
 type overviewPage struct {
-	many
+	summaryList
 
 	Troubled, Answered int
-	Common             []common
-	Titles             map[string]string // by key
+	Common             []overlap
+	Titles             map[string]string // by experiment key
 }
 
-// common is something that experiments have in common.
-type common struct {
+// overlap is something that several experiments share, such as a layer, a parameter or a goal.
+type overlap struct {
 	What  label
 	Keys  []string
-	More  int // that are not named
+	More  int // the number of experiments that Keys omits
 	Means string
 }
 
-func overview(v *visit) (err error) {
+func serveOverview(v *visit) (err error) {
 	var page overviewPage
-	if page.many, err = v.sumUp(func(e client.Experiment) bool { return e.State.Live() }); err != nil {
+	if page.summaryList, err = v.loadSummaries(func(e client.Experiment) bool { return e.State.Live() }); err != nil {
 		return err
 	}
 	layers, err := v.api.Layers(v.ctx)
 	if err != nil {
 		return err
 	}
-	troubled := func(s summed) int {
+	troubled := func(s summaryRow) int {
 		if s.Gist != nil && len(s.Gist.Troubles) > 0 {
 			return 1
 		}
@@ -173,21 +181,21 @@ func overview(v *visit) (err error) {
 			page.Answered++
 		}
 	}
-	page.Common = inCommon(page.Rows, layers)
-	slices.SortStableFunc(page.Rows, func(a, b summed) int { return cmp.Or(troubled(b)-troubled(a), a.Wait()-b.Wait()) })
+	page.Common = findOverlaps(page.Rows, layers)
+	slices.SortStableFunc(page.Rows, func(a, b summaryRow) int { return cmp.Or(troubled(b)-troubled(a), a.Wait()-b.Wait()) })
 	return v.showOrPart("overview", "Running experiments", page)
 }
 
-// inCommon returns first what does harm.
-func inCommon(rows []summed, layers []client.Layer) (out []common) {
+// findOverlaps returns the overlaps between the experiments, with the harmful overlaps first.
+func findOverlaps(rows []summaryRow, layers []client.Layer) (out []overlap) {
 	values, inLayer, goals, pairs := map[string][]string{}, map[string][]string{}, map[string][]string{}, map[string][]string{}
 	layerOf := map[string]string{}
-	var overlaps []common
+	var overlaps []overlap
 	for _, s := range rows {
 		layerOf[s.Key], inLayer[s.Layer] = s.Layer, append(inLayer[s.Layer], s.Key)
 	}
 	for _, s := range rows {
-		noteValues(values, unitType(layers, s.Layer), s)
+		indexParameters(values, unitType(layers, s.Layer), s)
 		if i := slices.IndexFunc(s.Metrics, experiment.Metric.IsGoal); i >= 0 {
 			goals[s.Metrics[i].Title()] = append(goals[s.Metrics[i].Title()], s.Key)
 		}
@@ -199,13 +207,13 @@ func inCommon(rows []summed, layers []client.Layer) (out []common) {
 			pairs[strings.Join(pair, " ")] = pair
 		}
 		if others := slices.DeleteFunc(slices.Clone(s.Gist.Overlaps), func(key string) bool { return layerOf[key] == "" }); len(others) > 0 {
-			overlaps = append(overlaps, newCommon(label{"none", "∩", "People with " + s.Title()}, others, "Some who are in it are in these, too."))
+			overlaps = append(overlaps, newOverlap(label{"none", "∩", "People with " + s.Title()}, others, "Some who are in it are in these, too."))
 		}
 	}
 	group := func(by map[string][]string, tell func(name string, keys []string) (label, string)) {
 		for _, name := range slices.Sorted(maps.Keys(by)) {
 			if what, means := tell(name, by[name]); len(by[name]) > 1 && means != "" {
-				out = append(out, newCommon(what, by[name], means))
+				out = append(out, newOverlap(what, by[name], means))
 			}
 		}
 	}
@@ -228,24 +236,25 @@ func inCommon(rows []summed, layers []client.Layer) (out []common) {
 	return append(out, overlaps...)
 }
 
-func newCommon(what label, keys []string, means string) common {
+func newOverlap(what label, keys []string, means string) overlap {
 	const named = 8
-	return common{what, keys[:min(named, len(keys))], max(0, len(keys)-named), means}
+	return overlap{what, keys[:min(named, len(keys))], max(0, len(keys)-named), means}
 }
 
-// lessonsPage is what the experiments of the last year have taught.
+// lessonsPage summarizes the experiments that stopped within the last year.
 type lessonsPage struct {
-	many
+	summaryList
 
 	Counts   []lessonCount
-	Known    int // of which there is a gist
+	Known    int // the number of experiments that have a summary
 	Answered int
 	Won      int
+	Harmful  int // the number of winners that harmed a guardrail
 	Shipped  int
 	Holdouts []holdoutLink
 }
 
-// lessonCount is how many experiments have come to the same.
+// lessonCount is the number of experiments with one outcome.
 type lessonCount struct {
 	Verdict label
 	N       int
@@ -253,19 +262,19 @@ type lessonCount struct {
 	Bar     float64
 }
 
-// holdoutLink leads to what a domain's experiments brought in the last year.
+// holdoutLink links to a domain's holdout report for the last year.
 type holdoutLink struct{ Key, Share, From string }
 
-func lessons(v *visit) (err error) {
+func serveLessons(v *visit) (err error) {
 	var page lessonsPage
 	since := v.c.Now().AddDate(-1, 0, 0)
-	page.many, err = v.sumUp(func(e client.Experiment) bool { return !e.AA && e.Run.StoppedAt != nil && e.Run.StoppedAt.After(since) })
+	page.summaryList, err = v.loadSummaries(func(e client.Experiment) bool { return !e.AA && e.Run.StoppedAt != nil && e.Run.StoppedAt.After(since) })
 	if err != nil {
 		return err
 	}
-	slices.SortStableFunc(page.Rows, func(a, b summed) int { return b.Run.StoppedAt.Compare(*a.Run.StoppedAt) })
-	page.count()
-	domains, err := client.NewTargets(v.api).Domains(v.ctx)
+	slices.SortStableFunc(page.Rows, func(a, b summaryRow) int { return b.Run.StoppedAt.Compare(*a.Run.StoppedAt) })
+	page.countOutcomes()
+	domains, err := v.api.Targets().Domains(v.ctx)
 	if err != nil {
 		return err
 	}
@@ -281,12 +290,15 @@ func lessons(v *visit) (err error) {
 	return v.showOrPart("lessons", "What last year taught", page)
 }
 
-func (p *lessonsPage) count() {
+func (p *lessonsPage) countOutcomes() {
 	counts := make(map[content.Outcome]int)
 	for _, row := range p.Rows {
 		if row.Gist != nil {
 			counts[row.Gist.Outcome]++
 			p.Known++
+			if row.Gist.Outcome == content.OutcomeWon && len(harmedGuardrails(row.Gist)) > 0 {
+				p.Harmful++
+			}
 		}
 		if row.Outcome.Ship != "" {
 			p.Shipped++
@@ -295,13 +307,14 @@ func (p *lessonsPage) count() {
 	p.Won, p.Answered = counts[content.OutcomeWon], counts[content.OutcomeWon]+counts[content.OutcomeLost]
 	for _, outcome := range []content.Outcome{content.OutcomeWon, content.OutcomeLost, content.OutcomeEven, content.OutcomeOpen, content.OutcomeUntrusted} {
 		share := float64(counts[outcome]) / float64(max(1, p.Known))
-		ended := summed{client.Experiment{Run: &client.Run{StoppedAt: &time.Time{}}}, &content.Gist{Outcome: outcome}}
-		p.Counts = append(p.Counts, lessonCount{ended.Verdict(), counts[outcome], percent(share), pixel(stepWidth * share)})
+		ended := summaryRow{client.Experiment{Run: &client.Run{StoppedAt: &time.Time{}}}, &content.Gist{Outcome: outcome}}
+		p.Counts = append(p.Counts, lessonCount{ended.Verdict(), counts[outcome], percent(share), roundPixel(stepWidth * share)})
 	}
 }
 
-// noteValues adds an experiment to those that set each of its values, for its type of unit.
-func noteValues(values map[string][]string, unit string, s summed) {
+// indexParameters adds the experiment's key to values for each parameter that it sets. The map's keys are "UNIT_TYPE
+// PARAMETER".
+func indexParameters(values map[string][]string, unit string, s summaryRow) {
 	for _, t := range s.Treatments {
 		for name := range t.Values {
 			if of := unit + " " + name; !slices.Contains(values[of], s.Key) {

@@ -14,15 +14,15 @@ import (
 	"time"
 )
 
-// pages are the templates by their names.
+// pages maps page names to their templates.
 type pages map[string]*template.Template
 
-// parsePages puts each page into the frame that all share.
-func parsePages(files static) pages {
-	shared := template.Must(template.New("").Funcs(functions(files)).ParseFS(pageFiles, "pages/frame.html", "pages/*parts.html"))
+// parsePages parses each page's template together with the shared layout.
+func parsePages(files staticAssets) pages {
+	shared := template.Must(template.New("").Funcs(templateFuncs(files)).ParseFS(pageFiles, "pages/frame.html", "pages/*parts.html"))
 	names, err := pageFiles.ReadDir("pages")
 	if err != nil {
-		panic(err) // they are in the program
+		panic(err) // the files are embedded
 	}
 	all := pages{}
 	for _, file := range names {
@@ -32,18 +32,17 @@ func parsePages(files static) pages {
 	return all
 }
 
-// frame is what every page is made of. It is the dot of the templates, which find what is
-// particular to theirs in Data.
+// frame is the data (the dot) of every page template. It holds the layout's data, and the page's own data in Data.
 type frame struct {
 	Title  string
-	Places []link // of the navigation
-	Done   string // what the viewer has just done
+	Places []link // the navigation links
+	Done   string // confirms the viewer's last action
 	Form   string
-	SignIn bool   // there is somebody to sign out
-	Who    string // is signed in
+	SignIn bool   // the viewer has a session and can sign out
+	Who    string // the name of the signed-in user or token
 	Zone   string
-	Wanted string // the zone that the browser has asked for; Zone is another if that is not known
-	Again  bool   // the page may be loaded again
+	Wanted string // the browser's time zone; differs from Zone if the server does not know it
+	Again  bool   // the request was a GET, so the page can be reloaded
 	Now    time.Time
 	Data   any
 
@@ -51,21 +50,21 @@ type frame struct {
 	visit *visit
 }
 
-// show answers with a page.
+// show renders a full page.
 func (v *visit) show(status int, name, title string, data any) error {
-	return v.write(status, name, "frame", title, data)
+	return v.render(status, name, "frame", title, data)
 }
 
-// fragment answers with what the script puts into a page.
+// fragment renders an HTML fragment that the script inserts into a page.
 func (v *visit) fragment(name string, data any) error {
-	return v.write(http.StatusOK, name, "main", "", data)
+	return v.render(http.StatusOK, name, "main", "", data)
 }
 
-func (v *visit) write(status int, name, part, title string, data any) error {
+func (v *visit) render(status int, name, part, title string, data any) error {
 	f := frame{
-		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.form,
+		Title: title, Places: v.navigation(), Done: doneText(v.r.URL.Query().Get("done")), Form: v.csrfToken,
 		SignIn: v.token != "" && name != "sign-in", Who: v.name,
-		Zone: v.zone.String(), Wanted: wantedZone(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
+		Zone: v.zone.String(), Wanted: browserZoneName(v.r), Again: v.r.Method == http.MethodGet, Now: v.c.Now().In(v.zone), Data: data, zone: v.zone, visit: v,
 	}
 	var b bytes.Buffer
 	if err := v.c.pages[name].ExecuteTemplate(&b, part, f); err != nil {
@@ -74,23 +73,23 @@ func (v *visit) write(status int, name, part, title string, data any) error {
 	page := b.Bytes()
 	if v.r.Method == http.MethodGet && status == http.StatusOK {
 		if file := v.r.URL.Query().Get(downloadParam); file != "" {
-			return v.download(page, file)
+			return v.sendTable(page, file)
 		}
 		var err error
-		if page, err = eachTable(page, tableTools{page: pageOf(*v.r.URL), from: *v.r.URL}.write); err != nil {
+		if page, err = rewriteTables(page, tableTools{page: pageOf(*v.r.URL), from: *v.r.URL}.write); err != nil {
 			return fmt.Errorf("page %s: %w", name, err)
 		}
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.Header().Set("Content-Length", strconv.Itoa(len(page)))
 	v.w.WriteHeader(status)
-	_, _ = v.w.Write(page) // the viewer has gone: nobody is left to tell
+	_, _ = v.w.Write(page) // a write fails only if the client has disconnected
 	return nil
 }
 
-// wantedZone returns the name that the script has found out.
-func wantedZone(r *http.Request) string {
-	name, err := url.QueryUnescape(valueOf(r, zoneCookie))
+// browserZoneName returns the time zone name from the cookie that the script sets, or "".
+func browserZoneName(r *http.Request) string {
+	name, err := url.QueryUnescape(cookieValue(r, zoneCookie))
 	if err != nil {
 		return ""
 	}
@@ -99,15 +98,15 @@ func wantedZone(r *http.Request) string {
 
 // zoneOf returns the viewer's time zone, or UTC until it is known.
 func zoneOf(r *http.Request) *time.Location {
-	name := wantedZone(r)
+	name := browserZoneName(r)
 	if zone, err := time.LoadLocation(name); err == nil && name != "Local" {
 		return zone
 	}
 	return time.UTC
 }
 
-// static are the files that pages name, by name.
-type static map[string]staticFile
+// staticAssets maps file names to the embedded static files.
+type staticAssets map[string]staticFile
 
 type staticFile struct {
 	media   string
@@ -115,12 +114,12 @@ type staticFile struct {
 	version string
 }
 
-func newStatic() static {
+func newStaticAssets() staticAssets {
 	names, err := staticFiles.ReadDir("static")
 	if err != nil {
-		panic(err) // they are in the program
+		panic(err) // the files are embedded
 	}
-	all := static{}
+	all := staticAssets{}
 	for _, file := range names {
 		content, err := staticFiles.ReadFile("static/" + file.Name())
 		if err != nil {
@@ -132,8 +131,8 @@ func newStatic() static {
 	return all
 }
 
-// url returns where a file is, as it is now: browsers keep it for ever.
-func (s static) url(name string) (string, error) {
+// url returns a file's URL with a content hash, because browsers cache the files indefinitely.
+func (s staticAssets) url(name string) (string, error) {
 	f, ok := s[name]
 	if !ok {
 		return "", fmt.Errorf("there is no file %s", name)
@@ -141,7 +140,7 @@ func (s static) url(name string) (string, error) {
 	return Root + "static/" + name + "?v=" + f.version, nil
 }
 
-func (s static) serve(w http.ResponseWriter, r *http.Request) {
+func (s staticAssets) serve(w http.ResponseWriter, r *http.Request) {
 	f, ok := s[r.PathValue("file")]
 	if !ok {
 		http.NotFound(w, r)

@@ -9,34 +9,33 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// powerPage says how long an experiment must run, or what it can show.
+// powerPage is the power analysis page. It shows how long an experiment must run, or which lift it can detect.
 type powerPage struct {
 	pending
 
-	Keys  []string // of experiments that have run
+	Keys  []string // the keys of the experiments that have a run
 	Power *content.Power
 
 	typed    url.Values
 	problems problems
 }
 
-// Ask is a field of the form.
+// Ask returns the template data for one form input.
 func (p powerPage) Ask(name, label, hint string) field {
 	return field{Name: name, Label: label, Value: p.typed.Get(name), Type: "text", Hint: hint, Problem: p.problems[name]}
 }
 
-// Has reports whether one of some fields is filled in, or wrong.
+// Has reports whether any of the named fields has a value or an error.
 func (p powerPage) Has(names ...string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return p.typed.Get(name) != "" || p.problems[name] != "" })
 }
 
-// Lift is one that can be seen, if any can.
+// Lift formats a minimum detectable effect, which may be undefined.
 func (powerPage) Lift(n figure.Number) string {
 	if !n.Defined {
 		return undefined
@@ -44,7 +43,7 @@ func (powerPage) Lift(n figure.Number) string {
 	return percent(n.Value)
 }
 
-// Takes is what a plan comes to: days, or else the lift.
+// Takes formats a plan's result: the duration if a lift was given, and otherwise the detectable lift.
 func (p powerPage) Takes(plan content.PowerPlan) string {
 	switch {
 	case p.Power.Question.Lift == 0:
@@ -55,7 +54,7 @@ func (p powerPage) Takes(plan content.PowerPlan) string {
 	return words.Counted(*plan.Days, "day")
 }
 
-// Units are those of a plan.
+// Units formats a plan's sample size.
 func (powerPage) Units(plan content.PowerPlan) string {
 	if plan.Units == nil {
 		return undefined
@@ -63,10 +62,10 @@ func (powerPage) Units(plan content.PowerPlan) string {
 	return words.Count(*plan.Units)
 }
 
-// Plain is a text of the API in the words of the form.
-func (powerPage) Plain(text string) string { return unbroken(inWordsOfForm(text)) }
+// Plain rewrites an API message to use the form's labels and percentages.
+func (powerPage) Plain(text string) string { return withNoBreakSpaces(toFormWording(text)) }
 
-func inWordsOfForm(text string) string {
+func toFormWording(text string) string {
 	return strings.NewReplacer(
 		" (fixed_horizon)", "", " (baseline_days)", "", "units_per_day", "the new people a day", "mean and sd", "mean and standard deviation",
 		"such as 0.05 for 5 %", "such as 5 %", "a share from above -1 to 1", "above −100 % and at most 100 %",
@@ -75,7 +74,7 @@ func inWordsOfForm(text string) string {
 	).Replace(text)
 }
 
-func power(v *visit) error {
+func servePower(v *visit) error {
 	page := powerPage{typed: v.r.URL.Query(), problems: problems{}}
 	all, err := v.api.Experiments(v.ctx, "")
 	if err != nil {
@@ -87,39 +86,40 @@ func power(v *visit) error {
 		}
 	}
 	slices.Sort(page.Keys)
-	if q := page.question(); len(page.problems) == 0 && page.typed.Has("lift") {
+	if q := page.parseQuery(); len(page.problems) == 0 && page.typed.Has("lift") {
 		ask := func(ctx context.Context) error {
-			found, err := client.Power(ctx, v.api, q)
+			found, err := v.api.Reports().Power(ctx, q)
 			if err == nil {
 				page.Power = &found
 			}
 			return err
 		}
 		if q.Experiment == "" {
-			page.pending, err = v.within(pageTime, ask)
+			page.pending, err = v.runWithin(pageTimeout, ask)
 		} else {
-			page.pending, err = v.later(ask)
+			page.pending, err = v.runOrDefer(ask)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if page.Problem = inWordsOfForm(page.Problem); page.Field != "" && !page.typed.Has(partParam) {
+	if page.Problem = toFormWording(page.Problem); page.Field != "" && !page.typed.Has(partParam) {
 		page.problems[page.Field], page.Problem = page.Problem, ""
 	}
 	return v.showOrPart("power", "How long to run", page)
 }
 
-// grouped is a number with commas between its thousands. Any other comma stands before decimals.
-var grouped = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?$`)
+// commaGrouped matches a number with commas as thousands separators. Any other comma is a decimal mark.
+var commaGrouped = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?$`)
 
-// number returns nil for a field that is empty or no number, and says the latter.
-func (p powerPage) number(name string, per float64) *float64 {
+// parseNumber parses a field and divides it by per. It returns nil if the field is empty or invalid, and records an
+// error if it is invalid.
+func (p powerPage) parseNumber(name string, per float64) *float64 {
 	text := strings.TrimSuffix(strings.Join(strings.Fields(plainText(p.typed.Get(name))), ""), "%")
 	if text == "" {
 		return nil
 	}
-	if grouped.MatchString(text) {
+	if commaGrouped.MatchString(text) {
 		text = strings.ReplaceAll(text, ",", "")
 	}
 	n, err := strconv.ParseFloat(strings.Replace(text, ",", ".", 1), 64)
@@ -130,16 +130,16 @@ func (p powerPage) number(name string, per float64) *float64 {
 	return new(n / per)
 }
 
-func (p powerPage) question() content.PowerQuery {
+func (p powerPage) parseQuery() content.PowerQuery {
 	orZero := func(name string, per float64) float64 {
-		if n := p.number(name, per); n != nil {
+		if n := p.parseNumber(name, per); n != nil {
 			return *n
 		}
 		return 0
 	}
 	q := content.PowerQuery{
 		Lift: orZero("lift", 100), Days: int(math.Ceil(orZero("days", 1))), Experiment: p.typed.Get("experiment"), Metric: strings.TrimSpace(p.typed.Get("metric")),
-		UnitsPerDay: orZero("units_per_day", 1), Rate: p.number("rate", 100), Mean: p.number("mean", 1), SD: p.number("sd", 1),
+		UnitsPerDay: orZero("units_per_day", 1), Rate: p.parseNumber("rate", 100), Mean: p.parseNumber("mean", 1), SD: p.parseNumber("sd", 1),
 		Traffic: orZero("traffic", 100), Goals: int(orZero("goals", 1)), Power: orZero("power", 100),
 	}
 	for text := range strings.FieldsFuncSeq(p.typed.Get("weights"), func(r rune) bool { return strings.ContainsRune(":,/ %", r) }) {

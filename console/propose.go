@@ -10,9 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// propose fills in the planned size that shows the form's lift of its rate, with its treatments and goals.
-func (p *formPage) propose(ctx context.Context, v *visit) error {
-	q := content.PowerQuery{Rate: new(p.Problems.number("rate", p.Rate) / 100), Lift: p.Problems.number("lift", p.Lift) / 100, UnitsPerDay: 1000} // units do not depend on it
+// proposeSampleSize fills in the planned sample size that detects the form's lift at its baseline rate, given its
+// treatments and goals.
+func (p *formPage) proposeSampleSize(ctx context.Context, v *visit) error {
+	q := content.PowerQuery{Rate: new(p.Problems.parseNumber("rate", p.Rate) / 100), Lift: p.Problems.parseNumber("lift", p.Lift) / 100, UnitsPerDay: 1000} // the sample size does not depend on UnitsPerDay
 	if !(*q.Rate > 0 && *q.Rate < 1) {
 		p.Problems["rate"] = "Must be between 0 and 100."
 	}
@@ -22,7 +23,7 @@ func (p *formPage) propose(ctx context.Context, v *visit) error {
 	if len(p.Problems) > 0 {
 		return nil
 	}
-	def, _ := p.definition(client.Definition{}, v.zone) // the rest need not be right yet
+	def, _ := p.definition(client.Definition{}, v.zone) // errors in other fields do not matter yet
 	for _, t := range def.Treatments {
 		if t.Control {
 			q.Weights = slices.Insert(q.Weights, 0, t.Weight)
@@ -35,8 +36,8 @@ func (p *formPage) propose(ctx context.Context, v *visit) error {
 			q.Goals++
 		}
 	}
-	plan, err := client.Power(ctx, v.api, q)
-	problem, answered := refused(err)
+	plan, err := v.api.Reports().Power(ctx, q)
+	problem, answered := asProblem(err)
 	switch {
 	case answered && problem.Status == http.StatusUnprocessableEntity:
 		p.Problems["planned_units"] = sentence(problem.Field + " " + problem.Detail)

@@ -12,32 +12,34 @@ import (
 	"github.com/xpd-platform/xpd/stats/figure"
 )
 
-// result is a report as a page shows it: the answer first.
+// result is a report, formatted for display.
 type result struct {
 	Report  content.Report
 	Answer  label
 	Units   []unitsRow
-	Split   string // what the test of it says
+	Split   string // the outcome of the sample ratio mismatch check
 	Metrics []metricView
-	Notes   []string // what does not count
-	Outlook []string // when there will be an answer
+	Notes   []string // remarks on excluded data and on checks
+	Outlook []string // when a result can be expected
+
+	analyses []analysisRow // the interim analyses of a group sequential test
 
 	names content.Names
 }
 
-// unitsRow says how many units a treatment has, beside how many it should.
+// unitsRow compares a treatment's actual share of units with its expected share.
 type unitsRow struct {
 	content.Treatment
 
-	Meant, Got string // shares
+	Meant, Got string // the expected share and the actual share
 	Bar        bar
 }
 
-// metricView is a metric in one currency.
+// metricView is the results table of a metric in one currency.
 type metricView struct {
 	Key        string
 	Name, What string
-	Parts      string // what its rows are of, in a breakdown
+	Parts      string // in a breakdown, the heading of the group column
 	Role       string
 	Problem    string
 	Currency   string
@@ -49,21 +51,29 @@ type metricView struct {
 	FactorAxis axis
 }
 
-// resultRow is what a treatment comes to by a metric.
+// resultRow is one treatment's result for a metric.
 type resultRow struct {
-	Part      string // of a breakdown
-	Order     int    // of parts that have one
-	First     bool   // of its part
+	Part      string // in a breakdown, the name of the group
+	Order     int    // the group's sort order, if it has one
+	First     bool   // this is the first row of its group
 	Treatment string
 	Control   bool
 	Value     string
-	Of        string // how many of how many
+	Of        string // the sample size, such as "12 of 100"
 	Verdict   label
 	Change    string
 	Interval  string
 	Chance    string
 	Likely    string
-	Plot      *interval // nil where there is nothing to draw
+	Plot      *interval // nil if there is no confidence interval
+	File      exportValues
+}
+
+// setEffect fills in an effect and its p-value, for the page and for files.
+func (row *resultRow) setEffect(e figure.Effect, p figure.Number, scale content.Scale) {
+	row.Change, row.Interval = formatEffect(e, scale)
+	row.Chance = pValue(p)
+	row.File.setEffect(e, p, scale)
 }
 
 // stepRow says how many units took a step of a funnel.
@@ -72,22 +82,24 @@ type stepRow struct {
 	Units []stepUnits // by treatment
 }
 
-// stepUnits says how many units of a treatment took a step.
+// stepUnits is the number of a treatment's units that reached a funnel step.
 type stepUnits struct {
 	Treatment string
 	Text      string
-	Next      string // how many they are of those of the step before
+	Next      string // the conversion rate from the previous step
 	Bar       float64
+
+	Count            int64
+	Share, NextShare string // for downloads
 }
 
 const stepWidth = 160.0
 
-// newNamedResult arranges a report, into which it writes the names that a definition has for people.
-// Units is what its units are called.
+// newNamedResult formats a report, using the display names from d. The argument units is the unit type.
 func newNamedResult(r content.Report, d experiment.Definition, units string) *result {
 	names := content.NamesOf(d)
 	names.Put(&r)
-	out := &result{Report: r, Answer: label{"open", "…", unbroken(r.Answer)}, Outlook: r.OutlookText(words.Plural(units)), names: names}
+	out := &result{Report: r, Answer: label{"open", "…", withNoBreakSpaces(r.Answer)}, Outlook: r.OutlookText(words.Plural(units)), names: names}
 	switch r.Standing() {
 	case content.Invalid:
 		out.Answer.Class, out.Answer.Sign = "bad", "⚠"
@@ -98,6 +110,7 @@ func newNamedResult(r content.Report, d experiment.Definition, units string) *re
 	case content.Open:
 	}
 	out.countUnits(units)
+	out.analyses = analysisRows(r.AnalysisSummaries(), content.Names{}) // the report already has the display names
 	for _, m := range r.Metrics {
 		shown, rest := m.ShownCurrencies()
 		if rest != "" {
@@ -157,17 +170,17 @@ func newMetricView(r content.Report, m content.Metric, factors []experiment.Fact
 	scale := m.Scale(r.Method)
 	rows, effects := resultRows(r, m, scale, unit)
 	v.Rows = rows
-	v.draw(effects, scale)
-	v.tellFactors(r, m, factors)
-	m.Factors = nil // they have a table, and need no notes
+	v.plotEffects(effects, scale)
+	v.addFactors(r, m, factors)
+	m.Factors = nil // factors have their own table and need no notes
 	for _, note := range r.Notes(m) {
-		v.Notes = append(v.Notes, unbroken(note))
+		v.Notes = append(v.Notes, withNoBreakSpaces(note))
 	}
 	v.countSteps(m)
 	return v
 }
 
-// resultRows returns a row for each treatment, and its effect.
+// resultRows returns a row and an effect for each treatment.
 func resultRows(r content.Report, m content.Metric, scale content.Scale, unit string) (rows []resultRow, effects []figure.Effect) {
 	effects = make([]figure.Effect, len(m.Results))
 	for i, o := range m.Results {
@@ -175,29 +188,30 @@ func resultRows(r content.Report, m content.Metric, scale content.Scale, unit st
 		if m.Kind.Traits().Share {
 			row.Of = words.Count(o.Converted) + " of " + words.Count(o.Units)
 		}
-		if o.Weighted != nil {
-			row.Of = "weighted; " + row.Of
-		}
+		row.File.setResult(o, scale)
 		if c := o.Comparison; c != nil {
 			difference, lift, p := c.Shown(r.Method)
 			effects[i] = scale.Effect(difference, lift)
-			row.Change, row.Interval = changeOf(effects[i], scale)
-			row.Verdict, row.Chance, row.Likely = labelOf(r.Find(m, *c)), pValue(p), typeset(content.Likelihood(c.Likely))
+			row.setEffect(effects[i], p, scale)
+			row.Verdict, row.Likely = labelOf(r.Find(m, *c)), typeset(content.Likelihood(c.Likely))
+			if caveat := r.Caveat(m, *c); caveat != "" {
+				row.Verdict.Text += " (" + caveat + ")"
+			}
 		}
 		rows = append(rows, row)
 	}
 	return rows, effects
 }
 
-// draw puts the effect of each row on one axis.
-func (v *metricView) draw(effects []figure.Effect, scale content.Scale) {
+// plotEffects plots the effects of all rows on a common axis.
+func (v *metricView) plotEffects(effects []figure.Effect, scale content.Scale) {
 	v.Axis = newAxis(effects, scale)
 	for i, e := range effects {
 		v.Rows[i].Plot = v.Axis.interval(e, v.Rows[i].Verdict.Class)
 	}
 }
 
-// Edited names what was changed on the way.
+// Edited returns the display name of a field that was edited during the run.
 func (out *result) Edited(field string) string {
 	if parts := strings.Split(field, "."); len(parts) > 1 && parts[0] == "treatments" {
 		field = strings.Join(parts[2:], "")
@@ -206,39 +220,13 @@ func (out *result) Edited(field string) string {
 	return "The " + strings.TrimPrefix(fieldName(field), "the ")
 }
 
-// Earlier returns when the first unit came, if that was before the run began, as imported ones do.
+// Earlier returns the time of the first exposure if it was well before the run started, as with imported assignments.
+// Otherwise it returns nil.
 func (out *result) Earlier() *time.Time {
 	if o := out.Report.Outlook; o != nil && o.FirstExposure != nil && o.FirstExposure.Before(out.Report.StartedAt.Add(-time.Hour)) {
 		return o.FirstExposure
 	}
 	return nil
-}
-
-func isResultFile(name string) bool { return name == "result.csv" || name == "result.xlsx" }
-
-// cells returns all metrics as one table, with the figures of the page. Parts heads a first column
-// for those of a breakdown.
-func (out *result) cells(parts string) [][]sheetCell {
-	text := func(s string) sheetCell { return sheetCell{text: s} }
-	number := func(s string) sheetCell { return sheetCell{strings.TrimPrefix(plainText(s), undefined), true} }
-	head := []sheetCell{text(parts)}
-	for name := range strings.SplitSeq("Metric,Measures,Treatment,Control,Value,How many,Verdict,Against the control,Interval from,Interval to,p,Likely better", ",") {
-		head = append(head, text(name))
-	}
-	all := [][]sheetCell{head}
-	for _, m := range out.Metrics {
-		for _, r := range m.Rows {
-			low, high, _ := strings.Cut(r.Interval, " to ")
-			all = append(all, []sheetCell{
-				text(r.Part), text(m.Name), text(m.What), text(r.Treatment), text(map[bool]string{true: "yes"}[r.Control]), number(r.Value), text(r.Of),
-				text(r.Verdict.Text), number(r.Change), number(low), number(high), number(r.Chance), number(r.Likely),
-			})
-		}
-	}
-	for i := 0; parts == "" && i < len(all); i++ {
-		all[i] = all[i][1:]
-	}
-	return all
 }
 
 func labelOf(f content.Finding) label {
@@ -250,7 +238,7 @@ func labelOf(f content.Finding) label {
 		out.Class, out.Sign = "worse", "▼"
 	case content.Holds:
 		out.Class, out.Sign = "holds", "✓"
-	case content.Unclear, content.Unlikely:
+	case content.Unclear, content.Unlikely, content.NoVerdict:
 		out.Class, out.Sign = "same", "="
 	case content.Untrusted:
 		out.Sign = "⚠"
@@ -270,9 +258,11 @@ func (v *metricView) countSteps(m content.Metric) {
 				continue
 			}
 			share := float64(o.Steps[i]) / float64(o.Units)
-			units := stepUnits{Treatment: o.Treatment, Text: fmt.Sprintf("%s (%s)", words.Count(o.Steps[i]), percent(share)), Bar: pixel(stepWidth * share)}
+			units := stepUnits{Treatment: o.Treatment, Text: fmt.Sprintf("%s (%s)", words.Count(o.Steps[i]), percent(share)), Bar: roundPixel(stepWidth * share)}
+			units.Count, units.Share = o.Steps[i], words.Percent(share)
 			if i > 0 && o.Steps[i-1] > 0 {
-				units.Next = percent(float64(o.Steps[i])/float64(o.Steps[i-1])) + " went on"
+				units.NextShare = words.Percent(float64(o.Steps[i]) / float64(o.Steps[i-1]))
+				units.Next = typeset(units.NextShare) + " went on"
 			}
 			row.Units = append(row.Units, units)
 		}

@@ -116,9 +116,9 @@ func outlookAsPlanned(t *testing.T, s shop) {
 	}
 	r, err := s.api.ReportWith(t.Context(), "pace", content.Settings{Outlook: true})
 	check(t, err)
-	plan, err := client.Power(t.Context(), s.api, content.PowerQuery{Lift: 0.2, Rate: new(0.2), UnitsPerDay: 100})
+	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Lift: 0.2, Rate: new(0.2), UnitsPerDay: 100})
 	check(t, err)
-	now, err := client.Power(t.Context(), s.api, content.PowerQuery{Days: 14, Rate: new(0.2), UnitsPerDay: 100})
+	now, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Days: 14, Rate: new(0.2), UnitsPerDay: 100})
 	check(t, err)
 	o, want := r.Outlook, *plan.Plan.Watched.Units
 	if o.Needed < want-1 || o.Needed > want || o.Days != *plan.Plan.Watched.Days-14 || math.Abs(o.Detectable.Value-now.Plan.Watched.Lift.Value) > 1e-6 || !o.FirstExposure.Equal(daysAgo(12)) {
@@ -126,7 +126,7 @@ func outlookAsPlanned(t *testing.T, s shop) {
 	}
 	has(t, s.read("/console/experiments/pace?wait=1"), "If the lift is the +20 % that it seems to be", "at 100 new ones a day", "with imported users from")
 
-	for key, want := range map[string]string{"planned": "The next verdict comes at 1,000 users: in about 7 days", "once": "The answer comes when you stop it."} {
+	for key, want := range map[string]string{"planned": "The next verdict comes at 1,000 users plus a follow-up period of 24h: in about 8 days", "once": "The answer comes when you stop it."} {
 		d := s.open(t, key, buyers())
 		if d.FixedHorizon = key == "once"; !d.FixedHorizon {
 			d.PlannedUnits = 4000
@@ -157,7 +157,7 @@ func filesOfTables(t *testing.T, s shop) {
 		t.Errorf("page: %s", body)
 	}
 	lines := s.file(t, page+"&download=buyers.csv")
-	if got := column(lines, 2); !slices.Equal(got, []string{"65%", "50%", "50%", "50%", "50%", "45%", "25%", "5%"}) || !slices.Equal(lines[1][:4], []string{"Köln", `'=HYPERLINK("x")`, "65%", "26 of 40"}) {
+	if got := column(lines, 2); !slices.Equal(got, []string{"65%", "50%", "50%", "50%", "50%", "45%", "25%", "5%"}) || !slices.Equal(lines[1][:6], []string{"Köln", `'=HYPERLINK("x")`, "65%", "", "40", "26"}) {
 		t.Errorf("lines = %q", lines)
 	}
 	book, err := excelize.OpenReader(s.get(page + "&download=buyers.xlsx").Body)
@@ -172,7 +172,7 @@ func filesOfTables(t *testing.T, s shop) {
 			t.Errorf("%s is %q of type %d, want %q", cell, got, kind, want)
 		}
 	}
-	if whole := s.file(t, "/console/experiments/files?download=result.csv"); len(whole) != 3 || whole[2][5] != "56 of 160" || whole[2][4] != "35%" {
+	if whole := s.file(t, "/console/experiments/files?download=result.csv"); len(whole) != 3 || !slices.Equal(whole[2][4:8], []string{"35%", "", "160", "56"}) {
 		t.Errorf("the whole result is %q", whole)
 	}
 	if whole := s.file(t, page+"&download=result.csv"); len(whole) != 9 || whole[0][0] != "store" || whole[1][0] != "007" {
@@ -201,7 +201,7 @@ func notesOfPeople(t *testing.T, s shop) {
 		s.send(form, url.Values{"id": {"a"}, "text": {nasty}, "first_day": {first}, "last_day": {last}})
 	}
 	s.send(form, url.Values{"id": {"b"}, "text": {"long ago"}, "first_day": {"2001-01-01"}})
-	if all, err := client.Notes(t.Context(), s.api, "noted"); err != nil || len(all) != 2 {
+	if all, err := s.api.Notes().List(t.Context(), "noted"); err != nil || len(all) != 2 {
 		t.Errorf("notes = %+v, %v", all, err)
 	}
 	// Of ten days, the third to the fifth.
@@ -220,9 +220,9 @@ func notesOfPeople(t *testing.T, s shop) {
 	draft := experiment.Definition{Key: "draft", Layer: "noted", Treatments: []experiment.Treatment{{Key: "a", Control: true, Weight: 1}}}
 	_, err := s.api.CreateExperiment(t.Context(), draft)
 	check(t, err)
-	_, err = client.PutNote(t.Context(), s.api, "draft", content.Note{ID: "a", Text: "an idea"})
+	_, err = s.api.Notes().Put(t.Context(), "draft", content.Note{ID: "a", Text: "an idea"})
 	check(t, err)
-	check(t, client.DeleteExperiment(t.Context(), s.api, "draft"))
+	check(t, s.api.DeleteExperiment(t.Context(), "draft"))
 }
 
 func listInPages(t *testing.T, s shop) {

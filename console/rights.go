@@ -13,31 +13,31 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-func rightsRoutes(*console) map[string]handler {
+func accessRoutes(*console) map[string]handler {
 	return map[string]handler{
 		"GET access":                       tokensPage,
-		"POST access":                      makeToken,
+		"POST access":                      createToken,
 		"GET access/revoke":                revokeForm,
 		"POST access/revoke":               revokeToken,
 		"GET access/people":                peoplePage,
 		"POST access/people":               changePerson,
-		"POST experiments/{key}/agreement": changeAgreement,
+		"POST experiments/{key}/agreement": changeApproval,
 		"GET experiments/{key}/links":      linksPage,
 		"POST experiments/{key}/links":     changeLinks,
-		"GET shared":                       sharedResult,
+		"GET shared":                       serveSharedResult,
 	}
 }
 
-func rightsPlaces() []navEntry {
+func accessNavEntries() []navEntry {
 	return []navEntry{{Path: "access", Name: "Access", Roles: []access.Role{access.RoleAdmin}, Order: 90}}
 }
 
-// readers are the roles that see results.
-func readers() []access.Role { return []access.Role{access.RoleExperimenter, access.RoleViewer} }
+// readerRoles returns the roles that may see results.
+func readerRoles() []access.Role { return []access.Role{access.RoleExperimenter, access.RoleViewer} }
 
-// may reports whether the viewer has one of some roles, or needs none.
+// may reports whether the viewer has any of the given roles, or access control is off.
 func (v *visit) may(roles ...access.Role) bool {
-	return v.c.Tokens == nil && v.who == "" || access.Has(v.roles, roles...)
+	return v.c.Tokens == nil && v.proxyUser == "" || access.Has(v.roles, roles...)
 }
 
 // mayChange reports whether the viewer may change the experiments of an owner.
@@ -45,7 +45,8 @@ func (v *visit) mayChange(owner string) bool {
 	return v.may(access.RoleExperimenter) || access.Owns(v.roles, owner)
 }
 
-// owners returns the owners to whose experiments the viewer is bound; none if there is no such bound.
+// owners returns the owners to whose experiments the viewer is restricted. It returns nil for an experimenter, who is
+// unrestricted.
 func (v *visit) owners() []string {
 	if v.may(access.RoleExperimenter) {
 		return nil
@@ -53,8 +54,9 @@ func (v *visit) owners() []string {
 	return access.Owners(v.roles)
 }
 
-// mayOpen refuses a form that the viewer could fill in, and the API would then refuse.
-func mayOpen(v *visit) error {
+// checkFormAccess returns a 403 error for a form whose submission the API would refuse, so that the viewer does not
+// fill it in for nothing.
+func checkFormAccess(v *visit) error {
 	ends := func(suffixes ...string) bool {
 		return slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(v.r.Pattern, s) })
 	}
@@ -68,7 +70,7 @@ func mayOpen(v *visit) error {
 	if !changes {
 		return nil
 	}
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	e, err := v.api.Experiment(ctx, v.r.PathValue("key"))
 	if err != nil || v.mayChange(e.Owner) {
@@ -77,23 +79,25 @@ func mayOpen(v *visit) error {
 	return &client.Problem{Status: http.StatusForbidden, Detail: "you may change only the experiments of " + strings.Join(v.owners(), " and ")}
 }
 
-// rightsPart is what an experiment's page says of who may do what with it.
+// rightsPart holds the permissions and approvals that an experiment's page shows.
 type rightsPart struct {
 	MayChange bool
 
 	Review     experiment.Review
-	Changes    []change               // that nobody has agreed to
-	Agreed     []experiment.Agreement // to the current version
-	Mine       bool                   // one of them is the viewer's
+	Changes    []change               // the changes that are not approved yet
+	Agreed     []experiment.Agreement // the approvals of the current version
+	Mine       bool                   // the viewer has approved the current version
 	MayAgree   bool
 	Definition string
-	Nameless   bool // nobody has to sign in, so nobody can be a second person
+	Nameless   bool // there is no sign-in, so nobody can approve
+
+	started bool
 }
 
 func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPart, error) {
-	p := rightsPart{MayChange: v.mayChange(e.Owner), Nameless: v.name == ""}
+	p := rightsPart{MayChange: v.mayChange(e.Owner), Nameless: v.name == "", started: e.Run != nil}
 	var err error
-	if p.Review, err = client.Review(ctx, v.api, e.Key); err != nil {
+	if p.Review, err = v.api.Approvals().Get(ctx, e.Key); err != nil {
 		return p, err
 	}
 	if p.Review.Domain == "" {
@@ -105,7 +109,7 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	}
 	p.Changes, p.Definition = newChanges(p.Review.Changes), string(whole)
 	for _, a := range p.Review.Agreements {
-		if a.Version == e.Version {
+		if a.Version == e.Version && !a.Lapsed {
 			p.Agreed = append(p.Agreed, a)
 			p.Mine = p.Mine || access.SameName(a.By, v.person)
 		}
@@ -115,14 +119,16 @@ func newRightsPart(ctx context.Context, v *visit, e client.Experiment) (rightsPa
 	return p, nil
 }
 
-// Allows reports whether the viewer can take a step now, as far as rights go. A new run is offered all
-// the same: its page says whom to ask.
+// Allows reports whether the viewer's rights and the approvals permit a step now. A new run is offered even without
+// approval, because its page says whom to ask.
 func (p rightsPart) Allows(step client.Step) bool {
 	alone := p.Review.Waits || step == client.Start && p.Mine && len(p.Agreed) == 1
-	return p.MayChange && (!alone || step != client.Start && step != client.Resume && step != client.SwitchOn)
+	goesLive := step == client.Start || step == client.Resume || step == client.SwitchOn && p.started
+	return p.MayChange && (!alone || !goesLive)
 }
 
-// HeldBack says why xpd has paused the experiment or switched it off, if that was the last change.
+// HeldBack returns the reason why xpd automatically paused the experiment or switched it off, if that was the latest
+// change.
 func (p experimentPage) HeldBack() string {
 	for _, v := range p.Versions {
 		if v.Version.Version == p.Version && v.Author == "xpd" && (p.SwitchedOff || p.State == experiment.StatePaused) {
@@ -132,20 +138,20 @@ func (p experimentPage) HeldBack() string {
 	return ""
 }
 
-func changeAgreement(v *visit) (err error) {
-	ctx, cancel := v.soon()
+func changeApproval(v *visit) (err error) {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	key := v.r.PathValue("key")
 	if v.r.PostFormValue("do") == "withdraw" {
-		_, err = client.WithdrawAgreement(ctx, v.api, key)
+		_, err = v.api.Approvals().Withdraw(ctx, key)
 	} else {
-		_, err = client.Agree(ctx, v.api, key, versionOf(v.r), v.r.PostFormValue("reason"))
+		_, err = v.api.Approvals().Approve(ctx, key, versionOf(v.r), v.r.PostFormValue("reason"))
 	}
-	if p, ok := refused(err); ok && p.Type == client.ProblemStaleETag {
+	if p, ok := asProblem(err); ok && p.Type == client.ProblemStaleETag {
 		return &client.Problem{Status: p.Status, Title: "You have not agreed", Detail: problemText(p)}
 	}
 	if err != nil {
 		return err
 	}
-	return v.goTo(Root + "experiments/" + url.PathEscape(key))
+	return v.redirect(Root + "experiments/" + url.PathEscape(key))
 }

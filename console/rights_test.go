@@ -19,7 +19,6 @@ import (
 	"github.com/xpd-platform/xpd/console"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -37,7 +36,7 @@ func guardedShop(t *testing.T) shop {
 	check(t, err)
 	roster := &pgcluster.Roster{People: []pgcluster.Admission{{Holder: pgcluster.Holder{Name: "Gone@shop.example"}}}}
 	tokens.Follow(func() *pgcluster.Roster { return roster })
-	node := apitest.Serve(t, pgtest.New(t), func(o *api.Options) {
+	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
 		o.Guard = access.New(access.Options{Tokens: tokens, Logger: o.Logger, Registry: o.Registry})
 	})
 	f := &service{store: node.Store, tokens: tokens}

@@ -15,17 +15,17 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// segmentRow is a segment with the experiments whose rules ask for it, also by way of other segments.
+// segmentRow is a segment with the experiments whose rules refer to it, directly or through other segments.
 type segmentRow struct {
 	experiment.Segment
 
-	Users users
+	Users dependents
 }
 
-var askedSegment = regexp.MustCompile(`\bsegment\(\s*["']([a-z0-9_-]+)["']`)
+var segmentReference = regexp.MustCompile(`\bsegment\(\s*["']([a-z0-9_-]+)["']`)
 
 func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
-	segments, err := client.NewTargets(v.api).Segments(ctx)
+	segments, err := v.api.Targets().Segments(ctx)
 	if err != nil || len(segments) == 0 {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
 	}
 	for _, e := range all {
 		for texts := []string{e.Eligible}; len(texts) > 0; texts = texts[1:] {
-			for _, found := range askedSegment.FindAllStringSubmatch(texts[0], -1) {
+			for _, found := range segmentReference.FindAllStringSubmatch(texts[0], -1) {
 				if pair := [2]string{e.Key, found[1]}; !asks[pair] {
 					asks[pair], texts = true, append(texts, rules[found[1]])
 				}
@@ -45,13 +45,13 @@ func segmentRows(ctx context.Context, v *visit) ([]segmentRow, error) {
 	}
 	rows := make([]segmentRow, len(segments))
 	for i, g := range segments {
-		rows[i] = segmentRow{g, usersAmong(all, func(e client.Experiment) bool { return asks[[2]string{e.Key, g.Key}] })}
+		rows[i] = segmentRow{g, findDependents(all, func(e client.Experiment) bool { return asks[[2]string{e.Key, g.Key}] })}
 	}
 	return rows, err
 }
 
 func listSegments(v *visit) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	rows, err := segmentRows(ctx, v)
 	if err != nil {
@@ -60,11 +60,11 @@ func listSegments(v *visit) error {
 	return v.show(http.StatusOK, "segments", "Segments", rows)
 }
 
-// segmentPage is a segment with its forms: one for its rule, one for its list.
+// segmentPage is the page that shows a segment, with one form for its rule and one for its list of IDs.
 type segmentPage struct {
 	targetForm
 
-	Is                     segmentRow // as it is stored
+	Is                     segmentRow // the stored segment
 	Key, Description, Rule string
 	Type, IDs              string
 }
@@ -78,10 +78,10 @@ func editSegment(v *visit) error {
 	p, title := &segmentPage{targetForm: newTargetForm(v), Type: "user"}, "New segment"
 	if key := v.r.PathValue("key"); !p.New {
 		if find(key) < 0 {
-			return noSuch("segment", key)
+			return notFoundError("segment", key)
 		}
 		p.Is, p.Users, title = rows[find(key)], rows[find(key)].Users, key
-		if err := p.recall(v.ctx, v, experiment.TargetSegment, key); err != nil {
+		if err := p.loadHistory(v.ctx, v, experiment.TargetSegment, key); err != nil {
 			return err
 		}
 	}
@@ -90,8 +90,8 @@ func editSegment(v *visit) error {
 	switch button := v.posted("do"); {
 	case button == "list" || button == "empty":
 		p.Version = p.Is.Version
-		done, err = p.list(v, button == "empty")
-	case v.posts():
+		done, err = p.replaceList(v, button == "empty")
+	case v.isPost():
 		done, err = p.save(v, func(key string) bool { return find(key) >= 0 })
 	default:
 		p.Version = p.Is.Version
@@ -100,26 +100,27 @@ func editSegment(v *visit) error {
 		return err
 	}
 	if done != "" {
-		return v.goTo(Root + "segments/" + url.PathEscape(p.Key) + "?done=" + done)
+		return v.redirect(Root + "segments/" + url.PathEscape(p.Key) + "?done=" + done)
 	}
 	return v.show(p.status(), "segment", title, p)
 }
 
-// save returns what it has done, unless it has left in p why not, or what it would do.
+// save saves the form and returns a key for doneText. After a validation error or a dry run, it returns "" and leaves
+// the problems or the preview in p.
 func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err error) {
 	p.Description, p.Rule = v.posted("description"), v.posted("rule")
 	if p.New {
 		p.Key = v.posted("key")
-		if key := p.freeKey("key", p.Key, taken); !p.any() {
+		if key := p.newKey("key", p.Key, taken); !p.hasErrors() {
 			p.Key = key
 		}
 	}
-	if p.any() {
+	if p.hasErrors() {
 		return "", nil
 	}
-	g, ctx := experiment.Segment{Key: p.Key, Description: p.Description, Rule: asItWas(p.Rule, p.Is.Rule)}, p.noted(v.ctx, v)
-	if _, err := client.NewTargets(v.api).PutSegment(ctx, g, p.Version); err != nil {
-		return "", p.take(err, "key", "description", "rule", "reason")
+	g, ctx := experiment.Segment{Key: p.Key, Description: p.Description, Rule: keepIfUnchanged(p.Rule, p.Is.Rule)}, p.withNote(v.ctx, v)
+	if _, err := v.api.Targets().PutSegment(ctx, g, p.Version); err != nil {
+		return "", p.addAPIError(err, "key", "description", "rule", "reason")
 	}
 	if !experiment.NoteOf(ctx).DryRun {
 		return "saved", nil
@@ -128,12 +129,12 @@ func (p *segmentPage) save(v *visit, taken func(string) bool) (done string, err 
 	if g.Rule != "" {
 		who = "matches its rule or " + who
 	}
-	p.foresee(fmt.Sprintf("Whoever %s is in the segment. A rule asks for it as segment(%q).", who, g.Key), experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
+	p.setPreview(fmt.Sprintf("Whoever %s is in the segment. A rule asks for it as segment(%q).", who, g.Key), experiment.SegmentChanges(p.Is.Segment, g, experiment.ListChange{}))
 	return "", nil
 }
 
-// list replaces the list by the ids that were typed and those of a file.
-func (p *segmentPage) list(v *visit, empty bool) (done string, err error) {
+// replaceList replaces the segment's list with the typed IDs and the IDs in the uploaded file.
+func (p *segmentPage) replaceList(v *visit, empty bool) (done string, err error) {
 	p.Type, p.IDs = v.posted("type"), v.posted("ids")
 	text := p.IDs
 	if file, _, err := v.r.FormFile("file"); err == nil {
@@ -150,13 +151,13 @@ func (p *segmentPage) list(v *visit, empty bool) (done string, err error) {
 		return "", nil
 	}
 	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason})
-	_, err = client.NewTargets(v.api).ListUnits(ctx, p.Key, keyFrom(p.Type), []string{text})
-	if problem, ok := mendable(err); ok && strings.HasPrefix(problem.Field, "line ") {
+	_, err = v.api.Targets().ListUnits(ctx, p.Key, keyFrom(p.Type), []string{text})
+	if problem, ok := asFixableProblem(err); ok && strings.HasPrefix(problem.Field, "line ") {
 		p.Problems["ids"] = sentence(problem.Field + ": " + strings.Replace(problem.Detail, "the body", "the list", 1))
 		return "", nil
 	}
 	if err != nil {
-		return "", p.take(err, "type")
+		return "", p.addAPIError(err, "type")
 	}
 	return "listed", nil
 }

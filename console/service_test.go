@@ -22,7 +22,6 @@ import (
 	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/report/content"
 	"github.com/xpd-platform/xpd/stats/figure"
@@ -107,7 +106,7 @@ func check(t *testing.T, err error) {
 func newService(t *testing.T, change ...func(*api.Options)) *service {
 	t.Helper()
 	f := &service{}
-	node := apitest.Serve(t, pgtest.New(t), append(change, func(o *api.Options) {
+	node := apitest.Serve(t, apitest.NewDB(t), append(change, func(o *api.Options) {
 		o.Now, f.tokens = func() time.Time { return began }, o.Guard.Tokens
 	})...)
 	f.store = node.Store
@@ -159,7 +158,7 @@ func (f *service) fill(t *testing.T) {
 	_, err := f.store.ImportAssignments(ctx, in)
 	check(t, err)
 	ann := experiment.Unit{Type: "user", ID: "ann"}
-	check(t, pgstore.AliasesOf(f.store).Alias(ctx, in.Rows[0].Unit, ann))
+	check(t, f.store.Alias(ctx, in.Rows[0].Unit, ann))
 	events := []experiment.Event{
 		{Type: "purchase", ItemsTotal: new(int64(1999)), Discounts: new(int64(200)), Currency: "EUR", Order: "A1"},
 		{Type: "purchase", ItemsTotal: new(int64(-500)), Currency: "EUR", Order: "A1"},
@@ -215,6 +214,7 @@ func wholeDefinition(key string) experiment.Definition {
 	if key == "same" {
 		d.AA, d.Factors, d.Treatments[1].Values = true, nil, d.Treatments[0].Values
 		d.FixedHorizon, d.MaxUnits, d.PlannedUnits, d.ExpectedUnits = false, 900, 400, 500
+		d.FollowUpHours = new(0.0)
 	}
 	return d
 }

@@ -15,31 +15,31 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// Cookies. All but that of the zone, which the script sets, are for this server alone.
+// The names of the cookies. The script sets the time zone cookie. All others are HttpOnly.
 const (
 	sessionCookie = "xpd_session"
-	tokenCookie   = "xpd_token" // of older versions, with the token itself: only ever deleted
+	tokenCookie   = "xpd_token" // set by older versions, with the raw token; now only deleted
 	formCookie    = "xpd_form"
 	zoneCookie    = "xpd_zone"
 )
 
-// errForeign is a form that none of these pages has sent.
-var errForeign = errors.New("this form has not come from the console, or is from before you signed in: go back, load the page again, and send it once more")
+// errCSRF means that a form did not come from a console page.
+var errCSRF = errors.New("this form has not come from the console, or is from before you signed in: go back, load the page again, and send it once more")
 
-// cookie returns what a browser shows to these pages only, and to no script.
-func cookie(r *http.Request, name, value string, life time.Duration) *http.Cookie {
-	// A proxy in front may be the one that speaks TLS.
+// newCookie returns an HttpOnly, same-site cookie for the console's paths. An empty value deletes the cookie.
+func newCookie(r *http.Request, name, value string, life time.Duration) *http.Cookie {
+	// A proxy in front of xpd may terminate TLS.
 	secure := r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
 	age := int(life / time.Second)
 	if value == "" {
 		age = -1
 	}
-	return &http.Cookie{ //nolint:gosec // without TLS no browser would keep a Secure one
+	return &http.Cookie{ //nolint:gosec // browsers discard a Secure cookie without TLS
 		Name: name, Value: value, Path: Root, MaxAge: age, HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode,
 	}
 }
 
-func valueOf(r *http.Request, name string) string {
+func cookieValue(r *http.Request, name string) string {
 	c, err := r.Cookie(name)
 	if err != nil {
 		return ""
@@ -47,22 +47,22 @@ func valueOf(r *http.Request, name string) string {
 	return c.Value
 }
 
-// formToken returns what forms of this browser carry, so that no other site can send them. It
-// gives the browser one first if it has none.
-func formToken(w http.ResponseWriter, r *http.Request) string {
-	if had := valueOf(r, formCookie); len(had) >= len(rand.Text()) {
+// csrfToken returns the token that this browser's forms must include to prevent cross-site request forgery. It sets the
+// cookie first if the browser has none.
+func csrfToken(w http.ResponseWriter, r *http.Request) string {
+	if had := cookieValue(r, formCookie); len(had) >= len(rand.Text()) {
 		return had
 	}
 	made := rand.Text()
-	http.SetCookie(w, cookie(r, formCookie, made, 30*24*time.Hour))
+	http.SetCookie(w, newCookie(r, formCookie, made, 30*24*time.Hour))
 	return made
 }
 
-// checkForm returns errForeign for a form that was not sent by a page from here.
-func (c *console) checkForm(r *http.Request) error {
-	had := valueOf(r, formCookie)
+// checkCSRF returns errCSRF for a form that did not come from a console page.
+func (c *console) checkCSRF(r *http.Request) error {
+	had := cookieValue(r, formCookie)
 	if c.origins.Check(r) != nil || had == "" || subtle.ConstantTimeCompare([]byte(had), []byte(r.PostFormValue("form"))) != 1 {
-		return errForeign
+		return errCSRF
 	}
 	return nil
 }
@@ -73,41 +73,42 @@ type signInPage struct {
 }
 
 func (c *console) signInForm(v *visit) error {
-	if c.Tokens == nil || v.who != "" {
-		return v.goTo(Root)
+	if c.Tokens == nil || v.proxyUser != "" {
+		return v.redirect(Root)
 	}
-	return v.show(http.StatusOK, "sign-in", "Sign in", signInPage{Next: here(v.r.FormValue("next"))})
+	return v.show(http.StatusOK, "sign-in", "Sign in", signInPage{Next: safeRedirectTarget(v.r.FormValue("next"))})
 }
 
-// signIn begins a session. It asks no database: a DBA must get in while there is none.
+// signIn starts a session. It does not use the database, because a DBA must be able to sign in during an outage.
 func (c *console) signIn(v *visit) error {
-	if c.Tokens == nil || v.who != "" {
-		return v.goTo(Root)
+	if c.Tokens == nil || v.proxyUser != "" {
+		return v.redirect(Root)
 	}
-	token, next := strings.TrimSpace(v.r.PostFormValue("token")), here(v.r.PostFormValue("next"))
+	token, next := strings.TrimSpace(v.r.PostFormValue("token")), safeRedirectTarget(v.r.PostFormValue("next"))
 	roles := c.Tokens.Roles(token, c.Now())
 	if !slices.ContainsFunc(roles, func(r access.Role) bool { return r != access.RolePage && r != access.RoleMetrics }) {
-		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: whyRefused(v, token)})
+		return v.show(http.StatusUnprocessableEntity, "sign-in", "Sign in", signInPage{Next: next, Problem: explainRefusedToken(v, token)})
 	}
 	if next == Root {
 		next = firstPage(roles)
 	}
 	v.replaceSession(c.Sessions.Begin(token))
-	http.SetCookie(v.w, cookie(v.r, formCookie, rand.Text(), 30*24*time.Hour))
-	return v.goTo(next)
+	http.SetCookie(v.w, newCookie(v.r, formCookie, rand.Text(), 30*24*time.Hour))
+	return v.redirect(next)
 }
 
-// whyRefused asks the API, which also counts and logs wrong tokens.
-func whyRefused(v *visit, token string) string {
+// explainRefusedToken returns the message for a failed sign-in. It sends the token to the API, which also counts and
+// logs invalid tokens.
+func explainRefusedToken(v *visit, token string) string {
 	if token == "" {
 		return "Paste the token that you were given."
 	}
-	api, err := v.c.ask(v.r, token)
+	api, err := v.c.apiClient(v.r, token)
 	if err != nil {
 		return "This is no token: one begins with xpd_ and has no blanks in it."
 	}
 	_, err = api.Layers(v.ctx)
-	if p, ok := refused(err); ok && p.Status != http.StatusForbidden {
+	if p, ok := asProblem(err); ok && p.Status != http.StatusForbidden {
 		return sentence(p.Detail)
 	}
 	return "This token is not for the console: ask for one with the role viewer, experimenter, assign or dba."
@@ -116,7 +117,7 @@ func whyRefused(v *visit, token string) string {
 // firstPage returns the first page that roles allow.
 func firstPage(roles []access.Role) string {
 	switch {
-	case access.Has(roles, readers()...):
+	case access.Has(roles, readerRoles()...):
 		return Root + "experiments"
 	case slices.Contains(roles, access.RoleDBA):
 		return Root + "cluster"
@@ -130,23 +131,23 @@ func (c *console) signOut(v *visit) error {
 	if c.Tokens != nil {
 		v.replaceSession("")
 	}
-	return v.goTo(Root + "sign-in")
+	return v.redirect(Root + "sign-in")
 }
 
-// replaceSession ends the browser's session on all nodes, and gives it the next one, if any.
+// replaceSession ends the browser's session on all nodes, and sets the cookie to the session next, which may be empty.
 func (v *visit) replaceSession(next string) {
-	v.c.Sessions.End(v.ctx, valueOf(v.r, sessionCookie))
-	http.SetCookie(v.w, cookie(v.r, sessionCookie, next, session.Lifetime))
-	if valueOf(v.r, tokenCookie) != "" {
-		http.SetCookie(v.w, cookie(v.r, tokenCookie, "", 0))
+	v.c.Sessions.End(v.ctx, cookieValue(v.r, sessionCookie))
+	http.SetCookie(v.w, newCookie(v.r, sessionCookie, next, session.Lifetime))
+	if cookieValue(v.r, tokenCookie) != "" {
+		http.SetCookie(v.w, newCookie(v.r, tokenCookie, "", 0))
 	}
 }
 
-// here returns a path of the console, whatever a link says.
-func here(next string) string {
+// safeRedirectTarget returns next if it is a path within the console, and Root otherwise. This prevents open redirects.
+func safeRedirectTarget(next string) string {
 	u, err := url.Parse(next)
 	if err != nil || !strings.HasPrefix(next, Root) || strings.Contains(next, `\`) || path.Clean(u.Path) != strings.TrimSuffix(u.Path, "/") {
 		return Root
 	}
-	return u.RequestURI() // without the fragment, in which http.Redirect would resolve dots too
+	return u.RequestURI() // drops the fragment, in which http.Redirect would also resolve dots
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pipeline"
 )
@@ -14,7 +13,7 @@ type sinksPage struct {
 	Place   *pipeline.Place
 	Sinks   []sinkRow
 	Problem string
-	Name    string // of a new one that was refused
+	Name    string // the name of a new sink that was refused, to refill the form
 }
 
 type sinkRow struct {
@@ -27,9 +26,9 @@ type sinkRow struct {
 func (c *console) sinks(v *visit) error { return v.showSinks(http.StatusOK, sinksPage{}) }
 
 func (v *visit) showSinks(status int, page sinksPage) error {
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
-	all, err := client.Sinks{Client: v.api}.List(ctx)
+	all, err := v.api.Sinks().List(ctx)
 	if err != nil {
 		return err
 	}
@@ -48,7 +47,7 @@ func (v *visit) showSinks(status int, page sinksPage) error {
 }
 
 func (c *console) changeSink(v *visit) error {
-	sinks, name, page := client.Sinks{Client: v.api}, strings.TrimSpace(v.r.PostFormValue("name")), sinksPage{}
+	sinks, name, page := v.api.Sinks(), strings.TrimSpace(v.r.PostFormValue("name")), sinksPage{}
 	refuse := func(why string) error {
 		page.Problem = "Nothing was done: " + why
 		return v.showSinks(http.StatusUnprocessableEntity, page)
@@ -66,7 +65,7 @@ func (c *console) changeSink(v *visit) error {
 		return refuse(err.Error())
 	}
 	switch v.r.PostFormValue("do") {
-	case "add": // the address is not shown again: it may hold a key
+	case "add": // the address is not shown again, because it may contain credentials
 		page.Name = name
 		_, err = sinks.Add(v.ctx, pipeline.Addition{Sink: pipeline.Sink{Name: name, To: v.r.PostFormValue("to")}, From: from})
 	case "pause":
@@ -78,11 +77,11 @@ func (c *console) changeSink(v *visit) error {
 	default:
 		return errNoPage
 	}
-	if p, answered := refused(err); answered && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusConflict) {
+	if p, answered := asProblem(err); answered && (p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusConflict) {
 		return refuse(p.Detail)
 	}
 	if err != nil {
 		return err
 	}
-	return v.goTo(Root + "sinks?done=changed")
+	return v.redirect(Root + "sinks?done=changed")
 }

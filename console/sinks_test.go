@@ -23,7 +23,7 @@ func TestSinks(t *testing.T) {
 	t.Parallel()
 	routes := chi.NewRouter()
 	f := newService(t, func(o *api.Options) {
-		routes.Group(sinkapi.Routes(sinkapi.Options{
+		routes.Group(sinkapi.Table(sinkapi.Options{
 			Store: outbox.Store{DB: o.DB}, Guard: o.Guard, Logger: o.Logger,
 			Open: func(_ context.Context, s pipeline.Sink) (pipeline.Writer, error) {
 				if s.Kind() == pipeline.KindKafka {
@@ -31,7 +31,7 @@ func TestSinks(t *testing.T) {
 				}
 				return nowhere{}, nil
 			},
-		}))
+		}).Mount)
 	})
 	f.Handle("/v1/sinks", routes)
 	f.Handle("/v1/sinks/", routes)

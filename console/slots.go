@@ -7,19 +7,19 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// freeIn returns the slots of a layer that no experiment but the one called key has.
-func freeIn(layer, key string, all []client.Experiment) []experiment.SlotRange {
+// freeSlots returns the slots of a layer that are not owned by any experiment other than key.
+func freeSlots(layer, key string, all []client.Experiment) []experiment.SlotRange {
 	var taken []experiment.SlotRange
 	for _, e := range all {
 		if e.Layer == layer && e.Key != key && e.State.OwnsSlots() {
 			taken = append(taken, e.Slots...)
 		}
 	}
-	return without([]experiment.SlotRange{{From: 0, To: experiment.SlotCount}}, taken)
+	return subtractSlots([]experiment.SlotRange{{From: 0, To: experiment.SlotCount}}, taken)
 }
 
-// without returns the slots of a that are not in b, in their order.
-func without(a, b []experiment.SlotRange) []experiment.SlotRange {
+// subtractSlots returns the slots of a that are not in b, in their original order.
+func subtractSlots(a, b []experiment.SlotRange) []experiment.SlotRange {
 	for _, gone := range b {
 		var left []experiment.SlotRange
 		for _, r := range a {
@@ -34,11 +34,11 @@ func without(a, b []experiment.SlotRange) []experiment.SlotRange {
 	return a
 }
 
-// allot returns want slots for an experiment that has some: those first, so that as few people
-// as possible join or leave, then free ones. There are less if free has not enough.
-func allot(has, free []experiment.SlotRange, want int) []experiment.SlotRange {
-	out := []experiment.SlotRange{} // which the API tells from null
-	for _, r := range slices.Concat(has, without(free, has)) {
+// allocateSlots returns want slots. It uses the slots in has first, so that as few units as possible join or leave, and
+// then free slots. It returns fewer slots if there are not enough.
+func allocateSlots(has, free []experiment.SlotRange, want int) []experiment.SlotRange {
+	out := []experiment.SlotRange{} // the API distinguishes an empty list from null
+	for _, r := range slices.Concat(has, subtractSlots(free, has)) {
 		r.To = min(r.To, r.From+want)
 		want -= r.To - r.From
 		if r.From < r.To {

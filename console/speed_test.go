@@ -13,7 +13,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report"
@@ -30,7 +29,7 @@ const (
 // which one has very many units. make bench-console runs it.
 func TestSpeed(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "console" {
-		t.Skip("make bench-console runs it")
+		t.Skip("make bench-console runs this test")
 	}
 	number := func(name string, otherwise int) int {
 		if n, err := strconv.Atoi(os.Getenv(name)); err == nil && n > 0 {
@@ -130,7 +129,7 @@ func (b bench) page(path, text string) {
 
 // keep has sums worked out, beside what the console says that this takes.
 func (b bench) keep(s content.Settings, ask string) {
-	preview, err := client.PreviewReport(b.t.Context(), b.api, "large", s)
+	preview, err := b.api.Reports().Preview(b.t.Context(), "large", s)
 	check(b.t, err)
 	b.exec(ask)
 	keeper := report.Keeper{DB: pgtest.DB{Pool: b.pool}, Experiments: b.store, Logger: slog.New(slog.DiscardHandler)}
@@ -147,7 +146,7 @@ func (b bench) exec(sql string, args ...any) {
 // Two are made as people do and then copied, as each change takes the longer the more there are.
 func (b bench) define(n int) {
 	ctx := b.t.Context()
-	_, err := client.NewTargets(b.api).PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
+	_, err := b.api.Targets().PutDomain(ctx, experiment.Domain{Key: experiment.EveryoneDomain, Holdout: 500}, 0)
 	check(b.t, err)
 	metrics := []experiment.Metric{
 		{Key: "buyers", Name: "Buyers", Kind: experiment.MetricConversion, Event: "purchase"}, {Key: "sales", Name: "Sales", Kind: experiment.MetricSales, Event: "purchase"},
@@ -161,7 +160,7 @@ func (b bench) define(n int) {
 			_, err = b.store.MoveExperiment(ctx, key, experiment.StateStopped, 0)
 			check(b.t, err)
 		}
-		_, err = client.Gist(ctx, b.api, key)
+		_, err = b.api.Reports().Gist(ctx, key)
 		check(b.t, err)
 	}
 	b.exec(fmt.Sprintf(`

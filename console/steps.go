@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
@@ -12,23 +13,23 @@ import (
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// stepLink leads to the page that asks whether to take a step.
+// stepLink links to the confirmation page of a state transition.
 type stepLink struct {
 	Step  client.Step
 	Name  string
 	Class string
 }
 
-// stepWords say what a step does.
-type stepWords struct {
+// stepTexts holds the texts that describe a state transition.
+type stepTexts struct {
 	Button  string
 	Ask     string
 	Explain string
 	Done    string
 }
 
-func wordsOf(s client.Step) (stepWords, bool) {
-	texts, ok := map[client.Step]stepWords{
+func textsOf(s client.Step) (stepTexts, bool) {
+	texts, ok := map[client.Step]stepTexts{
 		client.Start: {
 			"Start", "Start this experiment?",
 			"From now on everybody who comes and is meant to take part gets a treatment, and keeps it.", "It has started.",
@@ -38,7 +39,7 @@ func wordsOf(s client.Step) (stepWords, bool) {
 			"Nobody new joins. Those who have a treatment keep it, and what they do still counts.", "It is paused.",
 		},
 		client.Resume: {"Resume", "Resume this experiment?", "New people join again.", "It goes on."},
-		client.Stop:   {"Stop", "Stop this experiment?", "Its result is final then. Choose what people get from now on:", "It has stopped."},
+		client.Stop:   {"Stop", "Stop this experiment?", "Outcomes after the stop do not count. To let the last users convert, pause now and stop later. Choose what people get from now on:", "It has stopped."},
 		client.Archive: {
 			"Archive", "Archive this experiment?",
 			"Nobody gets anything from it any more, and it cannot be changed again. Its result stays.", "It is archived.",
@@ -58,32 +59,28 @@ func wordsOf(s client.Step) (stepWords, bool) {
 	return texts, ok
 }
 
-// stepsFrom returns what can be done with an experiment, the most likely first.
-func stepsFrom(e client.Experiment) []stepLink {
-	var steps []client.Step
-	switch e.State {
-	case experiment.StateDraft:
-		steps = []client.Step{client.Start, client.Archive}
-	case experiment.StateRunning:
-		steps = []client.Step{client.Stop, client.Pause, client.NewRun}
-	case experiment.StatePaused:
-		steps = []client.Step{client.Resume, client.Stop, client.NewRun}
-	case experiment.StateStopped:
-		steps = []client.Step{client.NewRun, client.Archive}
-	case experiment.StateArchived:
-	}
-	if e.State.Live() {
-		off := client.SwitchOff
-		if e.SwitchedOff {
-			off = client.SwitchOn
+// textsInState is like textsOf, for an experiment in the given state. Stopping a stopped experiment changes its
+// outcome, and has different texts.
+func textsInState(s client.Step, state experiment.State) stepTexts {
+	if s == client.Stop && state == experiment.StateStopped {
+		return stepTexts{
+			Button: "Ship treatment", Ask: "Ship a treatment?", Explain: "The experiment has stopped, and its result stays as it is. Choose what people get from now on:",
 		}
-		steps = append(steps, off)
 	}
+	texts, _ := textsOf(s)
+	return texts
+}
+
+// stepsFrom returns a link for every transition that the API allows.
+func stepsFrom(e client.Experiment) []stepLink {
 	var links []stepLink
-	for i, s := range steps {
-		texts, _ := wordsOf(s)
-		link := stepLink{Step: s, Name: texts.Button}
-		if i == 0 && (s == client.Start || s == client.Resume) {
+	for _, t := range experiment.Transitions() {
+		if !t.Available(e.State, e.SwitchedOff) {
+			continue
+		}
+		texts := textsInState(client.Step(t.Name), e.State)
+		link := stepLink{Step: client.Step(t.Name), Name: texts.Button}
+		if t.Step.To == experiment.StateRunning {
 			link.Class = "primary"
 		}
 		links = append(links, link)
@@ -93,105 +90,175 @@ func stepsFrom(e client.Experiment) []stepLink {
 
 type stepPage struct {
 	client.Experiment
-	stepWords
+	stepTexts
 
 	Step    client.Step
 	Reason  string
-	Outcome string // what is chosen: keep, revert, or ship: and a treatment
-	Better  string // that the report calls the winner
+	Outcome string // the selected outcome: keep, revert or ship:TREATMENT
+	Better  string // the winning treatment according to the report
 	Answer  string
 	Preview []change
 	Problem string
+
+	Warnings []string // from the dry run
+
+	Audience string   // who gets a shipped treatment: tested or everyone
+	Outside  []string // describes who is outside the tested audience; if empty, there is no choice
+	Enrolls  string   // before a start: which units the experiment will enroll
+	Launch   *launchSummary
 }
 
 func (c *console) stepForm(v *visit) error {
-	return v.askStep(http.StatusOK, "")
+	return v.showStepForm(http.StatusOK, "")
 }
 
-// askStep shows what a step would do, and asks for it.
-func (v *visit) askStep(status int, problem string) error {
-	ctx, cancel := v.soon()
+// showStepForm renders the confirmation page of a state transition, with a preview of its effect.
+func (v *visit) showStepForm(status int, problem string) error {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	page := stepPage{Step: client.Step(v.r.PathValue("step")), Problem: problem, Reason: v.r.PostFormValue("reason"), Outcome: v.r.PostFormValue("outcome")}
-	var known bool
-	if page.stepWords, known = wordsOf(page.Step); !known {
+	if _, known := textsOf(page.Step); !known {
 		return errNoPage
 	}
 	var err error
 	if page.Experiment, err = v.api.Experiment(ctx, v.r.PathValue("key")); err != nil {
 		return err
 	}
+	page.stepTexts = textsInState(page.Step, page.State)
+	if err := page.addAudience(ctx, v); err != nil {
+		return err
+	}
 	if at := page.Start; page.Step == client.Start && at != nil && at.After(v.c.Now()) {
 		page.Explain = "Nobody gets anything before " + dayAndTime(*at, v.zone) + ". From then on everybody who comes and is meant to take part gets a treatment, and keeps it."
 	}
+	if page.Step == client.SwitchOn && page.State == experiment.StateStopped && !page.Experiment.Outcome.Keep {
+		page.Explain = explainStoppedSwitchOn(page.Experiment.Outcome)
+	}
 	if page.Step == client.Stop {
-		page.recommend(ctx, v)
+		page.addRecommendation(ctx, v)
 	} else if problem == "" {
 		would, err := v.api.MoveExperiment(experiment.WithNote(ctx, experiment.Note{DryRun: true}), page.Key, page.Step, page.Version)
-		if p, ok := refused(err); ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden {
+		if p, ok := asProblem(err); ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusForbidden {
 			page.Problem = sentence(p.Detail)
 		} else if err != nil {
 			return err
 		}
-		page.Preview = newChanges(would.Changes)
+		page.Preview, page.Warnings = newChanges(would.Changes), dependentWarnings(would.Warnings)
 	}
 	return v.show(status, "step", page.Button+" "+page.Title(), page)
 }
 
-// recommend chooses what the report speaks for.
-func (p *stepPage) recommend(ctx context.Context, v *visit) {
-	ctx, cancel := context.WithTimeout(ctx, quickly)
+// explainStoppedSwitchOn says what a stopped experiment serves after its kill switch is released.
+func explainStoppedSwitchOn(o experiment.Outcome) string {
+	switch {
+	case o.ShipsToEveryone():
+		return "The experiment has stopped. Switching it on ships " + o.Ship + " to everyone."
+	case o.Ship != "":
+		return "The experiment has stopped. Switching it on ships " + o.Ship + " to the tested audience."
+	}
+	return "The experiment has stopped and ships nothing, so nobody gets a treatment."
+}
+
+// dependentWarnings returns the API's warnings about experiments that require this experiment.
+func dependentWarnings(warnings []string) (out []string) {
+	for _, warning := range warnings {
+		if text, ok := strings.CutPrefix(warning, "requires: "); ok {
+			out = append(out, "After this step, "+text+".")
+		}
+	}
+	return out
+}
+
+// addAudience adds which units a start or a shipped treatment would affect.
+func (p *stepPage) addAudience(ctx context.Context, v *visit) error {
+	if p.Step != client.Start && p.Step != client.Stop {
+		return nil
+	}
+	layer, domains, err := v.layerAndDomains(ctx, p.Layer)
+	if err != nil {
+		return err
+	}
+	if p.Step == client.Start {
+		p.Enrolls, p.Launch = enrollmentText(p.Definition, layer, domains, v), v.launchSummary(ctx, p.Definition)
+		return nil
+	}
+	p.Outside = p.OutsideAudience([]experiment.Layer{{Key: layer.Key, Domain: layer.Domain}}, domains)
+	if p.Audience = v.r.PostFormValue("audience"); p.Audience == "" && p.Experiment.Outcome.ShipsToEveryone() {
+		p.Audience = "everyone"
+	}
+	return nil
+}
+
+func (v *visit) layerAndDomains(ctx context.Context, key string) (client.Layer, []experiment.Domain, error) {
+	layer, err := v.api.Layer(ctx, key)
+	if err != nil {
+		return layer, nil, err
+	}
+	domains, err := v.api.Targets().Domains(ctx)
+	return layer, domains, err
+}
+
+// addRecommendation adds the report's conclusion, and preselects the experiment's current outcome.
+func (p *stepPage) addRecommendation(ctx context.Context, v *visit) {
+	ctx, cancel := context.WithTimeout(ctx, budgetWithoutScript)
 	defer cancel()
 	r, err := v.api.Report(ctx, p.Key)
-	if err == nil { // otherwise nothing is recommended
+	if err == nil { // without a report, no conclusion is shown
 		content.NamesOf(p.Definition).Put(&r)
 		p.Answer = r.Answer
 	}
-	if p.Outcome == "" {
+	switch current := p.Experiment.Outcome; {
+	case p.Outcome != "":
+	case current.Ship != "":
+		p.Outcome = "ship:" + current.Ship
+	case current.Keep:
+		p.Outcome = "keep"
+	default:
 		p.Outcome = "revert"
 	}
 }
 
 func (c *console) takeStep(v *visit) error {
 	key, step := v.r.PathValue("key"), client.Step(v.r.PathValue("step"))
-	if _, known := wordsOf(step); !known {
+	if _, known := textsOf(step); !known {
 		return errNoPage
 	}
-	ctx, cancel := v.soon()
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	ctx = experiment.WithNote(ctx, experiment.Note{Reason: v.r.PostFormValue("reason")})
 	version := versionOf(v.r)
 	var err error
 	if step == client.Stop {
-		_, err = v.api.StopExperiment(ctx, key, outcomeOf(v.r.PostFormValue("outcome")), version)
+		_, err = v.api.StopExperiment(ctx, key, outcomeOf(v.r.PostFormValue("outcome"), v.r.PostFormValue("audience")), version)
 	} else {
 		_, err = v.api.MoveExperiment(ctx, key, step, version)
 	}
-	if p, ok := refused(err); ok && (p.Type == client.ProblemLeased || p.Status == http.StatusConflict || p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusPreconditionFailed) {
-		return v.askStep(http.StatusConflict, problemText(p))
+	if p, ok := asProblem(err); ok && (p.Type == client.ProblemLeased || p.Status == http.StatusConflict || p.Status == http.StatusUnprocessableEntity || p.Status == http.StatusPreconditionFailed) {
+		return v.showStepForm(http.StatusConflict, problemText(p))
 	}
 	if err != nil {
 		return err
 	}
-	return v.goTo(Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(string(step)))
+	done := cmp.Or(v.r.PostFormValue("done"), string(step))
+	return v.redirect(Root + "experiments/" + url.PathEscape(key) + "?done=" + url.QueryEscape(done))
 }
 
-// versionOf returns the version that a form was made for, 0 if it says none.
+// versionOf returns the version for which a form was rendered, or 0 if the form has none.
 func versionOf(r *http.Request) int64 {
-	n, _ := strconv.ParseInt(r.PostFormValue("version"), 10, 64) // the API refuses what is no version
+	n, _ := strconv.ParseInt(r.PostFormValue("version"), 10, 64) // the API rejects an invalid version
 	return n
 }
 
-// outcomeOf reads what people choose when they stop an experiment.
-func outcomeOf(text string) experiment.Outcome {
+// outcomeOf converts the choices of the stop form to an outcome.
+func outcomeOf(text, audience string) experiment.Outcome {
 	key, ship := strings.CutPrefix(text, "ship:")
 	if !ship {
 		key = ""
 	}
-	return experiment.Outcome{Ship: key, Keep: text == "keep"}
+	return experiment.Outcome{Ship: key, Keep: text == "keep", TestedAudience: ship && audience == "tested"}
 }
 
-// problemText is what the API says of a change that it refuses.
+// problemText returns the message to show when the API refuses a change.
 func problemText(p *client.Problem) string {
 	if p.Type == client.ProblemStaleETag {
 		return "Somebody else has changed the experiment meanwhile. Look at it again, and repeat what you did."
@@ -202,9 +269,9 @@ func problemText(p *client.Problem) string {
 	return sentence(p.Detail)
 }
 
-// doneText says what somebody has done, by the name that the address has for it.
+// doneText returns the confirmation message for a value of the query parameter "done".
 func doneText(name string) string {
-	texts, _ := wordsOf(client.Step(name))
+	texts, _ := textsOf(client.Step(name))
 	switch name {
 	case "created":
 		return "It is saved as a draft. Nobody gets anything until you start it."

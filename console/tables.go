@@ -15,22 +15,23 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// Every table of a page is sorted, cut into pages and saved here, from what its template has
-// written: so no page has to think of it, and a file has what people saw. Templates may say:
+// Sorting, pagination and export are applied to every table in a page's rendered HTML. Pages therefore need no code for
+// them, and a download matches what the user saw. Templates can use these attributes:
 //
-//	<table data-name="x">   what it is called in addresses and files
-//	<table data-rows="50">  how many rows are shown at once
-//	<table data-plain>      leave it alone; of a <th>: leave the column out
-//	<th data-more="Count">  in files, the <small> of its cells is a column of that name
-//	<td data-value="…">     what is saved and sorted by, if not the text; data-sort: only sorted by
-//	<td class="number">     or "figure": in files a number, if it is one; all else stays text
+//	<table data-name="x">    the table's name in URLs and file names
+//	<table data-rows="50">   the number of rows per page
+//	<table data-plain>       leave the table unchanged; on a <th>, do not sort or export the column
+//	<th data-more="Count">   export the <small> in the column's cells as an extra column with this name
+//	<th data-columns="A|B">  export the column as these columns, from data-cells="1|2" on its cells
+//	<td data-value="…">      the value to export and sort by, instead of the text; data-sort only sorts
+//	<td class="number">      export the cell as a number if possible (also class="figure"); others stay text
 const (
 	sortParam     = "sort"     // table.column, or table.column.down
 	rowsParam     = "rows"     // table.page
 	downloadParam = "download" // table.csv or table.xlsx
 )
 
-// table is one of a page.
+// table is a parsed HTML table of a page.
 type table struct {
 	name  string
 	node  *html.Node
@@ -38,9 +39,9 @@ type table struct {
 	rows  []*html.Node
 }
 
-// eachTable returns a page in which do has replaced each table. What people wrote is escaped
-// there, so that it cannot begin or end one.
-func eachTable(page []byte, do func(out *bytes.Buffer, t table) error) ([]byte, error) {
+// rewriteTables returns the page with each table replaced by the output of do. Searching for the tags as text is safe,
+// because user input is escaped.
+func rewriteTables(page []byte, do func(out *bytes.Buffer, t table) error) ([]byte, error) {
 	const begin, end = "<table", "</table>"
 	var out bytes.Buffer
 	seen := map[string]bool{}
@@ -57,7 +58,7 @@ func eachTable(page []byte, do func(out *bytes.Buffer, t table) error) ([]byte, 
 			return nil, err
 		}
 		t := newTable(nodes[0])
-		if len(nodes) > 1 || has(t.node, "data-plain") || len(t.heads) == 0 || len(t.rows) == 0 {
+		if len(nodes) > 1 || hasAttribute(t.node, "data-plain") || len(t.heads) == 0 || len(t.rows) == 0 {
 			out.Write(text)
 			continue
 		}
@@ -73,14 +74,16 @@ func eachTable(page []byte, do func(out *bytes.Buffer, t table) error) ([]byte, 
 
 func newTable(n *html.Node) table {
 	t := table{node: n, name: strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '_' {
+		isLetter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		isDigit := r >= '0' && r <= '9'
+		if isLetter || isDigit || r == '_' {
 			return r
 		}
 		return '-'
 	}, attribute(n, "data-name"))}
-	for _, part := range elements(n) {
-		if rows := elements(part); part.DataAtom == atom.Thead && len(rows) > 0 {
-			t.heads = elements(rows[len(rows)-1])
+	for _, part := range childElements(n) {
+		if rows := childElements(part); part.DataAtom == atom.Thead && len(rows) > 0 {
+			t.heads = childElements(rows[len(rows)-1])
 		} else if part.DataAtom == atom.Tbody {
 			t.rows = append(t.rows, rows...)
 		}
@@ -88,7 +91,7 @@ func newTable(n *html.Node) table {
 	return t
 }
 
-func elements(n *html.Node) (out []*html.Node) {
+func childElements(n *html.Node) (out []*html.Node) {
 	for c := range n.ChildNodes() {
 		if c.Type == html.ElementNode {
 			out = append(out, c)
@@ -97,7 +100,7 @@ func elements(n *html.Node) (out []*html.Node) {
 	return out
 }
 
-func has(n *html.Node, name string) bool {
+func hasAttribute(n *html.Node, name string) bool {
 	return slices.ContainsFunc(n.Attr, func(a html.Attribute) bool { return a.Key == name })
 }
 
@@ -110,54 +113,54 @@ func attribute(n *html.Node, name string) string {
 	return ""
 }
 
-// tells reports whether a column has something to sort by and to save.
-func (t table) tells(column int) bool {
-	return column >= 0 && column < len(t.heads) && !has(t.heads[column], "data-plain") && !has(t.heads[column], "aria-hidden")
+// isDataColumn reports whether a column can be sorted and exported.
+func (t table) isDataColumn(column int) bool {
+	return column >= 0 && column < len(t.heads) && !hasAttribute(t.heads[column], "data-plain") && !hasAttribute(t.heads[column], "aria-hidden")
 }
 
-// order returns the column that a query asks for, or -1.
-func (t table) order(q url.Values) (column int, down bool) {
+// sortColumn returns the sort column and direction that the query requests for t. The column is -1 if there is none.
+func (t table) sortColumn(q url.Values) (column int, down bool) {
 	text, ours := strings.CutPrefix(q.Get(sortParam), t.name+".")
 	text, down = strings.CutSuffix(text, ".down")
 	column, err := strconv.Atoi(text)
-	if !ours || err != nil || !t.tells(column) {
+	if !ours || err != nil || !t.isDataColumn(column) {
 		return -1, false
 	}
 	return column, down
 }
 
-// sort orders t.rows, not yet their nodes.
+// sort sorts t.rows. It does not reorder the HTML nodes.
 func (t table) sort(q url.Values) {
-	column, down := t.order(q)
+	column, down := t.sortColumn(q)
 	if column < 0 {
 		return
 	}
 	keys := make(map[*html.Node]sortKey, len(t.rows))
 	for _, row := range t.rows {
-		if cells := elements(row); column < len(cells) {
+		if cells := childElements(row); column < len(cells) {
 			keys[row] = sortKeyOf(cells[column])
 		}
 	}
 	slices.SortStableFunc(t.rows, func(a, b *html.Node) int { return keys[a].compare(keys[b], down) })
 }
 
-// tableTools puts links into tables.
+// tableTools renders tables with links for sorting, pagination and download.
 type tableTools struct {
-	page url.URL // on which people see them
-	from url.URL // that makes them
+	page url.URL // the page that shows the table
+	from url.URL // the request that renders the table, which may be for a fragment
 }
 
 func (l tableTools) write(out *bytes.Buffer, t table) error {
 	q := l.from.Query()
 	t.sort(q)
 	if len(t.rows) > 1 {
-		l.linkHeads(t)
+		l.addSortLinks(t)
 	}
 	each, _ := strconv.Atoi(attribute(t.node, "data-rows"))
 	if each <= 0 {
 		each = len(t.rows)
 	}
-	asked, _ := strconv.Atoi(strings.TrimPrefix(q.Get(rowsParam), t.name+".")) // what is no number asks for the first
+	asked, _ := strconv.Atoi(strings.TrimPrefix(q.Get(rowsParam), t.name+".")) // an invalid number selects the first page
 	last := (len(t.rows)-1)/each + 1
 	page := min(max(asked, 1), last)
 	from, to, body := (page-1)*each, min(page*each, len(t.rows)), t.rows[0].Parent
@@ -166,10 +169,10 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 			body.AppendChild(row)
 		}
 	}
-	for c := body.FirstChild; c.Type == html.TextNode; c = body.FirstChild { // what stood between the rows
+	for c := body.FirstChild; c.Type == html.TextNode; c = body.FirstChild { // remove the whitespace that was between the rows
 		body.RemoveChild(c)
 	}
-	if !has(t.node, "id") {
+	if !hasAttribute(t.node, "id") {
 		t.node.Attr = append(t.node.Attr, html.Attribute{Key: "id", Val: "t-" + t.name})
 	}
 	if err := html.Render(out, t.node); err != nil {
@@ -182,33 +185,33 @@ func (l tableTools) write(out *bytes.Buffer, t table) error {
 	if last > 1 {
 		fmt.Fprintf(out, `<span class="paging">Rows %s to %s of %s`, words.Count(from+1), words.Count(to), words.Count(len(t.rows)))
 		if page > 1 {
-			link(l.onPage(t, rowsParam, fmt.Sprint(t.name, ".", page-1)), "Previous rows of "+t.name, "Previous")
+			link(l.tableURL(t, rowsParam, fmt.Sprint(t.name, ".", page-1)), "Previous rows of "+t.name, "Previous")
 		}
 		if page < last {
-			link(l.onPage(t, rowsParam, fmt.Sprint(t.name, ".", page+1)), "Next rows of "+t.name, "Next")
+			link(l.tableURL(t, rowsParam, fmt.Sprint(t.name, ".", page+1)), "Next rows of "+t.name, "Next")
 		}
 		out.WriteString(`</span> `)
 	}
 	out.WriteString(`<span>Download`)
-	link(changed(l.from, downloadParam, t.name+".csv"), "CSV of "+t.name, "CSV")
-	link(changed(l.from, downloadParam, t.name+".xlsx"), "Excel file of "+t.name, "Excel")
+	link(withParams(l.from, downloadParam, t.name+".csv"), "CSV of "+t.name, "CSV")
+	link(withParams(l.from, downloadParam, t.name+".xlsx"), "Excel file of "+t.name, "Excel")
 	out.WriteString(`</span></p>`)
 	return nil
 }
 
-func (l tableTools) onPage(t table, pairs ...string) string {
+func (l tableTools) tableURL(t table, pairs ...string) string {
 	id := "t-" + t.name
-	if has(t.node, "id") {
+	if hasAttribute(t.node, "id") {
 		id = attribute(t.node, "id")
 	}
-	return changed(l.page, pairs...) + "#" + id
+	return withParams(l.page, pairs...) + "#" + id
 }
 
-// linkHeads makes each heading a link that sorts by it, and the other way round if it does already.
-func (l tableTools) linkHeads(t table) {
-	sorted, down := t.order(l.from.Query())
+// addSortLinks turns each heading into a link that sorts by its column, or reverses the current order.
+func (l tableTools) addSortLinks(t table) {
+	sorted, down := t.sortColumn(l.from.Query())
 	for i, head := range t.heads {
-		if !t.tells(i) || textOf(head) == "" || slices.ContainsFunc(slices.Collect(head.Descendants()), func(n *html.Node) bool { return n.DataAtom == atom.A }) {
+		if !t.isDataColumn(i) || textOf(head) == "" || slices.ContainsFunc(slices.Collect(head.Descendants()), func(n *html.Node) bool { return n.DataAtom == atom.A }) {
 			continue
 		}
 		next := fmt.Sprint(t.name, ".", i)
@@ -220,7 +223,7 @@ func (l tableTools) linkHeads(t table) {
 			head.Attr = append(head.Attr, html.Attribute{Key: "aria-sort", Val: way})
 		}
 		a := &html.Node{Type: html.ElementNode, Data: "a", DataAtom: atom.A, Attr: []html.Attribute{
-			{Key: "class", Val: "sort"}, {Key: "href", Val: l.onPage(t, sortParam, next, rowsParam, "")},
+			{Key: "class", Val: "sort"}, {Key: "href", Val: l.tableURL(t, sortParam, next, rowsParam, "")},
 		}}
 		for c := head.FirstChild; c != nil; c = head.FirstChild {
 			head.RemoveChild(c)
@@ -230,9 +233,9 @@ func (l tableTools) linkHeads(t table) {
 	}
 }
 
-// changed returns an address with other values of some parameters; an empty one removes its own.
-// What was said of the visit before is left out.
-func changed(u url.URL, pairs ...string) string {
+// withParams returns u with the given pairs of query parameters replaced. An empty value removes its parameter. The
+// one-time parameters "done" and "followed" are always removed.
+func withParams(u url.URL, pairs ...string) string {
 	q := u.Query()
 	q.Del("done")
 	q.Del("followed")
@@ -245,7 +248,7 @@ func changed(u url.URL, pairs ...string) string {
 	return u.RequestURI()
 }
 
-// pageOf returns the address of the page that a fragment at u is put into.
+// pageOf returns the URL of the page that contains the fragment at u.
 func pageOf(u url.URL) url.URL {
 	for _, part := range []string{"/now", "/reach"} {
 		if before, ok := strings.CutSuffix(u.Path, part); ok && strings.Count(before, "/") == strings.Count(Root, "/") {
@@ -259,7 +262,7 @@ func pageOf(u url.URL) url.URL {
 	return u
 }
 
-// textOf returns what people read in a node, but for the elements that it is to skip.
+// textOf returns the visible text of a node, omitting the elements in skip.
 func textOf(n *html.Node, skip ...atom.Atom) string {
 	var b strings.Builder
 	var walk func(n *html.Node)
@@ -271,7 +274,7 @@ func textOf(n *html.Node, skip ...atom.Atom) string {
 			case slices.Contains([]atom.Atom{atom.Br, atom.P, atom.Li, atom.Div}, c.DataAtom):
 				b.WriteByte(' ')
 				walk(c)
-			case c.DataAtom != atom.Svg && c.DataAtom != atom.Form && !has(c, "aria-hidden") && !slices.Contains(skip, c.DataAtom):
+			case c.DataAtom != atom.Svg && c.DataAtom != atom.Form && !hasAttribute(c, "aria-hidden") && !slices.Contains(skip, c.DataAtom):
 				walk(c)
 			}
 		}

@@ -19,54 +19,74 @@ import (
 	"github.com/xpd-platform/xpd/internal/sheet"
 )
 
-// sheetCell is text, whatever it looks like, unless the console itself has worked it out as a figure.
+// sheetCell is a cell of a download. It is exported as text, whatever it looks like, unless the console marks it as
+// numeric.
 type sheetCell struct {
-	text   string
-	figure bool
+	text    string
+	numeric bool
 }
 
-// oneFigure is a number alone, or with % or a currency.
-var oneFigure = regexp.MustCompile(`^\+?(-?\d[\d,]*(?:\.(\d+))?(?:e[+-]?\d+)?)(?: (%|[A-Z]{3}))?$`)
+// numberPattern matches a number with an optional percent sign or currency code.
+var numberPattern = regexp.MustCompile(`^\+?(-?\d[\d,]*(?:\.(\d+))?(?:e[+-]?\d+)?)(?: (%|[A-Z]{3}))?$`)
 
-// number returns a figure as programs read it, with its unit and how many decimals it has.
-// What is none has no digits.
-func (c sheetCell) number() (digits, unit string, decimals int) {
-	found := oneFigure.FindStringSubmatch(c.text)
-	if !c.figure || found == nil {
+// parseNumber returns a numeric cell's digits without separators, its unit and its number of decimals. The digits are
+// empty if the cell is not a number.
+func (c sheetCell) parseNumber() (digits, unit string, decimals int) {
+	found := numberPattern.FindStringSubmatch(c.text)
+	if !c.numeric || found == nil {
 		return "", "", 0
 	}
 	return strings.ReplaceAll(found[1], ",", ""), found[3], len(found[2])
 }
 
-// cells returns the headings of t, and below them all its rows.
+// cells returns the headings of t, followed by all its rows.
 func (t table) cells() [][]sheetCell {
-	figures := isOf(t.node, "figures")
+	figures := hasClass(t.node, "figures")
 	out := make([][]sheetCell, 1+len(t.rows))
 	for i, head := range t.heads {
-		if t.tells(i) {
+		if hasAttribute(head, "data-columns") {
+			for name := range strings.SplitSeq(attribute(head, "data-columns"), "|") {
+				out[0] = append(out[0], sheetCell{text: name})
+			}
+		} else if t.isDataColumn(i) {
 			out[0] = append(out[0], sheetCell{text: textOf(head)})
 		}
-		if has(head, "data-more") {
+		if hasAttribute(head, "data-more") {
 			out[0] = append(out[0], sheetCell{text: attribute(head, "data-more")})
 		}
 	}
 	for r, row := range t.rows {
-		for i, cell := range elements(row) {
-			if t.tells(i) {
-				out[r+1] = append(out[r+1], cellsOf(cell, has(t.heads[i], "data-more"), figures && cell.DataAtom == atom.Td)...)
-			}
+		for i, cell := range childElements(row) {
+			out[r+1] = append(out[r+1], t.cellsAt(i, cell, figures)...)
 		}
 	}
 	return out
 }
 
-func isOf(n *html.Node, class string) bool {
+// cellsAt returns the exported cells for one HTML cell in the given column.
+func (t table) cellsAt(column int, cell *html.Node, numeric bool) []sheetCell {
+	if !t.isDataColumn(column) {
+		return nil
+	}
+	head := t.heads[column]
+	if !hasAttribute(head, "data-columns") {
+		return cellsOf(cell, hasAttribute(head, "data-more"), numeric && cell.DataAtom == atom.Td)
+	}
+	out := make([]sheetCell, 1+strings.Count(attribute(head, "data-columns"), "|"))
+	for i, text := range strings.SplitN(attribute(cell, "data-cells"), "|", len(out)) {
+		out[i] = sheetCell{text, true}
+	}
+	return out
+}
+
+func hasClass(n *html.Node, class string) bool {
 	return slices.Contains(strings.Fields(attribute(n, "class")), class)
 }
 
-func cellsOf(n *html.Node, more, figure bool) []sheetCell {
-	out := []sheetCell{{textOf(n), figure || isOf(n, "number") || isOf(n, "figure")}}
-	if more {
+// cellsOf returns the exported cells for one HTML cell. With splitSmall, text in <small> elements gets a second cell.
+func cellsOf(n *html.Node, splitSmall, numeric bool) []sheetCell {
+	out := []sheetCell{{textOf(n), numeric || hasClass(n, "number") || hasClass(n, "figure")}}
+	if splitSmall {
 		var small []string
 		for c := range n.Descendants() {
 			if c.DataAtom == atom.Small {
@@ -76,10 +96,10 @@ func cellsOf(n *html.Node, more, figure bool) []sheetCell {
 		out[0].text = textOf(n, atom.Small)
 		out = append(out, sheetCell{text: strings.Join(small, " ")})
 	}
-	if has(n, "data-value") {
+	if hasAttribute(n, "data-value") {
 		out[0].text = attribute(n, "data-value")
 	}
-	if out[0].figure {
+	if out[0].numeric {
 		if out[0].text = plainText(out[0].text); out[0].text == undefined {
 			out[0].text = ""
 		}
@@ -87,10 +107,10 @@ func cellsOf(n *html.Node, more, figure bool) []sheetCell {
 	return out
 }
 
-// download answers with the table of a page that the request names.
-func (v *visit) download(page []byte, file string) error {
+// sendTable sends the table of a rendered page that the file name selects.
+func (v *visit) sendTable(page []byte, file string) error {
 	var cells [][]sheetCell
-	_, err := eachTable(page, func(_ *bytes.Buffer, t table) error {
+	_, err := rewriteTables(page, func(_ *bytes.Buffer, t table) error {
 		if t.name+path.Ext(file) == file {
 			t.sort(v.r.URL.Query())
 			cells = t.cells()
@@ -106,7 +126,7 @@ func (v *visit) download(page []byte, file string) error {
 	return v.sendSheet(file, cells)
 }
 
-// sendSheet answers with a file of the kind that its name says.
+// sendSheet sends cells as a CSV or Excel file, depending on the file name's extension.
 func (v *visit) sendSheet(file string, cells [][]sheetCell) (err error) {
 	var b bytes.Buffer
 	var media string
@@ -126,17 +146,17 @@ func (v *visit) sendSheet(file string, cells [][]sheetCell) (err error) {
 	}
 	v.w.Header().Set("Content-Type", media)
 	v.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file}))
-	_, _ = v.w.Write(b.Bytes()) // the viewer has gone: nobody is left to tell
+	_, _ = v.w.Write(b.Bytes()) // a write fails only if the client has disconnected
 	return nil
 }
 
 func writeCSV(b *bytes.Buffer, cells [][]sheetCell) error {
-	b.WriteString("\ufeff") // or Excel takes it for the system's own encoding
+	b.WriteString("\ufeff") // without a byte order mark, Excel assumes the system's encoding
 	out := csv.NewWriter(b)
 	for _, row := range cells {
 		line := make([]string, len(row))
 		for i, c := range row {
-			switch digits, unit, _ := c.number(); {
+			switch digits, unit, _ := c.parseNumber(); {
 			case digits != "" && (unit == "" || unit == "%"):
 				line[i] = digits + unit
 			case digits != "":
@@ -145,13 +165,13 @@ func writeCSV(b *bytes.Buffer, cells [][]sheetCell) error {
 				line[i] = sheet.EscapeFormulas([]string{c.text})[0]
 			}
 		}
-		_ = out.Write(line) // Error tells
+		_ = out.Write(line) // out.Error reports any failure
 	}
 	out.Flush()
 	return out.Error()
 }
 
-// workbook has one sheet, and a style for each format of its cells.
+// workbook is an Excel file with one sheet. It caches a style for each number format.
 type workbook struct {
 	file   *excelize.File
 	styles map[string]int
@@ -177,7 +197,7 @@ func writeWorkbook(b *bytes.Buffer, cells [][]sheetCell) (err error) {
 	for r := 0; r < len(cells) && err == nil; r++ {
 		line := make([]any, len(cells[r]))
 		for i, c := range cells[r] {
-			if line[i], err = w.cell(c); err != nil {
+			if line[i], err = w.newCell(c); err != nil {
 				return err
 			}
 		}
@@ -189,13 +209,13 @@ func writeWorkbook(b *bytes.Buffer, cells [][]sheetCell) (err error) {
 	return w.file.Write(b)
 }
 
-// cell gives text the format of text, so that it stays that when somebody edits it.
-func (w workbook) cell(c sheetCell) (out excelize.Cell, err error) {
+// newCell converts a cell for Excel. Text cells get the text format, so that they stay text when they are edited.
+func (w workbook) newCell(c sheetCell) (out excelize.Cell, err error) {
 	format := "@"
 	if c.text != "" {
 		out.Value = c.text
 	}
-	if digits, unit, decimals := c.number(); digits != "" {
+	if digits, unit, decimals := c.parseNumber(); digits != "" {
 		format = strings.TrimSuffix("#,##0."+strings.Repeat("0", decimals), ".")
 		switch {
 		case strings.Contains(digits, "e"):

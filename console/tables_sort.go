@@ -11,21 +11,21 @@ import (
 	"golang.org/x/net/html/atom"
 )
 
-// sortKey is a cell as people would order it. The zero value is an empty one.
+// sortKey is the sort key of a cell. The zero value represents an empty cell.
 type sortKey struct {
 	isNumber bool
 	number   float64
 	text     string
 }
 
-// leading is a number at the start of a text, with the word after it.
-var leading = regexp.MustCompile(`^[<>]?([+-]?\d[\d,]*(?:\.\d+)?(?:e[+-]?\d+)?)(?: ?([\pL%]+))?(?:$|[ (,])`)
+// leadingNumber matches a number at the start of a text, and the unit that follows it.
+var leadingNumber = regexp.MustCompile(`^[<>]?([+-]?\d[\d,]*(?:\.\d+)?(?:e[+-]?\d+)?)(?: ?([\pL%]+))?(?:$|[ (,])`)
 
 func sortKeyOf(cell *html.Node) sortKey {
-	if has(cell, "data-sort") {
+	if hasAttribute(cell, "data-sort") {
 		return sortKeyOfText(attribute(cell, "data-sort"))
 	}
-	if has(cell, "data-value") {
+	if hasAttribute(cell, "data-value") {
 		return sortKeyOfText(attribute(cell, "data-value"))
 	}
 	text := textOf(cell)
@@ -47,20 +47,20 @@ func sortKeyOfText(text string) sortKey {
 		}
 	}
 	key := sortKey{text: strings.ToLower(text)}
-	if found := leading.FindStringSubmatch(text); found != nil {
+	if found := leadingNumber.FindStringSubmatch(text); found != nil {
 		n, err := strconv.ParseFloat(strings.ReplaceAll(found[1], ",", ""), 64)
-		key.isNumber, key.number = err == nil, n*sizeOf(found[2])
+		key.isNumber, key.number = err == nil, n*unitFactor(found[2])
 	}
 	return key
 }
 
 // plainText undoes typeset.
 func plainText(text string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(text, "−", "-"), gap, " ")
+	return strings.ReplaceAll(strings.ReplaceAll(text, "−", "-"), nbsp, " ")
 }
 
-// sizeOf returns how much a unit of time or of data is, and 1 for any other word.
-func sizeOf(unit string) float64 {
+// unitFactor returns the multiplier of a time or size unit, or 1 for any other word.
+func unitFactor(unit string) float64 {
 	switch unit {
 	case "µs":
 		return 1e-6
@@ -86,7 +86,7 @@ func sizeOf(unit string) float64 {
 	return 1
 }
 
-// compare puts numbers before words, and what is empty last, either way round.
+// compare orders numbers before text and empty cells last, in both directions.
 func (a sortKey) compare(b sortKey, down bool) int {
 	kind := func(k sortKey) int {
 		switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-// topRows is how much of each list is shown.
+// topRows is the number of rows shown in each list.
 const topRows = 12
 
 type topPage struct {
@@ -27,7 +27,7 @@ type topPage struct {
 	Sessions   []activity.On[activity.Session]
 }
 
-// topRow is the requests of a node as people see them.
+// topRow holds a node's request statistics, formatted for display.
 type topRow struct {
 	activity.Judged
 
@@ -35,42 +35,42 @@ type topRow struct {
 	Holders       string
 }
 
-// partRow is a part of the time of requests, in percent on each node.
+// partRow is one component of request latency, as a percentage for each node.
 type partRow struct {
 	Name   string
 	Shares []int
 }
 
 func (c *console) top(v *visit) error {
-	page, err := c.seeTop(v)
+	page, err := c.loadTopPage(v)
 	if err != nil {
 		return err
 	}
 	return v.show(http.StatusOK, "top", "Top", page)
 }
 
-// topNow is the part of the page that changes.
+// topNow renders the part of the page that is refreshed periodically.
 func (c *console) topNow(v *visit) error {
-	page, err := c.seeTop(v)
+	page, err := c.loadTopPage(v)
 	if err != nil {
 		return err
 	}
-	return v.write(http.StatusOK, "top", "now", "", page)
+	return v.render(http.StatusOK, "top", "now", "", page)
 }
 
-func (c *console) seeTop(v *visit) (topPage, error) {
-	ctx, cancel := v.soon()
+func (c *console) loadTopPage(v *visit) (topPage, error) {
+	ctx, cancel := v.pageContext()
 	defer cancel()
 	now, err := v.api.Cluster(ctx)
 	if err != nil {
 		return topPage{}, err
 	}
-	nodes, unanswered := c.lookOn(ctx, v, now)
+	nodes, unanswered := c.sampleActivity(ctx, v, now)
 	return newTopPage(activity.Judge(now.Primary, now.Findings, nodes, unanswered)), nil
 }
 
-// lookOn has all members look on at the same time, as the viewer.
-func (c *console) lookOn(ctx context.Context, v *visit, now client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
+// sampleActivity samples the activity of all members concurrently, on behalf of the viewer.
+func (c *console) sampleActivity(ctx context.Context, v *visit, now client.Cluster) (nodes []activity.Node, unanswered []activity.Unanswered) {
 	ctx, cancel := context.WithTimeout(ctx, activity.Patience)
 	defer cancel()
 	seen, errs := make([]activity.Node, len(now.Members)), make([]error, len(now.Members))
@@ -79,17 +79,17 @@ func (c *console) lookOn(ctx context.Context, v *visit, now client.Cluster) (nod
 		wg.Go(func() {
 			api := v.api
 			if m.ID != now.SeenBy {
-				api, errs[i] = c.peer(v, m)
+				api, errs[i] = c.peerClient(v, m)
 			}
 			if errs[i] == nil {
-				seen[i], errs[i] = client.NodeActivity(certs.Expect(ctx, m.ID), api)
+				seen[i], errs[i] = api.Tuning().Activity(certs.Expect(ctx, m.ID))
 			}
 		})
 	}
 	wg.Wait()
 	for i, m := range now.Members {
 		why := fmt.Sprintf("no answer within %s", activity.Patience)
-		switch p, answered := refused(errs[i]); {
+		switch p, answered := asProblem(errs[i]); {
 		case errs[i] == nil && seen[i].Node == m.ID:
 			nodes = append(nodes, seen[i])
 			continue
@@ -138,8 +138,8 @@ func newTopPage(p activity.Picture) topPage {
 	return page
 }
 
-// Rate is a number of requests or sessions.
+// Rate formats a rate of requests or a number of sessions.
 func (topPage) Rate(n float64) string { return activity.Rate(n) }
 
-// Percent is a share without decimals.
+// Percent formats a share as a whole percentage.
 func (topPage) Percent(share float64) string { return fmt.Sprintf("%.0f %%", 100*share) }

@@ -20,33 +20,34 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// How many lines a preview shows: of those that are understood, and of those that are left out.
+// The numbers of accepted lines and rejected lines that a preview shows.
 const (
 	shownLines   = 5
 	shownRejects = 20
 )
 
-// uploadPage is xpd import in a browser: a file, its columns, what --dry-run would print, and the import.
+// uploadPage is the browser version of xpd import. The user uploads a file, maps its columns, checks a dry run and
+// starts the import.
 type uploadPage struct {
-	mistakes
+	formErrors
 
-	Assignments bool // else events
+	Assignments bool // import assignments instead of events
 	ID, File    string
 	Header      []string
 	Settings    url.Values
-	Others      []string // experiments that have been started
+	Others      []string // the keys of the started experiments
 
-	Seen            string // the settings of the preview, which alone can be imported
+	Seen            string // a hash of the previewed settings; only these settings can be imported
 	Lines, Rejected []csvimport.Line
 	Remarks         []string
 	Warnings        []string
 	Tried, Imported *csvimport.Result
 }
 
-// Columns are those that the form asks for.
+// Columns returns the columns that the user can map.
 func (p *uploadPage) Columns() []uploadColumn { return uploadColumns(p.Assignments) }
 
-// Has reports whether a field has a value.
+// Has reports whether the named field has the given value.
 func (p *uploadPage) Has(name, value string) bool { return slices.Contains(p.Settings[name], value) }
 
 // Where returns the label of a field.
@@ -61,20 +62,20 @@ func (p *uploadPage) Where(name string) string {
 	return sentenceCase(name)
 }
 
-// Field returns one for the template that draws it.
+// Field returns the template data for one form input.
 func (p *uploadPage) Field(name, hint string) input {
 	return p.Input(name, p.Where(name), p.Settings.Get(name), hint)
 }
 
-func (s *shelf) upload(v *visit) error {
+func (s *uploadStore) serveUpload(v *visit) error {
 	if !v.may(access.RoleExperimenter, access.RoleIngest) {
-		return needsRole("experimenter or ingest")
+		return missingRoleError("experimenter or ingest")
 	}
-	p := &uploadPage{mistakes: newMistakes(), Assignments: v.posted("kind") == "assignments", Settings: url.Values{}}
-	if v.posts() {
+	p := &uploadPage{formErrors: newFormErrors(), Assignments: v.posted("kind") == "assignments", Settings: url.Values{}}
+	if v.isPost() {
 		f, err := s.fileOf(v, p)
 		if err == nil && f != nil {
-			err = p.work(v, f)
+			err = p.previewOrImport(v, f)
 		}
 		if err != nil {
 			return err
@@ -83,10 +84,11 @@ func (s *shelf) upload(v *visit) error {
 	return v.show(p.status(), "upload", "Upload data", p)
 }
 
-// fileOf returns the file that has come with the form or before it, or nil and why not in p.
-func (s *shelf) fileOf(v *visit, p *uploadPage) (*shelved, error) {
+// fileOf returns the file that was uploaded with this request or an earlier one. If there is none, it returns nil and
+// records an error in p.
+func (s *uploadStore) fileOf(v *visit, p *uploadPage) (*storedUpload, error) {
 	if id := v.posted("upload"); id != "" {
-		f := s.get(v.form, id)
+		f := s.get(v.csrfToken, id)
 		if f == nil {
 			p.Problems["file"] = "It is kept for an hour, and only by the node that got it: choose it again."
 		}
@@ -95,18 +97,19 @@ func (s *shelf) fileOf(v *visit, p *uploadPage) (*shelved, error) {
 	file, about, err := v.r.FormFile("file")
 	if err != nil {
 		p.Problems["file"] = "Choose one."
-		return nil, nil //nolint:nilnil // the page says it
+		return nil, nil //nolint:nilnil // the page shows the error
 	}
 	defer file.Close()
-	if about.Size > maxShelvedBytes {
+	if about.Size > maxStoredUploadBytes {
 		p.Problems["file"] = "It has more than 20 MB. Pack it as .zip or .gz, or load it by xpd import."
-		return nil, nil //nolint:nilnil // the page says it
+		return nil, nil //nolint:nilnil // the page shows the error
 	}
-	return s.put(v.form, about.Filename, file)
+	return s.put(v.csrfToken, about.Filename, file)
 }
 
-// work reads the form, and imports the file if that is what was seen, or else tries it.
-func (p *uploadPage) work(v *visit, f *shelved) error {
+// previewOrImport reads the form. It imports the file if the user confirmed the previewed settings, and otherwise does
+// a dry run.
+func (p *uploadPage) previewOrImport(v *visit, f *storedUpload) error {
 	f.busy.Lock()
 	defer f.busy.Unlock()
 	for _, c := range p.Columns() {
@@ -118,7 +121,7 @@ func (p *uploadPage) work(v *visit, f *shelved) error {
 	p.Settings["property"] = v.r.PostForm["property"]
 	var err error
 	if p.Header, err = headerOf(f.path(), p.Settings); err != nil {
-		p.Problems["file"] = p.plain(err, f)
+		p.Problems["file"] = p.formatError(err, f)
 		return nil
 	}
 	if p.ID, p.File = f.id, f.name; v.posted("upload") == "" {
@@ -126,34 +129,34 @@ func (p *uploadPage) work(v *visit, f *shelved) error {
 		p.Settings.Set("unit-type", "user")
 		p.Settings.Set("time-zone", v.zone.String())
 	}
-	if err := p.surround(v); err != nil {
+	if err := p.checkAgainstCatalog(v); err != nil {
 		return err
 	}
-	run := p.runner(v)
-	if p.any() {
+	run := p.newImportFunc(v)
+	if p.hasErrors() {
 		return nil
 	}
 	p.Seen = fmt.Sprintf("%x", sha256.Sum256([]byte(p.Settings.Encode())))
 	o := csvimport.Options{
-		File: f.path(), Rejects: f.rejects(), Restart: f.imported != p.Seen, Remark: func(text string) { p.Remarks = append(p.Remarks, text) },
+		File: f.path(), Rejects: f.rejectsPath(), Restart: f.imported != p.Seen, Remark: func(text string) { p.Remarks = append(p.Remarks, text) },
 		Format: csvimport.Format{Separator: p.Settings.Get("separator"), Encoding: p.Settings.Get("encoding"), Sheet: p.Settings.Get("sheet")},
 	}
 	if o.DryRun = v.posted("do") != "import" || v.posted("seen") != p.Seen; o.DryRun {
-		o.Preview = p.note
+		o.Preview = p.addPreviewLine
 	} else {
 		f.imported = p.Seen
 	}
 	result, err := run(o)
-	_, answered := refused(err)
-	_, mends := mendable(err)
+	_, answered := asProblem(err)
+	_, fixable := asFixableProblem(err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && !o.DryRun:
 		p.General = append(p.General, words.Count(result.Lines)+" lines are done so far. Press “Import” again for the rest: nothing is stored twice.")
 		p.Tried = &csvimport.Result{}
-	case answered && !mends, errors.Is(err, context.DeadlineExceeded):
+	case answered && !fixable, errors.Is(err, context.DeadlineExceeded):
 		return err
 	case err != nil:
-		p.General = append(p.General, p.plain(err, f))
+		p.General = append(p.General, p.formatError(err, f))
 	case o.DryRun:
 		p.Tried = &result
 	default:
@@ -162,8 +165,8 @@ func (p *uploadPage) work(v *visit, f *shelved) error {
 	return nil
 }
 
-// runner returns the import that the form describes, or leaves in p what it lacks.
-func (p *uploadPage) runner(v *visit) func(csvimport.Options) (csvimport.Result, error) {
+// newImportFunc returns a function that runs the import that the form describes. It records missing settings in p.
+func (p *uploadPage) newImportFunc(v *visit) func(csvimport.Options) (csvimport.Result, error) {
 	for _, name := range []string{"unit-column", "treatment-column"} {
 		if p.Settings.Has(name) && p.Settings.Get(name) == "" {
 			p.Problems[name] = "Choose the column that has it."
@@ -188,17 +191,17 @@ func (p *uploadPage) runner(v *visit) func(csvimport.Options) (csvimport.Result,
 	return func(o csvimport.Options) (csvimport.Result, error) { return csvimport.ImportEvents(v.ctx, v.api, o, e) }
 }
 
-// surround holds the form against the experiments that there are, if the viewer may know them.
-func (p *uploadPage) surround(v *visit) error {
-	if !v.may(readers()...) {
+// checkAgainstCatalog validates the form against the existing experiments and layers, if the viewer may see them.
+func (p *uploadPage) checkAgainstCatalog(v *visit) error {
+	if !v.may(readerRoles()...) {
 		return nil
 	}
-	s, err := v.surroundings(v.ctx)
+	s, err := v.loadCatalog(v.ctx)
 	if err != nil {
 		return err
 	}
 	key, unitType := p.Settings.Get("experiment"), p.Settings.Get("unit-type")
-	started := usersAmong(s.all, func(e client.Experiment) bool { return e.Run != nil })
+	started := findDependents(s.experiments, func(e client.Experiment) bool { return e.Run != nil })
 	for _, e := range started[:min(len(started), maxOptions)] {
 		p.Others = append(p.Others, e.Key)
 	}
@@ -211,12 +214,12 @@ func (p *uploadPage) surround(v *visit) error {
 	return nil
 }
 
-// note keeps the first lines of a dry run.
-func (p *uploadPage) note(l csvimport.Line) {
+// addPreviewLine keeps the first lines of a dry run.
+func (p *uploadPage) addPreviewLine(l csvimport.Line) {
 	const longest = 500
 	switch {
 	case l.Reason != "" && len(p.Rejected) < shownRejects:
-		p.Rejected = append(p.Rejected, csvimport.Line{Number: l.Number, Reason: fmt.Sprintf("%.*s", longest, p.unflagged(l.Reason))})
+		p.Rejected = append(p.Rejected, csvimport.Line{Number: l.Number, Reason: fmt.Sprintf("%.*s", longest, p.flagsToLabels(l.Reason))})
 	case l.Reason == "" && len(p.Lines) < shownLines:
 		told := cmp.Or(strings.Join(l.Rows, "; "), "nothing to store")
 		p.Lines = append(p.Lines, csvimport.Line{Number: l.Number, Rows: []string{fmt.Sprintf("%.*s", longest, told)}})
@@ -225,23 +228,23 @@ func (p *uploadPage) note(l csvimport.Line) {
 
 var importFlag = regexp.MustCompile(`--[a-z][a-z-]+`)
 
-// unflagged names the fields of the form where a message names flags of xpd import.
-func (p *uploadPage) unflagged(text string) string {
+// flagsToLabels replaces the flags of xpd import in a message with the form's labels.
+func (p *uploadPage) flagsToLabels(text string) string {
 	return importFlag.ReplaceAllStringFunc(text, func(flag string) string { return "“" + p.Where(flag[2:]) + "”" })
 }
 
-// plain tells an error without the place where the file is kept.
-func (p *uploadPage) plain(err error, f *shelved) string {
-	return sentence(strings.NewReplacer(f.path()+": ", "", f.path(), f.name).Replace(p.unflagged(err.Error())))
+// formatError formats an import error without the path of the temporary file.
+func (p *uploadPage) formatError(err error, f *storedUpload) string {
+	return sentence(strings.NewReplacer(f.path()+": ", "", f.path(), f.name).Replace(p.flagsToLabels(err.Error())))
 }
 
-// rejects sends the lines that an import has left out.
-func (s *shelf) rejects(v *visit) error {
-	f := s.get(v.form, v.r.FormValue("upload"))
+// serveRejects sends the rejects file of an import.
+func (s *uploadStore) serveRejects(v *visit) error {
+	f := s.get(v.csrfToken, v.r.FormValue("upload"))
 	if f == nil {
 		return errNoPage
 	}
-	file, err := os.Open(f.rejects())
+	file, err := os.Open(f.rejectsPath())
 	if err != nil {
 		return errNoPage
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/xpd-platform/xpd/tabular"
 )
 
-// uploadColumn is something that a column of a file may hold. It is called as the flag of xpd import.
+// uploadColumn is a field to which a file's column can be mapped. Name is the corresponding flag of xpd import.
 type uploadColumn struct {
 	Name, Label string
-	usual       string // what files call it, as keys
+	commonNames string // common column names in key form, separated by spaces
 }
 
 func uploadColumns(assignments bool) []uploadColumn {
@@ -40,7 +40,7 @@ func uploadColumns(assignments bool) []uploadColumn {
 	}
 }
 
-// uploadSettings are the other fields of the form, with their labels.
+// uploadSettings returns the form's other fields, with their labels.
 func uploadSettings() []option {
 	return []option{
 		{"experiment", "Experiment"},
@@ -59,10 +59,10 @@ func uploadSettings() []option {
 	}
 }
 
-// guessColumns chooses those whose names say what they hold.
+// guessColumns maps the columns that have common names, and stores the mapping in into.
 func guessColumns(header []string, assignments bool, into url.Values) {
 	for _, c := range uploadColumns(assignments) {
-		for usual := range strings.FieldsSeq(c.usual) {
+		for usual := range strings.FieldsSeq(c.commonNames) {
 			if i := slices.IndexFunc(header, func(name string) bool { return keyFrom(name) == usual }); i >= 0 {
 				into.Set(c.Name, header[i])
 				break
@@ -76,8 +76,8 @@ func guessColumns(header []string, assignments bool, into url.Values) {
 	}
 }
 
-// headerOf returns the names of the columns of a file. An import knows which it looks for, and finds
-// them below any title and between any separators; here nobody has named one yet.
+// headerOf guesses the header row of a file. An import finds the header and the separator by searching for the mapped
+// columns, but at this point no column is mapped yet.
 func headerOf(path string, q url.Values) ([]string, error) {
 	o := tabular.Options{Separator: q.Get("separator"), Encoding: q.Get("encoding"), Sheet: q.Get("sheet")}
 	rows, workbook, err := firstRows(path, o)
@@ -96,7 +96,7 @@ func headerOf(path string, q url.Values) ([]string, error) {
 	best, most := rows[0], 0
 	for _, rows := range readings {
 		for line, row := range rows {
-			if score := likeHeader(row, line); score > most {
+			if score := headerScore(row, line); score > most {
 				best, most = row, score
 			}
 		}
@@ -104,21 +104,22 @@ func headerOf(path string, q url.Values) ([]string, error) {
 	return best, nil
 }
 
-// likeHeader is highest for a row with usual names, then for the first that has several cells, then for the widest.
-func likeHeader(row []string, line int) int {
+// headerScore rates how likely a row is the header. Common column names count most, then an early position among the
+// rows with several cells, and then the number of cells.
+func headerScore(row []string, line int) int {
 	if len(row) < 2 {
 		return 0
 	}
 	usual := url.Values{}
 	guessColumns(row, false, usual)
 	guessColumns(row, true, usual)
-	return max(0, len(usual)-1)<<20 + (titleRows+1-line)<<10 + min(len(row), 1<<10-1)
+	return max(0, len(usual)-1)<<20 + (maxTitleRows+1-line)<<10 + min(len(row), 1<<10-1)
 }
 
-// titleRows may stand above a header.
-const titleRows = 10
+// maxTitleRows is the number of rows that may precede the header.
+const maxTitleRows = 10
 
-// firstRows returns the cells that have something in them, of at least one row.
+// firstRows returns the nonempty cells of a file's first rows. It returns at least one row.
 func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, err error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -129,10 +130,10 @@ func firstRows(path string, o tabular.Options) (rows [][]string, workbook bool, 
 	if err != nil {
 		return nil, false, err
 	}
-	for row := (tabular.Row{Fields: t.Header}); err == nil && len(rows) <= titleRows; row, err = t.Next() {
+	for row := (tabular.Row{Fields: t.Header}); err == nil && len(rows) <= maxTitleRows; row, err = t.Next() {
 		rows = append(rows, slices.DeleteFunc(slices.Clone(row.Fields), func(name string) bool { return tabular.Trim(name) == "" }))
 	}
-	return rows, t.Workbook, t.Close() // what is wrong further down, the import tells
+	return rows, t.Workbook, t.Close() // the import reports errors in later rows
 }
 
 func readingOf(q url.Values) csvimport.Reading {

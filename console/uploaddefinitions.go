@@ -15,50 +15,50 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// maxDefinitions bounds the text, which the page shows again.
-const maxDefinitions = 64 << 10
+// maxDefinitionsBytes limits the size of the text, which the page renders again.
+const maxDefinitionsBytes = 64 << 10
 
-// definitionsPage is xpd apply in a browser.
+// definitionsPage is the browser version of xpd apply.
 type definitionsPage struct {
-	mistakes
+	formErrors
 
 	Text, Reason string
 	AcceptBias   bool
-	Bias         bool     // it is refused for that
-	Lines        []string // mistakes in Text
+	Bias         bool     // a step was refused because it would bias results
+	Lines        []string // further errors in Text
 
 	Planned bool
 	Steps   []manifest.Step
-	Seen    string // stands for the text and its steps, which alone can be taken
+	Seen    string // a hash of the previewed text and steps; only these steps can be applied
 	Done    []string
 }
 
 func uploadDefinitions(v *visit) error {
 	if !v.may(access.RoleExperimenter, access.RoleOwner) {
-		return needsRole("experimenter")
+		return missingRoleError("experimenter")
 	}
 	p := &definitionsPage{
-		mistakes: newMistakes(), Text: strings.ReplaceAll(v.r.PostFormValue("text"), "\r\n", "\n"), Reason: v.posted("reason"), AcceptBias: v.r.PostForm.Has("accept_bias"),
+		formErrors: newFormErrors(), Text: strings.ReplaceAll(v.r.PostFormValue("text"), "\r\n", "\n"), Reason: v.posted("reason"), AcceptBias: v.r.PostForm.Has("accept_bias"),
 	}
-	if v.posts() {
-		if err := p.work(v); err != nil {
+	if v.isPost() {
+		if err := p.previewOrApply(v); err != nil {
 			return err
 		}
 	}
 	return v.show(p.status(), "definitions", "Upload definitions", p)
 }
 
-// read returns what the file declares, or else the text.
-func (p *definitionsPage) read(v *visit) (manifest.Set, error) {
+// parseInput parses the uploaded file, or else the text in the form.
+func (p *definitionsPage) parseInput(v *visit) (manifest.Set, error) {
 	if file, _, err := v.r.FormFile("file"); err == nil {
-		content, err := io.ReadAll(io.LimitReader(file, maxDefinitions+1))
+		content, err := io.ReadAll(io.LimitReader(file, maxDefinitionsBytes+1))
 		if err := errors.Join(err, file.Close()); err != nil {
 			return manifest.Set{}, err
 		}
 		p.Text = strings.ReplaceAll(strings.TrimPrefix(string(content), "\ufeff"), "\r\n", "\n")
 	}
 	switch {
-	case len(p.Text) > maxDefinitions:
+	case len(p.Text) > maxDefinitionsBytes:
 		p.Text, p.Problems["text"] = "", "It has more than 64 kB. Split it, or use xpd apply."
 	case !utf8.ValidString(p.Text):
 		p.Text, p.Problems["text"] = "", "It is no text in UTF-8. A table of orders or events is for “Upload data”."
@@ -67,7 +67,7 @@ func (p *definitionsPage) read(v *visit) (manifest.Set, error) {
 	default:
 		want, wrong := manifest.Parse("this text", []byte(p.Text), compileRule)
 		for _, w := range wrong[:min(len(wrong), shownRejects)] {
-			p.Lines = append(p.Lines, lineText(w.Line, w.Field, w.Reason))
+			p.Lines = append(p.Lines, formatLineError(w.Line, w.Field, w.Reason))
 		}
 		if len(p.Lines) > 0 {
 			p.Problems["text"], p.Lines = p.Lines[0], p.Lines[1:]
@@ -77,15 +77,15 @@ func (p *definitionsPage) read(v *visit) (manifest.Set, error) {
 	return manifest.Set{}, nil
 }
 
-// work plans, and takes the steps if they are those that were seen.
-func (p *definitionsPage) work(v *visit) error {
-	want, err := p.read(v)
-	if err != nil || p.any() {
+// previewOrApply plans the steps, and applies them if the user confirmed the same plan.
+func (p *definitionsPage) previewOrApply(v *visit) error {
+	want, err := p.parseInput(v)
+	if err != nil || p.hasErrors() {
 		return err
 	}
 	ctx := experiment.WithNote(v.ctx, experiment.Note{Reason: p.Reason, AcceptBias: p.AcceptBias})
 	if p.Steps, err = manifest.Plan(ctx, v.api, want); err != nil {
-		return p.refuse(v, err)
+		return p.addFailure(v, err)
 	}
 	plan, err := json.Marshal([]any{p.Text, p.Steps})
 	if err != nil {
@@ -100,20 +100,20 @@ func (p *definitionsPage) work(v *visit) error {
 	}
 	for _, step := range p.Steps {
 		if _, err := step.Take(ctx); err != nil {
-			return p.refuse(v, fmt.Errorf("%s: %w", step.What, err))
+			return p.addFailure(v, fmt.Errorf("%s: %w", step.What, err))
 		}
 		p.Done = append(p.Done, step.What)
 	}
 	return nil
 }
 
-// refuse tells why a step is not taken, unless nobody is there to be told.
-func (p *definitionsPage) refuse(v *visit, err error) error {
+// addFailure shows why a step failed. If the request has ended and nothing was applied, it returns err instead.
+func (p *definitionsPage) addFailure(v *visit, err error) error {
 	if v.ctx.Err() != nil && len(p.Done) == 0 {
 		return err
 	}
 	text := err.Error()
-	if problem, ok := refused(err); ok {
+	if problem, ok := asProblem(err); ok {
 		p.Bias = problem.Type == client.ProblemBias
 		detail := strings.TrimSuffix(problem.Detail, ". To change it all the same, say accept_bias=1")
 		text = strings.Replace(text, problem.Error(), strings.TrimPrefix(problem.Field+": "+detail, ": "), 1)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/report/content"
 )
@@ -44,7 +43,7 @@ func (s shop) look(t *testing.T, key string) (v views) {
 	v.report, err = s.api.Report(t.Context(), key)
 	check(t, err)
 	check(t, v.report.WriteText(&text))
-	v.history, err = client.ReportHistory(t.Context(), s.api, key, content.HistoryQuery{})
+	v.history, err = s.api.Reports().History(t.Context(), key, content.HistoryQuery{})
 	check(t, err)
 	check(t, v.history.WriteText(&days))
 	v.text, v.days = flat(text.String()), flat(days.String())
@@ -182,7 +181,7 @@ func viewsAgree(t *testing.T, s shop) {
 	for _, text := range []string{v.text, v.page} {
 		has(t, text, "adjusted for the 7 days before", "is taken out of the differences", "0.95 quantile", "units capped at 15.00 EUR per purchase", "cancelled or refunded in full")
 	}
-	plan, err := client.Power(t.Context(), s.api, content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
+	plan, err := s.api.Reports().Power(t.Context(), content.PowerQuery{Experiment: "all", Metric: "sales", Lift: 0.1})
 	check(t, err)
 	var text strings.Builder
 	check(t, plan.WriteText(&text))
@@ -231,9 +230,10 @@ func viewsAfterNewWeights(t *testing.T, s shop) {
 	s.crowd(t, "weights", "late", daysAgo(2), 1000, 40)
 	v := s.look(t, "weights")
 	// The periods weigh 1/(1/2000 + 1/2000) = 1000 and 1/(1/1000 + (1/8000 + 1/1000)/2) = 640.
-	const answer = "new is ahead by buyers: 19 % against 13.8 % in old"
+	const answer = "new beats the control by buyers: 19 % against 13.8 % in old"
 	has(t, v.text, answer, "no difference yet: late 0 % [", "while late got units, the control came to 4 %", "21.4 %")
-	has(t, v.page, "✓ "+answer, "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %")
+	has(t, v.text, "the data do not show that new is better than late", "new against late, while both enrolled units: 5 % against 4 %")
+	has(t, v.page, "✓ "+answer, "old control 21.4 % 21.4 %", "late 7.14 % 7.14 %", "new 19 % weighted 960 of 10,000")
 	has(t, v.days, "+38.3 % [")
 }
 

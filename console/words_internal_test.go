@@ -15,27 +15,27 @@ import (
 func TestWords(t *testing.T) {
 	t.Parallel()
 	for got, want := range map[string]string{
-		significant(0.0123, 3):                    "0.0123",
-		significant(-12.345, 3):                   "−12.3",
-		significant(1234.5, 3):                    "1,235",
-		significant(0, 3):                         "0",
-		percent(0.12345):                          "12.3 %",
-		amount(1e40, "EUR"):                       "1e+38 EUR",
-		amount(123450, "EUR"):                     "1,234.50 EUR",
-		amount(-5, "JPY"):                         "−5 JPY",
-		sentence("is wrong"):                      "Is wrong.",
-		sentence("big_gift has none"):             "big_gift has none.",
-		sentence("is it?"):                        "Is it?",
-		unbroken("blue won: 12.3 % against 10 %"): "blue won: 12.3 % against 10 %",
+		significant(0.0123, 3):                             "0.0123",
+		significant(-12.345, 3):                            "−12.3",
+		significant(1234.5, 3):                             "1,235",
+		significant(0, 3):                                  "0",
+		percent(0.12345):                                   "12.3 %",
+		formatMoney(1e40, "EUR"):                           "1e+38 EUR",
+		formatMoney(123450, "EUR"):                         "1,234.50 EUR",
+		formatMoney(-5, "JPY"):                             "−5 JPY",
+		sentence("is wrong"):                               "Is wrong.",
+		sentence("big_gift has none"):                      "big_gift has none.",
+		sentence("is it?"):                                 "Is it?",
+		withNoBreakSpaces("blue won: 12.3 % against 10 %"): "blue won: 12.3 % against 10 %",
 	} {
-		if got = strings.ReplaceAll(got, gap, " "); got != want {
+		if got = strings.ReplaceAll(got, nbsp, " "); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
 }
 
 // Changes are told without the marks of JSON, and only what differs.
-func TestPlainly(t *testing.T) {
+func TestFormatChange(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string][2]string{
 		`{"field": "state", "from": "draft", "to": "running"}`:                                                                              {"draft", "running"},
@@ -48,8 +48,8 @@ func TestPlainly(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &c); err != nil {
 			t.Fatal(err)
 		}
-		from, to := plainly(c)
-		if got := [2]string{strings.ReplaceAll(from, gap, " "), strings.ReplaceAll(to, gap, " ")}; got != want {
+		from, to := formatChange(c)
+		if got := [2]string{strings.ReplaceAll(from, nbsp, " "), strings.ReplaceAll(to, nbsp, " ")}; got != want {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
@@ -69,7 +69,7 @@ func TestDraft_keeps(t *testing.T) {
 			}},
 		},
 		Start: &start, Ramp: []experiment.RampStep{{At: start, Slots: 7}}, Eligible: "age > 7", MaxUnits: 99, FixedHorizon: true, PlannedUnits: 400, ExpectedUnits: 500,
-		Requires: []experiment.Requirement{{Experiment: "other"}},
+		Requires: []experiment.Requirement{{Experiment: "other"}}, FollowUpHours: new(1.5),
 		Metrics: []experiment.Metric{
 			{Key: "a", Kind: experiment.MetricSales, Event: "purchase", Guardrail: true, Margin: 0.07, Cap: &most, BaselineDays: 14},
 			{Key: "b", Kind: experiment.MetricFunnel, Event: "purchase", Observed: true, Steps: &experiment.Steps{"view", "cart"}, Window: &experiment.Window{ToHours: 24}},
@@ -84,7 +84,7 @@ func TestDraft_keeps(t *testing.T) {
 	}
 }
 
-func TestAllot(t *testing.T) {
+func TestAllocateSlots(t *testing.T) {
 	t.Parallel()
 	r := func(from, to int) experiment.SlotRange { return experiment.SlotRange{From: from, To: to} }
 	live := func(key string, slots ...experiment.SlotRange) client.Experiment {
@@ -105,7 +105,7 @@ func TestAllot(t *testing.T) {
 		{"b", []experiment.SlotRange{r(0, 500), r(9000, 10000)}, 1501, []experiment.SlotRange{r(0, 501), r(9000, 10000)}},
 	}
 	for _, tt := range tests {
-		if diff := cmp.Diff(tt.got, allot(tt.has, freeIn("page", tt.key, all), tt.want)); diff != "" {
+		if diff := cmp.Diff(tt.got, allocateSlots(tt.has, freeSlots("page", tt.key, all), tt.want)); diff != "" {
 			t.Errorf("%s, %d (-want +got):\n%s", tt.key, tt.want, diff)
 		}
 	}

@@ -12,26 +12,26 @@ type auditCmd struct {
 	Limit int `short:"n" default:"50" help:"Show at most this many lines, up to 200."`
 }
 
-// Run prints what people asked for, oldest first.
+// Run prints the audit log, oldest entry first.
 func (c *auditCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	entries, err := env.ask.ClusterAudit(ctx, c.Limit)
+	entries, err := env.reader.ClusterAudit(ctx, c.Limit)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	if len(entries) == 0 {
 		return env.print(entries, "nobody has asked for anything yet\n")
 	}
 	var b strings.Builder
 	for _, e := range entries {
-		auditText(&b, e)
+		writeAuditEntry(&b, e)
 	}
 	return env.print(entries, b.String())
 }
 
-// auditText is a line of the trail: when, who and from where; what, why and the outcome.
-func auditText(b *strings.Builder, e failover.AuditEntry) {
+// writeAuditEntry writes the time, operator, source address, action, outcome and reason of an entry.
+func writeAuditEntry(b *strings.Builder, e failover.AuditEntry) {
 	who := orNone(e.Operator)
 	if e.Name != "" {
 		who += ", token " + e.Name
@@ -39,7 +39,7 @@ func auditText(b *strings.Builder, e failover.AuditEntry) {
 	if e.From != "" {
 		who += ", from " + e.From
 	}
-	sentence(b, "    ", "%s  epoch %d  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Epoch, who)
+	writeWrapped(b, "    ", "%s  epoch %d  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Epoch, who)
 	outcome := "accepted"
 	switch {
 	case e.Refused != "":
@@ -47,8 +47,8 @@ func auditText(b *strings.Builder, e failover.AuditEntry) {
 	case e.Op != 0:
 		outcome = fmt.Sprintf("accepted, operation %d", e.Op)
 	}
-	sentence(b, "    ", "    %s: %s", e.Action, outcome)
+	writeWrapped(b, "    ", "    %s: %s", e.Action, outcome)
 	if e.Reason != "" {
-		sentence(b, "    ", "    reason: %s", e.Reason)
+		writeWrapped(b, "    ", "    reason: %s", e.Reason)
 	}
 }

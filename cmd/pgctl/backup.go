@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/internal/words"
@@ -26,16 +28,16 @@ type backupCmd struct {
 	Off    backupOffCmd    `cmd:"" help:"Take no more backups. The repositories keep what they have."`
 }
 
-// repositoryTime is for a question to one.
-const repositoryTime = 75 * time.Second
+// repositoryTimeout limits a request that reads a backup repository.
+const repositoryTimeout = 75 * time.Second
 
-// backups returns how they stand, if there is a plan.
-func (e *env) backups(ctx context.Context) (failover.BackupStatus, error) {
-	ctx, cancel := e.within(ctx, askTime)
+// fetchBackupStatus returns the backup status. The error is errNoBackups if the cluster has no backup plan.
+func (e *env) fetchBackupStatus(ctx context.Context) (failover.BackupStatus, error) {
+	ctx, cancel := e.withTimeout(ctx, readTimeout)
 	defer cancel()
-	s, err := client.BackupsOf(e.ask).Status(ctx)
+	s, err := e.reader.Backups().Status(ctx)
 	if err != nil {
-		return s, exitError{exitUnknown, e.unanswered(err)}
+		return s, exitError{exitUnknown, e.explainReadError(err)}
 	}
 	if s.Plan == nil {
 		return s, errNoBackups
@@ -47,44 +49,44 @@ var errNoBackups = errors.New(failover.NoBackups)
 
 type backupListCmd struct{}
 
-// Run asks a node to read the repositories.
+// Run lists the backups, which a node reads from the repositories.
 func (backupListCmd) Run(ctx context.Context, env *env) error {
-	s, err := env.backups(ctx)
+	s, err := env.fetchBackupStatus(ctx)
 	if errors.Is(err, errNoBackups) {
 		return errors.Join(env.print(s, err.Error()+"\n"), exitError{code: exitDegraded})
 	}
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, repositoryTime)
+	ctx, cancel := env.withTimeout(ctx, repositoryTimeout)
 	defer cancel()
-	held, err := client.BackupsOf(env.act).List(ctx)
+	held, err := env.writer.Backups().List(ctx)
 	if err != nil {
-		return exitError{exitUnknown, env.unanswered(err)}
+		return exitError{exitUnknown, env.explainReadError(err)}
 	}
-	now, err := env.cluster(ctx)
+	now, err := env.fetchCluster(ctx)
 	if err != nil {
-		return exitError{exitUnknown, env.unanswered(err)}
+		return exitError{exitUnknown, env.explainReadError(err)}
 	}
-	found := slices.DeleteFunc(now.Findings, func(f failover.Finding) bool { return !f.Code.OfBackups() })
+	found := slices.DeleteFunc(now.Findings, func(f failover.Finding) bool { return !explain.IsAboutBackups(f.Code) })
 	var b strings.Builder
-	backupPlanText(&b, *s.Plan)
+	writeBackupPlan(&b, *s.Plan)
 	well := !slices.ContainsFunc(found, func(f failover.Finding) bool {
 		return f.Severity != failover.SeverityNotice && f.Code != explain.CodeKit
 	})
 	for i, h := range held {
 		_, tested := s.Last(i+1, pgcluster.JobTest)
-		holdingsText(&b, h, tested)
-		well = well && h.Error == "" && len(h.Backups) > 0
+		writeRepositoryContents(&b, h, tested)
+		well = well && h.Error == "" && reachesPresent(h)
 	}
 	if j := s.Job; j != nil {
 		b.WriteString("\n")
-		sentence(&b, "  ", "%s under way on %s since %s: %s", jobName(j.Kind), j.Node, j.Began.Format(pauseEnd), cmp.Or(s.Step, "beginning"))
+		writeWrapped(&b, "  ", "%s under way on %s since %s: %s", jobName(j.Kind), j.Node, j.Began.Format(timeLayout), cmp.Or(s.Step, "beginning"))
 	}
 	for _, f := range found {
 		b.WriteString("\n")
-		sentence(&b, "  ", "%s %s: %s", f.Code, strings.TrimSpace(string(f.Severity)+" "+string(f.Node)), f.Problem)
-		sentence(&b, "  ", "  what to do: %s", f.Do)
+		writeWrapped(&b, "  ", "%s %s: %s", f.Code, strings.TrimSpace(string(f.Severity)+" "+string(f.Node)), f.Problem)
+		writeWrapped(&b, "  ", "  what to do: %s", f.Do)
 	}
 	err = env.print(struct {
 		failover.BackupStatus
@@ -98,30 +100,35 @@ func (backupListCmd) Run(ctx context.Context, env *env) error {
 	return err
 }
 
-func backupPlanText(b *strings.Builder, p pgcluster.BackupPlan) {
+// reachesPresent reports whether the current data can be restored from a repository.
+func reachesPresent(h pgcluster.Holdings) bool {
+	return len(h.Windows) > 0 && h.Windows[len(h.Windows)-1].To.IsZero()
+}
+
+func writeBackupPlan(b *strings.Builder, p pgcluster.BackupPlan) {
 	test, how := "no tests", "encrypted"
 	if p.TestEvery > 0 {
-		test = "a test every " + spanText(p.TestEvery)
+		test = "a test every " + formatInterval(p.TestEvery)
 	}
 	if p.Unencrypted {
 		how = "not encrypted"
 	}
-	sentence(b, "  ", "a full backup every %s, an incremental one every %s, %s, counted from %s; %s, kept for %s",
-		spanText(p.FullEvery), spanText(p.Every), test, p.LastTurn(7*24*time.Hour, time.Unix(1<<30, 0)).Format("Mon 15:04Z"), how, words.Counted(p.KeepDays, "day"))
+	writeWrapped(b, "  ", "a full backup every %s, an incremental one every %s, %s, counted from %s; %s, kept for %s",
+		formatInterval(p.FullEvery), formatInterval(p.Every), test, p.LastTurn(7*24*time.Hour, time.Unix(1<<30, 0)).Format("Mon 15:04Z"), how, words.Counted(p.KeepDays, "day"))
 }
 
-func spanText(d time.Duration) string {
+func formatInterval(d time.Duration) string {
 	if day := 24 * time.Hour; d%day == 0 {
 		return fmt.Sprintf("%dd", d/day)
 	}
 	return explain.Lasted(d)
 }
 
-func holdingsText(b *strings.Builder, h pgcluster.Holdings, tested failover.BackupRun) {
+func writeRepositoryContents(b *strings.Builder, h pgcluster.Holdings, tested failover.BackupRun) {
 	fmt.Fprintf(b, "\n%s\n", h.Repository)
 	switch {
 	case h.Error != "":
-		sentence(b, "  ", "cannot be read %s", h.Error)
+		writeWrapped(b, "  ", "cannot be read %s", h.Error)
 		return
 	case len(h.Backups) == 0:
 		b.WriteString("no backup yet: nothing can be restored\n")
@@ -133,18 +140,28 @@ func holdingsText(b *strings.Builder, h pgcluster.Holdings, tested failover.Back
 		if x.Damaged {
 			kind = "damaged"
 		}
-		rows = append(rows, []string{x.Name, kind, x.Ended.Format(pauseEnd), bytes(x.Bytes), bytes(x.Stored)})
+		if !x.Restorable() {
+			kind = "unusable"
+		}
+		rows = append(rows, []string{x.Name, kind, x.Ended.Format(timeLayout), formatBytes(x.Bytes), formatBytes(x.Stored)})
 	}
-	table(b, rows)
+	b.WriteString(output.FormatTable(rows))
 	for _, w := range h.Windows {
 		to := "now"
 		if !w.To.IsZero() {
-			to = w.To.Format(pauseEnd)
+			to = w.To.Format(timeLayout)
 		}
-		fmt.Fprintf(b, "can be restored: every moment from %s to %s\n", w.From.Format(pauseEnd), to)
+		fmt.Fprintf(b, "can be restored: every moment from %s to %s\n", w.From.Format(timeLayout), to)
 	}
-	if tested.ID != 0 {
-		sentence(b, "  ", "%s", runText(tested))
+	var reported string
+	for _, x := range h.Backups {
+		if x.Missing.File != "" && x.Missing.File != reported {
+			reported = x.Missing.File
+			writeWrapped(b, "  ", "gap: %s", explain.DescribeMissing(x.Missing))
+		}
+	}
+	if slices.ContainsFunc(h.Backups, func(x pgcluster.Backup) bool { return x.Name == tested.Backup && x.Restorable() }) {
+		writeWrapped(b, "  ", "%s", jobResultText(tested))
 	}
 }
 
@@ -155,20 +172,20 @@ func jobName(k pgcluster.JobKind) string {
 	return string(k)
 }
 
-func runText(r failover.BackupRun) string {
+func jobResultText(r failover.BackupRun) string {
 	took := words.Elapsed(r.Ended.Sub(r.Began))
 	if r.Kind == pgcluster.JobTest {
 		return fmt.Sprintf("tested at %s: %s restored %s in %s; the last day's %s are as on the standby, and amcheck found nothing",
-			r.Ended.Format(pauseEnd), r.Node, bytes(r.Bytes), took, r.Found)
+			r.Ended.Format(timeLayout), r.Node, formatBytes(r.Bytes), took, r.Found)
 	}
-	return fmt.Sprintf("%s took backup %s of %s in %s", r.Node, r.Backup, bytes(r.Bytes), took)
+	return fmt.Sprintf("%s took backup %s of %s in %s", r.Node, r.Backup, formatBytes(r.Bytes), took)
 }
 
-// awaitJob tells of a job's steps, and returns how it ended.
+// awaitJob reports the progress of a backup job and returns the job's result.
 func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.BackupRun, error) {
 	var run failover.BackupRun
 	step, told := "", time.Time{}
-	_, err := lookUntil(ctx, env, "the "+jobName(job.Kind)+" ended", client.BackupsOf(env.ask).Status, func(s failover.BackupStatus) (bool, string) {
+	_, err := pollUntil(ctx, env, "the "+jobName(job.Kind)+" ended", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
 		if i := slices.IndexFunc(s.Runs, func(r failover.BackupRun) bool { return r.ID == job.ID }); i >= 0 {
 			run = s.Runs[i]
 			return true, ""
@@ -189,51 +206,55 @@ func awaitJob(ctx context.Context, env *env, job pgcluster.BackupJob) (failover.
 	return run, err
 }
 
-// runJobs has a job done for each repository, after whatever is under way.
+// runJobs runs one job per repository. If another job is in progress, runJobs waits for that job first.
 func runJobs(ctx context.Context, env *env, kind pgcluster.JobKind, reason string) error {
-	s, err := env.backups(ctx)
+	s, err := env.fetchBackupStatus(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, recloneTime)
+	ctx, cancel := env.withTimeout(ctx, recloneTimeout)
 	defer cancel()
 	var runs []failover.BackupRun
 	var text strings.Builder
 	var failures []error
-	for i := range s.Plan.Repositories {
+	for i, where := range s.Plan.Repositories {
 		job, err := beginJob(ctx, env, kind, i+1, reason)
-		if err != nil {
-			return errors.Join(append(failures, err)...)
+		if err != nil { // The other repository may still work.
+			failures = append(failures, fmt.Errorf("%s: %w", where, err))
+			continue
 		}
 		run, err := awaitJob(ctx, env, job)
 		if runs, failures = append(runs, run), append(failures, err); err == nil {
-			sentence(&text, "  ", "%s", runText(run))
+			writeWrapped(&text, "  ", "%s", jobResultText(run))
 		}
+	}
+	if len(runs) == 0 {
+		return errors.Join(failures...)
 	}
 	return errors.Join(append(failures, env.print(runs, text.String()))...)
 }
 
 func beginJob(ctx context.Context, env *env, kind pgcluster.JobKind, repository int, reason string) (pgcluster.BackupJob, error) {
 	for since := time.Now(); ; {
-		asking, cancel := context.WithTimeout(ctx, changeTime)
-		begun, err := client.BackupsOf(env.act).Begin(asking, kind, repository, reason)
+		asking, cancel := context.WithTimeout(ctx, changeTimeout)
+		begun, err := env.writer.Backups().Begin(asking, kind, repository, reason)
 		cancel()
 		if err == nil {
 			return *begun.Job, nil
 		}
 		switch p, refused := errors.AsType[*client.Problem](err); {
 		case refused && strings.HasPrefix(p.Detail, failover.Busy):
-			if s, err := env.backups(ctx); err == nil && s.Job != nil {
-				_, _ = awaitJob(ctx, env, *s.Job) // how it ends is for who asked for it
+			if s, err := env.fetchBackupStatus(ctx); err == nil && s.Job != nil {
+				_, _ = awaitJob(ctx, env, *s.Job) // The other job's result does not concern this command.
 			}
 			since = time.Now()
-		case refused && p.Detail == failover.NotYet && time.Since(since) < changeTime:
+		case refused && p.Detail == failover.NotYet && time.Since(since) < changeTimeout:
 			select {
 			case <-ctx.Done():
-			case <-time.After(follow):
+			case <-time.After(pollInterval):
 			}
 		default:
-			return pgcluster.BackupJob{}, notDone(err)
+			return pgcluster.BackupJob{}, explainChangeError(err)
 		}
 	}
 }
@@ -244,7 +265,7 @@ type backupNowCmd struct {
 	reasonFlag
 }
 
-// Run follows the backup to its end.
+// Run takes a backup and waits for it to finish.
 func (c *backupNowCmd) Run(ctx context.Context, env *env) error {
 	if c.Full {
 		return runJobs(ctx, env, pgcluster.JobFull, c.Reason)
@@ -257,7 +278,7 @@ type backupTestCmd struct {
 	reasonFlag
 }
 
-// Run follows the test to its end.
+// Run starts a restore test and waits for it to finish.
 func (c *backupTestCmd) Run(ctx context.Context, env *env) error {
 	return runJobs(ctx, env, pgcluster.JobTest, c.Reason)
 }
@@ -267,22 +288,28 @@ type backupCancelCmd struct {
 	reasonFlag
 }
 
-// Run ends the job.
+// Run cancels the running job.
 func (c *backupCancelCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	s, err := client.BackupsOf(env.act).Cancel(ctx, c.Reason)
+	s, err := env.writer.Backups().Cancel(ctx, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	return env.print(s, "cancelled; what the schedule wants is tried again, unless the cluster is paused\n")
 }
 
-// archiveLatest gives the repositories all WAL so far, as far as they take it.
+// archiveLatest tries to archive all current WAL to every repository, as a side effect of a restore preview. It ignores
+// failures.
 func archiveLatest(ctx context.Context, env *env) {
-	ctx, cancel := env.within(ctx, repositoryTime)
+	const timeout = 10 * time.Second // A repository that is down or hangs may be the reason to stop using it.
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, _ = client.BackupsOf(env.act).Preview(ctx, 1, pgcluster.RestoreTarget{}) // one that is down may be why it is given up
+	var all sync.WaitGroup
+	for i := range pgcluster.MaxRepositories {
+		all.Go(func() { _, _ = env.writer.Backups().Preview(ctx, i+1, pgcluster.RestoreTarget{}) })
+	}
+	all.Wait()
 }
 
 type backupOffCmd struct {
@@ -290,19 +317,19 @@ type backupOffCmd struct {
 	reasonFlag
 }
 
-// Run asks first.
+// Run disables backups after a confirmation.
 func (c *backupOffCmd) Run(ctx context.Context, env *env) error {
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Take no more backups?\nNothing that happens from now on can be restored."); err != nil {
+		if err := env.confirm(ctx, "Take no more backups?\nNothing that happens from now on can be restored."); err != nil {
 			return err
 		}
 	}
 	archiveLatest(ctx, env)
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	s, err := client.BackupsOf(env.act).End(ctx, c.Reason)
+	s, err := env.writer.Backups().End(ctx, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	return env.print(s, "no more backups are taken, and none is deleted: that is yours to do\narchive_mode ends with pgctl restart --all\n")
 }

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/internal/atomicfile"
 	"github.com/xpd-platform/xpd/internal/keys"
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-// secretFlag leads to the keys, which no node gives out.
+// secretFlag locates the cluster secret and the credentials file next to it. Both must be read from disk, because the
+// API never returns them.
 type secretFlag struct {
 	SecretFile string `default:"/etc/xpd/secret" env:"XPD_SECRET_FILE" type:"path" help:"The cluster's secret on this host; the file keys is beside it."`
 }
@@ -29,13 +29,13 @@ type backupKitCmd struct {
 	secretFlag
 }
 
-// Run has the cluster confirm that the keys are those in use.
+// Run writes the recovery bundle (the "kit") and has the cluster verify that the bundle holds the current credentials.
 func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
-	s, err := env.backups(ctx)
+	s, err := env.fetchBackupStatus(ctx)
 	if err != nil {
 		return err
 	}
-	files, err := c.read()
+	files, err := c.readFiles()
 	if err != nil {
 		return err
 	}
@@ -49,19 +49,19 @@ func (c *backupKitCmd) Run(ctx context.Context, env *env) error {
 	if err := atomicfile.Create(c.File, kit, 0o600); err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	if _, err := client.BackupsOf(env.act).NoteKit(ctx, digest); err != nil {
-		return errors.Join(notDone(err), os.Remove(c.File))
+	if _, err := env.writer.Backups().NoteKit(ctx, digest); err != nil {
+		return errors.Join(explainChangeError(err), os.Remove(c.File))
 	}
 	names := slices.Sorted(maps.Keys(files))
 	var b strings.Builder
-	sentence(&b, "", "%s has the repositories' addresses, and %s.", c.File, strings.Join(names, ", "))
-	sentence(&b, "", "Keep it where the loss of all hosts and of the bucket's account leaves it, such as in a password manager, and delete it here.")
+	writeWrapped(&b, "", "%s has the repositories' addresses, and %s.", c.File, strings.Join(names, ", "))
+	writeWrapped(&b, "", "Keep it where the loss of all hosts and of the bucket's account leaves it, such as in a password manager, and delete it here.")
 	return env.print(map[string]any{"file": c.File, "holds": names}, b.String())
 }
 
-func (c *backupKitCmd) read() (map[string][]byte, error) {
+func (c *backupKitCmd) readFiles() (map[string][]byte, error) {
 	paths := map[string]string{backup.KitSecret: c.SecretFile, backup.KitKeys: keys.Beside(c.SecretFile), "tokens": filepath.Join(filepath.Dir(c.SecretFile), "tokens")}
 	if c.Authority != "" {
 		paths["authority/ca.crt"], paths["authority/ca.key"] = filepath.Join(c.Authority, "ca.crt"), filepath.Join(c.Authority, "ca.key")

@@ -22,12 +22,12 @@ type backupSetCmd struct {
 	RepositoryCA string   `name:"repository-ca" type:"existingfile" placeholder:"FILE" help:"Who has signed the certificate of an endpoint, if the hosts do not know."`
 	Unencrypted  bool     `help:"Do not encrypt the repositories that are named."`
 
-	FullEvery  *span  `placeholder:"7d" help:"From one full backup to the next."`
-	Every      *span  `placeholder:"6h" help:"From one incremental backup to the next."`
-	TestEvery  *span  `placeholder:"7d" help:"From one test of a restore to the next; 0 has none."`
-	At         string `placeholder:"'Sun 02:00'" help:"From when in the week these count, in UTC."`
-	KeepDays   *int   `placeholder:"30" help:"So far back any moment can be restored; what is older is deleted."`
-	MaxWaiting *uint  `name:"max-waiting-mb" placeholder:"MB" help:"So much WAL waits for a repository that is down, and more is dropped; 0 is a fifth of its disk."`
+	FullEvery  *dayDuration `placeholder:"7d" help:"From one full backup to the next."`
+	Every      *dayDuration `placeholder:"6h" help:"From one incremental backup to the next."`
+	TestEvery  *dayDuration `placeholder:"7d" help:"From one test of a restore to the next; 0 has none."`
+	At         string       `placeholder:"'Sun 02:00'" help:"From when in the week these count, in UTC."`
+	KeepDays   *int         `placeholder:"30" help:"So far back any moment can be restored; what is older is deleted."`
+	MaxWaiting *uint        `name:"max-waiting-mb" placeholder:"MB" help:"So much WAL waits for a repository that is down, and more is dropped; 0 is a fifth of its disk."`
 
 	ReplaceArchive bool `help:"Although the cluster has an archive_command, which is then run no more."`
 	IfChanged      bool `help:"Do nothing if that is the plan already; otherwise it is tried again, and a backup follows."`
@@ -35,11 +35,11 @@ type backupSetCmd struct {
 	reasonFlag
 }
 
-// span is a duration, which may be in days.
-type span time.Duration
+// dayDuration is a duration flag that also accepts days, such as 7d.
+type dayDuration time.Duration
 
 // UnmarshalText reads 7d, 6h or 30m.
-func (s *span) UnmarshalText(text []byte) error {
+func (s *dayDuration) UnmarshalText(text []byte) error {
 	d, err := time.ParseDuration(string(text))
 	if days, ok := strings.CutSuffix(string(text), "d"); ok {
 		var n uint64
@@ -49,20 +49,20 @@ func (s *span) UnmarshalText(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("%q: want a time such as 7d, 6h or 30m", text)
 	}
-	*s = span(d)
+	*s = dayDuration(d)
 	return nil
 }
 
-// plan returns the one that there is, with what the flags name.
-func (c *backupSetCmd) plan(old *pgcluster.BackupPlan) (pgcluster.BackupPlan, error) {
+// buildPlan applies the flags to the current plan, or to the default plan if old is nil.
+func (c *backupSetCmd) buildPlan(old *pgcluster.BackupPlan) (pgcluster.BackupPlan, error) {
 	p := pgcluster.UsualBackupPlan()
 	if old != nil {
 		p = *old
 	}
-	if err := c.repositories(&p); err != nil {
+	if err := c.applyRepositoryFlags(&p); err != nil {
 		return p, err
 	}
-	for to, from := range map[*time.Duration]*span{&p.FullEvery: c.FullEvery, &p.Every: c.Every, &p.TestEvery: c.TestEvery} {
+	for to, from := range map[*time.Duration]*dayDuration{&p.FullEvery: c.FullEvery, &p.Every: c.Every, &p.TestEvery: c.TestEvery} {
 		if from != nil {
 			*to = time.Duration(*from)
 		}
@@ -75,14 +75,14 @@ func (c *backupSetCmd) plan(old *pgcluster.BackupPlan) (pgcluster.BackupPlan, er
 	}
 	if c.At != "" {
 		var err error
-		if p.At, err = weekTime(c.At); err != nil {
+		if p.At, err = parseWeekTime(c.At); err != nil {
 			return p, err
 		}
 	}
 	return p, p.Check()
 }
 
-func (c *backupSetCmd) repositories(p *pgcluster.BackupPlan) error {
+func (c *backupSetCmd) applyRepositoryFlags(p *pgcluster.BackupPlan) error {
 	old := p.Repositories
 	if len(c.Repository) == 0 && (old == nil || c.Unencrypted) {
 		return errors.New("say where: --repository s3://BUCKET/FOLDER, or a folder that all hosts share")
@@ -112,8 +112,8 @@ func (c *backupSetCmd) repositories(p *pgcluster.BackupPlan) error {
 	return err
 }
 
-// weekTime reads 'Sun 02:00', or 02:00 of a Sunday.
-func weekTime(text string) (time.Duration, error) {
+// parseWeekTime converts a time such as 'Sun 02:00' to an offset from the start of Sunday. The day defaults to Sunday.
+func parseWeekTime(text string) (time.Duration, error) {
 	words := append([]string{"sun"}, strings.Fields(strings.ToLower(strings.TrimSuffix(text, "Z")))...)
 	name := words[max(0, len(words)-2)]
 	clock, err := time.Parse("15:04", words[len(words)-1])
@@ -125,38 +125,38 @@ func weekTime(text string) (time.Duration, error) {
 	return 0, fmt.Errorf("--at %q: want a day and a time in UTC, such as 'Sun 02:00'", text)
 }
 
-// Run has the nodes try the plan, and restarts PostgreSQL if it does not archive yet.
+// Run has the nodes test and adopt the plan, and restarts PostgreSQL if WAL archiving is not yet enabled.
 func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
-	s, err := env.backups(ctx)
+	s, err := env.fetchBackupStatus(ctx)
 	if err != nil && !errors.Is(err, errNoBackups) {
 		return err
 	}
-	plan, err := c.plan(s.Plan)
+	plan, err := c.buildPlan(s.Plan)
 	if err != nil {
 		return err
 	}
 	if c.IfChanged && s.Plan != nil && reflect.DeepEqual(*s.Plan, plan) {
-		return errors.Join(c.restart(ctx, env), env.print(s, "that is the plan already\n"))
+		return errors.Join(c.restartForArchiving(ctx, env), env.print(s, "that is the plan already\n"))
 	}
 	if s.Plan == nil && !c.ReplaceArchive {
-		if err := refuseOwnArchive(ctx, env); err != nil {
+		if err := checkNoCustomArchiving(ctx, env); err != nil {
 			return err
 		}
 	}
-	if err := c.giveUp(ctx, env, s.Plan, plan); err != nil {
+	if err := c.retireRepositories(ctx, env, s.Plan, plan); err != nil {
 		return err
 	}
-	if s, err = propose(ctx, env, plan, c.Reason); err != nil {
+	if s, err = proposePlan(ctx, env, plan, c.Reason); err != nil {
 		return err
 	}
 	var b strings.Builder
-	backupPlanText(&b, plan)
+	writeBackupPlan(&b, plan)
 	for _, version := range s.Tools {
 		if warning := explain.WeakKeys(plan, version); warning != "" {
-			sentence(&b, "  ", "warning: %s; %s", warning, explain.UpgradeTool)
+			writeWrapped(&b, "  ", "warning: %s; %s", warning, explain.UpgradeTool)
 		}
 	}
-	if err := c.restart(ctx, env); err != nil {
+	if err := c.restartForArchiving(ctx, env); err != nil {
 		return fmt.Errorf("the plan is set, but nothing is backed up before pgctl restart --all: %w", err)
 	}
 	b.WriteString("a backup begins by itself: pgctl backup list shows it\n")
@@ -166,8 +166,8 @@ func (c *backupSetCmd) Run(ctx context.Context, env *env) error {
 	return env.print(s, b.String())
 }
 
-// giveUp asks before a repository gets nothing more.
-func (c *backupSetCmd) giveUp(ctx context.Context, env *env, old *pgcluster.BackupPlan, next pgcluster.BackupPlan) error {
+// retireRepositories asks for confirmation if next drops a repository, and then archives the latest WAL.
+func (c *backupSetCmd) retireRepositories(ctx context.Context, env *env, old *pgcluster.BackupPlan, next pgcluster.BackupPlan) error {
 	if old == nil {
 		return nil
 	}
@@ -176,7 +176,7 @@ func (c *backupSetCmd) giveUp(ctx context.Context, env *env, old *pgcluster.Back
 		return nil
 	}
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Use %v no more?\nWhat is there stays, and is read by pgctl restore --kit with the kit of today.", gone); err != nil {
+		if err := env.confirm(ctx, "Use %v no more?\nWhat is there stays, and is read by pgctl restore --kit with the kit of today.", gone); err != nil {
 			return err
 		}
 	}
@@ -184,19 +184,21 @@ func (c *backupSetCmd) giveUp(ctx context.Context, env *env, old *pgcluster.Back
 	return nil
 }
 
-func refuseOwnArchive(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+// checkNoCustomArchiving returns an error if a node has its own archive_command or archive_library, which the backup
+// plan would replace.
+func checkNoCustomArchiving(ctx context.Context, env *env) error {
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.cluster(ctx)
+	now, err := env.fetchCluster(ctx)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	for _, m := range now.Members {
-		node, err := env.one(m, env.direct)
-		if err != nil || m.Witness || nodeOf(now, m.ID).State == failover.StateSilent {
+		node, err := env.nodeClient(m, env.direct)
+		if err != nil || m.Witness || findNode(now, m.ID).State == failover.StateSilent {
 			continue
 		}
-		running, _ := node.NodeSettings(ctx) // one that does not answer shows nothing
+		running, _ := node.NodeSettings(ctx) // An unreachable node yields no settings and is skipped.
 		for _, s := range running.Settings {
 			if (s.Name == "archive_command" || s.Name == "archive_library") && s.Written != "" && s.Written != "true" {
 				return fmt.Errorf("%s has an %s, which would be run no more: --replace-archive goes on all the same", m.ID, s.Name)
@@ -206,17 +208,18 @@ func refuseOwnArchive(ctx context.Context, env *env) error {
 	return nil
 }
 
-func propose(ctx context.Context, env *env, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
-	asking, cancel := env.within(ctx, changeTime)
+// proposePlan submits a backup plan and waits until the nodes have tested it.
+func proposePlan(ctx context.Context, env *env, plan pgcluster.BackupPlan, reason string) (failover.BackupStatus, error) {
+	asking, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	s, err := client.BackupsOf(env.act).Propose(asking, plan, reason)
+	s, err := env.writer.Backups().Propose(asking, plan, reason)
 	if err != nil {
-		return s, notDone(err)
+		return s, explainChangeError(err)
 	}
-	ctx, cancel = env.within(ctx, nodeTime)
+	ctx, cancel = env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
 	mine := *s.Proposed
-	s, err = lookUntil(ctx, env, "every node had tried it", client.BackupsOf(env.ask).Status, func(s failover.BackupStatus) (bool, string) {
+	s, err = pollUntil(ctx, env, "every node had tried it", env.reader.Backups().Status, func(s failover.BackupStatus) (bool, string) {
 		p := s.Proposed
 		return !s.Since.Before(mine.At) || (p != nil && (p.ID > mine.ID || (p.ID == mine.ID && p.Refusal != ""))), "every node tries the repository"
 	})
@@ -231,11 +234,12 @@ func propose(ctx context.Context, env *env, plan pgcluster.BackupPlan, reason st
 	return s, nil
 }
 
-// restart is for archive_mode, which PostgreSQL reads only at its start.
-func (c *backupSetCmd) restart(ctx context.Context, env *env) error {
-	waiting, cancel := env.within(ctx, switchoverTime)
+// restartForArchiving restarts the cluster if a change of archive_mode is pending. PostgreSQL reads that setting only
+// at startup.
+func (c *backupSetCmd) restartForArchiving(ctx context.Context, env *env) error {
+	waiting, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	s, err := lookUntil(waiting, env, "the nodes had loaded their settings", env.ask.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
+	s, err := pollUntil(waiting, env, "the nodes had loaded their settings", env.reader.ClusterSettings, func(s client.ClusterSettings) (bool, string) {
 		return !slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && n.Version < s.Version }), "the nodes load their settings"
 	})
 	if err != nil || !slices.ContainsFunc(s.Nodes, func(n client.NodeApplied) bool { return !n.Silent && slices.Contains(n.Pending, "archive_mode") }) {

@@ -11,24 +11,23 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// reasonFlag is what every change of the cluster may be given.
+// reasonFlag adds --reason to a command that changes the cluster.
 type reasonFlag struct {
 	Reason string `help:"Kept in the history."`
 }
 
-// noConfirmFlag is for changes that take nothing from anybody, and so ask nothing: scripts give
-// -y to every change.
+// noConfirmFlag adds a hidden -y to a harmless command that never prompts, because scripts pass -y to every change.
 type noConfirmFlag struct {
 	Yes bool `short:"y" hidden:"" help:"Nothing is asked."`
 }
 
-// operator is who is at the keyboard, for the history: under sudo the one who called
-// it.
-func operator() string {
+// currentOperator returns the name of the OS user, for the cluster history. Under sudo, that is the user who ran sudo.
+func currentOperator() string {
 	name := os.Getenv("SUDO_USER")
 	if name == "" {
 		if u, err := user.Current(); err == nil {
@@ -36,7 +35,9 @@ func operator() string {
 		}
 	}
 	keep := func(r rune) rune {
-		if r < '0' || r > 'z' || (r > '9' && r < 'A') || (r > 'Z' && r < 'a') {
+		isDigit := '0' <= r && r <= '9'
+		isLetter := 'A' <= r && r <= 'Z' || 'a' <= r && r <= 'z'
+		if !isDigit && !isLetter {
 			return -1
 		}
 		return r
@@ -44,15 +45,15 @@ func operator() string {
 	return strings.Map(keep, name)
 }
 
-// errAborted is returned where nobody said y.
+// errAborted means that the user did not confirm the action.
 var errAborted = errors.New("not confirmed: nothing was done (-y does not ask)")
 
-// question puts one and returns the answer without spaces around it; an answer that
-// breaks off is none. Waiting for it is not bounded.
-func (e *env) question(ctx context.Context, format string, args ...any) string {
+// prompt prints a question and returns the trimmed answer. It returns "" if the input ends before a newline or if ctx
+// ends. --timeout does not apply.
+func (e *env) prompt(ctx context.Context, format string, args ...any) string {
 	fmt.Fprintf(e.err, format, args...)
 	answer := make(chan string, 1)
-	// A read of a terminal cannot be ended; when pgctl is interrupted, it exits instead.
+	// A terminal read cannot be canceled. After an interrupt, this goroutine ends when pgctl exits.
 	go func() {
 		line, err := bufio.NewReader(e.in).ReadString('\n')
 		if err != nil {
@@ -72,40 +73,37 @@ func (e *env) question(ctx context.Context, format string, args ...any) string {
 	}
 }
 
-// confirmed returns nil if somebody says y.
-func (e *env) confirmed(ctx context.Context, format string, args ...any) error {
-	switch strings.ToLower(e.question(ctx, format+" [y/N] ", args...)) {
+// confirm asks a yes-or-no question and returns errAborted unless the answer is yes.
+func (e *env) confirm(ctx context.Context, format string, args ...any) error {
+	switch strings.ToLower(e.prompt(ctx, format+" [y/N] ", args...)) {
 	case "y", "yes":
 		return nil
 	}
 	return errAborted
 }
 
-// print writes v as JSON, or text where JSON was not asked for.
+// print writes v as JSON with --json, and writes text otherwise.
 func (e *env) print(v any, text string) error {
-	if e.json {
-		return printJSON(e.out, v)
-	}
-	_, err := fmt.Fprint(e.out, text)
-	return err
+	return output.Printf(e.out, e.json, v, "%s", text)
 }
 
-// until looks at the cluster until ok says so; see lookUntil.
-func (e *env) until(ctx context.Context, goal string, ok func(client.Cluster) (done bool, missing string)) (client.Cluster, error) {
-	return lookUntil(ctx, e, goal, e.ask.Cluster, ok)
+// pollCluster polls the cluster status until ok reports done; see pollUntil.
+func (e *env) pollCluster(ctx context.Context, goal string, ok func(client.Cluster) (done bool, missing string)) (client.Cluster, error) {
+	return pollUntil(ctx, e, goal, e.reader.Cluster, ok)
 }
 
-// lookUntil asks until ok says so of an answer, telling what it waits for whenever that
-// changes. What ok returns besides is what is missing.
-func lookUntil[T any](ctx context.Context, e *env, goal string, ask func(context.Context) (T, error), ok func(T) (done bool, missing string)) (T, error) {
-	tick := time.NewTicker(follow)
+// pollUntil calls fetch repeatedly until ok reports done for a result. The second result of ok describes what is still
+// pending, and pollUntil prints that text whenever it changes. goal describes the awaited state in the error that is
+// returned if ctx ends.
+func pollUntil[T any](ctx context.Context, e *env, goal string, fetch func(context.Context) (T, error), ok func(T) (done bool, missing string)) (T, error) {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	p := newProgress(e.err)
 	defer p.end()
-	var began time.Time // when it first told of something
-	told := ""
+	var began time.Time // time of the first progress message
+	lastMessage := ""
 	for {
-		now, err := ask(ctx)
+		now, err := fetch(ctx)
 		missing := "no xpd answers"
 		if err == nil {
 			var done bool
@@ -114,11 +112,11 @@ func lookUntil[T any](ctx context.Context, e *env, goal string, ask func(context
 				return now, nil
 			}
 		}
-		if missing != told && ctx.Err() == nil {
-			if told == "" {
+		if missing != lastMessage && ctx.Err() == nil {
+			if lastMessage == "" {
 				began = time.Now()
 			}
-			told = missing
+			lastMessage = missing
 			p.step(time.Since(began), missing)
 		}
 		select {
@@ -127,15 +125,15 @@ func lookUntil[T any](ctx context.Context, e *env, goal string, ask func(context
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				why = "out of time"
 			}
-			return now, fmt.Errorf("%s before %s: %s\nThe cluster goes on without pgctl; pgctl status shows where it is", why, goal, told)
+			return now, fmt.Errorf("%s before %s: %s\nThe cluster goes on without pgctl; pgctl status shows where it is", why, goal, lastMessage)
 		case <-tick.C:
 			p.tick()
 		}
 	}
 }
 
-// memberOf returns the member called id.
-func memberOf(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bool) {
+// findMember returns the member with the given ID.
+func findMember(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bool) {
 	for _, m := range c.Members {
 		if m.ID == id {
 			return m, true
@@ -144,8 +142,8 @@ func memberOf(c client.Cluster, id pgcluster.NodeID) (client.ClusterMember, bool
 	return client.ClusterMember{}, false
 }
 
-// nodeOf returns the state of the node called id.
-func nodeOf(c client.Cluster, id pgcluster.NodeID) failover.NodeStatus {
+// findNode returns the status of the node with the given ID, or the zero value.
+func findNode(c client.Cluster, id pgcluster.NodeID) failover.NodeStatus {
 	for _, n := range c.Nodes {
 		if n.ID == id {
 			return n

@@ -13,9 +13,10 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 )
 
-// The scripts ask pgctl itself, so that they need not change with it.
+// The completion scripts get their candidates from pgctl __complete, so they do not change when commands change.
 var (
 	//go:embed completion/pgctl.bash
 	bashScript string
@@ -29,24 +30,24 @@ type completionCmd struct {
 	Shell string `arg:"" enum:"bash,zsh,fish" help:"bash, zsh or fish."`
 }
 
-// Run prints what a shell sources to complete pgctl's commands, flags and nodes.
+// Run prints the script that a shell sources to complete pgctl's commands, flags and node names.
 func (c *completionCmd) Run(env *env) error {
 	script := map[string]string{"bash": bashScript, "zsh": zshScript, "fish": fishScript}[c.Shell]
 	_, err := io.WriteString(env.out, script)
 	return err
 }
 
-// completeCmd answers the scripts: pgctl __complete -- WORD… with the words after the
-// name of the program, the last of them unfinished or empty.
+// completeCmd serves the completion scripts, which run pgctl __complete -- WORD… with the words after the program
+// name. The last word is incomplete or empty.
 type completeCmd struct {
 	Words []string `arg:"" optional:""`
 }
 
-// Run prints what the last word may become: in the first line whether these are files,
-// and else one in each line, with a tab and what it means.
+// Run prints the completions of the last word. The first line is "files" if the shell should complete file names, and
+// "words" otherwise. Each further line has a candidate, a tab and a description.
 func (c *completeCmd) Run(ctx context.Context, parsed *kong.Context, env *env) error {
 	out := completer{model: parsed.Model.Node, members: func(global []string) []client.ClusterMember {
-		return askMembers(ctx, global)
+		return fetchMembers(ctx, global)
 	}}.complete(c.Words)
 	var b strings.Builder
 	if out.files {
@@ -56,25 +57,25 @@ func (c *completeCmd) Run(ctx context.Context, parsed *kong.Context, env *env) e
 	}
 	for _, o := range out.options {
 		help, _, _ := strings.Cut(o.help, "\n")
-		b.WriteString(strings.TrimRight(o.word+"\t"+cut(help, width), "\t") + "\n")
+		b.WriteString(strings.TrimRight(o.word+"\t"+output.Truncate(help, width), "\t") + "\n")
 	}
 	_, err := io.WriteString(env.out, b.String())
 	return err
 }
 
-// askMembers asks as the command that is being typed would, but not for long.
-func askMembers(ctx context.Context, global []string) []client.ClusterMember {
+// fetchMembers lists the members with a short timeout, using the global flags of the command that is being typed.
+func fetchMembers(ctx context.Context, global []string) []client.ClusterMember {
 	var out stdbytes.Buffer
-	args := append(slices.Clone(global), "status", "--json", "--timeout", secondPatience.String())
-	_ = run(ctx, args, strings.NewReader(""), &out, io.Discard) // whatever its exit code
+	args := append(slices.Clone(global), "status", "--json", "--timeout", fallbackTimeout.String())
+	_ = run(ctx, args, strings.NewReader(""), &out, io.Discard) // A degraded cluster returns an error but still prints its members.
 	var c client.Cluster
 	if json.Unmarshal(out.Bytes(), &c) != nil {
-		return nil // no names then
+		return nil // Offer no node names.
 	}
 	return c.Members
 }
 
-// option is a word that the last one may become.
+// option is a completion candidate and its description.
 type option struct{ word, help string }
 
 type options struct {
@@ -82,19 +83,19 @@ type options struct {
 	files   bool
 }
 
-// completer knows the command line from kong's model of it.
+// completer computes completions from kong's model of the command line.
 type completer struct {
 	model   *kong.Node
 	members func(global []string) []client.ClusterMember
 }
 
-// typed is what the words before the last one stand for.
-type typed struct {
+// parseState is the result of parsing the words before the last word.
+type parseState struct {
 	node    *kong.Node
 	flags   []*kong.Flag
-	global  []string   // flags before which there was no command, as typed
-	waiting *kong.Flag // has no value yet
-	args    int        // positional ones
+	global  []string   // global flags and their values, as typed
+	waiting *kong.Flag // flag that still needs its value
+	args    int        // number of positional arguments
 	noFlags bool       // -- was typed
 }
 
@@ -103,18 +104,18 @@ func (c completer) complete(words []string) options {
 		words = []string{""}
 	}
 	last := words[len(words)-1]
-	t := c.read(words[:len(words)-1])
+	t := c.parse(words[:len(words)-1])
 	if t.waiting != nil {
-		return c.values(t, t.waiting.Value, "", last)
+		return c.completeValue(t, t.waiting.Value, "", last)
 	}
 	if name, value, ok := strings.Cut(last, "="); ok && strings.HasPrefix(last, "--") && !t.noFlags {
 		if f := t.flag(name); f != nil {
-			return c.values(t, f.Value, name+"=", value)
+			return c.completeValue(t, f.Value, name+"=", value)
 		}
 		return options{}
 	}
 	if strings.HasPrefix(last, "-") && !t.noFlags {
-		return matching(t.flagOptions(), last)
+		return filterByPrefix(t.flagOptions(), last)
 	}
 	var out options
 	if t.args == 0 {
@@ -124,21 +125,21 @@ func (c completer) complete(words []string) options {
 			}
 		}
 	}
-	out = matching(out.options, last)
+	out = filterByPrefix(out.options, last)
 	if v := t.positional(); v != nil {
-		more := c.values(t, v, "", last)
+		more := c.completeValue(t, v, "", last)
 		out.options, out.files = append(out.options, more.options...), more.files
 	}
 	return out
 }
 
-// read follows the words through the commands.
-func (c completer) read(words []string) typed {
-	t := typed{node: c.model, flags: c.model.Flags}
+// parse determines the subcommand, flags and arguments that words select.
+func (c completer) parse(words []string) parseState {
+	t := parseState{node: c.model, flags: c.model.Flags}
 	for _, w := range words {
 		switch {
 		case t.waiting != nil:
-			t.keep(t.waiting, w)
+			t.recordGlobal(t.waiting, w)
 			t.waiting = nil
 		case t.noFlags:
 			t.args++
@@ -150,12 +151,12 @@ func (c completer) read(words []string) typed {
 			if f == nil {
 				continue
 			}
-			t.keep(f, w)
+			t.recordGlobal(f, w)
 			if !valued && !f.IsBool() && !f.IsCounter() {
 				t.waiting = f
 			}
 		default:
-			t.enter(w)
+			t.consumeWord(w)
 		}
 	}
 	if t.node.DefaultCmd != nil {
@@ -164,8 +165,8 @@ func (c completer) read(words []string) typed {
 	return t
 }
 
-// keep remembers a word of a flag that every command has.
-func (t *typed) keep(f *kong.Flag, w string) {
+// recordGlobal saves w, which is the flag f or its value, if f is a global flag that fetchMembers should pass on.
+func (t *parseState) recordGlobal(f *kong.Flag, w string) {
 	root := t.node
 	for root.Parent != nil {
 		root = root.Parent
@@ -175,8 +176,8 @@ func (t *typed) keep(f *kong.Flag, w string) {
 	}
 }
 
-// enter takes a word that is no flag.
-func (t *typed) enter(w string) {
+// consumeWord handles a word that is not a flag: a subcommand or a positional argument.
+func (t *parseState) consumeWord(w string) {
 	i := slices.IndexFunc(t.node.Children, func(n *kong.Node) bool { return n.Name == w })
 	if i < 0 || t.args > 0 {
 		t.args++
@@ -187,7 +188,7 @@ func (t *typed) enter(w string) {
 }
 
 // flag returns the flag called name, with its dashes, or nil.
-func (t *typed) flag(name string) *kong.Flag {
+func (t *parseState) flag(name string) *kong.Flag {
 	for _, f := range t.flags {
 		if name == "--"+f.Name || (f.Short != 0 && name == "-"+string(f.Short)) {
 			return f
@@ -196,7 +197,7 @@ func (t *typed) flag(name string) *kong.Flag {
 	return nil
 }
 
-func (t *typed) flagOptions() []option {
+func (t *parseState) flagOptions() []option {
 	var out []option
 	for _, f := range t.flags {
 		if !f.Hidden {
@@ -206,8 +207,8 @@ func (t *typed) flagOptions() []option {
 	return out
 }
 
-// positional returns the argument whose turn it is, or nil.
-func (t *typed) positional() *kong.Value {
+// positional returns the next positional argument to complete, or nil.
+func (t *parseState) positional() *kong.Value {
 	args := t.node.Positional
 	if n := len(args); t.args >= n && n > 0 && args[n-1].IsCumulative() {
 		return args[n-1]
@@ -218,9 +219,9 @@ func (t *typed) positional() *kong.Value {
 	return args[t.args]
 }
 
-// values are what v may be: of its enum, of its tag complete, or the nodes of the
-// cluster where v is called like one.
-func (c completer) values(t typed, v *kong.Value, prefix, begun string) options {
+// completeValue returns the candidates for v: its enum values, the words of its complete tag, file names or, if the
+// name of v suggests a node, the cluster's node names.
+func (c completer) completeValue(t parseState, v *kong.Value, prefix, begun string) options {
 	var out []option
 	known, tagged := v.Tag.Get("complete"), v.Tag.Has("complete")
 	switch {
@@ -238,16 +239,16 @@ func (c completer) values(t typed, v *kong.Value, prefix, begun string) options 
 		return options{files: true}
 	case slices.Contains([]string{"node", "other", "old", "to"}, v.Name):
 		for _, m := range c.members(t.global) {
-			out = append(out, option{string(m.ID), fmt.Sprintf("%s, %s", m.HTTP, tagsOf(m))})
+			out = append(out, option{string(m.ID), fmt.Sprintf("%s, %s", m.HTTP, formatTags(m))})
 		}
 	}
 	for i := range out {
 		out[i].word = prefix + out[i].word
 	}
-	return matching(out, prefix+begun)
+	return filterByPrefix(out, prefix+begun)
 }
 
-// matching keeps what begins like the word that is being typed.
-func matching(all []option, begun string) options {
+// filterByPrefix returns the candidates that start with the partly typed word.
+func filterByPrefix(all []option, begun string) options {
 	return options{options: slices.DeleteFunc(all, func(o option) bool { return !strings.HasPrefix(o.word, begun) })}
 }

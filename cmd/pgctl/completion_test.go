@@ -106,7 +106,7 @@ func TestComplete_files(t *testing.T) {
 }
 
 // Nobody answers: no names, and no noise in the middle of somebody's typing.
-func TestComplete_nobodyAnswers(t *testing.T) {
+func TestComplete_noNodeResponds(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), "127.0.0.1:1", nil, "__complete", "--", "--server", "127.0.0.1:1", "restart", "")
 	if got.out != "words\n" || got.err != "" || got.code != exitOK {

@@ -3,50 +3,46 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync"
-	"text/tabwriter"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
+	"github.com/xpd-platform/xpd/internal/finding"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
 type doctorCmd struct{}
 
-// diagnosis is what a doctor has found. Verdict is ok, warning or critical.
+// diagnosis is the output of pgctl doctor. Verdict is ok, warning or critical.
 type diagnosis struct {
 	Verdict    string             `json:"verdict"`
-	SeenBy     pgcluster.NodeID   `json:"seen_by"` // found what is not about which nodes reach each other
+	SeenBy     pgcluster.NodeID   `json:"seen_by"` // source of all findings except those about connectivity
 	Confirmed  bool               `json:"confirmed"`
 	Findings   []failover.Finding `json:"findings"`   // worst first
-	Views      []nodeSight        `json:"views"`      // of the nodes that answered
-	Unanswered []pgcluster.NodeID `json:"unanswered"` // the others
+	Views      []nodeConnectivity `json:"views"`      // one per node that responded
+	Unanswered []pgcluster.NodeID `json:"unanswered"` // nodes that did not respond
 }
 
-// nodeSight is which nodes a node reaches.
-type nodeSight struct {
+// nodeConnectivity describes which peers a node can reach.
+type nodeConnectivity struct {
 	Node  pgcluster.NodeID `json:"node"`
 	Peers []failover.Peer  `json:"peers"`
 }
 
-// Run asks every node what it sees, and exits with the code of the worst finding.
+// Run collects every node's view of the cluster, and exits with the code of the worst finding.
 func (c *doctorCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
-	d := diagnose(cluster, env.askSights(ctx, cluster.Members))
-	if env.json {
-		err = printJSON(env.out, d)
-	} else {
-		err = printDiagnosis(env.out, d)
-	}
+	d := diagnose(cluster, env.fetchNodeViews(ctx, cluster.Members))
+	err = env.print(d, diagnosisText(d))
 	switch {
 	case err != nil:
 		return err
@@ -58,19 +54,19 @@ func (c *doctorCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// askSights asks all members at once, and returns what those see that answer in time.
-func (e *env) askSights(ctx context.Context, members []client.ClusterMember) []failover.NodeView {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// fetchNodeViews queries all members concurrently and returns the views that arrive in time.
+func (e *env) fetchNodeViews(ctx context.Context, members []client.ClusterMember) []failover.NodeView {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	answers := make([]*failover.NodeView, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			cl, err := e.one(m, e.direct)
+			cl, err := e.nodeClient(m, e.direct)
 			if err != nil {
 				return
 			}
-			// Another node at that address does not speak for this one.
+			// Ignore the response if a different node now has this address.
 			if s, err := cl.NodeView(ctx); err == nil && s.Node == m.ID {
 				answers[i] = &s
 			}
@@ -86,71 +82,68 @@ func (e *env) askSights(ctx context.Context, members []client.ClusterMember) []f
 	return out
 }
 
-// diagnose joins what one node finds, best the one whose status was shown, with what
-// their answers show together.
-func diagnose(c client.Cluster, sights []failover.NodeView) diagnosis {
-	d := diagnosis{SeenBy: c.SeenBy, Findings: []failover.Finding{}, Views: []nodeSight{}, Unanswered: []pgcluster.NodeID{}}
+// diagnose combines the findings of one node (see pickReportingView) with the findings that result from comparing all
+// views.
+func diagnose(c client.Cluster, views []failover.NodeView) diagnosis {
+	d := diagnosis{SeenBy: c.SeenBy, Findings: []failover.Finding{}, Views: []nodeConnectivity{}, Unanswered: []pgcluster.NodeID{}}
 	var ids []pgcluster.NodeID
 	for _, m := range c.Members {
 		ids = append(ids, m.ID)
-		if !slices.ContainsFunc(sights, func(s failover.NodeView) bool { return s.Node == m.ID }) {
+		if !slices.ContainsFunc(views, func(s failover.NodeView) bool { return s.Node == m.ID }) {
 			d.Unanswered = append(d.Unanswered, m.ID)
 		}
 	}
-	if s, ok := speaker(c, sights); ok {
+	if s, ok := pickReportingView(c, views); ok {
 		d.SeenBy, d.Confirmed = s.Node, s.Confirmed
 		d.Findings = append(d.Findings, s.Findings...)
 	} else {
 		d.Findings = append(d.Findings, explain.NoAnswer())
 	}
-	for _, s := range sights {
-		d.Views = append(d.Views, nodeSight{s.Node, s.Peers})
+	for _, s := range views {
+		d.Views = append(d.Views, nodeConnectivity{s.Node, s.Peers})
 	}
-	for _, f := range failover.Compare(ids, sights) { // it has asked each node itself
+	for _, f := range failover.Compare(ids, views) { // These findings rest on direct responses, so they replace duplicates.
 		d.Findings = append(slices.DeleteFunc(d.Findings, func(o failover.Finding) bool { return o.Code == f.Code && o.Node == f.Node }), f)
 	}
 	failover.SortFindings(d.Findings)
-	d.Verdict = explain.Verdict(d.Findings)
+	d.Verdict = finding.Verdict(d.Findings)
 	return d
 }
 
-// speaker returns the node whose findings count: the one that showed its status, or
-// one that is in touch with the Raft leader, or any.
-func speaker(c client.Cluster, sights []failover.NodeView) (failover.NodeView, bool) {
+// pickReportingView returns the view whose findings are shown. It prefers nodes that are in contact with the Raft
+// leader, and then the node that supplied c.
+func pickReportingView(c client.Cluster, views []failover.NodeView) (failover.NodeView, bool) {
 	for _, fit := range []func(failover.NodeView) bool{
 		func(s failover.NodeView) bool { return s.Confirmed && s.Node == c.SeenBy },
 		func(s failover.NodeView) bool { return s.Confirmed },
 		func(s failover.NodeView) bool { return s.Node == c.SeenBy },
 		func(failover.NodeView) bool { return true },
 	} {
-		if i := slices.IndexFunc(sights, fit); i >= 0 {
-			return sights[i], true
+		if i := slices.IndexFunc(views, fit); i >= 0 {
+			return views[i], true
 		}
 	}
 	return failover.NodeView{}, false
 }
 
-func printDiagnosis(w io.Writer, d diagnosis) error {
+func diagnosisText(d diagnosis) string {
 	var b strings.Builder
 	seen := "seen by " + string(d.SeenBy)
 	if !d.Confirmed {
 		seen += ", UNCONFIRMED: it is in touch with no Raft leader"
 	}
-	sentence(&b, "  ", "%s: %s; %s", d.Verdict, counted(d.Findings), seen)
+	writeWrapped(&b, "  ", "%s: %s; %s", d.Verdict, formatSeverityCounts(d.Findings), seen)
 	for _, f := range d.Findings {
 		b.WriteByte('\n')
 		printFinding(&b, f)
 	}
 	b.WriteString("\nwhich node reaches which:\n")
-	if err := printReach(&b, d); err != nil {
-		return err
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	printConnectivity(&b, d)
+	return b.String()
 }
 
-// counted says how many findings there are of each severity.
-func counted(fs []failover.Finding) string {
+// formatSeverityCounts returns the number of findings of each severity as text.
+func formatSeverityCounts(fs []failover.Finding) string {
 	var parts []string
 	for _, sev := range []failover.Severity{failover.SeverityCritical, failover.SeverityWarning, failover.SeverityNotice} {
 		n := 0
@@ -173,8 +166,8 @@ func counted(fs []failover.Finding) string {
 	return strings.Join(parts, ", ")
 }
 
-// printReach writes which node reaches which, in as many tables as the width asks for.
-func printReach(b *strings.Builder, d diagnosis) error {
+// printConnectivity writes the matrix of which node reaches which, split into several tables if it is too wide.
+func printConnectivity(b *strings.Builder, d diagnosis) {
 	var ids []pgcluster.NodeID
 	from := len("FROM \\ TO")
 	for _, s := range d.Views {
@@ -188,33 +181,28 @@ func printReach(b *strings.Builder, d diagnosis) error {
 	}
 	const gap = 2
 	for part := range slices.Chunk(ids, max(1, (width-from)/(column+gap))) {
-		t := tabwriter.NewWriter(b, 0, 0, gap, ' ', 0)
-		fmt.Fprintf(t, "FROM \\ TO\t%s\n", join(part, func(id pgcluster.NodeID) string { return string(id) }))
+		t := output.NewTable("FROM \\ TO")
+		for _, to := range part {
+			t.Header = append(t.Header, string(to))
+		}
 		for _, id := range ids {
-			fmt.Fprintf(t, "%s\t%s\n", id, join(part, func(to pgcluster.NodeID) string { return reaches(d, id, to) }))
+			row := []any{id}
+			for _, to := range part {
+				row = append(row, formatReachability(d, id, to))
+			}
+			t.AddRow(row...)
 		}
-		if err := t.Flush(); err != nil {
-			return err
-		}
+		b.WriteString(t.String())
 	}
 	b.WriteString("no xpd: not heard; no pg: no connection to PostgreSQL; none: neither; ?: unknown\n")
-	return nil
 }
 
-func join(ids []pgcluster.NodeID, show func(pgcluster.NodeID) string) string {
-	out := make([]string, len(ids))
-	for i, id := range ids {
-		out[i] = show(id)
-	}
-	return strings.Join(out, "\t")
-}
-
-// reaches says in a word whether one node reaches another.
-func reaches(d diagnosis, from, to pgcluster.NodeID) string {
+// formatReachability returns the cell of the connectivity matrix for a pair of nodes.
+func formatReachability(d diagnosis, from, to pgcluster.NodeID) string {
 	if from == to {
 		return "-"
 	}
-	i := slices.IndexFunc(d.Views, func(s nodeSight) bool { return s.Node == from })
+	i := slices.IndexFunc(d.Views, func(s nodeConnectivity) bool { return s.Node == from })
 	if i < 0 {
 		return "?"
 	}

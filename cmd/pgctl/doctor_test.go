@@ -144,7 +144,7 @@ func TestDoctor_json(t *testing.T) {
 }
 
 // Another node at a member's address does not speak for it.
-func TestDoctor_strangerAtTheAddress(t *testing.T) {
+func TestDoctor_otherNodeAtAddress(t *testing.T) {
 	t.Parallel()
 	got := pgctl(t.Context(), ward(t, func(nodes map[pgcluster.NodeID]*node) { nodes["n3"].self = "n1" }), nil, "doctor")
 	if got.code != exitDegraded || !strings.Contains(got.out, "XPD-D022 warning n3: its xpd does not answer pgctl") {
@@ -153,16 +153,14 @@ func TestDoctor_strangerAtTheAddress(t *testing.T) {
 }
 
 // Long names and many nodes are shown in several tables.
-func TestPrintReach_wide(t *testing.T) {
+func TestPrintConnectivity_wide(t *testing.T) {
 	t.Parallel()
 	d := diagnosis{}
 	for i := range 9 {
 		d.Unanswered = append(d.Unanswered, pgcluster.NodeID("a_rather_long_name_of_a_node_"+strconv.Itoa(i)))
 	}
 	var b strings.Builder
-	if err := printReach(&b, d); err != nil {
-		t.Fatal(err)
-	}
+	printConnectivity(&b, d)
 	if n := strings.Count(b.String(), "FROM"); n != 9 {
 		t.Errorf("%d tables, want 9:\n%s", n, b.String())
 	}

@@ -17,10 +17,10 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// surveyTime allows for pg_upgrade on a schema of very many tables.
-const surveyTime = time.Hour
+// preflightTimeout is long enough for pg_upgrade on a schema with very many tables.
+const preflightTimeout = time.Hour
 
-// upgradeDryRun prints what an upgrade would do and meet, and fails if something blocks it.
+// upgradeDryRun prints the steps and obstacles of an upgrade, and fails if an obstacle blocks the upgrade.
 func upgradeDryRun(ctx context.Context, env *env, to int) error {
 	plan, err := planUpgrade(ctx, env, to)
 	if err != nil {
@@ -35,13 +35,14 @@ func upgradeDryRun(ctx context.Context, env *env, to int) error {
 	return nil
 }
 
-// planUpgrade has every node with data survey itself, and one standby rehearse.
+// planUpgrade runs the preflight checks on every node that has data. One node also runs pg_upgrade on a copy of the
+// schema.
 func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, error) {
-	ctx, cancel := env.within(ctx, surveyTime)
+	ctx, cancel := env.withTimeout(ctx, preflightTimeout)
 	defer cancel()
-	soon, done := context.WithTimeout(ctx, askTime)
+	soon, done := context.WithTimeout(ctx, readTimeout)
 	defer done()
-	cluster, err := env.cluster(soon)
+	cluster, err := env.fetchCluster(soon)
 	if err != nil {
 		return explain.UpgradePlan{}, err
 	}
@@ -51,9 +52,9 @@ func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, er
 	surveys := make([]pgcluster.Survey, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		q := pgcluster.SurveyRequest{ID: id, To: to, Rehearse: m.ID == rehearser(cluster.Status)}
+		q := pgcluster.SurveyRequest{ID: id, To: to, Rehearse: m.ID == pickDryRunNode(cluster.Status)}
 		wg.Go(func() {
-			surveys[i] = surveyOf(ctx, env, m, q, func(step string) {
+			surveys[i] = runPreflight(ctx, env, m, q, func(step string) {
 				if q.Rehearse {
 					shown.step(time.Since(began), string(m.ID)+": "+step)
 				}
@@ -68,8 +69,8 @@ func planUpgrade(ctx context.Context, env *env, to int) (explain.UpgradePlan, er
 	return plan, ctx.Err()
 }
 
-// rehearser is a standby that streams, or else the primary.
-func rehearser(s failover.Status) pgcluster.NodeID {
+// pickDryRunNode returns a streaming standby or, if there is none, the primary.
+func pickDryRunNode(s failover.Status) pgcluster.NodeID {
 	for _, n := range s.Nodes {
 		if n.State == explain.StateStreaming {
 			return n.ID
@@ -78,12 +79,12 @@ func rehearser(s failover.Status) pgcluster.NodeID {
 	return s.Primary
 }
 
-// surveyOf makes a snag of a node that gives none.
-func surveyOf(ctx context.Context, env *env, m client.ClusterMember, q pgcluster.SurveyRequest, step func(string)) pgcluster.Survey {
+// runPreflight runs the preflight checks on m. If the request fails, the result has a blocker that gives the reason.
+func runPreflight(ctx context.Context, env *env, m client.ClusterMember, q pgcluster.SurveyRequest, step func(string)) pgcluster.Survey {
 	var s pgcluster.Survey
-	cl, err := env.one(m, env.direct)
+	cl, err := env.nodeClient(m, env.direct)
 	if err == nil {
-		s, err = client.Survey(ctx, cl, q, step)
+		s, err = cl.Upgrades().Survey(ctx, q, step)
 	}
 	if err == nil && s.Node != m.ID {
 		err = fmt.Errorf("%s answers at its address", s.Node)
@@ -102,7 +103,7 @@ func upgradePlanText(p explain.UpgradePlan) string {
 	const mostItems = 10
 	var b strings.Builder
 	for i, step := range p.Steps {
-		sentence(&b, "   ", "%d. %s", i+1, step)
+		writeWrapped(&b, "   ", "%d. %s", i+1, step)
 	}
 	blocking := 0
 	for _, o := range p.Obstacles {
@@ -112,25 +113,29 @@ func upgradePlanText(p explain.UpgradePlan) string {
 			blocking++
 		}
 		b.WriteByte('\n')
-		sentence(&b, "  ", "%s: %s:", mark, o.What)
+		writeWrapped(&b, "  ", "%s: %s:", mark, o.What)
 		for _, item := range o.Items[:min(len(o.Items), mostItems)] {
-			sentence(&b, "    ", "  - %s", item)
+			writeWrapped(&b, "    ", "  - %s", item)
 		}
 		if more := len(o.Items) - mostItems; more > 0 {
-			sentence(&b, "    ", "  - and %d more, which --json lists", more)
+			writeWrapped(&b, "    ", "  - and %d more, which --json lists", more)
 		}
-		sentence(&b, "      ", "  do: %s", o.Do)
+		writeWrapped(&b, "      ", "  do: %s", o.Do)
+	}
+	b.WriteString("\nRestrictions from the upgrade until --finish:\n")
+	for _, restriction := range p.Restrictions {
+		writeWrapped(&b, "    ", "  - %s", restriction)
 	}
 	b.WriteByte('\n')
 	for _, s := range p.Surveys {
 		if s.Rehearsal > 0 {
-			sentence(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.", s.Node, duration(s.Rehearsal), duration(p.Pause))
+			writeWrapped(&b, "", "pg_upgrade has checked and upgraded a copy of the schema on %s, in %s. Writes will pause for about %s.", s.Node, formatDuration(s.Rehearsal), formatDuration(p.Pause))
 		}
 	}
 	if p.Possible {
-		sentence(&b, "", "Nothing blocks the upgrade from PostgreSQL %d to %d.", p.From, p.To)
+		writeWrapped(&b, "", "Nothing blocks the upgrade from PostgreSQL %d to %d.", p.From, p.To)
 	} else {
-		sentence(&b, "", "The upgrade to PostgreSQL %d cannot begin: see to the %s above, and look again.", p.To, words.Counted(blocking, "blocking obstacle"))
+		writeWrapped(&b, "", "The upgrade to PostgreSQL %d cannot begin: see to the %s above, and look again.", p.To, words.Counted(blocking, "blocking obstacle"))
 	}
 	return b.String()
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// role is the one whose password follows from the secret; see pgcluster/agent.
-const role = "xpd"
+// serviceRole is the PostgreSQL role whose password is derived from the cluster secret; see pgcluster/agent.
+const serviceRole = "xpd"
 
 type dsnCmd struct {
 	ReadOnly    bool   `help:"Prefer a standby: for reads that may be a moment old."`
@@ -24,19 +24,19 @@ type dsnCmd struct {
 	SSLRootCert string `name:"ssl-root-cert" type:"path" help:"The cluster's ca.crt: the string then asks for a server that it vouches for, and not only for one that speaks TLS."`
 }
 
-// Run prints a URL that names every node; libpq and drivers that follow it try them in
-// turn and keep the one whose session is of the wanted kind. It has no password: who puts
-// it on a command line shows it to everybody on that host.
+// Run prints a connection string that lists all nodes except witnesses and delayed standbys. libpq and compatible
+// drivers try the hosts in order and use the first host of the requested kind. The string has no password, because
+// every user of a host can see command lines.
 func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 	password, err := c.password()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.ask.Cluster(ctx)
+	cluster, err := env.reader.Cluster(ctx)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	var hosts []string
 	for _, m := range cluster.Members {
@@ -48,30 +48,30 @@ func (c *dsnCmd) Run(ctx context.Context, env *env) error {
 		return fmt.Errorf("no node of the cluster runs PostgreSQL")
 	}
 	if c.Format == "pgpass" {
-		lines, err := c.pgpass(hosts, password)
+		lines, err := c.formatPgpass(hosts, password)
 		if err != nil {
 			return err
 		}
 		return env.print(map[string]string{"pgpass": lines}, lines)
 	}
-	if cluster.PostgresTLS && c.User == role {
+	if cluster.PostgresTLS && c.User == serviceRole {
 		var note strings.Builder
 		how := "set PGSSLCERT and PGSSLKEY to node.crt and node.key"
-		if c.Format == "jdbc" { // whose driver reads neither, and most versions of it no PEM key
+		if c.Format == "jdbc" { // The JDBC driver ignores both variables, and most versions cannot read a PEM key.
 			how = "add &sslcert=node.crt&sslkey=node.pk8, which is node.key in PKCS#8 DER (openssl pkcs8 -topk8 -nocrypt -outform DER)"
 		}
-		sentence(&note, "", "role xpd shows a node's certificate beside its password: %s; other roles (--user) need none", how)
+		writeWrapped(&note, "", "role xpd shows a node's certificate beside its password: %s; other roles (--user) need none", how)
 		fmt.Fprint(env.err, note.String())
 	}
-	dsn := c.libpq(hosts) + c.tls(cluster)
+	dsn := c.formatLibpq(hosts) + c.tlsParams(cluster)
 	if c.Format == "jdbc" {
-		dsn = c.jdbc(hosts) + c.tls(cluster)
+		dsn = c.formatJDBC(hosts) + c.tlsParams(cluster)
 	}
 	return env.print(map[string]string{"dsn": dsn}, dsn+"\n")
 }
 
-// libpq is not built by net/url, to which a list of hosts is not a URL.
-func (c *dsnCmd) libpq(hosts []string) string {
+// formatLibpq builds a libpq URI by hand, because net/url does not support a list of hosts.
+func (c *dsnCmd) formatLibpq(hosts []string) string {
 	attrs := "read-write"
 	if c.ReadOnly {
 		attrs = "prefer-standby"
@@ -80,8 +80,8 @@ func (c *dsnCmd) libpq(hosts []string) string {
 		url.User(c.User), strings.Join(hosts, ","), url.PathEscape(c.Database), attrs)
 }
 
-// jdbc is what the same is called by PostgreSQL's JDBC driver.
-func (c *dsnCmd) jdbc(hosts []string) string {
+// formatJDBC builds the equivalent URL for PostgreSQL's JDBC driver.
+func (c *dsnCmd) formatJDBC(hosts []string) string {
 	target := "primary"
 	if c.ReadOnly {
 		target = "preferSecondary"
@@ -90,9 +90,9 @@ func (c *dsnCmd) jdbc(hosts []string) string {
 		strings.Join(hosts, ","), url.PathEscape(c.Database), url.QueryEscape(c.User), target)
 }
 
-// tls asks for what the servers want: without a word of it some drivers speak in plain,
-// and others try both.
-func (c *dsnCmd) tls(cluster client.Cluster) string {
+// tlsParams returns the sslmode parameters that the servers need. Without an explicit sslmode, some drivers connect in
+// plain text and others try both.
+func (c *dsnCmd) tlsParams(cluster client.Cluster) string {
 	switch {
 	case c.SSLRootCert != "":
 		return "&sslmode=verify-full&sslrootcert=" + url.PathEscape(c.SSLRootCert)
@@ -103,8 +103,8 @@ func (c *dsnCmd) tls(cluster client.Cluster) string {
 	}
 }
 
-// pgpass is read by libpq, and by drivers that follow it.
-func (c *dsnCmd) pgpass(hosts []string, password string) (string, error) {
+// formatPgpass returns one ~/.pgpass line per host, for libpq and compatible drivers.
+func (c *dsnCmd) formatPgpass(hosts []string, password string) (string, error) {
 	escape := strings.NewReplacer(`\`, `\\`, ":", `\:`)
 	var b strings.Builder
 	for _, addr := range hosts {
@@ -112,12 +112,12 @@ func (c *dsnCmd) pgpass(hosts []string, password string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("address of a PostgreSQL: %w", err)
 		}
-		fmt.Fprintf(&b, "%s:%s:%s:%s:%s\n", escape.Replace(host), port, escape.Replace(c.Database), role, password)
+		fmt.Fprintf(&b, "%s:%s:%s:%s:%s\n", escape.Replace(host), port, escape.Replace(c.Database), serviceRole, password)
 	}
 	return b.String(), nil
 }
 
-// password returns that of role xpd, or "".
+// password returns the password of role xpd for --format pgpass, and "" for other formats.
 func (c *dsnCmd) password() (string, error) {
 	switch {
 	case c.Format != "pgpass" && c.SecretFile == "":
@@ -126,8 +126,8 @@ func (c *dsnCmd) password() (string, error) {
 		return "", fmt.Errorf("--secret-file goes with --format pgpass: a password in the string itself would be seen by everybody on the host who runs ps\nTo keep it: pgctl dsn --format pgpass --secret-file %s >> ~/.pgpass; chmod 600 ~/.pgpass", c.SecretFile)
 	case c.SecretFile == "":
 		return "", fmt.Errorf("--format pgpass needs --secret-file, the cluster's secret")
-	case c.User != role:
-		return "", fmt.Errorf("--secret-file knows the password of role %s only, not of %s: put that into ~/.pgpass yourself", role, c.User)
+	case c.User != serviceRole:
+		return "", fmt.Errorf("--secret-file knows the password of role %s only, not of %s: put that into ~/.pgpass yourself", serviceRole, c.User)
 	}
 	text, err := os.ReadFile(c.SecretFile)
 	if err != nil {

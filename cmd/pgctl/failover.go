@@ -17,8 +17,7 @@ type failoverCmd struct {
 	reasonFlag
 }
 
-// Run asks for the name of the primary that is given up, because acknowledged writes may
-// be lost with it.
+// Run forces a failover. The user must confirm by typing the primary's name, because acknowledged writes may be lost.
 func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	if !c.AcceptDataLoss {
 		return errors.New("a failover that loses nothing happens by itself as soon as it can, and pgctl switchover moves " +
@@ -27,14 +26,14 @@ func (c *failoverCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env); err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, switchoverTime)
+	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	op, err := env.act.ForceFailover(ctx, pgcluster.NodeID(c.To), c.Reason)
+	op, err := env.writer.ForceFailover(ctx, pgcluster.NodeID(c.To), c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	fmt.Fprintf(env.err, "failover from %s, epoch %d\n", orNone(string(op.From)), op.Epoch)
-	event, err := await(ctx, env, op)
+	event, err := awaitOperation(ctx, env, op)
 	if err != nil {
 		return err
 	}
@@ -51,20 +50,20 @@ func (c *failoverCmd) confirm(ctx context.Context, env *env) error {
 	if c.Yes {
 		return nil
 	}
-	asking, cancel := env.within(ctx, askTime)
+	asking, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.cluster(asking)
+	now, err := env.fetchCluster(asking)
 	if err != nil {
 		return err
 	}
 	primary := string(now.Primary)
 	var state strings.Builder
-	sentence(&state, "  ", "writes: %s", now.Writes)
-	if plan, err := env.plan(asking, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // else it is asked for all the same
-		planLoss(&state, plan.Plan)
+	writeWrapped(&state, "  ", "writes: %s", now.Writes)
+	if plan, err := env.fetchPlan(asking, failover.KindFailover, pgcluster.NodeID(c.To)); err == nil { // The prompt also appears without a plan.
+		writeDataLoss(&state, plan.Plan)
 	}
 	fmt.Fprint(env.err, state.String())
-	answer := env.question(ctx, "What was acknowledged and is on missing nodes only will be LOST.\n"+
+	answer := env.prompt(ctx, "What was acknowledged and is on missing nodes only will be LOST.\n"+
 		"To go on, type the name of the primary that is given up, %s.\nName of the primary: ", primary)
 	if answer != primary || primary == "" {
 		return errAborted

@@ -16,12 +16,13 @@ type fenceCmd struct {
 	reasonFlag
 }
 
-// Run asks for the node's name if it is the primary: writes stop until people go on.
+// Run fences a node. To fence the primary, the user must type its name, because writes then stop until an operator
+// intervenes.
 func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 	id := pgcluster.NodeID(c.Node)
-	asking, cancel := env.within(ctx, askTime)
+	asking, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.cluster(asking)
+	now, err := env.fetchCluster(asking)
 	if err != nil {
 		return err
 	}
@@ -31,15 +32,15 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 			return err
 		}
 	}
-	ctx, cancel = env.within(ctx, switchoverTime)
+	ctx, cancel = env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	a, err := env.act.Fence(ctx, id, c.Reason)
+	a, err := env.writer.Fence(ctx, id, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	if !c.NoWait {
-		_, err = env.until(ctx, fmt.Sprintf("%s was stopped", id), func(now client.Cluster) (bool, string) {
-			n := nodeOf(now, id)
+		_, err = env.pollCluster(ctx, fmt.Sprintf("%s was stopped", id), func(now client.Cluster) (bool, string) {
+			n := findNode(now, id)
 			stopped := n.State == string(pgcluster.ProcessStopped) || n.State == string(pgcluster.ProcessCrashed)
 			switch {
 			case n.Absent == nil || n.Absent.ID < a.ID:
@@ -66,9 +67,9 @@ func (c *fenceCmd) Run(ctx context.Context, env *env) error {
 
 func (c *fenceCmd) confirm(ctx context.Context, env *env, primary bool) error {
 	if !primary {
-		return env.confirmed(ctx, "Fence %s?\nIts PostgreSQL is stopped, and kept stopped until pgctl unfence.", c.Node)
+		return env.confirm(ctx, "Fence %s?\nIts PostgreSQL is stopped, and kept stopped until pgctl unfence.", c.Node)
 	}
-	answer := env.question(ctx, "%[1]s is the primary: WRITES STOP until pgctl unfence or pgctl switchover.\n"+
+	answer := env.prompt(ctx, "%[1]s is the primary: WRITES STOP until pgctl unfence or pgctl switchover.\n"+
 		"To go on, type its name, %[1]s.\nName of the node: ", c.Node)
 	if answer != c.Node {
 		return errAborted
@@ -83,13 +84,13 @@ type unfenceCmd struct {
 	reasonFlag
 }
 
-// Run takes a node back. If it is the primary yet, a failover follows.
+// Run unfences a node. If the node is still the primary, a failover follows.
 func (c *unfenceCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, nodeTime)
+	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
 	id := pgcluster.NodeID(c.Node)
-	if err := env.act.Unfence(ctx, id, c.Reason); err != nil {
-		return notDone(err)
+	if err := env.writer.Unfence(ctx, id, c.Reason); err != nil {
+		return explainChangeError(err)
 	}
-	return takenBack(ctx, env, id, c.NoWait)
+	return awaitReturn(ctx, env, id, c.NoWait)
 }

@@ -8,10 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// maxEvents is how many events the cluster remembers.
+// maxEvents is the number of events that the cluster history retains.
 const maxEvents = 200
 
 type historyCmd struct {
@@ -21,31 +22,30 @@ type historyCmd struct {
 	Since string `placeholder:"WHEN" help:"Only what happened since then: 2h (ago), 2026-11-21, or 2026-11-21T03:14:15Z."`
 }
 
-// Run prints the events of the cluster, oldest first: a line for each, or all about
-// those of one epoch.
+// Run prints the cluster's events, oldest first. It prints one line per event, or a full report for one epoch.
 func (c *historyCmd) Run(ctx context.Context, env *env) error {
-	since, err := sinceWhen(c.Since, time.Now())
+	since, err := parseSince(c.Since, time.Now())
 	if err != nil {
 		return err
 	}
 	limit := c.Limit
 	if c.Epoch != 0 || c.Since != "" {
-		limit = max(limit, maxEvents) // and what does not count is left out here
+		limit = max(limit, maxEvents) // Fetch everything, because the filters are applied below.
 	}
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	all, err := env.ask.ClusterHistory(ctx, limit)
+	all, err := env.reader.ClusterHistory(ctx, limit)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	events := slices.DeleteFunc(slices.Clone(all), func(e failover.Event) bool {
-		return e.At.Before(since) || (c.Epoch != 0 && !about(e, c.Epoch))
+		return e.At.Before(since) || (c.Epoch != 0 && !involvesEpoch(e, c.Epoch))
 	})
 	switch {
 	case c.Epoch != 0 && len(events) == 0:
-		return unknownEpoch(c.Epoch, all)
+		return explainUnknownEpoch(c.Epoch, all)
 	case env.json:
-		return printJSON(env.out, append([]failover.Event{}, last(events, c.Limit)...))
+		return output.JSON(env.out, append([]failover.Event{}, lastEvents(events, c.Limit)...))
 	case c.Epoch != 0:
 		return env.print(nil, epochReport(c.Epoch, events, all))
 	}
@@ -53,15 +53,15 @@ func (c *historyCmd) Run(ctx context.Context, env *env) error {
 	if c.Long {
 		show = historyText
 	}
-	return env.print(nil, show(last(events, c.Limit)))
+	return env.print(nil, show(lastEvents(events, c.Limit)))
 }
 
-func last(events []failover.Event, n int) []failover.Event {
-	return events[max(0, len(events)-n):]
+func lastEvents(events []failover.Event, n int) []failover.Event {
+	return events[max(0, len(events)-max(0, n)):]
 }
 
-// sinceWhen reads a time, or how long ago that was.
-func sinceWhen(s string, now time.Time) (time.Time, error) {
+// parseSince parses --since, which is a timestamp or a duration before now.
+func parseSince(s string, now time.Time) (time.Time, error) {
 	if s == "" {
 		return time.Time{}, nil
 	}
@@ -76,13 +76,12 @@ func sinceWhen(s string, now time.Time) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("--since %s: want how long ago, such as 90m or 48h, or a time, such as 2026-11-21T03:14:15Z or 2026-11-21 (UTC)", s)
 }
 
-// about reports whether e is about an epoch: it happened in it, or led or would have
-// led to it.
-func about(e failover.Event, epoch uint64) bool {
+// involvesEpoch reports whether e happened in the epoch, or started or tried to start the epoch.
+func involvesEpoch(e failover.Event, epoch uint64) bool {
 	return e.Epoch == epoch || slices.ContainsFunc(e.Steps, func(s failover.PhaseTime) bool { return s.Epoch == epoch })
 }
 
-func unknownEpoch(epoch uint64, all []failover.Event) error {
+func explainUnknownEpoch(epoch uint64, all []failover.Event) error {
 	if len(all) == 0 {
 		return fmt.Errorf("nothing is known of epoch %d: nothing has happened yet", epoch)
 	}
@@ -93,7 +92,7 @@ func unknownEpoch(epoch uint64, all []failover.Event) error {
 	return fmt.Errorf("nothing is known of epoch %d: the last %d events are of the epochs %d to %d", epoch, len(all), low, high)
 }
 
-// historyText tells each event in a few lines.
+// historyText formats each event as a few lines.
 func historyText(events []failover.Event) string {
 	if len(events) == 0 {
 		return historyTable(events)
@@ -105,7 +104,7 @@ func historyText(events []failover.Event) string {
 	return b.String()
 }
 
-// historyTable has a line for each event, and one for each day.
+// historyTable formats the events as a table, with a heading row for each day.
 func historyTable(events []failover.Event) string {
 	if len(events) == 0 {
 		return "nothing has happened yet\n"
@@ -119,15 +118,15 @@ func historyTable(events []failover.Event) string {
 			day = today
 			rows = append(rows, []string{day})
 		}
-		rows = append(rows, []string{at.Format("15:04:05Z"), strconv.FormatUint(e.Epoch, 10), e.Kind, moved(e), tookText(e), e.Reason})
+		rows = append(rows, []string{at.Format("15:04:05Z"), strconv.FormatUint(e.Epoch, 10), e.Kind, formatEventNodes(e), formatEventDuration(e), e.Reason})
 	}
-	table(&b, rows, narrow{5, 30, cut}, narrow{3, 14, shorten}, narrow{2, 12, cut}, narrow{5, 8, cut})
+	b.WriteString(output.FormatTable(rows, output.CutEnd(5, 30), output.CutMiddle(3, 14), output.CutEnd(2, 12), output.CutEnd(5, 8)))
 	b.WriteString("pgctl history EPOCH tells all about an epoch\n")
 	return b.String()
 }
 
-// moved names the nodes of an event.
-func moved(e failover.Event) string {
+// formatEventNodes returns the node of an event, or "from -> to" if the event involves two nodes.
+func formatEventNodes(e failover.Event) string {
 	if e.From != "" && e.From != e.Node {
 		return fmt.Sprintf("%s -> %s", e.From, orNone(string(e.Node)))
 	}

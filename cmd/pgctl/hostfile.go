@@ -4,30 +4,28 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/alecthomas/kong"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// hostFile says on a host of a cluster how that cluster is reached, also where no login
-// shell has set variables: under sudo, ssh and cron.
+// hostFile holds the default connection settings on a cluster host. Unlike environment variables, the file also works
+// without a login shell, as under sudo, ssh and cron.
 const hostFile = "/etc/xpd/pgctl.yaml"
 
-// namesServer reports whether a flag or a variable says whom to ask. The host's token is
-// then not used: it is for the host's cluster alone.
-func namesServer(cmd *kong.Context) bool {
+// hasExplicitServer reports whether --server or PGCTL_SERVER is set. In that case pgctl ignores hostFile, whose token
+// must only be sent to the host's own cluster.
+func hasExplicitServer(cmd *kong.Context) bool {
 	return os.Getenv("PGCTL_SERVER") != "" ||
 		slices.ContainsFunc(cmd.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "server" })
 }
 
-// withHostFile fills in what the file at path says, if it is there for this user.
+// withHostFile fills in f from the file at path. It ignores a file that is missing or that the user may not read.
 func withHostFile(f clientflags.Flags, path string) (clientflags.Flags, error) {
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
@@ -41,9 +39,7 @@ func withHostFile(f clientflags.Flags, path string) (clientflags.Flags, error) {
 		CA        string   `yaml:"ca"`
 		TokenFile string   `yaml:"token-file"`
 	}
-	lines := yaml.NewDecoder(strings.NewReader(string(text)))
-	lines.KnownFields(true)
-	if err := lines.Decode(&host); err != nil && !errors.Is(err, io.EOF) {
+	if err := yamlfile.Unmarshal(text, &host); err != nil {
 		return f, fmt.Errorf("%s: want server: [HOST, …], ca: FILE and token-file: FILE: %w", path, err)
 	}
 	if len(host.Server) > 0 {

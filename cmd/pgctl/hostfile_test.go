@@ -30,14 +30,14 @@ func TestHostFile(t *testing.T) {
 	}
 }
 
-func TestHostFile_isNotForAServerThatWasNamed(t *testing.T) {
+func TestHostFile_ignoredWithExplicitServer(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]bool{"status": false, "--server 127.0.0.1:8300 status": true, "status --server=other": true} {
 		cmd, err := kong.Must(&cli{}, kong.Vars(clientflags.Vars(tokenEnv))).Parse(strings.Fields(args))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := namesServer(cmd); got != want {
+		if got := hasExplicitServer(cmd); got != want {
 			t.Errorf("pgctl %s names a server: %t, want %t", args, got, want)
 		}
 	}

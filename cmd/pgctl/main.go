@@ -1,5 +1,5 @@
-// Command pgctl is what a DBA sees of the cluster and does with it. It asks any
-// xpd over HTTP and can do nothing that the API cannot.
+// Command pgctl lets a DBA inspect and manage the cluster. It uses the HTTP API of any xpd node, and can do nothing to
+// the cluster that the API cannot.
 package main
 
 import (
@@ -20,13 +20,13 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/version"
 )
 
-// Exit codes. The first four are those of status, for monitoring.
+// Exit codes. pgctl status uses the first four, for monitoring.
 const (
 	exitOK       = 0
 	exitDegraded = 1
 	exitNoWrites = 2
 	exitUnknown  = 3
-	exitFailed   = 4 // any other command that did not do what it was asked
+	exitFailed   = 4 // any other command failed
 )
 
 // cli is the whole command line. Each command is a struct in a file of its own,
@@ -70,10 +70,10 @@ type cli struct {
 	Complete    completeCmd     `cmd:"" name:"__complete" hidden:""`
 }
 
-// tokenEnv is where a token may be that is in no file.
+// tokenEnv is the environment variable that holds the token if no token file is given.
 const tokenEnv = "PGCTL_TOKEN" //nolint:gosec // the name of a variable, not a token
 
-// exitError is an exit code with what should be said on stderr, if anything.
+// exitError carries an exit code and an optional error to print on stderr.
 type exitError struct {
 	code int
 	err  error
@@ -95,7 +95,7 @@ func main() {
 	os.Exit(exitCode(err, os.Stderr))
 }
 
-// exitCode says on w what went wrong and returns the exit code for it.
+// exitCode prints err to w and returns the corresponding exit code.
 func exitCode(err error, w io.Writer) int {
 	if err == nil {
 		return exitOK
@@ -107,9 +107,9 @@ func exitCode(err error, w io.Writer) int {
 	if exit.err != nil {
 		var b strings.Builder
 		for line := range strings.Lines("pgctl: " + exit.err.Error()) {
-			sentence(&b, "  ", "%s", line)
+			writeWrapped(&b, "  ", "%s", line)
 		}
-		fmt.Fprint(escaping{w}, b.String())
+		fmt.Fprint(escapingWriter{w}, b.String())
 	}
 	return exit.code
 }
@@ -128,7 +128,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	if err != nil {
 		return fmt.Errorf("%w\npgctl --help shows the commands", err)
 	}
-	if !namesServer(cmd) {
+	if !hasExplicitServer(cmd) {
 		if c.Flags, err = withHostFile(c.Flags, hostFile); err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return err
 	}
 	direct := &http.Client{Transport: conn.Transport()}
-	ask, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: patience})
+	ask, err := conn.Client(conn.Servers, &http.Client{Transport: direct.Transport, Timeout: requestTimeout})
 	if err != nil {
 		return conn.Explain(err)
 	}
@@ -147,16 +147,16 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		return err
 	}
 	if c.Operator == "" {
-		c.Operator = operator()
+		c.Operator = currentOperator()
 	}
 	act.Operator(c.Operator)
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return withHint(conn, cmd.Run(&env{
-		conn: conn, direct: direct, ask: ask, act: act, timeout: c.Timeout, in: in, out: escaping{out}, err: escaping{errOut}, json: c.JSON,
+		conn: conn, direct: direct, reader: ask, writer: act, timeout: c.Timeout, in: in, out: escapingWriter{out}, err: escapingWriter{errOut}, json: c.JSON,
 	}))
 }
 
-// explain adds to err which flag lets pgctl in, and leaves its exit code.
+// withHint adds a hint about the relevant flag to a TLS or token error, and preserves the exit code.
 func withHint(conn *clientflags.Connection, err error) error {
 	if exit, ok := errors.AsType[exitError](err); ok {
 		return exitError{exit.code, conn.Explain(exit.err)}

@@ -67,7 +67,7 @@ func serve(t *testing.T, n *node) string {
 // routes are those of the real thing.
 func (n *node) routes() http.Handler {
 	r := chi.NewRouter()
-	r.Group(httpapi.New(httpapi.Options{
+	r.Group(httpapi.Table(httpapi.Options{
 		Self: n.self, Secure: n.secure, Members: n.state.Members, Policy: failover.DefaultPolicy(),
 		Guard:  access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()}), // asks nobody for a token
 		Logger: slog.New(slog.DiscardHandler),
@@ -89,22 +89,21 @@ func (n *node) routes() http.Handler {
 		Identify: func(_ context.Context, m pgcluster.Member) (pgcluster.Identity, error) {
 			return pgcluster.Identity{Node: m.ID}, nil
 		},
-		View:    n.seen,
+		View:    n.update,
 		Leader:  func() pgcluster.NodeID { return n.leader },
 		Servers: n.servers,
 		Lost:    func() map[pgcluster.NodeID]time.Duration { return n.lost },
 		Change:  n.decide,
-	}))
+	}).Mount)
 	guard := access.New(access.Options{Logger: slog.New(slog.DiscardHandler), Registry: prometheus.NewRegistry()})
-	r.Group(tuningapi.Routes(n.facts, guard, slog.New(slog.DiscardHandler)))
-	r.Group(tuningapi.StatisticsRoutes(n.statistics, guard, slog.New(slog.DiscardHandler)))
-	r.Group(tuningapi.QueriesRoutes(n.queries, guard, slog.New(slog.DiscardHandler)))
-	r.Group(tuningapi.ActivityRoutes(n.activity, guard, slog.New(slog.DiscardHandler)))
+	r.Group(tuningapi.Table(tuningapi.Options{
+		Facts: n.facts, Statistics: n.statistics, Queries: n.queries, Activity: n.activity, Guard: guard, Logger: slog.New(slog.DiscardHandler),
+	}).Mount)
 	return r
 }
 
-// seen is the view of this moment; what changes it replaces its reports.
-func (n *node) seen() failover.View {
+// update is the view of this moment; what changes it replaces its reports.
+func (n *node) update() failover.View {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.view

@@ -20,7 +20,8 @@ type maintenanceCmd struct {
 	reasonFlag
 }
 
-// Run returns once the host may be worked on: until then commits may rest on it.
+// Run starts or ends maintenance. After starting it, Run waits until commits no longer depend on the node, so that the
+// host can be stopped safely.
 func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 	id := pgcluster.NodeID(c.Node)
 	switch {
@@ -30,18 +31,18 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 		return c.end(ctx, env, id)
 	}
 	if !c.Yes {
-		err := env.confirmed(ctx, "Maintenance of %s for %s?\nNo commit waits for it, nobody promotes it, and xpd leaves it alone.", id, c.For)
+		err := env.confirm(ctx, "Maintenance of %s for %s?\nNo commit waits for it, nobody promotes it, and xpd leaves it alone.", id, c.For)
 		if err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.within(ctx, switchoverTime)
+	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	a, err := env.act.SetMaintenance(ctx, id, c.For, c.Reason)
+	a, err := env.writer.SetMaintenance(ctx, id, c.For, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
-	until := a.Until.UTC().Format(pauseEnd)
+	until := a.Until.UTC().Format(timeLayout)
 	if c.NoWait {
 		return env.print(a, fmt.Sprintf("maintenance of %s until %s\nbegin once pgctl status does not show it as sync\n", id, until))
 	}
@@ -53,16 +54,16 @@ func (c *maintenanceCmd) Run(ctx context.Context, env *env) error {
 }
 
 func (c *maintenanceCmd) end(ctx context.Context, env *env, id pgcluster.NodeID) error {
-	ctx, cancel := env.within(ctx, nodeTime)
+	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
-	if err := env.act.EndMaintenance(ctx, id, c.Reason); err != nil {
-		return notDone(err)
+	if err := env.writer.EndMaintenance(ctx, id, c.Reason); err != nil {
+		return explainChangeError(err)
 	}
-	return takenBack(ctx, env, id, c.NoWait)
+	return awaitReturn(ctx, env, id, c.NoWait)
 }
 
-// takenBack waits until a node is in its place again.
-func takenBack(ctx context.Context, env *env, id pgcluster.NodeID, noWait bool) error {
+// awaitReturn waits, unless noWait is set, until a node is back in service, and prints the result.
+func awaitReturn(ctx context.Context, env *env, id pgcluster.NodeID, noWait bool) error {
 	if noWait {
 		return env.print(struct{}{}, fmt.Sprintf("%s is taken back; pgctl status shows how far it is\n", id))
 	}
@@ -73,10 +74,10 @@ func takenBack(ctx context.Context, env *env, id pgcluster.NodeID, noWait bool) 
 	return env.print(m, fmt.Sprintf("%s is back in its place\n", id))
 }
 
-// awaitReleased waits until the cluster does without a node.
+// awaitReleased waits until the cluster no longer depends on the node.
 func awaitReleased(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) error {
-	_, err := env.until(ctx, fmt.Sprintf("the cluster did without %s", id), func(now client.Cluster) (bool, string) {
-		switch n := nodeOf(now, id); {
+	_, err := env.pollCluster(ctx, fmt.Sprintf("the cluster did without %s", id), func(now client.Cluster) (bool, string) {
+		switch n := findNode(now, id); {
 		case n.Absent == nil || n.Absent.ID < a.ID:
 			return false, fmt.Sprintf("%s has not heard of it yet", now.SeenBy)
 		case n.Released:

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// nodeCmd is about which nodes belong to the cluster.
+// nodeCmd manages the cluster's membership.
 type nodeCmd struct {
 	Add     nodeAddCmd     `cmd:"" help:"Make a node part of the cluster. Start it first: xpd run --join."`
 	Remove  nodeRemoveCmd  `cmd:"" help:"Take a node, there or dead, out of the cluster."`
@@ -26,17 +26,17 @@ type nodeAddCmd struct {
 	reasonFlag
 }
 
-// Run adds the node and waits until it is as good as the others.
+// Run adds the node and waits until the node is ready; see awaitNode.
 func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 	m, err := pgcluster.ParseMember(c.Node)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, nodeTime)
+	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
-	added, err := env.act.AddMember(ctx, c.Node, c.Reason)
+	added, err := env.writer.AddMember(ctx, c.Node, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	text := fmt.Sprintf("%s is part of the cluster\n", m.ID)
 	if !c.NoWait {
@@ -51,12 +51,12 @@ func (c *nodeAddCmd) Run(ctx context.Context, env *env) error {
 	return env.print(added, text)
 }
 
-// awaitNode returns once a new node votes and, if commits may wait for it, is in the
-// sync set, or would be but for its zone (spare).
+// awaitNode waits until a node votes in Raft, streams (unless it is a witness) and, if it is eligible, has joined the
+// sync set. spare reports that only its zone keeps the node out of the sync set.
 func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.ClusterMember, spare bool, err error) {
-	now, err := env.until(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
-		m, known := memberOf(now, id)
-		n := nodeOf(now, id)
+	now, err := env.pollCluster(ctx, fmt.Sprintf("%s was ready", id), func(now client.Cluster) (bool, string) {
+		m, known := findMember(now, id)
+		n := findNode(now, id)
 		switch {
 		case !known:
 			return false, fmt.Sprintf("%s is not known at %s yet", id, now.SeenBy)
@@ -73,8 +73,8 @@ func awaitNode(ctx context.Context, env *env, id pgcluster.NodeID) (m client.Clu
 		}
 		return true, ""
 	})
-	m, _ = memberOf(now, id)
-	return m, nodeOf(now, id).Spare, err
+	m, _ = findMember(now, id)
+	return m, findNode(now, id).Spare, err
 }
 
 type nodeRemoveCmd struct {
@@ -84,28 +84,28 @@ type nodeRemoveCmd struct {
 	reasonFlag
 }
 
-// Run asks first, because a name is never used again.
+// Run removes a node. It asks for confirmation because the node's name can never be reused.
 func (c *nodeRemoveCmd) Run(ctx context.Context, env *env) error {
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Remove %s from the cluster?\nIts PostgreSQL stops, and its name cannot be used again.", c.Node); err != nil {
+		if err := env.confirm(ctx, "Remove %s from the cluster?\nIts PostgreSQL stops, and its name cannot be used again.", c.Node); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.within(ctx, nodeTime)
+	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
 	return removeNode(ctx, env, pgcluster.NodeID(c.Node), c.Reason, c.NoWait)
 }
 
 func removeNode(ctx context.Context, env *env, id pgcluster.NodeID, reason string, noWait bool) error {
-	m, err := env.act.RemoveMember(ctx, id, reason)
+	m, err := env.writer.RemoveMember(ctx, id, reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	if noWait {
 		return env.print(m, fmt.Sprintf("%s is on its way out\n", id))
 	}
-	_, err = env.until(ctx, fmt.Sprintf("%s was removed", id), func(now client.Cluster) (bool, string) {
-		if _, known := memberOf(now, id); known {
+	_, err = env.pollCluster(ctx, fmt.Sprintf("%s was removed", id), func(now client.Cluster) (bool, string) {
+		if _, known := findMember(now, id); known {
 			return false, fmt.Sprintf("%s: commits may still rest on it", id)
 		}
 		return now.Confirmed && now.Leader != id, fmt.Sprintf("%s is out; another node is to lead the Raft group", id)
@@ -123,20 +123,20 @@ type nodeReplaceCmd struct {
 	reasonFlag
 }
 
-// Run adds the one and removes the other. If it is ended in between, both are members.
+// Run adds the new node and then removes the old node. If Run is interrupted in between, both nodes are members.
 func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 	m, err := pgcluster.ParseMember(c.New)
 	if err != nil {
 		return err
 	}
 	old := pgcluster.NodeID(c.Old)
-	asking, cancel := env.within(ctx, askTime)
+	asking, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.cluster(asking)
+	now, err := env.fetchCluster(asking)
 	if err != nil {
 		return err
 	}
-	switch was, known := memberOf(now, old); {
+	switch was, known := findMember(now, old); {
 	case !known:
 		return fmt.Errorf("there is no node %s\nNothing was done", old)
 	case now.Primary == old:
@@ -145,15 +145,15 @@ func (c *nodeReplaceCmd) Run(ctx context.Context, env *env) error {
 		return fmt.Errorf("of %s and %s only one is a witness: add and remove them one by one\nNothing was done", old, m.ID)
 	}
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Replace %s by %s?\nThe PostgreSQL of %s stops, and its name cannot be used again.", old, m.ID, old); err != nil {
+		if err := env.confirm(ctx, "Replace %s by %s?\nThe PostgreSQL of %s stops, and its name cannot be used again.", old, m.ID, old); err != nil {
 			return err
 		}
 	}
-	ctx, cancel = env.within(ctx, 2*nodeTime)
+	ctx, cancel = env.withTimeout(ctx, 2*nodeTimeout)
 	defer cancel()
-	if _, known := memberOf(now, m.ID); !known { // it was added by a replace that was ended
-		if _, err := env.act.AddMember(ctx, c.New, c.Reason); err != nil {
-			return notDone(err)
+	if _, known := findMember(now, m.ID); !known { // An interrupted replace may already have added the node.
+		if _, err := env.writer.AddMember(ctx, c.New, c.Reason); err != nil {
+			return explainChangeError(err)
 		}
 	}
 	if _, _, err := awaitNode(ctx, env, m.ID); err != nil {
@@ -171,17 +171,17 @@ type nodeSetCmd struct {
 
 // Run changes the tags.
 func (c *nodeSetCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	m, err := env.act.ChangeMember(ctx, pgcluster.NodeID(c.Node), c.Tags, c.Reason)
+	m, err := env.writer.ChangeMember(ctx, pgcluster.NodeID(c.Node), c.Tags, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
-	return env.print(m, fmt.Sprintf("%s: %s\n", m.ID, tagsOf(m)))
+	return env.print(m, fmt.Sprintf("%s: %s\n", m.ID, formatTags(m)))
 }
 
-// tagsOf lists what is special about a member.
-func tagsOf(m client.ClusterMember) string {
+// formatTags lists a member's tags, such as witness, zone and priority.
+func formatTags(m client.ClusterMember) string {
 	var out []string
 	for _, tag := range []struct {
 		text string

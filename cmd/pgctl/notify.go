@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
@@ -20,39 +21,42 @@ type notifyCmd struct {
 	Test notifyTestCmd `cmd:"" help:"Send a test message, and say whether it was taken."`
 }
 
-const noReceivers = "nobody is told: write notify: into the xpd.yaml of every host, and restart its xpd (docs/notify.md)"
+const noReceivers = "nobody is told: write notify: into the xpd.yaml of every host, and restart its xpd (docs/operations/notifications.md)"
 
 type notifyShowCmd struct {
 	Limit int `short:"n" default:"10" help:"Show at most this many messages, up to 100."`
 }
 
-// notifying is what all nodes say of telling people.
-type notifying struct {
+// notifyOverview is the combined notification status of all nodes.
+type notifyOverview struct {
 	Nodes      []notify.Status             `json:"nodes"`
 	Unanswered map[pgcluster.NodeID]string `json:"unanswered"`
 	Problems   []string                    `json:"problems"`
 	Messages   []notify.Entry              `json:"messages"` // oldest first
 }
 
-// Run asks every node.
+// Run collects and prints the notification status of every node.
 func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
-	n := notifying{Nodes: []notify.Status{}, Unanswered: map[pgcluster.NodeID]string{}}
+	n := notifyOverview{Nodes: []notify.Status{}, Unanswered: map[pgcluster.NodeID]string{}}
 	var ledger notify.Ledger
-	for i, a := range fromEach(ctx, env, patience, cluster.Members, client.NotifyStatus) {
+	status := func(ctx context.Context, cl *client.Client) (notify.Status, error) {
+		return cl.Notifications().Status(ctx)
+	}
+	for i, a := range queryNodes(ctx, env, requestTimeout, cluster.Members, status) {
 		if a.err != nil {
-			n.Unanswered[cluster.Members[i].ID] = whyNoNotify(a.err)
+			n.Unanswered[cluster.Members[i].ID] = describeNotifyError(a.err)
 			continue
 		}
-		if a.got.Ledger != nil {
-			ledger, a.got.Ledger = ledger.Merge(*a.got.Ledger), nil
+		if a.value.Ledger != nil {
+			ledger, a.value.Ledger = ledger.Merge(*a.value.Ledger), nil
 		}
-		n.Nodes = append(n.Nodes, a.got)
+		n.Nodes = append(n.Nodes, a.value)
 	}
 	whole := slices.DeleteFunc(append([]notify.Entry{}, ledger.Entries...), func(e notify.Entry) bool { return e.ID == "" })
 	n.Messages, n.Problems = whole[max(0, len(whole)-max(0, c.Limit)):], receiverProblems(n.Nodes)
@@ -62,7 +66,7 @@ func (c *notifyShowCmd) Run(ctx context.Context, env *env) error {
 	return exitError{code: exitDegraded}
 }
 
-func whyNoNotify(err error) string {
+func describeNotifyError(err error) string {
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		return "runs an older xpd, which tells nobody"
 	}
@@ -92,7 +96,20 @@ func receiverProblems(nodes []notify.Status) []string {
 	return problems
 }
 
-func (n notifying) text(members []client.ClusterMember) string {
+// collectReceiverWarnings returns each warning once, although every node usually reports it.
+func collectReceiverWarnings(nodes []notify.Status) []string {
+	var warnings []string
+	for _, s := range nodes {
+		for _, r := range s.Receivers {
+			if r.Warning != "" && !slices.Contains(warnings, r.Warning) {
+				warnings = append(warnings, r.Warning)
+			}
+		}
+	}
+	return warnings
+}
+
+func (n notifyOverview) text(members []client.ClusterMember) string {
 	var b strings.Builder
 	rows := [][]string{{"NODE", "RECEIVER", "WAY", "ABOUT", "WAITING", "SENT"}}
 	for _, s := range n.Nodes {
@@ -102,30 +119,33 @@ func (n notifying) text(members []client.ClusterMember) string {
 				about = strings.ReplaceAll(strings.Trim(fmt.Sprint(r.About), "[]"), " ", ",")
 			}
 			if r.SentAgo >= 0 {
-				sent = duration(r.SentAgo) + " ago"
+				sent = formatDuration(r.SentAgo) + " ago"
 			}
 			rows = append(rows, []string{string(s.Node), r.Name, string(r.Way), about, strconv.Itoa(r.Waiting), sent})
 		}
 	}
 	if len(rows) > 1 {
-		table(&b, rows, narrow{3, 12, cut})
+		b.WriteString(output.FormatTable(rows, output.CutEnd(3, 12)))
 	}
 	for _, m := range members {
 		if why := n.Unanswered[m.ID]; why != "" {
-			sentence(&b, "  ", "%s %s", m.ID, why)
+			writeWrapped(&b, "  ", "%s %s", m.ID, why)
 		}
 	}
 	for _, p := range n.Problems {
-		sentence(&b, "  ", "%s", p)
+		writeWrapped(&b, "  ", "%s", p)
+	}
+	for _, warning := range collectReceiverWarnings(n.Nodes) {
+		writeWrapped(&b, "  ", "warning: %s", warning)
 	}
 	for _, e := range n.Messages {
 		b.WriteByte('\n')
-		sentence(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Title())
+		writeWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Title())
 		state := "sent to " + orNone(strings.Join(e.Sent, ", "))
 		if unsent := slices.DeleteFunc(slices.Clone(e.To), func(name string) bool { return slices.Contains(e.Sent, name) }); len(unsent) > 0 {
 			state += "; NOT to " + strings.Join(unsent, ", ")
 		}
-		sentence(&b, "    ", "    %s", state)
+		writeWrapped(&b, "    ", "    %s", state)
 	}
 	return b.String()
 }
@@ -135,29 +155,29 @@ type notifyTestCmd struct {
 	All      bool   `help:"From every node, since any may have to: one message each."`
 }
 
-// testTime is for a node whose receivers all take their time.
-const testTime = 20 * time.Second
+// notifyTestTimeout is long enough for a node whose receivers are all slow.
+const notifyTestTimeout = 20 * time.Second
 
-// Run sends from one node, or from all.
+// Run sends a test message from one node or, with --all, from every node.
 func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime+testTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout+notifyTestTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	members := slices.DeleteFunc(cluster.Members, func(m client.ClusterMember) bool { return !c.All && m.ID != cluster.SeenBy })
 	test := func(ctx context.Context, cl *client.Client) ([]notify.Tried, error) {
-		return client.NotifyTest(ctx, cl, c.Receiver)
+		return cl.Notifications().Test(ctx, c.Receiver)
 	}
 	var all []notify.Tried
-	for i, a := range fromEach(ctx, env, testTime, members, test) {
+	for i, a := range queryNodes(ctx, env, notifyTestTimeout, members, test) {
 		none := notify.Tried{Node: members[i].ID, Receiver: c.Receiver}
 		switch {
 		case a.err != nil:
-			none.Error = whyNoNotify(a.err)
-		case len(a.got) > 0:
-			all = append(all, a.got...)
+			none.Error = describeNotifyError(a.err)
+		case len(a.value) > 0:
+			all = append(all, a.value...)
 			continue
 		case c.Receiver != "":
 			none.Error = "it has no such receiver; pgctl notify lists them"
@@ -172,7 +192,10 @@ func (c *notifyTestCmd) Run(ctx context.Context, env *env) error {
 		if t.Error != "" {
 			outcome, err = "FAILED: "+t.Error, exitError{code: exitFailed}
 		}
-		sentence(&b, "  ", "%s: %s", from, outcome)
+		writeWrapped(&b, "  ", "%s: %s", from, outcome)
+		if t.Warning != "" {
+			writeWrapped(&b, "  ", "warning: %s", t.Warning)
+		}
 	}
 	return errors.Join(env.print(all, b.String()), err)
 }

@@ -12,24 +12,24 @@ type pauseCmd struct {
 	reasonFlag
 }
 
-// Run asks first: nobody takes over meanwhile.
+// Run pauses automatic failover after a confirmation.
 func (c *pauseCmd) Run(ctx context.Context, env *env) error {
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Pause for %s?\nIf the primary dies meanwhile, writes wait until the pause ends.", c.For); err != nil {
+		if err := env.confirm(ctx, "Pause for %s?\nIf the primary dies meanwhile, writes wait until the pause ends.", c.For); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	p, err := env.act.PauseCluster(ctx, c.For, c.Reason)
+	p, err := env.writer.PauseCluster(ctx, c.For, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
-	return env.print(p, fmt.Sprintf("paused until %s\n", p.Until.UTC().Format(pauseEnd)))
+	return env.print(p, fmt.Sprintf("paused until %s\n", p.Until.UTC().Format(timeLayout)))
 }
 
-// pauseEnd is how the end of a pause is shown.
-const pauseEnd = "2006-01-02 15:04:05Z"
+// timeLayout is the format of UTC timestamps in pgctl's output.
+const timeLayout = "2006-01-02 15:04:05Z"
 
 type resumeCmd struct {
 	noConfirmFlag
@@ -38,10 +38,10 @@ type resumeCmd struct {
 
 // Run ends a pause.
 func (c *resumeCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	if err := env.act.ResumeCluster(ctx, c.Reason); err != nil {
-		return notDone(err)
+	if err := env.writer.ResumeCluster(ctx, c.Reason); err != nil {
+		return explainChangeError(err)
 	}
 	return env.print(struct{}{}, "resumed\n")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -18,13 +19,13 @@ type planCmd struct {
 	Node string `arg:"" optional:"" help:"Node that should become primary; otherwise the one that the cluster would choose."`
 }
 
-// Run shows what a change of primary would do. Nothing is done.
+// Run shows what a failover or switchover would do, without changing anything.
 func (c *planCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	plan, err := env.plan(ctx, failover.Kind(c.What), pgcluster.NodeID(c.Node))
+	plan, err := env.fetchPlan(ctx, failover.Kind(c.What), pgcluster.NodeID(c.Node))
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	if err := env.print(plan, planText(plan)); err != nil {
 		return err
@@ -38,18 +39,18 @@ func (c *planCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// plan returns a plan from a node that is in touch with the Raft leader, if there is one.
-func (e *env) plan(ctx context.Context, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
-	first, err := e.ask.ClusterPlan(ctx, kind, to)
+// fetchPlan returns a failover or switchover plan, preferably from a node that is in contact with the Raft leader.
+func (e *env) fetchPlan(ctx context.Context, kind failover.Kind, to pgcluster.NodeID) (client.ClusterPlan, error) {
+	first, err := e.reader.ClusterPlan(ctx, kind, to)
 	if err != nil || first.Confirmed {
 		return first, err
 	}
-	now, err := e.ask.Cluster(ctx)
+	now, err := e.reader.Cluster(ctx)
 	if err != nil {
-		return first, nil //nolint:nilerr // what is known is better than nothing
+		return first, nil //nolint:nilerr // an unconfirmed plan is better than none
 	}
 	for _, m := range now.Members {
-		other, err := fromOne(ctx, e, secondPatience, m, func(ctx context.Context, c *client.Client) (client.ClusterPlan, error) {
+		other, err := queryNode(ctx, e, fallbackTimeout, m, func(ctx context.Context, c *client.Client) (client.ClusterPlan, error) {
 			return c.ClusterPlan(ctx, kind, to)
 		})
 		if err == nil && other.Confirmed {
@@ -59,93 +60,93 @@ func (e *env) plan(ctx context.Context, kind failover.Kind, to pgcluster.NodeID)
 	return first, nil
 }
 
-// fromOne asks one node and no other, once: a node that is not reached is not tried again.
-func fromOne[T any](ctx context.Context, e *env, wait time.Duration, m client.ClusterMember, ask func(context.Context, *client.Client) (T, error)) (T, error) {
+// queryNode calls fetch with a client for m only. It does not retry if m is unreachable.
+func queryNode[T any](ctx context.Context, e *env, wait time.Duration, m client.ClusterMember, fetch func(context.Context, *client.Client) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	c, err := e.one(m, &http.Client{Transport: once{e.direct.Transport, cancel}})
+	c, err := e.nodeClient(m, &http.Client{Transport: noRetryTransport{e.direct.Transport, cancel}})
 	if err != nil {
 		var none T
 		return none, err
 	}
-	return ask(ctx, c)
+	return fetch(ctx, c)
 }
 
-// once gives up after the first request that is not answered.
-type once struct {
-	by     http.RoundTripper
-	giveUp func()
+// noRetryTransport prevents the client's retries by canceling the context after the first transport error.
+type noRetryTransport struct {
+	base   http.RoundTripper
+	cancel func()
 }
 
-// RoundTrip sends a request as usual.
-func (o once) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := o.by.RoundTrip(r)
+// RoundTrip sends the request, and cancels the context if the request fails.
+func (o noRetryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := o.base.RoundTrip(r)
 	if err != nil {
-		o.giveUp()
+		o.cancel()
 	}
 	return resp, err
 }
 
 func planText(p client.ClusterPlan) string {
 	var b strings.Builder
-	planVerdict(&b, p.Plan)
+	writePlanVerdict(&b, p.Plan)
 	if p.Supposed != "" {
-		sentence(&b, "  ", "supposed: %s", p.Supposed)
+		writeWrapped(&b, "  ", "supposed: %s", p.Supposed)
 	}
 	if p.Held != "" {
-		sentence(&b, "  ", "it does not begin by itself now: %s", p.Held)
+		writeWrapped(&b, "  ", "it does not begin by itself now: %s", p.Held)
 	}
 	if p.Quorum > 0 && p.To != p.From {
-		sentence(&b, "  ", "recruited: %s; %s", orNone(explain.List(p.Recruits)), pledges(p.Plan))
+		writeWrapped(&b, "  ", "recruited: %s; %s", orNone(explain.List(p.Recruits)), describeQuorum(p.Plan))
 	}
-	planLoss(&b, p.Plan)
+	writeDataLoss(&b, p.Plan)
 	if p.Sync != "" {
-		sentence(&b, "  ", "sync set of %s at first: %s", p.To, p.Sync)
+		writeWrapped(&b, "  ", "sync set of %s at first: %s", p.To, p.Sync)
 	}
 	if p.After != "" {
-		sentence(&b, "  ", "afterwards: %s", p.After)
+		writeWrapped(&b, "  ", "afterwards: %s", p.After)
 	}
 	b.WriteByte('\n')
-	planNodes(&b, p.Nodes)
+	writePlanNodes(&b, p.Nodes)
 	b.WriteByte('\n')
 	if p.Confirmed {
-		sentence(&b, "  ", "seen by %s; nothing was changed", p.SeenBy)
+		writeWrapped(&b, "  ", "seen by %s; nothing was changed", p.SeenBy)
 	} else {
-		sentence(&b, "  ", "seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader", p.SeenBy)
+		writeWrapped(&b, "  ", "seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader", p.SeenBy)
 	}
 	return b.String()
 }
 
-func planVerdict(b *strings.Builder, p failover.Plan) {
+func writePlanVerdict(b *strings.Builder, p failover.Plan) {
 	switch {
 	case p.Refused != "":
-		sentence(b, "  ", "%s refused: %s", p.Kind, p.Refused)
+		writeWrapped(b, "  ", "%s refused: %s", p.Kind, p.Refused)
 	case p.To == p.From:
-		sentence(b, "  ", "%s: %s stays primary, epoch %d: %s", p.Kind, p.To, p.Epoch, p.Why)
+		writeWrapped(b, "  ", "%s: %s stays primary, epoch %d: %s", p.Kind, p.To, p.Epoch, p.Why)
 	default:
-		sentence(b, "  ", "%s from %s to %s, epoch %d: %s", p.Kind, p.From, p.To, p.Epoch, p.Why)
+		writeWrapped(b, "  ", "%s from %s to %s, epoch %d: %s", p.Kind, p.From, p.To, p.Epoch, p.Why)
 	}
 }
 
-// pledges says how many must pledge.
-func pledges(p failover.Plan) string {
+// describeQuorum describes how many standbys must pledge to the new epoch.
+func describeQuorum(p failover.Plan) string {
 	if p.Quorum > len(p.Of) {
 		return fmt.Sprintf("only %s itself has everything", p.From)
 	}
 	return fmt.Sprintf("it takes %d of %s, or %s itself", p.Quorum, explain.List(p.Of), p.From)
 }
 
-// planLoss says what would be lost.
-func planLoss(b *strings.Builder, p failover.Plan) {
+// writeDataLoss describes the data that the plan, or a forced failover, would lose.
+func writeDataLoss(b *strings.Builder, p failover.Plan) {
 	forced := p.Forced
 	switch {
 	case p.To != "" && forced != nil && forced.Loss != nil && forced.To == p.To:
-		sentence(b, "  ", "data loss is accepted: %s", forced.Loss)
+		writeWrapped(b, "  ", "data loss is accepted: %s", forced.Loss)
 		return
 	case p.To != "" && p.SetAside > 0:
-		sentence(b, "  ", "nothing acknowledged is lost; %s on %s that were not acknowledged are set aside", bytes(p.SetAside), p.From)
+		writeWrapped(b, "  ", "nothing acknowledged is lost; %s on %s that were not acknowledged are set aside", formatBytes(p.SetAside), p.From)
 	case p.To != "":
-		sentence(b, "  ", "nothing acknowledged is lost")
+		writeWrapped(b, "  ", "nothing acknowledged is lost")
 	}
 	if forced == nil {
 		return
@@ -153,28 +154,28 @@ func planLoss(b *strings.Builder, p failover.Plan) {
 	what := p.ForceCommand()
 	switch {
 	case forced.To != "" && forced.Refused != "":
-		sentence(b, "  ", "%s would then promote %s: %s", what, forced.To, forced.Lacks())
-		sentence(b, "  ", "but now it is refused: %s", forced.Refused)
+		writeWrapped(b, "  ", "%s would then promote %s: %s", what, forced.To, forced.Lacks())
+		writeWrapped(b, "  ", "but now it is refused: %s", forced.Refused)
 	case forced.To != "":
-		sentence(b, "  ", "%s would promote %s: %s", what, forced.To, forced.Lacks())
+		writeWrapped(b, "  ", "%s would promote %s: %s", what, forced.To, forced.Lacks())
 	case forced.Refused != "":
-		sentence(b, "  ", "%s is refused: %s", what, forced.Refused)
+		writeWrapped(b, "  ", "%s is refused: %s", what, forced.Refused)
 	}
 }
 
-func planNodes(b *strings.Builder, nodes []failover.PlannedNode) {
+func writePlanNodes(b *strings.Builder, nodes []failover.PlannedNode) {
 	rows := [][]string{{"NODE", "STATE", "TL", "LSN", "GAP", "SEEN", "CHOICE"}}
 	for _, n := range nodes {
 		seen := "never"
 		if n.Age >= 0 {
-			seen = duration(n.Age) + " ago"
+			seen = formatDuration(n.Age) + " ago"
 		}
-		rows = append(rows, []string{string(n.ID), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), bytes(n.Gap), seen, string(n.Choice)})
+		rows = append(rows, []string{string(n.ID), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), formatBytes(n.Gap), seen, string(n.Choice)})
 	}
-	table(b, rows, narrow{0, 6, shorten})
+	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	for _, n := range nodes {
 		if n.Why != failover.WhyNone {
-			sentence(b, "  ", "%s: %s", n.ID, n.Why)
+			writeWrapped(b, "  ", "%s: %s", n.ID, n.Why)
 		}
 	}
 }

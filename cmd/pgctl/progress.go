@@ -6,20 +6,21 @@ import (
 	"strings"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// progress tells what a change is at: a line for each step when it begins. In a
-// terminal that line goes on counting until the step has ended.
+// progress prints a line when each step of an operation begins. In a terminal, the line shows a running timer until the
+// step ends.
 type progress struct {
 	w        io.Writer
-	terminal io.Writer                   // behind w
-	size     func() (columns, lines int) // nil: no terminal
+	terminal io.Writer                   // the terminal behind w, without escaping
+	size     func() (columns, lines int) // nil if w is not a terminal
 
-	at    time.Duration // when the step shown last began, since the change began
-	text  string        // of that step; "" before the first
-	since time.Time     // when it was shown
-	shown int           // steps of an operation, shown so far
+	at    time.Duration // start of the current step, relative to the start of the operation
+	text  string        // description of the current step; "" if there is none
+	since time.Time     // when the current step was first printed
+	shown int           // number of steps that showSteps has printed
 }
 
 func newProgress(w io.Writer) *progress {
@@ -30,43 +31,41 @@ func newProgress(w io.Writer) *progress {
 	return p
 }
 
-// elapsed shows in nine characters how long something took: in milliseconds, unless
-// nobody would want them.
-func elapsed(d time.Duration) string {
+// padElapsed formats a duration in nine characters: in milliseconds or, from 1,000 seconds, in seconds.
+func padElapsed(d time.Duration) string {
 	if d >= 1000*time.Second {
 		return fmt.Sprintf("%7d s", d/time.Second)
 	}
 	return fmt.Sprintf("%6d ms", d.Milliseconds())
 }
 
-// shortly is elapsed without the blanks in front.
-func shortly(d time.Duration) string { return strings.TrimLeft(elapsed(d), " ") }
+// formatElapsed is padElapsed without the leading spaces.
+func formatElapsed(d time.Duration) string { return strings.TrimLeft(padElapsed(d), " ") }
 
-// step ends the step before and begins another one, at so long after the change began.
+// step finishes the previous step and begins a new step. at is the time since the operation began.
 func (p *progress) step(at time.Duration, text string) {
 	p.finish(at - p.at)
 	p.at, p.text, p.since = at, text, time.Now()
 	if p.size == nil {
 		words := append(strings.Fields(text), "")
-		words[0] = elapsed(at) + "  " + words[0]
+		words[0] = padElapsed(at) + "  " + words[0]
 		var b strings.Builder
-		wrap(&b, strings.Repeat(" ", len("999999 ms  ")), words[:max(1, len(words)-1)]...)
+		wrapWords(&b, strings.Repeat(" ", len("999999 ms  ")), words[:max(1, len(words)-1)]...)
 		fmt.Fprint(p.w, b.String())
 		return
 	}
 	p.tick()
 }
 
-// steps tells of each step of an operation once, also of those that passed unseen.
-func (p *progress) steps(op failover.Operation, steps []failover.PhaseTime) {
+// showSteps prints each step of an operation once, including steps that ended between two polls.
+func (p *progress) showSteps(op failover.Operation, steps []failover.PhaseTime) {
 	for _, s := range steps[min(p.shown, len(steps)):] {
 		p.step(s.At.Sub(op.Began), stepName(s, op.Epoch))
 		p.shown++
 	}
 }
 
-// stepName is a phase, with whose turn it is, and with its epoch if that is another one
-// than expected.
+// stepName returns the phase and node of a step, and the step's epoch if it differs from epoch.
 func stepName(s failover.PhaseTime, epoch uint64) string {
 	text := strings.TrimRight(string(s.Phase)+" "+string(s.Node), " ")
 	if s.Epoch != epoch {
@@ -75,29 +74,29 @@ func stepName(s failover.PhaseTime, epoch uint64) string {
 	return text
 }
 
-// tick counts on.
+// tick updates the timer of the current step.
 func (p *progress) tick() {
 	if p.size != nil && p.text != "" {
-		p.line("… " + shortly(time.Since(p.since)))
+		p.drawLine("… " + formatElapsed(time.Since(p.since)))
 	}
 }
 
-// finish leaves the line of the last step behind, with how long that took; of the last
-// of all, which takes no time, without.
+// finish completes the current step's line with the step's duration. It omits a zero duration, which the final step
+// has.
 func (p *progress) finish(took time.Duration) {
 	if p.size == nil || p.text == "" {
 		return
 	}
 	note := ""
 	if took > 0 {
-		note = shortly(took)
+		note = formatElapsed(took)
 	}
-	p.line(note)
+	p.drawLine(note)
 	fmt.Fprintln(p.w)
 	p.text = ""
 }
 
-// end leaves the last line as it is.
+// end terminates the current line without redrawing it.
 func (p *progress) end() {
 	if p.size != nil && p.text != "" {
 		fmt.Fprintln(p.w)
@@ -105,10 +104,10 @@ func (p *progress) end() {
 	}
 }
 
-// line draws the step over what its line shows, and never beyond it.
-func (p *progress) line(took string) {
+// drawLine overwrites the current line with the step, truncated to the width of the terminal.
+func (p *progress) drawLine(took string) {
 	columns, _ := p.size()
-	head := elapsed(p.at) + "  "
-	text := cut(escapeControls(p.text), max(8, columns-len(head)-len("  … ")-len("999999 ms")-1))
+	head := padElapsed(p.at) + "  "
+	text := output.Truncate(output.EscapeControls(p.text), max(8, columns-len(head)-len("  … ")-len("999999 ms")-1))
 	fmt.Fprint(p.terminal, "\r"+strings.TrimRight(fmt.Sprintf("%s%-24s  %s", head, text, took), " ")+escClearLine)
 }

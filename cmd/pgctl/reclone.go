@@ -21,41 +21,41 @@ type recloneCmd struct {
 	reasonFlag
 }
 
-// Run shows what would be done, asks, and follows it until the copy streams.
+// Run shows the plan, asks for confirmation, starts the reclone and waits until the new copy streams.
 func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	id := pgcluster.NodeID(c.Node)
 	if c.Cancel {
 		return c.cancel(ctx, env, id)
 	}
-	asking, cancel := env.within(ctx, askTime)
+	asking, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	plan, err := env.ask.PlanReclone(asking, id, c.Discard)
+	plan, err := env.reader.PlanReclone(asking, id, c.Discard)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	if c.DryRun {
 		return showReclone(env, plan)
 	}
 	if !c.Yes && plan.Refused == "" {
 		fmt.Fprint(env.err, recloneText(plan))
-		if err := env.confirmed(ctx, "Replace the data of %s by a copy of those of %s?", id, plan.From); err != nil {
+		if err := env.confirm(ctx, "Replace the data of %s by a copy of those of %s?", id, plan.From); err != nil {
 			return err
 		}
 	}
-	ctx, cancel = env.within(ctx, recloneTime)
+	ctx, cancel = env.withTimeout(ctx, recloneTimeout)
 	defer cancel()
-	a, err := env.act.Reclone(ctx, id, c.Discard, c.Reason)
+	a, err := env.writer.Reclone(ctx, id, c.Discard, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	if c.NoWait {
 		return env.print(a, fmt.Sprintf("%s is being cloned; pgctl status shows how far it is\n", id))
 	}
-	_, err = env.until(ctx, fmt.Sprintf("%s streamed", id), func(now client.Cluster) (bool, string) {
-		n := nodeOf(now, id)
+	_, err = env.pollCluster(ctx, fmt.Sprintf("%s streamed", id), func(now client.Cluster) (bool, string) {
+		n := findNode(now, id)
 		switch {
 		case n.Absent == nil:
-			// This node may be the last to hear of it.
+			// Either the reclone is over, or the responding node has not learned of it yet.
 			return hasEnded(ctx, env, id, a), fmt.Sprintf("%s has not heard of it yet", now.SeenBy)
 		case n.Sync == failover.SyncMember:
 			return false, fmt.Sprintf("commits may still rest on %s", id)
@@ -69,25 +69,24 @@ func (c *recloneCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	return takenBack(ctx, env, id, false)
+	return awaitReturn(ctx, env, id, false)
 }
 
-// hasEnded reports whether an absence that this node does not know is over: its end is in
-// the history.
+// hasEnded reports whether the history records the end of the absence a.
 func hasEnded(ctx context.Context, env *env, id pgcluster.NodeID, a failover.Absence) bool {
-	events, err := env.ask.ClusterHistory(ctx, recent)
+	events, err := env.reader.ClusterHistory(ctx, recentEvents)
 	return err == nil && slices.ContainsFunc(events, func(e failover.Event) bool {
 		return e.Node == id && e.Kind == a.Kind.Ended() && !e.At.Before(a.Since)
 	})
 }
 
 func (c *recloneCmd) cancel(ctx context.Context, env *env, id pgcluster.NodeID) error {
-	ctx, cancel := env.within(ctx, nodeTime)
+	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
-	if err := env.act.CancelReclone(ctx, id, c.Reason); err != nil {
-		return notDone(err)
+	if err := env.writer.CancelReclone(ctx, id, c.Reason); err != nil {
+		return explainChangeError(err)
 	}
-	return takenBack(ctx, env, id, c.NoWait)
+	return awaitReturn(ctx, env, id, c.NoWait)
 }
 
 func showReclone(env *env, plan client.ReclonePlan) error {
@@ -112,28 +111,28 @@ func showReclone(env *env, plan client.ReclonePlan) error {
 func recloneText(p client.ReclonePlan) string {
 	var b strings.Builder
 	if p.Refused != "" {
-		sentence(&b, "  ", "reclone of %s refused: %s", p.Node, p.Refused)
+		writeWrapped(&b, "  ", "reclone of %s refused: %s", p.Node, p.Refused)
 		return b.String()
 	}
-	sentence(&b, "  ", "reclone of %s from %s: %s to copy, %s free on %s", p.Node, p.From, sizeOf(p.Bytes), sizeOf(p.Free), p.Node)
+	writeWrapped(&b, "  ", "reclone of %s from %s: %s to copy, %s free on %s", p.Node, p.From, formatSizeOrUnknown(p.Bytes), formatSizeOrUnknown(p.Free), p.Node)
 	if p.Discard {
-		sentence(&b, "  ", "the data that are there (%s) are deleted before", sizeOf(p.Old))
+		writeWrapped(&b, "  ", "the data that are there (%s) are deleted before", formatSizeOrUnknown(p.Old))
 	} else {
-		sentence(&b, "  ", "the data that are there (%s) are kept aside until the copy streams", sizeOf(p.Old))
+		writeWrapped(&b, "  ", "the data that are there (%s) are kept aside until the copy streams", formatSizeOrUnknown(p.Old))
 	}
 	for _, a := range p.Aside {
-		sentence(&b, "  ", "WAL that was set aside at %s stays: %s in %s", a.At.UTC().Format(pauseEnd), bytes(a.Bytes), a.Path)
+		writeWrapped(&b, "  ", "WAL that was set aside at %s stays: %s in %s", a.At.UTC().Format(timeLayout), formatBytes(a.Bytes), a.Path)
 	}
-	sentence(&b, "  ", "sync set meanwhile: %s", p.Sync)
+	writeWrapped(&b, "  ", "sync set meanwhile: %s", p.Sync)
 	for _, loss := range p.IfDies {
-		sentence(&b, "  ", "if %s dies meanwhile: %s", loss.Node, loss.Outcome)
+		writeWrapped(&b, "  ", "if %s dies meanwhile: %s", loss.Node, loss.Outcome)
 	}
 	return b.String()
 }
 
-func sizeOf(n uint64) string {
+func formatSizeOrUnknown(n uint64) string {
 	if n == 0 {
 		return "? bytes"
 	}
-	return bytes(int64(min(n, 1<<62)))
+	return formatBytes(int64(min(n, 1<<62)))
 }

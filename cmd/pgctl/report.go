@@ -7,26 +7,27 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// epochReport is all that is known of one epoch.
+// epochReport formats the full report of one epoch. events are the epoch's events, and all is the whole history.
 func epochReport(epoch uint64, events, all []failover.Event) string {
 	var b strings.Builder
 	heading := fmt.Sprintf("epoch %d", epoch)
-	if i := slices.IndexFunc(all, func(e failover.Event) bool { return opens(e) && e.Epoch == epoch }); i >= 0 {
+	if i := slices.IndexFunc(all, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch == epoch }); i >= 0 {
 		e := all[i]
 		until := "is primary since"
 		end := ""
-		if j := slices.IndexFunc(all, func(e failover.Event) bool { return opens(e) && e.Epoch > epoch }); j >= 0 {
+		if j := slices.IndexFunc(all, func(e failover.Event) bool { return opensEpoch(e) && e.Epoch > epoch }); j >= 0 {
 			until = "was primary from"
-			end = fmt.Sprintf(" to %s (then %s, epoch %d)", all[j].At.UTC().Format(pauseEnd), all[j].Node, all[j].Epoch)
+			end = fmt.Sprintf(" to %s (then %s, epoch %d)", all[j].At.UTC().Format(timeLayout), all[j].Node, all[j].Epoch)
 		}
-		heading += fmt.Sprintf(": %s %s %s%s", e.Node, until, e.At.UTC().Format(pauseEnd), end)
+		heading += fmt.Sprintf(": %s %s %s%s", e.Node, until, e.At.UTC().Format(timeLayout), end)
 	} else if events[0].Epoch != epoch {
 		heading += ": was never opened"
 	}
-	sentence(&b, "  ", "%s", heading)
+	writeWrapped(&b, "  ", "%s", heading)
 	for _, e := range events {
 		b.WriteByte('\n')
 		b.WriteString(eventReport(e))
@@ -34,79 +35,78 @@ func epochReport(epoch uint64, events, all []failover.Event) string {
 	return b.String()
 }
 
-// opens reports whether e is the end of an operation that made a primary.
-func opens(e failover.Event) bool {
+// opensEpoch reports whether e completed an operation that opened a primary for writes.
+func opensEpoch(e failover.Event) bool {
 	n := len(e.Steps)
 	return n > 0 && e.Steps[n-1].Phase == failover.PhaseOpen
 }
 
-// eventHead is a line with when and what.
-func eventHead(e failover.Event) string {
-	out := fmt.Sprintf("%s  epoch %d  %s %s", e.At.UTC().Format("2006-01-02 15:04:05.000Z"), e.Epoch, e.Kind, moved(e))
-	if took := tookText(e); took != "" {
+// eventHeading formats the time, epoch, kind, nodes and duration of an event.
+func eventHeading(e failover.Event) string {
+	out := fmt.Sprintf("%s  epoch %d  %s %s", e.At.UTC().Format("2006-01-02 15:04:05.000Z"), e.Epoch, e.Kind, formatEventNodes(e))
+	if took := formatEventDuration(e); took != "" {
 		out = strings.TrimRight(out, " ") + ", took " + took
 	}
 	if out = strings.TrimRight(out, " "); utf8.RuneCountInString(out) <= width {
 		return out + "\n"
 	}
 	var b strings.Builder
-	sentence(&b, "    ", "%s", out)
+	writeWrapped(&b, "    ", "%s", out)
 	return b.String()
 }
 
-// tookText says how long e took. What has no phases to compare it with, and took long,
-// needs no milliseconds.
-func tookText(e failover.Event) string {
+// formatEventDuration returns how long e took. It omits the milliseconds for a long event without phases.
+func formatEventDuration(e failover.Event) string {
 	switch {
 	case e.Took <= 0:
 		return ""
 	case len(e.Steps) == 0 && e.Took >= 10*time.Second:
 		return fmt.Sprintf("%d s", e.Took/time.Second)
 	}
-	return shortly(e.Took)
+	return formatElapsed(e.Took)
 }
 
-// eventText is an event: when and what, why and, if it passed through phases, how
-// long each took.
+// eventText formats an event with its heading, its reason and the duration of each phase.
 func eventText(e failover.Event) string {
 	var b strings.Builder
-	b.WriteString(eventHead(e))
-	sentence(&b, "    ", "    %s", e.Reason)
+	b.WriteString(eventHeading(e))
+	writeWrapped(&b, "    ", "    %s", e.Reason)
 	if len(e.Steps) > 0 {
-		sentence(&b, "    ", "    %s", phases(e))
+		writeWrapped(&b, "    ", "    %s", formatPhases(e))
 	}
-	if text := pauseText(e); text != "" {
-		sentence(&b, "    ", "    %s", text)
+	if text := writePauseText(e); text != "" {
+		writeWrapped(&b, "    ", "    %s", text)
 	}
 	return b.String()
 }
 
-// phases tells how long each phase of e took. The last one of an operation that
-// reached its end is the opening itself.
-func phases(e failover.Event) string {
+// formatPhases lists the phases of e with their durations. The last phase of a completed operation is open, which has
+// no duration.
+func formatPhases(e failover.Event) string {
 	var out []string
 	for i := range e.Steps {
-		text := stepOf(e, i)
-		if took := stepTook(e, i); took > 0 {
-			text += " " + shortly(took)
+		text := eventStepName(e, i)
+		if took := stepDuration(e, i); took > 0 {
+			text += " " + formatElapsed(took)
 		}
 		out = append(out, text)
 	}
 	return strings.Join(out, ", ")
 }
 
-// soFar tells how long the phases of an operation took that are over, and which is not.
-func soFar(op failover.Operation) string {
-	return phases(failover.Event{Steps: op.Steps, At: op.Steps[len(op.Steps)-1].At})
+// formatPhasesSoFar lists the completed phases of a running operation with their durations, followed by the current
+// phase.
+func formatPhasesSoFar(op failover.Operation) string {
+	return formatPhases(failover.Event{Steps: op.Steps, At: op.Steps[len(op.Steps)-1].At})
 }
 
-// stepOf names step i of e.
-func stepOf(e failover.Event, i int) string {
+// eventStepName returns the name of step i of e.
+func eventStepName(e failover.Event, i int) string {
 	return stepName(e.Steps[i], e.Steps[max(0, i-1)].Epoch)
 }
 
-// stepTook is how long step i of e lasted.
-func stepTook(e failover.Event, i int) time.Duration {
+// stepDuration returns how long step i of e lasted.
+func stepDuration(e failover.Event, i int) time.Duration {
 	end := e.At
 	if i+1 < len(e.Steps) {
 		end = e.Steps[i+1].At
@@ -114,58 +114,58 @@ func stepTook(e failover.Event, i int) time.Duration {
 	return end.Sub(e.Steps[i].At)
 }
 
-// pauseText says for how long nobody could write, if e made that so.
-func pauseText(e failover.Event) string {
+// writePauseText describes how long e paused writes. It returns "" if e did not pause writes.
+func writePauseText(e failover.Event) string {
 	i := slices.IndexFunc(e.Steps, func(s failover.PhaseTime) bool {
 		return s.Phase == failover.PhaseStop || s.Phase == failover.PhaseRecruit || s.Phase == failover.PhasePromote
 	})
 	if i < 0 {
 		return ""
 	}
-	text := "writes paused for " + shortly(e.At.Sub(e.Steps[i].At))
+	text := "writes paused for " + formatElapsed(e.At.Sub(e.Steps[i].At))
 	switch {
 	case e.Unwell > 0:
-		text += fmt.Sprintf(" after the decision, and for up to %s before it", shortly(e.Unwell))
+		text += fmt.Sprintf(" after the decision, and for up to %s before it", formatElapsed(e.Unwell))
 	case e.Steps[i].Phase == failover.PhaseRecruit:
 		text += ", counted from the decision"
 	}
 	return text
 }
 
-// eventReport is an event with all that is known of it.
+// eventReport formats an event with all its details.
 func eventReport(e failover.Event) string {
 	var b strings.Builder
-	b.WriteString(eventHead(e))
-	if e.SetAside == nil { // which has more to say
-		sentence(&b, "    ", "  why: %s", e.Reason)
+	b.WriteString(eventHeading(e))
+	if e.SetAside == nil { // The "set aside" line below replaces the reason.
+		writeWrapped(&b, "    ", "  why: %s", e.Reason)
 	}
 	for _, seen := range e.Evidence {
-		sentence(&b, "    ", "  seen: %s", seen)
+		writeWrapped(&b, "    ", "  seen: %s", seen)
 	}
 	if len(e.Steps) > 0 {
 		b.WriteString("  phases:\n")
 		rows := [][]string{}
 		for i, s := range e.Steps {
 			took := ""
-			if d := stepTook(e, i); d > 0 {
-				took = elapsed(d)
+			if d := stepDuration(e, i); d > 0 {
+				took = padElapsed(d)
 			}
-			rows = append(rows, []string{"  " + elapsed(s.At.Sub(e.Steps[0].At)), stepOf(e, i), took})
+			rows = append(rows, []string{"  " + padElapsed(s.At.Sub(e.Steps[0].At)), eventStepName(e, i), took})
 		}
-		table(&b, rows)
+		b.WriteString(output.FormatTable(rows))
 	}
-	if text := pauseText(e); text != "" {
-		sentence(&b, "    ", "  %s", text)
+	if text := writePauseText(e); text != "" {
+		writeWrapped(&b, "    ", "  %s", text)
 	}
 	if e.Lost != nil {
-		sentence(&b, "    ", "  lost: %s", e.Lost)
+		writeWrapped(&b, "    ", "  lost: %s", e.Lost)
 	}
 	if a := e.SetAside; a != nil {
 		to := "an end that is not known"
 		if a.To != 0 {
 			to = a.To.String()
 		}
-		sentence(&b, "    ", "  set aside: %s (%d bytes) of WAL that the cluster never had, from %s to %s, kept on %s in %s", bytes(a.Bytes), a.Bytes, a.From, to, e.Node, a.Path)
+		writeWrapped(&b, "    ", "  set aside: %s (%d bytes) of WAL that the cluster never had, from %s to %s, kept on %s in %s", formatBytes(a.Bytes), a.Bytes, a.From, to, e.Node, a.Path)
 	}
 	return b.String()
 }

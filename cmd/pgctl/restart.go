@@ -16,7 +16,7 @@ type restartCmd struct {
 	reasonFlag
 }
 
-// Run restarts PostgreSQL and follows that to its end.
+// Run restarts PostgreSQL and waits for the restart to finish.
 func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	if (c.Node == "") != c.All {
 		return errors.New("name a node, or --all")
@@ -26,18 +26,18 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 		what = "all nodes, one after the other"
 	}
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Restart PostgreSQL on %s?\nWhen it comes to the primary, writes pause for a moment.", what); err != nil {
+		if err := env.confirm(ctx, "Restart PostgreSQL on %s?\nWhen it comes to the primary, writes pause for a moment.", what); err != nil {
 			return err
 		}
 	}
-	ctx, cancel := env.within(ctx, nodeTime)
+	ctx, cancel := env.withTimeout(ctx, nodeTimeout)
 	defer cancel()
-	op, err := env.act.RestartCluster(ctx, pgcluster.NodeID(c.Node), c.Reason)
+	op, err := env.writer.RestartCluster(ctx, pgcluster.NodeID(c.Node), c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	fmt.Fprintf(env.err, "restart of %s\n", what)
-	event, err := awaitAll(ctx, env, op)
+	event, err := awaitRestart(ctx, env, op)
 	if err != nil {
 		return err
 	}
@@ -50,17 +50,17 @@ func (c *restartCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// awaitAll returns the last event of a restart: when the primary has moved, what is left
-// of it goes on as another operation.
-func awaitAll(ctx context.Context, env *env, op failover.Operation) (failover.Event, error) {
+// awaitRestart returns the last event of a restart. After the primary role has moved, the rest of the restart continues
+// as a new operation.
+func awaitRestart(ctx context.Context, env *env, op failover.Operation) (failover.Event, error) {
 	for {
-		event, err := await(ctx, env, op)
+		event, err := awaitOperation(ctx, env, op)
 		if err != nil || event.Kind != string(failover.KindRestart) {
 			return event, err
 		}
-		now, err := env.ask.Cluster(ctx)
+		now, err := env.reader.Cluster(ctx)
 		if err != nil || now.Op == nil || now.Op.Kind != failover.KindRestart || now.Op.ID == op.ID {
-			return event, nil //nolint:nilerr // what was awaited has happened
+			return event, nil //nolint:nilerr // the awaited operation has completed
 		}
 		op = *now.Op
 	}

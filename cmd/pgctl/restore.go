@@ -31,7 +31,7 @@ type restoreCmd struct {
 	reasonFlag
 }
 
-// Run restores beside the cluster, or in its place.
+// Run restores a backup into a local directory, or replaces the data of the whole cluster.
 func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	target, err := c.Target(time.Local)
 	switch {
@@ -46,17 +46,15 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 		if err != nil {
 			return err
 		}
-		return c.look(ctx, env, c.Rescue(plan, k, target, env.err), nil)
+		return c.restoreToDirectory(ctx, env, c.Rescue(plan, k, target, env.err), nil)
 	}
-	s, err := env.backups(ctx)
+	s, err := env.fetchBackupStatus(ctx)
 	if err != nil {
 		return err
 	}
-	asking, cancel := env.within(ctx, repositoryTime)
-	defer cancel()
-	p, err := client.BackupsOf(env.act).Preview(asking, c.Repository, target)
+	p, err := previewRestore(ctx, env, c.Repository, target)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	switch {
 	case c.Cluster && len(p.Tablespaces) > 0:
@@ -64,7 +62,7 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 	case c.DryRun:
 		return env.print(p, previewText(p, c.Cluster)+"Nothing was done.\n")
 	case c.Cluster:
-		return c.replace(ctx, env, p)
+		return c.restoreCluster(ctx, env, p)
 	}
 	if _, err := os.Stat(c.SecretFile); err != nil && len(s.Plan.Keys()) > 0 {
 		return fmt.Errorf("%w\nThe keys are on the hosts: run this on one, as root or postgres; --secret-file says where its files are, and --kit does without", err)
@@ -74,28 +72,42 @@ func (c *restoreCmd) Run(ctx context.Context, env *env) error {
 		return err
 	}
 	fmt.Fprint(env.err, previewText(p, false))
-	return c.look(ctx, env, c.Rescue(*s.Plan, k, p.Target, env.err), p.Tablespaces)
+	return c.restoreToDirectory(ctx, env, c.Rescue(*s.Plan, k, p.Target, env.err), p.Tablespaces)
+}
+
+// previewRestore returns the preview of a restore, and continues the search for a restore point until that search ends.
+func previewRestore(ctx context.Context, env *env, repository int, target pgcluster.RestoreTarget) (pgcluster.RestorePreview, error) {
+	for {
+		asking, cancel := env.withTimeout(ctx, repositoryTimeout)
+		p, err := env.writer.Backups().Preview(asking, repository, target)
+		cancel()
+		if err != nil || p.Target.Searched == 0 {
+			return p, err
+		}
+		target = p.Target
+		fmt.Fprintf(env.err, "searching for %s: not in the WAL after %s\n", target, target.Searched)
+	}
 }
 
 func previewText(p pgcluster.RestorePreview, cluster bool) string {
 	var b strings.Builder
-	sentence(&b, "  ", "To %s: backup %s (%s, of %s), then the WAL of timeline %d.", p.Target, p.Backup.Name, bytes(p.Backup.Bytes), p.Backup.Ended.Format(pauseEnd), p.Target.Timeline)
+	writeWrapped(&b, "  ", "To %s: backup %s (%s, of %s), then the WAL of timeline %d.", p.Target, p.Backup.Name, formatBytes(p.Backup.Bytes), p.Backup.Ended.Format(timeLayout), p.Target.Timeline)
 	if p.Warning != "" {
-		sentence(&b, "  ", "warning: %s", p.Warning)
+		writeWrapped(&b, "  ", "warning: %s", p.Warning)
 	}
 	if !cluster {
 		return b.String()
 	}
-	sentence(&b, "  ", "LOST is all that was written after that, and until the cluster is closed, in ALL databases: %s; roles, too.", strings.Join(p.Databases, ", "))
+	writeWrapped(&b, "  ", "LOST is all that was written after that, and until the cluster is closed, in ALL databases: %s; roles, too.", strings.Join(p.Databases, ", "))
 	if p.Rows != nil {
-		sentence(&b, "  ", "In xpd so far: %s, %s and %s. Those units may get other treatments, and people who were deleted since are back.",
+		writeWrapped(&b, "  ", "In xpd so far: %s, %s and %s. Those units may get other treatments, and people who were deleted since are back.",
 			words.Counted(p.Rows["assignment"], "assignment"), words.Counted(p.Rows["exposure"], "exposure"), words.Counted(p.Rows["event"], "event"))
 	}
-	sentence(&b, "  ", "The cluster serves while a node restores. Then nobody is served until a second node has a copy. Logical slots end.")
+	writeWrapped(&b, "  ", "The cluster serves while a node restores. Then nobody is served until a second node has a copy. Logical slots end.")
 	return b.String()
 }
 
-func (c *restoreCmd) look(ctx context.Context, env *env, r backup.Rescue, live map[string]string) error {
+func (c *restoreCmd) restoreToDirectory(ctx context.Context, env *env, r backup.Rescue, live map[string]string) error {
 	done, err := r.Look(ctx, c.To, live)
 	if err != nil && ctx.Err() != nil {
 		return errors.New("interrupted: nothing is left of the copy")
@@ -121,21 +133,21 @@ When you are done:
 `, done.Reached(), word(c.To), as, word(done.BinDir), word(done.Data)))
 }
 
-func (c *restoreCmd) replace(ctx context.Context, env *env, p pgcluster.RestorePreview) error {
+func (c *restoreCmd) restoreCluster(ctx context.Context, env *env, p pgcluster.RestorePreview) error {
 	fmt.Fprint(env.err, previewText(p, true))
 	if c.Primary == "" {
-		c.Primary = env.question(ctx, "To go on, type the name of the primary (pgctl status): ")
+		c.Primary = env.prompt(ctx, "To go on, type the name of the primary (pgctl status): ")
 	}
 	if c.Primary == "" {
 		return errors.New("not confirmed: nothing was done (--primary NODE does not ask)")
 	}
-	asking, cancel := env.within(ctx, changeTime)
+	asking, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	s, err := client.BackupsOf(env.act).Restore(asking, pgcluster.NodeID(c.Primary), c.Repository, p.Target, c.Reason)
+	s, err := env.writer.Backups().Restore(asking, pgcluster.NodeID(c.Primary), c.Repository, p.Target, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
-	ctx, cancel = env.within(ctx, recloneTime)
+	ctx, cancel = env.withTimeout(ctx, recloneTimeout)
 	defer cancel()
 	run, err := awaitJob(ctx, env, *s.Job)
 	if err != nil && ctx.Err() != nil {
@@ -151,20 +163,23 @@ func (c *restoreCmd) replace(ctx context.Context, env *env, p pgcluster.RestoreP
 	if event.Kind != string(failover.KindRestore) {
 		return fmt.Errorf("the cluster has the data that it had: %s", event.Reason)
 	}
+	if run.Warning != "" {
+		fmt.Fprintf(env.err, "WARNING: %s.\n", run.Warning)
+	}
 	return env.print(event, eventText(event)+"Writes are open. The other nodes copy the data by themselves, and a full backup follows.\n")
 }
 
-// awaitRestored returns the event in which the cluster was opened after a restore's job.
+// awaitRestored waits until the cluster reopens after a restore job, and returns the corresponding event.
 func awaitRestored(ctx context.Context, env *env, run failover.BackupRun) (failover.Event, error) {
 	var event failover.Event
-	_, err := env.until(ctx, "the cluster was open again", func(now client.Cluster) (bool, string) {
+	_, err := env.pollCluster(ctx, "the cluster was open again", func(now client.Cluster) (bool, string) {
 		if op := now.Op; op != nil && op.Kind == failover.KindRestore {
 			if op.Phase == failover.PhaseBarrier {
 				return false, "the others copy the data of " + string(op.To)
 			}
 			return false, "the cluster is closed: " + string(op.Phase)
 		}
-		events, _ := env.ask.ClusterHistory(ctx, recent) // the next look asks again
+		events, _ := env.reader.ClusterHistory(ctx, recentEvents) // After an error, the next poll retries.
 		i := slices.IndexFunc(events, func(e failover.Event) bool {
 			return len(e.Steps) > 0 && e.Steps[0].Phase == failover.PhaseClose && e.Steps[0].At.Equal(run.Ended)
 		})

@@ -10,22 +10,23 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
+
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 )
 
-// What terminals are told. All that are in use know these; TERM=dumb does not, and
-// is written to as a file is.
+// ANSI escape sequences. All current terminals support them, except for TERM=dumb, which pgctl treats like a file.
 const (
 	escHome       = "\x1b[H"
-	escClearLine  = "\x1b[K" // from the cursor on
+	escClearLine  = "\x1b[K" // clears from the cursor to the end of the line
 	escClearBelow = "\x1b[J"
-	escEnter      = "\x1b[?1049h\x1b[?25l" // another screen, no cursor
+	escEnter      = "\x1b[?1049h\x1b[?25l" // switches to the alternate screen and hides the cursor
 	escLeave      = "\x1b[?25h\x1b[?1049l"
 	escReset      = "\x1b[0m"
 )
 
 // terminalOf returns the terminal behind w, if there is one whose cursor can be moved.
 func terminalOf(w any) (*os.File, bool) {
-	if e, ok := w.(escaping); ok {
+	if e, ok := w.(escapingWriter); ok {
 		w = e.w
 	}
 	f, ok := w.(*os.File)
@@ -35,17 +36,17 @@ func terminalOf(w any) (*os.File, bool) {
 	return f, true
 }
 
-// emphasis returns how what w shows is made to stand out by the exit code that it
-// stands for: by colour in a terminal, unless NO_COLOR is set. The words say the same.
-func emphasis(w io.Writer) func(text string, code int) string {
+// newHighlighter returns a function that colors a verdict according to its exit code. The function changes nothing if w
+// is not a terminal or NO_COLOR is set. Color never carries information that the text lacks.
+func newHighlighter(w io.Writer) func(text string, code int) string {
 	if _, ok := terminalOf(w); !ok || os.Getenv("NO_COLOR") != "" {
 		return func(text string, _ int) string { return text }
 	}
-	return colour
+	return colorize
 }
 
-// colour paints what comes before the first colon of text.
-func colour(text string, code int) string {
+// colorize colors the text before the first colon according to an exit code.
+func colorize(text string, code int) string {
 	paint, known := map[int]string{exitOK: "32", exitDegraded: "33", exitNoWrites: "31", exitUnknown: "35"}[code]
 	head, rest, ok := strings.Cut(text, ":")
 	if !ok || !known {
@@ -54,14 +55,14 @@ func colour(text string, code int) string {
 	return "\x1b[1;" + paint + "m" + head + escReset + ":" + rest
 }
 
-// screen is a terminal that is drawn again and again.
+// screen is a terminal that is redrawn repeatedly.
 type screen struct {
 	w    io.Writer
 	size func() (columns, lines int)
 }
 
-// draw shows what fits of lines, in one write and over what is there, so that nothing
-// flickers. Paint, if set, is applied to each line that was cut to fit.
+// draw shows as many lines as fit. It overwrites the previous content in a single write to avoid flicker. paint is
+// applied to each line after truncation.
 func (s screen) draw(lines []string, paint func(i int, line string) string) error {
 	columns, height := s.size()
 	if more := len(lines) - height; more > 0 && height > 1 {
@@ -71,16 +72,16 @@ func (s screen) draw(lines []string, paint func(i int, line string) string) erro
 	b.WriteString(escHome)
 	for i, line := range lines[:min(len(lines), height)] {
 		if i > 0 {
-			b.WriteString("\r\n") // the terminal is raw
+			b.WriteString("\r\n") // Raw mode needs an explicit carriage return.
 		}
-		b.WriteString(paint(i, cut(escapeControls(line), columns)) + escClearLine)
+		b.WriteString(paint(i, output.Truncate(output.EscapeControls(line), columns)) + escClearLine)
 	}
 	b.WriteString(escClearBelow)
 	_, err := io.WriteString(s.w, b.String())
 	return err
 }
 
-// terminalSize returns how large a terminal is, each time that it is asked.
+// terminalSize returns a function that reports the current size of the terminal.
 func terminalSize(f *os.File) func() (columns, lines int) {
 	return func() (int, int) {
 		columns, lines, err := term.GetSize(int(f.Fd()))
@@ -91,9 +92,9 @@ func terminalSize(f *os.File) func() (columns, lines int) {
 	}
 }
 
-// keysOf returns what is typed at in, key by key, and how to give the terminal back.
-// Where in is no terminal nobody types.
-func keysOf(in any) (keys <-chan byte, restore func(), err error) {
+// captureKeys puts the terminal in raw mode, and returns a channel of key presses and a function that restores the
+// terminal. If in is not a terminal, the channel is nil.
+func captureKeys(in any) (keys <-chan byte, restore func(), err error) {
 	f, ok := terminalOf(in)
 	if !ok {
 		return nil, func() {}, nil
@@ -121,8 +122,8 @@ func keysOf(in any) (keys <-chan byte, restore func(), err error) {
 	}), nil
 }
 
-// readKeys reads a terminal until another file can be read, too: nothing else ends a read
-// of a terminal. What is typed later is left to whoever reads next.
+// readKeys sends key presses from fd to out until the descriptor end becomes readable. It polls both descriptors
+// because a terminal read cannot be canceled. Later input is left for the next reader.
 func readKeys(fd, end int, out chan<- byte) {
 	for buf := make([]byte, 1); ; {
 		ready := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}, {Fd: int32(end), Events: unix.POLLIN}} //nolint:gosec // file descriptors
@@ -136,10 +137,10 @@ func readKeys(fd, end int, out chan<- byte) {
 		}
 		select {
 		case out <- buf[0]:
-		default: // somebody leans on the keyboard
+		default: // Drop the key if the buffer is full.
 		}
 	}
 }
 
-// quits reports whether a key ends what a terminal shows: q, Ctrl-C or Ctrl-D.
-func quits(key byte) bool { return key == 'q' || key == 'Q' || key == 3 || key == 4 }
+// isQuitKey reports whether key is q, Ctrl-C or Ctrl-D.
+func isQuitKey(key byte) bool { return key == 'q' || key == 'Q' || key == 3 || key == 4 }

@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// settingsCmd is what people choose for the whole cluster.
+// settingsCmd shows and changes the cluster-wide settings.
 type settingsCmd struct {
 	Show settingsShowCmd `cmd:"" default:"1" help:"Show the settings of the whole cluster."`
 	Set  settingsSetCmd  `cmd:"" help:"Change settings of the whole cluster."`
@@ -24,13 +24,13 @@ type settingsShowCmd struct{}
 
 // Run prints the settings.
 func (c *settingsShowCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	s, err := env.ask.ClusterSettings(ctx)
+	s, err := env.reader.ClusterSettings(ctx)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
-	return env.print(s, settingsText(s)+applied(s))
+	return env.print(s, settingsText(s)+rolloutText(s))
 }
 
 func settingsText(s client.ClusterSettings) string {
@@ -43,8 +43,8 @@ func settingsText(s client.ClusterSettings) string {
 	if s.Mode == failover.ModeAvailable {
 		what = "writes go on with fewer standbys, in the end with none"
 	}
-	sentence(&b, "  ", "mode: %s (%s)", s.Mode, what)
-	sentence(&b, "  ", "%s", k)
+	writeWrapped(&b, "  ", "mode: %s (%s)", s.Mode, what)
+	writeWrapped(&b, "  ", "%s", k)
 	for _, name := range slices.Sorted(maps.Keys(s.Postgres)) {
 		fmt.Fprintf(&b, "%s = %s\n", name, s.Postgres[name])
 	}
@@ -60,73 +60,72 @@ type settingsSetCmd struct {
 	reasonFlag
 }
 
-// Run changes the settings and returns once they are in force as far as that goes without
-// a restart. It asks before writes may be acknowledged on fewer nodes.
+// Run changes the settings and waits until they are in effect, except for settings that need a restart. It asks for
+// confirmation if writes could then be acknowledged by fewer nodes.
 func (c *settingsSetCmd) Run(ctx context.Context, env *env) error {
-	change, err := c.change()
+	change, err := c.buildChange()
 	if err != nil {
 		return err
 	}
-	before, err := c.before(ctx, env)
+	before, err := c.fetchPrevious(ctx, env)
 	if err != nil {
 		return err
 	}
 	if err := c.confirm(ctx, env, before); err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, switchoverTime)
+	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	s, err := env.act.ChangeClusterSettings(ctx, change)
+	s, err := env.writer.ChangeClusterSettings(ctx, change)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	if c.NoWait {
 		return env.print(s, settingsText(s)+"every node takes them by itself; pgctl settings shows how far they are\n")
 	}
 	overtaken := false
-	now, err := lookUntil(ctx, env, "the settings were in force", env.ask.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
-		overtaken = neither(now, s, before, change)
-		missing := notInForce(now, s, change)
+	now, err := pollUntil(ctx, env, "the settings were in force", env.reader.ClusterSettings, func(now client.ClusterSettings) (bool, string) {
+		overtaken = isSuperseded(now, s, before, change)
+		missing := describePending(now, s, change)
 		return overtaken || missing == "", missing
 	})
 	if err != nil {
 		return err
 	}
-	if err := env.print(now, settingsText(now)+applied(now)); err != nil {
+	if err := env.print(now, settingsText(now)+rolloutText(now)); err != nil {
 		return err
 	}
 	if overtaken {
 		return fmt.Errorf("somebody else has changed k or mode since, and that counts\npgctl audit shows who")
 	}
-	if name := refused(now, change); name != "" {
+	if name := findRejectedSetting(now, change); name != "" {
 		return fmt.Errorf("PostgreSQL does not take %s and runs without it\n"+
 			"pgctl settings set %s=VALUE gives another value, %s= takes it back", name, name, name)
 	}
 	return nil
 }
 
-// before returns the settings that k and mode are changed from; of a change of neither,
-// nothing.
-func (c *settingsSetCmd) before(ctx context.Context, env *env) (client.ClusterSettings, error) {
+// fetchPrevious returns the current settings if the command changes k or the mode, and the zero value otherwise.
+func (c *settingsSetCmd) fetchPrevious(ctx context.Context, env *env) (client.ClusterSettings, error) {
 	if c.K < 0 && c.Mode == "" {
 		return client.ClusterSettings{}, nil
 	}
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	s, err := env.ask.ClusterSettings(ctx)
+	s, err := env.reader.ClusterSettings(ctx)
 	if err != nil {
-		return s, env.unanswered(err)
+		return s, env.explainReadError(err)
 	}
 	return s, nil
 }
 
-// confirm returns nil if nothing that is acknowledged gets less safe, or if somebody says y.
+// confirm asks for confirmation if the change reduces the durability of acknowledged writes.
 func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.ClusterSettings) error {
 	if c.Yes {
 		return nil
 	}
 	if c.Mode == string(failover.ModeAvailable) {
-		return env.confirmed(ctx, "Go on with mode available?\nAn acknowledged write may then be on one node only, and lost with it.")
+		return env.confirm(ctx, "Go on with mode available?\nAn acknowledged write may then be on one node only, and lost with it.")
 	}
 	if c.K < 0 || c.K == before.K {
 		return nil
@@ -140,22 +139,23 @@ func (c *settingsSetCmd) confirm(ctx context.Context, env *env, before client.Cl
 		to = "by default"
 	}
 	now := ""
-	if before.Nodes != nil { // by an xpd that says what k comes to
+	if before.Nodes != nil { // An older xpd reports neither Nodes nor KWanted.
 		if k >= before.KWanted {
 			return nil
 		}
 		now = fmt.Sprintf(" It is %d now.", before.KWanted)
 	}
-	return env.confirmed(ctx, "Go on with k %s?%s\nAn acknowledged write may then be on fewer nodes.", to, now)
+	return env.confirm(ctx, "Go on with k %s?%s\nAn acknowledged write may then be on fewer nodes.", to, now)
 }
 
-// defaultK is what k 0 comes to: half of the nodes that may be waited for.
+// defaultK returns the value that --k 0 stands for: half of the nodes that are eligible for the sync set, and at least
+// 1.
 func defaultK(ctx context.Context, env *env) (int, error) {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.ask.Cluster(ctx)
+	cluster, err := env.reader.Cluster(ctx)
 	if err != nil {
-		return 0, env.unanswered(err)
+		return 0, env.explainReadError(err)
 	}
 	n := 0
 	for _, m := range cluster.Members {
@@ -166,16 +166,17 @@ func defaultK(ctx context.Context, env *env) (int, error) {
 	return max(1, n/2), nil
 }
 
-// neither reports whether of what change names something is neither what it was before
-// nor what the change, accepted as s, made it: somebody else was there since.
-func neither(now, s, before client.ClusterSettings, change client.SettingsChange) bool {
-	return change.K != nil && now.K != s.K && now.K != before.K ||
-		change.Mode != nil && now.Mode != s.Mode && now.Mode != before.Mode
+// isSuperseded reports whether another user has changed k or the mode since change was accepted as s. In that case, the
+// value in now matches neither before nor s.
+func isSuperseded(now, s, before client.ClusterSettings, change client.SettingsChange) bool {
+	otherK := change.K != nil && now.K != s.K && now.K != before.K
+	otherMode := change.Mode != nil && now.Mode != s.Mode && now.Mode != before.Mode
+	return otherK || otherMode
 }
 
-// notInForce says what of a change that was accepted as s the cluster has not done yet, by
-// what a node says now; "" if it has. Nodes that are silent follow when they are back.
-func notInForce(now, s client.ClusterSettings, change client.SettingsChange) string {
+// describePending describes the part of change, accepted as s, that is not yet in effect according to now. It returns
+// "" if nothing is pending. Unreachable nodes are ignored, because they apply the settings when they return.
+func describePending(now, s client.ClusterSettings, change client.SettingsChange) string {
 	if now.Version < s.Version || change.K != nil && now.K != s.K || change.Mode != nil && now.Mode != s.Mode {
 		return "the node that answers has not heard of it yet"
 	}
@@ -194,9 +195,9 @@ func notInForce(now, s client.ClusterSettings, change client.SettingsChange) str
 	return ""
 }
 
-// refused returns the name of a setting of change that some PostgreSQL does not take, or
-// "". What a silent node said last was of the settings before.
-func refused(now client.ClusterSettings, change client.SettingsChange) string {
+// findRejectedSetting returns the name of a setting in change that a PostgreSQL server rejects, or "". Unreachable
+// nodes are ignored, because their last report predates the change.
+func findRejectedSetting(now client.ClusterSettings, change client.SettingsChange) string {
 	for _, name := range slices.Sorted(maps.Keys(change.Postgres)) {
 		for _, n := range now.Nodes {
 			if !n.Silent && slices.ContainsFunc(n.Refused, func(r string) bool { return strings.HasPrefix(r, name+"=") }) {
@@ -207,17 +208,17 @@ func refused(now client.ClusterSettings, change client.SettingsChange) string {
 	return ""
 }
 
-// applied says what keeps nodes from running with the settings.
-func applied(s client.ClusterSettings) string {
+// rolloutText lists the nodes that do not run with the settings yet, and why.
+func rolloutText(s client.ClusterSettings) string {
 	var b strings.Builder
 	waits, refuse := map[string][]pgcluster.NodeID{}, map[string][]pgcluster.NodeID{}
 	for _, n := range s.Nodes {
 		if n.Silent {
-			sentence(&b, "  ", "%s is silent, and takes the settings when it is back", n.Node)
+			writeWrapped(&b, "  ", "%s is silent, and takes the settings when it is back", n.Node)
 			continue
 		}
 		if n.Version < s.Version {
-			sentence(&b, "  ", "%s has not loaded them yet", n.Node)
+			writeWrapped(&b, "  ", "%s has not loaded them yet", n.Node)
 		}
 		for _, r := range n.Refused {
 			refuse[r] = append(refuse[r], n.Node)
@@ -228,18 +229,18 @@ func applied(s client.ClusterSettings) string {
 		}
 	}
 	for _, what := range slices.Sorted(maps.Keys(refuse)) {
-		sentence(&b, "  ", "PostgreSQL on %s runs without what it refuses: %s", explain.List(refuse[what]), what)
+		writeWrapped(&b, "  ", "PostgreSQL on %s runs without what it refuses: %s", explain.List(refuse[what]), what)
 	}
 	for _, what := range slices.Sorted(maps.Keys(waits)) {
-		sentence(&b, "  ", "%s: waits for a restart on %s", what, explain.List(waits[what]))
+		writeWrapped(&b, "  ", "%s: waits for a restart on %s", what, explain.List(waits[what]))
 	}
 	if len(waits) > 0 {
-		sentence(&b, "  ", "pgctl restart --all restarts them one after the other")
+		writeWrapped(&b, "  ", "pgctl restart --all restarts them one after the other")
 	}
 	return b.String()
 }
 
-func (c *settingsSetCmd) change() (client.SettingsChange, error) {
+func (c *settingsSetCmd) buildChange() (client.SettingsChange, error) {
 	out := client.SettingsChange{Reason: c.Reason}
 	if c.Mode != "" {
 		out.Mode = new(failover.Mode(c.Mode))

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning"
 )
@@ -18,9 +19,9 @@ type settingsDiffCmd struct {
 	Other string `arg:"" optional:"" help:"Compare the node with this one instead."`
 }
 
-// settingsDiff is where nodes differ from what is wanted.
+// settingsDiff lists where nodes differ from the desired settings.
 type settingsDiff struct {
-	Version     uint64              `json:"version"` // of what is wanted
+	Version     uint64              `json:"version"` // version of the desired settings
 	Differences []settingDifference `json:"differences"`
 	Unanswered  []unansweredNode    `json:"unanswered"`
 }
@@ -30,57 +31,57 @@ type unansweredNode struct {
 	Error string           `json:"error"`
 }
 
-// settingDifference is a setting that is not as it should be.
+// settingDifference is a setting whose value on a node differs from the desired value.
 type settingDifference struct {
 	Node   pgcluster.NodeID `json:"node"`
 	Name   string           `json:"name"`
-	Wanted string           `json:"wanted"` // "" if the cluster wants nothing: PostgreSQL's own or this host's
+	Wanted string           `json:"wanted"` // "" if the cluster leaves the setting to PostgreSQL or the host
 	Runs   string           `json:"runs"`   // "" if it is PostgreSQL's default
 	Why    string           `json:"why"`
 	Do     string           `json:"do"`
 }
 
-// nodesDiff is where two nodes differ from each other.
+// nodesDiff lists where two nodes differ from each other.
 type nodesDiff struct {
 	Nodes       [2]pgcluster.NodeID `json:"nodes"`
-	Differences []unequal           `json:"differences"`
+	Differences []settingPair       `json:"differences"`
 	Unanswered  []unansweredNode    `json:"unanswered"`
 }
 
-// unequal is what each of the two runs with; "" is PostgreSQL's default.
-type unequal struct {
+// settingPair holds the values of a setting on two nodes. "" is PostgreSQL's default.
+type settingPair struct {
 	Name   string    `json:"name"`
 	Values [2]string `json:"values"`
 }
 
-// Run prints the differences, and exits with 1 if there is one, or with 3 if nobody knows.
+// Run prints the differences. It exits with 1 if there are any, and otherwise with 3 if a node did not respond.
 func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
-	members, err := c.members(cluster)
+	members, err := c.selectMembers(cluster)
 	if err != nil {
 		return err
 	}
-	wanted, err := env.ask.ClusterSettings(ctx)
+	wanted, err := env.reader.ClusterSettings(ctx)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
-	answers, unanswered := askSettings(ctx, env, members)
+	answers, unanswered := fetchNodeSettings(ctx, env, members)
 	var differences int
 	if c.Other == "" {
 		d := settingsDiff{Version: wanted.Version, Differences: []settingDifference{}, Unanswered: unanswered}
 		for _, n := range answers {
-			d.Differences = append(d.Differences, fromWanted(wanted, n)...)
+			d.Differences = append(d.Differences, diffAgainstDesired(wanted, n)...)
 		}
 		differences, err = len(d.Differences), env.print(d, d.text())
 	} else {
-		d := nodesDiff{Nodes: [2]pgcluster.NodeID{members[0].ID, members[1].ID}, Differences: []unequal{}, Unanswered: unanswered}
+		d := nodesDiff{Nodes: [2]pgcluster.NodeID{members[0].ID, members[1].ID}, Differences: []settingPair{}, Unanswered: unanswered}
 		if len(answers) == len(members) {
-			d.Differences = append(d.Differences, between(answers[0], answers[1])...)
+			d.Differences = append(d.Differences, diffNodes(answers[0], answers[1])...)
 		}
 		differences, err = len(d.Differences), env.print(d, d.text())
 	}
@@ -95,27 +96,27 @@ func (c *settingsDiffCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// askSettings asks the members what they run with.
-func askSettings(ctx context.Context, env *env, members []client.ClusterMember) ([]client.NodeSettings, []unansweredNode) {
+// fetchNodeSettings returns the running settings of the members, and the members that did not respond.
+func fetchNodeSettings(ctx context.Context, env *env, members []client.ClusterMember) ([]client.NodeSettings, []unansweredNode) {
 	var answers []client.NodeSettings
 	unanswered := []unansweredNode{}
-	// PostgreSQL answers them, which may have to be connected to first.
-	asked := fromEach(ctx, env, patience, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
+	// Use the longer timeout, because a node may have to connect to its PostgreSQL first.
+	asked := queryNodes(ctx, env, requestTimeout, members, func(ctx context.Context, c *client.Client) (client.NodeSettings, error) { return c.NodeSettings(ctx) })
 	for i, a := range asked {
 		switch id := members[i].ID; {
 		case a.err != nil:
-			unanswered = append(unanswered, unansweredNode{id, cause(env.conn.Explain(a.err), patience)})
-		case a.got.Node != id:
-			unanswered = append(unanswered, unansweredNode{id, fmt.Sprintf("%s answers at its address", a.got.Node)})
+			unanswered = append(unanswered, unansweredNode{id, describeRequestError(env.conn.Explain(a.err), requestTimeout)})
+		case a.value.Node != id:
+			unanswered = append(unanswered, unansweredNode{id, fmt.Sprintf("%s answers at its address", a.value.Node)})
 		default:
-			answers = append(answers, a.got)
+			answers = append(answers, a.value)
 		}
 	}
 	return answers, unanswered
 }
 
-// members are those to be compared.
-func (c *settingsDiffCmd) members(cluster client.Cluster) ([]client.ClusterMember, error) {
+// selectMembers returns the members to compare.
+func (c *settingsDiffCmd) selectMembers(cluster client.Cluster) ([]client.ClusterMember, error) {
 	var out []client.ClusterMember
 	for _, m := range cluster.Members {
 		if c.Node == "" && !m.Witness {
@@ -126,7 +127,7 @@ func (c *settingsDiffCmd) members(cluster client.Cluster) ([]client.ClusterMembe
 		if name == "" {
 			continue
 		}
-		m, known := memberOf(cluster, pgcluster.NodeID(name))
+		m, known := findMember(cluster, pgcluster.NodeID(name))
 		switch {
 		case !known:
 			return nil, fmt.Errorf("there is no node %s\npgctl status lists them", name)
@@ -138,14 +139,13 @@ func (c *settingsDiffCmd) members(cluster client.Cluster) ([]client.ClusterMembe
 	return out, nil
 }
 
-// fromWanted lists where a node is not as the cluster's settings say, and what was set
-// there by hand.
-func fromWanted(wanted client.ClusterSettings, n client.NodeSettings) []settingDifference {
-	runs := byName(n)
+// diffAgainstDesired lists where a node differs from the cluster's settings, including manual changes by ALTER SYSTEM.
+func diffAgainstDesired(wanted client.ClusterSettings, n client.NodeSettings) []settingDifference {
+	runs := settingsByName(n)
 	var out []settingDifference
 	for _, name := range slices.Sorted(maps.Keys(wanted.Postgres)) {
 		d := settingDifference{Node: n.Node, Name: name, Wanted: wanted.Postgres[name], Runs: runs[name].Value}
-		if d.judge(runs[name], wanted, n) {
+		if d.classify(runs[name], wanted, n) {
 			out = append(out, d)
 		}
 	}
@@ -154,7 +154,7 @@ func fromWanted(wanted client.ClusterSettings, n client.NodeSettings) []settingD
 			continue
 		}
 		d := settingDifference{Node: n.Node, Name: s.Name, Runs: s.Value}
-		if d.judge(s, wanted, n) {
+		if d.classify(s, wanted, n) {
 			out = append(out, d)
 		}
 	}
@@ -166,8 +166,8 @@ func fromWanted(wanted client.ClusterSettings, n client.NodeSettings) []settingD
 	return out
 }
 
-// judge says why d is a difference, if it is one.
-func (d *settingDifference) judge(s pgcluster.RunningSetting, wanted client.ClusterSettings, n client.NodeSettings) bool {
+// classify sets d.Why and d.Do if the setting differs from the desired value, and reports whether it does.
+func (d *settingDifference) classify(s pgcluster.RunningSetting, wanted client.ClusterSettings, n client.NodeSettings) bool {
 	set := d.Wanted != ""
 	refusal := slices.IndexFunc(n.Refused, func(r string) bool { return set && strings.HasPrefix(r, d.Name+"="+d.Wanted+": ") })
 	switch {
@@ -187,7 +187,7 @@ func (d *settingDifference) judge(s pgcluster.RunningSetting, wanted client.Clus
 	return d.Why != ""
 }
 
-func byName(n client.NodeSettings) map[string]pgcluster.RunningSetting {
+func settingsByName(n client.NodeSettings) map[string]pgcluster.RunningSetting {
 	out := map[string]pgcluster.RunningSetting{}
 	for _, s := range n.Settings {
 		out[s.Name] = s
@@ -195,15 +195,15 @@ func byName(n client.NodeSettings) map[string]pgcluster.RunningSetting {
 	return out
 }
 
-// between lists what the two nodes do not run with alike.
-func between(a, b client.NodeSettings) []unequal {
-	here, there := byName(a), byName(b)
+// diffNodes lists the settings whose running values differ between two nodes.
+func diffNodes(a, b client.NodeSettings) []settingPair {
+	here, there := settingsByName(a), settingsByName(b)
 	names := maps.Clone(here)
 	maps.Copy(names, there)
-	var out []unequal
+	var out []settingPair
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		if values := [2]string{here[name].Value, there[name].Value}; values[0] != values[1] {
-			out = append(out, unequal{name, values})
+			out = append(out, settingPair{name, values})
 		}
 	}
 	return out
@@ -221,16 +221,16 @@ func (d settingsDiff) text() string {
 	}
 	switch {
 	case len(d.Differences) > 0:
-		table(&b, rows, narrow{2, 12, cut}, narrow{3, 12, cut}, narrow{0, 6, shorten}, narrow{1, 12, cut})
+		b.WriteString(output.FormatTable(rows, output.CutEnd(2, 12), output.CutEnd(3, 12), output.CutMiddle(0, 6), output.CutEnd(1, 12)))
 	case len(d.Unanswered) == 0:
 		fmt.Fprintf(&b, "all is as wanted (version %d)\n", d.Version)
 	}
-	notCompared(&b, d.Unanswered)
+	writeNotCompared(&b, d.Unanswered)
 	if len(do) > 0 {
 		b.WriteString("\nwhat to do:\n")
 	}
 	for i, what := range do {
-		sentence(&b, "     ", "%d. %s", i+1, what)
+		writeWrapped(&b, "     ", "%d. %s", i+1, what)
 	}
 	return b.String()
 }
@@ -243,20 +243,20 @@ func (d nodesDiff) text() string {
 	}
 	switch {
 	case len(d.Differences) > 0:
-		table(&b, rows, narrow{1, 20, cut}, narrow{2, 20, cut}, narrow{0, 20, cut})
+		b.WriteString(output.FormatTable(rows, output.CutEnd(1, 20), output.CutEnd(2, 20), output.CutEnd(0, 20)))
 	case len(d.Unanswered) == 0:
-		sentence(&b, "  ", "%s and %s run with the same settings", d.Nodes[0], d.Nodes[1])
+		writeWrapped(&b, "  ", "%s and %s run with the same settings", d.Nodes[0], d.Nodes[1])
 	}
-	if slices.ContainsFunc(d.Differences, func(u unequal) bool { return slices.Contains(tuning.Settings(), u.Name) }) {
-		sentence(&b, "  ", "A node begins with what suits its host, so that hosts of unlike size differ; pgctl settings set NAME=VALUE is for all nodes")
+	if slices.ContainsFunc(d.Differences, func(u settingPair) bool { return slices.Contains(tuning.Settings(), u.Name) }) {
+		writeWrapped(&b, "  ", "A node begins with what suits its host, so that hosts of unlike size differ; pgctl settings set NAME=VALUE is for all nodes")
 	}
-	notCompared(&b, d.Unanswered)
+	writeNotCompared(&b, d.Unanswered)
 	return b.String()
 }
 
-func notCompared(b *strings.Builder, nodes []unansweredNode) {
+func writeNotCompared(b *strings.Builder, nodes []unansweredNode) {
 	for _, u := range nodes {
-		sentence(b, "  ", "%s is not compared: %s", u.Node, u.Error)
+		writeWrapped(b, "  ", "%s is not compared: %s", u.Node, u.Error)
 	}
 }
 

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
@@ -16,20 +18,20 @@ type statusCmd struct {
 	Every time.Duration `default:"1s" help:"How often to look, with --watch."`
 }
 
-// Run prints the cluster and exits with the code of its level.
+// Run prints the cluster status and exits with the code of the cluster's health level.
 func (c *statusCmd) Run(ctx context.Context, env *env) error {
 	if c.Watch {
 		return c.watch(ctx, env)
 	}
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	code := statusCode(cluster)
 	if terminal, ok := terminalOf(env.out); ok && !env.json {
-		_, err = fmt.Fprint(terminal, emphasis(terminal)(escapeControls(statusText(cluster)), code))
+		_, err = fmt.Fprint(terminal, newHighlighter(terminal)(output.EscapeControls(statusText(cluster)), code))
 	} else {
 		err = env.print(cluster, statusText(cluster))
 	}
@@ -42,8 +44,8 @@ func (c *statusCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// statusCode is the exit code for c. What one node says that hears no leader may
-// be wrong both ways.
+// statusCode returns the exit code for c. An unconfirmed status yields exitUnknown, because a node without contact with
+// the Raft leader can be too optimistic or too pessimistic.
 func statusCode(c client.Cluster) int {
 	switch {
 	case !c.Confirmed:
@@ -58,64 +60,71 @@ func statusCode(c client.Cluster) int {
 	return exitUnknown
 }
 
-// statusText is one screen.
+// statusText formats the cluster status to fit on one screen.
 func statusText(c client.Cluster) string {
 	var b strings.Builder
 	printVerdict(&b, c)
-	sentence(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
+	writeWrapped(&b, "  ", "epoch %d, primary %s, sync %s", c.Epoch, orNone(string(c.Primary)), orNone(c.Sync))
 	if op := c.Op; op != nil {
-		sentence(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
+		writeWrapped(&b, "  ", "%s to epoch %d is in phase %s: %s", op.Kind, op.Epoch, op.Phase, op.Reason)
 		if len(op.Steps) > 1 {
-			sentence(&b, "  ", "so far: %s", soFar(*op))
+			writeWrapped(&b, "  ", "so far: %s", formatPhasesSoFar(*op))
 		}
 	}
 	if c.Held != "" {
-		sentence(&b, "  ", "a failover is held back: %s", c.Held)
+		writeWrapped(&b, "  ", "a failover is held back: %s", c.Held)
 	}
 	if c.Trial != nil {
-		sentence(&b, "  ", "settings are tried: %s", c.Trial)
+		writeWrapped(&b, "  ", "settings are tried: %s", c.Trial)
 	}
 	if c.Upgrade != nil {
-		sentence(&b, "  ", "%s", c.Upgrade.Text)
+		writeWrapped(&b, "  ", "%s", c.Upgrade.Text)
 	}
 	b.WriteByte('\n')
 	printNodes(&b, c)
 	b.WriteByte('\n')
 	for _, loss := range c.IfDies {
-		sentence(&b, "  ", "if %s dies now: %s", loss.Node, loss.Outcome)
+		writeWrapped(&b, "  ", "if %s dies now: %s", loss.Node, loss.Outcome)
 	}
 	if c.Confirmed {
-		sentence(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, orNone(string(c.Leader)))
+		writeWrapped(&b, "  ", "seen by %s; Raft leader %s", c.SeenBy, orNone(string(c.Leader)))
 	} else {
-		sentence(&b, "  ", "seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader", c.SeenBy)
+		writeWrapped(&b, "  ", "seen by %s alone, UNCONFIRMED: it is in touch with no Raft leader", c.SeenBy)
 	}
 	return b.String()
 }
 
-// printVerdict says in a sentence how the cluster is, why not better, and what to do.
+// printVerdict writes the cluster's health in one sentence, with the worst problem and its remedy.
 func printVerdict(b *strings.Builder, c client.Cluster) {
-	f, more := worst(c)
+	f, more := worstFinding(c)
+	planned, isPlanned := explain.FindPlannedPause(c.Findings)
 	switch {
 	case !c.Confirmed:
-		sentence(b, "  ", "unknown: %s is in touch with no Raft leader; by what it sees itself, writes are %s", c.SeenBy, c.Writes)
+		writeWrapped(b, "  ", "unknown: %s is in touch with no Raft leader; by what it sees itself, writes are %s", c.SeenBy, c.Writes)
+	case isPlanned:
+		if f.Problem != "" {
+			more++
+		}
+		f = planned
+		writeWrapped(b, "  ", "%s", f.Problem)
 	case f.Code == failover.CodeNoWrites:
-		sentence(b, "  ", "%s", f.Problem)
+		writeWrapped(b, "  ", "%s", f.Problem)
 	case f.Problem != "" && c.Level == failover.LevelOK:
-		sentence(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, problemOf(f))
+		writeWrapped(b, "  ", "%s: writes are %s; %s", f.Severity, c.Writes, formatProblem(f))
 	case f.Problem != "":
-		sentence(b, "  ", "%s: writes are %s; %s", c.Level, c.Writes, problemOf(f))
+		writeWrapped(b, "  ", "%s: writes are %s; %s", c.Level, c.Writes, formatProblem(f))
 	default:
-		sentence(b, "  ", "%s: writes are %s", c.Level, c.Writes)
+		writeWrapped(b, "  ", "%s: writes are %s", c.Level, c.Writes)
 	}
 	if f.Do != "" {
 		printRemedy(b, f)
 	}
 	if more > 0 {
-		sentence(b, "  ", "%d more: pgctl doctor", more)
+		writeWrapped(b, "  ", "%d more: pgctl doctor", more)
 	}
 }
 
-// printNodes writes the table of nodes and, below it, what they have to say.
+// printNodes writes the table of nodes, followed by each node's current activity and notes.
 func printNodes(b *strings.Builder, c client.Cluster) {
 	rows := [][]string{{"NODE", "ROLE", "STATE", "TL", "LSN", "GAP", "LAG", "SYNC", "SEEN"}}
 	for _, n := range c.Nodes {
@@ -124,23 +133,23 @@ func printNodes(b *strings.Builder, c client.Cluster) {
 			continue
 		}
 		rows = append(rows, []string{
-			string(n.ID), roleIn(c, n), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), bytes(n.Gap), duration(n.Lag), n.Sync, duration(n.Age) + " ago",
+			string(n.ID), displayRole(c, n), n.State, orUnknown(n.Timeline), orUnknown(n.LSN), formatBytes(n.Gap), formatDuration(n.Lag), n.Sync, formatDuration(n.Age) + " ago",
 		})
 	}
-	table(b, rows, narrow{0, 6, shorten})
+	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	for _, n := range c.Nodes {
 		if step := n.Busy(); step != "" {
-			sentence(b, "  ", "%s is busy: %s", n.ID, step)
+			writeWrapped(b, "  ", "%s is busy: %s", n.ID, step)
 		}
 		for _, note := range n.Notes {
-			sentence(b, "  ", "%s: %s", n.ID, note)
+			writeWrapped(b, "  ", "%s: %s", n.ID, note)
 		}
 	}
 }
 
-// roleIn is the node's role in the cluster: what a PostgreSQL that was replaced
-// still believes does not make it a primary.
-func roleIn(c client.Cluster, n failover.NodeStatus) string {
+// displayRole returns the node's role. A replaced primary whose PostgreSQL still runs as a primary is shown as
+// ex-primary.
+func displayRole(c client.Cluster, n failover.NodeStatus) string {
 	if n.Role == pgcluster.RolePrimary && n.State != string(pgcluster.ProcessForeign) && n.ID != c.Primary && (c.Op == nil || n.ID != c.Op.To) {
 		return "ex-primary"
 	}

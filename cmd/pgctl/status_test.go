@@ -198,7 +198,7 @@ func TestStatus_json(t *testing.T) {
 }
 
 // A node that was cut off must not have the last word.
-func TestStatus_asksWhoKnowsBetter(t *testing.T) {
+func TestStatus_prefersConfirmedNode(t *testing.T) {
 	t.Parallel()
 	majority := healthy(t)
 	alone := healthy(t)
@@ -219,7 +219,7 @@ func TestStatus_asksWhoKnowsBetter(t *testing.T) {
 	}
 }
 
-func TestUnanswered(t *testing.T) {
+func TestExplainReadError(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"status"}, {"history"}, {"dsn"}, {"switchover"}} {
 		got := pgctl(t.Context(), "127.0.0.1:1,[::1]:1", strings.NewReader("y\n"), append(args, "--timeout", "100ms")...)
@@ -242,7 +242,7 @@ func TestStatus_notAnXpd(t *testing.T) {
 	}
 }
 
-func TestDuration(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
 		d    time.Duration
@@ -259,18 +259,18 @@ func TestDuration(t *testing.T) {
 		{1000 * time.Hour, "41d"},
 	}
 	for _, tt := range tests {
-		if got := duration(tt.d); got != tt.want {
+		if got := formatDuration(tt.d); got != tt.want {
 			t.Errorf("duration(%v) = %q, want %q", tt.d, got, tt.want)
 		}
 	}
 }
 
-func TestBytes(t *testing.T) {
+func TestFormatBytes(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int64]string{
 		-1: "?", 0: "0 B", 1023: "1023 B", 1024: "1 kB", 1<<20 - 1: "1023 kB", 16 << 20: "16 MB", 3 << 40: "3072 GB",
 	} {
-		if got := bytes(n); got != want {
+		if got := formatBytes(n); got != want {
 			t.Errorf("bytes(%d) = %q, want %q", n, got, want)
 		}
 	}
@@ -290,6 +290,20 @@ func TestStatus_outputFails(t *testing.T) {
 		err := run(t.Context(), append([]string{"--server", url}, args...), nil, brokenWriter{}, brokenWriter{})
 		if !errors.Is(err, errBroken) {
 			t.Errorf("pgctl %v = %v, want %v", args, err, errBroken)
+		}
+	}
+}
+
+func TestPlannedPause_isNotCritical(t *testing.T) {
+	t.Parallel()
+	n := healthy(t)
+	n.state.Primary.Access = failover.AccessClosed
+	n.state.Op = &failover.Operation{Kind: failover.KindRestore, Phase: failover.PhaseClose, From: "n1", To: "n2", Began: n.view.Wall}
+	url := serve(t, n)
+	for _, command := range []string{"status", "why"} {
+		got := pgctl(t.Context(), url, nil, command)
+		if got.code != exitNoWrites || !strings.Contains(got.out, "planned pause: writes wait for the restore") || strings.Contains(got.out, "critical") {
+			t.Errorf("%s = %d\n%s", command, got.code, got.out)
 		}
 	}
 }

@@ -19,45 +19,40 @@ type switchoverCmd struct {
 }
 
 const (
-	follow = 50 * time.Millisecond // how often the progress of an operation is looked at
-	recent = 50                    // events among which its end is looked for
+	pollInterval = 50 * time.Millisecond // between polls of an operation's progress
+	recentEvents = 50                    // number of events to search for the end of an operation
 )
 
-// Run asks first, because writes pause, and follows the operation to its end.
+// Run asks for confirmation, because writes pause, and then performs the switchover and waits for it to finish.
 func (c *switchoverCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env); err != nil {
 		return err
 	}
-	ctx, cancel := env.within(ctx, switchoverTime)
+	ctx, cancel := env.withTimeout(ctx, switchoverTimeout)
 	defer cancel()
-	op, err := env.act.Switchover(ctx, pgcluster.NodeID(c.To), c.Reason)
+	op, err := env.writer.Switchover(ctx, pgcluster.NodeID(c.To), c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	fmt.Fprintf(env.err, "switchover from %s to %s, epoch %d\n", op.From, op.To, op.Epoch)
-	event, err := await(ctx, env, op)
+	event, err := awaitOperation(ctx, env, op)
 	if err != nil {
 		return err
 	}
-	if env.json {
-		err = printJSON(env.out, event)
-	} else {
-		_, err = fmt.Fprint(env.out, eventText(event))
-	}
-	if err != nil {
+	if err := env.print(event, eventText(event)); err != nil {
 		return err
 	}
-	return verdict(op, event)
+	return checkSwitchoverResult(op, event)
 }
 
-// confirm returns nil if somebody says y. Waiting for that is not bounded.
+// confirm asks for confirmation. --timeout does not limit the wait for the answer.
 func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
 	if c.Yes {
 		return nil
 	}
-	asking, cancel := env.within(ctx, askTime)
+	asking, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	before, err := env.cluster(asking)
+	before, err := env.fetchCluster(asking)
 	if err != nil {
 		return err
 	}
@@ -65,11 +60,11 @@ func (c *switchoverCmd) confirm(ctx context.Context, env *env) error {
 	if to == "" {
 		to = "the standby that is furthest"
 	}
-	return env.confirmed(ctx, "Move the primary from %s to %s?\nWrites pause for a moment.", orNone(string(before.Primary)), to)
+	return env.confirm(ctx, "Move the primary from %s to %s?\nWrites pause for a moment.", orNone(string(before.Primary)), to)
 }
 
-// notDone says what became of a change that was not accepted.
-func notDone(err error) error {
+// explainChangeError extends the error of a failed change request with whether anything changed and what to do next.
+func explainChangeError(err error) error {
 	p, answered := errors.AsType[*client.Problem](err)
 	switch {
 	case answered && p.Type == "/problems/refused":
@@ -85,38 +80,37 @@ func notDone(err error) error {
 	return fmt.Errorf("%w\nNothing was done", err)
 }
 
-// await returns the event that the operation ended in, telling its phases on the
-// way.
-func await(ctx context.Context, env *env, op failover.Operation) (failover.Event, error) {
-	tick := time.NewTicker(follow)
+// awaitOperation prints the phases of op as they begin, and returns the event that ends op.
+func awaitOperation(ctx context.Context, env *env, op failover.Operation) (failover.Event, error) {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	p := newProgress(env.err)
 	defer p.end()
 	for {
-		now, err := env.ask.Cluster(ctx)
+		now, err := env.reader.Cluster(ctx)
 		switch {
-		case err != nil: // ctx has ended
+		case err != nil: // The client retries until ctx ends, which is handled below.
 		case now.Op != nil && now.Op.ID == op.ID:
-			p.steps(op, now.Op.Steps)
+			p.showSteps(op, now.Op.Steps)
 		default:
-			// This node may be the last to hear of the operation.
-			events, err := env.ask.ClusterHistory(ctx, recent)
-			if e, ended := endOf(events, op); err == nil && ended {
-				p.steps(op, e.Steps)
+			// Either the operation is over, or the responding node has not learned of it yet.
+			events, err := env.reader.ClusterHistory(ctx, recentEvents)
+			if e, ended := findEndEvent(events, op); err == nil && ended {
+				p.showSteps(op, e.Steps)
 				p.finish(e.At.Sub(op.Began) - p.at)
 				return e, nil
 			}
 		}
 		select {
 		case <-ctx.Done():
-			return failover.Event{}, stoppedWatching(ctx)
+			return failover.Event{}, explainInterruptedWait(ctx)
 		case <-tick.C:
 			p.tick()
 		}
 	}
 }
 
-func stoppedWatching(ctx context.Context) error {
+func explainInterruptedWait(ctx context.Context) error {
 	why := "interrupted"
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		why = "out of time"
@@ -125,9 +119,8 @@ func stoppedWatching(ctx context.Context) error {
 		"finishes it by itself\npgctl status shows where it is, pgctl history how it ended", why)
 }
 
-// endOf finds the event in which the operation ended: the one that passed through
-// the operation's first step.
-func endOf(events []failover.Event, op failover.Operation) (failover.Event, bool) {
+// findEndEvent returns the event that ended op, which is the event with the same first step.
+func findEndEvent(events []failover.Event, op failover.Operation) (failover.Event, bool) {
 	i := slices.IndexFunc(events, func(e failover.Event) bool {
 		return len(e.Steps) > 0 && len(op.Steps) > 0 &&
 			e.Steps[0].Epoch == op.Steps[0].Epoch && e.Steps[0].At.Equal(op.Steps[0].At)
@@ -138,13 +131,13 @@ func endOf(events []failover.Event, op failover.Operation) (failover.Event, bool
 	return events[i], true
 }
 
-// verdict returns nil if the operation ended as it was asked for.
-func verdict(op failover.Operation, e failover.Event) error {
+// checkSwitchoverResult returns an error unless op ended as requested.
+func checkSwitchoverResult(op failover.Operation, e failover.Event) error {
 	switch {
 	case e.Kind == string(failover.KindSwitchover) && e.Node == op.To:
 		return nil
 	case op.Kind == failover.KindFailover && e.Kind == string(failover.KindFailover):
-		return nil // from a fenced primary, to the standby that has everything
+		return nil // A switchover from a fenced primary runs as a lossless failover.
 	case e.Kind == string(failover.KindSwitchover) || e.Kind == string(failover.KindFailover):
 		return fmt.Errorf("it did not go as planned: a %s made %s the primary\npgctl status shows the cluster", e.Kind, e.Node)
 	}

@@ -116,8 +116,8 @@ func TestSwitchover_json(t *testing.T) {
 	}
 }
 
-// TestSwitchover_nobodyLeads asks once and is told that nothing was done.
-func TestSwitchover_nobodyLeads(t *testing.T) {
+// TestSwitchover_noRaftLeader asks once and is told that nothing was done.
+func TestSwitchover_noRaftLeader(t *testing.T) {
 	t.Parallel()
 	n := healthy(t)
 	n.switchover = func() error { return failover.ErrNotLeader }

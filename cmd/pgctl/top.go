@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -17,26 +16,22 @@ type topCmd struct {
 	Once bool `help:"Look once and print, also in a terminal."`
 }
 
-// Run shows what holds requests up, and exits with the code of what was seen last.
+// Run shows the current bottlenecks, and exits with the code of the last sample.
 func (c *topCmd) Run(ctx context.Context, env *env) error {
 	if env.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, env.timeout)
 		defer cancel()
 	}
-	var last watched
+	var last watchState
 	var err error
-	w := &watch{ask: env.onlooker(), every: activity.Window}
+	w := &watcher{poll: env.activitySource(), every: activity.Window}
 	if _, live := terminalOf(env.out); live && !c.Once && !env.json {
-		last, err = env.fullScreen(ctx, w, func(s screenView) view { return &topView{s} }, func(a answer) string { return topText(a.top) })
+		last, err = env.runFullScreen(ctx, w, func(s screenView) view { return &topView{s} }, func(a snapshot) string { return topText(a.top) })
 	} else {
-		a, unanswered := w.ask(ctx, client.Cluster{})
-		switch last = last.take(a, unanswered); {
-		case !last.answered:
-		case env.json:
-			err = printJSON(env.out, a.top)
-		default:
-			_, err = io.WriteString(env.out, topText(a.top))
+		a, unanswered := w.poll(ctx, client.Cluster{})
+		if last = last.withResult(a, unanswered); last.answered {
+			err = env.print(a.top, topText(a.top))
 		}
 	}
 	switch {
@@ -58,25 +53,25 @@ func topCode(p activity.Picture) int {
 
 var errOtherNode = errors.New("another node answers at its address")
 
-// onlooker returns what has all nodes look on at the same time.
-func (e *env) onlooker() source {
-	status := e.source()
-	return func(ctx context.Context, before client.Cluster) (answer, error) {
+// activitySource returns a source that samples the activity of all nodes at the same time.
+func (e *env) activitySource() source {
+	status := e.statusSource()
+	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
 		a, err := status(ctx, before)
 		if err != nil {
 			return a, err
 		}
 		var nodes []activity.Node
 		var unanswered []activity.Unanswered
-		for i, got := range fromEach(ctx, e, activity.Patience, a.cluster.Members, client.NodeActivity) {
+		for i, got := range queryNodes(ctx, e, activity.Patience, a.cluster.Members, readNodeActivity) {
 			id := a.cluster.Members[i].ID
-			if got.err == nil && got.got.Node != id {
+			if got.err == nil && got.value.Node != id {
 				got.err = errOtherNode
 			}
 			if got.err != nil {
-				unanswered = append(unanswered, activity.Unanswered{Node: id, Why: cause(e.conn.Explain(got.err), activity.Patience)})
+				unanswered = append(unanswered, activity.Unanswered{Node: id, Why: describeRequestError(e.conn.Explain(got.err), activity.Patience)})
 			} else {
-				nodes = append(nodes, got.got)
+				nodes = append(nodes, got.value)
 			}
 		}
 		if ctx.Err() != nil {
@@ -87,22 +82,22 @@ func (e *env) onlooker() source {
 	}
 }
 
-// topView fills a terminal.
+// topView is the full-screen view of pgctl top.
 type topView struct{ screenView }
 
-func (v *topView) seen(w watched) error { return v.tick(w, time.Now()) }
+func (v *topView) update(w watchState) error { return v.tick(w, time.Now()) }
 
-func (v *topView) tick(w watched, now time.Time) error {
+func (v *topView) tick(w watchState, now time.Time) error {
 	var b strings.Builder
-	v.head(&b, now)
-	if w.err != nil || now.Sub(w.at) >= unheard+activity.Patience {
-		w.sayNoAnswer(&b, now)
+	v.writeHeader(&b, now)
+	if w.err != nil || now.Sub(w.at) >= noAnswerDelay+activity.Patience {
+		w.writeNoAnswer(&b, now)
 	}
 	verdict := strings.Count(b.String(), "\n")
 	if w.answered {
 		b.WriteString(topText(w.top))
 	} else {
-		sentence(&b, "  ", "asking %s", strings.Join(v.servers, ", "))
+		writeWrapped(&b, "  ", "asking %s", strings.Join(v.servers, ", "))
 	}
 	return v.draw(strings.Split(strings.TrimRight(b.String(), "\n"), "\n"), func(i int, line string) string {
 		if i == verdict && w.answered {
@@ -110,4 +105,8 @@ func (v *topView) tick(w watched, now time.Time) error {
 		}
 		return line
 	})
+}
+
+func readNodeActivity(ctx context.Context, c *client.Client) (activity.Node, error) {
+	return c.Tuning().Activity(ctx)
 }

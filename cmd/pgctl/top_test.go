@@ -88,7 +88,7 @@ func TestTop(t *testing.T) {
 	}
 }
 
-func TestTop_nobodyAnswers(t *testing.T) {
+func TestTop_noNodeResponds(t *testing.T) {
 	t.Parallel()
 	if got := pgctl(t.Context(), ward(t, nil, "n2"), nil, "top", "--timeout=300ms"); got.code != exitUnknown || got.out != "" || got.err == "" {
 		t.Errorf("got %+v, want exit code 3 and why", got)

@@ -5,24 +5,25 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-// How much of each list is shown; --json has more.
+// The maximum lengths of the lists in the text output. --json prints more.
 const (
 	topFindings = 3
 	topBlocks   = 3
 	topRows     = 6
 )
 
-// topText has what matters most first, for a small terminal shows no more.
+// topText formats a sample with the most important information first, because a small terminal cuts off the rest.
 func topText(p activity.Picture) string {
 	var b strings.Builder
-	sentence(&b, "  ", "%s", p.Headline())
+	writeWrapped(&b, "  ", "%s", p.Headline())
 	if p.Limit.Do != "" {
-		sentence(&b, "  ", "  what to do: %s", p.Limit.Do)
+		writeWrapped(&b, "  ", "  what to do: %s", p.Limit.Do)
 	}
 	for i, f := range p.Findings {
 		if i == topFindings {
@@ -30,13 +31,13 @@ func topText(p activity.Picture) string {
 			break
 		}
 		if p.Limit.Do != "" && strings.HasPrefix(f.Do, p.Limit.Do) {
-			sentence(&b, "  ", "%s %s: %s", f.Code, f.Severity, problemOf(f))
+			writeWrapped(&b, "  ", "%s %s: %s", f.Code, f.Severity, formatProblem(f))
 		} else {
 			printFinding(&b, f)
 		}
 	}
 	printRequests(&b, p)
-	printTime(&b, p)
+	printTimeBreakdown(&b, p)
 	for _, n := range p.Nodes {
 		printBlocks(&b, n)
 	}
@@ -58,25 +59,25 @@ func printRequests(b *strings.Builder, p activity.Picture) {
 			fmt.Sprintf("%d/%d", n.Pool.InUse, n.Pool.Size), fmt.Sprintf("%.0f %%", 100*n.Busy),
 		})
 		if n.Node.Node == p.Primary && n.Postgres != nil {
-			sentence(&notes, "  ", "%s is the primary: %d of %d connections are taken", id, n.Postgres.Connections, n.Postgres.Allowed)
+			writeWrapped(&notes, "  ", "%s is the primary: %d of %d connections are taken", id, n.Postgres.Connections, n.Postgres.Allowed)
 		}
 		if n.Unseen != "" {
-			sentence(&notes, "  ", "PostgreSQL on %s is not seen: %s", id, n.Unseen)
+			writeWrapped(&notes, "  ", "PostgreSQL on %s is not seen: %s", id, n.Unseen)
 		}
 		if n.Pool.Exhausted && p.Limit.Node != n.Node.Node {
-			sentence(&notes, "  ", "the pool of %s: %s", id, explain.Holders(n.Pool))
+			writeWrapped(&notes, "  ", "the pool of %s: %s", id, explain.Holders(n.Pool))
 		}
 	}
 	for _, u := range p.Unanswered {
 		rows = append(rows, []string{string(u.Node), "?", "?", "?", "?", "?", "?", "?", "?"})
-		sentence(&notes, "  ", "%s: %s", u.Node, u.Why)
+		writeWrapped(&notes, "  ", "%s: %s", u.Node, u.Why)
 	}
 	b.WriteByte('\n')
-	table(b, rows, narrow{0, 6, shorten})
+	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	b.WriteString(notes.String())
 }
 
-func printTime(b *strings.Builder, p activity.Picture) {
+func printTimeBreakdown(b *strings.Builder, p activity.Picture) {
 	short := map[activity.Part]string{activity.Connection: "conn", activity.Network: "net", activity.Processor: "cpu"}
 	rows := [][]string{{"NODE"}}
 	for _, part := range activity.Parts() {
@@ -103,7 +104,7 @@ func printTime(b *strings.Builder, p activity.Picture) {
 	}
 	if len(rows) > 1 {
 		b.WriteString("\nwhere the time of requests goes, in % (of it, waiting for their turn):\n")
-		table(b, rows, narrow{0, 6, shorten})
+		b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	}
 }
 
@@ -129,17 +130,17 @@ func printSession(b *strings.Builder, before string, s activity.Session) {
 	if s.Text != "" {
 		line += ": " + s.Text
 	}
-	b.WriteString(cut(escapeControls(line), width) + "\n")
+	b.WriteString(output.Truncate(output.EscapeControls(line), width) + "\n")
 }
 
 func printStatements(b *strings.Builder, p activity.Picture) {
 	if all := p.Running(); len(all) > 0 {
 		rows := [][]string{{"NODE", "SESSIONS", "WHO", "WAITS FOR", "STATEMENT"}}
 		for _, s := range all[:min(len(all), topRows)] {
-			rows = append(rows, []string{string(s.Node), activity.Rate(s.It.Sessions), escapeControls(s.It.String()), s.It.Waits(), escapeControls(s.It.Text)})
+			rows = append(rows, []string{string(s.Node), activity.Rate(s.It.Sessions), s.It.String(), s.It.Waits(), s.It.Text})
 		}
 		b.WriteByte('\n')
-		table(b, rows, narrow{4, 30, cut}, narrow{2, 10, cut}, narrow{0, 6, shorten}, narrow{3, 14, cut})
+		b.WriteString(output.FormatTable(rows, output.CutEnd(4, 30), output.CutEnd(2, 10), output.CutMiddle(0, 6), output.CutEnd(3, 14)))
 	}
 	if all := p.Lasting(); len(all) > 0 {
 		fmt.Fprintf(b, "\n%s of more than a second:\n", words.Counted(len(all), "transaction"))

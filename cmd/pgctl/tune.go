@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning"
 )
@@ -26,13 +27,13 @@ type tuneCmd struct {
 	History tuneHistoryCmd `cmd:"" help:"List the settings that were tried, and what became of them."`
 }
 
-// tuneSource is where recommendations come from.
+// tuneSource holds the flags that select the input for recommendations.
 type tuneSource struct {
 	For  tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" help:"What the database is for: transactions, mixed or analysis."`
 	File string          `name:"facts" type:"existingfile" placeholder:"FILE" help:"Recommend for the nodes in FILE, as pgctl tune facts printed them; nobody is asked."`
 }
 
-// advice is what should be different.
+// advice holds the recommended changes for the cluster and for each host.
 type advice struct {
 	Cluster []tuning.Recommendation `json:"cluster"` // PostgreSQL's settings, which are the same on all nodes
 	Hosts   []hostAdvice            `json:"hosts"`
@@ -43,11 +44,11 @@ type advice struct {
 
 type hostAdvice struct {
 	Node pgcluster.NodeID        `json:"node"`
-	Host []tuning.Recommendation `json:"recommendations"` // for root
+	Host []tuning.Recommendation `json:"recommendations"` // changes that need root
 }
 
 func (t tuneSource) advise(ctx context.Context, env *env) (advice, error) {
-	nodes, unanswered, err := t.facts(ctx, env)
+	nodes, unanswered, err := t.loadFacts(ctx, env)
 	if err != nil {
 		return advice{}, err
 	}
@@ -63,8 +64,8 @@ func (t tuneSource) advise(ctx context.Context, env *env) (advice, error) {
 	return a, nil
 }
 
-// facts come from a file or from all nodes with a PostgreSQL.
-func (t tuneSource) facts(ctx context.Context, env *env) ([]tuning.Facts, []unansweredNode, error) {
+// loadFacts reads the facts from the --facts file, or fetches them from all nodes that run PostgreSQL.
+func (t tuneSource) loadFacts(ctx context.Context, env *env) ([]tuning.Facts, []unansweredNode, error) {
 	if t.File != "" {
 		text, err := os.ReadFile(t.File)
 		if err != nil {
@@ -76,25 +77,25 @@ func (t tuneSource) facts(ctx context.Context, env *env) ([]tuning.Facts, []unan
 		}
 		return nodes, nil, nil
 	}
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
-	asked := fromEach(ctx, env, patience, members, client.NodeFacts)
+	asked := queryNodes(ctx, env, requestTimeout, members, readNodeFacts)
 	var nodes []tuning.Facts
 	var unanswered []unansweredNode
 	for i, a := range asked {
 		if a.err != nil {
-			unanswered = append(unanswered, unansweredNode{members[i].ID, cause(env.conn.Explain(a.err), patience)})
+			unanswered = append(unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(a.err), requestTimeout)})
 			continue
 		}
-		nodes = append(nodes, a.got)
+		nodes = append(nodes, a.value)
 	}
 	if len(nodes) == 0 {
-		return nil, nil, nobody("no node says what it has", unanswered)
+		return nil, nil, explainNoResponse("no node says what it has", unanswered)
 	}
 	return nodes, unanswered, nil
 }
@@ -113,11 +114,11 @@ func (c *tuneShowCmd) Run(ctx context.Context, env *env) error {
 	}
 	switch c.Format {
 	case "conf":
-		return env.print(a, a.conf())
+		return env.print(a, a.formatConf())
 	case "sysctl":
-		return env.print(a, a.sysctl())
+		return env.print(a, a.formatSysctl())
 	case "ansible":
-		return env.print(a, a.ansible())
+		return env.print(a, a.formatAnsible())
 	}
 	return env.print(a, a.text())
 }
@@ -130,7 +131,7 @@ type tuneExplainCmd struct {
 
 // Run prints one recommendation, or says that there is none.
 func (c *tuneExplainCmd) Run(ctx context.Context, env *env) error {
-	if why := owned(c.Name); why != "" {
+	if why := explainOwnedSetting(c.Name); why != "" {
 		return env.print(struct {
 			Name string `json:"name"`
 			Why  string `json:"why"`
@@ -151,17 +152,17 @@ func (c *tuneExplainCmd) Run(ctx context.Context, env *env) error {
 	r := all[i]
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s now, better %s\n", r.Name, r.Current, r.Proposed)
-	sentence(&b, "  ", "why: %s", r.Reason)
+	writeWrapped(&b, "  ", "why: %s", r.Reason)
 	fmt.Fprintf(&b, "takes: %s\n", r.Takes)
-	sentence(&b, "  ", "source: %s (%s)", r.Source, r.Confidence)
+	writeWrapped(&b, "  ", "source: %s (%s)", r.Source, r.Confidence)
 	if r.Percentile != "" {
 		fmt.Fprintf(&b, "should move: %s of response times\n", r.Percentile)
 	}
 	return env.print(r, b.String())
 }
 
-// owned says why a setting is no matter of taste, or "".
-func owned(name string) string {
+// explainOwnedSetting returns the reason why a setting that xpd manages cannot be tuned, or "" for any other setting.
+func explainOwnedSetting(name string) string {
 	if pgcluster.OwnedSetting(name) {
 		return name + " is the cluster's own: what it promises rests on it, and nobody tunes it"
 	}
@@ -170,14 +171,18 @@ func owned(name string) string {
 
 type tuneFactsCmd struct{}
 
-// Run prints the facts, which are JSON in any case.
+// Run prints the facts as JSON, even without --json.
 func (c *tuneFactsCmd) Run(ctx context.Context, env *env) error {
-	nodes, unanswered, err := tuneSource{}.facts(ctx, env)
+	nodes, unanswered, err := tuneSource{}.loadFacts(ctx, env)
 	if err != nil {
 		return err
 	}
 	for _, n := range unanswered {
 		fmt.Fprintf(env.err, "%s did not answer: %s\n", n.Node, n.Error)
 	}
-	return printJSON(env.out, nodes)
+	return output.JSON(env.out, nodes)
+}
+
+func readNodeFacts(ctx context.Context, c *client.Client) (tuning.Facts, error) {
+	return c.Tuning().Facts(ctx)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// tuneApplyCmd has the cluster try what is recommended.
+// tuneApplyCmd applies the recommended settings as a trial, which reverts unless it is confirmed.
 type tuneApplyCmd struct {
 	For     tuning.Workload `enum:"transactions,mixed,analysis" default:"transactions" help:"What the database is for: transactions, mixed or analysis."`
 	Names   []string        `arg:"" optional:"" name:"NAME[=VALUE]" help:"Only these settings, with another value than recommended if you give one."`
@@ -24,34 +24,34 @@ type tuneApplyCmd struct {
 	reasonFlag
 }
 
-// applyPlan is what would happen.
+// applyPlan describes what pgctl tune apply would do.
 type applyPlan struct {
 	Changes []tuning.Change `json:"changes"`
 	Steps   []tuning.Step   `json:"steps"`
-	Refused string          `json:"refused,omitempty"` // why nothing can be tried now
-	Pause   time.Duration   `json:"pause_ns"`          // of writes, when the primary was moved last; 0 unknown
-	Hosts   []hostAdvice    `json:"hosts"`             // what is left to root
+	Refused string          `json:"refused,omitempty"` // why a trial cannot start now
+	Pause   time.Duration   `json:"pause_ns"`          // write pause of the last planned move of the primary; 0 if unknown
+	Hosts   []hostAdvice    `json:"hosts"`             // host changes that need root
 }
 
-// Run shows the steps, has them done, and says what is left to root.
+// Run shows the plan, runs the trial, and lists the remaining host changes that need root.
 func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 	a, err := tuneSource{For: c.For}.advise(ctx, env)
 	if err != nil {
 		return err
 	}
-	plan, err := c.plan(ctx, env, a)
+	plan, err := c.buildPlan(ctx, env, a)
 	if err != nil {
 		return err
 	}
 	if c.DryRun || len(plan.Changes) == 0 {
-		return env.print(plan, plan.text(c)+forRoot(plan.Hosts))
+		return env.print(plan, plan.text(c)+hostChangesText(plan.Hosts))
 	}
 	if plan.Refused != "" {
 		return fmt.Errorf("refused: %s\nNothing was done; pgctl status shows the cluster", plan.Refused)
 	}
 	fmt.Fprint(env.err, plan.text(c))
 	if !c.Confirm {
-		if err := env.confirmed(ctx, "Go on?"); err != nil {
+		if err := env.confirm(ctx, "Go on?"); err != nil {
 			return err
 		}
 	}
@@ -59,11 +59,11 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 	for _, change := range plan.Changes {
 		wish.Set[change.Name] = change.To
 	}
-	begin, cancel := env.within(ctx, changeTime)
+	begin, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	trial, err := client.TrySettings(begin, env.act, wish)
+	trial, err := env.writer.Trials().Begin(begin, wish)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	event, err := followTrial(ctx, env, trial, c.askOrConfirm)
 	if err != nil {
@@ -73,7 +73,7 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 	if err != nil {
 		return err
 	}
-	if err := env.print(event, outcomeText(event)+forRoot(after.Hosts)); err != nil {
+	if err := env.print(event, outcomeText(event)+hostChangesText(after.Hosts)); err != nil {
 		return err
 	}
 	if event.Kind != failover.EventConfirmed {
@@ -82,31 +82,32 @@ func (c *tuneApplyCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// plan finds out what changes, and what happens then.
-func (c *tuneApplyCmd) plan(ctx context.Context, env *env, a advice) (applyPlan, error) {
+// buildPlan determines the setting changes and the steps that apply them.
+func (c *tuneApplyCmd) buildPlan(ctx context.Context, env *env, a advice) (applyPlan, error) {
 	plan := applyPlan{Changes: []tuning.Change{}, Steps: []tuning.Step{}, Hosts: a.Hosts}
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := client.SettingsTrial(ctx, env.ask)
+	now, err := env.reader.Trials().Status(ctx)
 	if p, answered := errors.AsType[*client.Problem](err); answered && p.Status == 404 {
 		return plan, errors.New("the node that answers runs an older xpd that cannot try settings\nUpgrade every node first, or use pgctl settings set")
 	}
 	if err != nil {
-		return plan, env.unanswered(err)
+		return plan, env.explainReadError(err)
 	}
-	if plan.Changes, err = c.changes(a); err != nil {
+	if plan.Changes, err = c.selectChanges(a); err != nil {
 		return plan, err
 	}
 	plan.Refused = now.Refused
 	plan.Steps = tuning.Steps(plan.Changes, tuning.Order{Canary: now.Canary, Standbys: now.Standbys, Primary: now.Primary})
-	if events, err := env.ask.ClusterHistory(ctx, maxEvents); err == nil {
-		plan.Pause = lastPause(events)
+	if events, err := env.reader.ClusterHistory(ctx, maxEvents); err == nil {
+		plan.Pause = lastWritePause(events)
 	}
 	return plan, nil
 }
 
-// changes are what is recommended, or those of it that are named, or what people want.
-func (c *tuneApplyCmd) changes(a advice) ([]tuning.Change, error) {
+// selectChanges returns all recommended changes or, if the arguments name settings, only those settings. An explicit
+// value overrides the recommendation.
+func (c *tuneApplyCmd) selectChanges(a advice) ([]tuning.Change, error) {
 	out := []tuning.Change{}
 	for _, r := range a.Cluster {
 		if len(c.Names) == 0 {
@@ -115,7 +116,7 @@ func (c *tuneApplyCmd) changes(a advice) ([]tuning.Change, error) {
 	}
 	for _, named := range c.Names {
 		name, value, given := strings.Cut(named, "=")
-		if why := owned(name); why != "" {
+		if why := explainOwnedSetting(name); why != "" {
 			return nil, errors.New(why)
 		}
 		if !given {
@@ -130,8 +131,8 @@ func (c *tuneApplyCmd) changes(a advice) ([]tuning.Change, error) {
 	return out, nil
 }
 
-// lastPause returns how long writes waited when the primary was moved last on purpose.
-func lastPause(events []failover.Event) time.Duration {
+// lastWritePause returns how long writes paused in the last switchover or restart of the primary, or 0.
+func lastWritePause(events []failover.Event) time.Duration {
 	for _, e := range slices.Backward(events) {
 		if e.Kind != string(failover.KindSwitchover) && e.Kind != string(failover.KindRestart) {
 			continue
@@ -145,8 +146,8 @@ func lastPause(events []failover.Event) time.Duration {
 	return 0
 }
 
-// askOrConfirm lets the settings stay if people say so or, with --yes, once all was well for
-// a while.
+// askOrConfirm asks the user whether to keep the trial's settings. With --yes, it confirms them after the watch period
+// instead.
 func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Trial) error {
 	if c.Confirm {
 		watch := min(c.Watch, c.Within/2)
@@ -159,14 +160,14 @@ func (c *tuneApplyCmd) askOrConfirm(ctx context.Context, env *env, t failover.Tr
 	} else {
 		ctx, cancel := context.WithDeadline(ctx, t.Until)
 		defer cancel()
-		switch strings.ToLower(env.question(ctx, "All nodes have them. Keep them? They go back at %s without an answer. [y/n] ", t.Until.Local().Format(time.TimeOnly))) {
+		switch strings.ToLower(env.prompt(ctx, "All nodes have them. Keep them? They go back at %s without an answer. [y/n] ", t.Until.Local().Format(time.TimeOnly))) {
 		case "y", "yes":
 		case "n", "no":
-			_, err := client.UndoSettings(ctx, env.act, "not confirmed")
+			_, err := env.writer.Trials().Undo(ctx, "not confirmed")
 			return err
 		default:
 			return nil
 		}
 	}
-	return client.ConfirmSettings(ctx, env.act, c.Reason)
+	return env.writer.Trials().Confirm(ctx, c.Reason)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// text says what changes, and what happens on the way.
+// text formats the changes and the steps that apply them.
 func (p applyPlan) text(c *tuneApplyCmd) string {
 	if len(p.Changes) == 0 {
 		return "PostgreSQL: nothing is known that would be better set otherwise\n"
@@ -28,7 +28,7 @@ func (p applyPlan) text(c *tuneApplyCmd) string {
 	n := 0
 	step := func(format string, args ...any) {
 		n++
-		sentence(&b, "   ", "%d. "+format, append([]any{n}, args...)...)
+		writeWrapped(&b, "   ", "%d. "+format, append([]any{n}, args...)...)
 	}
 	for _, s := range p.Steps {
 		step("%s", stepText(s, p.Pause, c.Watch))
@@ -38,7 +38,7 @@ func (p applyPlan) text(c *tuneApplyCmd) string {
 		b.WriteString("Nodes restart, too, if a value of your own needs that.\n")
 	}
 	if p.Refused != "" {
-		sentence(&b, "  ", "It cannot begin now: %s", p.Refused)
+		writeWrapped(&b, "  ", "It cannot begin now: %s", p.Refused)
 	}
 	return b.String()
 }
@@ -47,7 +47,7 @@ func stepText(s tuning.Step, pause, watch time.Duration) string {
 	nodes, settings := explain.List(s.Nodes), strings.Join(s.Settings, ", ")
 	waits := "writes wait for less than a second, and none fails"
 	if pause > 0 {
-		waits = fmt.Sprintf("writes wait, %s the last time, and none fails", shortly(pause))
+		waits = fmt.Sprintf("writes wait, %s the last time, and none fails", formatElapsed(pause))
 	}
 	switch s.Kind {
 	case tuning.StepCanary:
@@ -66,7 +66,7 @@ func stepText(s tuning.Step, pause, watch time.Duration) string {
 	return string(s.Kind)
 }
 
-// trialText says what a trial is at.
+// trialText describes the current phase of a trial.
 func trialText(t failover.Trial) string {
 	if t.Phase == failover.TrialCanary && t.InForce {
 		return fmt.Sprintf("%s has them, and is watched for %s", t.Canary, t.Watch)
@@ -74,26 +74,26 @@ func trialText(t failover.Trial) string {
 	return t.String()
 }
 
-// outcomeText says how a trial ended.
+// outcomeText describes how a trial ended.
 func outcomeText(e failover.Event) string {
 	var b strings.Builder
 	if e.Kind == failover.EventConfirmed {
-		sentence(&b, "  ", "applied: %s", e.Reason)
+		writeWrapped(&b, "  ", "applied: %s", e.Reason)
 	} else {
-		sentence(&b, "  ", "taken back: %s", e.Reason)
+		writeWrapped(&b, "  ", "taken back: %s", e.Reason)
 	}
 	return b.String()
 }
 
-// forRoot lists what root has to change on each host, as it is now.
-func forRoot(hosts []hostAdvice) string {
+// hostChangesText lists the changes that root has to make on each host.
+func hostChangesText(hosts []hostAdvice) string {
 	var b strings.Builder
 	for _, h := range hosts {
 		names := make([]string, len(h.Host))
 		for i, r := range h.Host {
 			names[i] = r.Name + "=" + r.Proposed
 		}
-		sentence(&b, "  ", "left to root on the host of %s: %s", h.Node, strings.Join(names, " "))
+		writeWrapped(&b, "  ", "left to root on the host of %s: %s", h.Node, strings.Join(names, " "))
 	}
 	if b.Len() > 0 {
 		b.WriteString("pgctl tune --format sysctl | sudo tee /etc/sysctl.d/60-postgresql.conf, there;\n" +

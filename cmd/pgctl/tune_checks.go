@@ -11,11 +11,12 @@ import (
 	"unicode"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/tuning/checks"
 )
 
-// checkTime is for a server with many databases, which its xpd asks one after the other.
-const checkTime = 30 * time.Second
+// checksTimeout is long enough for a server with many databases, which xpd queries one at a time.
+const checksTimeout = 30 * time.Second
 
 type tuneChecksCmd struct {
 	Codes []string `arg:"" optional:"" name:"CHECK" help:"Make these checks, and show all that they find."`
@@ -23,30 +24,30 @@ type tuneChecksCmd struct {
 	List  bool     `help:"Show which checks there are."`
 }
 
-// examination is what the checks have found. Verdict is ok, warning or critical.
-type examination struct {
+// checksReport is the output of pgctl tune checks. Verdict is ok, warning or critical.
+type checksReport struct {
 	Verdict    string           `json:"verdict"`
 	Unanswered []unansweredNode `json:"unanswered"`
 	checks.Result
 }
 
-// Run makes the checks, and exits with the code of the worst finding, or with 3 if a node did not
-// answer or a check that was named cannot be judged.
+// Run runs the checks and exits with the code of the worst finding. Without a warning or critical finding, it exits
+// with 3 if a node did not respond or a named check could not be evaluated.
 func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
 	chosen, err := checks.Select(c.Codes, c.Skip)
 	if err != nil {
 		return fmt.Errorf("%w\npgctl tune checks --list shows them", err)
 	}
 	if c.List {
-		return env.print(listed(chosen))
+		return env.print(listChecks(chosen))
 	}
-	ctx, cancel := env.within(ctx, checkTime)
+	ctx, cancel := env.withTimeout(ctx, checksTimeout)
 	defer cancel()
-	found, err := askStatistics(ctx, env)
+	found, err := fetchStatistics(ctx, env)
 	if err != nil {
 		return err
 	}
-	e := examination{Verdict: "ok", Unanswered: found.unanswered, Result: found.cluster.Judge(chosen)}
+	e := checksReport{Verdict: "ok", Unanswered: found.unanswered, Result: found.cluster.Judge(chosen)}
 	if len(e.Findings) > 0 && e.Findings[0].Severity != checks.Notice {
 		e.Verdict = string(e.Findings[0].Severity)
 	}
@@ -64,13 +65,13 @@ func (c *tuneChecksCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// listedCheck is what people may name.
+// listedCheck is an entry in the output of --list.
 type listedCheck struct {
 	Code  string `json:"code"`
 	Finds string `json:"finds"`
 }
 
-func listed(all []checks.Check) ([]listedCheck, string) {
+func listChecks(all []checks.Check) ([]listedCheck, string) {
 	var out []listedCheck
 	var rows [][]string
 	for _, c := range all {
@@ -78,56 +79,57 @@ func listed(all []checks.Check) ([]listedCheck, string) {
 		rows = append(rows, []string{c.Code, c.Finds})
 	}
 	var b strings.Builder
-	table(&b, rows)
+	b.WriteString(output.FormatTable(rows))
 	return out, b.String()
 }
 
-type statisticsOfAll struct {
+type clusterStatistics struct {
 	cluster    checks.Cluster
 	unanswered []unansweredNode
 }
 
-// askStatistics asks all nodes with a PostgreSQL.
-func askStatistics(ctx context.Context, env *env) (statisticsOfAll, error) {
-	out := statisticsOfAll{unanswered: []unansweredNode{}}
-	cluster, err := env.cluster(ctx)
+// fetchStatistics fetches PostgreSQL's statistics from all nodes except witnesses.
+func fetchStatistics(ctx context.Context, env *env) (clusterStatistics, error) {
+	out := clusterStatistics{unanswered: []unansweredNode{}}
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return out, err
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
-	for i, a := range fromEach(ctx, env, checkTime, members, client.NodeStatistics) {
+	for i, a := range queryNodes(ctx, env, checksTimeout, members, readNodeStatistics) {
 		id := members[i].ID
-		if a.err == nil && a.got.Node != id {
-			a.err = fmt.Errorf("%s answers at its address", a.got.Node)
+		if a.err == nil && a.value.Node != id {
+			a.err = fmt.Errorf("%s answers at its address", a.value.Node)
 		}
 		if a.err != nil {
-			out.unanswered = append(out.unanswered, unansweredNode{id, cause(env.conn.Explain(a.err), checkTime)})
+			out.unanswered = append(out.unanswered, unansweredNode{id, describeRequestError(env.conn.Explain(a.err), checksTimeout)})
 			out.cluster.Silent = append(out.cluster.Silent, id)
 			continue
 		}
-		out.cluster.Nodes = append(out.cluster.Nodes, a.got)
+		out.cluster.Nodes = append(out.cluster.Nodes, a.value)
 	}
 	if len(out.cluster.Nodes) == 0 {
-		return out, nobody("no node says what its PostgreSQL has counted", out.unanswered)
+		return out, explainNoResponse("no node says what its PostgreSQL has counted", out.unanswered)
 	}
 	return out, nil
 }
 
-// nobody is the error of a command that no node answers, with what the first one is said to lack.
-func nobody(problem string, unanswered []unansweredNode) error {
+// explainNoResponse returns the error for a command to which no node responded. The error includes the first node's
+// failure.
+func explainNoResponse(problem string, unanswered []unansweredNode) error {
 	if len(unanswered) > 0 {
 		problem += ": " + unanswered[0].Error
 	}
 	return exitError{exitUnknown, errors.New(problem + "\npgctl status shows what is wrong")}
 }
 
-// text shows the findings, worst first, and of each kind a few unless all are asked for.
-func (e examination) text(all bool) string {
+// text formats the findings, worst first. Unless all is set, it shows only a few findings per check.
+func (e checksReport) text(all bool) string {
 	const few = 3
 	var b strings.Builder
-	sentence(&b, "  ", "%s: %s by %s", e.Verdict, e.counted(), e.made())
+	writeWrapped(&b, "  ", "%s: %s by %s", e.Verdict, e.formatSeverityCounts(), e.formatCheckCount())
 	for _, n := range e.Unanswered {
-		sentence(&b, "  ", "%s did not answer: %s", n.Node, n.Error)
+		writeWrapped(&b, "  ", "%s did not answer: %s", n.Node, n.Error)
 	}
 	shown := map[string]int{}
 	for _, f := range e.Findings {
@@ -142,12 +144,12 @@ func (e examination) text(all bool) string {
 			fmt.Fprintf(&b, "\n%d more: pgctl tune checks %s\n", more, code)
 		}
 	}
-	e.printUnjudged(&b)
+	e.printSkipped(&b)
 	return b.String()
 }
 
-// made says how many checks there were, and how many of them say nothing, or not of all nodes.
-func (e examination) made() string {
+// formatCheckCount returns the number of checks, and the number that could not be evaluated on every node.
+func (e checksReport) formatCheckCount() string {
 	var open []string
 	for _, u := range e.Unjudged {
 		if !slices.Contains(open, u.Code) {
@@ -164,7 +166,7 @@ func (e examination) made() string {
 	return all
 }
 
-func (e examination) counted() string {
+func (e checksReport) formatSeverityCounts() string {
 	var parts []string
 	for _, s := range []checks.Severity{checks.Critical, checks.Warning, checks.Notice} {
 		n := 0
@@ -186,18 +188,18 @@ func (e examination) counted() string {
 	return strings.Join(parts, ", ")
 }
 
-// printCheck says what is wrong and what mends it. Statements stand by themselves, to be copied.
+// printCheck writes a finding's problem and remedy. SQL statements get their own lines so that they can be copied.
 func printCheck(b *strings.Builder, f checks.Finding) {
 	about := strings.TrimRight(fmt.Sprintf("%s %s %s %s", f.Code, f.Severity, f.Node, f.Database), " ")
-	sentence(b, "  ", "%s: %s", legible(about), legible(f.Problem))
-	sentence(b, "  ", "  what to do: %s", legible(f.Do))
+	writeWrapped(b, "  ", "%s: %s", quoteControls(about), quoteControls(f.Problem))
+	writeWrapped(b, "  ", "  what to do: %s", quoteControls(f.Do))
 	for _, sql := range f.SQL {
-		fmt.Fprintf(b, "    %s;\n", legible(sql))
+		fmt.Fprintf(b, "    %s;\n", quoteControls(sql))
 	}
 }
 
-// printUnjudged groups the checks of which nobody knows by the reason.
-func (e examination) printUnjudged(b *strings.Builder) {
+// printSkipped lists the checks that could not be evaluated, grouped by reason.
+func (e checksReport) printSkipped(b *strings.Builder) {
 	var whys []string
 	codes, places := map[string][]string{}, map[string][]string{}
 	add := func(to map[string][]string, why, what string) {
@@ -222,12 +224,12 @@ func (e examination) printUnjudged(b *strings.Builder) {
 		if len(places[why]) > 0 {
 			at = " (" + strings.Join(places[why], ", ") + ")"
 		}
-		sentence(b, "    ", "  %s%s: %s", strings.Join(codes[why], ", "), legible(at), legible(why))
+		writeWrapped(b, "    ", "  %s%s: %s", strings.Join(codes[why], ", "), quoteControls(at), quoteControls(why))
 	}
 }
 
-// legible shows what a terminal would obey.
-func legible(s string) string {
+// quoteControls replaces control characters with Go escape sequences.
+func quoteControls(s string) string {
 	var b strings.Builder
 	for _, r := range s {
 		if unicode.IsControl(r) {
@@ -237,4 +239,8 @@ func legible(s string) string {
 		}
 	}
 	return b.String()
+}
+
+func readNodeStatistics(ctx context.Context, c *client.Client) (checks.Facts, error) {
+	return c.Tuning().Statistics(ctx)
 }

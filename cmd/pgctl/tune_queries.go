@@ -14,14 +14,14 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// queriesTime is what the nodes may take to plan their statements.
-const queriesTime = 30 * time.Second
+// queriesTimeout limits the time for the nodes to EXPLAIN their statements.
+const queriesTimeout = 30 * time.Second
 
 type tuneQueriesCmd struct {
 	All bool `help:"Show all findings, not only the first ten."`
 }
 
-// queryAdvice is what all nodes find.
+// queryAdvice holds the merged query findings of all nodes.
 type queryAdvice struct {
 	Findings   []queries.Found  `json:"findings"`
 	Notes      []nodesNote      `json:"notes"`
@@ -30,13 +30,13 @@ type queryAdvice struct {
 	statements int
 }
 
-// nodesNote is what nodes could not look at.
+// nodesNote describes something that the listed nodes could not analyze.
 type nodesNote struct {
 	Nodes []pgcluster.NodeID `json:"nodes"`
 	Note  string             `json:"note"`
 }
 
-func noted(all []nodesNote, node pgcluster.NodeID, text string) []nodesNote {
+func addNote(all []nodesNote, node pgcluster.NodeID, text string) []nodesNote {
 	i := slices.IndexFunc(all, func(n nodesNote) bool { return n.Note == text })
 	if i < 0 {
 		i, all = len(all), append(all, nodesNote{Note: text})
@@ -45,30 +45,30 @@ func noted(all []nodesNote, node pgcluster.NodeID, text string) []nodesNote {
 	return all
 }
 
-// Run asks all nodes, each of which has counted other statements.
+// Run queries all nodes, because each node has statistics for different statements.
 func (c *tuneQueriesCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, queriesTime)
+	ctx, cancel := env.withTimeout(ctx, queriesTimeout)
 	defer cancel()
-	cluster, err := env.cluster(ctx)
+	cluster, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
 	members := slices.DeleteFunc(slices.Clone(cluster.Members), func(m client.ClusterMember) bool { return m.Witness })
 	a := queryAdvice{Notes: []nodesNote{}, Unanswered: []unansweredNode{}}
 	var reports []queries.Report
-	for i, answer := range fromEach(ctx, env, queriesTime, members, client.NodeQueries) {
+	for i, answer := range queryNodes(ctx, env, queriesTimeout, members, readNodeQueries) {
 		if answer.err != nil {
-			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, cause(env.conn.Explain(answer.err), queriesTime)})
+			a.Unanswered = append(a.Unanswered, unansweredNode{members[i].ID, describeRequestError(env.conn.Explain(answer.err), queriesTimeout)})
 			continue
 		}
-		reports = append(reports, answer.got)
-		a.statements += answer.got.Statements
-		for _, note := range answer.got.Notes {
-			a.Notes = noted(a.Notes, answer.got.Node, note)
+		reports = append(reports, answer.value)
+		a.statements += answer.value.Statements
+		for _, note := range answer.value.Notes {
+			a.Notes = addNote(a.Notes, answer.value.Node, note)
 		}
 	}
 	if len(reports) == 0 {
-		return nobody("no node has looked at its statements", a.Unanswered)
+		return explainNoResponse("no node has looked at its statements", a.Unanswered)
 	}
 	a.Findings = queries.Merge(reports)
 	return env.print(a, a.text(c.All))
@@ -88,15 +88,15 @@ func (a queryAdvice) text(all bool) string {
 		fmt.Fprintf(&b, "nothing is known that would make any of %d statements faster\n", a.statements)
 	}
 	for _, n := range a.Unanswered {
-		sentence(&b, "  ", "%s did not answer, and is left out: %s", n.Node, n.Error)
+		writeWrapped(&b, "  ", "%s did not answer, and is left out: %s", n.Node, n.Error)
 	}
 	for _, n := range a.Notes {
-		sentence(&b, "  ", "%s: %s", explain.List(n.Nodes), n.Note)
+		writeWrapped(&b, "  ", "%s: %s", explain.List(n.Nodes), n.Note)
 	}
 	return b.String()
 }
 
-// writeFinding tells what is wrong, where, what it costs, and what to do.
+// writeFinding writes the location, problem, cost and remedy of a query finding.
 func writeFinding(b *strings.Builder, number int, f queries.Found) {
 	table := "of "
 	if f.Index == "" {
@@ -105,29 +105,29 @@ func writeFinding(b *strings.Builder, number int, f queries.Found) {
 	var where []string
 	for _, part := range []struct{ what, name string }{{"requests ", f.Route}, {"index ", f.Index}, {table, f.Table}, {"in database ", f.Database}} {
 		if part.name != "" {
-			where = append(where, part.what+printable(part.name))
+			where = append(where, part.what+sanitize(part.name))
 		}
 	}
-	sentence(b, "   ", "%d. %s", number, strings.Join(where, " "))
+	writeWrapped(b, "   ", "%d. %s", number, strings.Join(where, " "))
 	if f.Statement != "" {
-		for line := range strings.Lines(excerpt(f.Statement)) {
-			b.WriteString("     " + printable(strings.TrimRight(line, "\r\n")) + "\n")
+		for line := range strings.Lines(truncateStatement(f.Statement)) {
+			b.WriteString("     " + sanitize(strings.TrimRight(line, "\r\n")) + "\n")
 		}
-		sentence(b, "   ", "   %s calls a day by %s, of %.3g ms each", amount(f.Calls), printable(f.Role), f.Mean)
+		writeWrapped(b, "   ", "   %s calls a day by %s, of %.3g ms each", formatCount(f.Calls), sanitize(f.Role), f.Mean)
 	}
-	sentence(b, "   ", "   %s", printable(f.Problem))
+	writeWrapped(b, "   ", "   %s", sanitize(f.Problem))
 	for _, do := range f.Do {
-		sentence(b, "     ", "   - %s", printable(do))
+		writeWrapped(b, "     ", "   - %s", sanitize(do))
 	}
 	if f.NewCost > 0 {
 		saved := time.Duration(f.Saved * float64(time.Millisecond))
-		sentence(b, "   ", "   by EXPLAIN the index is then used: cost %.0f -> %.0f, which saves up to %s a day", f.Cost, f.NewCost, duration(saved))
+		writeWrapped(b, "   ", "   by EXPLAIN the index is then used: cost %.0f -> %.0f, which saves up to %s a day", f.Cost, f.NewCost, formatDuration(saved))
 	}
 	b.WriteByte('\n')
 }
 
-// excerpt is as much of a statement as shows which it is. All of it is in --json.
-func excerpt(statement string) string {
+// truncateStatement shortens a statement to a length that still identifies it. --json has the full text.
+func truncateStatement(statement string) string {
 	const most = 600
 	if runes := []rune(statement); len(runes) > most {
 		return string(runes[:most]) + "…"
@@ -135,8 +135,8 @@ func excerpt(statement string) string {
 	return statement
 }
 
-// printable keeps what people named from steering the terminal.
-func printable(s string) string {
+// sanitize replaces unprintable characters, so that user-defined names cannot control the terminal.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\t' || r == '\n' {
 			return ' '
@@ -148,7 +148,7 @@ func printable(s string) string {
 	}, s)
 }
 
-func amount(n float64) string {
+func formatCount(n float64) string {
 	switch {
 	case n >= 10e6:
 		return fmt.Sprintf("%.0f million", n/1e6)
@@ -156,4 +156,8 @@ func amount(n float64) string {
 		return fmt.Sprintf("%.0f thousand", n/1e3)
 	}
 	return fmt.Sprintf("%.0f", max(1, n))
+}
+
+func readNodeQueries(ctx context.Context, c *client.Client) (queries.Report, error) {
+	return c.Tuning().Queries(ctx)
 }

@@ -53,7 +53,7 @@ func TestTune(t *testing.T) {
 }
 
 // What one host has can be recommended for elsewhere.
-func TestTune_factsOfAnotherDay(t *testing.T) {
+func TestTune_factsFromFile(t *testing.T) {
 	t.Parallel()
 	url := ward(t, func(map[pgcluster.NodeID]*node) {})
 	facts := pgctl(t.Context(), url, nil, "tune", "facts")

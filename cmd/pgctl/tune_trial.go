@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/failover"
 )
 
@@ -17,12 +16,12 @@ type tuneConfirmCmd struct {
 	reasonFlag
 }
 
-// Run lets the settings stay that are tried.
+// Run makes the settings of the current trial permanent.
 func (c *tuneConfirmCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, changeTime)
+	ctx, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	if err := client.ConfirmSettings(ctx, env.act, c.Reason); err != nil {
-		return notDone(err)
+	if err := env.writer.Trials().Confirm(ctx, c.Reason); err != nil {
+		return explainChangeError(err)
 	}
 	return env.print(struct{}{}, "confirmed: the settings stay\n")
 }
@@ -32,22 +31,22 @@ type tuneUndoCmd struct {
 	reasonFlag
 }
 
-// Run takes back what is tried, or was applied last.
+// Run reverts the current trial or, if there is none, the last confirmed trial.
 func (c *tuneUndoCmd) Run(ctx context.Context, env *env) error {
-	what, err := c.what(ctx, env)
+	what, err := c.describeUndo(ctx, env)
 	if err != nil {
 		return err
 	}
 	if !c.Yes {
-		if err := env.confirmed(ctx, "Take this back?\n%s\nWhat needs a restart restarts PostgreSQL, one node after the other.", what); err != nil {
+		if err := env.confirm(ctx, "Take this back?\n%s\nWhat needs a restart restarts PostgreSQL, one node after the other.", what); err != nil {
 			return err
 		}
 	}
-	begin, cancel := env.within(ctx, changeTime)
+	begin, cancel := env.withTimeout(ctx, changeTimeout)
 	defer cancel()
-	trial, err := client.UndoSettings(begin, env.act, c.Reason)
+	trial, err := env.writer.Trials().Undo(begin, c.Reason)
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
 	if trial == nil {
 		return env.print(struct{}{}, "taken back\n")
@@ -59,20 +58,20 @@ func (c *tuneUndoCmd) Run(ctx context.Context, env *env) error {
 	return env.print(event, outcomeText(event))
 }
 
-// what says what would be taken back.
-func (c *tuneUndoCmd) what(ctx context.Context, env *env) (string, error) {
-	ctx, cancel := env.within(ctx, askTime)
+// describeUndo describes the changes that Run would revert.
+func (c *tuneUndoCmd) describeUndo(ctx context.Context, env *env) (string, error) {
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := client.SettingsTrial(ctx, env.ask)
+	now, err := env.reader.Trials().Status(ctx)
 	if err != nil {
-		return "", env.unanswered(err)
+		return "", env.explainReadError(err)
 	}
 	if t := now.Trial; t != nil {
 		return failover.TrialRecord{Set: t.Set, Was: t.Was}.Changes(), nil
 	}
-	events, err := env.ask.ClusterHistory(ctx, maxEvents)
+	events, err := env.reader.ClusterHistory(ctx, maxEvents)
 	if err != nil {
-		return "", env.unanswered(err)
+		return "", env.explainReadError(err)
 	}
 	last := failover.LastConfirmed(events)
 	if last == nil {
@@ -83,13 +82,13 @@ func (c *tuneUndoCmd) what(ctx context.Context, env *env) (string, error) {
 
 type tuneHistoryCmd struct{}
 
-// Run lists what was tried, with its outcome, oldest first.
+// Run lists the trials and their outcomes, oldest first.
 func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	events, err := env.ask.ClusterHistory(ctx, maxEvents)
+	events, err := env.reader.ClusterHistory(ctx, maxEvents)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	trials := slices.DeleteFunc(slices.Clone(events), func(e failover.Event) bool { return e.Trial == nil })
 	if len(trials) == 0 {
@@ -98,9 +97,9 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 	var b strings.Builder
 	for i, e := range trials {
 		if e.Kind != failover.EventTrial {
-			continue // told with its beginning
+			continue // An end event is printed together with its start event.
 		}
-		sentence(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Reason)
+		writeWrapped(&b, "    ", "%s  %s", e.At.UTC().Format("2006-01-02 15:04:05Z"), e.Reason)
 		end := slices.IndexFunc(trials[i:], func(o failover.Event) bool { return o.Trial.ID == e.Trial.ID && o.Kind != failover.EventTrial })
 		switch {
 		case end < 0:
@@ -108,55 +107,55 @@ func (c *tuneHistoryCmd) Run(ctx context.Context, env *env) error {
 		case trials[i+end].Kind == failover.EventConfirmed:
 			b.WriteString("    confirmed\n")
 		default:
-			sentence(&b, "    ", "    taken back: %s", trials[i+end].Reason)
+			writeWrapped(&b, "    ", "    taken back: %s", trials[i+end].Reason)
 		}
 	}
 	return env.print(trials, b.String())
 }
 
-// decision is what is done, once, when all nodes have what is tried.
+// decision confirms or reverts a trial. It is called once, when all nodes have the trial's settings.
 type decision func(context.Context, *env, failover.Trial) error
 
-// followTrial tells what a trial is at until it has ended, and returns the event of its end.
+// followTrial prints the progress of a trial and returns the event that ends the trial.
 func followTrial(ctx context.Context, env *env, t failover.Trial, decide decision) (failover.Event, error) {
-	tick := time.NewTicker(follow)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	told := ""
 	for {
-		now, err := client.SettingsTrial(ctx, env.ask)
+		now, err := env.reader.Trials().Status(ctx)
 		if err == nil && (now.Trial == nil || now.Trial.ID != t.ID) {
-			if e, ended := endOfTrial(ctx, env, t.ID); ended {
+			if e, ended := findTrialEnd(ctx, env, t.ID); ended {
 				return e, nil
 			}
 		}
-		if err == nil && now.Trial != nil && now.Trial.ID == t.ID && !now.Trial.Since.Before(t.Since) { // else the node that answers is behind
+		if err == nil && now.Trial != nil && now.Trial.ID == t.ID && !now.Trial.Since.Before(t.Since) { // Ignore stale state from a lagging node.
 			t = *now.Trial
 			if text := trialText(t); text != told {
 				told = text
 				fmt.Fprintf(env.err, "%s  %s\n", time.Now().Format(time.TimeOnly), text)
 			}
 			if t.Phase == failover.TrialConfirm && decide != nil {
-				decide.take(ctx, env, t)
+				decide.run(ctx, env, t)
 				decide = nil
 			}
 		}
 		select {
 		case <-ctx.Done():
-			return failover.Event{}, errors.New(withoutUs(t))
+			return failover.Event{}, errors.New(interruptedTrialText(t))
 		case <-tick.C:
 		}
 	}
 }
 
-func (d decision) take(ctx context.Context, env *env, t failover.Trial) {
+func (d decision) run(ctx context.Context, env *env, t failover.Trial) {
 	if err := d(ctx, env, t); err != nil && ctx.Err() == nil {
 		fmt.Fprintf(env.err, "not confirmed: %v\n", err)
 	}
 }
 
-// endOfTrial returns the event that a trial ended with, if the node that answers knows it.
-func endOfTrial(ctx context.Context, env *env, id uint64) (failover.Event, bool) {
-	events, err := env.ask.ClusterHistory(ctx, maxEvents)
+// findTrialEnd returns the event that ended a trial, if the responding node has that event.
+func findTrialEnd(ctx context.Context, env *env, id uint64) (failover.Event, bool) {
+	events, err := env.reader.ClusterHistory(ctx, maxEvents)
 	i := slices.IndexFunc(events, func(e failover.Event) bool {
 		return e.Trial != nil && e.Trial.ID == id && e.Kind != failover.EventTrial
 	})
@@ -166,8 +165,8 @@ func endOfTrial(ctx context.Context, env *env, id uint64) (failover.Event, bool)
 	return events[i], true
 }
 
-// withoutUs says what happens after pgctl was interrupted.
-func withoutUs(t failover.Trial) string {
+// interruptedTrialText explains how the trial continues after pgctl was interrupted.
+func interruptedTrialText(t failover.Trial) string {
 	switch t.Phase { //nolint:exhaustive // the others are alike
 	case failover.TrialBack:
 		return "interrupted: the cluster takes the settings back without pgctl\npgctl tune history shows the end"

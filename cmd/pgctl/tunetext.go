@@ -7,18 +7,18 @@ import (
 	"github.com/xpd-platform/xpd/tuning"
 )
 
-// text is one screen or two: what differs, why, and how to change it.
+// text formats the recommendations with their reasons and the commands that apply them.
 func (a advice) text() string {
 	var b strings.Builder
 	for _, n := range a.unanswered {
-		sentence(&b, "  ", "%s did not answer, and is left out: %s", n.Node, n.Error)
+		writeWrapped(&b, "  ", "%s did not answer, and is left out: %s", n.Node, n.Error)
 	}
 	if len(a.Cluster) == 0 && len(a.Hosts) == 0 {
 		return b.String() + "nothing is known that would be better set otherwise\n"
 	}
 	if len(a.Cluster) > 0 {
 		b.WriteString("PostgreSQL, on all nodes:\n")
-		list(&b, a.Cluster)
+		writeRecommendations(&b, a.Cluster)
 		b.WriteString("pgctl settings set " + strings.Join(assignments(a.Cluster), " \\\n  ") + "\n")
 		if needsRestart(a.Cluster) {
 			b.WriteString("pgctl restart --all\n")
@@ -26,19 +26,19 @@ func (a advice) text() string {
 	}
 	for _, h := range a.Hosts {
 		fmt.Fprintf(&b, "\nhost of %s, for root:\n", h.Node)
-		list(&b, h.Host)
+		writeRecommendations(&b, h.Host)
 	}
 	return b.String()
 }
 
-func list(b *strings.Builder, all []tuning.Recommendation) {
+func writeRecommendations(b *strings.Builder, all []tuning.Recommendation) {
 	for _, r := range all {
 		takes := ""
 		if r.Takes == tuning.Restart {
 			takes = ", with a restart"
 		}
 		fmt.Fprintf(b, "  %s: %s -> %s%s\n", r.Name, r.Current, r.Proposed, takes)
-		sentence(b, "    ", "    %s", r.Reason)
+		writeWrapped(b, "    ", "    %s", r.Reason)
 	}
 }
 
@@ -59,18 +59,18 @@ func assignments(all []tuning.Recommendation) []string {
 	return out
 }
 
-// conf is what postgresql.conf takes.
-func (a advice) conf() string {
+// formatConf formats the recommendations for postgresql.conf.
+func (a advice) formatConf() string {
 	var b strings.Builder
 	for _, r := range a.Cluster {
-		sentence(&b, "# ", "# was %s: %s", r.Current, r.Reason)
+		writeWrapped(&b, "# ", "# was %s: %s", r.Current, r.Reason)
 		fmt.Fprintf(&b, "%s = '%s'\n", r.Name, r.Proposed)
 	}
 	return b.String()
 }
 
-// kernel returns the kernel's settings that any host lacks: they suit all of them.
-func (a advice) kernel() []tuning.Recommendation {
+// kernelSettings returns the sysctl recommendations of all hosts without duplicates. Each of them suits every host.
+func (a advice) kernelSettings() []tuning.Recommendation {
 	var out []tuning.Recommendation
 	seen := map[string]bool{}
 	for _, h := range a.Hosts {
@@ -84,24 +84,24 @@ func (a advice) kernel() []tuning.Recommendation {
 	return out
 }
 
-// sysctl is what a file in /etc/sysctl.d takes.
-func (a advice) sysctl() string {
+// formatSysctl formats the kernel recommendations for a file in /etc/sysctl.d.
+func (a advice) formatSysctl() string {
 	var b strings.Builder
-	for _, r := range a.kernel() {
-		sentence(&b, "# ", "# %s", r.Reason)
+	for _, r := range a.kernelSettings() {
+		writeWrapped(&b, "# ", "# %s", r.Reason)
 		fmt.Fprintf(&b, "%s = %s\n", r.Name, r.Proposed)
 	}
 	return b.String()
 }
 
-// ansible is what the inventory takes.
-func (a advice) ansible() string {
+// formatAnsible formats the recommendations as Ansible inventory variables.
+func (a advice) formatAnsible() string {
 	var b strings.Builder
 	b.WriteString("xpd_settings:\n")
 	for _, r := range a.Cluster {
 		fmt.Fprintf(&b, "  %s: %q\n", r.Name, r.Proposed)
 	}
-	if kernel := a.kernel(); len(kernel) > 0 {
+	if kernel := a.kernelSettings(); len(kernel) > 0 {
 		b.WriteString("kernel_settings:\n")
 		for _, r := range kernel {
 			fmt.Fprintf(&b, "  %s: %s\n", r.Name, r.Proposed)

@@ -23,10 +23,11 @@ type upgradeCmd struct {
 	reasonFlag
 }
 
-// upgradeTime bounds the watching. An undoing copies all data first.
-const upgradeTime = 24 * time.Hour
+// upgradeTimeout limits how long pgctl waits for an upgrade. It is long because a rollback copies all data first.
+const upgradeTimeout = 24 * time.Hour
 
-// Run changes what is asked for and follows that to its end, or says where the last upgrade stands.
+// Run starts the requested action and waits for it to finish. Without an action, Run prints the status of the last
+// upgrade.
 func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if (c.DryRun || c.NoCheck) && c.To == 0 {
 		return errors.New("name the version: --to 17")
@@ -34,11 +35,11 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if c.DryRun {
 		return upgradeDryRun(ctx, env, c.To)
 	}
-	asking, cancel := env.within(ctx, askTime)
-	now, err := client.UpgradesOf(env.ask).Status(asking)
+	asking, cancel := env.withTimeout(ctx, readTimeout)
+	now, err := env.reader.Upgrades().Status(asking)
 	cancel()
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
 	if c.To == 0 && !c.Finish && !c.Undo && !c.Cancel {
 		return env.print(now, upgradeText(now))
@@ -46,16 +47,16 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	if err := c.confirm(ctx, env, now); err != nil {
 		return err
 	}
-	asking, cancel = env.within(ctx, switchoverTime)
-	begun, wanted, err := c.ask(asking, client.UpgradesOf(env.act))
+	asking, cancel = env.withTimeout(ctx, switchoverTimeout)
+	begun, wanted, err := c.sendRequest(asking, env.writer.Upgrades())
 	cancel()
 	if err != nil {
-		return notDone(err)
+		return explainChangeError(err)
 	}
-	ctx, cancel = env.within(ctx, upgradeTime)
+	ctx, cancel = env.withTimeout(ctx, upgradeTimeout)
 	defer cancel()
-	now, err = lookUntil(ctx, env, "it had ended", client.UpgradesOf(env.ask).Status, func(now failover.UpgradeStatus) (bool, string) {
-		heard := now.ID == begun.ID && now.Undo >= begun.Undo && (!c.Finish || now.Stage != failover.StageUpgraded) // this node may be the last to
+	now, err = pollUntil(ctx, env, "it had ended", env.reader.Upgrades().Status, func(now failover.UpgradeStatus) (bool, string) {
+		heard := now.ID == begun.ID && now.Undo >= begun.Undo && (!c.Finish || now.Stage != failover.StageUpgraded) // false if the responding node lags behind
 		if !heard {
 			now = begun
 		}
@@ -70,8 +71,8 @@ func (c *upgradeCmd) Run(ctx context.Context, env *env) error {
 	return exitError{code: exitFailed}
 }
 
-// ask returns the stage in which all has gone well, too.
-func (c *upgradeCmd) ask(ctx context.Context, u client.Upgrades) (begun failover.UpgradeStatus, wanted failover.UpgradeStage, err error) {
+// sendRequest starts the requested action. wanted is the stage that the upgrade reaches if the action succeeds.
+func (c *upgradeCmd) sendRequest(ctx context.Context, u client.Upgrades) (begun failover.UpgradeStatus, wanted failover.UpgradeStage, err error) {
 	switch {
 	case c.Finish:
 		begun, err = u.Finish(ctx, c.Reason)
@@ -87,8 +88,8 @@ func (c *upgradeCmd) ask(ctx context.Context, u client.Upgrades) (begun failover
 	return begun, failover.StageUpgraded, err
 }
 
-// confirm returns nil if nothing is in the way and somebody says y. What the cluster is going to
-// refuse is left to it.
+// confirm runs the preflight checks for a new upgrade and asks for confirmation. Requests that the cluster will refuse
+// anyway pass without a prompt.
 func (c *upgradeCmd) confirm(ctx context.Context, env *env, now failover.UpgradeStatus) error {
 	kept := now.Stage == failover.StageUpgraded
 	if c.To != 0 && !c.NoCheck && !kept && !now.Busy() {
@@ -104,11 +105,11 @@ func (c *upgradeCmd) confirm(ctx context.Context, env *env, now failover.Upgrade
 	switch {
 	case c.Yes:
 	case c.To != 0 && !kept:
-		return env.confirmed(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for some seconds.", c.To)
+		return env.confirm(ctx, "Upgrade the cluster to PostgreSQL %d?\nWrites pause for some seconds.", c.To)
 	case c.Finish && kept:
-		return env.confirmed(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade cannot be undone after that.", now.From, now.Keeper)
+		return env.confirm(ctx, "Delete the data of PostgreSQL %d on %s?\nThe upgrade cannot be undone after that.", now.From, now.Keeper)
 	case c.Undo && kept:
-		return env.confirmed(ctx, "Go back to PostgreSQL %d, with all that was written since?\nEvery node needs room for a second copy of the data, and writes pause for some seconds.", now.From)
+		return env.confirm(ctx, "Go back to PostgreSQL %d, with all that was written since?\nEvery node needs room for a second copy of the data, and writes pause for some seconds.", now.From)
 	}
 	return nil
 }
@@ -126,10 +127,10 @@ func upgradeStep(u failover.UpgradeStatus) string {
 
 func upgradeText(u failover.UpgradeStatus) string {
 	var b strings.Builder
-	sentence(&b, "  ", "%s", u.Text)
-	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "") // it is of something before
+	writeWrapped(&b, "  ", "%s", u.Text)
+	stale := u.Stage == failover.StageFinished || (u.Stage == failover.StageUpgraded && u.Reason != "") // u.Paused belongs to an earlier action.
 	if u.Paused > 0 && !u.Busy() && !stale {
-		sentence(&b, "  ", "writes paused for %s", duration(u.Paused))
+		writeWrapped(&b, "  ", "writes paused for %s", formatDuration(u.Paused))
 	}
 	return b.String()
 }

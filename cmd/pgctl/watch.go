@@ -12,71 +12,72 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
 const (
-	minEvery   = 100 * time.Millisecond
-	redrawing  = 200 * time.Millisecond // of what counts on between two answers
-	unheard    = 3 * time.Second        // after which a view says that nobody answers
-	shownAfter = 3                      // events of the history below a status
+	minWatchInterval = 100 * time.Millisecond
+	redrawInterval   = 200 * time.Millisecond // for the timers that advance between two polls
+	noAnswerDelay    = 3 * time.Second        // time without a response after which a view warns
+	shownEvents      = 3                      // number of history events below the status
 )
 
-// answer is what one node says of the cluster.
-type answer struct {
+// snapshot is the result of one poll of the cluster.
+type snapshot struct {
 	cluster client.Cluster
-	events  []failover.Event // the latest, oldest first
-	top     activity.Picture // if all nodes were asked for that
+	events  []failover.Event // the latest events, oldest first
+	top     activity.Picture // set only by activitySource
 }
 
-// source returns what is seen of the cluster. It takes a few seconds at most and ends
-// with its context. The status before is where it may learn of other nodes.
-type source func(ctx context.Context, before client.Cluster) (answer, error)
+// source polls the cluster once. It takes a few seconds at most, and returns when ctx ends. before is the previous
+// status, which supplies the addresses of other nodes.
+type source func(ctx context.Context, before client.Cluster) (snapshot, error)
 
-// watched is what a watch has seen.
-type watched struct {
-	answer
-	answered bool      // at least once
-	at       time.Time // of that answer, or when the watch began
-	err      error     // of the latest question; nil if it was answered
-	phase    time.Time // when the phase that an operation is in was first seen
+// watchState is the latest snapshot and the outcome of the latest poll.
+type watchState struct {
+	snapshot
+	answered   bool      // whether any poll has succeeded
+	at         time.Time // time of the snapshot, or the start of the watch
+	err        error     // error of the latest poll
+	phaseStart time.Time // when the operation's current phase was first observed
 }
 
-// view shows what a watch sees.
+// view displays the state of a watcher.
 type view interface {
-	seen(w watched) error                // a question was answered, or was not
-	tick(w watched, now time.Time) error // time has passed
+	update(w watchState) error              // called after each poll, successful or not
+	tick(w watchState, now time.Time) error // called periodically and after a resize
 }
 
-// watch asks for the cluster's status again and again.
-type watch struct {
-	ask   source
-	every time.Duration
-	keys  <-chan byte      // nil: nobody types
-	drawn <-chan os.Signal // the terminal has another size
-	view  view
+// watcher polls a source and passes the results to a view.
+type watcher struct {
+	poll    source
+	every   time.Duration
+	keys    <-chan byte      // key presses; nil without a terminal
+	resized <-chan os.Signal // signals that the terminal was resized
+	view    view
 }
 
-// run watches until ctx ends or somebody quits, and returns what it has seen last. A
-// question that hangs does not keep it from showing that nobody answers.
-func (w *watch) run(ctx context.Context) (watched, error) {
+// run polls until ctx ends or the user quits, and returns the last state. Polls run in the background, so the view
+// keeps updating while a request hangs.
+func (w *watcher) run(ctx context.Context) (watchState, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 
-	redraw := time.NewTicker(redrawing)
+	redraw := time.NewTicker(redrawInterval)
 	defer redraw.Stop()
 	next := time.NewTimer(0)
 	defer next.Stop()
 	type answered struct {
-		answer
+		snapshot
 		err error
 	}
-	answers := make(chan answered, 1) // one question at a time
-	last := watched{at: time.Now()}
+	answers := make(chan answered, 1) // At most one poll is in flight.
+	last := watchState{at: time.Now()}
 	asked := last.at
 	for {
 		var err error
@@ -84,7 +85,7 @@ func (w *watch) run(ctx context.Context) (watched, error) {
 		case <-ctx.Done():
 			return last, nil
 		case key, typing := <-w.keys:
-			if quits(key) {
+			if isQuitKey(key) {
 				return last, nil
 			}
 			if !typing {
@@ -94,22 +95,22 @@ func (w *watch) run(ctx context.Context) (watched, error) {
 			asked = time.Now()
 			before := last.cluster
 			wg.Go(func() {
-				a, err := w.ask(ctx, before)
+				a, err := w.poll(ctx, before)
 				answers <- answered{a, err}
 			})
 		case a := <-answers:
 			if ctx.Err() != nil {
 				return last, nil
 			}
-			last = last.take(a.answer, a.err)
+			last = last.withResult(a.snapshot, a.err)
 			if _, shut := errors.AsType[*clientflags.AccessError](a.err); shut && !last.answered {
-				return last, nil // without access it would wait in vain
+				return last, nil // Retrying cannot fix an access error.
 			}
-			err = w.view.seen(last)
-			next.Reset(max(0, w.pace(last)-time.Since(asked)))
+			err = w.view.update(last)
+			next.Reset(max(0, w.nextInterval(last)-time.Since(asked)))
 		case now := <-redraw.C:
 			err = w.view.tick(last, now)
-		case <-w.drawn:
+		case <-w.resized:
 			err = w.view.tick(last, time.Now())
 		}
 		if err != nil {
@@ -118,65 +119,65 @@ func (w *watch) run(ctx context.Context) (watched, error) {
 	}
 }
 
-// pace is how often the cluster is looked at: an operation is over soon.
-func (w *watch) pace(last watched) time.Duration {
+// nextInterval returns the polling interval, which is shorter during an operation because operations end quickly.
+func (w *watcher) nextInterval(last watchState) time.Duration {
 	if last.err == nil && last.cluster.Op != nil {
-		return min(w.every, minEvery)
+		return min(w.every, minWatchInterval)
 	}
 	return w.every
 }
 
-// take adds an answer, or that there was none.
-func (w watched) take(a answer, err error) watched {
+// withResult returns the state after a poll that returned a and err.
+func (w watchState) withResult(a snapshot, err error) watchState {
 	if w.err = err; err != nil {
 		return w
 	}
 	now := time.Now()
 	if was, is := w.cluster.Op, a.cluster.Op; is == nil || was == nil || was.ID != is.ID || len(was.Steps) != len(is.Steps) {
-		w.phase = now
+		w.phaseStart = now
 	}
-	w.answer, w.answered, w.at = a, true, now
+	w.snapshot, w.answered, w.at = a, true, now
 	return w
 }
 
-// source returns what asks the node that answered last and, where that one does not
-// answer or hears no Raft leader, all others: also those that were not named.
-func (e *env) source() source {
+// statusSource returns a source that polls the node that responded last. If that node fails or has no contact with the
+// Raft leader, the source polls all members, including those that --server does not list.
+func (e *env) statusSource() source {
 	var seenBy pgcluster.NodeID
-	ask := func(ctx context.Context, c *client.Client) (answer, error) {
+	ask := func(ctx context.Context, c *client.Client) (snapshot, error) {
 		now, err := c.Cluster(ctx)
 		if err != nil {
-			return answer{}, err
+			return snapshot{}, err
 		}
-		events, err := c.ClusterHistory(ctx, shownAfter)
-		return answer{cluster: now, events: events}, err
+		events, err := c.ClusterHistory(ctx, shownEvents)
+		return snapshot{cluster: now, events: events}, err
 	}
-	return func(ctx context.Context, before client.Cluster) (answer, error) {
-		if m, ok := memberOf(before, seenBy); ok {
-			if a, err := fromOne(ctx, e, secondPatience, m, ask); err == nil && a.cluster.Confirmed {
+	return func(ctx context.Context, before client.Cluster) (snapshot, error) {
+		if m, ok := findMember(before, seenBy); ok {
+			if a, err := queryNode(ctx, e, fallbackTimeout, m, ask); err == nil && a.cluster.Confirmed {
 				return a, nil
 			}
 		}
-		best, err := bestOf(fromEach(ctx, e, secondPatience, before.Members, ask))
+		best, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, before.Members, ask))
 		if err != nil {
-			best, err = e.fromNamed(ctx, ask)
+			best, err = e.queryServers(ctx, ask)
 		}
 		seenBy = best.cluster.SeenBy
 		return best, err
 	}
 }
 
-// fromNamed asks the nodes that were named and, where the first of them to answer hears
-// no Raft leader, those that it knows.
-func (e *env) fromNamed(ctx context.Context, ask func(context.Context, *client.Client) (answer, error)) (answer, error) {
-	named, cancel := context.WithTimeout(ctx, patience)
+// queryServers queries the --server nodes. If the responding node has no contact with the Raft leader, queryServers
+// also tries the members that this node lists.
+func (e *env) queryServers(ctx context.Context, ask func(context.Context, *client.Client) (snapshot, error)) (snapshot, error) {
+	named, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	first, err := ask(named, e.ask)
+	first, err := ask(named, e.reader)
 	if err != nil {
-		return answer{}, e.unanswered(err)
+		return snapshot{}, e.explainReadError(err)
 	}
 	if !first.cluster.Confirmed {
-		better, err := bestOf(fromEach(ctx, e, secondPatience, first.cluster.Members, ask))
+		better, err := pickBestSnapshot(queryNodes(ctx, e, fallbackTimeout, first.cluster.Members, ask))
 		if err == nil && better.cluster.Confirmed {
 			return better, nil
 		}
@@ -184,50 +185,49 @@ func (e *env) fromNamed(ctx context.Context, ask func(context.Context, *client.C
 	return first, nil
 }
 
-// answerOf is what one member says, or why it says nothing.
-type answerOf[T any] struct {
-	got T
-	err error
+// nodeResult is the response or the error of one member.
+type nodeResult[T any] struct {
+	value T
+	err   error
 }
 
-// fromEach asks every member by itself, all at once, and waits so long for each.
-func fromEach[T any](ctx context.Context, e *env, wait time.Duration, members []client.ClusterMember, ask func(context.Context, *client.Client) (T, error)) []answerOf[T] {
-	out := make([]answerOf[T], len(members))
+// queryNodes queries all members concurrently, each with the timeout wait. The results are in the order of members.
+func queryNodes[T any](ctx context.Context, e *env, wait time.Duration, members []client.ClusterMember, ask func(context.Context, *client.Client) (T, error)) []nodeResult[T] {
+	out := make([]nodeResult[T], len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		wg.Go(func() { out[i].got, out[i].err = fromOne(ctx, e, wait, m, ask) })
+		wg.Go(func() { out[i].value, out[i].err = queryNode(ctx, e, wait, m, ask) })
 	}
 	wg.Wait()
 	return out
 }
 
-var errNobody = errors.New("no member answers")
+var errNoResponse = errors.New("no member answers")
 
-// bestOf returns the answer of a node that is in touch with the Raft leader or, without
-// any, the first.
-func bestOf(answers []answerOf[answer]) (answer, error) {
-	best, err := answer{}, errNobody
+// pickBestSnapshot returns the snapshot of a node that is in contact with the Raft leader or, if there is none, the
+// first successful result.
+func pickBestSnapshot(answers []nodeResult[snapshot]) (snapshot, error) {
+	best, err := snapshot{}, errNoResponse
 	for _, a := range answers {
-		if a.err == nil && (err != nil || (a.got.cluster.Confirmed && !best.cluster.Confirmed)) {
-			best, err = a.got, nil
+		if a.err == nil && (err != nil || (a.value.cluster.Confirmed && !best.cluster.Confirmed)) {
+			best, err = a.value, nil
 		}
 	}
 	return best, err
 }
 
-// watch shows the cluster until somebody has seen enough, and exits with the code of
-// what was seen last.
+// watch shows the cluster status until the user quits or --timeout expires, and exits with the code of the last status.
 func (c *statusCmd) watch(ctx context.Context, env *env) error {
-	if c.Every < minEvery {
-		return fmt.Errorf("--every %s: at least %s", c.Every, minEvery)
+	if c.Every < minWatchInterval {
+		return fmt.Errorf("--every %s: at least %s", c.Every, minWatchInterval)
 	}
 	if env.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, env.timeout)
 		defer cancel()
 	}
-	w := &watch{ask: env.source(), every: c.Every}
-	last, err := env.show(ctx, w)
+	w := &watcher{poll: env.statusSource(), every: c.Every}
+	last, err := env.runWatcher(ctx, w)
 	switch {
 	case err != nil:
 		return err
@@ -242,8 +242,8 @@ func (c *statusCmd) watch(ctx context.Context, env *env) error {
 	return nil
 }
 
-// show runs w with the view that suits where the output goes.
-func (e *env) show(ctx context.Context, w *watch) (watched, error) {
+// runWatcher runs w with the view that suits the output: JSON lines, plain text or a full screen.
+func (e *env) runWatcher(ctx context.Context, w *watcher) (watchState, error) {
 	switch _, ok := terminalOf(e.out); {
 	case e.json:
 		w.view = &linesView{w: e.out}
@@ -252,33 +252,34 @@ func (e *env) show(ctx context.Context, w *watch) (watched, error) {
 		w.view = &blocksView{w: e.out}
 		return w.run(ctx)
 	}
-	return e.fullScreen(ctx, w, func(s screenView) view { return &s }, func(a answer) string { return statusText(a.cluster) })
+	return e.runFullScreen(ctx, w, func(s screenView) view { return &s }, func(a snapshot) string { return statusText(a.cluster) })
 }
 
-// fullScreen runs w in the terminal that the output goes to, with the view that as makes.
-func (e *env) fullScreen(ctx context.Context, w *watch, as func(screenView) view, stays func(answer) string) (watched, error) {
+// runFullScreen runs w on the terminal's alternate screen, with the view that newView creates. finalText formats the
+// last snapshot for the normal screen.
+func (e *env) runFullScreen(ctx context.Context, w *watcher, newView func(screenView) view, finalText func(snapshot) string) (watchState, error) {
 	terminal, _ := terminalOf(e.out)
-	keys, restore, err := keysOf(e.in)
+	keys, restore, err := captureKeys(e.in)
 	if err != nil {
-		return watched{}, err
+		return watchState{}, err
 	}
 	defer restore()
 	resized := make(chan os.Signal, 1)
 	signal.Notify(resized, syscall.SIGWINCH)
 	defer signal.Stop(resized)
 	if _, err := fmt.Fprint(terminal, escEnter); err != nil {
-		return watched{}, err
+		return watchState{}, err
 	}
-	w.keys, w.drawn = keys, resized
-	w.view = as(screenView{
-		screen: screen{w: terminal, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, keys: keys != nil, paint: emphasis(e.out),
+	w.keys, w.resized = keys, resized
+	w.view = newView(screenView{
+		screen: screen{w: terminal, size: terminalSize(terminal)}, servers: e.conn.Servers, every: w.every, keys: keys != nil, paint: newHighlighter(e.out),
 	})
 	last, err := w.run(ctx)
 	restore()
 	text := ""
-	if last.answered { // what was on the screen last stays to be read
-		text = stays(last.answer)
+	if last.answered { // Keep the last snapshot readable after leaving the alternate screen.
+		text = finalText(last.snapshot)
 	}
-	_, printErr := fmt.Fprint(terminal, escLeave+escapeControls(text))
+	_, printErr := fmt.Fprint(terminal, escLeave+output.EscapeControls(text))
 	return last, errors.Join(err, printErr)
 }

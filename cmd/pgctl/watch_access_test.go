@@ -9,7 +9,7 @@ import (
 
 // Whoever is not let in is told so at once, and does not watch a screen that says that
 // nobody answers.
-func TestWatch_notLetIn(t *testing.T) {
+func TestWatch_accessDenied(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")

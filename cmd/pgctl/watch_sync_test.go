@@ -24,24 +24,24 @@ func seenAs(n *node) client.Cluster {
 
 // looks answers one question after the other with what the test lists; nil hangs until
 // the watch ends.
-func looks(answers ...func() (answer, error)) source {
+func looks(answers ...func() (snapshot, error)) source {
 	i := 0
-	return func(ctx context.Context, _ client.Cluster) (answer, error) {
+	return func(ctx context.Context, _ client.Cluster) (snapshot, error) {
 		i++
 		if i > len(answers) || answers[i-1] == nil {
 			<-ctx.Done()
-			return answer{}, ctx.Err()
+			return snapshot{}, ctx.Err()
 		}
 		return answers[i-1]()
 	}
 }
 
-func says(c client.Cluster, events ...failover.Event) func() (answer, error) {
-	return func() (answer, error) { return answer{cluster: c, events: events}, nil }
+func says(c client.Cluster, events ...failover.Event) func() (snapshot, error) {
+	return func() (snapshot, error) { return snapshot{cluster: c, events: events}, nil }
 }
 
-func silentNode() (answer, error) {
-	return answer{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
+func silentNode() (snapshot, error) {
+	return snapshot{}, errors.New("no xpd answered at http://n1:8300: refused\nStart xpd there")
 }
 
 // frames runs a watch for d in a terminal of a fixed size and returns what was drawn.
@@ -50,7 +50,7 @@ func frames(t *testing.T, d time.Duration, columns, lines int, ask source) []str
 	var out strings.Builder
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	w := &watch{ask: ask, every: time.Second, view: &screenView{
+	w := &watcher{poll: ask, every: time.Second, view: &screenView{
 		screen:  screen{w: &out, size: func() (int, int) { return columns, lines }},
 		servers: []string{"http://n1:8300"}, every: time.Second, paint: func(text string, _ int) string { return text },
 	}}
@@ -74,7 +74,7 @@ func TestWatch_screen(t *testing.T) {
 }
 
 // A node that hangs must not freeze the view.
-func TestWatch_saysThatNobodyAnswers(t *testing.T) {
+func TestWatch_warnsWhenNoNodeResponds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		got := frames(t, 4500*time.Millisecond, 80, 40, looks(says(seenAs(healthy(t))), nil))
@@ -122,9 +122,9 @@ func TestWatch_operation(t *testing.T) {
 		n.state.Op.Steps = []failover.PhaseTime{{Phase: "recruit", Epoch: 5, At: at}, {Phase: "promote", Epoch: 5, At: at.Add(113 * time.Millisecond)}}
 		during := seenAs(n)
 		calls := 0
-		got := frames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (answer, error) {
+		got := frames(t, 1050*time.Millisecond, 80, 40, func(context.Context, client.Cluster) (snapshot, error) {
 			calls++
-			return answer{cluster: during}, nil
+			return snapshot{cluster: during}, nil
 		})
 		if calls != 11 {
 			t.Errorf("%d questions in a second, want 11: the first and one every 100 ms", calls)
@@ -140,7 +140,7 @@ func TestWatch_quits(t *testing.T) {
 			keys := make(chan byte, 2)
 			keys <- 'x'
 			keys <- key
-			w := &watch{ask: looks(nil), every: time.Second, keys: keys, view: &linesView{w: brokenWriter{}}}
+			w := &watcher{poll: looks(nil), every: time.Second, keys: keys, view: &linesView{w: brokenWriter{}}}
 			if _, err := w.run(t.Context()); err != nil {
 				t.Errorf("run() = %v", err)
 			}
@@ -149,7 +149,7 @@ func TestWatch_quits(t *testing.T) {
 }
 
 // Nobody types any more: the watch goes on, and does not spin.
-func TestWatch_goesOnWithoutKeys(t *testing.T) {
+func TestWatch_continuesWithoutKeyboard(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
@@ -158,7 +158,7 @@ func TestWatch_goesOnWithoutKeys(t *testing.T) {
 		close(keys)
 		var out strings.Builder
 		ok := says(seenAs(healthy(t)))
-		w := &watch{ask: looks(ok, ok, ok, nil), every: time.Second, keys: keys, view: &linesView{w: &out}}
+		w := &watcher{poll: looks(ok, ok, ok, nil), every: time.Second, keys: keys, view: &linesView{w: &out}}
 		if _, err := w.run(ctx); err != nil || strings.Count(out.String(), "\n") != 3 {
 			t.Errorf("run() = %v, %d lines, want 3", err, strings.Count(out.String(), "\n"))
 		}
@@ -168,7 +168,7 @@ func TestWatch_goesOnWithoutKeys(t *testing.T) {
 func TestWatch_outputFails(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &watch{ask: looks(says(seenAs(healthy(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
+		w := &watcher{poll: looks(says(seenAs(healthy(t)))), every: time.Second, view: &linesView{w: brokenWriter{}}}
 		if _, err := w.run(t.Context()); !errors.Is(err, errBroken) {
 			t.Errorf("run() = %v, want %v", err, errBroken)
 		}
@@ -176,7 +176,7 @@ func TestWatch_outputFails(t *testing.T) {
 }
 
 // promotes is a failover in its phase n.
-func promotes(t *testing.T, n int) func() (answer, error) {
+func promotes(t *testing.T, n int) func() (snapshot, error) {
 	t.Helper()
 	during := healthy(t)
 	situations["failover_promotes"].change(during)
@@ -205,7 +205,7 @@ func TestWatch_blocks(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		w := &watch{every: time.Second, view: &blocksView{w: &out}, ask: looks(
+		w := &watcher{every: time.Second, view: &blocksView{w: &out}, poll: looks(
 			says(seenAs(healthy(t))), says(seenAs(healthy(t))), says(seenAs(later)), says(seenAs(still)), says(seenAs(lost)),
 			silentNode, silentNode, silentNode, silentNode, says(seenAs(lost)),
 			promotes(t, 1), promotes(t, 1), promotes(t, 2), promotes(t, 3), says(seenAs(healthy(t))), nil,
@@ -223,7 +223,7 @@ func TestWatch_json(t *testing.T) {
 		var out strings.Builder
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
 		defer cancel()
-		w := &watch{every: time.Second, view: &linesView{w: &out}, ask: looks(says(seenAs(healthy(t))), silentNode, says(seenAs(healthy(t))))}
+		w := &watcher{every: time.Second, view: &linesView{w: &out}, poll: looks(says(seenAs(healthy(t))), silentNode, says(seenAs(healthy(t))))}
 		if _, err := w.run(ctx); err != nil {
 			t.Fatal(err)
 		}

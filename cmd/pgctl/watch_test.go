@@ -15,7 +15,7 @@ type writer func([]byte) (int, error)
 func (w writer) Write(p []byte) (int, error) { return w(p) }
 
 // The node that was asked dies: the watch goes on with those that it has heard of.
-func TestWatch_survivesTheNodeThatItAsks(t *testing.T) {
+func TestWatch_survivesLossOfPolledNode(t *testing.T) {
 	t.Parallel()
 	servers := wards(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())

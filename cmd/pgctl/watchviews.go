@@ -11,7 +11,7 @@ import (
 	"github.com/xpd-platform/xpd/failover"
 )
 
-// screenView fills a terminal.
+// screenView is the full-screen view of pgctl status --watch.
 type screenView struct {
 	screen
 
@@ -21,23 +21,23 @@ type screenView struct {
 	paint   func(text string, code int) string
 }
 
-func (v *screenView) seen(w watched) error { return v.tick(w, time.Now()) }
+func (v *screenView) update(w watchState) error { return v.tick(w, time.Now()) }
 
-// tick draws everything again: what has not changed is not seen to be.
-func (v *screenView) tick(w watched, now time.Time) error {
+// tick redraws the whole screen. Unchanged text does not flicker.
+func (v *screenView) tick(w watchState, now time.Time) error {
 	var b strings.Builder
-	v.head(&b, now)
-	if w.noAnswer(now) {
-		w.sayNoAnswer(&b, now)
+	v.writeHeader(&b, now)
+	if w.shouldWarnNoAnswer(now) {
+		w.writeNoAnswer(&b, now)
 	}
 	verdict := strings.Count(b.String(), "\n") + 1
 	b.WriteByte('\n')
 	if !w.answered {
-		sentence(&b, "  ", "asking %s", strings.Join(v.servers, ", "))
+		writeWrapped(&b, "  ", "asking %s", strings.Join(v.servers, ", "))
 	} else {
 		b.WriteString(statusText(w.cluster))
 		if w.cluster.Op != nil && w.err == nil {
-			fmt.Fprintf(&b, "\nphase %s for %d ms\n", w.cluster.Op.Phase, now.Sub(w.phase).Milliseconds())
+			fmt.Fprintf(&b, "\nphase %s for %d ms\n", w.cluster.Op.Phase, now.Sub(w.phaseStart).Milliseconds())
 		}
 		b.WriteString(eventsText(w))
 	}
@@ -50,33 +50,33 @@ func (v *screenView) tick(w watched, now time.Time) error {
 	})
 }
 
-func (v *screenView) head(b *strings.Builder, now time.Time) {
+func (v *screenView) writeHeader(b *strings.Builder, now time.Time) {
 	quit := "Ctrl-C ends"
 	if v.keys {
 		quit = "q ends"
 	}
-	fmt.Fprintf(b, "%s   every %s   %s\n", now.UTC().Format(pauseEnd), v.every, quit)
+	fmt.Fprintf(b, "%s   every %s   %s\n", now.UTC().Format(timeLayout), v.every, quit)
 }
 
-// noAnswer reports whether it should be said that nobody answers.
-func (w watched) noAnswer(now time.Time) bool {
-	return now.Sub(w.at) >= unheard || (w.err != nil && !w.answered)
+// shouldWarnNoAnswer reports whether the view should warn that no node responds.
+func (w watchState) shouldWarnNoAnswer(now time.Time) bool {
+	return now.Sub(w.at) >= noAnswerDelay || (w.err != nil && !w.answered)
 }
 
-func (w watched) sayNoAnswer(b *strings.Builder, now time.Time) {
+func (w watchState) writeNoAnswer(b *strings.Builder, now time.Time) {
 	then := ""
 	if w.answered {
 		then = fmt.Sprintf("; what %s said last is UNCONFIRMED", w.cluster.SeenBy)
 	}
-	sentence(b, "  ", "NO ANSWER for %.1f s%s", now.Sub(w.at).Seconds(), then)
+	writeWrapped(b, "  ", "NO ANSWER for %.1f s%s", now.Sub(w.at).Seconds(), then)
 	if w.err != nil {
 		line, _, _ := strings.Cut(w.err.Error(), "\n")
-		sentence(b, "    ", "  %s", line)
+		writeWrapped(b, "    ", "  %s", line)
 	}
 }
 
-// eventsText is what happened last.
-func eventsText(w watched) string {
+// eventsText formats the most recent events.
+func eventsText(w watchState) string {
 	if len(w.events) == 0 {
 		return ""
 	}
@@ -88,28 +88,27 @@ func eventsText(w watched) string {
 	return b.String()
 }
 
-// blocksView writes, where no cursor can be moved, a block whenever something has
-// changed that is not just WAL or time going on, and a line for each phase of an
-// operation.
+// blocksView is the view for output that is not a terminal. It writes the status after every change other than
+// advancing WAL positions and times, and writes a line for each phase of an operation.
 type blocksView struct {
 	w     io.Writer
-	shown string              // what was said last, less what always changes
-	op    *failover.Operation // the same of the operation under way
-	lost  bool                // it was said that nobody answers
+	shown string              // statusKey of the last printed status
+	op    *failover.Operation // operation in progress at the last poll
+	lost  bool                // whether the no-answer warning was printed
 }
 
-func (v *blocksView) tick(watched, time.Time) error { return nil }
+func (v *blocksView) tick(watchState, time.Time) error { return nil }
 
-func (v *blocksView) seen(w watched) error {
+func (v *blocksView) update(w watchState) error {
 	now := time.Now()
 	var b strings.Builder
 	switch {
-	case w.err != nil && !v.lost && w.noAnswer(now):
+	case w.err != nil && !v.lost && w.shouldWarnNoAnswer(now):
 		v.lost, v.shown = true, ""
-		w.sayNoAnswer(&b, now)
+		w.writeNoAnswer(&b, now)
 	case w.err == nil:
 		v.lost = false
-		b.WriteString(v.news(w.cluster))
+		b.WriteString(v.describeChanges(w.cluster))
 	}
 	if b.Len() == 0 {
 		return nil
@@ -118,10 +117,10 @@ func (v *blocksView) seen(w watched) error {
 	return err
 }
 
-// news is what of c was not said yet. Nodes change all the time during an operation:
-// of one that is known, only its phases are news.
-func (v *blocksView) news(c client.Cluster) string {
-	was, key := v.op, significant(c)
+// describeChanges returns the text to print for c, or "" if nothing has changed. During an operation that was already
+// printed, it reports only new phases, because node states change constantly.
+func (v *blocksView) describeChanges(c client.Cluster) string {
+	was, key := v.op, statusKey(c)
 	v.op = c.Op
 	switch {
 	case v.shown != "" && was != nil && c.Op != nil && was.ID == c.Op.ID && was.Epoch == c.Op.Epoch:
@@ -129,7 +128,7 @@ func (v *blocksView) news(c client.Cluster) string {
 			return ""
 		}
 		var b strings.Builder
-		sentence(&b, "  ", "%s to epoch %d: %s", c.Op.Kind, c.Op.Epoch, soFar(*c.Op))
+		writeWrapped(&b, "  ", "%s to epoch %d: %s", c.Op.Kind, c.Op.Epoch, formatPhasesSoFar(*c.Op))
 		return b.String()
 	case key == v.shown:
 		return ""
@@ -138,8 +137,8 @@ func (v *blocksView) news(c client.Cluster) string {
 	return statusText(c)
 }
 
-// significant is a status less what changes all the time, and less what is said of it.
-func significant(c client.Cluster) string {
+// statusKey summarizes a status for change detection. It omits constantly changing values and descriptive text.
+func statusKey(c client.Cluster) string {
 	var b strings.Builder
 	fmt.Fprintln(&b, c.Level, c.Confirmed, c.Leader, c.Epoch, c.Primary, c.Sync, c.Held != "", c.Paused != nil)
 	if c.Op != nil {
@@ -160,20 +159,20 @@ func significant(c client.Cluster) string {
 	return b.String()
 }
 
-// linesView writes what every question brought: an object in a line of its own.
+// linesView writes the result of every poll as one line of JSON.
 type linesView struct{ w io.Writer }
 
-// line is the status as of pgctl status --json with its time, or why there is none.
-type line struct {
+// statusLine is the output of pgctl status --json with a timestamp, or the error of a failed poll.
+type statusLine struct {
 	At time.Time `json:"at"`
 	*client.Cluster
 	Error string `json:"error,omitempty"`
 }
 
-func (v *linesView) tick(watched, time.Time) error { return nil }
+func (v *linesView) tick(watchState, time.Time) error { return nil }
 
-func (v *linesView) seen(w watched) error {
-	l := line{At: time.Now().UTC()}
+func (v *linesView) update(w watchState) error {
+	l := statusLine{At: time.Now().UTC()}
 	if w.err != nil {
 		l.Error = w.err.Error()
 	} else {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/failover/explain"
 	"github.com/xpd-platform/xpd/pgcluster"
@@ -19,58 +20,61 @@ import (
 
 type whyCmd struct{}
 
-// why is what keeps the cluster from being well, and what to do.
-type why struct {
+// whyReport explains why the cluster is unhealthy and what to do.
+type whyReport struct {
 	Level     failover.Level     `json:"level"`
 	Writes    string             `json:"writes"`
 	Failover  string             `json:"failover"`
-	Upgrade   string             `json:"upgrade,omitempty"` // of PostgreSQL, while something is left to do about it
+	Upgrade   string             `json:"upgrade,omitempty"` // state of an unfinished major upgrade
 	Amiss     []string           `json:"amiss"`
-	Missing   []pgcluster.NodeID `json:"missing"` // silent nodes
+	Missing   []pgcluster.NodeID `json:"missing"` // unreachable nodes
 	Do        []string           `json:"do"`
 	SeenBy    pgcluster.NodeID   `json:"seen_by"`
 	Leader    pgcluster.NodeID   `json:"leader"`
 	Confirmed bool               `json:"confirmed"`
-	Asked     []askedNode        `json:"asked,omitempty"` // each by itself, where no node hears a leader
+	Asked     []selfReport       `json:"asked,omitempty"` // each node's own view, if no node reaches a Raft leader
 
-	findings []failover.Finding // that Amiss and Do are from
+	findings []failover.Finding // source of Amiss and Do
 }
 
-// askedNode is what one node says about itself, which nobody confirms.
-type askedNode struct {
+// selfReport is a node's unconfirmed report about itself.
+type selfReport struct {
 	ID     pgcluster.NodeID    `json:"id"`
 	Voter  bool                `json:"voter"`
-	Error  string              `json:"error,omitempty"` // it did not answer
+	Error  string              `json:"error,omitempty"` // set if the node did not respond
 	Epoch  uint64              `json:"epoch,omitempty"`
 	Writes string              `json:"writes,omitempty"`
 	Self   failover.NodeStatus `json:"self"`
 }
 
-// Run says why, and exits with the code of pgctl status.
+// Run explains the cluster's state, and exits with the same code as pgctl status.
 func (c *whyCmd) Run(ctx context.Context, env *env) error {
-	ctx, cancel := env.within(ctx, askTime)
+	ctx, cancel := env.withTimeout(ctx, readTimeout)
 	defer cancel()
-	now, err := env.cluster(ctx)
+	now, err := env.fetchCluster(ctx)
 	if err != nil {
 		return err
 	}
-	plan, err := whyPlan(ctx, env, now)
+	plan, err := fetchFailoverPlan(ctx, env, now)
 	if err != nil {
-		return env.unanswered(err)
+		return env.explainReadError(err)
 	}
-	w := why{
-		Level: now.Level, Writes: now.Writes, Failover: whyFailover(now, plan.Plan), Amiss: []string{}, Missing: silent(now), Do: []string{},
+	w := whyReport{
+		Level: now.Level, Writes: now.Writes, Failover: describeFailover(now, plan.Plan), Amiss: []string{}, Missing: unreachableNodes(now), Do: []string{},
 		SeenBy: now.SeenBy, Leader: now.Leader, Confirmed: now.Confirmed,
 	}
 	if now.Upgrade != nil {
 		w.Upgrade = now.Upgrade.Text
 	}
 	w.findings = explain.AboutWrites(now.Findings)
+	if planned, ok := explain.FindPlannedPause(now.Findings); ok {
+		w.findings = append([]failover.Finding{planned}, w.findings...)
+	}
 	for _, f := range w.findings {
-		w.Amiss, w.Do = append(w.Amiss, problemOf(f)), append(w.Do, f.Do)
+		w.Amiss, w.Do = append(w.Amiss, formatProblem(f)), append(w.Do, f.Do)
 	}
 	if !w.Confirmed {
-		w.Asked = askEach(ctx, env, now.Members)
+		w.Asked = fetchSelfReports(ctx, env, now.Members)
 	}
 	if err := env.print(w, w.text()); err != nil {
 		return err
@@ -81,30 +85,30 @@ func (c *whyCmd) Run(ctx context.Context, env *env) error {
 	return nil
 }
 
-// whyPlan returns what a failover would do. It does not look again for a node that
-// hears a leader where there was none.
-func whyPlan(ctx context.Context, env *env, now client.Cluster) (client.ClusterPlan, error) {
+// fetchFailoverPlan returns what a failover would do. If now is unconfirmed, it does not repeat the search for a node
+// that is in contact with the Raft leader.
+func fetchFailoverPlan(ctx context.Context, env *env, now client.Cluster) (client.ClusterPlan, error) {
 	if now.Confirmed {
-		return env.plan(ctx, failover.KindFailover, "")
+		return env.fetchPlan(ctx, failover.KindFailover, "")
 	}
-	return env.ask.ClusterPlan(ctx, failover.KindFailover, "")
+	return env.reader.ClusterPlan(ctx, failover.KindFailover, "")
 }
 
-func (w why) text() string {
+func (w whyReport) text() string {
 	var b strings.Builder
 	if !w.Confirmed {
-		sentence(&b, "  ", "UNCONFIRMED: no node that answers hears a Raft leader; what follows is what %s sees itself, and what each node says of itself", w.SeenBy)
+		writeWrapped(&b, "  ", "UNCONFIRMED: no node that answers hears a Raft leader; what follows is what %s sees itself, and what each node says of itself", w.SeenBy)
 	}
-	sentence(&b, "  ", "writes: %s", w.Writes)
-	w.remedy(&b, failover.CodeNoWrites)
-	sentence(&b, "  ", "failover: %s", w.Failover)
-	w.remedy(&b, failover.CodeHeld)
+	writeWrapped(&b, "  ", "writes: %s", w.Writes)
+	w.printRemedyFor(&b, failover.CodeNoWrites)
+	writeWrapped(&b, "  ", "failover: %s", w.Failover)
+	w.printRemedyFor(&b, failover.CodeHeld)
 	if w.Upgrade != "" {
-		sentence(&b, "  ", "%s", w.Upgrade)
+		writeWrapped(&b, "  ", "%s", w.Upgrade)
 	}
 	if len(w.Asked) > 0 {
 		b.WriteString("\nasked directly, UNCONFIRMED:\n")
-		printAsked(&b, w.Asked)
+		printSelfReports(&b, w.Asked)
 	}
 	for _, f := range w.findings {
 		if f.Code != failover.CodeNoWrites && f.Code != failover.CodeHeld {
@@ -118,18 +122,18 @@ func (w why) text() string {
 	return b.String()
 }
 
-// remedy says what to do about a problem that was named already.
-func (w why) remedy(b *strings.Builder, c failover.Code) {
+// printRemedyFor writes the remedy of the finding with code c, unless an earlier finding has the same remedy.
+func (w whyReport) printRemedyFor(b *strings.Builder, c failover.Code) {
 	i := slices.IndexFunc(w.findings, func(f failover.Finding) bool { return f.Code == c })
 	if i >= 0 && !slices.Contains(w.Do[:i], w.Do[i]) {
 		printRemedy(b, w.findings[i])
 	}
 }
 
-// whyFailover says in a sentence whether there is a failover, or could be.
-func whyFailover(now client.Cluster, plan failover.Plan) string {
+// describeFailover states in one sentence whether a failover is in progress, needed or possible.
+func describeFailover(now client.Cluster, plan failover.Plan) string {
 	op := now.Op
-	lost := nodeOf(now, now.Primary).State != failover.StateOpen
+	lost := findNode(now, now.Primary).State != failover.StateOpen
 	switch {
 	case op != nil && op.Phase == failover.PhaseRecruit && plan.Refused != "":
 		return fmt.Sprintf("under way to epoch %d, and cannot go on: %s", op.Epoch, plan.Refused)
@@ -149,8 +153,9 @@ func whyFailover(now client.Cluster, plan failover.Plan) string {
 	return fmt.Sprintf("not called for; if %s were lost, %s would become primary", plan.From, plan.To)
 }
 
-// silent lists the nodes that are missing.
-func silent(now client.Cluster) []pgcluster.NodeID {
+// unreachableNodes lists the nodes that the responding node cannot reach and that are not otherwise known to be
+// healthy.
+func unreachableNodes(now client.Cluster) []pgcluster.NodeID {
 	out := []pgcluster.NodeID{}
 	for _, n := range now.Nodes {
 		if n.State == failover.StateSilent && n.ID != now.SeenBy && !n.Well() {
@@ -160,23 +165,23 @@ func silent(now client.Cluster) []pgcluster.NodeID {
 	return out
 }
 
-// askEach asks every node what it is, all at once.
-func askEach(ctx context.Context, env *env, members []client.ClusterMember) []askedNode {
-	out := make([]askedNode, len(members))
-	answers := fromEach(ctx, env, secondPatience, members, func(ctx context.Context, c *client.Client) (client.Cluster, error) { return c.Cluster(ctx) })
+// fetchSelfReports asks all members concurrently for their own state.
+func fetchSelfReports(ctx context.Context, env *env, members []client.ClusterMember) []selfReport {
+	out := make([]selfReport, len(members))
+	answers := queryNodes(ctx, env, fallbackTimeout, members, func(ctx context.Context, c *client.Client) (client.Cluster, error) { return c.Cluster(ctx) })
 	for i, a := range answers {
-		out[i] = askedNode{ID: members[i].ID, Voter: members[i].Voter}
+		out[i] = selfReport{ID: members[i].ID, Voter: members[i].Voter}
 		if a.err != nil {
-			out[i].Error = cause(a.err, secondPatience)
+			out[i].Error = describeRequestError(a.err, fallbackTimeout)
 			continue
 		}
-		out[i].Epoch, out[i].Writes, out[i].Self = a.got.Epoch, a.got.Writes, nodeOf(a.got, members[i].ID)
+		out[i].Epoch, out[i].Writes, out[i].Self = a.value.Epoch, a.value.Writes, findNode(a.value, members[i].ID)
 	}
 	return out
 }
 
-// cause says in a few words why a node did not answer.
-func cause(err error, wait time.Duration) string {
+// describeRequestError explains briefly why a node did not respond.
+func describeRequestError(err error, wait time.Duration) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "its xpd does not run: the connection is refused"
@@ -189,7 +194,7 @@ func cause(err error, wait time.Duration) string {
 	return err.Error()
 }
 
-func printAsked(b *strings.Builder, nodes []askedNode) {
+func printSelfReports(b *strings.Builder, nodes []selfReport) {
 	rows := [][]string{{"NODE", "ANSWERS", "ROLE", "STATE", "TL", "LSN", "EPOCH"}}
 	for _, n := range nodes {
 		if n.Error != "" {
@@ -200,12 +205,12 @@ func printAsked(b *strings.Builder, nodes []askedNode) {
 			string(n.ID), "yes", string(n.Self.Role), n.Self.State, orUnknown(n.Self.Timeline), orUnknown(n.Self.LSN), strconv.FormatUint(n.Epoch, 10),
 		})
 	}
-	table(b, rows, narrow{0, 6, shorten})
+	b.WriteString(output.FormatTable(rows, output.CutMiddle(0, 6)))
 	for _, n := range nodes {
 		if n.Error != "" {
-			sentence(b, "  ", "%s: %s", n.ID, n.Error)
+			writeWrapped(b, "  ", "%s: %s", n.ID, n.Error)
 		} else if n.Self.Role == pgcluster.RolePrimary {
-			sentence(b, "  ", "%s, which runs as primary: writes %s", n.ID, n.Writes)
+			writeWrapped(b, "  ", "%s, which runs as primary: writes %s", n.ID, n.Writes)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func TestWhy_json(t *testing.T) {
 	n := known(t)
 	situations["no_leader_others_silent"].change(n)
 	got := pgctl(t.Context(), serveAs(t, n, "n1"), nil, "why", "--json")
-	var w why
+	var w whyReport
 	if err := json.Unmarshal([]byte(got.out), &w); err != nil {
 		t.Fatalf("output is not JSON: %v\n%s", err, got.out)
 	}

@@ -11,21 +11,22 @@ import (
 
 	"github.com/xpd-platform/xpd/client/manifest"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/targeting"
 )
 
-// validateCmd looks for mistakes in files, without a cluster.
+// validateCmd checks definition files without contacting a cluster.
 type validateCmd struct {
 	Files []string `arg:"" help:"Files, or folders with .yaml, .yml and .json files."`
 	JSON  bool     `help:"Print JSON for scripts."`
 }
 
-// Run prints what is wrong, with its line, and exits with 1 if anything is.
+// Run prints each problem with its line number, and exits with 1 if there is any.
 func (c *validateCmd) Run(s streams) error {
 	_, problems := manifest.Read(c.Files, targeting.Rules())
 	if c.JSON {
-		if err := printJSON(s.out, append([]manifest.Problem{}, problems...)); err != nil {
+		if err := output.JSON(s.out, append([]manifest.Problem{}, problems...)); err != nil {
 			return err
 		}
 	} else {
@@ -42,7 +43,7 @@ func (c *validateCmd) Run(s streams) error {
 	return nil
 }
 
-// applyCmd makes a cluster what files say.
+// applyCmd updates a cluster to match definition files.
 type applyCmd struct {
 	Files   []string      `short:"f" name:"file" required:"" sep:"none" help:"A file, or a folder with .yaml, .yml and .json files; may be given again."`
 	Yes     bool          `short:"y" help:"Do not ask."`
@@ -56,11 +57,11 @@ type applyCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// exitChanges says that a dry run found something to do.
+// exitChanges is the exit code of a dry run that found pending changes.
 const exitChanges = 2
 
-// Run shows the steps, asks, and takes them. What was done before a failure is done: the same
-// command goes on from there.
+// Run shows the planned steps, asks for confirmation and applies them. A failure does not revert earlier steps, and
+// repeating the command continues with the remaining steps.
 func (c *applyCmd) Run(ctx context.Context, s streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -72,13 +73,13 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 		}
 		return errors.New("nothing was changed: mend the files first")
 	}
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
 	steps, err := manifest.Plan(ctx, service, want)
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
 	if err := c.show(s, steps); err != nil {
 		return err
@@ -88,16 +89,16 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 		return nil
 	case c.DryRun:
 		return exitError{exitChanges}
-	case !c.Yes && !c.JSON && !agreed(s, "Go on?"):
+	case !c.Yes && !c.JSON && !confirm(s, "Go on?"):
 		return errors.New("nothing was changed")
 	}
 	for _, step := range steps {
 		warnings, err := step.Take(ctx)
 		if err != nil {
-			return fmt.Errorf("%s: %w", step.What, way.Explain(err))
+			return fmt.Errorf("%s: %w", step.What, conn.Explain(err))
 		}
 		for _, w := range warnings {
-			if c.JSON || !slices.Contains(step.Warnings, w) { // else it was shown
+			if c.JSON || !slices.Contains(step.Warnings, w) { // The text output has already shown the plan's warnings.
 				fmt.Fprintf(s.err, "warning: %s: %s\n", step.What, w)
 			}
 		}
@@ -110,7 +111,7 @@ func (c *applyCmd) Run(ctx context.Context, s streams) error {
 
 func (c *applyCmd) show(s streams, steps []manifest.Step) error {
 	if c.JSON {
-		return printJSON(s.out, append([]manifest.Step{}, steps...))
+		return output.JSON(s.out, append([]manifest.Step{}, steps...))
 	}
 	if len(steps) == 0 {
 		fmt.Fprintln(s.out, "everything is as the files say")
@@ -127,9 +128,9 @@ func (c *applyCmd) show(s streams, steps []manifest.Step) error {
 	return nil
 }
 
-// agreed asks a question; nobody there to ask is no.
-func agreed(s streams, question string) bool {
+// confirm asks a yes-or-no question. Empty input counts as no.
+func confirm(s streams, question string) bool {
 	fmt.Fprint(s.out, question, " [y/N] ")
-	answer, _ := bufio.NewReader(s.in).ReadString('\n') // an end without a line is an answer, too
+	answer, _ := bufio.NewReader(s.in).ReadString('\n') // An answer may end without a newline.
 	return strings.EqualFold(strings.TrimSpace(answer), "y") || strings.EqualFold(strings.TrimSpace(answer), "yes")
 }

@@ -10,14 +10,13 @@ import (
 	"testing"
 
 	"github.com/xpd-platform/xpd/api/apitest"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
 // serveStore serves experiments that are kept in PostgreSQL.
 func serveStore(t *testing.T) (url string) {
 	t.Helper()
-	return apitest.Serve(t, pgtest.New(t)).URL
+	return apitest.Serve(t, apitest.NewDB(t)).URL
 }
 
 const manifestText = `domains:
@@ -100,6 +99,14 @@ version 1, `) {
 	if out := must(`"ship": "green"`, "experiment", "show", "button", "--json"); !strings.Contains(out, `"no": 2`) {
 		t.Errorf("after a second run: %s", out)
 	}
+	must(`"tested_audience": true`, "experiment", "stop", "button", "--ship", "green", "--tested-audience", "--json")
+	must("button is stopped", "experiment", "switch-on", "button")
+	must("button is stopped, and ships green to the tested audience\n", "experiment", "stop", "button")
+	must("button is stopped, and units keep their treatments\n", "experiment", "stop", "button", "--keep")
+	must("button is stopped\n", "experiment", "stop", "button", "--serve-nothing")
+	if out, err := say("", "experiment", "stop", "button", "--tested-audience"); err == nil || !strings.Contains(err.Error(), "requires ship") {
+		t.Errorf("--tested-audience without --ship = %v\n%s", err, out)
+	}
 	if out, err := say("", "experiment", "stop", "button", "--ship", "gren"); err == nil || !strings.Contains(err.Error(), "gren") {
 		t.Errorf("shipping what is not there = %v\n%s", err, out)
 	}
@@ -118,7 +125,7 @@ func TestValidate(t *testing.T) {
 // A dry run fails where the apply would, and the same cluster shows what is said of types of units.
 func TestApply_dryRunIsRefused(t *testing.T) {
 	t.Parallel()
-	node, dir := apitest.Serve(t, pgtest.New(t)), t.TempDir()
+	node, dir := apitest.Serve(t, apitest.NewDB(t)), t.TempDir()
 	say := func(name, text string, args ...string) string {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {

@@ -10,28 +10,28 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// folder has a file for each month, and one more for what came after the first had left the
-// database: events-2026-04.csv.gz, events-2026-04-2.csv.gz.
-type folder struct {
+// archiveDir is the directory of the event archive. It has one file per month, and additional numbered files for events
+// that arrived after the month was archived: events-2026-04.csv.gz, events-2026-04-2.csv.gz.
+type archiveDir struct {
 	path    string
-	tallies map[string]months.Tally // of files that were read
-	written map[string]months.Tally // by month: what was read back of new files, which have no name yet
+	tallies map[string]months.Tally // cached tallies, by file path
+	written map[string]months.Tally // tallies read back from new temporary files, by month
 }
 
-func (f folder) name(month string, no int) string {
+func (f archiveDir) filePath(month string, no int) string {
 	if no == 1 {
 		return filepath.Join(f.path, "events-"+month+".csv.gz")
 	}
 	return filepath.Join(f.path, "events-"+month+"-"+strconv.Itoa(no)+".csv.gz")
 }
 
-// unfinished is the name of a file that was not compared with the database yet.
-func (f folder) unfinished(month string) string { return f.name(month, 1) + ".part" }
+// tempPath returns the path of a month's file that has not yet been compared with the database.
+func (f archiveDir) tempPath(month string) string { return f.filePath(month, 1) + ".part" }
 
-// of returns the files of a month, and the name for another one.
-func (f folder) of(month string) (files []string, next string, err error) {
+// listFiles returns the existing files of a month, and the path for the next file.
+func (f archiveDir) listFiles(month string) (files []string, next string, err error) {
 	for no := 1; ; no++ {
-		next = f.name(month, no)
+		next = f.filePath(month, no)
 		_, err := os.Stat(next)
 		if errors.Is(err, os.ErrNotExist) {
 			return files, next, nil
@@ -43,10 +43,11 @@ func (f folder) of(month string) (files []string, next string, err error) {
 	}
 }
 
-// with returns the file that has all events of a month in the database, or "". moved is what was
-// removed before: where that was interrupted, the files have both together.
-func (f folder) with(month months.Month, moved months.Tally) (string, error) {
-	files, next, err := f.of(month.Month)
+// findComplete returns the file that holds all events that the database has for a month, or "". It finalizes a new
+// temporary file that matches. moved is the tally of the events that were removed earlier. After an interrupted
+// removal, the files together hold both the remaining and the removed events.
+func (f archiveDir) findComplete(month months.Month, moved months.Tally) (string, error) {
+	files, next, err := f.listFiles(month.Month)
 	if err != nil {
 		return "", err
 	}
@@ -67,19 +68,20 @@ func (f folder) with(month months.Month, moved months.Tally) (string, error) {
 	if f.written[month.Month] != month.Tally {
 		return "", nil
 	}
-	return f.finish(month, files, next)
+	return f.finalize(month, files, next)
 }
 
-// finish gives a new file its name: that of one whose events it has, or the next one. No event that
-// is only in a file is ever overwritten.
-func (f folder) finish(month months.Month, files []string, next string) (string, error) {
-	from := f.unfinished(month.Month)
+// finalize gives a month's temporary file its permanent name. The file replaces an existing file only if it contains
+// all events of that file, and otherwise gets the next free name. An event that exists only in a file is therefore
+// never overwritten.
+func (f archiveDir) finalize(month months.Month, files []string, next string) (string, error) {
+	from := f.tempPath(month.Month)
 	for _, file := range files {
-		whole, err := includes(from, file)
+		superset, err := containsAllEvents(from, file)
 		if err != nil {
 			return "", err
 		}
-		if whole {
+		if superset {
 			next = file
 			break
 		}
@@ -89,10 +91,10 @@ func (f folder) finish(month months.Month, files []string, next string) (string,
 	}
 	delete(f.written, month.Month)
 	f.tallies[next] = month.Tally
-	return next, syncFolder(f.path)
+	return next, syncDir(f.path)
 }
 
-func syncFolder(path string) error {
+func syncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {
 		return err
@@ -100,8 +102,8 @@ func syncFolder(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// includes reports whether all events of another file are in file.
-func includes(file, other string) (bool, error) {
+// containsAllEvents reports whether file contains every event of other.
+func containsAllEvents(file, other string) (bool, error) {
 	missing := map[string]struct{}{}
 	err := months.Read(other, func(r months.Row) error {
 		missing[r.ID()] = struct{}{}
@@ -117,7 +119,7 @@ func includes(file, other string) (bool, error) {
 	return len(missing) == 0, err
 }
 
-func (f folder) tally(file string) (months.Tally, error) {
+func (f archiveDir) tally(file string) (months.Tally, error) {
 	if known, ok := f.tallies[file]; ok {
 		return known, nil
 	}
@@ -133,7 +135,7 @@ func (f folder) tally(file string) (months.Tally, error) {
 	return sum, nil
 }
 
-func sizeOf(file string) (int64, error) {
+func fileSize(file string) (int64, error) {
 	info, err := os.Stat(file)
 	if err != nil {
 		return 0, err
@@ -141,20 +143,20 @@ func sizeOf(file string) (int64, error) {
 	return info.Size(), nil
 }
 
-// monthWriters are new files, by month.
+// monthWriters holds the open temporary files, by month.
 type monthWriters struct {
-	folder
+	archiveDir
 	open map[string]*months.Writer
 }
 
-// write begins a new file for each month.
-func (f folder) write(names []string) (monthWriters, error) {
+// createWriters creates a temporary file for each named month.
+func (f archiveDir) createWriters(names []string) (monthWriters, error) {
 	into := monthWriters{f, map[string]*months.Writer{}}
 	if err := os.MkdirAll(f.path, 0o700); err != nil {
 		return into, err
 	}
 	for _, name := range names {
-		w, err := months.Create(f.unfinished(name))
+		w, err := months.Create(f.tempPath(name))
 		if err != nil {
 			return into, errors.Join(err, into.close(false))
 		}
@@ -174,17 +176,17 @@ func (w monthWriters) add(r months.Row) error {
 	return into.Write(r)
 }
 
-// close ends the files and, if they are whole, reads them back.
-func (w monthWriters) close(whole bool) error {
+// close closes the files. If complete is set, it also reads them back and records their tallies.
+func (w monthWriters) close(complete bool) error {
 	var errs []error
 	for _, file := range w.open {
 		errs = append(errs, file.Close())
 	}
-	if err := errors.Join(errs...); err != nil || !whole {
+	if err := errors.Join(errs...); err != nil || !complete {
 		return err
 	}
 	for name := range w.open {
-		path := w.unfinished(name)
+		path := w.tempPath(name)
 		sum, err := w.tally(path)
 		delete(w.tallies, path)
 		if err != nil {

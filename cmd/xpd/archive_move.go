@@ -14,26 +14,28 @@ import (
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// mover moves events from the service into files.
-type mover struct {
+// archiver copies old events to files or verifies them in a sink, and then removes them from the database.
+type archiver struct {
 	service client.OldEvents
 	before  string
-	timeout time.Duration // of one step
-	say     io.Writer
-	files   folder // without a path none are written
-	sink    string // that must have the events; or ""
+	timeout time.Duration // per request
+	stderr  io.Writer
+	files   archiveDir // no files are written if the path is empty
+	sink    string     // name of the sink that must store the events, or ""
+
+	allowUnverified bool // Remove events even if the sink cannot be read.
 
 	plan  months.Plan
-	parts [][]months.Month // what each part of the table has
+	parts [][]months.Month // tallies by month, for each part of the event table
 }
 
 // checkNotNeeded returns an error that names the experiments whose reports need the events.
-func (m *mover) checkNotNeeded(ctx context.Context) error {
-	if err := m.replan(ctx); err != nil {
+func (a *archiver) checkNotNeeded(ctx context.Context) error {
+	if err := a.replan(ctx); err != nil {
 		return err
 	}
 	var all []string
-	for _, n := range m.plan.Experiments {
+	for _, n := range a.plan.Experiments {
 		if n.Do != "" {
 			all = append(all, fmt.Sprintf("experiment %s needs events from %s on, and %s", n.Experiment, n.Since.Format(time.DateOnly), n.Do))
 		}
@@ -44,19 +46,19 @@ func (m *mover) checkNotNeeded(ctx context.Context) error {
 	return nil
 }
 
-func (m *mover) replan(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+func (a *archiver) replan(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	m.plan, err = m.service.Plan(ctx, m.before)
+	a.plan, err = a.service.Plan(ctx, a.before)
 	return err
 }
 
-// each does something with parts of the table, and shows how far it is.
-func (m *mover) each(ctx context.Context, what string, parts []int, do func(ctx context.Context, part int) error) error {
-	p := meter{w: m.say, what: what, total: len(parts), last: time.Now()}
+// forEachPart calls do for the given parts of the event table, with a timeout per part, and shows the progress.
+func (a *archiver) forEachPart(ctx context.Context, what string, parts []int, do func(ctx context.Context, part int) error) error {
+	p := meter{w: a.stderr, label: what, total: len(parts), last: time.Now()}
 	defer p.end()
 	for i, part := range parts {
-		step, cancel := context.WithTimeout(ctx, m.timeout)
+		step, cancel := context.WithTimeout(ctx, a.timeout)
 		err := do(step, part)
 		cancel()
 		if err != nil {
@@ -67,27 +69,27 @@ func (m *mover) each(ctx context.Context, what string, parts []int, do func(ctx 
 	return nil
 }
 
-// look finds out which events there are.
-func (m *mover) look(ctx context.Context) error {
-	if err := m.replan(ctx); err != nil {
+// scan refreshes the plan and tallies the old events in every part of the table.
+func (a *archiver) scan(ctx context.Context) error {
+	if err := a.replan(ctx); err != nil {
 		return err
 	}
-	m.parts = make([][]months.Month, m.plan.Parts)
-	all := make([]int, m.plan.Parts)
+	a.parts = make([][]months.Month, a.plan.Parts)
+	all := make([]int, a.plan.Parts)
 	for i := range all {
 		all[i] = i
 	}
-	return m.each(ctx, "looking", all, func(ctx context.Context, part int) error {
-		found, err := m.service.Sums(ctx, m.before, part)
-		m.parts[part] = found.Months
+	return a.forEachPart(ctx, "looking", all, func(ctx context.Context, part int) error {
+		found, err := a.service.Sums(ctx, a.before, part)
+		a.parts[part] = found.Months
 		return err
 	})
 }
 
-// found returns what all parts have together, the first month first.
-func (m *mover) found() []months.Month {
+// monthTotals sums the tallies of all parts by month, oldest month first.
+func (a *archiver) monthTotals() []months.Month {
 	sums := map[string]months.Tally{}
-	for _, part := range m.parts {
+	for _, part := range a.parts {
 		for _, month := range part {
 			sums[month.Month] = sums[month.Month].Plus(month.Tally)
 		}
@@ -99,77 +101,76 @@ func (m *mover) found() []months.Month {
 	return out
 }
 
-// save sees to it that files and sink have all events that there are.
-func (m *mover) save(ctx context.Context) (saved []savedMonth, err error) {
-	if m.files.path != "" {
-		saved, err = m.saveFiles(ctx)
-	} else if err = m.look(ctx); err == nil {
-		for _, month := range m.found() {
+// save ensures that the files and the sink hold all events that are to be archived.
+func (a *archiver) save(ctx context.Context) (saved []savedMonth, err error) {
+	if a.files.path != "" {
+		saved, err = a.saveFiles(ctx)
+	} else if err = a.scan(ctx); err == nil {
+		for _, month := range a.monthTotals() {
 			saved = append(saved, savedMonth{Month: month})
 		}
 	}
-	if err != nil || m.sink == "" {
+	if err != nil || a.sink == "" {
 		return saved, err
 	}
-	// After the look: what is removed is just what was seen then.
+	// Check the sink after the scan, because exactly the scanned events will be removed.
 	for i := range saved {
-		saved[i].Sink = m.sink
+		saved[i].Sink = a.sink
 	}
-	return saved, m.saveSink(ctx)
+	return saved, a.saveSink(ctx)
 }
 
-func (m *mover) saveSink(ctx context.Context) error {
-	sinks := client.Sinks{Client: m.service.Client}
-	if _, err := awaitSink(ctx, sinks, m.sink, m.timeout, m.say); err != nil { // it is not paused
+func (a *archiver) saveSink(ctx context.Context) error {
+	sinks := a.service.Client.Sinks()
+	if _, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr); err != nil { // fails if the sink is paused, so Resume below cannot unpause it
 		return err
 	}
-	step, cancel := context.WithTimeout(ctx, m.timeout)
+	step, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	if _, err := sinks.Resume(step, m.sink); err != nil { // so that an idle one is asked what it has
+	if _, err := sinks.Resume(step, a.sink); err != nil { // forces a check of an idle sink
 		return err
 	}
-	all, err := awaitSink(ctx, sinks, m.sink, m.timeout, m.say)
-	switch s, _ := all.Named(m.sink); {
+	all, err := awaitSink(ctx, sinks, a.sink, a.timeout, a.stderr)
+	switch s, _ := all.Named(a.sink); {
 	case err != nil:
 		return err
 	case !s.Wants("events") || !s.Wants("units"):
-		return fmt.Errorf("sink %s does not get both events and units", m.sink)
+		return fmt.Errorf("sink %s does not get both events and units", a.sink)
 	case !s.Whole:
-		return fmt.Errorf("sink %s may lack older events: xpd sink replay %[1]s", m.sink)
+		return fmt.Errorf("sink %s may lack older events: xpd sink replay %[1]s", a.sink)
 	}
-	fmt.Fprintf(m.say, "sink %s has taken these events; xpd does not count them there, so be sure that nothing has removed them since\n", m.sink)
-	return nil
+	return a.verifySink(ctx)
 }
 
-func (m *mover) saveFiles(ctx context.Context) ([]savedMonth, error) {
+func (a *archiver) saveFiles(ctx context.Context) ([]savedMonth, error) {
 	for range maxRounds {
-		if err := m.look(ctx); err != nil {
+		if err := a.scan(ctx); err != nil {
 			return nil, err
 		}
-		saved, missing, err := m.check()
+		saved, missing, err := a.compareFiles()
 		if err != nil || len(missing) == 0 {
 			return saved, err
 		}
-		if err := m.export(ctx, missing); err != nil {
+		if err := a.export(ctx, missing); err != nil {
 			return nil, err
 		}
-		saved, missing, err = m.check()
+		saved, missing, err = a.compareFiles()
 		if err != nil || len(missing) == 0 {
 			return saved, err
 		}
-		fmt.Fprintf(m.say, "events of %s came in or were changed meanwhile: exporting again\n", strings.Join(missing, ", "))
+		fmt.Fprintf(a.stderr, "events of %s came in or were changed meanwhile: exporting again\n", strings.Join(missing, ", "))
 	}
 	return nil, errors.New("events keep coming in for these months")
 }
 
-// check compares the files with the database. It returns the months of which none has all events.
-func (m *mover) check() (saved []savedMonth, missing []string, err error) {
-	for _, month := range m.found() {
+// compareFiles compares the files with the database. missing lists the months for which no file holds all events.
+func (a *archiver) compareFiles() (saved []savedMonth, missing []string, err error) {
+	for _, month := range a.monthTotals() {
 		var moved months.Tally
-		if i := slices.IndexFunc(m.plan.Moved, func(o months.Month) bool { return o.Month == month.Month }); i >= 0 {
-			moved = m.plan.Moved[i].Tally
+		if i := slices.IndexFunc(a.plan.Moved, func(o months.Month) bool { return o.Month == month.Month }); i >= 0 {
+			moved = a.plan.Moved[i].Tally
 		}
-		file, err := m.files.with(month, moved)
+		file, err := a.files.findComplete(month, moved)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -177,7 +178,7 @@ func (m *mover) check() (saved []savedMonth, missing []string, err error) {
 			missing = append(missing, month.Month)
 			continue
 		}
-		size, err := sizeOf(file)
+		size, err := fileSize(file)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -186,15 +187,15 @@ func (m *mover) check() (saved []savedMonth, missing []string, err error) {
 	return saved, missing, nil
 }
 
-// export writes the events of some months, all in one pass.
-func (m *mover) export(ctx context.Context, names []string) (err error) {
-	into, err := m.files.write(names)
+// export writes the events of the named months to temporary files, in a single pass.
+func (a *archiver) export(ctx context.Context, names []string) (err error) {
+	into, err := a.files.createWriters(names)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, into.close(err == nil)) }()
-	return m.each(ctx, "exporting", m.having(names), func(ctx context.Context, part int) error {
-		found, err := m.service.Events(ctx, names, part)
+	return a.forEachPart(ctx, "exporting", a.partsWithMonths(names), func(ctx context.Context, part int) error {
+		found, err := a.service.Events(ctx, names, part)
 		if err != nil {
 			return err
 		}
@@ -207,10 +208,10 @@ func (m *mover) export(ctx context.Context, names []string) (err error) {
 	})
 }
 
-// having returns the parts in which there is something of these months.
-func (m *mover) having(names []string) []int {
+// partsWithMonths returns the parts of the table that have events in the named months.
+func (a *archiver) partsWithMonths(names []string) []int {
 	var out []int
-	for i, part := range m.parts {
+	for i, part := range a.parts {
 		if slices.ContainsFunc(part, func(o months.Month) bool { return slices.Contains(names, o.Month) }) {
 			out = append(out, i)
 		}
@@ -218,21 +219,21 @@ func (m *mover) having(names []string) []int {
 	return out
 }
 
-// prepare has the service keep the sums that reports need.
-func (m *mover) prepare(ctx context.Context, saved []savedMonth) error {
+// preserveAggregates has the service store the aggregates that reports will need once the events are gone.
+func (a *archiver) preserveAggregates(ctx context.Context, saved []savedMonth) error {
 	names := make([]string, len(saved))
 	for i, s := range saved {
 		names[i] = s.Month.Month
 	}
 	for {
-		step, cancel := context.WithTimeout(ctx, m.timeout)
-		got, err := m.service.Prepare(step, names)
+		step, cancel := context.WithTimeout(ctx, a.timeout)
+		got, err := a.service.Prepare(step, names)
 		cancel()
 		if err != nil {
 			return err
 		}
 		for _, key := range got.Kept {
-			fmt.Fprintf(m.say, "the report on experiment %s is kept as it is\n", key)
+			fmt.Fprintf(a.stderr, "the report on experiment %s is kept as it is\n", key)
 		}
 		if got.Left == 0 {
 			return nil
@@ -240,20 +241,21 @@ func (m *mover) prepare(ctx context.Context, saved []savedMonth) error {
 	}
 }
 
-// maxRest is for a step that took long because no primary was there.
-const maxRest = time.Second
+// maxThrottlePause caps the pause after a removal step, which may have been slow only because there was no primary.
+const maxThrottlePause = time.Second
 
-// remove removes what the files have, part by part. It rests as long as it works, for others.
-func (m *mover) remove(ctx context.Context) (removed int64, err error) {
+// remove deletes the saved events from the database, part by part. After each part it pauses for as long as the part
+// took, to leave capacity for other requests.
+func (a *archiver) remove(ctx context.Context) (removed int64, err error) {
 	var parts []int
-	for i, part := range m.parts {
+	for i, part := range a.parts {
 		if len(part) > 0 {
 			parts = append(parts, i)
 		}
 	}
-	err = m.each(ctx, "removing", parts, func(ctx context.Context, part int) error {
+	err = a.forEachPart(ctx, "removing", parts, func(ctx context.Context, part int) error {
 		begun := time.Now()
-		got, err := m.service.Remove(ctx, part, m.parts[part])
+		got, err := a.service.Remove(ctx, part, a.parts[part])
 		if err != nil {
 			return err
 		}
@@ -261,30 +263,30 @@ func (m *mover) remove(ctx context.Context) (removed int64, err error) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(min(time.Since(begun), maxRest)):
+		case <-time.After(min(time.Since(begun), maxThrottlePause)):
 			return nil
 		}
 	})
 	return removed, err
 }
 
-// meter shows how far something is: a bar on a terminal, now and then a line elsewhere.
+// meter shows progress as a bar on a terminal, and as an occasional line otherwise.
 type meter struct {
 	w     io.Writer
-	what  string
+	label string
 	total int
-	bar   bar
+	bar   progressBar
 	last  time.Time
 }
 
 func (m *meter) show(done int) {
 	if isTerminal(m.w) {
-		m.bar.draw(m.w, m.what, int64(done), int64(m.total))
+		m.bar.draw(m.w, m.label, int64(done), int64(m.total))
 		return
 	}
 	if time.Since(m.last) >= progressEvery {
 		m.last = time.Now()
-		fmt.Fprintf(m.w, "%s: %d %%\n", m.what, 100*done/m.total)
+		fmt.Fprintf(m.w, "%s: %d %%\n", m.label, 100*done/m.total)
 	}
 }
 

@@ -50,7 +50,7 @@ func ago(n int) time.Time {
 
 func newOldShop(t *testing.T) *oldShop {
 	t.Helper()
-	pool := pgtest.New(t)
+	pool := apitest.NewDB(t)
 	node := apitest.Serve(t, pool, func(o *api.Options) { o.ReportTimeout = time.Hour })
 	s := &oldShop{Store: node.Store, Reporter: node.Reporter, pool: pool, folder: filepath.Join(t.TempDir(), "events")}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -337,8 +337,8 @@ func (s *oldShop) bringBack(t *testing.T) {
 	}
 }
 
-// TestArchive_asks shows what people see.
-func TestArchive_asks(t *testing.T) {
+// TestArchive_asksForConfirmation shows what people see.
+func TestArchive_asksForConfirmation(t *testing.T) {
 	t.Parallel()
 	s := newOldShop(t)
 	month := months.Name(ago(2))
@@ -396,8 +396,8 @@ func TestArchive_asks(t *testing.T) {
 	}
 }
 
-// TestArchive_proof: nothing is removed that the caller does not have.
-func TestArchive_proof(t *testing.T) {
+// TestArchive_verifiesBeforeRemoving: nothing is removed that the caller does not have.
+func TestArchive_verifiesBeforeRemoving(t *testing.T) {
 	t.Parallel()
 	s := newOldShop(t)
 	s.live(t, ago(2), 9)

@@ -8,12 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/speed"
 )
 
-// benchCmd measures pauses and latencies.
+// benchCmd measures latency, throughput and the pauses that faults cause.
 type benchCmd struct {
 	Only []string `default:"idle,runs,tail,table,curves,statements,bytes,pauses,import" enum:"idle,runs,tail,table,curves,statements,bytes,growth,pauses,import" help:"What to measure, of ${enum}."`
 
@@ -24,66 +25,67 @@ type benchCmd struct {
 	loadFlags
 }
 
-// benchReport has what was measured of speed beside the fields that the report always had.
+// benchReport adds the speed results to the simulation report. The simulation report is embedded so that its JSON keys
+// stay at the top level.
 type benchReport struct {
 	*simulation.Report
 
 	Speed *speed.Report `json:"speed,omitempty"`
 }
 
-func (c *benchCmd) wants(parts ...string) bool {
+func (c *benchCmd) isSelected(parts ...string) bool {
 	return slices.ContainsFunc(parts, func(p string) bool { return slices.Contains(c.Only, p) })
 }
 
-// Run prints the report, and fails if anything was lost, changed or failed.
+// Run prints the report, and fails if any data was lost or changed or any request failed.
 func (c *benchCmd) Run(ctx context.Context, s streams) (err error) {
-	if err := c.check(); err != nil {
+	if err := c.checkFlags(); err != nil {
 		return err
 	}
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
 	var all benchReport
-	if all.Speed, err = c.measureSpeed(ctx, s); all.Speed != nil && !c.JSON { // also what there is before a failure
+	if all.Speed, err = c.measureSpeed(ctx, s); all.Speed != nil && !c.JSON { // Print partial results after a failure, too.
 		err = errors.Join(err, all.Speed.WriteText(s.out))
 	}
-	if err == nil && (c.wants("pauses") || c.wants("import") && c.Lines > 0) {
-		err = inFolder(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
+	if err == nil && (c.isSelected("pauses") || c.isSelected("import") && c.Lines > 0) {
+		err = withTempDir(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
 			fmt.Fprintf(s.err, "Starting %d nodes in %s, seed %d …\n", localNodes, dir, c.Seed)
-			report, err := c.measure(ctx, s, dir, c.disturb)
+			report, err := c.measure(ctx, s, dir, c.runFaultBenchmarks)
 			if err != nil {
 				return err
 			}
 			all.Report = &report
-			return c.judge(report, s)
+			return c.printAndCheck(report, s)
 		})
 	}
 	if c.JSON && all != (benchReport{}) {
-		err = errors.Join(err, printJSON(s.out, all))
+		err = errors.Join(err, output.JSON(s.out, all))
 	}
 	return err
 }
 
-func (c *benchCmd) disturb(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (report simulation.Report, err error) {
-	if c.wants("pauses") {
+func (c *benchCmd) runFaultBenchmarks(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (report simulation.Report, err error) {
+	if c.isSelected("pauses") {
 		report, err = simulation.Bench(ctx, cluster, simulation.BenchOptions{Options: load, Steady: c.Steady, Rounds: c.Rounds})
 	}
-	if err == nil && c.wants("import") && c.Lines > 0 {
-		load.Seed++ // other users
+	if err == nil && c.isSelected("import") && c.Lines > 0 {
+		load.Seed++ // The import uses different users.
 		report.Import, err = simulation.BenchImport(ctx, cluster, simulation.ImportOptions{Options: load, Lines: c.Lines})
 	}
 	return report, err
 }
 
-// judge prints for people what the disturbances did, and returns what promises they broke. An
-// import has been judged by then.
-func (c *benchCmd) judge(report simulation.Report, s streams) error {
+// printAndCheck prints the results as text, unless --json is set, and returns the guarantees that the faults violated.
+// The import benchmark has already checked its own results.
+func (c *benchCmd) printAndCheck(report simulation.Report, s streams) error {
 	switch {
-	case c.JSON && c.wants("pauses"):
+	case c.JSON && c.isSelected("pauses"):
 		return report.Err()
 	case c.JSON:
 		return nil
-	case c.wants("pauses"):
+	case c.isSelected("pauses"):
 		return errors.Join(c.print(report, s.out, simulation.Report.WritePauses, simulation.Report.WriteImport), report.Err())
 	}
 	return report.WriteImport(s.out)

@@ -9,12 +9,13 @@ import (
 	"os"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/netns"
 )
 
-// benchFailoverCmd measures the pauses of failovers on hosts of their own.
+// benchFailoverCmd measures the write pause of failovers, with each node in its own network namespace.
 type benchFailoverCmd struct {
 	Rounds int           `default:"20" help:"How often each scenario is played."`
 	Only   string        `help:"Play the scenarios whose names contain this; several with commas between them."`
@@ -27,13 +28,13 @@ type benchFailoverCmd struct {
 	secureFlag
 }
 
-// failoverOutcome is a report that knows whether it is good.
+// failoverOutcome is a benchmark report. Err returns an error if the benchmark missed a target or violated a guarantee.
 type failoverOutcome interface {
 	WriteText(w io.Writer) error
 	Err() error
 }
 
-// Run prints the report, and fails if a target was missed or a promise broken.
+// Run prints the report, and fails if a target was missed or a guarantee was violated.
 func (c *benchFailoverCmd) Run(ctx context.Context, s streams) error {
 	if c.Rate <= 0 || c.Rounds < 1 {
 		return fmt.Errorf("--rate %g, --rounds %d: want more than 0", c.Rate, c.Rounds)
@@ -44,24 +45,17 @@ func (c *benchFailoverCmd) Run(ctx context.Context, s streams) error {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	return inFolder(ctx, s, "xpd-bench-", c.Keep, func(dir string) error {
+	return withTempDir(ctx, s, "xpd-bench-", c.Keep, func(dir string) error {
 		fmt.Fprintf(s.err, "Starting %d hosts in %s, seed %d …\n", localNodes, dir, c.Seed)
 		report, err := c.measure(ctx, s, dir)
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.print(report, s), report.Err())
+		return errors.Join(output.Print(s.out, c.JSON, report, report.WriteText), report.Err())
 	})
 }
 
-func (c *benchFailoverCmd) print(report failoverOutcome, s streams) error {
-	if c.JSON {
-		return printJSON(s.out, report)
-	}
-	return report.WriteText(s.out)
-}
-
-// measure runs a cluster on hosts of its own while it is measured.
+// measure starts a cluster in network namespaces, runs the benchmark and stops the cluster.
 func (c *benchFailoverCmd) measure(ctx context.Context, s streams, dir string) (report failoverOutcome, err error) {
 	self, err := os.Executable()
 	if err != nil {

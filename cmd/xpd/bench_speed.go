@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/simulation/speed"
 )
 
-// speedFlags say how latency and throughput are measured.
+// speedFlags configure the latency and throughput benchmarks.
 type speedFlags struct {
 	Each        time.Duration `default:"20s" help:"How long one figure is measured."`
 	Runs        int           `default:"10" help:"How many runs in a row, each beside as many empty requests."`
@@ -32,7 +32,7 @@ func (f speedFlags) mix() speed.Mix {
 	return speed.Mix{New: f.New, Exposures: f.Exposures, Events: f.Events}
 }
 
-func (c *benchCmd) check() error {
+func (c *benchCmd) checkFlags() error {
 	const fewest = 1000
 	switch err := c.mix().Check(); {
 	case err != nil:
@@ -45,7 +45,7 @@ func (c *benchCmd) check() error {
 		return fmt.Errorf("--runs %d: want at least 1, or leave runs out of --only", c.Runs)
 	case c.Assignments < fewest:
 		return fmt.Errorf("--assignments %d: want at least %d", c.Assignments, fewest)
-	case c.SVG != "" && !c.wants("curves"):
+	case c.SVG != "" && !c.isSelected("curves"):
 		return errors.New("--svg draws the curves: add them to --only")
 	}
 	if _, err := os.Stat(filepath.Dir(c.SVG)); err != nil {
@@ -54,19 +54,19 @@ func (c *benchCmd) check() error {
 	return nil
 }
 
-// measureSpeed returns nil if nothing of it is wanted, or no cluster came up.
+// measureSpeed runs the selected speed benchmarks. The report is nil if none is selected or no cluster started.
 func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, error) {
 	m := speedMeter{benchCmd: c, streams: s, report: speed.Report{Rate: c.Rate, Mix: c.mix()}}
 	var err error
-	if c.wants("idle", "runs", "tail", "table", "curves") {
-		err = m.onBench(ctx, nil, m.latencies)
+	if c.isSelected("idle", "runs", "tail", "table", "curves") {
+		err = m.withBench(ctx, nil, m.measureLatencies)
 	}
-	if err == nil && c.wants("statements", "bytes") {
-		err = m.onBench(ctx, speed.StatementSettings(), m.costs)
+	if err == nil && c.isSelected("statements", "bytes") {
+		err = m.withBench(ctx, speed.StatementSettings(), m.measureCosts)
 	}
-	if err == nil && c.wants("growth") {
-		err = m.onBench(ctx, nil, func(ctx context.Context, small *speed.Bench) error {
-			return m.onBench(ctx, nil, func(ctx context.Context, large *speed.Bench) (err error) {
+	if err == nil && c.isSelected("growth") {
+		err = m.withBench(ctx, nil, func(ctx context.Context, small *speed.Bench) error {
+			return m.withBench(ctx, nil, func(ctx context.Context, large *speed.Bench) (err error) {
 				m.report.Growth, err = speed.Growth(ctx, small, large, c.Assignments)
 				return err
 			})
@@ -78,7 +78,7 @@ func (c *benchCmd) measureSpeed(ctx context.Context, s streams) (*speed.Report, 
 	return &m.report, err
 }
 
-// speedMeter fills a report, part by part.
+// speedMeter runs the speed benchmarks and collects their results in report.
 type speedMeter struct {
 	*benchCmd
 	streams
@@ -86,16 +86,16 @@ type speedMeter struct {
 	report speed.Report
 }
 
-// onBench runs use on a new cluster.
-func (m *speedMeter) onBench(ctx context.Context, settings []string, use func(context.Context, *speed.Bench) error) error {
-	return inFolder(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
+// withBench starts a new cluster with the given PostgreSQL settings and calls use.
+func (m *speedMeter) withBench(ctx context.Context, settings []string, use func(context.Context, *speed.Bench) error) error {
+	return withTempDir(ctx, m.streams, "xpd-bench-", m.Keep, func(dir string) error {
 		fmt.Fprintf(m.err, "Starting %d nodes in %s …\n", localNodes, dir)
-		nodes := nodesIn(dir, m.pgFlags, m.secureFlag)
+		nodes := clusterOptions(dir, m.pgFlags, m.secureFlag)
 		if !m.Young {
 			nodes.Settings = []string{speed.AgeSetting}
 		}
 		nodes.Settings = slices.Concat(nodes.Settings, settings, m.PGSetting)
-		return onNodesOf(ctx, m.streams, nodes, func(ctx context.Context, cluster *localcluster.Cluster) error {
+		return withClusterOptions(ctx, m.streams, nodes, func(ctx context.Context, cluster *localcluster.Cluster) error {
 			b, err := speed.New(ctx, cluster, speed.Options{Rate: m.Rate, Mix: m.mix(), Each: m.Each, Seed: m.Seed, Progress: m.err})
 			if err != nil {
 				return err
@@ -112,41 +112,41 @@ func (m *speedMeter) onBench(ctx context.Context, settings []string, use func(co
 	})
 }
 
-// latencies begins with what needs a calm cluster.
-func (m *speedMeter) latencies(ctx context.Context, b *speed.Bench) (err error) {
-	if m.wants("idle") {
+// measureLatencies runs the latency benchmarks, starting with those that need an idle cluster.
+func (m *speedMeter) measureLatencies(ctx context.Context, b *speed.Bench) (err error) {
+	if m.isSelected("idle") {
 		if m.report.Idle, err = b.Idle(ctx); err == nil {
 			m.report.IdleFloor, err = b.IdleFloor(ctx)
 		}
 	}
-	if err == nil && m.wants("runs") {
+	if err == nil && m.isSelected("runs") {
 		m.report.Runs, err = b.Runs(ctx, m.Runs)
 	}
-	if err == nil && m.wants("tail") {
+	if err == nil && m.isSelected("tail") {
 		m.report.Tail, err = b.Tail(ctx)
 	}
-	if err == nil && m.wants("table", "curves") && m.Peers != "" {
+	if err == nil && m.isSelected("table", "curves") && m.Peers != "" {
 		err = b.StartPeers(ctx, m.Peers)
 	}
-	if err == nil && m.wants("table") {
+	if err == nil && m.isSelected("table") {
 		m.report.Table, err = b.Table(ctx)
 	}
-	if err == nil && m.wants("curves") {
+	if err == nil && m.isSelected("curves") {
 		m.report.Curves, err = b.Curves(ctx)
 	}
 	if err != nil || m.SVG == "" {
 		return err
 	}
 	var svg bytes.Buffer
-	_ = m.report.WriteSVG(&svg)                    // a buffer takes everything
-	return os.WriteFile(m.SVG, svg.Bytes(), 0o644) //nolint:gosec // for people to look at
+	_ = m.report.WriteSVG(&svg)                    // Writing to a buffer cannot fail.
+	return os.WriteFile(m.SVG, svg.Bytes(), 0o644) //nolint:gosec // the chart is not secret
 }
 
-func (m *speedMeter) costs(ctx context.Context, b *speed.Bench) (err error) {
-	if m.wants("statements") {
+func (m *speedMeter) measureCosts(ctx context.Context, b *speed.Bench) (err error) {
+	if m.isSelected("statements") {
 		m.report.Statements, err = b.Statements(ctx)
 	}
-	if err == nil && m.wants("bytes") {
+	if err == nil && m.isSelected("bytes") {
 		m.report.Bytes, err = b.Bytes(ctx)
 	}
 	return err

@@ -5,11 +5,12 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/tuning/tuningbench"
 )
 
-// benchTuningCmd measures whether settings help.
+// benchTuningCmd measures the effect of PostgreSQL settings.
 type benchTuningCmd struct {
 	Only   string        `help:"Run the experiments whose names contain this."`
 	Rounds int           `default:"6" help:"How often A, B, B, A are measured; an interval needs 5."`
@@ -35,8 +36,5 @@ func (c *benchTuningCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	if c.JSON {
-		return printJSON(s.out, report)
-	}
-	return report.WriteText(s.out)
+	return output.Print(s.out, c.JSON, report, report.WriteText)
 }

@@ -6,14 +6,14 @@ import (
 	"io"
 	"path/filepath"
 	"strings"
-	"text/tabwriter"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// certsCmd is the private CA of a cluster.
+// certsCmd manages the private CA and the node certificates of a cluster.
 type certsCmd struct {
 	Dir       string   `required:"" type:"path" help:"Folder of the CA and of what it issues; not on a host of the cluster."`
 	Cluster   string   `help:"The nodes, as xpd run takes them: NAME=HOST[:…],…. Nodes whose certificates are here already need not be named."`
@@ -27,15 +27,15 @@ type certsCmd struct {
 	JSON      bool     `help:"Print JSON for scripts."`
 }
 
-// localHosts are what every node is reached by from itself.
+// localHosts are the loopback names that every node certificate includes.
 var localHosts = []string{"localhost", "127.0.0.1", "::1"} //nolint:gochecknoglobals // a constant list
 
-// Run makes what is missing, renews what ends soon, and says what to do next.
+// Run creates missing certificates, renews those that expire soon, and prints the next steps.
 func (c *certsCmd) Run(s streams) error {
 	if c.Days < 1 || c.CADays < 1 {
 		return errors.New("--days and --ca-days: want at least 1")
 	}
-	nodes, err := c.nodes()
+	nodes, err := c.buildRequests()
 	if err != nil {
 		return err
 	}
@@ -49,13 +49,13 @@ func (c *certsCmd) Run(s streams) error {
 		return fmt.Errorf("certificates: %w", err)
 	}
 	if c.JSON {
-		return printJSON(s.out, r)
+		return output.JSON(s.out, r)
 	}
 	return c.print(s.out, r)
 }
 
-// nodes returns what the certificates of the named nodes are to say.
-func (c *certsCmd) nodes() ([]certs.Request, error) {
+// buildRequests returns a certificate request for each node in --cluster.
+func (c *certsCmd) buildRequests() ([]certs.Request, error) {
 	if c.Cluster == "" {
 		if len(c.San) > 0 {
 			return nil, errors.New("--san needs --cluster: name the nodes that it is for")
@@ -90,29 +90,25 @@ func (c *certsCmd) nodes() ([]certs.Request, error) {
 }
 
 func (c *certsCmd) print(w io.Writer, r certs.Result) error {
-	fmt.Fprintf(w, "CA %s, until %s: %s\n", r.CA, date(r.NotAfter), filepath.Join(c.Dir, certs.CAFile))
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "CA %s, until %s: %s\n", r.CA, formatDate(r.NotAfter), filepath.Join(c.Dir, certs.CAFile))
+	var t output.Table
 	for _, n := range r.Nodes {
 		did := n.Did
 		if n.Why != "" {
 			did += ": " + n.Why
 		}
-		fmt.Fprintf(table, "%s\tuntil %s\t%s\t%s\n", n.Node, date(n.NotAfter), strings.Join(n.Hosts, " "), did)
+		t.AddRow(n.Node, "until "+formatDate(n.NotAfter), strings.Join(n.Hosts, " "), did)
 	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	fmt.Fprintln(w)
-	_, err := io.WriteString(w, c.next(r))
+	_, err := io.WriteString(w, t.String()+"\n"+c.nextStepsText(r))
 	return err
 }
 
-func date(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// next says what is to be done now.
-func (c *certsCmd) next(r certs.Result) string {
+// nextStepsText tells the user what to do after this run.
+func (c *certsCmd) nextStepsText(r certs.Result) string {
 	var b strings.Builder
-	if changed := changedFolders(r); len(changed) > 0 {
+	if changed := changedDirs(r); len(changed) > 0 {
 		b.WriteString("Copy the files of each folder to its node, into the folder that --tls-dir of xpd run names:\n")
 		for _, dir := range changed {
 			fmt.Fprintf(&b, "  %s\n", dir)
@@ -138,8 +134,8 @@ func (c *certsCmd) next(r certs.Result) string {
 	return b.String()
 }
 
-// changedFolders returns which files are to be copied.
-func changedFolders(r certs.Result) []string {
+// changedDirs returns the directories whose files must be copied to their nodes.
+func changedDirs(r certs.Result) []string {
 	var all []string
 	for _, n := range r.Nodes {
 		if n.Did != certs.DidKeep {

@@ -9,11 +9,12 @@ import (
 	"os"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/simulation"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// loadFlags describe a load on a throw-away cluster.
+// loadFlags configure the simulated load on a temporary cluster.
 type loadFlags struct {
 	Rate float64 `default:"300" help:"Requests for treatments per second; exposures and purchases come on top."`
 	Seed uint64  `help:"Of the load, to repeat one. Default: a new one each time."`
@@ -23,32 +24,31 @@ type loadFlags struct {
 	secureFlag
 }
 
-// demoCmd breaks a loaded cluster and counts what was lost.
+// demoCmd injects faults into a cluster under load and counts what was lost.
 type demoCmd struct {
 	Steady time.Duration `default:"15s" help:"How long the load runs before the first disturbance."`
 	loadFlags
 }
 
-// Run prints the report, and fails if anything was lost, changed or failed.
+// Run prints the report, and fails if any data was lost or changed or any request failed.
 func (c *demoCmd) Run(ctx context.Context, s streams) error {
-	return c.onCluster(ctx, s, func(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (simulation.Report, error) {
+	return c.measureAndPrint(ctx, s, func(ctx context.Context, cluster *localcluster.Cluster, load simulation.Options) (simulation.Report, error) {
 		return simulation.Demo(ctx, cluster, simulation.DemoOptions{Options: load, Steady: c.Steady})
 	})
 }
 
-// measurement is what a command does with a cluster.
+// measurement runs a simulation on a cluster and returns its report.
 type measurement func(context.Context, *localcluster.Cluster, simulation.Options) (simulation.Report, error)
 
-// onCluster runs measure on a new cluster in a temporary folder and prints what
-// came of it.
-func (f loadFlags) onCluster(ctx context.Context, s streams, measure measurement, extra ...func(simulation.Report, io.Writer) error) error {
+// measureAndPrint runs measure on a new cluster in a temporary directory, and prints the report.
+func (f loadFlags) measureAndPrint(ctx context.Context, s streams, measure measurement, extra ...func(simulation.Report, io.Writer) error) error {
 	if f.Rate <= 0 {
 		return fmt.Errorf("--rate %g: want more than 0", f.Rate)
 	}
 	if f.Seed == 0 {
 		f.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	return inFolder(ctx, s, "xpd-demo-", f.Keep, func(dir string) error {
+	return withTempDir(ctx, s, "xpd-demo-", f.Keep, func(dir string) error {
 		fmt.Fprintf(s.err, "Starting %d nodes in %s, seed %d …\n", localNodes, dir, f.Seed)
 		report, err := f.measure(ctx, s, dir, measure)
 		if err != nil {
@@ -58,14 +58,14 @@ func (f loadFlags) onCluster(ctx context.Context, s streams, measure measurement
 	})
 }
 
-// inFolder runs a measurement in a new folder, which stays if something went wrong: the
-// logs are there.
-func inFolder(ctx context.Context, s streams, prefix string, keep bool, measure func(dir string) error) error {
+// withTempDir calls measure with a new temporary directory. It keeps the directory if keep is set, or after a failure
+// other than an interrupt, because the directory holds the logs.
+func withTempDir(ctx context.Context, s streams, prefix string, keep bool, measure func(dir string) error) error {
 	dir, err := os.MkdirTemp("", prefix)
 	if err != nil {
 		return err
 	}
-	if err := os.Chmod(dir, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user must get in
+	if err := os.Chmod(dir, 0o755); err != nil { //nolint:gosec // PostgreSQL's OS user needs access
 		return err
 	}
 	err = measure(dir)
@@ -77,23 +77,23 @@ func inFolder(ctx context.Context, s streams, prefix string, keep bool, measure 
 }
 
 func (f loadFlags) measure(ctx context.Context, s streams, dir string, measure measurement) (report simulation.Report, err error) {
-	err = onNodes(ctx, s, dir, f.pgFlags, f.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
+	err = withCluster(ctx, s, dir, f.pgFlags, f.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
 		report, err = measure(ctx, cluster, simulation.Options{Rate: f.Rate, Seed: f.Seed, Progress: s.err})
 		return err
 	})
 	return report, err
 }
 
-// onNodes runs use on a new cluster in dir, which it stops afterwards.
-func onNodes(ctx context.Context, s streams, dir string, pg pgFlags, by secureFlag, use func(context.Context, *localcluster.Cluster) error) error {
-	return onNodesOf(ctx, s, nodesIn(dir, pg, by), use)
+// withCluster starts a cluster in dir, calls use and stops the cluster.
+func withCluster(ctx context.Context, s streams, dir string, pg pgFlags, by secureFlag, use func(context.Context, *localcluster.Cluster) error) error {
+	return withClusterOptions(ctx, s, clusterOptions(dir, pg, by), use)
 }
 
-func nodesIn(dir string, pg pgFlags, by secureFlag) localcluster.Options {
+func clusterOptions(dir string, pg pgFlags, by secureFlag) localcluster.Options {
 	return localcluster.Options{Dir: dir, Nodes: localNodes, PGBin: pg.PGBin, Untried: pg.PGUntried, PGUser: pg.PGUser, Secure: by.Secure}
 }
 
-func onNodesOf(ctx context.Context, s streams, o localcluster.Options, use func(context.Context, *localcluster.Cluster) error) (err error) {
+func withClusterOptions(ctx context.Context, s streams, o localcluster.Options, use func(context.Context, *localcluster.Cluster) error) (err error) {
 	if o.Binary, err = os.Executable(); err != nil {
 		return fmt.Errorf("find xpd: %w", err)
 	}
@@ -116,7 +116,7 @@ func onNodesOf(ctx context.Context, s streams, o localcluster.Options, use func(
 
 func (f loadFlags) print(report simulation.Report, w io.Writer, extra ...func(simulation.Report, io.Writer) error) error {
 	if f.JSON {
-		return printJSON(w, report)
+		return output.JSON(w, report)
 	}
 	if err := report.WriteText(w); err != nil {
 		return err

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/tastes"
 )
 
-// demoRecommendCmd shows models, their experiment and its report.
+// demoRecommendCmd trains recommendation models, compares them in an experiment and prints the report.
 type demoRecommendCmd struct {
 	Customers int    `default:"3000" help:"How many have bought before, and come again."`
 	Seed      uint64 `help:"Of their tastes and purchases. Default: a new one each time."`
@@ -20,7 +21,7 @@ type demoRecommendCmd struct {
 	secureFlag
 }
 
-// Run uses a throw-away cluster.
+// Run runs the demo on a temporary cluster.
 func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 	if c.Customers < 1 {
 		return fmt.Errorf("--customers %d: want more than 0", c.Customers)
@@ -28,9 +29,9 @@ func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 	if c.Seed == 0 {
 		c.Seed = rand.Uint64N(1_000_000) + 1 //nolint:gosec // short enough to type
 	}
-	return inFolder(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
+	return withTempDir(ctx, s, "xpd-demo-", c.Keep, func(dir string) error {
 		fmt.Fprintf(s.err, "Starting %d nodes in %s, seed %d …\n", localNodes, dir, c.Seed)
-		return onNodes(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) error {
+		return withCluster(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) error {
 			service, err := cluster.Client()
 			if err != nil {
 				return err
@@ -39,12 +40,12 @@ func (c *demoRecommendCmd) Run(ctx context.Context, s streams) error {
 			if err != nil {
 				return err
 			} else if c.JSON {
-				return printJSON(s.out, shown)
+				return output.JSON(s.out, shown)
 			}
 			fmt.Fprintln(s.out, "\n$ xpd model")
-			err = printModels(s.out, shown.Models)
+			err = modelTable(shown.Models).Write(s.out)
 			fmt.Fprintf(s.out, "\n$ xpd recommend %s --model %s --limit %d    # who likes %s\n", shown.Sample.Unit.ID, shown.Sample.Model, len(shown.Sample.Items), shown.Likes)
-			err = errors.Join(err, printRecommendations(s.out, shown.Sample))
+			err = errors.Join(err, recommendationTable(shown.Sample).Write(s.out))
 			fmt.Fprintln(s.out, "\n$ xpd report "+tastes.Experiment)
 			return errors.Join(err, shown.Report.WriteText(s.out))
 		})

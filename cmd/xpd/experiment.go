@@ -1,20 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// experimentCmd is what people do to experiments every day.
+// experimentCmd groups the everyday commands for experiments.
 type experimentCmd struct {
 	List listExperimentsCmd `cmd:"" help:"List all experiments."`
 	Show showExperimentCmd  `cmd:"" help:"Print one as a file that xpd apply takes."`
@@ -30,12 +30,12 @@ type experimentCmd struct {
 	SwitchOn  stepCmd `cmd:"" help:"Give units their treatments again."`
 	NewRun    stepCmd `cmd:"" help:"Draw all units anew; the run before stays as it is."`
 
-	Agree  agreeCmd            `cmd:"" help:"Agree to a version as the second person; without one, say who has."`
+	Agree  approveCmd          `cmd:"" help:"Agree to a version as the second person; without one, say who has."`
 	Delete deleteExperimentCmd `cmd:"" help:"Delete one that never ran, with its versions."`
 }
 
-// service is how each of these commands reaches the cluster.
-type service struct {
+// serviceFlags are the common flags of commands that call the cluster's API.
+type serviceFlags struct {
 	Timeout time.Duration `default:"30s" help:"Give up after this long."`
 	JSON    bool          `help:"Print JSON for scripts."`
 
@@ -45,26 +45,18 @@ type service struct {
 type listExperimentsCmd struct {
 	State string `help:"Only those that are draft, running, paused, stopped or archived."`
 
-	service
+	serviceFlags
 }
 
-// Run prints a line for each.
+// Run lists the experiments.
 func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Experiment, error) {
+		return cl.Experiments(ctx, experiment.State(c.State))
+	})
 	if err != nil {
 		return err
 	}
-	all, err := cl.Experiments(ctx, experiment.State(c.State))
-	if err != nil {
-		return way.Explain(err)
-	}
-	if c.JSON {
-		return printJSON(s.out, append([]client.Experiment{}, all...))
-	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "EXPERIMENT\tSTATE\tRUN\tSINCE\tLAYER\tTREATMENTS")
+	t := output.NewTable("EXPERIMENT", "STATE", "RUN", "SINCE", "LAYER", "TREATMENTS")
 	for _, e := range all {
 		state, run, since := string(e.State), "-", "-"
 		if e.SwitchedOff {
@@ -73,31 +65,27 @@ func (c *listExperimentsCmd) Run(ctx context.Context, s streams) error {
 		if e.Run != nil {
 			run, since = fmt.Sprint(e.Run.No), e.Run.StartedAt.Local().Format("2006-01-02 15:04")
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\n", e.Key, state, run, since, e.Layer, len(e.Treatments))
+		t.AddRow(e.Key, state, run, since, e.Layer, len(e.Treatments))
 	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, append([]client.Experiment{}, all...), t.Write)
 }
 
 type showExperimentCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	service
+	serviceFlags
 }
 
-// Run prints the definition with its state, in the order of the API.
+// Run prints the experiment's definition and state, with the fields in the order of the API.
 func (c *showExperimentCmd) Run(ctx context.Context, s streams) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	e, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
+		return cl.Experiment(ctx, c.Key)
+	})
 	if err != nil {
 		return err
 	}
-	e, err := cl.Experiment(ctx, c.Key)
-	if err != nil {
-		return way.Explain(err)
-	}
 	if c.JSON {
-		return printJSON(s.out, e)
+		return output.JSON(s.out, e)
 	}
 	return printYAML(s.out, struct {
 		experiment.Definition
@@ -105,27 +93,19 @@ func (c *showExperimentCmd) Run(ctx context.Context, s streams) error {
 	}{e.Definition, e.State})
 }
 
-// block takes away the style of JSON.
-func block(n *yaml.Node) {
-	n.Style = 0
-	for _, c := range n.Content {
-		block(c)
-	}
-}
-
-// stepCmd takes the step that the command is called after.
+// stepCmd performs the lifecycle step that its subcommand name selects, such as start or pause.
 type stepCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	service
+	serviceFlags
 }
 
-// Run takes the step.
+// Run performs the step and prints the experiment's new state.
 func (c *stepCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
 	step := client.Step(called.Selected().Name)
-	return c.take(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
+	return c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
 		version := int64(0)
-		if step == client.NewRun { // a second one is begun by a second call only
+		if step == client.NewRun { // Pin the version so that a retried request cannot start a second run.
 			e, err := cl.Experiment(ctx, c.Key)
 			if err != nil {
 				return e, err
@@ -136,69 +116,71 @@ func (c *stepCmd) Run(ctx context.Context, s streams, called *kong.Context) erro
 	})
 }
 
-func (c *service) take(ctx context.Context, s streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+func (c *serviceFlags) runStep(ctx context.Context, s streams, step func(context.Context, *client.Client) (client.Experiment, error)) error {
+	e, err := callService(ctx, *c, s, step)
 	if err != nil {
 		return err
 	}
-	e, err := step(ctx, cl)
-	if err != nil {
-		return way.Explain(err)
-	}
 	for _, w := range e.Warnings {
 		fmt.Fprintln(s.err, "warning:", w)
-	}
-	if c.JSON {
-		return printJSON(s.out, e)
 	}
 	off := ""
 	if e.SwitchedOff {
 		off = ", and switched off"
 	}
-	fmt.Fprintf(s.out, "%s is %s%s\n", e.Key, e.State, off)
-	return nil
+	return output.Printf(s.out, c.JSON, e, "%s is %s%s\n", e.Key, e.State, cmp.Or(off, describeOutcome(e)))
+}
+
+// describeOutcome says which treatments a stopped experiment still serves. It returns "" if there are none.
+func describeOutcome(e client.Experiment) string {
+	switch o := e.Outcome; {
+	case e.State != experiment.StateStopped:
+		return ""
+	case o.ShipsToEveryone():
+		return ", and ships " + o.Ship + " to everyone"
+	case o.Ship != "":
+		return ", and ships " + o.Ship + " to the tested audience"
+	case o.Keep:
+		return ", and units keep their treatments"
+	}
+	return ""
 }
 
 type stopCmd struct {
 	Key  string `arg:"" help:"Key of the experiment."`
-	Ship string `xor:"then" placeholder:"TREATMENT" help:"Everybody gets this treatment from then on."`
+	Ship string `xor:"then" placeholder:"TREATMENT" help:"Ship this treatment: to everyone, unless --tested-audience is given."`
 	Keep bool   `xor:"then" help:"Units keep the treatments that they have."`
 
-	service
+	ServeNothing   bool `xor:"then" help:"Stop serving treatments that an earlier stop shipped or kept."`
+	TestedAudience bool `help:"With --ship: keep the experiment's domain, targeting rule and prerequisites."`
+
+	serviceFlags
 }
 
-// Run stops the experiment. Without an outcome nobody gets a treatment.
+// Run stops the experiment. Without an outcome, no unit gets a treatment.
 func (c *stopCmd) Run(ctx context.Context, s streams) error {
-	return c.take(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
-		if c.Ship == "" && !c.Keep { // an outcome that was chosen before stays
+	return c.runStep(ctx, s, func(ctx context.Context, cl *client.Client) (client.Experiment, error) {
+		outcome := experiment.Outcome{Ship: c.Ship, Keep: c.Keep, TestedAudience: c.TestedAudience}
+		if outcome == (experiment.Outcome{}) && !c.ServeNothing { // Keep any outcome that an earlier stop chose.
 			return cl.MoveExperiment(ctx, c.Key, client.Stop, 0)
 		}
-		return cl.StopExperiment(ctx, c.Key, experiment.Outcome{Ship: c.Ship, Keep: c.Keep}, 0)
+		return cl.StopExperiment(ctx, c.Key, outcome, 0)
 	})
 }
 
 type deleteExperimentCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	service
+	serviceFlags
 }
 
 // Run deletes the experiment.
 func (c *deleteExperimentCmd) Run(ctx context.Context, s streams) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+		return map[string]string{"deleted": c.Key}, cl.DeleteExperiment(ctx, c.Key)
+	})
 	if err != nil {
 		return err
 	}
-	if err := client.DeleteExperiment(ctx, cl, c.Key); err != nil {
-		return way.Explain(err)
-	}
-	if c.JSON {
-		return printJSON(s.out, map[string]string{"deleted": c.Key})
-	}
-	fmt.Fprintln(s.out, c.Key, "is deleted")
-	return nil
+	return output.Printf(s.out, c.JSON, out, "%s is deleted\n", c.Key)
 }

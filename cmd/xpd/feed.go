@@ -8,81 +8,71 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// feedCmd writes, tries, shows and changes what loads other systems' data.
+// feedCmd groups the commands that create, test and manage feeds, which are scheduled imports.
 type feedCmd struct {
-	List     listFeedsCmd   `cmd:"" default:"withargs" help:"Show last run, rows, rejects and next run of each."`
-	New      newFeedCmd     `cmd:"" help:"Write a commented file, with a sample and a test."`
-	Test     testFeedCmd    `cmd:"" help:"Run a file's test on a temporary database, without a cluster."`
-	Apply    applyFeedCmd   `cmd:"" aliases:"add" help:"Make or change the feed of a file; one with a schedule runs at once."`
-	Show     showFeedCmd    `cmd:"" help:"Show one with the files that it has met last."`
-	Run      runFeedCmd     `cmd:"" help:"Run one now, or a range of it again."`
-	Pause    pauseFeedCmd   `cmd:"" help:"Let one load nothing for now."`
-	Resume   resumeFeedCmd  `cmd:"" help:"Let one go on that is paused, stopped or failing."`
-	Rejects  feedRejectsCmd `cmd:"" help:"Print the lines that were left out, as CSV."`
-	GiveBack giveBackCmd    `cmd:"" help:"Load rejects, as they are mended in a file or as they are."`
-	Remove   removeFeedCmd  `cmd:"" help:"Forget one; its rows stay."`
+	List     listFeedsCmd    `cmd:"" default:"withargs" help:"Show last run, rows, rejects and next run of each."`
+	New      newFeedCmd      `cmd:"" help:"Write a commented file, with a sample and a test."`
+	Test     testFeedCmd     `cmd:"" help:"Run a file's test on a temporary database, without a cluster."`
+	Apply    applyFeedCmd    `cmd:"" aliases:"add" help:"Make or change the feed of a file; one with a schedule runs at once."`
+	Show     showFeedCmd     `cmd:"" help:"Show one with the files that it has met last."`
+	Run      runFeedCmd      `cmd:"" help:"Run one now, or a range of it again."`
+	Pause    pauseFeedCmd    `cmd:"" help:"Let one load nothing for now."`
+	Resume   resumeFeedCmd   `cmd:"" help:"Let one go on that is paused, stopped or failing."`
+	Rejects  feedRejectsCmd  `cmd:"" help:"Print the lines that were left out, as CSV."`
+	GiveBack retryRejectsCmd `cmd:"" help:"Load rejects, as they are mended in a file or as they are."`
+	Remove   removeFeedCmd   `cmd:"" help:"Forget one; its rows stay."`
 }
 
-// feeding is a command's way to the feeds.
-type feeding struct {
+// feedSession bundles the API client, flags and streams of a feed command.
+type feedSession struct {
 	client.Feeds
-	service
+	serviceFlags
 	streams
 }
 
-// onFeeds words the errors of do.
-func onFeeds(c service, s streams, do func(feeding) error) error {
-	way, cl, err := openService(c.Flags, s)
+// withFeeds calls do with a feedSession, and converts API errors to messages for the user.
+func withFeeds(c serviceFlags, s streams, do func(feedSession) error) error {
+	conn, cl, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	err = do(feeding{client.Feeds{Client: cl}, c, s})
+	err = do(feedSession{cl.Feeds(), c, s})
 	if p, ok := errors.AsType[*client.Problem](err); ok && slices.Contains([]int{http.StatusNotFound, http.StatusUnprocessableEntity}, p.Status) {
 		return errors.New(p.Detail)
-	} else if _, said := errors.AsType[exitError](err); err == nil || said {
+	} else if _, reported := errors.AsType[exitError](err); err == nil || reported {
 		return err
 	}
-	return way.Explain(err)
+	return conn.Explain(err)
 }
 
-// within gives one call its time.
-func within[T any](ctx context.Context, f feeding, call func(context.Context) (T, error)) (T, error) {
+// callWithTimeout limits a single API call to --timeout.
+func callWithTimeout[T any](ctx context.Context, f feedSession, call func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
 	return call(ctx)
 }
 
-// print has a line for each, and what is wrong with them below.
-func (f feeding) print(all []client.Feed) error {
-	if len(all) == 0 {
-		_, err := fmt.Fprintln(f.out, "There is no feed: xpd feed new NAME writes the file of one.")
-		return err
-	}
-	w := tabwriter.NewWriter(f.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tSTATE\tLAST RUN\tLAST LOAD\tROWS\tREJECTS\tNEXT RUN\tTO")
+// feedTable has a row for each feed, and notes about their problems.
+func feedTable(all ...client.Feed) *output.Table {
+	t := output.NewTable("NAME", "STATE", "LAST RUN", "LAST LOAD", "ROWS", "REJECTS", "NEXT RUN", "TO")
+	t.IfEmpty = "There is no feed: xpd feed new NAME writes the file of one."
 	for _, e := range all {
 		last, load := cmp.Or(e.LastRun, &client.FeedRun{}), cmp.Or(e.LastLoad, &client.FeedRun{})
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
-			e.Name, e.State, fromNow(last.Ended), fromNow(load.Ended), words.Count(load.Rows), words.Count(e.Rejects), fromNow(e.NextRun), e.To)
+		t.AddRow(e.Name, e.State, formatRelativeTime(last.Ended), formatRelativeTime(load.Ended), words.Count(load.Rows), words.Count(e.Rejects), formatRelativeTime(e.NextRun), e.To)
+		t.AddNotes(e.Name, e.Remarks()...)
 	}
-	err := w.Flush()
-	for _, e := range all {
-		for _, remark := range e.Remarks() {
-			fmt.Fprintf(f.out, "%s: %s\n", e.Name, printable(remark))
-		}
-	}
-	return err
+	return t
 }
 
-func fromNow(t time.Time) string {
+func formatRelativeTime(t time.Time) string {
 	switch d := time.Until(t).Round(time.Second); {
 	case t.IsZero():
 		return "-"
@@ -94,46 +84,57 @@ func fromNow(t time.Time) string {
 	return "now"
 }
 
-func sayCounts(c client.FeedCounts) string {
+func formatFeedCounts(c client.FeedCounts) string {
 	text := fmt.Sprintf("%s: %s new, %s there already, %s rejected", words.Counted(c.Lines, "line"), words.Counted(c.Rows, "row"), words.Count(c.Present), words.Count(c.Rejected))
 	if c.Corrected > 0 {
-		text += "; the totals of " + words.Counted(c.Corrected, "order") + " replace those of an earlier file"
+		text += "; corrected the total of " + words.Counted(c.Corrected, "order")
+	}
+	if c.Moved > 0 {
+		text += "; corrected the buyer of " + words.Counted(c.Moved, "order")
 	}
 	return text
 }
 
 func printFiles(out io.Writer, files []client.FeedFile) {
 	for _, file := range slices.Backward(files) {
-		fmt.Fprintf(out, "%s: %s, %s\n", printable(file.Name), file.State, sayCounts(file.FeedCounts))
+		fmt.Fprintf(out, "%s: %s, %s\n", output.OneLine(file.Name), file.State, formatFeedCounts(file.FeedCounts))
 		for _, remark := range file.Remarks {
-			fmt.Fprintf(out, "  %s\n", printable(remark))
+			fmt.Fprintf(out, "  %s\n", output.OneLine(remark))
 		}
 	}
 }
 
-type listFeedsCmd struct{ service }
+// printRun prints the files that a run has loaded, and the run's totals.
+func printRun(out io.Writer, run client.FeedRun, files []client.FeedFile) {
+	printFiles(out, slices.DeleteFunc(files, func(file client.FeedFile) bool { return file.Began.Before(run.Began) }))
+	text := words.Counted(run.Files, "file") + ", " + formatFeedCounts(run.FeedCounts)
+	if run.Removed > 0 {
+		text += "; removed " + words.Counted(run.Removed, "row") + " of the previous snapshot"
+	}
+	fmt.Fprintln(out, text)
+}
 
-// Run prints a line for each.
+type listFeedsCmd struct{ serviceFlags }
+
+// Run lists the feeds.
 func (c *listFeedsCmd) Run(ctx context.Context, s streams) error {
-	return onFeeds(c.service, s, func(f feeding) error {
-		all, err := within(ctx, f, f.List)
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+		all, err := callWithTimeout(ctx, f, f.List)
 		if err != nil {
 			return err
-		} else if c.JSON {
-			return printJSON(s.out, client.FeedList{Feeds: all})
 		}
-		return f.print(all)
+		return output.Print(s.out, c.JSON, client.FeedList{Feeds: all}, feedTable(all...).Write)
 	})
 }
 
 type namedFeed struct {
 	Name string `arg:"" help:"Name of the feed."`
 
-	service
+	serviceFlags
 }
 
-func (f feeding) get(ctx context.Context, name string) (client.Feed, error) {
-	return within(ctx, f, func(ctx context.Context) (client.Feed, error) { return f.Get(ctx, name) })
+func (f feedSession) get(ctx context.Context, name string) (client.Feed, error) {
+	return callWithTimeout(ctx, f, func(ctx context.Context) (client.Feed, error) { return f.Get(ctx, name) })
 }
 
 type showFeedCmd struct {
@@ -142,52 +143,52 @@ type showFeedCmd struct {
 	Text bool `help:"Print its file alone."`
 }
 
-// Run prints one.
+// Run prints the status of a feed, or its definition with --text.
 func (c *showFeedCmd) Run(ctx context.Context, s streams) error {
-	return onFeeds(c.service, s, func(f feeding) error {
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
 		e, err := f.get(ctx, c.Name)
 		switch {
 		case err != nil:
 			return err
 		case c.JSON:
-			return printJSON(s.out, e)
+			return output.JSON(s.out, e)
 		case c.Text:
 			_, err := io.WriteString(s.out, e.Text)
 			return err
 		}
-		fmt.Fprintf(s.out, "From %s, %s\n", printable(e.From), e.Schedule)
+		fmt.Fprintf(s.out, "From %s, %s\n", output.OneLine(e.From), e.Schedule)
 		printFiles(s.out, e.Files)
-		return f.print([]client.Feed{e})
+		return feedTable(e).Write(s.out)
 	})
 }
 
-// waiting is the flag of commands that ask for a run.
-type waiting struct {
-	NoWait bool `help:"Do not wait for the run."`
+// waitFlags control whether and how long a command waits for the feed run or model training that it requests.
+type waitFlags struct {
+	feedWaitLimit
+
+	NoWait bool `help:"Do not wait for the run. By default the command waits until the run ends, or until a --timeout that you set."`
 }
 
-// change makes a call, and waits for the run that it may have asked for. Exit code 3 says that it had rejects.
-func (f feeding) change(ctx context.Context, w waiting, call func(context.Context) (client.Feed, error)) error {
-	e, err := within(ctx, f, call)
+// callAndWait makes an API call, waits for the run that the call may have requested, and prints the feed. The exit code
+// is 1 if the run failed or was paused, and 3 if the run rejected lines.
+func (f feedSession) callAndWait(ctx context.Context, w waitFlags, call func(context.Context) (client.Feed, error)) error {
+	e, err := callWithTimeout(ctx, f, call)
 	if err != nil {
 		return err
 	}
 	waits := !w.NoWait && e.Asked > e.Answered && e.State != "paused"
 	if waits {
-		if e, err = f.await(ctx, e); err != nil {
+		if e, err = f.awaitRun(ctx, w.feedWaitLimit, e); err != nil {
 			return err
 		}
 	}
 	run := cmp.Or(e.LastRun, &client.FeedRun{})
-	if f.JSON {
-		err = printJSON(f.out, e)
-	} else {
+	err = output.Print(f.out, f.JSON, e, func(out io.Writer) error {
 		if waits {
-			printFiles(f.out, slices.DeleteFunc(e.Files, func(file client.FeedFile) bool { return file.Began.Before(run.Began) }))
-			fmt.Fprintf(f.out, "%s, %s\n", words.Counted(run.Files, "file"), sayCounts(run.FeedCounts))
+			printRun(out, *run, e.Files)
 		}
-		err = f.print([]client.Feed{e})
-	}
+		return feedTable(e).Write(out)
+	})
 	switch {
 	case err != nil || !waits:
 		return err
@@ -199,22 +200,22 @@ func (f feeding) change(ctx context.Context, w waiting, call func(context.Contex
 	return nil
 }
 
-func (f feeding) await(ctx context.Context, e client.Feed) (client.Feed, error) {
-	var line bar
+func (f feedSession) pollRun(ctx context.Context, e client.Feed) (client.Feed, error) {
+	var line progressBar
 	defer line.erase(f.err)
-	name, asked, said := e.Name, e.Asked, time.Now()
+	name, asked, lastPrinted := e.Name, e.Asked, time.Now()
 	err := poll.Until(ctx, 100*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		if e, err = f.get(ctx, name); err != nil || e.Answered >= asked || e.State == "paused" {
 			return true, err
 		}
 		text := name + ": waits for its turn"
 		if e.Running != nil {
-			text = fmt.Sprintf("%s: %s %s", name, printable(e.Running.File), sayCounts(e.Running.FeedCounts))
+			text = name + ": " + describeRunProgress(e.Running)
 		}
 		if isTerminal(f.err) {
 			line.draw(f.err, text, 0, 0)
-		} else if time.Since(said) >= progressEvery {
-			said = time.Now()
+		} else if time.Since(lastPrinted) >= progressEvery {
+			lastPrinted = time.Now()
 			fmt.Fprintln(f.err, text)
 		}
 		return false, nil
@@ -224,21 +225,21 @@ func (f feeding) await(ctx context.Context, e client.Feed) (client.Feed, error) 
 
 type runFeedCmd struct {
 	namedFeed
-	waiting
+	waitFlags
 
 	From string `placeholder:"TIME" help:"Load again what was changed at the source since: 2026-12-01 (in UTC), '2026-12-01 14:05+01:00', or 36h ago as 36h."`
 	To   string `placeholder:"TIME" help:"And before this."`
 }
 
-// Run asks for a run.
+// Run requests a run of the feed.
 func (c *runFeedCmd) Run(ctx context.Context, s streams) error {
-	from, errFrom := momentOf("--from", c.From)
-	to, errTo := momentOf("--to", c.To)
+	from, errFrom := parseTimeFlag("--from", c.From)
+	to, errTo := parseTimeFlag("--to", c.To)
 	if err := cmp.Or(errFrom, errTo); err != nil {
 		return err
 	}
-	return onFeeds(c.service, s, func(f feeding) error {
-		return f.change(ctx, c.waiting, func(ctx context.Context) (client.Feed, error) {
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
 			return f.Run(ctx, c.Name, client.FeedRange{From: *cmp.Or(from, &time.Time{}), To: *cmp.Or(to, &time.Time{})})
 		})
 	})
@@ -246,24 +247,24 @@ func (c *runFeedCmd) Run(ctx context.Context, s streams) error {
 
 type pauseFeedCmd struct{ namedFeed }
 
-// Run pauses it.
+// Run pauses the feed.
 func (c *pauseFeedCmd) Run(ctx context.Context, s streams) error {
-	return onFeeds(c.service, s, func(f feeding) error {
-		return f.change(ctx, waiting{true}, func(ctx context.Context) (client.Feed, error) { return f.Pause(ctx, c.Name) })
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, waitFlags{NoWait: true}, func(ctx context.Context) (client.Feed, error) { return f.Pause(ctx, c.Name) })
 	})
 }
 
 type resumeFeedCmd struct {
 	namedFeed
-	waiting
+	waitFlags
 
 	Skip bool `help:"Pass over the file at which it has failed, until that changes."`
 }
 
-// Run lets it go on.
+// Run resumes the feed.
 func (c *resumeFeedCmd) Run(ctx context.Context, s streams) error {
-	return onFeeds(c.service, s, func(f feeding) error {
-		return f.change(ctx, c.waiting, func(ctx context.Context) (client.Feed, error) {
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
 			return f.Resume(ctx, c.Name, client.FeedResumption{Skip: c.Skip})
 		})
 	})
@@ -271,10 +272,11 @@ func (c *resumeFeedCmd) Run(ctx context.Context, s streams) error {
 
 type removeFeedCmd struct{ namedFeed }
 
-// Run forgets it. The route takes a name that there is not, as it may be asked twice: a typing error is told here.
+// Run removes the feed. It fetches the feed first to report a mistyped name, because the API's removal is idempotent
+// and accepts unknown names.
 func (c *removeFeedCmd) Run(ctx context.Context, s streams) error {
-	return onFeeds(c.service, s, func(f feeding) error {
-		e, err := within(ctx, f, func(ctx context.Context) (client.Feed, error) {
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+		e, err := callWithTimeout(ctx, f, func(ctx context.Context) (client.Feed, error) {
 			e, err := f.Get(ctx, c.Name)
 			if err != nil {
 				return e, err
@@ -283,10 +285,7 @@ func (c *removeFeedCmd) Run(ctx context.Context, s streams) error {
 		})
 		if err != nil {
 			return err
-		} else if c.JSON {
-			return printJSON(s.out, e)
 		}
-		_, err = fmt.Fprintf(s.out, "%s is removed, with %s. What it has loaded stays in %s.\n", e.Name, words.Counted(e.Rejects, "reject"), e.To)
-		return err
+		return output.Printf(s.out, c.JSON, e, "%s is removed, with %s. What it has loaded stays in %s.\n", e.Name, words.Counted(e.Rejects, "reject"), e.To)
 	})
 }

@@ -9,30 +9,19 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
-	"text/tabwriter"
-	"unicode"
 
 	xunicode "golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/feed"
 	"github.com/xpd-platform/xpd/feed/convert"
 	"github.com/xpd-platform/xpd/feed/trial"
 )
 
-// printable keeps what other systems have written from steering a terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, s)
-}
-
-// readFeed takes the path of its file, or its name if that is NAME.feed.yaml.
+// readFeed parses and compiles a feed definition, and returns it with its directory. path may omit the suffix
+// .feed.yaml.
 func readFeed(path string) (f feed.Feed, dir string, err error) {
 	if _, err := os.Stat(path + ".feed.yaml"); err == nil {
 		path += ".feed.yaml"
@@ -75,7 +64,7 @@ func (c *newFeedCmd) Run(s streams) error {
 			return fmt.Errorf("%s is there already: choose another name, or remove it", name)
 		}
 	}
-	if err := errors.Join(os.WriteFile(names[0], []byte(text), 0o644), os.WriteFile(names[1], []byte(sample), 0o644)); err != nil { //nolint:gosec // they hold no keys
+	if err := errors.Join(os.WriteFile(names[0], []byte(text), 0o644), os.WriteFile(names[1], []byte(sample), 0o644)); err != nil { //nolint:gosec // the files contain no credentials
 		return err
 	}
 	_, err = fmt.Fprintf(s.out, "Wrote %s and %s. Make them yours, then: xpd feed test %[1]s\n", names[0], names[1])
@@ -89,7 +78,7 @@ type testFeedCmd struct {
 	JSON bool     `help:"Print JSON for scripts."`
 }
 
-// Run ends with 1 unless all is as the test says.
+// Run runs the feed's test, and exits with 1 if the test fails.
 func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
 	f, dir, err := readFeed(c.Feed)
 	if err != nil {
@@ -110,11 +99,8 @@ func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.Feed, err)
 	}
-	if r.Rejects = r.Rejects[:min(len(r.Rejects), max(c.Rows, 0))]; c.JSON {
-		err = printJSON(s.out, r)
-	} else {
-		err = printTrial(s.out, r, f.Test)
-	}
+	r.Rejects = r.Rejects[:min(len(r.Rejects), max(c.Rows, 0))]
+	err = output.Print(s.out, c.JSON, r, func(out io.Writer) error { return printTrial(out, r, f.Test) })
 	if err == nil && len(r.Failures) > 0 {
 		return exitError{1}
 	}
@@ -123,22 +109,15 @@ func (c *testFeedCmd) Run(ctx context.Context, s streams) error {
 
 func printTrial(out io.Writer, r trial.Result, test feed.Test) error {
 	printFiles(out, r.Files)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	for _, row := range r.Rows {
-		for i := range row {
-			row[i] = printable(row[i])
-		}
-		fmt.Fprintln(w, strings.Join(row, "\t"))
-	}
-	err := w.Flush()
+	err := (&output.Table{Rows: r.Rows}).Write(out)
 	for _, total := range r.Totals {
 		fmt.Fprintln(out, total)
 	}
 	for _, j := range r.Rejects {
-		fmt.Fprintf(out, "rejected: line %d: %s\n", j.Line, printable(j.Reason))
+		fmt.Fprintf(out, "rejected: line %d: %s\n", j.Line, output.OneLine(j.Reason))
 	}
 	for _, failure := range r.Failures {
-		fmt.Fprintln(out, "FAILED:", printable(failure))
+		fmt.Fprintln(out, "FAILED:", output.OneLine(failure))
 	}
 	if len(r.Failures) == 0 && (cmp.Or(test.Rows, test.Rejects) != nil || len(test.Checks) > 0) {
 		fmt.Fprintln(out, "The test has passed.")
@@ -149,18 +128,18 @@ func printTrial(out io.Writer, r trial.Result, test feed.Test) error {
 type applyFeedCmd struct {
 	Feed string `arg:"" help:"The feed's file."`
 
-	waiting
-	service
+	waitFlags
+	serviceFlags
 }
 
-// Run sends it.
+// Run creates or updates the feed from its definition file.
 func (c *applyFeedCmd) Run(ctx context.Context, s streams) error {
 	def, _, err := readFeed(c.Feed)
 	if err != nil {
 		return err
 	}
-	return onFeeds(c.service, s, func(f feeding) error {
-		return f.change(ctx, c.waiting, func(ctx context.Context) (client.Feed, error) {
+	return withFeeds(c.serviceFlags, s, func(f feedSession) error {
+		return f.callAndWait(ctx, c.waitFlags, func(ctx context.Context) (client.Feed, error) {
 			return f.Apply(ctx, def.Name, client.FeedText{Text: def.Text})
 		})
 	})

@@ -10,15 +10,15 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
-// fenceCmd is the helper of xpd run, which starts it.
+// fenceCmd runs the fence helper, a process that xpd run starts.
 type fenceCmd struct {
 	PIDFile  string `name:"pid-file" required:"" help:"File that the helper holds."`
 	Watchdog string `help:"Watchdog device to keep from resetting the host."`
 }
 
-// Run guards until ctx ends, or neither xpd nor PostgreSQL is left.
+// Run runs the fence helper until ctx ends or both xpd and PostgreSQL have exited.
 func (c *fenceCmd) Run(ctx context.Context, s streams) error {
-	_ = syscall.SetNonblock(fence.BeatsFD, true) // a read that blocks keeps Go's runtime awake, but works too
+	_ = syscall.SetNonblock(fence.BeatsFD, true) // A blocking read also works, but keeps the Go runtime from idling.
 	return fence.Run(ctx, fence.Options{
 		Beats: os.NewFile(fence.BeatsFD, "beats"), PIDFile: c.PIDFile, Watchdog: c.Watchdog, Now: lease.Boottime,
 		Logger: slog.New(slog.NewJSONHandler(s.err, nil)),

@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// holdoutCmd prints what all experiments have brought together.
+// holdoutCmd prints the combined effect of all experiments, measured against a domain's holdout.
 type holdoutCmd struct {
 	Domain string `arg:"" default:"everyone" help:"Key of the domain whose holdout is compared with its other units."`
 
@@ -29,18 +29,15 @@ type holdoutCmd struct {
 func (c *holdoutCmd) Run(ctx context.Context, s streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	found, err := client.Holdout(ctx, service, content.HoldoutQuery{
+	found, err := service.Reports().Holdout(ctx, content.HoldoutQuery{
 		Domain: c.Domain, From: c.From, To: c.To, TimeZone: c.TZ, Experiment: c.Experiment, UnitType: c.UnitType,
 	})
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
-	if c.JSON {
-		return printJSON(s.out, found)
-	}
-	return found.WriteText(s.out)
+	return output.Print(s.out, c.JSON, found, found.WriteText)
 }

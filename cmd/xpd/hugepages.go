@@ -11,19 +11,18 @@ import (
 const (
 	hugePagesFile = "/proc/sys/vm/nr_hugepages"
 
-	// hugePagesOfANode is what shared_memory_size_in_huge_pages says with buffersInHugePages and
-	// pages of 2 MiB, rounded up. More might not be had: they need memory in one piece.
-	hugePagesOfANode   = 80
+	// hugePagesPerNode is the value of shared_memory_size_in_huge_pages for buffersInHugePages and 2 MiB pages, rounded
+	// up. A larger reservation might fail, because huge pages need contiguous memory.
+	hugePagesPerNode   = 80
 	buffersInHugePages = "128MB"
 )
 
-// reserveHugePages gives this machine the huge pages of a host for each of some nodes, see
-// docs/decisions/huge-pages.md, and returns what takes them back. The kernel may have less
-// memory to spare; PostgreSQL then does without.
+// reserveHugePages reserves huge pages for the given number of nodes, and returns a function that releases them. If the
+// kernel cannot spare the memory, PostgreSQL runs without huge pages. See docs/internals/decisions/huge-pages.md.
 func reserveHugePages(nodes int) (release func() error, err error) {
 	before, err := os.ReadFile(hugePagesFile)
 	if errors.Is(err, os.ErrNotExist) {
-		return func() error { return nil }, nil // a kernel without them
+		return func() error { return nil }, nil // The kernel does not support huge pages.
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reserve huge pages: %w", err)
@@ -32,7 +31,7 @@ func reserveHugePages(nodes int) (release func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("reserve huge pages: %w", err)
 	}
-	if err := setHugePages(n + nodes*hugePagesOfANode); err != nil {
+	if err := setHugePages(n + nodes*hugePagesPerNode); err != nil {
 		return nil, err
 	}
 	return func() error { return setHugePages(n) }, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
 )
 
-// exitRejected is the exit code of an import that left lines out.
+// exitRejected is the exit code of an import that rejected lines.
 const exitRejected = 3
 
 // importCmd holds the commands that load files.
@@ -24,9 +24,9 @@ type importCmd struct {
 	Archived    importArchivedCmd    `cmd:"" help:"Bring events back that xpd archive has moved out."`
 }
 
-// importFlags are those of every import.
+// importFlags are the flags that the imports of assignments and events share.
 type importFlags struct {
-	File      string        `arg:"" help:"File with a header: CSV or the like, JSON, .xlsx, plain or in a .gz or .zip; - for standard input."`
+	File      string        `arg:"" help:"File with a header: CSV or the like, JSON, Parquet or .xlsx, plain or in a .gz, .zip, .zst or .bz2; - for standard input."`
 	UnitType  string        `placeholder:"TYPE" help:"Type of the units in the file (default: user)."`
 	Rejects   string        `type:"path" help:"File for lines that are left out (default: FILE.rejects.csv)."`
 	BatchRows int           `default:"5000" help:"Rows sent and stored at once, at most 10000. The default leaves it to the service, which takes more where it can."`
@@ -35,12 +35,12 @@ type importFlags struct {
 	Timeout   time.Duration `default:"2m" help:"Give up when a batch cannot be stored for this long."`
 	JSON      bool          `help:"Print JSON for scripts."`
 
-	readingFlags      `group:"How cells are read, where the file leaves it open:"`
+	parsingFlags      `group:"How cells are read, where the file leaves it open:"`
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// readingFlags decide what is recognised otherwise, or asked for.
-type readingFlags struct {
+// parsingFlags set the file and cell formats, which the import otherwise detects or reports as ambiguous.
+type parsingFlags struct {
 	TimeZone     string `placeholder:"ZONE" help:"Time zone of times without an offset, such as UTC, Europe/Berlin or +01:00."`
 	DateOrder    string `placeholder:"ORDER" help:"Order of dates such as 03/04/2026: dmy, mdy or ymd."`
 	DecimalMark  string `placeholder:"MARK" help:"What 1,234 has before its fraction: point or comma."`
@@ -48,16 +48,16 @@ type readingFlags struct {
 	ExactIDs     bool   `name:"exact-ids" help:"Take ids as they are, with the blanks around them, and also 17.0 or 1.2E+11."`
 	Separator    string `placeholder:"CHARACTER" help:"Between fields: comma, semicolon, tab or one character."`
 	Encoding     string `placeholder:"NAME" help:"Of the text, such as windows-1252."`
-	Sheet        string `placeholder:"NAME" help:"Of a workbook (default: the first that has the columns)."`
+	Sheet        string `placeholder:"NAME" help:"Sheet of a workbook to read (default: the first visible sheet that has the columns)."`
 }
 
-func (f readingFlags) reading() csvimport.Reading {
+func (f parsingFlags) reading() csvimport.Reading {
 	return csvimport.Reading{
 		TimeZone: f.TimeZone, DateOrder: f.DateOrder, DecimalMark: f.DecimalMark, WholeAmounts: f.WholeAmounts, ExactIDs: f.ExactIDs,
 	}
 }
 
-func (f readingFlags) format() csvimport.Format {
+func (f parsingFlags) format() csvimport.Format {
 	return csvimport.Format{Separator: f.Separator, Encoding: f.Encoding, Sheet: f.Sheet}
 }
 
@@ -72,14 +72,14 @@ type importAssignmentsCmd struct {
 	NoExposure       bool      `help:"The units did not see their treatment yet. Reports leave such units out."`
 }
 
-// Run imports the file to its end.
+// Run imports the assignments in the file.
 func (c *importAssignmentsCmd) Run(ctx context.Context, s streams) error {
 	warning := ""
 	if c.AssignedAtColumn == "" && c.AssignedAt.IsZero() && !c.NoExposure {
 		warning = "no time is given, so the units count as exposed since the run started, and what they did before does not count: " +
 			"if they were exposed at other times, import them with --assigned-at-column or --assigned-at, also later"
 	}
-	return c.load(ctx, s, loading{"assignments", warning}, func(ctx context.Context, to sender, o csvimport.Options) (csvimport.Result, error) {
+	return c.load(ctx, s, importKind{"assignments", warning}, func(ctx context.Context, to batchSender, o csvimport.Options) (csvimport.Result, error) {
 		return csvimport.ImportAssignments(ctx, to, o, csvimport.Assignments{
 			Experiment: c.Experiment, UnitType: c.unitType(), UnitColumn: c.UnitColumn, TreatmentColumn: c.TreatmentColumn,
 			AssignedAtColumn: c.AssignedAtColumn, AssignedAt: c.AssignedAt, NoExposure: c.NoExposure,
@@ -109,7 +109,7 @@ type importEventsCmd struct {
 	OrderColumn      string    `placeholder:"COLUMN" help:"Column with the id of the order that a purchase belongs to. The latest purchase of an order says what it is worth."`
 }
 
-// Run imports the file to its end.
+// Run imports the events in the file.
 func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 	events := csvimport.Events{
 		UnitType: c.unitType(), UnitColumn: c.UnitColumn, IDColumn: c.EventIDColumn,
@@ -130,44 +130,44 @@ func (c *importEventsCmd) Run(ctx context.Context, s streams) error {
 	if len(c.Event) == 0 && c.ItemsTotalColumn == "" && c.Type == "" && c.TypeColumn == "" {
 		return errors.New("nothing to import: name the column with the type of each event by --type-column, or columns that hold events by --event or --items-total-column")
 	}
-	return c.load(ctx, s, loading{what: "events"}, func(ctx context.Context, to sender, o csvimport.Options) (csvimport.Result, error) {
+	return c.load(ctx, s, importKind{what: "events"}, func(ctx context.Context, to batchSender, o csvimport.Options) (csvimport.Result, error) {
 		return csvimport.ImportEvents(ctx, to, o, events)
 	})
 }
 
-// loading is what an import loads, and what to know before it begins.
-type loading struct{ what, warning string }
+// importKind names the kind of rows that an import loads, with an optional warning to print before the import starts.
+type importKind struct{ what, warning string }
 
-// load runs an import, shows how it goes and says how it ended.
+// load runs an import, shows its progress and prints the result.
 func (f importFlags) load(
-	ctx context.Context, s streams, l loading,
-	run func(ctx context.Context, to sender, o csvimport.Options) (csvimport.Result, error),
+	ctx context.Context, s streams, l importKind,
+	run func(ctx context.Context, to batchSender, o csvimport.Options) (csvimport.Result, error),
 ) error {
 	var remarks []string
 	o := csvimport.Options{
-		File: f.File, Stdin: s.in, Rejects: f.rejects(), BatchRows: f.BatchRows, Restart: f.Restart, Format: f.format(),
+		File: f.File, Stdin: s.in, Rejects: f.rejectsPath(), BatchRows: f.BatchRows, Restart: f.Restart, Format: f.format(),
 		Remark: func(text string) { remarks = append(remarks, text) },
 	}
 	if f.DryRun {
 		return f.preview(s, &remarks, func(show func(csvimport.Line)) (csvimport.Result, error) {
 			o.DryRun, o.Preview = true, show
-			return run(ctx, sender{}, o)
+			return run(ctx, batchSender{}, o)
 		})
 	}
-	way, c, err := openService(f.Flags, s)
+	conn, c, err := openService(f.Flags, s)
 	if err != nil {
 		return err
 	}
 	warn(s.err, l.warning)
-	warn(s.err, f.doubtfulType(ctx, c, l.what == "events"))
+	warn(s.err, f.unitTypeWarning(ctx, c, l.what == "events"))
 	p := newProgress(s.err, l.what)
 	o.Progress = p.show
-	result, err := run(ctx, sender{c, f.Timeout}, o)
+	result, err := run(ctx, batchSender{c, f.Timeout}, o)
 	p.end()
 	if err != nil {
-		err = way.Explain(err)
+		err = conn.Explain(err)
 		if result.Lines > 0 {
-			err = fmt.Errorf("%w\n%s lines are done; the same command carries on with the rest", err, grouped(result.Lines))
+			err = fmt.Errorf("%w\n%s lines are done; the same command carries on with the rest", err, formatThousands(result.Lines))
 		}
 		return err
 	}
@@ -181,20 +181,20 @@ func (f importFlags) load(
 	return nil
 }
 
-// tokenEnv is where a token may be that is in no file.
+// tokenEnv is the environment variable that holds the token if no token file is given.
 const tokenEnv = "XPD_TOKEN"
 
-// openService returns a client of the service, and what explains its errors.
+// openService returns an API client and its connection, whose Explain method adds hints to access errors.
 func openService(f clientflags.Flags, s streams) (*clientflags.Connection, *client.Client, error) {
-	way, err := f.Open(tokenEnv, s.err)
+	conn, err := f.Open(tokenEnv, s.err)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := way.Client(way.Servers, nil)
-	return way, c, way.Explain(err)
+	c, err := conn.Client(conn.Servers, nil)
+	return conn, c, conn.Explain(err)
 }
 
-func (f importFlags) rejects() string {
+func (f importFlags) rejectsPath() string {
 	switch {
 	case f.Rejects != "":
 		return f.Rejects
@@ -204,7 +204,7 @@ func (f importFlags) rejects() string {
 	return f.File + csvimport.RejectsSuffix
 }
 
-// print sums the import up.
+// print writes the summary of the import.
 func (f importFlags) print(w io.Writer, what string, r csvimport.Result) error {
 	if f.JSON {
 		out := struct {
@@ -213,47 +213,47 @@ func (f importFlags) print(w io.Writer, what string, r csvimport.Result) error {
 			RejectsFile string `json:"rejects_file,omitempty"`
 		}{Result: r}
 		if r.Rejected > 0 {
-			out.RejectsFile = f.rejects()
+			out.RejectsFile = f.rejectsPath()
 		}
 		return json.NewEncoder(w).Encode(out)
 	}
 	_, err := fmt.Fprintf(w, "%s lines: %s %s stored, %s were stored before\n",
-		grouped(r.Lines), grouped(r.Inserted), what, grouped(r.Present))
+		formatThousands(r.Lines), formatThousands(r.Inserted), what, formatThousands(r.Present))
 	if err == nil && r.Rejected > 0 {
-		_, err = fmt.Fprintf(w, "%s lines were left out: %s says which and why\n", grouped(r.Rejected), f.rejects())
+		_, err = fmt.Fprintf(w, "%s lines were left out: %s says which and why\n", formatThousands(r.Rejected), f.rejectsPath())
 	}
 	return err
 }
 
-// sender bounds how long the client tries to get one batch stored.
-type sender struct {
+// batchSender limits how long the client tries to store each batch.
+type batchSender struct {
 	c       *client.Client
 	timeout time.Duration
 }
 
 // ImportAssignments implements csvimport.AssignmentSender.
-func (s sender) ImportAssignments(ctx context.Context, batch client.AssignmentImport) (client.ImportResult, error) {
+func (s batchSender) ImportAssignments(ctx context.Context, batch client.AssignmentImport) (client.ImportResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	return s.c.ImportAssignments(ctx, batch)
 }
 
 // ImportEvents implements csvimport.EventSender.
-func (s sender) ImportEvents(ctx context.Context, batch client.EventImport) (client.ImportResult, error) {
+func (s batchSender) ImportEvents(ctx context.Context, batch client.EventImport) (client.ImportResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	return s.c.ImportEvents(ctx, batch)
 }
 
-// LoadAssignments implements what csvimport prefers.
-func (s sender) LoadAssignments(ctx context.Context, part client.ImportPart, batch client.AssignmentImport) (client.ImportResult, error) {
+// LoadAssignments implements the optional bulk-load method that csvimport prefers to ImportAssignments.
+func (s batchSender) LoadAssignments(ctx context.Context, part client.ImportPart, batch client.AssignmentImport) (client.ImportResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	return s.c.LoadAssignments(ctx, part, batch)
 }
 
-// LoadEvents implements what csvimport prefers.
-func (s sender) LoadEvents(ctx context.Context, part client.ImportPart, batch client.EventImport) (client.ImportResult, error) {
+// LoadEvents implements the optional bulk-load method that csvimport prefers to ImportEvents.
+func (s batchSender) LoadEvents(ctx context.Context, part client.ImportPart, batch client.EventImport) (client.ImportResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	return s.c.LoadEvents(ctx, part, batch)

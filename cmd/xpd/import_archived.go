@@ -10,10 +10,11 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/csvimport"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/report/months"
 )
 
-// importArchivedCmd is the way back of archiveCmd.
+// importArchivedCmd restores the events that archiveCmd has moved to files.
 type importArchivedCmd struct {
 	Files   []string      `arg:"" help:"Files that xpd archive has written."`
 	Timeout time.Duration `default:"2m" help:"Give up when a batch cannot be stored for this long."`
@@ -22,19 +23,19 @@ type importArchivedCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// Bounds of a batch.
+// Limits of a batch.
 const (
 	maxRestoredRows  = 5000
-	maxRestoredBytes = 900_000 // of JSON
+	maxRestoredBytes = 900_000 // size as JSON
 )
 
-// Run stores the events of all files. A second time changes nothing.
+// Run stores the events of all files. It is idempotent.
 func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	b := restorer{service: client.OldEvents{Client: service}, timeout: c.Timeout, progress: newProgress(s.err, "events")}
+	b := restorer{service: service.OldEvents(), timeout: c.Timeout, progress: newProgress(s.err, "events")}
 	for _, file := range c.Files {
 		err := months.Read(file, func(r months.Row) error { return b.add(ctx, r) })
 		if err == nil {
@@ -42,18 +43,14 @@ func (c *importArchivedCmd) Run(ctx context.Context, s streams) error {
 		}
 		if err != nil {
 			b.progress.end()
-			return fmt.Errorf("%w\nthe same command goes on", way.Explain(err))
+			return fmt.Errorf("%w\nthe same command goes on", conn.Explain(err))
 		}
 	}
 	b.progress.end()
-	if c.JSON {
-		return printJSON(s.out, b.done)
-	}
-	_, err = fmt.Fprintf(s.out, "%s events came back, %s were there\n", grouped(int64(b.done.Inserted)), grouped(int64(b.done.Present)))
-	return err
+	return output.Printf(s.out, c.JSON, b.done, "%s events came back, %s were there\n", formatThousands(int64(b.done.Inserted)), formatThousands(int64(b.done.Present)))
 }
 
-// restorer sends events in batches.
+// restorer sends archived events to the service in batches.
 type restorer struct {
 	service  client.OldEvents
 	timeout  time.Duration

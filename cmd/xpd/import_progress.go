@@ -11,17 +11,16 @@ import (
 	"github.com/xpd-platform/xpd/internal/words"
 )
 
-// progressEvery is the time between two lines of progress in a log.
+// progressEvery is the interval between progress lines when the output is not a terminal.
 const progressEvery = 5 * time.Second
 
-// progress shows how an import goes: a bar on a terminal, now and then a line
-// elsewhere.
+// progress shows an import's progress as a bar on a terminal, and as an occasional line otherwise.
 type progress struct {
 	w        io.Writer
 	what     string
 	terminal bool
-	bar      bar
-	last     time.Time // when a line was printed
+	bar      progressBar
+	last     time.Time // when the last line was printed
 }
 
 func newProgress(w io.Writer, what string) *progress {
@@ -50,7 +49,7 @@ func (p *progress) show(now csvimport.Progress) {
 	if now.Size > 0 {
 		share = fmt.Sprintf(", %d %% of the file", 100*now.Bytes/now.Size)
 	}
-	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.what, grouped(now.Lines), share, grouped(now.Rejected))
+	fmt.Fprintf(p.w, "%s: %s lines%s, %s rejected\n", p.what, formatThousands(now.Lines), share, formatThousands(now.Rejected))
 }
 
 // end clears the bar.
@@ -58,8 +57,8 @@ func (p *progress) end() {
 	p.bar.erase(p.w)
 }
 
-// grouped separates the digits of n by three.
-func grouped(n int64) string {
+// formatThousands formats n with commas as thousands separators.
+func formatThousands(n int64) string {
 	digits := strconv.FormatInt(n, 10)
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -13,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-chi/chi/v5"
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -21,6 +21,7 @@ import (
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/experiment/httpapi"
 	"github.com/xpd-platform/xpd/internal/access"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/report"
 	"github.com/xpd-platform/xpd/report/content"
 	reportapi "github.com/xpd-platform/xpd/report/httpapi"
@@ -28,6 +29,8 @@ import (
 
 // shop stores what is imported, and has a report on one experiment.
 type shop struct {
+	reportapi.Service // Only ReportWith is implemented.
+
 	assignments []experiment.AssignmentImport
 	events      []experiment.Event
 	asked       content.SeriesQuery
@@ -46,7 +49,7 @@ func (s *shop) ImportEvents(_ context.Context, events []experiment.Event) (exper
 	return experiment.ImportResult{Inserted: len(events)}, nil
 }
 
-func (s *shop) Report(_ context.Context, key string) (report.Report, error) {
+func (s *shop) ReportWith(_ context.Context, key string, _ report.Settings) (report.Report, error) {
 	if key != "gate" {
 		return report.Report{}, experiment.ErrNotFound
 	}
@@ -58,10 +61,10 @@ func runAt(t *testing.T, s *shop, stdin string, args ...string) (stdout string, 
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	guard := access.New(access.Options{Logger: logger, Registry: prometheus.NewRegistry()}) // asks nobody for a token
-	r := chi.NewRouter()
-	r.Group(httpapi.ImportRoutes(s, guard, time.Now, logger))
-	r.Group(reportapi.Routes(s, guard, logger))
-	server := httptest.NewServer(r)
+	server := httptest.NewServer(httpapi.New(httpapi.Options{
+		Importer: s, Guard: guard, Metrics: http.NotFoundHandler(), Logger: logger, Registry: prometheus.NewRegistry(),
+		Tables: []route.Table{reportapi.Table(reportapi.Options{Reports: s, Guard: guard, Logger: logger})},
+	}))
 	defer server.Close()
 	var out, trouble bytes.Buffer
 	err = run(t.Context(), append(args, "--server", server.URL), streams{strings.NewReader(stdin), &out, &trouble})

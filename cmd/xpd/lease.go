@@ -5,59 +5,52 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// leaseCmd is about shops that decide in their own process.
+// leaseCmd manages the SDK leases of processes that use local evaluation.
 type leaseCmd struct {
 	List leaseListCmd `cmd:"" default:"withargs" help:"List the processes that have a lease."`
 	End  leaseEndCmd  `cmd:"" help:"End the lease of a process that is dead, so that no edit waits for it."`
 }
 
-type leaseListCmd struct{ service }
+type leaseListCmd struct{ serviceFlags }
 
-// Run prints a line for each.
+// Run lists the leases.
 func (c *leaseListCmd) Run(ctx context.Context, s streams) error {
-	all, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) ([]experiment.Lease, error) {
-		return client.NewLeases(cl).List(ctx)
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Lease, error) {
+		return cl.Leases().List(ctx)
 	})
 	if err != nil {
 		return err
 	}
-	if c.JSON {
-		return printJSON(s.out, all)
-	}
-	if len(all) == 0 {
-		fmt.Fprintln(s.out, "no process has a lease")
-		return nil
-	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "PROCESS\tRENEWED\tENDS\tWAITED FOR\tID")
+	t := output.NewTable("PROCESS", "RENEWED", "ENDS", "WAITED FOR", "ID")
+	t.IfEmpty = "no process has a lease"
 	for _, l := range all {
 		waited := "no"
 		if l.WaitedFor {
 			waited = "yes"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", printable(l.Name), l.RenewedAt.Local().Format(time.TimeOnly), l.EndsAt.Local().Format(time.TimeOnly), waited, l.ID)
+		t.AddRow(l.Name, l.RenewedAt.Local().Format(time.TimeOnly), l.EndsAt.Local().Format(time.TimeOnly), waited, l.ID)
 	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, all, t.Write)
 }
 
 type leaseEndCmd struct {
 	ID string `arg:"" help:"Of the lease, or the name of its process, as xpd lease shows them. A process that is only cut off would go on to give treatments that others contradict."`
 
-	service
+	serviceFlags
 }
 
 // Run ends the lease.
 func (c *leaseEndCmd) Run(ctx context.Context, s streams) error {
 	found := 0
-	out, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
-		leases := client.NewLeases(cl)
+	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+		leases := cl.Leases()
 		all, err := leases.List(ctx)
 		if err != nil {
 			return nil, err
@@ -76,14 +69,10 @@ func (c *leaseEndCmd) Run(ctx context.Context, s streams) error {
 	case found > 1:
 		return fmt.Errorf("%d processes are called %q: give the id that xpd lease shows", found, c.ID)
 	}
-	if c.JSON {
-		return printJSON(s.out, out)
-	}
-	fmt.Fprintln(s.out, "the lease", out["ended"], "has ended")
-	return nil
+	return output.Printf(s.out, c.JSON, out, "the lease %s has ended\n", out["ended"])
 }
 
-// tellWaiting says why a command that changes something takes long.
-func tellWaiting(s streams, p *client.Problem) {
+// printWaitReason tells the user that a change is waiting for an SDK lease.
+func printWaitReason(s streams, p *client.Problem) {
 	fmt.Fprintf(s.err, "%s (see xpd lease)\n", strings.TrimSpace(p.Detail))
 }

@@ -5,14 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 )
 
-// linkCmd shows results to people without a token.
+// linkCmd manages share links, which show results to users who have no token.
 type linkCmd struct {
 	New  linkNewCmd  `cmd:"" help:"Make a link to one result, and print it: this is the only time that it is shown."`
 	List linkListCmd `cmd:"" help:"List the links to an experiment that have not ended."`
@@ -25,12 +25,12 @@ type linkNewCmd struct {
 	For     string   `help:"Whom it is for, as a reminder."`
 	Expires lifetime `default:"7d" help:"When it ends: in so many days or hours (12h), or at a time; within 90 days."`
 
-	service
+	serviceFlags
 }
 
-// Run prints the link alone to stdout.
+// Run creates a link. It prints only the link to stdout.
 func (c *linkNewCmd) Run(ctx context.Context, s streams) error {
-	expires, err := c.Expires.from(time.Now())
+	expires, err := c.Expires.expiry(time.Now())
 	if err != nil {
 		return err
 	}
@@ -39,18 +39,18 @@ func (c *linkNewCmd) Run(ctx context.Context, s streams) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	conn, cl, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	l, err := client.NewLinks(cl).Share(ctx, experiment.Link{Experiment: c.Key, Run: c.Of, For: c.For, ExpiresAt: expires})
+	l, err := cl.Links().Share(ctx, experiment.Link{Experiment: c.Key, Run: c.Of, For: c.For, ExpiresAt: expires})
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
 	if c.JSON {
-		return printJSON(s.out, l)
+		return output.JSON(s.out, l)
 	}
-	fmt.Fprintln(s.out, way.Servers[0]+l.Path)
+	fmt.Fprintln(s.out, conn.Servers[0]+l.Path)
 	fmt.Fprintf(s.err, "Whoever has it sees the result of run %d until %s, at any node. To end it sooner: xpd link end %s %s\n",
 		l.Run, l.ExpiresAt.Format(time.RFC3339), c.Key, l.ID)
 	return nil
@@ -59,46 +59,38 @@ func (c *linkNewCmd) Run(ctx context.Context, s streams) error {
 type linkListCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	service
+	serviceFlags
 }
 
-// Run prints a line for each.
+// Run lists the experiment's active links.
 func (c *linkListCmd) Run(ctx context.Context, s streams) error {
-	all, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
-		return client.NewLinks(cl).Of(ctx, c.Key)
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]experiment.Link, error) {
+		return cl.Links().Of(ctx, c.Key)
 	})
 	if err != nil {
 		return err
 	}
-	if c.JSON {
-		return printJSON(s.out, all)
-	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tRUN\tUNTIL\tBY\tFOR")
+	t := output.NewTable("ID", "RUN", "UNTIL", "BY", "FOR")
 	for _, l := range all {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", l.ID, l.Run, l.ExpiresAt.Format(time.RFC3339), cmp.Or(l.By, "-"), l.For)
+		t.AddRow(l.ID, l.Run, l.ExpiresAt.Format(time.RFC3339), cmp.Or(l.By, "-"), l.For)
 	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, all, t.Write)
 }
 
 type linkEndCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 	ID  string `arg:"" help:"Of the link, as xpd link list shows it."`
 
-	service
+	serviceFlags
 }
 
-// Run ends the link.
+// Run revokes the link.
 func (c *linkEndCmd) Run(ctx context.Context, s streams) error {
-	out, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
-		return map[string]string{"ended": c.ID}, client.NewLinks(cl).End(ctx, c.Key, c.ID)
+	out, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (map[string]string, error) {
+		return map[string]string{"ended": c.ID}, cl.Links().End(ctx, c.Key, c.ID)
 	})
 	if err != nil {
 		return err
 	}
-	if c.JSON {
-		return printJSON(s.out, out)
-	}
-	fmt.Fprintln(s.out, "the link", c.ID, "has ended")
-	return nil
+	return output.Printf(s.out, c.JSON, out, "the link %s has ended\n", c.ID)
 }

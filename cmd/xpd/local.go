@@ -20,28 +20,28 @@ import (
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 )
 
-// Bounds of a cluster on this machine.
+// The size and timeouts of a local cluster.
 const (
-	localNodes     = 3
-	startPatience  = 4 * time.Minute // a healthy start takes seconds, on a busy machine more
-	stopPatience   = 30 * time.Second
-	statusPatience = 10 * time.Second
-	echoTime       = 500 * time.Millisecond // in which one Ctrl-C may arrive twice
+	localNodes            = 3
+	startTimeout          = 4 * time.Minute // a normal start takes seconds, longer on a busy machine
+	stopTimeout           = 30 * time.Second
+	statusTimeout         = 10 * time.Second
+	duplicateSignalWindow = 500 * time.Millisecond // window in which one Ctrl-C may be delivered twice
 )
 
-// pgFlags say which PostgreSQL to run.
+// pgFlags select the PostgreSQL binaries and OS user.
 type pgFlags struct {
 	PGBin     string `name:"pg-bin" env:"XPD_PG_BIN" help:"Folder of PostgreSQL's programs (default: those of the data's version, else the newest)."`
 	PGUntried bool   `name:"pg-untried" env:"XPD_PG_UNTRIED" help:"Also run a version of PostgreSQL that xpd was never tried with."`
 	PGUser    string `name:"pg-user" default:"postgres" env:"XPD_PG_USER" help:"Run PostgreSQL as this user when started by root."`
 }
 
-// secureFlag closes a cluster to strangers.
+// secureFlag enables TLS and tokens for a local cluster.
 type secureFlag struct {
 	Secure bool `help:"Speak TLS and ask for tokens, as on a network; both are made in the cluster's folder."`
 }
 
-// localCmd runs a cluster to play with, until Ctrl-C.
+// localCmd runs a cluster on this machine for trying out xpd, until Ctrl-C.
 type localCmd struct {
 	Dir      string `default:".local" type:"path" env:"XPD_LOCAL_DIR" help:"Folder of the cluster. A used one resumes."`
 	BasePort int    `default:"8301" env:"XPD_LOCAL_BASE_PORT" help:"HTTP port of the first node; the others count up. Raft is 100 above, PostgreSQL 2800 below."`
@@ -49,7 +49,7 @@ type localCmd struct {
 	secureFlag
 }
 
-// Run starts the cluster, says how to use it and waits for ctx to end.
+// Run starts the cluster, prints usage instructions and waits for ctx to end.
 func (c *localCmd) Run(ctx context.Context, s streams) error {
 	cluster, err := c.open()
 	if err != nil {
@@ -60,7 +60,7 @@ func (c *localCmd) Run(ctx context.Context, s streams) error {
 	}
 	err = c.serve(ctx, cluster, s)
 	if _, taken := errors.AsType[*localcluster.PortError](err); taken {
-		return err // nothing was started
+		return err // No node was started.
 	}
 	if stopErr := stopCluster(context.WithoutCancel(ctx), cluster, s.err); err == nil {
 		err = stopErr
@@ -78,14 +78,14 @@ func (c *localCmd) open() (*localcluster.Cluster, error) {
 	})
 }
 
-// serve returns nil once ctx ends.
+// serve starts the cluster and reports nodes that exit. It returns nil when ctx ends.
 func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s streams) error {
 	began := time.Now()
 	fmt.Fprintf(s.out, "Starting %d nodes, each xpd with its PostgreSQL …\n", localNodes)
 	err := startWithSamples(ctx, cluster)
 	switch {
 	case ctx.Err() != nil:
-		return nil //nolint:nilerr // somebody changed their mind
+		return nil //nolint:nilerr // the user interrupted the start
 	case err != nil:
 		return err
 	}
@@ -104,7 +104,7 @@ func (c *localCmd) serve(ctx context.Context, cluster *localcluster.Cluster, s s
 	}
 }
 
-// startWithSamples returns once the cluster is ready and has something to try.
+// startWithSamples starts the cluster, waits until it is ready and installs the sample experiments.
 func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error {
 	ctx, release := cluster.Guard(ctx)
 	defer release()
@@ -125,7 +125,7 @@ func startWithSamples(ctx context.Context, cluster *localcluster.Cluster) error 
 	return withCause(ctx, err)
 }
 
-// withCause returns the death that ended ctx instead of what followed from it.
+// withCause replaces err with the node exit that canceled ctx, if there was one, because that exit is the root cause.
 func withCause(ctx context.Context, err error) error {
 	if death, ok := errors.AsType[*localcluster.DeathError](context.Cause(ctx)); ok && err != nil {
 		return death
@@ -137,22 +137,22 @@ func startCluster(ctx context.Context, cluster *localcluster.Cluster) error {
 	if err := cluster.Start(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	return cluster.WaitReady(ctx)
 }
 
-// errForced is why a stop is cut short.
+// errForced is the cancellation cause when the user forces the cluster to stop.
 var errForced = errors.New("it was asked to hurry")
 
-// stopCluster stops all nodes. A signal that arrives meanwhile makes it use force.
+// stopCluster stops all nodes gracefully, or forcibly after another signal.
 func stopCluster(ctx context.Context, cluster *localcluster.Cluster, progress io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, stopPatience)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	ctx, force := context.WithCancelCause(ctx)
 	defer force(nil)
 	go func() {
-		if secondSignal(ctx) {
+		if awaitSecondSignal(ctx) {
 			force(errForced)
 		}
 	}()
@@ -160,11 +160,11 @@ func stopCluster(ctx context.Context, cluster *localcluster.Cluster, progress io
 	return cluster.Stop(ctx)
 }
 
-// secondSignal returns true once somebody wants the process to end, again: who
-// started it (make, timeout) may pass on the signal that the terminal has sent to
-// all already, so what comes right after the first one does not count.
-func secondSignal(ctx context.Context) bool {
-	first := time.NewTimer(echoTime)
+// awaitSecondSignal reports whether another SIGINT or SIGTERM arrives before ctx ends. It ignores signals right after
+// the first, because a parent process such as make or timeout may forward the signal that the terminal has already
+// delivered.
+func awaitSecondSignal(ctx context.Context) bool {
+	first := time.NewTimer(duplicateSignalWindow)
 	defer first.Stop()
 	select {
 	case <-ctx.Done():
@@ -186,30 +186,30 @@ func secondSignal(ctx context.Context) bool {
 func writeWelcome(w io.Writer, cluster *localcluster.Cluster) {
 	urls := cluster.URLs()
 	fmt.Fprintf(w, "\nIn a browser: %s/console/\nAPI, the same at every node:\n  %s\n\nTry it:\n", urls[0], strings.Join(urls, "\n  "))
-	letIn := ""
+	authFlags := ""
 	if cluster.CAFile() != "" {
 		for _, variable := range append(cluster.Env(), "XPD_SERVER="+strings.Join(urls, ","),
 			"XPD_CA="+cluster.CAFile(), "XPD_TOKEN_FILE="+cluster.TokenFile(access.RoleAssign, access.RoleIngest)) {
 			fmt.Fprintf(w, "  export %s\n", variable)
 		}
-		letIn = ` --cacert $XPD_CA -H "Authorization: Bearer $(cat $XPD_TOKEN_FILE)"`
+		authFlags = ` --cacert $XPD_CA -H "Authorization: Bearer $(cat $XPD_TOKEN_FILE)"`
 	}
 	curl := func(path, body string) {
-		fmt.Fprintf(w, "  curl -s%s %s%s -H 'Content-Type: application/json' -d '%s'\n", letIn, urls[0], path, body)
+		fmt.Fprintf(w, "  curl -s%s %s%s -H 'Content-Type: application/json' -d '%s'\n", authFlags, urls[0], path, body)
 	}
 	curl("/v1/treatments", `{"unit":{"type":"user","id":"alice"}}`)
 	curl("/v1/exposures", `{"unit":{"type":"user","id":"alice"},"experiments":["checkout_button"]}`)
 	curl("/v1/events", fmt.Sprintf(`{"events":[{"id":"%s","unit":{"type":"user","id":"alice"},"type":"purchase",`+
 		`"items_total":4990,"discounts":500,"currency":"EUR"}]}`, uuid.New()))
-	if letIn != "" {
+	if authFlags != "" {
 		fmt.Fprintf(w, "\nTokens with other roles are in %s.\n", filepath.Dir(cluster.TokenFile()))
 	}
 	fmt.Fprintln(w)
 }
 
-// showStatus prints what pgctl status, beside this program, says.
+// showStatus runs pgctl status, using the pgctl binary next to this executable.
 func showStatus(ctx context.Context, cluster *localcluster.Cluster, s streams) {
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
@@ -217,18 +217,18 @@ func showStatus(ctx context.Context, cluster *localcluster.Cluster, s streams) {
 		return
 	}
 	pgctl := filepath.Join(filepath.Dir(self), "pgctl")
-	fmt.Fprintf(s.out, "%s --server %s status\n", shortest(pgctl), cluster.URLs()[0])
+	fmt.Fprintf(s.out, "%s --server %s status\n", shortenPath(pgctl), cluster.URLs()[0])
 	cmd := exec.CommandContext(ctx, pgctl, "status")
 	cmd.Env = append(os.Environ(), cluster.Env()...)
 	cmd.Stdout, cmd.Stderr = s.out, s.err
 	err = cmd.Run()
-	if _, ended := errors.AsType[*exec.ExitError](err); err != nil && !ended { // an exit code says how the cluster is
+	if _, ended := errors.AsType[*exec.ExitError](err); err != nil && !ended { // A nonzero exit code only reports the cluster's health.
 		fmt.Fprintf(s.err, "pgctl status: %v\n", err)
 	}
 }
 
-// shortest returns path as seen from the working directory if that is shorter.
-func shortest(path string) string {
+// shortenPath returns path relative to the working directory if that form is shorter.
+func shortenPath(path string) string {
 	here, err := os.Getwd()
 	if err != nil {
 		return path

@@ -7,12 +7,12 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// daemonLogger writes JSON, without the keys in commands such as archive_command.
-func daemonLogger(w io.Writer, level slog.Level) *slog.Logger {
-	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: hideKeys}))
+// newDaemonLogger returns a JSON logger that redacts credentials in commands such as archive_command.
+func newDaemonLogger(w io.Writer, level slog.Level) *slog.Logger {
+	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level, ReplaceAttr: redactCredentials}))
 }
 
-func hideKeys(_ []string, a slog.Attr) slog.Attr {
+func redactCredentials(_ []string, a slog.Attr) slog.Attr {
 	switch a.Value.Any().(type) {
 	case string, []string, error:
 		if text := a.Value.String(); pgcluster.NamesCommand(text) {

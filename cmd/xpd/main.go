@@ -1,6 +1,6 @@
-// Command xpd runs on every host of the cluster: it serves experiments, takes part
-// in deciding who is primary, and manages the PostgreSQL beside it. Its other
-// commands import data, print reports, and run a whole cluster on this machine.
+// Command xpd runs on every host of the cluster. It serves experiments, takes part in choosing the primary, and manages
+// the local PostgreSQL server. Its other subcommands import data, print reports, and run a whole cluster on one
+// machine.
 package main
 
 import (
@@ -61,13 +61,13 @@ type cli struct {
 	Build         version.Command  `cmd:"" name:"version" help:"Print version, commit and Go version."`
 }
 
-// streams are what a command may read and write.
+// streams are a command's standard input, output and error.
 type streams struct {
 	in       io.Reader
 	out, err io.Writer
 }
 
-// exitError asks for an exit code without a message; the command has said it all.
+// exitError sets the exit code without printing a message, because the command has already printed one.
 type exitError struct{ code int }
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", e.code) }
@@ -102,7 +102,7 @@ func run(ctx context.Context, args []string, s streams) error {
 		return err
 	}
 	if cmd.Command() != "run" {
-		ctx = client.WithWaiting(ctx, func(p *client.Problem) { tellWaiting(s, p) })
+		ctx = client.WithWaiting(ctx, func(p *client.Problem) { printWaitReason(s, p) })
 	}
 	cmd.BindTo(ctx, (*context.Context)(nil))
 	return cmd.Run(s)

@@ -5,106 +5,93 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
-	"text/tabwriter"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/recommend"
 )
 
-// modelCmd shows and changes what recommends.
+// modelCmd manages recommendation models and their exclusion rules.
 type modelCmd struct {
 	List    listModelsCmd  `cmd:"" default:"withargs" help:"Show how each stands, and how it does beside most popular."`
 	Set     setModelCmd    `cmd:"" aliases:"add" help:"Make or change models, and train them."`
 	Show    showModelCmd   `cmd:"" help:"Show one with its settings and both versions."`
 	Train   trainModelCmd  `cmd:"" help:"Train one now."`
-	Back    modelBackCmd   `cmd:"" help:"Let the version before answer, and train nothing until somebody asks."`
+	Back    revertModelCmd `cmd:"" help:"Let the version before answer, and train nothing until somebody asks."`
 	Remove  removeModelCmd `cmd:"" help:"Forget one."`
 	Rules   listRulesCmd   `cmd:"" help:"Show what is not recommended."`
 	Exclude excludeCmd     `cmd:"" help:"Make or replace a rule that keeps items from being recommended."`
 	Include includeCmd     `cmd:"" help:"Remove such a rule."`
 }
 
-// modelling is a command's way to the models.
-type modelling struct {
+// modelSession bundles the API client, flags and streams of a model command.
+type modelSession struct {
 	client.Models
-	service
+	serviceFlags
 	streams
 }
 
-// onModels words the errors of do, whose context ends with the command's timeout.
-func onModels(ctx context.Context, c service, s streams, do func(context.Context, modelling) error) error {
-	way, cl, err := openService(c.Flags, s)
+// withModels calls do with a modelSession and a context that --timeout limits. It converts API errors to messages for
+// the user.
+func withModels(ctx context.Context, c serviceFlags, s streams, do func(context.Context, modelSession) error) error {
+	conn, cl, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	err = do(ctx, modelling{client.Models{Client: cl}, c, s})
+	err = do(ctx, modelSession{cl.Models(), c, s})
 	p, refused := errors.AsType[*client.Problem](err)
-	_, said := errors.AsType[exitError](err)
+	_, reported := errors.AsType[exitError](err)
 	switch {
 	case refused && p.Status == http.StatusUnprocessableEntity:
 		return errors.New(p.Field + " " + p.Detail)
 	case refused && p.Type == client.ProblemNotFound:
 		return errors.New(p.Detail)
-	case err == nil || said:
+	case err == nil || reported:
 		return err
 	}
-	return way.Explain(err)
+	return conn.Explain(err)
 }
 
-func printModels(out io.Writer, all []client.Model) error {
-	if len(all) == 0 {
-		_, err := fmt.Fprintln(out, "There is no model: xpd model set most_popular bought_together als makes one of each kind.")
-		return err
-	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tVERSION\tTRAINED\tPEOPLE\tITEMS\tNEXT TRAINING")
+// modelTable has a row for each model, and notes about their quality and training.
+func modelTable(all []client.Model) *output.Table {
+	t := output.NewTable("NAME", "KIND", "STATE", "VERSION", "TRAINED", "PEOPLE", "ITEMS", "NEXT TRAINING")
+	t.IfEmpty = "There is no model: xpd model set most_popular bought_together als makes one of each kind."
 	for _, m := range all {
 		v := cmp.Or(m.Serving, &client.ModelVersion{})
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n",
-			m.Name, m.Settings.Kind, m.State, v.Version, fromNow(v.TrainedAt), words.Count(v.People), words.Count(v.Items), fromNow(m.NextTraining))
-	}
-	err := w.Flush()
-	for _, m := range all {
-		var remarks []string
+		t.AddRow(m.Name, m.Settings.Kind, m.State, v.Version, formatRelativeTime(v.TrainedAt), words.Count(v.People), words.Count(v.Items), formatRelativeTime(m.NextTraining))
 		if m.Serving != nil {
-			remarks = append([]string{recommend.SayCheck(*m.Serving)}, m.Serving.Remarks...)
+			t.AddNotes(m.Name, recommend.SayCheck(*v))
+			t.AddNotes(m.Name, v.Remarks...)
 		}
 		switch {
 		case m.Progress != "":
-			remarks = append(remarks, "its training "+m.Progress)
+			t.AddNotes(m.Name, "its training "+m.Progress)
 		case m.Error != "":
-			remarks = append(remarks, "its last training has failed: "+m.Error)
+			t.AddNotes(m.Name, "its last training has failed: "+m.Error)
 		}
 		if m.State == "held" {
-			remarks = append(remarks, "it went back, and is not trained until xpd model train "+m.Name)
-		}
-		for _, remark := range remarks {
-			fmt.Fprintf(out, "%s: %s\n", m.Name, printable(remark))
+			t.AddNotes(m.Name, "it went back, and is not trained until xpd model train "+m.Name)
 		}
 	}
-	return err
+	return t
 }
 
-func (m modelling) print(all ...client.Model) error {
-	if m.JSON {
-		return printJSON(m.out, client.ModelList{Models: all})
-	}
-	return printModels(m.out, all)
+func (m modelSession) print(all ...client.Model) error {
+	return output.Print(m.out, m.JSON, client.ModelList{Models: all}, modelTable(all).Write)
 }
 
-type listModelsCmd struct{ service }
+type listModelsCmd struct{ serviceFlags }
 
-// Run prints a line for each.
+// Run lists the models.
 func (c *listModelsCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		all, err := m.List(ctx)
 		if err != nil {
 			return err
@@ -116,40 +103,40 @@ func (c *listModelsCmd) Run(ctx context.Context, s streams) error {
 type namedModel struct {
 	Name string `arg:"" help:"Name of the model."`
 
-	service
+	serviceFlags
 }
 
 type showModelCmd struct{ namedModel }
 
-// Run prints one.
+// Run prints a model's settings and versions.
 func (c *showModelCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		one, err := m.Get(ctx, c.Name)
 		if err != nil {
 			return err
 		} else if c.JSON {
-			return printJSON(s.out, one)
+			return output.JSON(s.out, one)
 		}
 		fmt.Fprintln(s.out, recommend.SaySettings(one.Settings))
 		if v := one.Serving; v != nil && v.Factors > 0 {
 			fmt.Fprintf(s.out, "Version %d has %s and a regularization of %s.\n", v.Version, words.Counted(v.Factors, "factor"), words.Significant(v.Regularization, 3))
 		}
 		if v := one.Other; v != nil {
-			fmt.Fprintf(s.out, "Version %d is kept, trained %s from %s; %s.\n", v.Version, fromNow(v.TrainedAt), words.Counted(v.People, "unit"), recommend.SayCheck(*v))
+			fmt.Fprintf(s.out, "Version %d is kept, trained %s from %s; %s.\n", v.Version, formatRelativeTime(v.TrainedAt), words.Counted(v.People, "unit"), recommend.SayCheck(*v))
 		}
 		return m.print(one)
 	})
 }
 
-// trained waits for the trainings that were asked for, however long they take, and prints the models.
-func (m modelling) trained(ctx context.Context, w waiting, all []client.Model) error {
+// awaitAndPrint waits, without a time limit, for the requested trainings, and prints the models.
+func (m modelSession) awaitAndPrint(ctx context.Context, w waitFlags, all []client.Model) error {
 	var failed error
 	for i, one := range all {
 		if w.NoWait || one.Asked <= one.Answered {
 			continue
 		}
 		var err error
-		if all[i], err = m.await(ctx, one); err != nil {
+		if all[i], err = m.awaitTraining(ctx, one); err != nil {
 			return err
 		}
 		if all[i].Error != "" || all[i].State == "held" {
@@ -159,10 +146,10 @@ func (m modelling) trained(ctx context.Context, w waiting, all []client.Model) e
 	return cmp.Or(m.print(all...), failed)
 }
 
-func (m modelling) await(ctx context.Context, one client.Model) (client.Model, error) {
-	var line bar
+func (m modelSession) awaitTraining(ctx context.Context, one client.Model) (client.Model, error) {
+	var line progressBar
 	defer line.erase(m.err)
-	name, asked, said := one.Name, one.Asked, time.Now()
+	name, asked, lastPrinted := one.Name, one.Asked, time.Now()
 	err := poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 		defer cancel()
@@ -171,8 +158,8 @@ func (m modelling) await(ctx context.Context, one client.Model) (client.Model, e
 		}
 		if text := name + ": " + one.Progress; isTerminal(m.err) {
 			line.draw(m.err, text, 0, 0)
-		} else if time.Since(said) >= progressEvery {
-			said = time.Now()
+		} else if time.Since(lastPrinted) >= progressEvery {
+			lastPrinted = time.Now()
 			fmt.Fprintln(m.err, text)
 		}
 		return false, nil
@@ -193,12 +180,12 @@ type setModelCmd struct {
 	Factors        int                `help:"Of als (default: 32)."`
 	Regularization *float64           `placeholder:"X" help:"Of als; 0: each training looks for the best."`
 
-	waiting
-	service
+	waitFlags
+	serviceFlags
 }
 
-// over lays the flags over the settings that a model has.
-func (c *setModelCmd) over(s client.ModelSettings) client.ModelSettings {
+// applyFlags returns a model's settings with the flags applied.
+func (c *setModelCmd) applyFlags(s client.ModelSettings) client.ModelSettings {
 	if c.Kind != "" && c.Kind != s.Kind {
 		s.Kind, s.From, s.Factors, s.Regularization = c.Kind, nil, 0, 0
 	}
@@ -214,61 +201,61 @@ func (c *setModelCmd) over(s client.ModelSettings) client.ModelSettings {
 	return s
 }
 
-// Run changes none if the settings do not fit all.
+// Run creates or updates the models. It changes none of them if the settings are invalid for any.
 func (c *setModelCmd) Run(ctx context.Context, s streams) error {
-	if c.Days != nil && *c.Days < 1 { // 0 would be the default
+	if c.Days != nil && *c.Days < 1 { // The server would treat 0 as the default.
 		return errors.New("--days must be at least 1")
 	}
-	return onModels(ctx, c.service, s, func(brief context.Context, m modelling) error {
-		there, err := m.List(brief)
+	return withModels(ctx, c.serviceFlags, s, func(callCtx context.Context, m modelSession) error {
+		existing, err := m.List(callCtx)
 		if err != nil {
 			return err
 		}
 		settings := map[string]client.ModelSettings{}
-		for _, one := range there {
+		for _, one := range existing {
 			settings[one.Name] = one.Settings
 		}
 		for _, name := range c.Names {
-			if settings[name], err = recommend.Complete(name, c.over(settings[name])); err != nil {
-				fmt.Fprintf(s.err, "xpd: %s: %v\n", printable(name), err)
+			if settings[name], err = recommend.Complete(name, c.applyFlags(settings[name])); err != nil {
+				fmt.Fprintf(s.err, "xpd: %s: %v\n", output.OneLine(name), err)
 				return exitError{1}
 			}
 		}
 		all := make([]client.Model, len(c.Names))
 		for i, name := range c.Names {
-			if all[i], err = m.Apply(brief, name, settings[name]); err != nil {
+			if all[i], err = m.Apply(callCtx, name, settings[name]); err != nil {
 				return err
 			}
 		}
-		return m.trained(ctx, c.waiting, all)
+		return m.awaitAndPrint(ctx, c.waitFlags, all)
 	})
 }
 
 type trainModelCmd struct {
 	namedModel
-	waiting
+	waitFlags
 }
 
-// Run asks for a training.
+// Run requests a training of the model.
 func (c *trainModelCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(brief context.Context, m modelling) error {
-		one, err := m.Train(brief, c.Name)
+	return withModels(ctx, c.serviceFlags, s, func(callCtx context.Context, m modelSession) error {
+		one, err := m.Train(callCtx, c.Name)
 		if err != nil {
 			return err
 		}
-		return m.trained(ctx, c.waiting, []client.Model{one})
+		return m.awaitAndPrint(ctx, c.waitFlags, []client.Model{one})
 	})
 }
 
-type modelBackCmd struct {
+type revertModelCmd struct {
 	namedModel
 
 	To int `placeholder:"VERSION" help:"Either of the two that are kept (default: the older one)."`
 }
 
-// Run changes nothing the second time.
-func (c *modelBackCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+// Run reverts the model to its older version, or to --to. It is idempotent.
+func (c *revertModelCmd) Run(ctx context.Context, s streams) error {
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		one, err := m.Get(ctx, c.Name)
 		if err != nil {
 			return err
@@ -286,19 +273,17 @@ func (c *modelBackCmd) Run(ctx context.Context, s streams) error {
 
 type removeModelCmd struct{ namedModel }
 
-// Run forgets it. The route takes a name that there is not, as it may be asked twice: a typing error is told here.
+// Run removes the model. It fetches the model first to report a mistyped name, because the API's removal is idempotent
+// and accepts unknown names.
 func (c *removeModelCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		one, err := m.Get(ctx, c.Name)
 		if err == nil {
 			err = m.Remove(ctx, c.Name)
 		}
 		if err != nil {
 			return err
-		} else if c.JSON {
-			return printJSON(s.out, one)
 		}
-		_, err = fmt.Fprintf(s.out, "%s is removed. Whoever asks for it now is refused.\n", one.Name)
-		return err
+		return output.Printf(s.out, c.JSON, one, "%s is removed. Whoever asks for it now is refused.\n", one.Name)
 	})
 }

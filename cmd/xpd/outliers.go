@@ -8,17 +8,16 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// outliersCmd finds events with absurd numbers, and takes them back.
+// outliersCmd lists events with implausible amounts or values, and can void them.
 type outliersCmd struct {
 	Amount   *float64 `placeholder:"5000.00" help:"Purchases and refunds above this, in --currency (default: what xpd accepts)."`
 	Currency string   `placeholder:"EUR" help:"Only purchases in this currency."`
@@ -33,7 +32,7 @@ type outliersCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-func (c *outliersCmd) query() (content.OutlierQuery, error) {
+func (c *outliersCmd) buildQuery() (content.OutlierQuery, error) {
 	q := content.OutlierQuery{Currency: strings.ToUpper(c.Currency), Event: c.Event}
 	if c.Void && c.JSON && !c.Yes {
 		return q, errors.New("--void with --json cannot ask: say --yes")
@@ -54,35 +53,35 @@ func (c *outliersCmd) query() (content.OutlierQuery, error) {
 	return q, nil
 }
 
-// Run lists the events and then, if people agree, takes them back.
+// Run lists the outliers. With --void, it voids them after a confirmation.
 func (c *outliersCmd) Run(ctx context.Context, s streams) error {
-	q, err := c.query()
+	q, err := c.buildQuery()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	found, err := client.Outliers(ctx, service, q)
+	found, err := service.Reports().Outliers(ctx, q)
 	if err == nil && !c.JSON {
 		err = c.print(s, found)
 	}
 	if err == nil && c.Void && len(found.Events) > 0 {
-		if !c.Yes && !agreed(s, "Take them back for good?") {
+		if !c.Yes && !confirm(s, "Take them back for good?") {
 			fmt.Fprintln(s.out, "nothing was taken back")
 			return nil
 		}
-		found, err = client.VoidOutliers(ctx, service, q)
+		found, err = service.Reports().VoidOutliers(ctx, q)
 		fmt.Fprintln(s.err, "took back", words.Counted(len(found.Events), "event"))
 	}
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
 	if c.JSON {
-		return printJSON(s.out, found)
+		return output.JSON(s.out, found)
 	}
 	return nil
 }
@@ -92,19 +91,19 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 		fmt.Fprintln(s.out, "no event has so large a number")
 		return nil
 	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "EVENT\tTYPE\tOCCURRED\tVALUE\tITEMS TOTAL\tDISCOUNTS\tSENDER\tORDER")
+	t := output.NewTable("EVENT", "TYPE", "OCCURRED", "VALUE", "ITEMS TOTAL", "DISCOUNTS", "SENDER", "ORDER")
 	for _, e := range found.Events {
-		cells := []string{"-", "-", "-", cmp.Or(e.Sender, "-"), strconv.Quote(e.OrderID)}
+		cells := []any{e.ID, e.Type, e.OccurredAt.UTC().Format(time.RFC3339), "-", "-", "-", cmp.Or(e.Sender, "-"), strconv.Quote(e.OrderID)}
 		if e.Value != nil {
-			cells[0] = fmt.Sprint(*e.Value)
+			cells[3] = *e.Value
 		}
-		for i, amount := range []*int64{e.ItemsTotal, e.Discounts} {
-			if amount != nil {
-				cells[1+i] = words.Money(*amount, e.Currency)
-			}
+		if e.ItemsTotal != nil {
+			cells[4] = words.Money(*e.ItemsTotal, e.Currency)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", e.ID, e.Type, e.OccurredAt.UTC().Format(time.RFC3339), strings.Join(cells, "\t"))
+		if e.Discounts != nil {
+			cells[5] = words.Money(*e.Discounts, e.Currency)
+		}
+		t.AddRow(cells...)
 	}
 	summary := words.Counted(len(found.Events), "event")
 	if found.More {
@@ -113,6 +112,6 @@ func (c *outliersCmd) print(s streams, found content.Outliers) error {
 	if !c.Void {
 		summary += "; take them back with --void"
 	}
-	fmt.Fprintln(w, summary)
-	return w.Flush()
+	t.Notes = []string{summary}
+	return t.Write(s.out)
 }

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// powerCmd says how long an experiment must run.
+// powerCmd runs a power analysis, which gives an experiment's required duration or its minimum detectable effect.
 type powerCmd struct {
 	Lift share `placeholder:"5%" help:"The lift that you want to see: how long does it take?"`
 	Days int   `placeholder:"N" help:"The days that you have: which lift can be seen?"`
@@ -47,29 +47,26 @@ type powerCmd struct {
 func (c *powerCmd) Run(ctx context.Context, s streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	found, err := client.Power(ctx, service, content.PowerQuery{
+	found, err := service.Reports().Power(ctx, content.PowerQuery{
 		Lift: float64(c.Lift), Days: c.Days, Experiment: cmp.Or(c.Experiment, c.Like), Metric: c.Metric,
 		UnitsPerDay: c.UnitsPerDay, Rate: (*float64)(c.Rate), Mean: c.Mean, SD: c.SD,
 		Weights: c.Weights, Traffic: float64(c.Traffic), Goals: c.Goals, Power: float64(c.Power),
 		BaselineDays: c.BaselineDays, Correlation: c.Correlation, Levels: c.Levels,
 	})
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
-	if c.JSON {
-		return printJSON(s.out, found)
-	}
-	return found.WriteText(s.out)
+	return output.Print(s.out, c.JSON, found, found.WriteText)
 }
 
-// share is written as 5% or 0.05.
+// share is a fraction that can be written as 5% or 0.05.
 type share float64
 
-// UnmarshalText implements [encoding.TextUnmarshaler]. It refuses 5, which may mean either.
+// UnmarshalText implements [encoding.TextUnmarshaler]. It rejects a number such as 5, which could mean 5% or 500%.
 func (s *share) UnmarshalText(text []byte) error {
 	digits, percent := strings.CutSuffix(string(text), "%")
 	n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)

@@ -14,7 +14,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// checkSecretFile warns of a secret that others on this host may read.
+// checkSecretFile logs a warning if the secret file is world-readable.
 func (c *runCmd) checkSecretFile(ctx context.Context, log *slog.Logger) {
 	info, err := os.Stat(c.SecretFile)
 	if err == nil && info.Mode().Perm()&0o007 != 0 {
@@ -22,8 +22,8 @@ func (c *runCmd) checkSecretFile(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// checkPort refuses the first start of a node whose PostgreSQL could not listen. Later its
-// own may run on already.
+// checkPort returns an error on a node's first start if its PostgreSQL port is in use. On later starts, the node's own
+// PostgreSQL may already be listening there.
 func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members []pgcluster.Member) error {
 	i := slices.IndexFunc(members, func(m pgcluster.Member) bool { return m.ID == node })
 	if i < 0 || members[i].Witness || c.Adopt != "" || c.PGData != "" {
@@ -32,19 +32,19 @@ func (c *runCmd) checkPort(ctx context.Context, node pgcluster.NodeID, members [
 	if _, err := os.Stat(filepath.Join(c.Dir, "pg")); err == nil {
 		return nil
 	}
-	if !taken(ctx, members[i].PGAddr()) {
+	if !isAddrInUse(ctx, members[i].PGAddr()) {
 		return nil
 	}
 	return fmt.Errorf("--cluster: somebody listens at %s, where the PostgreSQL of %s is to: stop that, or take its data over with --adopt, "+
 		"or name another port: %s=HOST:HTTP:RAFT:POSTGRES", members[i].PGAddr(), node, node)
 }
 
-// taken reports whether somebody listens at addr. What else is wrong with it is said when it is
-// needed.
-func taken(ctx context.Context, addr string) bool {
+// isAddrInUse reports whether another process listens at addr. It ignores other errors, which surface when the address
+// is used.
+func isAddrInUse(ctx context.Context, addr string) bool {
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err == nil {
-		_ = l.Close() // nobody was let in
+		_ = l.Close() // No connection was accepted.
 	}
 	return errors.Is(err, syscall.EADDRINUSE)
 }

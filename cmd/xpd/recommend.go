@@ -9,13 +9,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/recommend"
 )
 
-// recommendCmd asks as a shop does.
+// recommendCmd requests recommendations in the same way as an application.
 type recommendCmd struct {
 	ID    string   `arg:"" help:"Id of the unit."`
 	Type  string   `default:"user" help:"Its type."`
@@ -23,77 +23,64 @@ type recommendCmd struct {
 	Limit int      `default:"10" help:"How many items."`
 	Item  []string `sep:"none" help:"Go by this item, not by the unit's events; may be repeated."`
 
-	service
+	serviceFlags
 }
 
-// Run stores nothing.
+// Run prints the recommendations. It stores nothing.
 func (c *recommendCmd) Run(ctx context.Context, s streams) error {
-	if c.Limit < 1 { // 0 would be the default
+	if c.Limit < 1 { // The server would treat 0 as the default.
 		return errors.New("--limit must be at least 1")
 	}
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
-		answer, err := client.Recommend(ctx, m.Client, client.RecommendQuery{Unit: client.Unit{Type: c.Type, ID: c.ID}, Model: c.Model, Limit: c.Limit, Items: c.Item})
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
+		answer, err := m.Client.Models().Recommend(ctx, client.RecommendQuery{Unit: client.Unit{Type: c.Type, ID: c.ID}, Model: c.Model, Limit: c.Limit, Items: c.Item})
 		if err != nil {
 			return err
-		} else if c.JSON {
-			return printJSON(s.out, answer)
 		}
-		return printRecommendations(s.out, answer)
+		return output.Print(s.out, c.JSON, answer, recommendationTable(answer).Write)
 	})
 }
 
-func printRecommendations(out io.Writer, answer client.Recommendations) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	switch {
-	case answer.Version == 0:
-		fmt.Fprintf(w, "Nothing: %[1]s was not trained yet. xpd model show %[1]s says why.\n", answer.Model)
-	case len(answer.Items) == 0:
-		fmt.Fprintf(w, "Nothing: all that %s knows was bought or is left out by a rule.\n", answer.Model)
-	default:
-		fmt.Fprintln(w, "ITEM\tWHY")
+func recommendationTable(answer client.Recommendations) *output.Table {
+	t := output.NewTable("ITEM", "WHY")
+	t.IfEmpty = fmt.Sprintf("Nothing: all that %s knows was bought or is left out by a rule.", answer.Model)
+	if answer.Version == 0 {
+		t.IfEmpty = fmt.Sprintf("Nothing: %[1]s was not trained yet. xpd model show %[1]s says why.", answer.Model)
 	}
 	for _, one := range answer.Items {
 		why := "is popular"
 		if !one.Popular {
 			why = "because of “" + strings.Join(one.Because, "”, “") + "”"
 		}
-		fmt.Fprintf(w, "%s\t%s\n", printable(one.Item), printable(why))
+		t.AddRow(one.Item, why)
 	}
 	if answer.Stale {
-		fmt.Fprintln(w, "The unit's latest events could not be read in time: ask again.")
+		t.Notes = []string{"The unit's latest events could not be read in time: ask again."}
 	}
-	return w.Flush()
+	return t
 }
 
-type listRulesCmd struct{ service }
+type listRulesCmd struct{ serviceFlags }
 
-// Run prints a line for each.
+// Run lists the exclusion rules.
 func (c *listRulesCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error { return m.printRules(ctx) })
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error { return m.listRules(ctx) })
 }
 
-func (m modelling) printRules(ctx context.Context) error {
+func (m modelSession) listRules(ctx context.Context) error {
 	all, err := m.Rules(ctx)
 	if err != nil {
 		return err
 	}
-	return m.printTheseRules(all...)
+	return m.printRuleTable(all...)
 }
 
-func (m modelling) printTheseRules(all ...client.ItemRule) error {
-	if m.JSON {
-		return printJSON(m.out, client.ItemRuleList{Rules: all})
-	}
-	w := tabwriter.NewWriter(m.out, 0, 0, 2, ' ', 0)
-	if len(all) == 0 {
-		fmt.Fprintln(w, "There is no rule: xpd model exclude NAME ITEM… makes one.")
-	} else {
-		fmt.Fprintln(w, "RULE\tLEAVES OUT")
-	}
+func (m modelSession) printRuleTable(all ...client.ItemRule) error {
+	t := output.NewTable("RULE", "LEAVES OUT")
+	t.IfEmpty = "There is no rule: xpd model exclude NAME ITEM… makes one."
 	for _, r := range all {
-		fmt.Fprintf(w, "%s\t%s\n", r.Name, printable(recommend.SayRule(r)))
+		t.AddRow(r.Name, recommend.SayRule(r))
 	}
-	return w.Flush()
+	return output.Print(m.out, m.JSON, client.ItemRuleList{Rules: all}, t.Write)
 }
 
 type excludeCmd struct {
@@ -105,16 +92,21 @@ type excludeCmd struct {
 	Only   bool     `help:"Leave out all other items instead."`
 	Models []string `placeholder:"NAME" help:"For these models only."`
 
-	service
+	AllowEmpty bool `help:"Accept a file without items. Without this flag, an empty file is an error, because it usually comes from a failed export."`
+
+	serviceFlags
 }
 
-// Run replaces the rule of that name.
+// Run creates or replaces the named exclusion rule.
 func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 	rule := client.ItemRule{Name: c.Name, Items: c.Items, Prefixes: c.Prefix, Only: c.Only, Models: c.Models}
 	if c.File != "" {
-		more, err := c.itemsOfFile(s.in)
+		more, err := c.readFileItems(s.in)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.File, err)
+		}
+		if len(more) == 0 && !c.AllowEmpty {
+			return fmt.Errorf("%s has no items, so the rule %s is unchanged: check the export, or pass --allow-empty if the list is really empty", c.File, c.Name)
 		}
 		rule.Items = append(rule.Items, more...)
 	} else if len(c.Items)+len(c.Prefix) == 0 {
@@ -123,7 +115,7 @@ func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 	if i := slices.IndexFunc(c.Items, func(item string) bool { return strings.Contains(item, ",") }); i >= 0 {
 		fmt.Fprintf(s.err, "xpd: %q is taken as one item: put blanks between several\n", c.Items[i])
 	}
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		for _, name := range c.Models {
 			if _, err := m.Get(ctx, name); err != nil {
 				return err
@@ -132,34 +124,34 @@ func (c *excludeCmd) Run(ctx context.Context, s streams) error {
 		if err := m.SetRule(ctx, rule); err != nil {
 			return err
 		}
-		return m.printTheseRules(rule)
+		return m.printRuleTable(rule)
 	})
 }
 
-func (c *excludeCmd) itemsOfFile(in io.Reader) ([]string, error) {
+func (c *excludeCmd) readFileItems(in io.Reader) ([]string, error) {
 	if c.File != "-" {
 		f, err := os.Open(c.File)
 		if err != nil {
-			return nil, errors.Unwrap(err) // without the name
+			return nil, errors.Unwrap(err) // The caller adds the file name.
 		}
 		defer f.Close()
 		in = f
 	}
 	if c.Column != "" {
-		return itemsOfColumn(in, c.Column)
+		return readColumnItems(in, c.Column)
 	}
-	return itemsOfLines(in)
+	return readLineItems(in)
 }
 
 type includeCmd struct {
 	Name string `arg:"" help:"Name of the rule."`
 
-	service
+	serviceFlags
 }
 
-// Run prints the rules that are left.
+// Run removes the rule and prints the remaining rules.
 func (c *includeCmd) Run(ctx context.Context, s streams) error {
-	return onModels(ctx, c.service, s, func(ctx context.Context, m modelling) error {
+	return withModels(ctx, c.serviceFlags, s, func(ctx context.Context, m modelSession) error {
 		all, err := m.Rules(ctx)
 		if err != nil {
 			return err
@@ -171,6 +163,6 @@ func (c *includeCmd) Run(ctx context.Context, s streams) error {
 		if err := m.RemoveRule(ctx, c.Name); err != nil {
 			return err
 		}
-		return m.printRules(ctx)
+		return m.listRules(ctx)
 	})
 }

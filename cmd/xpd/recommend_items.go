@@ -12,8 +12,8 @@ import (
 	"github.com/xpd-platform/xpd/tabular/cells"
 )
 
-// itemsOfColumn reads them as an import does.
-func itemsOfColumn(in io.Reader, column string) (items []string, err error) {
+// readColumnItems reads item IDs from a column of a table, parsing them as an import does.
+func readColumnItems(in io.Reader, column string) (items []string, err error) {
 	t, err := tabular.Open(in, tabular.Options{Columns: []string{column}})
 	if err != nil {
 		return nil, err
@@ -41,11 +41,12 @@ func itemsOfColumn(in io.Reader, column string) (items []string, err error) {
 
 var (
 	quotedCell = regexp.MustCompile(`^"([^"]|"")*"$`)
-	separator  = regexp.MustCompile(`[;\t]|,\S`) // a comma before a blank is one of a name
+	separator  = regexp.MustCompile(`[;\t]|,\S`) // a comma followed by a space is part of a name
 )
 
-// itemsOfLines refuses a table, whose lines would be a rule that matches nothing.
-func itemsOfLines(in io.Reader) ([]string, error) {
+// readLineItems reads one item per line. It rejects input that looks like a table, because whole rows would match no
+// item.
+func readLineItems(in io.Reader) ([]string, error) {
 	decoded, err := tabular.Text(in)
 	if err != nil {
 		return nil, err
@@ -67,7 +68,7 @@ func itemsOfLines(in io.Reader) ([]string, error) {
 			items = append(items, item)
 		}
 	}
-	if rows > 1 && rows >= len(items) || strings.ContainsRune(string(text), 0) {
+	if rows > 0 && rows >= len(items) || strings.ContainsRune(string(text), 0) {
 		return nil, errors.New("is a table, a workbook or packed: name the column with the items by --column, or put each item of a list in quotes")
 	}
 	return items, nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestExclude_filesAsPeopleSaveThem(t *testing.T) {
+func TestExclude_acceptsCommonFileFormats(t *testing.T) {
 	t.Parallel()
 	const both = `["süß, 3,5%" "tea"]`
 	for _, tt := range []struct{ name, text, column, want string }{
@@ -17,17 +17,28 @@ func TestExclude_filesAsPeopleSaveThem(t *testing.T) {
 		{"inches", "\"12\"\" pan\"\n9\" pan\n", "", `["12\" pan" "9\" pan"]`},
 		{"names with commas", "shoe, blue\nshoe, red\n", "", `["shoe, blue" "shoe, red"]`},
 		{"a table", "sku;stock\ntea;0\n", "", "--column"},
+		{"only the header of a table", "sku;stock\n", "", "--column"},
 		{"its column", "stock;sku\n0;süß, 3,5%\n1;\n0;tea\n", "SKU", both},
 		{"another", "sku;stock\ntea;0\n", "item", "stock"},
 		{"a spoilt id", "sku,stock\n1.2E+11,0\n", "sku", "line 2"},
 	} {
-		items, err := (&excludeCmd{File: "-", Column: tt.column}).itemsOfFile(strings.NewReader(tt.text))
+		items, err := (&excludeCmd{File: "-", Column: tt.column}).readFileItems(strings.NewReader(tt.text))
 		got := fmt.Sprintf("%q", items)
 		if err != nil {
 			got = err.Error()
 		}
 		if !strings.Contains(got, tt.want) {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestExclude_refusesAFileWithoutItems(t *testing.T) {
+	t.Parallel()
+	for text, column := range map[string]string{"": "", "\r\n": "", "sku,stock\n": "sku"} {
+		command := excludeCmd{Name: "sold_out", File: "-", Column: column}
+		if err := command.Run(t.Context(), streams{in: strings.NewReader(text)}); !strings.Contains(fmt.Sprint(err), "pass --allow-empty") {
+			t.Errorf("a file with %q: %v, want a refusal", text, err)
 		}
 	}
 }

@@ -16,9 +16,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// recoverCmd is for when most nodes are lost for good: without a majority the others
-// cannot agree on anything, not even on going on without them. And for when most have new
-// addresses, so that they do not find each other.
+// recoverCmd restores a Raft quorum in two cases. If most nodes are permanently lost, the survivors have no majority
+// and cannot even remove the lost nodes. If most nodes have new addresses, the nodes cannot find each other.
 type recoverCmd struct {
 	Node    string `required:"" env:"XPD_NODE" help:"Name of this node."`
 	Dir     string `required:"" env:"XPD_DIR" type:"existingdir" help:"Folder of this node's data, whose xpd does not run."`
@@ -26,7 +25,7 @@ type recoverCmd struct {
 	Yes     bool   `short:"y" help:"Do not ask."`
 }
 
-// Run shows what this node knows and asks before it makes that all there is.
+// Run shows this node's Raft state and, after a confirmation, rewrites the Raft membership on top of that state.
 func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 	voters, err := pgcluster.ParseMembers(c.Members)
 	if err != nil {
@@ -38,18 +37,18 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 	}
 	logger := slog.New(slog.NewTextHandler(s.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	dir := filepath.Join(c.Dir, "raft")
-	defer func() { err = errors.Join(err, giveBack(dir)) }()
+	defer func() { err = errors.Join(err, restoreOwnership(dir)) }()
 	r, err := raftstore.Inspect(dir, logger)
 	if err != nil {
 		return err
 	}
-	if err := checkRemains(r, node, voters); err != nil {
+	if err := checkRecoverable(r, node, voters); err != nil {
 		return err
 	}
-	onlyMoved := len(movedOf(r, voters)) > 0 && len(voters) == len(r.State.Members)
+	onlyMoved := len(describeMovedVoters(r, voters)) > 0 && len(voters) == len(r.State.Members)
 	c.describe(s, r, voters, onlyMoved)
 	if !c.Yes {
-		if err := askYes(ctx, s); err != nil {
+		if err := requireYes(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -63,15 +62,16 @@ func (c *recoverCmd) Run(ctx context.Context, s streams) (err error) {
 	if err := raftstore.Recover(node, dir, voters, logger); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.out, "Done. Start xpd on %s; then pgctl node remove takes out who is lost.\n", names(voters))
+	fmt.Fprintf(s.out, "Done. Start xpd on %s; then pgctl node remove takes out who is lost.\n", joinMemberIDs(voters))
 	return nil
 }
 
-// giveBack leaves what root has written in a folder to its owner: the package's xpd runs as postgres.
-func giveBack(dir string) error {
+// restoreOwnership gives the files that root wrote in dir to the owner of dir, because the packaged xpd runs as
+// postgres.
+func restoreOwnership(dir string) error {
 	var folder syscall.Stat_t
 	if os.Geteuid() != 0 || syscall.Stat(dir, &folder) != nil {
-		return nil // nothing was written, then
+		return nil // Root has written nothing.
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -83,8 +83,9 @@ func giveBack(dir string) error {
 	})
 }
 
-// checkRemains refuses what cannot be meant.
-func checkRemains(r raftstore.Remains, node pgcluster.NodeID, voters []pgcluster.Member) error {
+// checkRecoverable returns an error unless the node has a Raft state, and voters contains this node and only known
+// members.
+func checkRecoverable(r raftstore.Remains, node pgcluster.NodeID, voters []pgcluster.Member) error {
 	if len(r.State.Members) == 0 {
 		return errors.New("this node has never learned what its cluster agreed on: recover another survivor")
 	}
@@ -101,8 +102,8 @@ func checkRemains(r raftstore.Remains, node pgcluster.NodeID, voters []pgcluster
 	return nil
 }
 
-// movedOf says which of the voters speak Raft elsewhere than was agreed on.
-func movedOf(r raftstore.Remains, voters []pgcluster.Member) []string {
+// describeMovedVoters returns a sentence for each voter whose Raft address differs from the stored address.
+func describeMovedVoters(r raftstore.Remains, voters []pgcluster.Member) []string {
 	var moved []string
 	for _, v := range voters {
 		if m, _ := r.State.Member(v.ID); m.RaftAddr() != v.RaftAddr() {
@@ -114,20 +115,20 @@ func movedOf(r raftstore.Remains, voters []pgcluster.Member) []string {
 
 func (c *recoverCmd) describe(s streams, r raftstore.Remains, voters []pgcluster.Member, onlyMoved bool) {
 	fmt.Fprintf(s.out, "What %s knows, up to Raft term %d, index %d:\n", c.Node, r.Term, r.Index)
-	fmt.Fprintf(s.out, "  nodes %s\n", names(r.State.Members))
+	fmt.Fprintf(s.out, "  nodes %s\n", joinMemberIDs(r.State.Members))
 	fmt.Fprintf(s.out, "  epoch %d, primary %s, sync %s\n", r.State.Primary.Epoch, r.State.Primary.Node, r.State.Sync.Durable)
-	for _, line := range movedOf(r, voters) {
+	for _, line := range describeMovedVoters(r, voters) {
 		fmt.Fprintln(s.out, line)
 	}
 	if onlyMoved {
 		fmt.Fprintf(s.out, "All nodes stay in the Raft group, and nothing is forgotten.\n")
 		return
 	}
-	fmt.Fprintf(s.out, "The Raft group becomes %s alone. What only the lost nodes have agreed on is forgotten.\n", names(voters))
+	fmt.Fprintf(s.out, "The Raft group becomes %s alone. What only the lost nodes have agreed on is forgotten.\n", joinMemberIDs(voters))
 	fmt.Fprintf(s.out, "Make sure that no other node of the cluster runs, and that of the survivors none knows a\nhigher term, or of the same term a higher index.\n")
 }
 
-func names(members []pgcluster.Member) string {
+func joinMemberIDs(members []pgcluster.Member) string {
 	out := make([]string, len(members))
 	for i, m := range members {
 		out[i] = string(m.ID)
@@ -135,11 +136,11 @@ func names(members []pgcluster.Member) string {
 	return strings.Join(out, ", ")
 }
 
-// askYes returns nil if somebody types yes.
-func askYes(ctx context.Context, s streams) error {
+// requireYes returns an error unless the user types yes.
+func requireYes(ctx context.Context, s streams) error {
 	fmt.Fprint(s.err, "Type yes to go on: ")
 	answer := make(chan string, 1)
-	go func() { // a read of a terminal cannot be ended; interrupted, xpd exits instead
+	go func() { // A terminal read cannot be canceled. After an interrupt, this goroutine ends when xpd exits.
 		line, err := bufio.NewReader(s.in).ReadString('\n')
 		if err != nil {
 			line = ""

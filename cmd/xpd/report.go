@@ -7,10 +7,11 @@ import (
 
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// reportCmd prints what an experiment has shown.
+// reportCmd prints an experiment's results.
 type reportCmd struct {
 	Experiment string        `arg:"" help:"Key of the experiment."`
 	Timeout    time.Duration `default:"1m" help:"Give up after this long."`
@@ -23,7 +24,7 @@ type reportCmd struct {
 	By          string        `help:"Tell units apart by this property of their events, such as device."`
 	Days        int           `help:"Show apart what units did on each of so many days after their exposure: does an effect last?"`
 	AsOf        *time.Time    `placeholder:"2026-03-13T00:00:00Z" help:"Count only what had been received by then."`
-	Afresh      bool          `help:"Read all events again, and have the sums that are kept of them worked out anew."`
+	Afresh      bool          `help:"Recompute the report from all events, rebuild its incremental aggregates, and evaluate its interim analyses again."`
 
 	History bool     `help:"Show how the results came about, day by day."`
 	TZ      string   `name:"tz" placeholder:"ZONE" help:"With --history: time zone of the days, such as Europe/Berlin (default: UTC)."`
@@ -44,7 +45,7 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
@@ -52,33 +53,30 @@ func (c *reportCmd) Run(ctx context.Context, s streams) error {
 		Run: c.No, Tolerance: &c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, By: c.By, Days: c.Days, AsOf: c.AsOf, Afresh: c.Afresh,
 	}
 	if c.History {
-		found, err := client.ReportHistory(ctx, service, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
+		found, err := service.Reports().History(ctx, c.Experiment, content.HistoryQuery{TimeZone: c.TZ, Metrics: c.Metric, Settings: settings})
 		if err != nil {
-			return way.Explain(err)
+			return conn.Explain(err)
 		}
 		return c.printHistory(s, found)
 	}
-	if c.Afresh && c.No == 0 { // the sums of earlier runs are frozen
-		err := client.RebuildSums(ctx, service, c.Experiment)
-		// An older node has no such route, and does it with the report.
+	if c.Afresh && c.No == 0 { // The aggregates of earlier runs are frozen.
+		err := service.Reports().RebuildSums(ctx, c.Experiment)
+		// An older node lacks this route and rebuilds the aggregates as part of the report.
 		if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Type != client.ProblemNoRoute) {
-			return way.Explain(err)
+			return conn.Explain(err)
 		}
 	}
 	found, err := service.ReportWith(ctx, c.Experiment, settings)
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
-	if c.JSON {
-		return printJSON(s.out, found)
-	}
-	return found.WriteText(s.out)
+	return output.Print(s.out, c.JSON, found, found.WriteText)
 }
 
 func (c *reportCmd) printHistory(s streams, h content.History) error {
 	switch {
 	case c.JSON:
-		return printJSON(s.out, h)
+		return output.JSON(s.out, h)
 	case c.CSV && c.Decimal:
 		return h.WriteSheet(s.out)
 	case c.CSV:

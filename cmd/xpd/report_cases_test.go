@@ -22,10 +22,7 @@ import (
 // TestReport_workedCases gives the commands of small cases that were worked out by hand.
 func TestReport_workedCases(t *testing.T) {
 	t.Parallel()
-	const dir = "../../../shared/inputs/results/"
-	if _, err := os.Stat(dir); err != nil {
-		t.Skip(err)
-	}
+	const dir = "testdata/results/"
 	s := newRealShop(t)
 	s.xpd("apply --yes -f " + dir + "experiments.yaml")
 	for _, name := range []string{"mobile", "young"} {
@@ -54,7 +51,7 @@ func TestReport_workedCases(t *testing.T) {
 // sums are kept: the import, a bare COPY of its rows, and the wait for the first report.
 func TestSpeed_reportAfterAnImport(t *testing.T) { //nolint:paralleltest // it takes the whole machine
 	if os.Getenv("XPD_BENCH") != "import" {
-		t.Skip("make bench-import runs it")
+		t.Skip("make bench-import runs this test")
 	}
 	const units, events = 500_000, 5_000_000
 	s, random, at := newRealShop(t), rand.New(rand.NewPCG(1, 1)), time.Now().Add(-48*time.Hour).UTC()

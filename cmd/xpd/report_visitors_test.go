@@ -117,7 +117,7 @@ func TestReport_manyCurrenciesAndValues(t *testing.T) {
 	s.send("GET /v1/experiments/button/report?by=session", "", http.StatusUnprocessableEntity, "values")
 }
 
-func TestReport_readingKeepsTheSums(t *testing.T) {
+func TestReport_readingPreservesAggregates(t *testing.T) {
 	t.Parallel()
 	s := newBuyers(t, 4, "")
 	s.bothRoads()

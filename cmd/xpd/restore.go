@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/cmd/internal/restoreflags"
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-// restoreCmd is for the night in which all hosts are lost, and for drills of it.
+// restoreCmd seeds a new cluster from a backup, for disaster recovery after the loss of all hosts or for a drill.
 type restoreCmd struct {
 	Kit string `required:"" type:"existingfile" help:"The file that pgctl backup kit has written."`
 	restoreflags.Flags
@@ -24,7 +25,7 @@ type restoreCmd struct {
 	JSON   bool   `help:"Print JSON for scripts."`
 }
 
-// Run leaves data that the new cluster begins with.
+// Run restores the data directory from which the new cluster starts.
 func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 	if !c.Successor && !c.Copy {
 		return errors.New("say what the new cluster is: --successor if the old one is gone for good, --copy if it may live")
@@ -43,7 +44,7 @@ func (c *restoreCmd) Run(ctx context.Context, s streams) error {
 		return fmt.Errorf("%w\nNothing is left of it; the same command may be tried again", err)
 	}
 	if c.JSON {
-		return printJSON(s.out, done)
+		return output.JSON(s.out, done)
 	}
 	fmt.Fprint(s.out, done.Reached())
 	fmt.Fprintf(s.out, "The old cluster was\n  %s\n", done.Heritage.Members)

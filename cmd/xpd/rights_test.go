@@ -10,11 +10,10 @@ import (
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/api/apitest"
 	"github.com/xpd-platform/xpd/internal/access"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // An owner applies a file that a colleague has to agree to, and shares the result.
-func TestAgreeAndLink(t *testing.T) {
+func TestApproveAndLink(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) string {
@@ -31,7 +30,7 @@ func TestAgreeAndLink(t *testing.T) {
 		}
 		write(name, token)
 	}
-	node := apitest.Serve(t, pgtest.New(t), func(o *api.Options) {
+	node := apitest.Serve(t, apitest.NewDB(t), func(o *api.Options) {
 		tokens, err := access.Open(filepath.Join(dir, "tokens"), o.Logger)
 		if err != nil {
 			t.Fatal(err)

@@ -25,8 +25,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// runCmd is the daemon. Flags are read from the command line first, the environment
-// second and a file third.
+// runCmd runs the daemon. The command line takes precedence over the environment, and the environment over the
+// configuration file.
 type runCmd struct {
 	Config       flagfile.Path     `env:"XPD_CONFIG" placeholder:"FILE" help:"File with these flags, a line each: node: n1. The environment and the command line win over it."`
 	Node         string            `required:"" env:"XPD_NODE" help:"Name of this node in --cluster."`
@@ -66,7 +66,7 @@ type runCmd struct {
 	LogLevel     slog.Level        `default:"info" env:"XPD_LOG_LEVEL" help:"debug, info, warn or error."`
 }
 
-// BeforeResolve reads the file.
+// BeforeResolve is a kong hook that reads the configuration file.
 func (c *runCmd) BeforeResolve(ctx *kong.Context) error { return flagfile.Read(ctx, "config") }
 
 // Run serves until ctx ends.
@@ -89,12 +89,12 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return err
 	}
-	logger := daemonLogger(s.err, c.LogLevel).With("self", c.Node)
+	logger := newDaemonLogger(s.err, c.LogLevel).With("self", c.Node)
 	c.checkSecretFile(ctx, logger)
 	if err := c.checkPort(ctx, node, members); err != nil {
 		return err
 	}
-	// PostgreSQL's user passes through it when xpd is root.
+	// When xpd runs as root, PostgreSQL's OS user must be able to traverse the directory.
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil { //nolint:gosec // see above
 		return fmt.Errorf("--dir: %w", err)
 	}
@@ -102,18 +102,18 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	if err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
-	proxy, err := c.proxy()
+	proxy, err := c.parseSignInProxy()
 	if err != nil {
 		return err
 	}
-	pageProxy, err := c.pageProxy()
+	pageProxy, err := c.parsePageProxy()
 	if err != nil {
 		return err
 	}
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, syscall.SIGHUP)
 	defer signal.Stop(reload)
-	command := []string{"/proc/self/exe", "fence"} // this program, also once it was replaced by another version
+	command := []string{"/proc/self/exe", "fence"} // stays this binary even after an upgrade replaces the file
 	if c.Watchdog != "" {
 		if c.Fence == daemon.FenceOff {
 			return errors.New("--watchdog needs the fence, but that is off")
@@ -131,8 +131,8 @@ func (c *runCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-// runDaemon begins anew if a node without data learns that its cluster runs another PostgreSQL,
-// and after a restore.
+// runDaemon runs the daemon. It restarts the daemon in this process after a restore, or if a node without data learns
+// that the cluster runs a different PostgreSQL version.
 func runDaemon(ctx context.Context, o daemon.Options) error {
 	for {
 		o.Registry = prometheus.NewRegistry()
@@ -156,8 +156,8 @@ func runDaemon(ctx context.Context, o daemon.Options) error {
 	}
 }
 
-// proxy returns nil if there is none that has people sign in.
-func (c *runCmd) proxy() (*access.Proxy, error) {
+// parseSignInProxy returns the configuration of the console's sign-in proxy, or nil if there is none.
+func (c *runCmd) parseSignInProxy() (*access.Proxy, error) {
 	if len(c.SignInProxy) == 0 {
 		return nil, nil //nolint:nilnil // see above
 	}
@@ -180,8 +180,9 @@ func readSecret(file string) (pgcluster.Secret, error) {
 	return secret, nil
 }
 
-// pageProxy returns nil if none tells the addresses of visitors.
-func (c *runCmd) pageProxy() (*access.Proxy, error) {
+// parsePageProxy returns the configuration of the proxy that forwards the addresses of browser clients, or nil if there
+// is none.
+func (c *runCmd) parsePageProxy() (*access.Proxy, error) {
 	if len(c.PageProxy) == 0 {
 		return nil, nil //nolint:nilnil // see above
 	}

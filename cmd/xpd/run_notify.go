@@ -5,13 +5,13 @@ import (
 	"fmt"
 
 	"github.com/alecthomas/kong"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/xpd-platform/xpd/cmd/xpd/internal/flagfile"
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 	"github.com/xpd-platform/xpd/notify"
 )
 
-// receivers is a flag whose value is YAML, in a file as on the command line.
+// receivers is the value of --notify, which is YAML both in the configuration file and on the command line.
 type receivers struct{ all []notify.Receiver }
 
 // Decode implements kong.MapperValue.
@@ -19,17 +19,17 @@ func (r *receivers) Decode(ctx *kong.DecodeContext) (err error) {
 	token := ctx.Scan.Pop()
 	value := token.Value
 	if text, ok := value.(string); ok {
-		var doc yaml.Node
-		if yaml.Unmarshal([]byte(text), &doc) != nil {
+		top, err := yamlfile.Parse([]byte(text))
+		if err != nil {
 			return errors.New("want YAML, such as {ops: {slack: NAME-OF-A-KEY}}")
 		}
-		if len(doc.Content) == 0 {
+		if top == nil {
 			return nil
 		}
-		value = flagfile.Plain(doc.Content[0])
+		value = flagfile.Plain(top)
 	}
 	if r.all, err = notify.ParseReceivers(value); err != nil {
-		return fmt.Errorf("%w (docs/notify.md has examples)", err)
+		return fmt.Errorf("%w (docs/operations/notifications.md has examples)", err)
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func TestRunConfig(t *testing.T) {
 // The example of the manual is read as it stands, also as Windows saves it.
 func TestRunConfig_notify(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/notify.md")
+	page, err := os.ReadFile("../../docs/operations/notifications.md")
 	if err != nil {
 		t.Fatal(err)
 	}

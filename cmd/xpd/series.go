@@ -5,16 +5,15 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
-	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/report/content"
 )
 
-// seriesCmd prints figures over time.
+// seriesCmd prints a time series of sessions, orders and sales.
 type seriesCmd struct {
 	By         string `default:"day" enum:"day,week,month" help:"A line for each day, week (from Monday) or month."`
 	TZ         string `name:"tz" default:"UTC" placeholder:"ZONE" help:"Time zone of the days, such as Europe/Berlin."`
@@ -38,23 +37,23 @@ type seriesCmd struct {
 	clientflags.Flags `envprefix:"XPD_"`
 }
 
-// Run prints the series. What may be wrong with it goes to stderr.
+// Run prints the series, and writes warnings about the data to stderr.
 func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, service, err := openService(c.Flags, s)
+	conn, service, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	found, err := client.Series(ctx, service, content.SeriesQuery{
+	found, err := service.Reports().Series(ctx, content.SeriesQuery{
 		By: content.Period(c.By), TimeZone: c.TZ, From: c.From, To: c.To, Experiment: c.Experiment, Event: c.Event,
 		Settings: content.Settings{Run: c.No, Tolerance: c.Tolerance, AfterStop: c.AfterStop, Conflicting: c.Conflicting, AsOf: c.AsOf},
 	})
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
 	if c.JSON {
-		return printJSON(s.out, found)
+		return output.JSON(s.out, found)
 	}
 	if !c.CSV {
 		found = found.Shown()
@@ -71,16 +70,12 @@ func (c *seriesCmd) Run(ctx context.Context, s streams) error {
 	return printSeries(s.out, found)
 }
 
-// printSeries prints a table with amounts as people write them.
+// printSeries prints the series as a table, with human-readable amounts.
 func printSeries(out io.Writer, s content.Series) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	table := s.Table(words.Amount)
-	for i, line := range table {
-		text := strings.Join(line, "\t") + "\t"
-		if i == 0 {
-			text = strings.ToUpper(strings.ReplaceAll(text, "_", " "))
-		}
-		fmt.Fprintln(w, text)
+	t := output.Table{Rows: s.Table(words.Amount), AlignRight: true}
+	for _, name := range t.Rows[0] {
+		t.Header = append(t.Header, strings.ToUpper(strings.ReplaceAll(name, "_", " ")))
 	}
-	return w.Flush()
+	t.Rows = t.Rows[1:]
+	return t.Write(out)
 }

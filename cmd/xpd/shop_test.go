@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/xpd-platform/xpd/api/apitest"
-	"github.com/xpd-platform/xpd/internal/pgtest"
 )
 
 // realShop is the real service with a layer, as people use it: by HTTP, commands and SQL.
@@ -22,7 +21,7 @@ type realShop struct {
 
 func newRealShop(t *testing.T) realShop {
 	t.Helper()
-	pool := pgtest.New(t)
+	pool := apitest.NewDB(t)
 	s := realShop{apitest.Serve(t, pool), t, pool}
 	s.send("POST /v1/layers", `{"key": "page", "unit_type": "user"}`, http.StatusCreated)
 	return s

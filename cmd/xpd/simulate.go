@@ -12,18 +12,19 @@ import (
 	"github.com/xpd-platform/xpd/client"
 	"github.com/xpd-platform/xpd/client/local"
 	"github.com/xpd-platform/xpd/cmd/internal/clientflags"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/simulation/localcluster"
 	"github.com/xpd-platform/xpd/simulation/play"
 )
 
 const (
-	peoplePerSecond = 30               // where nobody says how many there are
-	faultInterval   = 30 * time.Second // a cluster heals in a fraction of it
+	peoplePerSecond = 30               // default rate if --people is not set
+	faultInterval   = 30 * time.Second // much longer than a cluster needs to recover
 	shopLease       = 10 * time.Second
 	maxShops        = 32
 )
 
-// simulateCmd lives a world on a cluster and has oracles judge it.
+// simulateCmd runs simulated users against a cluster and checks every response with test oracles.
 type simulateCmd struct {
 	Duration time.Duration `default:"10m" help:"How long people come."`
 	People   int           `help:"How many there are. Default: 30 for each second."`
@@ -33,8 +34,8 @@ type simulateCmd struct {
 	JSON     bool          `name:"json" help:"Print the report as JSON."`
 	Keep     bool          `help:"Keep the cluster's folder, with its logs."`
 
-	// No variable of the environment names these: people and experiments that are made up
-	// stay in a cluster.
+	// These flags deliberately ignore the environment, because simulated users and experiments stay in the cluster
+	// permanently.
 	Server    []string `placeholder:"ADDRESS" help:"Use the cluster of this xpd instead of a new one, and break nothing. What is simulated stays there. Separate more nodes by commas."`
 	CA        string   `name:"ca" placeholder:"FILE" help:"With --server: the cluster's ca.crt."`
 	TokenFile string   `placeholder:"FILE" help:"With --server: file with a token that has all roles but dba; otherwise XPD_TOKEN holds it."`
@@ -42,7 +43,7 @@ type simulateCmd struct {
 	secureFlag
 }
 
-// Run prints the report, and fails if a promise was broken.
+// Run prints the report, and fails if a guarantee was violated.
 func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	if c.Duration < time.Second {
 		return fmt.Errorf("--duration %s: want 1s or more", c.Duration)
@@ -67,11 +68,11 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	fmt.Fprintf(s.err, "%d people for %s, seed %d\n", o.People, o.Duration, o.Seed)
 	if len(c.Server) > 0 {
 		o.Shops.Command = play.ShopCommand(program, c.Server, c.CA, c.TokenFile)
-		return c.onRunningCluster(ctx, s, o)
+		return c.runOnExistingCluster(ctx, s, o)
 	}
-	return inFolder(ctx, s, "xpd-simulate-", c.Keep, func(dir string) error {
+	return withTempDir(ctx, s, "xpd-simulate-", c.Keep, func(dir string) error {
 		var report play.Report
-		err := onNodes(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
+		err := withCluster(ctx, s, dir, c.pgFlags, c.secureFlag, func(ctx context.Context, cluster *localcluster.Cluster) (err error) {
 			if o.Cluster = cluster; c.Faults {
 				o.Faults = max(1, int(o.Duration/faultInterval))
 				o.Shops.Faults = o.Faults
@@ -87,37 +88,33 @@ func (c *simulateCmd) Run(ctx context.Context, s streams) error {
 	})
 }
 
-// onRunningCluster uses a cluster that runs already.
-func (c *simulateCmd) onRunningCluster(ctx context.Context, s streams, o play.Options) error {
-	way, err := clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}.Open(tokenEnv, s.err)
+// runOnExistingCluster runs the simulation on the cluster that --server names.
+func (c *simulateCmd) runOnExistingCluster(ctx context.Context, s streams, o play.Options) error {
+	conn, err := clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}.Open(tokenEnv, s.err)
 	if err != nil {
 		return err
 	}
-	hc := &http.Client{Transport: way.Transport()}
+	hc := &http.Client{Transport: conn.Transport()}
 	report, err := play.Run(ctx, play.Service{
-		URLs:   way.Servers,
-		Client: func(urls []string) (*client.Client, error) { return way.Client(urls, hc) },
+		URLs:   conn.Servers,
+		Client: func(urls []string) (*client.Client, error) { return conn.Client(urls, hc) },
 	}, o)
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
 	return c.print(s, report)
 }
 
 func (c *simulateCmd) print(s streams, r play.Report) error {
-	var err error
-	if c.JSON {
-		err = printJSON(s.out, r)
-	} else {
-		err = r.WriteText(s.out)
-	}
-	if r.Err() != nil { // it is printed already
+	err := output.Print(s.out, c.JSON, r, r.WriteText)
+	if r.Err() != nil { // The report already includes the error.
 		return errors.Join(err, exitError{1})
 	}
 	return err
 }
 
-// simulateShopCmd is one shop of a simulation, as a process that can be killed.
+// simulateShopCmd runs one simulated application with local evaluation, as a separate process that the simulation can
+// kill.
 type simulateShopCmd struct {
 	Name      string
 	Folder    string
@@ -127,11 +124,11 @@ type simulateShopCmd struct {
 	TokenFile string
 }
 
-// Run answers on stdout what is asked on stdin, until that ends.
+// Run reads requests from stdin and writes responses to stdout, until stdin ends.
 func (c *simulateShopCmd) Run(ctx context.Context, s streams) error {
-	way, cl, err := openService(clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}, s)
+	conn, cl, err := openService(clientflags.Flags{Server: c.Server, CA: c.CA, TokenFile: c.TokenFile}, s)
 	if err != nil {
 		return err
 	}
-	return way.Explain(play.ServeShop(ctx, cl, local.Options{Name: c.Name, Folder: c.Folder, Lease: c.Lease}, s.in, s.out))
+	return conn.Explain(play.ServeShop(ctx, cl, local.Options{Name: c.Name, Folder: c.Folder, Lease: c.Lease}, s.in, s.out))
 }

@@ -5,22 +5,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/docker/go-units"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/words"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
-// sinkCmd shows and changes the systems that get all changes.
+// sinkCmd manages sinks, the destinations to which xpd continuously exports its data.
 type sinkCmd struct {
 	List   listSinksCmd  `cmd:"" default:"withargs" help:"Show place, lag and last error of each."`
 	Add    addSinkCmd    `cmd:"" help:"Have one get what is there, and all that follows."`
@@ -31,72 +30,59 @@ type sinkCmd struct {
 	Remove removeSinkCmd `cmd:"" help:"Forget one; what it has got stays there."`
 }
 
-// onSinks makes one call, and prints how the sinks stand after it.
-func onSinks(ctx context.Context, c service, s streams, call func(context.Context, client.Sinks) (pipeline.Sinks, error)) error {
+// callAndPrintSinks makes one API call and prints the resulting status of the sinks.
+func callAndPrintSinks(ctx context.Context, c serviceFlags, s streams, call func(context.Context, client.Sinks) (pipeline.Sinks, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	conn, cl, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	all, err := call(ctx, client.Sinks{Client: cl})
+	all, err := call(ctx, cl.Sinks())
 	if p, ok := errors.AsType[*client.Problem](err); ok && slices.Contains([]int{http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity}, p.Status) {
 		return errors.New(p.Detail)
 	}
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
-	return printSinks(s.out, all, c.JSON)
+	return output.Print(s.out, c.JSON, all, sinkTable(all).Write)
 }
 
-func printSinks(out io.Writer, all pipeline.Sinks, asJSON bool) error {
-	if asJSON {
-		return printJSON(out, all)
-	}
-	if len(all.Sinks) == 0 {
-		_, err := fmt.Fprintln(out, "There is no sink: xpd sink add NAME ADDRESS makes one.")
-		return err
-	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tSTATE\tPLACE\tLAG\tKEPT FOR IT\tTO")
+// sinkTable has a row for each sink, and notes about their problems.
+func sinkTable(all pipeline.Sinks) *output.Table {
+	t := output.NewTable("NAME", "STATE", "PLACE", "LAG", "KEPT FOR IT", "TO")
+	t.IfEmpty = "There is no sink: xpd sink add NAME ADDRESS makes one."
 	for _, s := range all.Sinks {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s of %s\t%s\n", s.Name, s.State(), s.Place, s.Lag(), words.Size(s.Backlog), words.Size(s.MaxBacklog), s.Where())
+		t.AddRow(s.Name, s.State(), s.Place, s.Lag(), words.Size(s.Backlog)+" of "+words.Size(s.MaxBacklog), s.Where())
+		t.AddNotes(s.Name, s.Remarks()...)
 	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	for _, s := range all.Sinks {
-		for _, remark := range s.Remarks() {
-			fmt.Fprintf(out, "%s: %s\n", s.Name, remark)
-		}
-	}
-	return nil
+	return t
 }
 
-type listSinksCmd struct{ service }
+type listSinksCmd struct{ serviceFlags }
 
-// Run prints a line for each.
+// Run lists the sinks.
 func (c *listSinksCmd) Run(ctx context.Context, s streams) error {
-	return onSinks(ctx, c.service, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.List(ctx) })
+	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.List(ctx) })
 }
 
 type namedSink struct {
 	Name string `arg:"" help:"Name of the sink."`
 
-	service
+	serviceFlags
 }
 
-// sinkSince is the flag that leaves out what is older.
+// sinkSince is the --from flag, which excludes older rows from a backfill.
 type sinkSince struct {
 	From string `placeholder:"TIME" help:"Of assignments, exposures and events only those stored since: 2026-12-01 (in UTC), '2026-12-01 14:05+01:00', or 36h ago as 36h."`
 }
 
-func (f sinkSince) time() (*time.Time, error) { return momentOf("--from", f.From) }
+func (f sinkSince) time() (*time.Time, error) { return parseTimeFlag("--from", f.From) }
 
-// momentOf reads a day, a time, or how long ago it was.
-func momentOf(flag, text string) (*time.Time, error) {
+// parseTimeFlag parses a date, a timestamp or a duration before now. It returns nil for empty text.
+func parseTimeFlag(flag, text string) (*time.Time, error) {
 	if text == "" {
-		return nil, nil //nolint:nilnil // none is given
+		return nil, nil //nolint:nilnil // the flag is not set
 	}
 	if ago, err := time.ParseDuration(text); err == nil {
 		return new(time.Now().Add(-ago.Abs())), nil
@@ -124,10 +110,10 @@ type addSinkCmd struct {
 	Replace    bool          `help:"Change a sink of that name; what is not said stays as it is."`
 	Force      bool          `help:"Also if it does not answer now."`
 
-	service
+	serviceFlags
 }
 
-// Run has the sink tried, and added.
+// Run adds the sink after the service has tested it.
 func (c *addSinkCmd) Run(ctx context.Context, s streams) error {
 	a := pipeline.Addition{Sink: pipeline.Sink{Name: c.Name, To: c.To, Tables: c.Tables, Reports: c.Reports != nil && *c.Reports}, Replace: c.Replace, Force: c.Force}
 	a.Every = int64((c.Every + time.Second - 1) / time.Second)
@@ -148,23 +134,23 @@ func (c *addSinkCmd) Run(ctx context.Context, s streams) error {
 		}
 		a.CA = string(pem)
 	}
-	if _, err := a.Checked(); err != nil { // so that a key in the address is sent nowhere
+	if _, err := a.Checked(); err != nil { // Validate locally so that credentials in the address are never sent.
 		return err
 	}
-	return onSinks(ctx, c.service, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		all, err := sinks.List(ctx)
 		if err != nil {
 			return all, err
 		}
 		if was, err := all.Named(a.Name); err == nil && c.Replace {
-			c.keep(&a.Sink, was.Sink)
+			c.inheritUnset(&a.Sink, was.Sink)
 		}
 		return sinks.Add(ctx, a)
 	})
 }
 
-// keep takes what no flag says from the sink as it was.
-func (c *addSinkCmd) keep(s *pipeline.Sink, was pipeline.Sink) {
+// inheritUnset copies the settings that no flag sets from the existing sink.
+func (c *addSinkCmd) inheritUnset(s *pipeline.Sink, was pipeline.Sink) {
 	s.Every, s.MaxBacklog, s.CA = cmp.Or(s.Every, was.Every), cmp.Or(s.MaxBacklog, was.MaxBacklog), cmp.Or(s.CA, was.CA)
 	if len(c.Tables) == 0 {
 		s.Tables = was.Tables
@@ -176,16 +162,16 @@ func (c *addSinkCmd) keep(s *pipeline.Sink, was pipeline.Sink) {
 
 type pauseSinkCmd struct{ namedSink }
 
-// Run pauses it.
+// Run pauses the sink.
 func (c *pauseSinkCmd) Run(ctx context.Context, s streams) error {
-	return onSinks(ctx, c.service, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.Pause(ctx, c.Name) })
+	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) { return sinks.Pause(ctx, c.Name) })
 }
 
 type resumeSinkCmd struct{ namedSink }
 
-// Run lets it go on.
+// Run resumes the sink.
 func (c *resumeSinkCmd) Run(ctx context.Context, s streams) error {
-	return onSinks(ctx, c.service, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		return sinks.Resume(ctx, c.Name)
 	})
 }
@@ -195,22 +181,23 @@ type replaySinkCmd struct {
 	sinkSince
 }
 
-// Run begins a copy.
+// Run starts a new backfill of the sink.
 func (c *replaySinkCmd) Run(ctx context.Context, s streams) error {
 	from, err := c.time()
 	if err != nil {
 		return err
 	}
-	return onSinks(ctx, c.service, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		return sinks.Replay(ctx, c.Name, pipeline.Replay{From: from})
 	})
 }
 
 type removeSinkCmd struct{ namedSink }
 
-// Run forgets it. The route takes a name that there is not, as it may be asked twice: a typing error is told here.
+// Run removes the sink. It lists the sinks first to report a mistyped name, because the API's removal is idempotent and
+// accepts unknown names.
 func (c *removeSinkCmd) Run(ctx context.Context, s streams) error {
-	return onSinks(ctx, c.service, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
+	return callAndPrintSinks(ctx, c.serviceFlags, s, func(ctx context.Context, sinks client.Sinks) (pipeline.Sinks, error) {
 		all, err := sinks.List(ctx)
 		if err == nil {
 			_, err = all.Named(c.Name)

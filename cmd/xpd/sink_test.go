@@ -57,26 +57,33 @@ func (l *lake) events() int {
 // withLake has a node that feeds sinks answer for s.
 func (s *oldShop) withLake(t *testing.T) *lake {
 	t.Helper()
-	l, quiet := &lake{}, slog.New(slog.DiscardHandler)
+	l := &lake{}
+	s.serveSinks(t, func(ctx context.Context, _ pipeline.Sink) (pipeline.Writer, error) {
+		return l, l.Write(ctx, pipeline.Batch{})
+	})
+	return l
+}
+
+// serveSinks makes s use a node that feeds the sinks which open returns.
+func (s *oldShop) serveSinks(t *testing.T, open func(context.Context, pipeline.Sink) (pipeline.Writer, error)) {
+	t.Helper()
+	quiet := slog.New(slog.DiscardHandler)
 	runner := outbox.New(outbox.Options{
 		Store: outbox.Store{DB: pgtest.DB{Pool: s.pool}}, Tick: 20 * time.Millisecond, Logger: quiet, Registry: prometheus.NewRegistry(),
 		Here: func() (outbox.Term, bool) { return outbox.Term{Epoch: 1, Timeline: 1}, true },
-		Open: func(ctx context.Context, _ pipeline.Sink) (pipeline.Writer, error) {
-			return l, l.Write(ctx, pipeline.Batch{})
-		},
+		Open: open,
 	})
 	var wg sync.WaitGroup
 	wg.Go(func() { _ = runner.Run(t.Context()) })
 	t.Cleanup(wg.Wait)
 	r := chi.NewRouter()
-	r.Group(sinkapi.Routes(sinkapi.Options{
+	r.Group(sinkapi.Table(sinkapi.Options{
 		Store: runner.Store, Open: runner.Open, Logger: quiet, Guard: access.New(access.Options{Logger: quiet, Registry: prometheus.NewRegistry()}),
-	}))
+	}).Mount)
 	r.Mount("/", apitest.Serve(t, s.pool).Routes)
 	server := httptest.NewServer(r)
 	t.Cleanup(server.Close)
 	s.url = server.URL
-	return l
 }
 
 func TestSink(t *testing.T) {
@@ -95,7 +102,7 @@ func TestSink(t *testing.T) {
 			t.Fatalf("xpd %s says %q, want %q", command, out, want)
 		}
 	}
-	archive := "archive --yes --sink lake --timeout 1m --before " + months.Name(ago(1))
+	archive := "archive --yes --sink lake --allow-unverified --timeout 1m --before " + months.Name(ago(1))
 	says("sink list", false, "There is no sink")
 	says("sink add lake ftp://a", true, "want a folder's whole path")
 	says("sink add lake https://eva:horse@a", true, "sink.lake.password")

@@ -7,33 +7,35 @@ import (
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/poll"
 	"github.com/xpd-platform/xpd/pipeline"
 )
 
 type waitSinkCmd struct{ namedSink }
 
-// Run waits for as long as the sink takes something. The timeout is for one that does not.
+// Run waits until the sink has caught up. --timeout applies only while the sink is failing.
 func (c *waitSinkCmd) Run(ctx context.Context, s streams) error {
-	way, cl, err := openService(c.Flags, s)
+	conn, cl, err := openService(c.Flags, s)
 	if err != nil {
 		return err
 	}
-	all, err := awaitSink(ctx, client.Sinks{Client: cl}, c.Name, c.Timeout, s.err)
+	all, err := awaitSink(ctx, cl.Sinks(), c.Name, c.Timeout, s.err)
 	if err != nil {
-		return way.Explain(err)
+		return conn.Explain(err)
 	}
-	return printSinks(s.out, all, c.JSON)
+	return output.Print(s.out, c.JSON, all, sinkTable(all).Write)
 }
 
-// awaitSink returns once a sink has all that is committed by now.
-func awaitSink(ctx context.Context, sinks client.Sinks, name string, patience time.Duration, say io.Writer) (all pipeline.Sinks, err error) {
+// awaitSink waits until a sink has every change that was committed before the call. It fails if the sink is paused or
+// keeps failing for longer than timeout.
+func awaitSink(ctx context.Context, sinks client.Sinks, name string, timeout time.Duration, stderr io.Writer) (all pipeline.Sinks, err error) {
 	var wait pipeline.Wait
-	var line bar
-	defer line.erase(say)
-	well, said := time.Now(), time.Now()
+	var line progressBar
+	defer line.erase(stderr)
+	lastHealthy, lastPrinted := time.Now(), time.Now()
 	err = poll.Until(ctx, 200*time.Millisecond, func(ctx context.Context) (_ bool, err error) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		if all, err = sinks.List(ctx); err != nil {
 			return false, err
@@ -47,15 +49,15 @@ func awaitSink(ctx context.Context, sinks client.Sinks, name string, patience ti
 		case s.Paused:
 			return false, fmt.Errorf("sink %s is paused: xpd sink resume %[1]s", name)
 		case s.Error == "":
-			well = time.Now()
-		case time.Since(well) > patience:
+			lastHealthy = time.Now()
+		case time.Since(lastHealthy) > timeout:
 			return false, fmt.Errorf("sink %s takes nothing: %s", name, s.Error)
 		}
-		if text := fmt.Sprintf("%s: %s, lag %s", name, s.State(), s.Lag()); isTerminal(say) {
-			line.draw(say, text, 0, 0)
-		} else if time.Since(said) >= progressEvery {
-			said = time.Now()
-			fmt.Fprintln(say, text)
+		if text := fmt.Sprintf("%s: %s, lag %s", name, s.State(), s.Lag()); isTerminal(stderr) {
+			line.draw(stderr, text, 0, 0)
+		} else if time.Since(lastPrinted) >= progressEvery {
+			lastPrinted = time.Now()
+			fmt.Fprintln(stderr, text)
 		}
 		return false, nil
 	})

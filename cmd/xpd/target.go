@@ -7,53 +7,53 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/alecthomas/kong"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// targetCmd shows what says whom experiments are for: domains, layers or segments, as the
-// command is called.
+// targetCmd shows domains, layers or segments, which determine the audience of experiments. The subcommand's name
+// selects the kind.
 type targetCmd struct {
 	List     listTargetsCmd    `cmd:"" help:"List all."`
 	Show     showTargetCmd     `cmd:"" help:"Print one as a file that xpd apply takes."`
 	Versions targetVersionsCmd `cmd:"" help:"Say who changed what, when and why."`
 }
 
-func kindOf(called *kong.Context) experiment.TargetKind {
+func targetKind(called *kong.Context) experiment.TargetKind {
 	return experiment.TargetKind(called.Selected().Parent.Name)
 }
 
-// target is one of a kind, with what tells it from the others.
+// target is a domain, layer or segment, with a one-line summary for lists.
 type target struct {
-	key, what, description string
-	definition             any
+	key, summary, description string
+	definition                any
 }
 
-func targetsOf(ctx context.Context, c *client.Client, kind experiment.TargetKind) ([]target, error) {
+func fetchTargets(ctx context.Context, c *client.Client, kind experiment.TargetKind) ([]target, error) {
 	switch kind {
 	case experiment.TargetDomain:
-		all, err := client.NewTargets(c).Domains(ctx)
-		return each(all, domainTarget), err
+		all, err := c.Targets().Domains(ctx)
+		return mapTargets(all, domainTarget), err
 	case experiment.TargetLayer:
 		all, err := c.Layers(ctx)
-		return each(all, layerTarget), err
+		return mapTargets(all, layerTarget), err
 	case experiment.TargetSegment:
-		all, err := client.NewTargets(c).Segments(ctx)
-		return each(all, segmentTarget), err
+		all, err := c.Targets().Segments(ctx)
+		return mapTargets(all, segmentTarget), err
 	}
 	return nil, fmt.Errorf("unknown kind %q", kind)
 }
 
-func each[T any](all []T, tell func(T) target) []target {
+func mapTargets[T any](all []T, convert func(T) target) []target {
 	out := make([]target, len(all))
 	for i, t := range all {
-		out[i] = tell(t)
+		out[i] = convert(t)
 	}
 	return out
 }
@@ -99,126 +99,95 @@ func percentOf(slots []experiment.SlotRange) float64 {
 	return 100 * float64(n) / experiment.SlotCount
 }
 
-type listTargetsCmd struct{ service }
+type listTargetsCmd struct{ serviceFlags }
 
-// Run prints a line for each.
+// Run lists the domains, layers or segments.
 func (c *listTargetsCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
+		return fetchTargets(ctx, cl, targetKind(called))
+	})
 	if err != nil {
 		return err
 	}
-	all, err := targetsOf(ctx, cl, kindOf(called))
-	if err != nil {
-		return way.Explain(err)
+	t, definitions := output.NewTable("KEY", "WHO", "DESCRIPTION"), make([]any, len(all))
+	for i, one := range all {
+		t.AddRow(one.key, one.summary, one.description)
+		definitions[i] = one.definition
 	}
-	if c.JSON {
-		definitions := make([]any, len(all))
-		for i, t := range all {
-			definitions[i] = t.definition
-		}
-		return printJSON(s.out, definitions)
-	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "KEY\tWHO\tDESCRIPTION")
-	for _, t := range all {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", t.key, t.what, t.description)
-	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, definitions, t.Write)
 }
 
 type showTargetCmd struct {
 	Key string `arg:"" help:"Its key."`
 
-	service
+	serviceFlags
 }
 
-// Run prints a list of one, under the name that it has in files.
+// Run prints one definition. The YAML is a one-element list under the key that xpd apply expects.
 func (c *showTargetCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	kind := targetKind(called)
+	all, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]target, error) {
+		return fetchTargets(ctx, cl, kind)
+	})
 	if err != nil {
 		return err
-	}
-	kind := kindOf(called)
-	all, err := targetsOf(ctx, cl, kind)
-	if err != nil {
-		return way.Explain(err)
 	}
 	i := slices.IndexFunc(all, func(t target) bool { return t.key == c.Key })
 	if i < 0 {
 		return fmt.Errorf("there is no %s %q", kind, c.Key)
 	}
 	if c.JSON {
-		return printJSON(s.out, all[i].definition)
+		return output.JSON(s.out, all[i].definition)
 	}
 	return printYAML(s.out, map[string]any{string(kind) + "s": []any{all[i].definition}})
 }
 
-// printYAML keeps the order that v has as JSON.
+// printYAML writes v as YAML, with the fields in the order of its JSON encoding.
 func printYAML(w io.Writer, v any) error {
-	text, err := json.Marshal(v)
+	node, err := yamlfile.ToNode(v)
 	if err != nil {
 		return err
 	}
-	var doc yaml.Node // JSON is YAML, and a node keeps the order
-	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return err
-	}
-	block(&doc)
-	out := yaml.NewEncoder(w)
-	out.SetIndent(2)
-	if err := out.Encode(&doc); err != nil {
-		return err
-	}
-	return out.Close()
+	return yamlfile.Write(w, node)
 }
 
 type targetVersionsCmd struct {
 	Key string `arg:"" help:"Its key."`
 
-	service
+	serviceFlags
 }
 
 // Run prints the newest version first.
 func (c *targetVersionsCmd) Run(ctx context.Context, s streams, called *kong.Context) error {
-	return printVersions(ctx, &c.service, s, func(ctx context.Context, cl *client.Client) ([]client.TargetVersion, error) {
-		return client.NewTargets(cl).Versions(ctx, kindOf(called), c.Key)
+	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.TargetVersion, error) {
+		return cl.Targets().Versions(ctx, targetKind(called), c.Key)
 	}, func(v client.TargetVersion) client.TargetVersion { return v })
 }
 
 type experimentVersionsCmd struct {
 	Key string `arg:"" help:"Key of the experiment."`
 
-	service
+	serviceFlags
 }
 
 // Run prints the newest version first.
 func (c *experimentVersionsCmd) Run(ctx context.Context, s streams) error {
-	return printVersions(ctx, &c.service, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
-		return client.Versions(ctx, cl, c.Key)
+	return printVersions(ctx, &c.serviceFlags, s, func(ctx context.Context, cl *client.Client) ([]client.Version, error) {
+		return cl.Versions().List(ctx, c.Key)
 	}, func(v client.Version) client.TargetVersion {
 		return client.TargetVersion{Version: v.Version, At: v.At, Author: v.Author, Reason: v.Reason, Changes: v.Changes}
 	})
 }
 
 func printVersions[T any](
-	ctx context.Context, c *service, s streams, list func(context.Context, *client.Client) ([]T, error), plain func(T) client.TargetVersion,
+	ctx context.Context, c *serviceFlags, s streams, list func(context.Context, *client.Client) ([]T, error), plain func(T) client.TargetVersion,
 ) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	all, err := callService(ctx, *c, s, list)
 	if err != nil {
 		return err
 	}
-	all, err := list(ctx, cl)
-	if err != nil {
-		return way.Explain(err)
-	}
 	if c.JSON {
-		return printJSON(s.out, all)
+		return output.JSON(s.out, all)
 	}
 	for _, one := range all {
 		v := plain(one)
@@ -237,16 +206,16 @@ func printVersions[T any](
 	return nil
 }
 
-// plainJSON returns what came from JSON as people write it: with < and & as they are.
+// plainJSON encodes v as JSON without escaping HTML characters such as < and &.
 func plainJSON(v any) string {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(v) // it had a form before
+	_ = enc.Encode(v) // v was decoded from JSON, so encoding cannot fail.
 	return strings.TrimSpace(b.String())
 }
 
-// changeText has the signs of xpd apply.
+// changeText formats a change with the +, - and ~ markers that xpd apply uses.
 func changeText(c experiment.Change) string {
 	from, to := plainJSON(c.From), plainJSON(c.To)
 	text := fmt.Sprintf("~ %s: %s → %s", c.Field, from, to)

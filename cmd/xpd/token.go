@@ -7,13 +7,13 @@ import (
 	"io/fs"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// tokenCmd edits the file that xpd run --tokens follows or, without one, the tokens that a cluster keeps.
+// tokenCmd manages the tokens in the file of xpd run --tokens or, without --file, the tokens that the cluster stores.
 type tokenCmd struct {
 	New    tokenNewCmd    `cmd:"" help:"Make a token, and print it: this is the only time that it is shown."`
 	List   tokenListCmd   `cmd:"" help:"List tokens by name."`
@@ -22,21 +22,21 @@ type tokenCmd struct {
 	SigningKey tokenSigningKeyCmd `cmd:"" help:"Print the key with which a shop's server signs unit ids for its pages."`
 }
 
-// tokenFile is what a command wants that works on a file alone.
-type tokenFile struct {
+// tokenFileFlags are the flags of token commands that work only on a file.
+type tokenFileFlags struct {
 	File string `required:"" env:"XPD_TOKENS" type:"path" help:"Token file: the hashes of the tokens, for xpd run --tokens."`
 	JSON bool   `help:"Print JSON for scripts."`
 }
 
-// tokenPlace is a file or a cluster.
-type tokenPlace struct {
+// tokenStoreFlags select a token file or, without --file, the cluster.
+type tokenStoreFlags struct {
 	File string `env:"XPD_TOKENS" type:"path" help:"Token file: the hashes of the tokens, for xpd run --tokens. Without it the cluster is asked, which needs the role admin."`
 
-	service
+	serviceFlags
 }
 
 type tokenNewCmd struct {
-	tokenPlace
+	tokenStoreFlags
 
 	Name    string   `arg:"" help:"Whose token it is: a service or a person. Logs and the audit say it."`
 	Roles   []string `required:"" placeholder:"ROLE" help:"What it may do: assign, ingest, experimenter, owner:NAME, viewer, dba, admin, page, metrics."`
@@ -44,15 +44,15 @@ type tokenNewCmd struct {
 	Person  string   `help:"Whose it is, if not NAME's: tokens of one person are no second person to each other. Not with --file."`
 }
 
-// tokenJSON is a token as scripts see it.
+// tokenJSON is the JSON output for a token.
 type tokenJSON struct {
 	Name    string        `json:"name"`
 	Roles   []access.Role `json:"roles"`
 	Expires *time.Time    `json:"expires,omitempty"`
 	Expired bool          `json:"expired,omitempty"`
-	Token   string        `json:"token,omitempty"` // of a new one only
+	Token   string        `json:"token,omitempty"` // set only for a newly created token
 
-	// Of a cluster's only:
+	// The following fields are set only for tokens that come from the cluster.
 	Person     string `json:"person,omitempty"`
 	By         string `json:"by,omitempty"`
 	OnHost     bool   `json:"on_host,omitempty"`
@@ -68,7 +68,7 @@ func describeToken(e access.Entry, now time.Time) tokenJSON {
 	return t
 }
 
-// Run prints the token alone to stdout, so that it can be sent into a file.
+// Run creates a token. It prints only the token to stdout, so that the output can be redirected to a file.
 func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	roles, err := access.ParseRoles(c.Roles)
 	if err != nil {
@@ -78,12 +78,12 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 		return err
 	}
 	now := time.Now()
-	expires, err := c.Expires.from(now)
+	expires, err := c.Expires.expiry(now)
 	if err != nil {
 		return err
 	}
 	if c.File == "" {
-		return c.inCluster(ctx, s, expires)
+		return c.runOnCluster(ctx, s, expires)
 	}
 	if c.Person != "" {
 		return errors.New("--person: a token file cannot say that; leave --file out, so that the cluster keeps the token")
@@ -96,76 +96,64 @@ func (c *tokenNewCmd) Run(ctx context.Context, s streams) error {
 	if err := access.Add(ctx, c.File, e); err != nil {
 		return err
 	}
-	if c.JSON {
-		out := describeToken(e, now)
-		out.Token = token
-		err = printJSON(s.out, out)
-	} else {
-		_, err = fmt.Fprintln(s.out, token)
-	}
-	if err != nil {
+	out := describeToken(e, now)
+	out.Token = token
+	if err := output.Printf(s.out, c.JSON, out, "%s\n", token); err != nil {
 		return fmt.Errorf("%s has a token that could not be shown: revoke it and make another: %w", c.Name, err)
 	}
 	fmt.Fprintf(s.err, "%s may %s, %s. Only the hash is kept, in %s: copy that file to every node; they follow by themselves.\n",
 		c.Name, joinRoles(roles), validUntil(e, now), c.File)
-	c.warn(s)
+	c.warnIfNoExpiry(s)
 	return nil
 }
 
-func (c *tokenNewCmd) warn(s streams) {
+func (c *tokenNewCmd) warnIfNoExpiry(s streams) {
 	if c.Expires == "" {
 		fmt.Fprintln(s.err, "Warning: this token never expires, nor does a stolen copy. Prefer --expires 90d, or say --expires never.")
 	}
 }
 
-type tokenListCmd struct{ tokenPlace }
+type tokenListCmd struct{ tokenStoreFlags }
 
 // Run lists the tokens in the order of the file.
 func (c *tokenListCmd) Run(ctx context.Context, s streams) error {
 	if c.File == "" {
-		return c.inCluster(ctx, s)
+		return c.runOnCluster(ctx, s)
 	}
 	entries, err := access.ReadFile(c.File)
 	if err != nil {
 		return explainMissing(err)
 	}
 	now := time.Now()
-	if c.JSON {
-		list := make([]tokenJSON, 0, len(entries))
-		for _, e := range entries {
-			list = append(list, describeToken(e, now))
-		}
-		return printJSON(s.out, list)
-	}
-	if len(entries) == 0 {
+	if len(entries) == 0 && !c.JSON {
 		fmt.Fprintf(s.err, "no tokens in %s: xpd token new makes one\n", c.File)
 		return nil
 	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tROLES\tVALID")
-	for _, e := range entries {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", e.Name, joinRoles(e.Roles), validUntil(e, now))
+	t, list := output.NewTable("NAME", "ROLES", "VALID"), make([]tokenJSON, len(entries))
+	for i, e := range entries {
+		t.AddRow(e.Name, joinRoles(e.Roles), validUntil(e, now))
+		list[i] = describeToken(e, now)
 	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, list, t.Write)
 }
 
 type tokenRevokeCmd struct {
-	tokenPlace
+	tokenStoreFlags
 
 	Name string `arg:"" help:"Whose token it is."`
 }
 
-// Run prints the line that is gone, which brings the token back if it was the wrong one.
+// Run revokes a token. For a token file, it prints the removed line so that a mistake can be undone.
 func (c *tokenRevokeCmd) Run(ctx context.Context, s streams) error {
 	if c.File == "" {
-		return c.inCluster(ctx, s)
+		return c.runOnCluster(ctx, s)
 	}
 	gone, err := access.Revoke(ctx, c.File, c.Name)
 	if err != nil {
 		return explainMissing(err)
 	}
 	if c.JSON {
-		return printJSON(s.out, describeToken(gone, time.Now()))
+		return output.JSON(s.out, describeToken(gone, time.Now()))
 	}
 	fmt.Fprintf(s.err, "%s is revoked where nodes use %s, within two seconds; copy the file to those that have their own.\n"+
 		"This line in it would undo that:\n%s\n", gone.Name, c.File, gone)
@@ -200,18 +188,18 @@ func validUntil(e access.Entry, now time.Time) string {
 	return "until " + e.Expires.Format(time.RFC3339)
 }
 
-// lifetime is 90d, 12h, a time, or never; empty is never, too.
+// lifetime is the value of --expires: a duration such as 90d or 12h, a timestamp, or never. Empty also means never.
 type lifetime string
 
-// maxLifetime catches slips: a token for longer needs no end.
+// maxLifetime catches typing errors. A token that must last longer should have no expiry.
 const maxLifetime = 10 * 366 * 24 * time.Hour
 
-// from returns when a lifetime that begins now ends, or the zero time.
-func (l lifetime) from(now time.Time) (time.Time, error) {
+// expiry returns the end of a lifetime that starts at now, or the zero time for never.
+func (l lifetime) expiry(now time.Time) (time.Time, error) {
 	if l == "" || l == "never" {
 		return time.Time{}, nil
 	}
-	end, err := l.end(now)
+	end, err := l.parseEnd(now)
 	switch {
 	case err != nil:
 		return time.Time{}, fmt.Errorf("--expires: want days (90d), hours (12h) or a time like 2027-01-31T12:00:00Z, not %q", string(l))
@@ -221,10 +209,10 @@ func (l lifetime) from(now time.Time) (time.Time, error) {
 	return end, nil
 }
 
-func (l lifetime) end(now time.Time) (time.Time, error) {
+func (l lifetime) parseEnd(now time.Time) (time.Time, error) {
 	if days, ok := strings.CutSuffix(string(l), "d"); ok {
 		n, err := strconv.ParseUint(days, 10, 16)
-		return now.AddDate(0, 0, int(n)).UTC().Truncate(time.Second), err // of 16 bits
+		return now.AddDate(0, 0, int(n)).UTC().Truncate(time.Second), err // n fits in 16 bits.
 	}
 	if at, err := time.Parse(time.RFC3339, string(l)); err == nil {
 		return at.UTC(), nil

@@ -6,30 +6,30 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// askService returns what the cluster answers to one call.
-func askService[T any](ctx context.Context, c service, s streams, ask func(context.Context, *client.Client) (T, error)) (out T, err error) {
+// callService makes one API call within --timeout, and adds hints to access errors.
+func callService[T any](ctx context.Context, c serviceFlags, s streams, call func(context.Context, *client.Client) (T, error)) (out T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	way, cl, err := openService(c.Flags, s)
+	conn, cl, err := openService(c.Flags, s)
 	if err != nil {
 		return out, err
 	}
-	if out, err = ask(ctx, cl); err != nil {
-		return out, way.Explain(err)
+	if out, err = call(ctx, cl); err != nil {
+		return out, conn.Explain(err)
 	}
 	return out, nil
 }
 
-// orFile reminds whoever reaches no cluster of the other way.
-func orFile(err error) error {
+// suggestFileFlag adds a hint about --file to err if the cluster did not respond.
+func suggestFileFlag(err error) error {
 	if _, answered := errors.AsType[*client.Problem](err); answered {
 		return err
 	}
@@ -50,73 +50,62 @@ func describeHolder(h pgcluster.Holder) tokenJSON {
 	return t
 }
 
-func (c *tokenNewCmd) inCluster(ctx context.Context, s streams, expires time.Time) error {
-	made, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
-		return client.NewAccess(cl).AddToken(ctx, pgcluster.Holder{Name: c.Name, Roles: c.Roles, Person: c.Person, Expires: expires})
+func (c *tokenNewCmd) runOnCluster(ctx context.Context, s streams, expires time.Time) error {
+	made, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.NewToken, error) {
+		return cl.Access().AddToken(ctx, pgcluster.Holder{Name: c.Name, Roles: c.Roles, Person: c.Person, Expires: expires})
 	})
 	if err != nil {
-		return orFile(err)
+		return suggestFileFlag(err)
 	}
-	if c.JSON {
-		out := describeHolder(made.Holder)
-		out.Token, out.SigningKey = made.Token, made.SigningKey
-		err = printJSON(s.out, out)
-	} else {
-		_, err = fmt.Fprintln(s.out, made.Token)
-	}
-	if err != nil {
+	out := describeHolder(made.Holder)
+	out.Token, out.SigningKey = made.Token, made.SigningKey
+	if err := output.Printf(s.out, c.JSON, out, "%s\n", made.Token); err != nil {
 		return fmt.Errorf("%s has a token that could not be shown: revoke it and make another: %w", c.Name, err)
 	}
 	fmt.Fprintf(s.err, "%s may %s, %s. The cluster keeps only the hash; all nodes follow by themselves.\n",
 		c.Name, strings.Join(made.Roles, ","), validUntil(entryOf(made.Holder), time.Now()))
-	c.warn(s)
+	c.warnIfNoExpiry(s)
 	return nil
 }
 
-func holders(ctx context.Context, cl *client.Client) (pgcluster.Holders, error) {
-	return client.NewAccess(cl).Holders(ctx)
+func fetchHolders(ctx context.Context, cl *client.Client) (pgcluster.Holders, error) {
+	return cl.Access().Holders(ctx)
 }
 
-func (c *tokenListCmd) inCluster(ctx context.Context, s streams) error {
-	all, err := askService(ctx, c.service, s, holders)
+func (c *tokenListCmd) runOnCluster(ctx context.Context, s streams) error {
+	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
-		return orFile(err)
+		return suggestFileFlag(err)
 	}
-	if c.JSON {
-		list := make([]tokenJSON, len(all.Tokens))
-		for i, h := range all.Tokens {
-			list[i] = describeHolder(h)
-		}
-		return printJSON(s.out, list)
-	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tROLES\tVALID\tPERSON\tFROM")
-	for _, h := range all.Tokens {
+	list := make([]tokenJSON, len(all.Tokens))
+	t := output.NewTable("NAME", "ROLES", "VALID", "PERSON", "FROM")
+	for i, h := range all.Tokens {
+		list[i] = describeHolder(h)
 		valid := validUntil(entryOf(h), time.Now())
 		if h.Revoked {
 			valid = "revoked by " + h.By
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", h.Name, strings.Join(h.Roles, ","), valid, cmp.Or(h.Person, "-"), givenBy(h, "the token file"))
+		t.AddRow(h.Name, strings.Join(h.Roles, ","), valid, cmp.Or(h.Person, "-"), grantedBy(h, "the token file"))
 	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, list, t.Write)
 }
 
-func givenBy(h pgcluster.Holder, onHost string) string {
+func grantedBy(h pgcluster.Holder, onHost string) string {
 	if h.OnHost {
 		return onHost
 	}
 	return h.By
 }
 
-func (c *tokenRevokeCmd) inCluster(ctx context.Context, s streams) error {
-	gone, err := askService(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
-		return client.NewAccess(cl).RevokeToken(ctx, c.Name)
+func (c *tokenRevokeCmd) runOnCluster(ctx context.Context, s streams) error {
+	gone, err := callService(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+		return cl.Access().RevokeToken(ctx, c.Name)
 	})
 	if err != nil {
-		return orFile(err)
+		return suggestFileFlag(err)
 	}
 	if c.JSON {
-		return printJSON(s.out, describeHolder(gone))
+		return output.JSON(s.out, describeHolder(gone))
 	}
 	fmt.Fprintf(s.err, "%s is revoked on all nodes, for good.\n", gone.Name)
 	if gone.OnHost {
@@ -125,33 +114,29 @@ func (c *tokenRevokeCmd) inCluster(ctx context.Context, s streams) error {
 	return nil
 }
 
-// personCmd changes the roles of those whom a sign-in proxy names.
+// personCmd manages the roles of console users who sign in through a proxy.
 type personCmd struct {
 	List   personListCmd   `cmd:"" help:"List people by name."`
 	Set    personSetCmd    `cmd:"" help:"Give somebody roles, in the place of those that they had."`
 	Remove personRemoveCmd `cmd:"" help:"Leave somebody the roles that everybody has."`
 }
 
-type personListCmd struct{ service }
+type personListCmd struct{ serviceFlags }
 
-// Run prints a line for each, and one for all others.
+// Run lists the users with their own roles, followed by the default roles.
 func (c *personListCmd) Run(ctx context.Context, s streams) error {
-	all, err := askService(ctx, c.service, s, holders)
+	all, err := callService(ctx, c.serviceFlags, s, fetchHolders)
 	if err != nil {
 		return err
 	}
 	if !all.SignInProxy {
 		fmt.Fprintln(s.err, "warning: this node has no --sign-in-proxy, so nobody signs in by name")
 	}
-	if c.JSON {
-		return printJSON(s.out, all.People)
-	}
-	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tROLES\tFROM")
+	t := output.NewTable("NAME", "ROLES", "FROM")
 	for _, h := range append(all.People, pgcluster.Holder{Name: "(everybody else)", Roles: all.Everybody, OnHost: true}) {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", h.Name, rolesOrNone(h), givenBy(h, "--sign-in-role"))
+		t.AddRow(h.Name, rolesOrNone(h), grantedBy(h, "--sign-in-role"))
 	}
-	return w.Flush()
+	return output.Print(s.out, c.JSON, all.People, t.Write)
 }
 
 func rolesOrNone(h pgcluster.Holder) string { return cmp.Or(strings.Join(h.Roles, ","), "none") }
@@ -160,40 +145,36 @@ type personSetCmd struct {
 	Name  string   `arg:"" help:"As the proxy names them, such as ann@shop.example."`
 	Roles []string `required:"" placeholder:"ROLE" help:"What they may do: viewer, owner:NAME, experimenter, assign, ingest, dba, admin; none shuts them out."`
 
-	service
+	serviceFlags
 }
 
-// Run says what the person may do now.
+// Run replaces the user's roles and prints them.
 func (c *personSetCmd) Run(ctx context.Context, s streams) error {
 	if len(c.Roles) == 1 && c.Roles[0] == "none" {
 		c.Roles = nil
 	}
-	return changePerson(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
-		return client.NewAccess(cl).SetPerson(ctx, c.Name, c.Roles)
+	return changePerson(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+		return cl.Access().SetPerson(ctx, c.Name, c.Roles)
 	})
 }
 
 type personRemoveCmd struct {
 	Name string `arg:"" help:"As xpd person list shows it."`
 
-	service
+	serviceFlags
 }
 
-// Run says what the person may still do.
+// Run resets the user to the default roles and prints them.
 func (c *personRemoveCmd) Run(ctx context.Context, s streams) error {
-	return changePerson(ctx, c.service, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
-		return client.NewAccess(cl).RemovePerson(ctx, c.Name)
+	return changePerson(ctx, c.serviceFlags, s, func(ctx context.Context, cl *client.Client) (pgcluster.Holder, error) {
+		return cl.Access().RemovePerson(ctx, c.Name)
 	})
 }
 
-func changePerson(ctx context.Context, c service, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
-	h, err := askService(ctx, c, s, change)
+func changePerson(ctx context.Context, c serviceFlags, s streams, change func(context.Context, *client.Client) (pgcluster.Holder, error)) error {
+	h, err := callService(ctx, c, s, change)
 	if err != nil {
 		return err
 	}
-	if c.JSON {
-		return printJSON(s.out, h)
-	}
-	fmt.Fprintf(s.out, "roles of %s: %s\n", h.Name, rolesOrNone(h))
-	return nil
+	return output.Printf(s.out, c.JSON, h, "roles of %s: %s\n", h.Name, rolesOrNone(h))
 }

@@ -5,17 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/xpd-platform/xpd/cmd/internal/output"
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
 type tokenSigningKeyCmd struct {
-	tokenFile
+	tokenFileFlags
 
 	Name       string `arg:"" help:"Token of the shop's server, with the roles assign and ingest. The key ends with it."`
 	SecretFile string `required:"" env:"XPD_SECRET_FILE" type:"path" help:"File with the cluster's secret."`
 }
 
-// Run prints the same key each time, and changes nothing.
+// Run derives the signing key from the token and the secret. It changes nothing, and always prints the same key.
 func (c *tokenSigningKeyCmd) Run(s streams) error {
 	entries, err := access.ReadFile(c.File)
 	if err != nil {
@@ -33,9 +34,5 @@ func (c *tokenSigningKeyCmd) Run(s streams) error {
 	if err != nil {
 		return err
 	}
-	if c.JSON {
-		return printJSON(s.out, map[string]string{"name": c.Name, "signing_key": key})
-	}
-	_, err = fmt.Fprintln(s.out, key)
-	return err
+	return output.Printf(s.out, c.JSON, map[string]string{"name": c.Name, "signing_key": key}, "%s\n", key)
 }

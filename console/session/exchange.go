@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	_ "embed" // for the OpenAPI fragment
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,10 +13,11 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 	"github.com/xpd-platform/xpd/internal/certs"
 	"github.com/xpd-platform/xpd/internal/problem"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Path is where a node serves its Store, to other nodes only.
+// Path is the route on which nodes exchange sign-outs. Only other nodes may call it.
 const Path = "/v1/node/sign-outs"
 
 const (
@@ -26,13 +26,21 @@ const (
 	maxRecord       = access.MaxTokens * maxPerToken * 24 // bytes
 )
 
-//go:embed openapi.json
+//go:embed openapi.gen.json
 var openAPI []byte
 
-// OpenAPI describes the route at Path.
-func OpenAPI() json.RawMessage { return openAPI }
+// Table returns the route on which other nodes exchange sign-outs with s.
+func Table(s *Store, guard *access.Guard) route.Table {
+	return route.Table{
+		OpenAPI: openAPI, Guard: guard, Errors: &route.Response{Component: "ClusterRefusal"},
+		Routes: []route.Route{{
+			Pattern: "POST " + Path, ID: "exchangeSignOuts", Summary: "Exchange the list of ended console sessions with another node",
+			Access: route.Nodes(), Handler: route.HTTP[record, record](s),
+		}},
+	}
+}
 
-// Run keeps this node and its peers up to date with each other until ctx ends.
+// Run exchanges sign-outs with the peers periodically until ctx ends.
 func (s *Store) Run(ctx context.Context) error {
 	s.exchange(ctx)
 	close(s.caughtUp)
@@ -59,7 +67,7 @@ func (s *Store) exchange(ctx context.Context) {
 			if err == nil {
 				err = s.addEncoded(theirs)
 			}
-			if err != nil { // it is down, which others report, or of a version without sessions
+			if err != nil { // the peer is down, which is reported elsewhere, or too old for sessions
 				s.o.Logger.DebugContext(ctx, "sign-outs not exchanged, will retry", "peer", peer.ID, "error", err)
 			}
 		})
@@ -68,7 +76,7 @@ func (s *Store) exchange(ctx context.Context) {
 	s.save(ctx)
 }
 
-// ServeHTTP takes a peer's sign-outs and answers with this node's.
+// ServeHTTP merges a peer's sign-outs and responds with this node's sign-outs.
 func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRecord))
 	if err == nil {
@@ -77,22 +85,22 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		kind := problem.Kind{Slug: "bad-json", Title: "The body is no list of sign-outs", Status: http.StatusBadRequest}
 		p := problem.Problem{Kind: kind, Detail: err.Error()}
-		_ = p.Write(w) // the peer tries again
+		_ = p.Write(w) // the peer retries
 		return
 	}
 	s.save(r.Context())
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(s.current().encode()) // likewise
+	_, _ = w.Write(s.current().encode()) // the peer retries
 }
 
 // Client reaches peers over HTTP.
 type Client struct {
 	Transport http.RoundTripper
-	Secure    bool // peers speak TLS
+	Secure    bool // use TLS
 	NodeToken string
 }
 
-// Exchange is for Options.
+// Exchange implements Options.Exchange.
 func (c Client) Exchange(ctx context.Context, peer pgcluster.Member, body []byte) ([]byte, error) {
 	scheme := "http://"
 	if c.Secure {
@@ -104,7 +112,7 @@ func (c Client) Exchange(ctx context.Context, peer pgcluster.Member, body []byte
 	}
 	req.Header.Set("Authorization", "Bearer "+c.NodeToken)
 	req.Header.Set("Content-Type", "application/json")
-	req.Header["Idempotency-Key"] = nil // not sent: lets net/http repeat it if an idle connection was closed
+	req.Header["Idempotency-Key"] = nil // not sent; lets net/http retry if an idle connection was closed
 	resp, err := c.Transport.RoundTrip(req)
 	if err != nil {
 		return nil, err

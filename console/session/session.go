@@ -1,13 +1,14 @@
-// Package session keeps people signed in to the console, on every node of a cluster.
+// Package session implements console sessions that are valid on every node of a cluster.
 //
-// A session is a token and the time of the sign-in, encrypted with a key that all nodes have. So it
-// is stored nowhere, the API does not take it, and it is worth no more than its token is at the moment.
+// A session is a token and the sign-in time, encrypted with a key that all nodes share. Sessions therefore need no
+// server-side storage. The API does not accept a session as a token, and a session grants only the rights that its
+// token currently has.
 //
-// Only sign-outs are stored: each node has all of them in a file, and nodes exchange what they
-// have. That needs neither PostgreSQL nor a majority in Raft, which are down when a DBA needs the
-// console most, and nodes of an older version can lose nothing of it.
+// Only sign-outs are stored. Each node keeps all sign-outs in a file and exchanges them with its peers. This works
+// without PostgreSQL and without a Raft majority, which are unavailable when a DBA needs the console most. Nodes of an
+// older version cannot lose any sign-outs either.
 //
-// Its names are for xpd's own use and may change: see docs/compatibility.md.
+// The package's names are for xpd's own use and may change. See docs/reference/compatibility.md.
 package session
 
 import (
@@ -28,31 +29,31 @@ import (
 // Lifetime is how long a session lasts at most.
 const Lifetime = 12 * time.Hour
 
-// Options is what a Store is made of. All are required, but Exchange only where there are peers.
+// Options configures a Store. All fields are required, except that Exchange may be nil if there are no peers.
 type Options struct {
 	Secret pgcluster.Secret
-	File   string                    // of the sign-outs
+	File   string                    // the file that stores the sign-outs
 	Peers  func() []pgcluster.Member // the other nodes
-	// Exchange posts JSON to Path at a peer, and returns its answer.
+	// Exchange posts JSON to Path on a peer and returns the response body.
 	Exchange func(ctx context.Context, peer pgcluster.Member, body []byte) ([]byte, error)
 	Now      func() time.Time
 	Logger   *slog.Logger
 }
 
-// Store begins, checks and ends sessions. It is safe for concurrent use.
+// Store creates, validates and ends sessions. It is safe for concurrent use.
 type Store struct {
 	o        Options
 	aead     cipher.AEAD
-	caughtUp chan struct{} // closed once the peers were asked what this node has missed
+	caughtUp chan struct{} // closed after the first exchange with the peers
 
 	mu    sync.Mutex
-	ended signOuts // replaced, never changed in place
+	ended signOuts // copied on write
 
-	saving sync.Mutex // apart from mu: a disk that hangs must not hold up pages
+	saving sync.Mutex // separate from mu, so that a hung disk does not block pages
 	saved  signOuts
 }
 
-// Open returns a Store, which needs Run to run.
+// Open returns a Store. The caller must call Run, because Token blocks until the first exchange with the peers.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	key := sha256.Sum256([]byte(o.Secret.Password("console session")))
 	block, err := aes.NewCipher(key[:])
@@ -67,13 +68,13 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	return s, nil
 }
 
-// Begin returns a new session for a token, which the caller has found in the token file.
+// Begin returns a new session for a token that the caller has validated.
 func (s *Store) Begin(token string) string {
 	plain := binary.AppendVarint(nil, s.o.Now().UnixNano())
-	return base64.RawURLEncoding.EncodeToString(s.aead.Seal(nil, nil, append(plain, token...), nil)) //nolint:gosec // it draws the nonce itself
+	return base64.RawURLEncoding.EncodeToString(s.aead.Seal(nil, nil, append(plain, token...), nil)) //nolint:gosec // the AEAD generates a random nonce
 }
 
-// Token returns the token of a session, or "" if that is none or has ended.
+// Token returns the token of a session, or "" if the session is invalid, expired or signed out.
 func (s *Store) Token(ctx context.Context, session string) string {
 	token, began := s.decrypt(session)
 	if token == "" {
@@ -84,23 +85,24 @@ func (s *Store) Token(ctx context.Context, session string) string {
 	case <-ctx.Done():
 		return ""
 	}
-	if s.current().has(token, began) {
+	if s.current().isEnded(token, began) {
 		return ""
 	}
 	return token
 }
 
-// End ends a session. When it returns, all nodes that answer know; the others will when they are back.
+// End signs a session out. When End returns, all reachable nodes know of the sign-out. The other nodes learn of it when
+// they return.
 func (s *Store) End(ctx context.Context, session string) {
 	token, began := s.decrypt(session)
-	if token == "" || s.current().has(token, began) {
+	if token == "" || s.current().isEnded(token, began) {
 		return
 	}
-	s.add(signOuts{idOf(token): {began}})
-	s.exchange(context.WithoutCancel(ctx)) // also if the browser does not wait
+	s.add(signOuts{hashToken(token): {began}})
+	s.exchange(context.WithoutCancel(ctx)) // continue even if the browser disconnects
 }
 
-// decrypt returns no token for what is forged or has expired.
+// decrypt returns a session's token and start time. The token is empty if the session is forged or expired.
 func (s *Store) decrypt(session string) (token string, began int64) {
 	sealed, err := base64.RawURLEncoding.DecodeString(session)
 	if err != nil {
@@ -108,11 +110,11 @@ func (s *Store) decrypt(session string) (token string, began int64) {
 	}
 	plain, err := s.aead.Open(nil, nil, sealed, nil)
 	began, n := binary.Varint(plain)
-	if err != nil || began <= s.expired() {
+	if err != nil || began <= s.expiryCutoff() {
 		return "", 0
 	}
 	return string(plain[n:]), began
 }
 
-// expired is the latest beginning of a session that has expired.
-func (s *Store) expired() int64 { return s.o.Now().Add(-Lifetime).UnixNano() }
+// expiryCutoff returns the time, in Unix nanoseconds, at or before which a session must have started to be expired now.
+func (s *Store) expiryCutoff() int64 { return s.o.Now().Add(-Lifetime).UnixNano() }

@@ -14,27 +14,27 @@ import (
 	"github.com/xpd-platform/xpd/internal/atomicfile"
 )
 
-// maxPerToken bounds the sign-outs that are kept of one token.
+// maxPerToken limits the number of sign-outs that are kept for one token.
 const maxPerToken = 64
 
-// signOuts lists, by token, when the sessions began that were ended: in Unix nanoseconds, ascending.
-// A full list also ends all sessions of its token that began earlier. So dropping the oldest entry
-// revives no session, and nobody can crowd out the sign-outs of others.
+// signOuts maps a token's hash to the start times of its ended sessions, in Unix nanoseconds and ascending order. A
+// full list also ends all earlier sessions of its token. Dropping the oldest entry therefore revives no session, and no
+// user can evict another user's sign-outs.
 type signOuts map[string][]int64
 
-// idOf names a token without giving it away.
-func idOf(token string) string {
+// hashToken returns an identifier for a token that does not reveal the token.
+func hashToken(token string) string {
 	sum := sha256.Sum256([]byte(token))
 	return hex.EncodeToString(sum[:16])
 }
 
-func (s signOuts) has(token string, began int64) bool {
-	list := s[idOf(token)]
+func (s signOuts) isEnded(token string, began int64) bool {
+	list := s[hashToken(token)]
 	return slices.Contains(list, began) || len(list) == maxPerToken && began < list[0]
 }
 
-// union leaves out sessions that have expired. Its result is the same in whatever order nodes
-// hear of sign-outs.
+// union merges two sets of sign-outs and drops expired sessions. The result does not depend on the order in which nodes
+// learn of sign-outs.
 func union(a, b signOuts, expired int64) signOuts {
 	all := signOuts{}
 	for _, from := range []signOuts{a, b} {
@@ -58,16 +58,16 @@ func (s *Store) current() signOuts {
 func (s *Store) add(more signOuts) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ended = union(s.ended, more, s.expired())
+	s.ended = union(s.ended, more, s.expiryCutoff())
 }
 
-// record is the form of sign-outs in the file and between nodes.
+// record is the JSON format of sign-outs, on disk and between nodes.
 type record struct {
-	Ended signOuts `json:"ended"`
+	Ended signOuts `json:"ended"` // The start times of ended sessions in Unix nanoseconds, by token hash.
 }
 
 func (s signOuts) encode() []byte {
-	text, _ := json.Marshal(record{s}) // texts and numbers: cannot fail
+	text, _ := json.Marshal(record{s}) // strings and numbers can always be encoded
 	return text
 }
 
@@ -80,7 +80,7 @@ func (s *Store) addEncoded(text []byte) error {
 	return nil
 }
 
-// load does not fail: the console is no reason to keep a node from starting.
+// load reads the file of sign-outs. It only logs errors, because the console must not prevent a node from starting.
 func (s *Store) load(ctx context.Context) {
 	text, err := os.ReadFile(s.o.File)
 	if err == nil {

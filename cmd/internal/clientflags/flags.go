@@ -1,7 +1,7 @@
-// Package clientflags holds the flags by which command-line tools find the nodes of a
-// cluster and are let in, and says which of them helps when they are not.
+// Package clientflags defines the flags that tell a command-line tool where the nodes of a cluster are and how to
+// authenticate. After a TLS or token error, the package suggests the flag that fixes the error.
 //
-// It asks no node anything: that is the client's part.
+// The package sends no requests. Package client does that.
 package clientflags
 
 import (
@@ -22,35 +22,35 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Flags are embedded in a command line, with an envprefix such as XPD_ and the variable
-// token_env, see Vars.
+// Flags are the connection flags. Embed them in a kong command line with an envprefix such as XPD_, and define the kong
+// variable token_env with Vars.
 type Flags struct {
 	Server    []string `default:"127.0.0.1:8300" env:"SERVER" help:"Where an xpd is: HOST, HOST:PORT or a URL. More, separated by commas, are tried in turn."`
 	CA        string   `name:"ca" env:"CA" placeholder:"FILE" help:"The cluster's ca.crt: speak TLS, and only to nodes whose certificates it has signed."`
 	TokenFile string   `env:"TOKEN_FILE" placeholder:"FILE" help:"File with the token that says what you may do; otherwise ${token_env} holds it."`
 }
 
-// Vars are what the help of Flags wants to know: tokenEnv is the environment variable
-// with the token itself, which is no flag because others can see those.
+// Vars returns the kong variables that the help text of Flags needs. tokenEnv names the environment variable that holds
+// the token. There is no flag for the token, because other users of the host can see a process's arguments.
 func Vars(tokenEnv string) map[string]string {
 	return map[string]string{"token_env": tokenEnv}
 }
 
-// Connection is how a tool reaches nodes.
+// Connection holds the addresses, TLS configuration and token that a tool uses to reach nodes.
 type Connection struct {
-	Servers []string // base URLs of those that were named
+	Servers []string // base URLs from --server
 
-	https    bool // where an address does not say
-	ca       string
-	trust    *tls.Config
-	token    string
-	source   string // of the token
-	tokenEnv string
+	https       bool // default to HTTPS for addresses without a scheme
+	ca          string
+	tlsConfig   *tls.Config
+	token       string
+	tokenSource string // file or environment variable that supplied the token
+	tokenEnv    string
 }
 
-// Open reads the files that f names. It tells on w what is unwise about them.
+// Open reads the CA and token files that f names. It writes warnings, such as for loose file permissions, to w.
 func (f Flags) Open(tokenEnv string, w io.Writer) (*Connection, error) {
-	if f.CA != "" { // not kong's type:"path", to which an empty variable is the working directory
+	if f.CA != "" { // kong's type:"path" would expand an empty variable to the working directory.
 		f.CA = kong.ExpandPath(f.CA)
 	}
 	if f.TokenFile != "" {
@@ -59,23 +59,23 @@ func (f Flags) Open(tokenEnv string, w io.Writer) (*Connection, error) {
 	conn := &Connection{https: f.CA != "", ca: f.CA, tokenEnv: tokenEnv}
 	if f.CA != "" {
 		var err error
-		if conn.trust, err = certs.LoadCA(f.CA); err != nil {
+		if conn.tlsConfig, err = certs.LoadCA(f.CA); err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
 	}
-	if err := conn.findToken(f.TokenFile, w); err != nil {
+	if err := conn.loadToken(f.TokenFile, w); err != nil {
 		return nil, err
 	}
 	for i, s := range f.Server {
 		conn.Servers = append(conn.Servers, conn.URL(s))
-		if i == 0 { // whoever writes https:// trusts the authorities of this host
+		if i == 0 { // The first server sets the default scheme. Without --ca, https:// uses the system's CAs.
 			conn.https = strings.HasPrefix(conn.Servers[0], "https:")
 		}
 	}
 	return conn, nil
 }
 
-// URL completes what is left out of an address: host, host:port or a URL.
+// URL converts a host, a host:port or a URL to a base URL, adding the default scheme and port where needed.
 func (c *Connection) URL(addr string) string {
 	if strings.Contains(addr, "://") {
 		return addr
@@ -89,26 +89,26 @@ func (c *Connection) URL(addr string) string {
 	return "http://" + addr
 }
 
-// Transport returns a new transport that trusts whom w trusts.
-func (c *Connection) Transport() *http.Transport { return client.NewTransport(c.trust) }
+// Transport returns a new transport that uses the connection's TLS configuration.
+func (c *Connection) Transport() *http.Transport { return client.NewTransport(c.tlsConfig) }
 
-// Client returns a client of the nodes at urls, with a transport of hc that Transport
-// has returned; nil: one of its own.
+// Client returns a client for the nodes at urls. The transport of hc must come from Transport. If hc is nil, the client
+// creates its own transport.
 func (c *Connection) Client(urls []string, hc *http.Client) (*client.Client, error) {
 	o := client.Options{HTTP: hc, Token: c.token}
 	if hc == nil {
-		o.TLS = c.trust
+		o.TLS = c.tlsConfig
 	}
 	return client.NewWith(urls, o)
 }
 
-// maxToken bounds a token file: a longer one is something else.
-const maxToken = 4096
+// maxTokenBytes limits the size of a token file. A larger file cannot be a token.
+const maxTokenBytes = 4096
 
-// findToken takes the token from a file, or from the environment.
-func (c *Connection) findToken(file string, warnings io.Writer) error {
+// loadToken reads the token from file or, if file is empty, from the environment.
+func (c *Connection) loadToken(file string, warnings io.Writer) error {
 	if file == "" {
-		c.token, c.source = os.Getenv(c.tokenEnv), c.tokenEnv
+		c.token, c.tokenSource = os.Getenv(c.tokenEnv), c.tokenEnv
 		return nil
 	}
 	f, err := os.Open(file)
@@ -116,14 +116,14 @@ func (c *Connection) findToken(file string, warnings io.Writer) error {
 		return fmt.Errorf("--token-file: %w", err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxToken+1))
+	text, err := io.ReadAll(io.LimitReader(f, maxTokenBytes+1))
 	if err != nil {
 		return fmt.Errorf("--token-file: %w", err)
 	}
 	if c.token, err = parseToken(string(text)); err != nil {
 		return fmt.Errorf("--token-file %s: %w", file, err)
 	}
-	c.source = file
+	c.tokenSource = file
 	info, err := f.Stat()
 	if err != nil {
 		return fmt.Errorf("--token-file: %w", err)
@@ -134,11 +134,12 @@ func (c *Connection) findToken(file string, warnings io.Writer) error {
 	return nil
 }
 
-// parseToken returns the one word that text is. Errors do not repeat it.
+// parseToken returns the token in text, which must be a single word. Errors never quote text, because text may be a
+// secret.
 func parseToken(text string) (string, error) {
 	words := strings.Fields(text)
 	switch {
-	case len(text) > maxToken:
+	case len(text) > maxTokenBytes:
 		return "", errors.New("too long: want one token, as xpd token new prints it")
 	case strings.Contains(text, "sha256:"):
 		return "", errors.New("that is the servers' list of tokens (--tokens), which holds hashes only: give the token that xpd token new printed")

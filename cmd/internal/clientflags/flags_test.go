@@ -104,8 +104,8 @@ func TestServers(t *testing.T) {
 	}
 }
 
-// TestEnvironment_letsIn takes all from the environment, as scripts do.
-func TestEnvironment_letsIn(t *testing.T) {
+// TestEnvironment_authenticates takes all from the environment, as scripts do.
+func TestEnvironment_authenticates(t *testing.T) {
 	url, ca := guarded(t, 401)
 	t.Setenv("XPDTEST_SERVER", strings.TrimPrefix(url, "https://"))
 	t.Setenv("XPDTEST_CA", ca)

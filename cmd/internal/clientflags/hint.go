@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/client"
 )
 
-// AccessError is an error of a call that was not let in, with what to do about it.
+// AccessError is a TLS, authentication or authorization error, with a hint on how to fix it.
 type AccessError struct {
 	Err  error
 	Hint string
@@ -19,8 +19,7 @@ func (e *AccessError) Error() string { return e.Err.Error() + "\n" + e.Hint }
 
 func (e *AccessError) Unwrap() error { return e.Err }
 
-// Explain returns err as an *AccessError if access is what is missing, and as it is if
-// not.
+// Explain wraps a TLS, authentication or authorization error in an *AccessError. It returns other errors unchanged.
 func (c *Connection) Explain(err error) error {
 	if _, done := errors.AsType[*AccessError](err); done || err == nil {
 		return err
@@ -37,7 +36,7 @@ func (c *Connection) Explain(err error) error {
 	return &AccessError{Err: err, Hint: hint}
 }
 
-// tlsHint says how a node that speaks otherwise is reached.
+// tlsHint returns advice for a TLS mismatch between the client and a node, or "".
 func (c *Connection) tlsHint(e *client.BarredError) string {
 	env := strings.TrimSuffix(c.tokenEnv, "TOKEN") + "CA"
 	_, host, _ := strings.Cut(e.URL, "://")
@@ -59,17 +58,17 @@ func (c *Connection) tlsHint(e *client.BarredError) string {
 	return ""
 }
 
-// tokenHint says what to do about a refusal.
+// tokenHint returns advice for an HTTP status that denies access, or "" for any other status.
 func (c *Connection) tokenHint(status int) string {
 	switch {
 	case status == http.StatusUnauthorized && c.token == "":
 		return fmt.Sprintf("Give your token with --token-file or %s; xpd token new makes one, where the nodes' token file is", c.tokenEnv)
 	case status == http.StatusUnauthorized:
-		return fmt.Sprintf("The token of %s is unknown there, was revoked or has expired: give another with --token-file or %s", c.source, c.tokenEnv)
-	case status == http.StatusForbidden && c.token == "": // by a node that asks for none
+		return fmt.Sprintf("The token of %s is unknown there, was revoked or has expired: give another with --token-file or %s", c.tokenSource, c.tokenEnv)
+	case status == http.StatusForbidden && c.token == "": // The node requires no token and has rejected the host name.
 		return "Name the node with --server by its address, or as its xpd says"
 	case status == http.StatusForbidden:
-		return fmt.Sprintf("Give a token of such a role with --token-file or %s; that of %s has others", c.tokenEnv, c.source)
+		return fmt.Sprintf("Give a token of such a role with --token-file or %s; that of %s has others", c.tokenEnv, c.tokenSource)
 	case status == http.StatusTooManyRequests:
 		return "Too many tries from this host were refused: wait some seconds, and see that nobody goes on with a wrong token"
 	}

@@ -1,4 +1,4 @@
-// Package restoreflags is what xpd restore and pgctl restore are told alike.
+// Package restoreflags defines the flags that xpd restore and pgctl restore share.
 package restoreflags
 
 import (
@@ -13,9 +13,11 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-// Flags say to which moment, from where and with which PostgreSQL.
+// Flags select the recovery target, the backup repository and the PostgreSQL binaries.
 type Flags struct {
 	At         string `xor:"when" placeholder:"TIME" help:"The last moment whose commits are to be there, such as '2026-12-20 14:05:30Z'."`
+	LSN        string `name:"lsn" xor:"when" placeholder:"LSN" help:"Stop just before this WAL position, such as 16/B374D848."`
+	Point      string `name:"restore-point" xor:"when" placeholder:"NAME" help:"Stop at the newest restore point that pg_create_restore_point created with this name."`
 	Latest     bool   `xor:"when" help:"Everything that the repository has."`
 	Repository int    `default:"1" placeholder:"1|2" help:"Which one to read."`
 	Timeline   uint32 `help:"PostgreSQL's timeline; otherwise the one that the cluster was on at that moment."`
@@ -23,13 +25,27 @@ type Flags struct {
 	PGUser     string `name:"pg-user" default:"postgres" help:"Run PostgreSQL as this user when this command runs as root."`
 }
 
-// Target returns the moment, as typed on a machine in that zone.
+// maxPointName is PostgreSQL's limit on the name of a restore point, in bytes.
+const maxPointName = 63
+
+// Target returns the recovery target that the flags select. local is the user's time zone, for parsing --at.
 func (f Flags) Target(local *time.Location) (t pgcluster.RestoreTarget, err error) {
 	t.Timeline = pgcluster.Timeline(f.Timeline)
 	switch {
 	case f.Latest:
+	case f.Point != "":
+		if t.Name = f.Point; len(f.Point) > maxPointName {
+			return t, fmt.Errorf("--restore-point %q: the name of a restore point has at most %d bytes", f.Point, maxPointName)
+		}
+	case f.LSN != "":
+		if t.Before, err = pgcluster.ParseLSN(strings.TrimSpace(f.LSN)); err != nil {
+			return t, fmt.Errorf("--lsn: %w", err)
+		}
+		if t.Before == 0 {
+			return t, errors.New("--lsn: 0/0 is not a WAL position; to restore everything, use --latest")
+		}
 	case f.At == "":
-		return t, errors.New("say to when: --at '2026-12-20 14:05:30Z', or --latest")
+		return t, errors.New("no restore target: use --at '2026-12-20 14:05:30Z', --lsn, --restore-point or --latest")
 	default:
 		if t.At, err = pgcluster.ParseMoment(strings.TrimSpace(f.At), local); err != nil {
 			return t, fmt.Errorf("--at: %w", err)
@@ -38,14 +54,15 @@ func (f Flags) Target(local *time.Location) (t pgcluster.RestoreTarget, err erro
 	return t, nil
 }
 
-// Rescue returns the restore on this host. It tells w of each new step, and of one that goes on every few seconds.
+// Rescue returns a restore that runs on this host. The restore reports each new step to w, and reports a long step
+// again every few seconds.
 func (f Flags) Rescue(plan pgcluster.BackupPlan, k keys.File, t pgcluster.RestoreTarget, w io.Writer) backup.Rescue {
-	began, last, told := time.Now(), "", time.Time{}
+	began, last, lastPrinted := time.Now(), "", time.Time{}
 	return backup.Rescue{
 		Plan: plan, Keys: k, Repository: f.Repository, Target: t, OSUser: f.PGUser, BinDir: f.PGBin,
 		Progress: func(step string) {
-			if what, _, _ := strings.Cut(step, ": "); what != last || time.Since(told) > 5*time.Second {
-				last, told = what, time.Now()
+			if what, _, _ := strings.Cut(step, ": "); what != last || time.Since(lastPrinted) > 5*time.Second {
+				last, lastPrinted = what, time.Now()
 				fmt.Fprintf(w, "%6.0f s  %s\n", time.Since(began).Seconds(), step)
 			}
 		},

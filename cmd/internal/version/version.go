@@ -1,4 +1,4 @@
-// Package version says which build a program is, for --version and the command version.
+// Package version implements the --version flag and the version command.
 package version
 
 import (
@@ -9,38 +9,38 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Flag prints the version and ends the parse; see Printed.
+// Flag prints the version and aborts parsing with an error that Printed recognizes.
 type Flag bool
 
-// BeforeReset is called by kong when the flag is given, whatever else is.
-func (Flag) BeforeReset(app *kong.Kong) error { return printOn(app) }
+// BeforeReset prints the version. kong calls this hook when the flag is present, regardless of other arguments.
+func (Flag) BeforeReset(app *kong.Kong) error { return printVersion(app) }
 
-// Command does what Flag does.
+// Command is the subcommand equivalent of Flag.
 type Command struct{}
 
-// BeforeApply is called by kong when the command is given, after --help.
-func (Command) BeforeApply(app *kong.Kong) error { return printOn(app) }
+// BeforeApply prints the version. kong calls this hook after it has handled --help.
+func (Command) BeforeApply(app *kong.Kong) error { return printVersion(app) }
 
-type printed struct{}
+type printedError struct{}
 
-func (printed) Error() string { return "the version was printed" }
+func (printedError) Error() string { return "the version was printed" }
 
-func printOn(app *kong.Kong) error {
+func printVersion(app *kong.Kong) error {
 	info, _ := debug.ReadBuildInfo()
 	if _, err := fmt.Fprintln(app.Stdout, app.Model.Name, describe(info)); err != nil {
 		return err
 	}
-	return printed{}
+	return printedError{}
 }
 
-// Printed reports whether err, of a parse, says that all is done.
+// Printed reports whether a parse error only means that the version was printed, so the program should exit
+// successfully.
 func Printed(err error) bool {
-	_, ok := errors.AsType[printed](err)
+	_, ok := errors.AsType[printedError](err)
 	return ok
 }
 
-// describe tells the version, commit and Go version of a build. A build outside a repository
-// knows no commit.
+// describe formats the version, commit and Go version of a build. A build outside a repository has no commit.
 func describe(info *debug.BuildInfo) string {
 	if info == nil {
 		return "of an unknown version"

@@ -159,8 +159,8 @@ func TestHealthHandler_slowScrape(t *testing.T) {
 	for path, want := range map[string]bool{"/live": false, "/metrics": true} {
 		w := &due{ResponseRecorder: httptest.NewRecorder()}
 		h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
-		if longer := w.in > openTimeout; longer != want {
-			t.Errorf("%s: may take %v, want more than %v: %v", path, w.in, openTimeout, want)
+		if longer := w.in > publicWriteTimeout; longer != want {
+			t.Errorf("%s: may take %v, want more than %v: %v", path, w.in, publicWriteTimeout, want)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func opened(t *testing.T, h http.HandlerFunc, conf *tls.Config) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := listener{name: "test", ln: ln, tls: conf, most: 2, handler: func() http.Handler { return h }}
+	d := listener{name: "test", ln: ln, tls: conf, maxConns: 2, handler: func() http.Handler { return h }}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	done := make(chan error, 1)
 	go func() { done <- d.serve(ctx, time.Second, slog.New(slog.DiscardHandler)) }()
@@ -278,7 +278,7 @@ func (w *impatient) SetReadDeadline(time.Time) error {
 }
 
 // A deadline while the server waits for the client to leave would look as if it had.
-func TestHurried(t *testing.T) {
+func TestLimitUnreadBody(t *testing.T) {
 	t.Parallel()
 	readAll := func(_ http.ResponseWriter, r *http.Request) { _, _ = io.ReadAll(r.Body) }
 	tests := []struct {

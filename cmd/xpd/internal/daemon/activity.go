@@ -20,26 +20,26 @@ import (
 )
 
 const (
-	lookEvery  = 3 * time.Millisecond
-	serverTime = activity.Window + 1500*time.Millisecond // then the node answers without its PostgreSQL
+	sampleInterval        = 3 * time.Millisecond
+	postgresSampleTimeout = activity.Window + 1500*time.Millisecond // after this, the sample omits PostgreSQL
 )
 
-// following counts the requests about units that are under way, and names the others for those
-// who ask what the pool's connections are used for.
-func (q *requests) following(next http.Handler) http.Handler {
+// trackInFlight is middleware that counts the unit requests in flight. It labels all other requests, so that
+// diagnostics can show what holds the pool's connections.
+func (q *requestStats) trackInFlight(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if ofUnits(r.URL.Path) {
-			q.underWay.Add(1)
-			defer q.underWay.Add(-1)
+		if isUnitRoute(r.URL.Path) {
+			q.inFlight.Add(1)
+			defer q.inFlight.Add(-1)
 		} else {
-			r = r.WithContext(errand.With(r.Context(), &errand.Errand{Name: r.Method + " " + kindOfPath(r.URL.Path)}))
+			r = r.WithContext(errand.With(r.Context(), &errand.Errand{Name: r.Method + " " + redactPath(r.URL.Path)}))
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// kindOfPath leaves out of a path what may be the id of a person.
-func kindOfPath(path string) string {
+// redactPath removes the parts of a path that may contain a user's ID.
+func redactPath(path string) string {
 	parts := strings.SplitN(path, "/", 5)
 	switch {
 	case len(parts) <= 3 || parts[2] == "import" || parts[2] == "export":
@@ -50,47 +50,47 @@ func kindOfPath(path string) string {
 	return strings.Join(parts[:3], "/") + "/…"
 }
 
-// onlooker returns what sees what the node is at. It takes nothing from the pools, and does
-// nothing while nobody asks. Those who ask at the same time share one look, and so one of the
-// connections that are kept for superusers.
-func onlooker(d *daemon) func(context.Context) (activity.Node, error) {
-	var looks singleflight.Group
+// newActivitySampler returns a function that samples the node's current activity. Sampling runs only on request and
+// uses no pooled connection. Concurrent callers share one sample, and therefore one of the connections reserved for
+// superusers.
+func newActivitySampler(d *daemon) func(context.Context) (activity.Node, error) {
+	var group singleflight.Group
 	return func(ctx context.Context) (activity.Node, error) {
-		seen, err, _ := looks.Do("", func() (any, error) { return lookOn(context.WithoutCancel(ctx), d), nil })
+		seen, err, _ := group.Do("", func() (any, error) { return sampleActivity(context.WithoutCancel(ctx), d), nil })
 		n, _ := seen.(activity.Node)
 		return n, err
 	}
 }
 
-func lookOn(ctx context.Context, d *daemon) activity.Node {
+func sampleActivity(ctx context.Context, d *daemon) activity.Node {
 	n := activity.Node{Node: d.Node}
 	ticks, until := hostfacts.ReadTicks(), time.Now().Add(activity.Window)
 	var wg sync.WaitGroup
-	wg.Go(func() { n.Postgres, n.Unseen = lookAtServer(ctx, d.agent, until) })
+	wg.Go(func() { n.Postgres, n.Unseen = samplePostgres(ctx, d.agent, until) })
 
-	var underWay, looks float64
-	tick := time.NewTicker(lookEvery)
+	var inFlight, samples float64
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
-	for ; looks == 0 || time.Now().Before(until); looks++ {
+	for ; samples == 0 || time.Now().Before(until); samples++ {
 		<-tick.C
-		underWay += float64(d.served.underWay.Load())
+		inFlight += float64(d.requestStats.inFlight.Load())
 		for _, q := range pgstore.Queues(d.service.Store) {
 			if q.Reads {
-				count(&n.Lookups, q)
+				addQueueSample(&n.Lookups, q)
 			} else {
-				count(&n.Writes, q)
+				addQueueSample(&n.Writes, q)
 			}
 		}
 	}
-	average(&n.Lookups, looks)
-	average(&n.Writes, looks)
-	n.Requests, n.Pool, n.Busy = d.served.rates(time.Now()), d.pools.Use(), hostfacts.ReadTicks().BusySince(ticks)
-	n.Requests.UnderWay = underWay / looks
+	averageQueues(&n.Lookups, samples)
+	averageQueues(&n.Writes, samples)
+	n.Requests, n.Pool, n.Busy = d.requestStats.rates(time.Now()), d.pools.Use(), hostfacts.ReadTicks().BusySince(ticks)
+	n.Requests.UnderWay = inFlight / samples
 	wg.Wait()
 	return n
 }
 
-func count(to *activity.Queues, q pgstore.Queue) {
+func addQueueSample(to *activity.Queues, q pgstore.Queue) {
 	at := func(s *activity.Steps) *float64 {
 		return [...]*float64{errand.Here: &s.Here, errand.Primary: &s.Primary, errand.Connection: &s.Connection, errand.Database: &s.Database}[q.Step]
 	}
@@ -101,15 +101,15 @@ func count(to *activity.Queues, q pgstore.Queue) {
 	}
 }
 
-func average(q *activity.Queues, looks float64) {
-	q.Sessions /= looks
+func averageQueues(q *activity.Queues, samples float64) {
+	q.Sessions /= samples
 	for _, s := range []*activity.Steps{&q.Carried, &q.Behind} {
-		*s = activity.Steps{Here: s.Here / looks, Primary: s.Primary / looks, Connection: s.Connection / looks, Database: s.Database / looks}
+		*s = activity.Steps{Here: s.Here / samples, Primary: s.Primary / samples, Connection: s.Connection / samples, Database: s.Database / samples}
 	}
 }
 
-// lookAtServer returns what the node's PostgreSQL was at, or why that is not known.
-func lookAtServer(ctx context.Context, a nodeAgent, until time.Time) (s *activity.Server, unseen string) {
+// samplePostgres samples the activity of the local PostgreSQL. If that fails, reason explains why.
+func samplePostgres(ctx context.Context, a nodeAgent, until time.Time) (s *activity.Server, reason string) {
 	local, ok := a.(interface {
 		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
 	})
@@ -119,7 +119,7 @@ func lookAtServer(ctx context.Context, a nodeAgent, until time.Time) (s *activit
 	if r := a.Report(); !r.Running() {
 		return nil, "it is " + string(r.Process)
 	}
-	ctx, cancel := context.WithTimeout(ctx, serverTime)
+	ctx, cancel := context.WithTimeout(ctx, postgresSampleTimeout)
 	defer cancel()
 	c, err := local.ReadAs(ctx, agent.Database, agent.AdminRole)
 	if err == nil {

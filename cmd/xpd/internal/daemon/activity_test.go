@@ -2,7 +2,7 @@ package daemon
 
 import "testing"
 
-func TestKindOfPath(t *testing.T) {
+func TestRedactPath(t *testing.T) {
 	t.Parallel()
 	for path, want := range map[string]string{
 		"/":                                      "/",
@@ -12,7 +12,7 @@ func TestKindOfPath(t *testing.T) {
 		"/v1/experiments/button/testers/user/me": "/v1/experiments/…",
 		"/v1/units/user/ann@example.com":         "/v1/units/…",
 	} {
-		if got := kindOfPath(path); got != want {
+		if got := redactPath(path); got != want {
 			t.Errorf("kindOfPath(%q) = %q, want %q", path, got, want)
 		}
 	}

@@ -13,19 +13,19 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/backup"
 )
 
-// RestoredError ends a daemon that has served from data which a restore has replaced. Its caller
-// begins another with Options.Restored: only so is nothing left of what it remembers, in any part.
+// RestoredError stops a daemon that has served data which a restore has since replaced. The caller must start a new
+// daemon with Options.Restored set, because only a restart clears the cached state of every component.
 type RestoredError struct{ Epoch uint64 }
 
 func (e *RestoredError) Error() string {
 	return fmt.Sprintf("the data were restored in epoch %d", e.Epoch)
 }
 
-// backups is the chore that any node with data may be given. The agent and the runner need each
-// other, so the agent gets this first.
-type backups struct{ runner *backup.Runner } // nil on a witness
+// backups runs the backup jobs, which any node with data can be assigned. The agent and the runner depend on each
+// other, so the agent receives this wrapper before the runner exists.
+type backups struct{ runner *backup.Runner } // runner is nil on a witness
 
-func newRunner(d *daemon, a *agent.Agent) *backup.Runner {
+func newBackupRunner(d *daemon, a *agent.Agent) *backup.Runner {
 	return backup.New(backup.Options{
 		Site: backup.Site(a.Site()), Node: d.Node, Keys: d.Keys, Secret: d.Secret, Logger: d.Logger,
 		Goal: func() backup.Goal {
@@ -33,7 +33,7 @@ func newRunner(d *daemon, a *agent.Agent) *backup.Runner {
 			if s.Backups == nil {
 				return backup.Goal{System: s.SystemID}
 			}
-			return goalOf(d.Node, s, d.controller.View())
+			return buildBackupGoal(d.Node, s, d.controller.View())
 		},
 		Remote: func(ctx context.Context, node pgcluster.NodeID, process, run string, in io.Reader, out io.Writer) error {
 			return d.nodes.BackupRemote(ctx, node, process, run, in, out)
@@ -42,7 +42,7 @@ func newRunner(d *daemon, a *agent.Agent) *backup.Runner {
 	})
 }
 
-func goalOf(self pgcluster.NodeID, s failover.State, v failover.View) backup.Goal {
+func buildBackupGoal(self pgcluster.NodeID, s failover.State, v failover.View) backup.Goal {
 	g := backup.Goal{Heritage: failover.HeritageOf(s), System: s.SystemID, Lineage: s.Lineage, Job: s.Backups.Job}
 	g.Former = []string{s.Origin, s.Generation.Replaces}
 	if s.Op != nil {

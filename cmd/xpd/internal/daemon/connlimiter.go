@@ -15,293 +15,296 @@ import (
 	"github.com/xpd-platform/xpd/internal/access"
 )
 
-// connLimiter bounds the connections of a server. One is unauthenticated until a request on
-// it was authorised. When there are too many, those are closed first, however busy they
-// look: the oldest of the source that has the most of them. Then the authenticated one that
-// has waited longest for its next request; a request that is authorised and under way is
-// never cut off. A connection whose last request was not authorised is unauthenticated
-// again: tokens are revoked, and end.
+// connLimiter limits the number of connections to a server. A connection is unauthenticated until a request on it has
+// been authorized.
+//
+// At the limit, connLimiter first closes an unauthenticated connection, even a busy one: the oldest connection of the
+// source that has the most. If there is none, it closes the authenticated connection that has been idle longest. It
+// never interrupts an authorized request.
+//
+// A connection becomes unauthenticated again if its last request was not authorized, because tokens can be revoked or
+// expire.
 type connLimiter struct {
-	most        int
-	open        bool // no request is authorised here: of a source, connections with a request under way go last
-	share       int  // most unauthenticated connections of one source
-	maxServices int  // most authenticated ones that are neither a node's nor a person's: the rest is kept for those, and for new ones to authenticate
-	hold        func(conn net.Conn, peer []*x509.Certificate) (release func())
+	maxConns     int
+	public       bool // the server needs no tokens, so a source's busy connections are closed last
+	maxPerSource int  // limit on unauthenticated connections per source
+	maxServices  int  // limit on rankService and rankBrowser connections; the rest is reserved for operators and new connections
+	watchCert    func(conn net.Conn, peer []*x509.Certificate) (release func())
 
 	mu              sync.Mutex
 	all             map[net.Conn]*clientConn
 	unauthenticated list.List // of *clientConn, oldest first
-	idle            list.List // of *clientConn, authenticated and without a request under way, longest first
-	services        int       // pages among them
-	pages           int
+	idle            list.List // of *clientConn, authenticated and idle, longest idle first
+	services        int       // connections of rankService or rankBrowser
+	browsers        int
 	sources         map[netip.Prefix]*source
 }
 
-// clientConn is a connection that counts.
+// clientConn is the limiter's record of a connection.
 type clientConn struct {
-	conn    net.Conn
-	rank    rank
-	from    *source
-	at      *list.Element // in unauthenticated or in idle; nil: an authorised request is under way
-	busy    bool          // a request is under way, and not authorised
-	shown   bool          // the last request was authorised
-	release func()        // of what holds it to its certificate; may be nil
+	conn       net.Conn
+	rank       rank
+	from       *source
+	element    *list.Element // element in unauthenticated or idle; nil during an authorized request
+	busy       bool          // an unauthenticated request is in flight
+	authorized bool          // the last request was authorized
+	release    func()        // stops the certificate revocation watch; may be nil
 }
 
 type rank uint8
 
-// Ranks of connections. One keeps its highest until a request is refused.
+// The ranks of connections. A connection keeps its highest rank until a request is refused.
 const (
 	rankUnauthenticated rank = iota + 1
-	rankPage                 // a token that every visitor can read
-	rankService              // some other token was right
+	rankBrowser              // a browser token, which every visitor can read
+	rankService              // any other valid token
 	rankOperator             // a node or a DBA
 )
 
-// source is where unauthenticated connections come from.
+// source is a network prefix from which unauthenticated connections come.
 type source struct {
 	prefix          netip.Prefix
 	unauthenticated int
 }
 
-// newConnLimiter returns a limiter to most connections. Those that show a certificate as they
-// are authorised are passed to hold, which may be nil.
-func newConnLimiter(most int, hold func(net.Conn, []*x509.Certificate) func()) *connLimiter {
+// newConnLimiter returns a limiter for at most maxConns connections. When a connection with a client certificate is
+// first authorized, the limiter passes it to watchCert, which may be nil.
+func newConnLimiter(maxConns int, watchCert func(net.Conn, []*x509.Certificate) func()) *connLimiter {
 	return &connLimiter{
-		most: most, share: max(1, most/4), maxServices: most - most/8, hold: hold,
+		maxConns: maxConns, maxPerSource: max(1, maxConns/4), maxServices: maxConns - maxConns/8, watchCert: watchCert,
 		all: make(map[net.Conn]*clientConn), sources: make(map[netip.Prefix]*source),
 	}
 }
 
-// place is where a request came in.
-type place struct {
+// connRef identifies the connection on which a request arrived, and its limiter.
+type connRef struct {
 	limiter *connLimiter
 	conn    net.Conn
 }
 
-type placeKey struct{}
+type connRefKey struct{}
 
-// context is for http.Server.ConnContext.
-func (c *connLimiter) context(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, placeKey{}, place{c, conn})
+// connContext implements http.Server.ConnContext.
+func (c *connLimiter) connContext(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, connRefKey{}, connRef{c, conn})
 }
 
-// admit is for access.Options.Admit: the connection is authenticated, and its client has
-// all of writeTimeout to read the answer.
+// admit implements access.Options.Admit. It marks the request's connection as authenticated, and gives the client the
+// full writeTimeout to read the response. It returns false if the limiter has no room.
 func admit(ctx context.Context, p access.Principal) bool {
-	at, ok := ctx.Value(placeKey{}).(place)
+	at, ok := ctx.Value(connRefKey{}).(connRef)
 	if !ok {
-		return true // it came in by no listener
+		return true // The request did not arrive through a listener.
 	}
 	to := rankService
 	if slices.Contains(p.Roles, access.RoleNode) || slices.Contains(p.Roles, access.RoleDBA) {
 		to = rankOperator
 	}
 	if p.Page != nil {
-		to = rankPage
-		_ = at.conn.SetReadDeadline(time.Now().Add(pageTimeout)) // the server lifts it at the end of the body
+		to = rankBrowser
+		_ = at.conn.SetReadDeadline(time.Now().Add(browserBodyTimeout)) // The server clears this deadline at the end of the body.
 	}
-	gone, ok := at.limiter.promote(at.conn, to)
-	if gone != nil {
-		hangUp(gone)
+	evicted, ok := at.limiter.promote(at.conn, to)
+	if evicted != nil {
+		closeAbruptly(evicted)
 	}
 	if ok {
-		_ = at.conn.SetWriteDeadline(time.Now().Add(writeTimeout)) // on a closed connection it changes nothing
+		_ = at.conn.SetWriteDeadline(time.Now().Add(writeTimeout)) // Fails only on a closed connection.
 	}
 	return ok
 }
 
-// changed is for http.Server.ConnState.
-func (c *connLimiter) changed(conn net.Conn, state http.ConnState) {
-	if gone := c.enter(conn, state); gone != nil {
-		hangUp(gone)
+// onStateChange implements http.Server.ConnState.
+func (c *connLimiter) onStateChange(conn net.Conn, state http.ConnState) {
+	if evicted := c.recordState(conn, state); evicted != nil {
+		closeAbruptly(evicted)
 	}
 }
 
-// enter returns the connection that has to be closed, or nil.
-func (c *connLimiter) enter(conn net.Conn, state http.ConnState) (gone net.Conn) {
+// recordState records a connection's new state. It returns a connection that the caller must close, or nil.
+func (c *connLimiter) recordState(conn net.Conn, state http.ConnState) (evicted net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.all[conn]
 	switch {
 	case state == http.StateNew:
 		return c.add(conn)
-	case v == nil: // it is being closed
+	case v == nil: // The connection is already being closed.
 	case state != http.StateIdle && state != http.StateActive:
 		c.remove(v)
 	case v.rank == rankUnauthenticated:
 		v.busy = state == http.StateActive
 	case state == http.StateActive:
-		if v.at != nil {
-			c.idle.Remove(v.at)
+		if v.element != nil {
+			c.idle.Remove(v.element)
 		}
-		v.at, v.shown = nil, false
-	case v.shown:
-		v.at = c.idle.PushBack(v)
+		v.element, v.authorized = nil, false
+	case v.authorized:
+		v.element = c.idle.PushBack(v)
 	default:
 		c.demote(v)
 	}
 	return nil
 }
 
-// add counts a new connection, and returns the one that has to be closed for it: itself, if
-// no other can.
-func (c *connLimiter) add(conn net.Conn) (gone net.Conn) {
-	from := c.source(conn)
-	var leaves *clientConn
+// add registers a new connection. At a limit, it returns the connection to evict, which is conn itself if no other
+// connection can be evicted.
+func (c *connLimiter) add(conn net.Conn) (evicted net.Conn) {
+	from := c.sourceOf(conn)
+	var victim *clientConn
 	switch {
-	case from.unauthenticated >= c.share:
-		leaves = c.oldest(from)
-	case len(c.all) >= c.most:
-		if leaves = c.oldest(nil); leaves == nil {
-			leaves = c.idlest(rankOperator)
+	case from.unauthenticated >= c.maxPerSource:
+		victim = c.oldestUnauthenticated(from)
+	case len(c.all) >= c.maxConns:
+		if victim = c.oldestUnauthenticated(nil); victim == nil {
+			victim = c.longestIdle(rankOperator)
 		}
-		if leaves == nil {
+		if victim == nil {
 			return conn
 		}
 	}
-	if leaves != nil {
-		gone = leaves.conn
-		c.remove(leaves)
+	if victim != nil {
+		evicted = victim.conn
+		c.remove(victim)
 	}
 	v := &clientConn{conn: conn}
-	c.unknown(v)
+	c.markUnauthenticated(v)
 	c.all[conn] = v
-	return gone
+	return evicted
 }
 
-// unknown puts v among the unauthenticated.
-func (c *connLimiter) unknown(v *clientConn) {
-	v.rank, v.from = rankUnauthenticated, c.source(v.conn)
-	v.at = c.unauthenticated.PushBack(v)
+// markUnauthenticated adds v to the unauthenticated connections.
+func (c *connLimiter) markUnauthenticated(v *clientConn) {
+	v.rank, v.from = rankUnauthenticated, c.sourceOf(v.conn)
+	v.element = c.unauthenticated.PushBack(v)
 	v.from.unauthenticated++
 	c.sources[v.from.prefix] = v.from
 }
 
-// demote makes v, which has no request under way, unauthenticated again.
+// demote makes the idle connection v unauthenticated again.
 func (c *connLimiter) demote(v *clientConn) {
-	c.count(v.rank, -1)
+	c.adjustCounts(v.rank, -1)
 	if v.release != nil {
 		v.release()
 	}
 	v.busy, v.release = false, nil
-	c.unknown(v)
+	c.markUnauthenticated(v)
 }
 
-// promote makes conn one of rank to, and returns the one that has to be closed for it. It
-// returns false if there is no room.
-func (c *connLimiter) promote(conn net.Conn, to rank) (gone net.Conn, ok bool) {
+// promote raises conn to the rank to. It returns the connection to evict, if any, and false if there is no room.
+func (c *connLimiter) promote(conn net.Conn, to rank) (evicted net.Conn, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.all[conn]
 	if v == nil {
-		return nil, false // it was closed
+		return nil, false // The connection was closed.
 	}
 	if v.rank >= to {
-		v.shown = true
+		v.authorized = true
 		return nil, true
 	}
 	if c.isFull(v.rank, to) {
-		leaves := c.idlest(to)
-		if leaves == nil {
+		victim := c.longestIdle(to)
+		if victim == nil {
 			return nil, false
 		}
-		gone = leaves.conn
-		c.remove(leaves)
+		evicted = victim.conn
+		c.remove(victim)
 	}
 	if v.rank == rankUnauthenticated {
-		c.known(v)
+		c.markAuthenticated(v)
 	}
-	c.count(v.rank, -1)
-	v.rank, v.shown = to, true
-	c.count(v.rank, 1)
-	return gone, true
+	c.adjustCounts(v.rank, -1)
+	v.rank, v.authorized = to, true
+	c.adjustCounts(v.rank, 1)
+	return evicted, true
 }
 
-// isFull reports whether a connection that rises in rank needs the place of another. Pages
-// get half of all places at most.
+// isFull reports whether promoting a connection requires an eviction. Browser clients get at most half of all
+// connections.
 func (c *connLimiter) isFull(from, to rank) bool {
 	if from != rankUnauthenticated || to == rankOperator {
 		return false
 	}
-	return c.services >= c.maxServices || to == rankPage && c.pages >= c.most/2
+	return c.services >= c.maxServices || to == rankBrowser && c.browsers >= c.maxConns/2
 }
 
-// known takes v, which has a request under way, from the unauthenticated.
-func (c *connLimiter) known(v *clientConn) {
-	c.unauthenticated.Remove(v.at)
-	v.at = nil
-	c.forget(v.from)
+// markAuthenticated removes v, which has a request in flight, from the unauthenticated connections, and starts watching
+// its client certificate.
+func (c *connLimiter) markAuthenticated(v *clientConn) {
+	c.unauthenticated.Remove(v.element)
+	v.element = nil
+	c.releaseSource(v.from)
 	t, ok := v.conn.(*tls.Conn)
-	if !ok || c.hold == nil {
+	if !ok || c.watchCert == nil {
 		return
 	}
 	if peer := t.ConnectionState().PeerCertificates; len(peer) > 0 {
-		v.release = c.hold(t.NetConn(), peer)
+		v.release = c.watchCert(t.NetConn(), peer)
 	}
 }
 
 func (c *connLimiter) remove(v *clientConn) {
 	switch {
 	case v.rank == rankUnauthenticated:
-		c.unauthenticated.Remove(v.at)
-		c.forget(v.from)
-	case v.at != nil:
-		c.idle.Remove(v.at)
+		c.unauthenticated.Remove(v.element)
+		c.releaseSource(v.from)
+	case v.element != nil:
+		c.idle.Remove(v.element)
 	}
-	c.count(v.rank, -1)
+	c.adjustCounts(v.rank, -1)
 	delete(c.all, v.conn)
 	if v.release != nil {
 		v.release()
 	}
 }
 
-func (c *connLimiter) count(of rank, by int) {
-	if of == rankPage {
-		c.pages += by
+func (c *connLimiter) adjustCounts(of rank, by int) {
+	if of == rankBrowser {
+		c.browsers += by
 	}
-	if of == rankService || of == rankPage {
+	if of == rankService || of == rankBrowser {
 		c.services += by
 	}
 }
 
-// oldest returns the oldest unauthenticated connection of from or, if that is nil, of the
-// source with the most.
-func (c *connLimiter) oldest(from *source) (first *clientConn) {
+// oldestUnauthenticated returns the oldest unauthenticated connection of from or, if from is nil, of the source that
+// has the most.
+func (c *connLimiter) oldestUnauthenticated(from *source) (first *clientConn) {
 	for e := c.unauthenticated.Front(); e != nil; e = e.Next() {
-		v := e.Value.(*clientConn) // nothing else is in it
-		if (from == nil || v.from == from) && (first == nil || c.before(v, first)) {
+		v := e.Value.(*clientConn) // The list holds only *clientConn.
+		if (from == nil || v.from == from) && (first == nil || c.evictsBefore(v, first)) {
 			first = v
 		}
 	}
 	return first
 }
 
-// before reports whether a is closed rather than b, which is older.
-func (c *connLimiter) before(a, b *clientConn) bool {
+// evictsBefore reports whether a should be closed before the older connection b.
+func (c *connLimiter) evictsBefore(a, b *clientConn) bool {
 	if a.from.unauthenticated != b.from.unauthenticated {
 		return a.from.unauthenticated > b.from.unauthenticated
 	}
-	return c.open && b.busy && !a.busy
+	return c.public && b.busy && !a.busy
 }
 
-// idlest returns the connection that has waited longest of those up to rank most; a page's,
-// if there is one.
-func (c *connLimiter) idlest(most rank) (first *clientConn) {
+// longestIdle returns the longest-idle browser connection or, if there is none, the longest-idle connection with at
+// most maxRank.
+func (c *connLimiter) longestIdle(maxRank rank) (first *clientConn) {
 	for e := c.idle.Front(); e != nil; e = e.Next() {
-		switch v := e.Value.(*clientConn); { // nothing else is in it
-		case v.rank == rankPage:
+		switch v := e.Value.(*clientConn); { // The list holds only *clientConn.
+		case v.rank == rankBrowser:
 			return v
-		case v.rank <= most && first == nil:
+		case v.rank <= maxRank && first == nil:
 			first = v
 		}
 	}
 	return first
 }
 
-// source returns where conn comes from.
-func (c *connLimiter) source(conn net.Conn) *source {
-	at, _ := netip.ParseAddrPort(conn.RemoteAddr().String()) // those without an address count as one
+// sourceOf returns the source of conn, which is new and unregistered if it has no unauthenticated connections.
+func (c *connLimiter) sourceOf(conn net.Conn) *source {
+	at, _ := netip.ParseAddrPort(conn.RemoteAddr().String()) // Connections without an IP address share one source.
 	prefix := access.SourceOf(at.Addr().Unmap().WithZone(""))
 	if s := c.sources[prefix]; s != nil {
 		return s
@@ -309,17 +312,17 @@ func (c *connLimiter) source(conn net.Conn) *source {
 	return &source{prefix: prefix}
 }
 
-// forget is called for each connection of s that is not unauthenticated any more.
-func (c *connLimiter) forget(s *source) {
+// releaseSource uncounts one unauthenticated connection of s, and deletes s after the last one.
+func (c *connLimiter) releaseSource(s *source) {
 	if s.unauthenticated--; s.unauthenticated == 0 {
 		delete(c.sources, s.prefix)
 	}
 }
 
-// hangUp closes a connection without the farewell of TLS, which may wait.
-func hangUp(conn net.Conn) {
+// closeAbruptly closes a connection without the TLS close_notify alert, which could block.
+func closeAbruptly(conn net.Conn) {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
 	}
-	_ = conn.Close() // its server learns of it
+	_ = conn.Close() // The HTTP server notices the closed connection.
 }

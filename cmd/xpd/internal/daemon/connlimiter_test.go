@@ -50,18 +50,18 @@ func (c limited) comes(name, addr, gone string) {
 	client, server := net.Pipe()
 	c.t.Cleanup(func() { _, _ = client.Close(), server.Close() })
 	c.conns[name] = &from{server, addr}
-	c.want(name+" comes", c.enter(c.conns[name], http.StateNew), gone)
+	c.want(name+" comes", c.recordState(c.conns[name], http.StateNew), gone)
 }
 
 // asks begins a request.
 func (c limited) asks(name string) {
 	c.t.Helper()
-	c.want(name+" asks", c.enter(c.conns[name], http.StateActive), "")
+	c.want(name+" asks", c.recordState(c.conns[name], http.StateActive), "")
 }
 
 func (c limited) ends(name string, state http.ConnState) {
 	c.t.Helper()
-	c.want(name+" ends", c.enter(c.conns[name], state), "")
+	c.want(name+" ends", c.recordState(c.conns[name], state), "")
 }
 
 // shows begins a request that is authorised.
@@ -115,7 +115,7 @@ func TestConnLimiter_unauthenticatedGoFirst(t *testing.T) {
 		t.Errorf("%d connections, %d unauthenticated from %d sources, %d idle: want 8, 7, 7 and 1", len(c.all), c.unauthenticated.Len(), len(c.sources), c.idle.Len())
 	}
 	for _, conn := range c.conns {
-		c.enter(conn, http.StateClosed)
+		c.recordState(conn, http.StateClosed)
 	}
 	if len(c.all)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
 		t.Errorf("left of an empty limiter: %+v", c.connLimiter)
@@ -164,7 +164,7 @@ func TestConnLimiter_revoked(t *testing.T) {
 	released := 0
 	c.all[c.conns["c"]].release = func() { released++ }
 	c.asks("c") // it is refused, or needs no token
-	c.want("before c has its answer", c.idlest(rankOperator).conn, "a")
+	c.want("before c has its answer", c.longestIdle(rankOperator).conn, "a")
 	c.ends("c", http.StateIdle)
 	c.asks("a")
 	c.ends("a", http.StateIdle)
@@ -178,7 +178,7 @@ func TestConnLimiter_revoked(t *testing.T) {
 	}
 	c.was("a", rankOperator) // a token that counts makes it authenticated again
 	for _, conn := range c.conns {
-		c.enter(conn, http.StateClosed)
+		c.recordState(conn, http.StateClosed)
 	}
 	if len(c.all)+len(c.sources)+c.unauthenticated.Len()+c.idle.Len()+c.services != 0 {
 		t.Errorf("left of an empty limiter: %+v", c.connLimiter)
@@ -186,10 +186,10 @@ func TestConnLimiter_revoked(t *testing.T) {
 }
 
 // Where no token is asked for, a connection that waits is closed before one that is answered.
-func TestConnLimiter_open(t *testing.T) {
+func TestConnLimiter_public(t *testing.T) {
 	t.Parallel()
 	c := newLimited(t, 8)
-	c.open = true
+	c.public = true
 	c.comes("scrape", addrOne, "")
 	c.asks("scrape")
 	c.comes("probe", addrOne, "")
@@ -216,7 +216,7 @@ func TestAdmit(t *testing.T) {
 	for name, role := range map[string]access.Role{"shop": access.RoleAssign, "node": access.RoleNode, "eva": access.RoleDBA} {
 		c.comes(name, addrOne, "")
 		c.asks(name)
-		ctx := c.context(context.Background(), c.conns[name])
+		ctx := c.connContext(context.Background(), c.conns[name])
 		want := rankOperator
 		if name == "shop" {
 			want = rankService

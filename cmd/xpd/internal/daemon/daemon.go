@@ -1,22 +1,19 @@
-// Package daemon runs one node. It ties the parts of the cluster to package api and the
-// console, and starts and stops them in order.
+// Package daemon runs one node. It connects the cluster's components to package api and the console, and starts and
+// stops them in order.
 //
-// It also holds what only a whole node can decide: which connections get a place
-// (connlimiter.go), what may be served without TLS or tokens (protect.go), whether this node
-// was removed from the cluster (members.go), and where a query runs (database.go).
+// The package also makes the decisions that concern the whole node: which connections to keep (connlimiter.go), what
+// may be served without TLS or tokens (protect.go), whether this node was removed from the cluster (members.go), and
+// where a query runs (database.go).
 package daemon
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/go-chi/chi/v5"
 
 	"github.com/xpd-platform/xpd/api"
 	"github.com/xpd-platform/xpd/client"
@@ -30,49 +27,49 @@ import (
 	"github.com/xpd-platform/xpd/failover/raftstore"
 	feedapi "github.com/xpd-platform/xpd/feed/httpapi"
 	"github.com/xpd-platform/xpd/feed/loader"
+	"github.com/xpd-platform/xpd/internal/route"
+	"github.com/xpd-platform/xpd/internal/task"
 	"github.com/xpd-platform/xpd/notify/courier"
 	notifyapi "github.com/xpd-platform/xpd/notify/httpapi"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
-	sinkapi "github.com/xpd-platform/xpd/pipeline/httpapi"
 	"github.com/xpd-platform/xpd/pipeline/outbox"
-	recommendapi "github.com/xpd-platform/xpd/recommend/httpapi"
 	"github.com/xpd-platform/xpd/recommend/modelstore"
 	tuningapi "github.com/xpd-platform/xpd/tuning/httpapi"
 )
 
-// daemon is the parts of one node.
+// daemon holds the components of one node.
 type daemon struct {
 	Options
 	self   pgcluster.Member
 	policy failover.Policy
 
-	agent      nodeAgent
-	data       string // PGDATA
-	nodes      *client.NodeClient
-	raft       *raftstore.Store
-	folder     *folder.Keeper
-	controller *controller.Controller
-	lease      *lease.Keeper
-	pools      *pool.Pools
-	database   database
-	service    *api.Service
-	membership membership
-	served     requests
-	backups    backups
-	courier    *courier.Courier
-	figures    figures
-	sinks      *outbox.Runner
-	feeds      *loader.Runner
-	models     *modelstore.Server
+	agent        nodeAgent
+	pgData       string // PGDATA
+	nodes        *client.NodeClient
+	raft         *raftstore.Store
+	folder       *folder.Keeper
+	controller   *controller.Controller
+	lease        *lease.Keeper
+	pools        *pool.Pools
+	database     database
+	service      *api.Service
+	membership   membership
+	requestStats requestStats
+	backups      backups
+	dispatcher   *courier.Courier
+	pgMetrics    postgresMetrics
+	sinks        *outbox.Runner
+	feeds        *loader.Runner
+	models       *modelstore.Server
+	tasks        *task.Runner
 	protection
 }
 
-// Run serves until ctx ends or a part fails, and returns after every goroutine it
-// started has ended.
+// Run serves until ctx ends or a component fails. It returns after every goroutine that it started has ended.
 func Run(ctx context.Context, o Options) error {
-	self, err := o.self()
+	self, err := o.findSelf()
 	if err := errors.Join(err, o.checkSize()); err != nil {
 		return err
 	}
@@ -80,20 +77,20 @@ func Run(ctx context.Context, o Options) error {
 	if err := d.openFolder(); err != nil {
 		return err
 	}
-	if err := d.protect(ctx); err != nil {
+	if err := d.initProtection(ctx); err != nil {
 		return err
 	}
-	if err := d.cluster(); err != nil {
+	if err := d.initCluster(); err != nil {
 		return err
 	}
-	if err := d.experiments(); err != nil {
+	if err := d.initExperiments(); err != nil {
 		return err
 	}
 	listeners, err := d.listen(ctx)
 	if err != nil {
 		return err
 	}
-	d.raft, err = raftstore.Open(raftstore.Options{ //nolint:contextcheck // it binds at once; Raft ends with d.raft.Run
+	d.raft, err = raftstore.Open(raftstore.Options{ //nolint:contextcheck // Open only binds the port; Raft stops with d.raft.Run
 		Node: o.Node, Members: o.Members, Join: o.Join, Dir: filepath.Join(o.Dir, "raft"), ListenAddr: self.RaftAddr(),
 		Held: true, TLS: d.raftTLS(), Logger: o.Logger, Registry: o.Registry,
 	})
@@ -101,56 +98,51 @@ func Run(ctx context.Context, o Options) error {
 		return errors.Join(err, listeners.close())
 	}
 	known, _ := d.raft.State()
-	d.membership.agreed.Store(&known)
-	d.control()
+	d.membership.state.Store(&known)
+	d.initController()
 	o.Registry.MustRegister(clusterapi.Findings(d.clusterOptions()), clusterapi.BackupMetrics(d.raft.State))
 	o.Logger.InfoContext(ctx, "started", "http", self.HTTPAddr(), "raft", self.RaftAddr(), "postgres", self.PGAddr(), "health", o.HealthListen)
-	return runStages(ctx, slices.Concat(d.followFiles(o), []stage{
-		{"fence", d.fence}, // before the agent, so that it outlives what it guards
+	return runStages(ctx, slices.Concat(d.reloadStages(o), []stage{
+		{"fence", d.runFence}, // Listed before the agent so that it stops after the agent.
 		{"agent", d.agent.Run},
 		{"raft", d.raft.Run},
 		{"folder", func(ctx context.Context) error { return d.folder.Run(ctx, d.raft) }},
 		{"lease", d.lease.Run},
 		{"pools", d.pools.Run},
-		{"members", d.follow},
+		{"members", d.followState},
 		{"sessions", d.sessions.Run},
-		{"removals", func(ctx context.Context) error { return d.remember(ctx, known.Gone) }},
+		{"removals", func(ctx context.Context) error { return d.persistRemovals(ctx, known.Gone) }},
 		{"store", d.runStore},
-		{"watch", chores{d}.watch},
-		{"sums", chores{d}.keepSums},
-		{"sinks", d.sinks.Run},
-		{"feeds", d.feeds.Run},
 		{"models", d.models.Run},
-		{"training", train(chores{d})},
+		{"tasks", d.tasks.Run},
 		{"backups", d.backups.run},
-		{"lookout", func(ctx context.Context) error { return lookOut(ctx, chores{d}) }},
-	}, d.serving(listeners), []stage{
+	}, d.serverStages(listeners), []stage{
 		{"controller", d.controller.Run},
-		{"notify", d.courier.Run}, // ends first, or it would tell of this node's own end
-		{"addresses", mover{self: self, listed: o.Members, raft: d.raft, folder: d.folder, nodes: d.nodes, log: o.Logger}.run},
+		{"notify", d.dispatcher.Run}, // Stops early so that it does not report this node's own shutdown.
+		{"addresses", addressAnnouncer{self: self, listed: o.Members, raft: d.raft, folder: d.folder, nodes: d.nodes, log: o.Logger}.run},
 	}))
 }
 
-// cluster makes what runs and reaches PostgreSQL.
-func (d *daemon) cluster() (err error) {
-	if err := d.newAgent(); err != nil {
+// initCluster creates the components that run PostgreSQL and connect to it and to other nodes.
+func (d *daemon) initCluster() (err error) {
+	if err := d.initAgent(); err != nil {
 		return err
 	}
-	d.nodes = client.NewNodeClient(d.Members, d.Secret.Password(pgcluster.PasswordNode), d.trust())
-	d.keepLease()
-	d.courier = newCourier(d)
+	d.nodes = client.NewNodeClient(d.Members, d.Secret.Password(pgcluster.PasswordNode), d.clientTLS())
+	d.initLease()
+	d.dispatcher = newDispatcher(d)
 	d.pools, err = pool.New(pool.Options{
 		Members: d.Members, Database: agent.Database, User: agent.ServiceRole, Password: d.Secret.Password(pgcluster.PasswordService),
-		TLS:     d.trust(),
+		TLS:     d.clientTLS(),
 		Prepare: pgstore.Prepare, MinConns: minConns, MaxConns: maxConns, MaxWaiting: maxWaiting,
-		Lease: d.lease, Standbys: standbysOf(d),
+		Lease: d.lease, Standbys: newStandbyLister(d),
 		Logger: d.Logger, Registry: d.Registry,
 	})
-	d.database = database{pools: d.pools, member: d.member, password: d.Secret.Password(pgcluster.PasswordService), tls: d.trust(), migrated: make(chan struct{})}
+	d.database = database{pools: d.pools, member: d.member, password: d.Secret.Password(pgcluster.PasswordService), tls: d.clientTLS(), migrated: make(chan struct{})}
 	return err
 }
 
-func (d *daemon) newAgent() error {
+func (d *daemon) initAgent() error {
 	if d.self.Witness {
 		d.agent = newWitness(d.Node)
 		return nil
@@ -170,47 +162,48 @@ func (d *daemon) newAgent() error {
 	if err != nil {
 		return err
 	}
-	d.agent, d.data = a, a.DataDir()
-	d.backups.runner = newRunner(d, a)
-	d.figures = newFigures(d, a)
+	d.agent, d.pgData = a, a.DataDir()
+	d.backups.runner = newBackupRunner(d, a)
+	d.pgMetrics = newPostgresMetrics(d, a)
 	return nil
 }
 
-// member returns the member called id, as it is agreed on.
+// member looks up a member in the Raft state.
 func (d *daemon) member(id pgcluster.NodeID) (pgcluster.Member, bool) {
 	s, _ := d.raft.State()
 	return s.Member(id)
 }
 
-// experiments makes what answers for units and what reports on them.
-func (d *daemon) experiments() (err error) {
-	d.sinks = newSinks(chores{d})
+// initExperiments creates the experiment service, sinks, feeds, models and background tasks.
+func (d *daemon) initExperiments() (err error) {
+	d.sinks = newSinks(d)
 	d.service, err = api.New(api.Options{
 		DB: d.database, ListenConn: d.database.connect, Guard: d.guard, Now: time.Now, CacheUnits: d.CacheUnits, Timeout: d.Timeout,
-		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.keysOf, Longer: d.membership.plannedPause,
+		Logger: d.Logger, Registry: d.Registry, SinkKeys: sinkOpener{keys: d.Keys}.loadCredentials, Longer: d.membership.plannedPause,
 	})
 	if err == nil {
-		d.feeds, d.models = newFeeds(chores{d}), newModels(d)
+		d.feeds, d.models = newFeeds(d), newModels(d)
+		d.tasks = d.newTaskRunner()
 	}
 	return err
 }
 
-// control makes what decides, on top of the Raft store.
-func (d *daemon) control() {
+// initController creates the failover controller. The Raft store must be open.
+func (d *daemon) initController() {
 	d.controller = controller.New(controller.Options{
 		Self: d.Node, Members: d.Members, Policy: d.policy, Log: d.raft, Leadership: d.raft, Group: d.raft,
-		Nodes:  controller.ShortCut(d.Node, d.reporting(), d.nodes),
+		Nodes:  controller.ShortCut(d.Node, d.reporting(), mixedReleaseNodes{d.nodes}),
 		Logger: d.Logger, Registry: d.Registry,
 	})
 }
 
-// runStore serves the experiment side from a schema that is up to date.
+// runStore migrates the schema and then runs the experiment service.
 func (d *daemon) runStore(ctx context.Context) error {
 	err := d.database.migrate(ctx, func(err error) {
 		d.Logger.WarnContext(ctx, "schema not brought up to date, will retry", "error", err)
 	})
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // it was the end of the daemon that ended it
+		return nil //nolint:nilerr // the daemon's shutdown interrupted the migration
 	}
 	if err != nil {
 		return err
@@ -218,8 +211,8 @@ func (d *daemon) runStore(ctx context.Context) error {
 	return d.service.Run(ctx)
 }
 
-// ready says why this node cannot serve requests now, or nil.
-func (d *daemon) ready() error {
+// checkReady returns the reason why this node cannot serve requests, or nil.
+func (d *daemon) checkReady() error {
 	if d.membership.removed.Load() {
 		return errRemoved
 	}
@@ -232,41 +225,39 @@ func (d *daemon) ready() error {
 	return d.service.Store.Ready()
 }
 
-// clusterOptions is what the routes of the cluster are made of.
+// clusterOptions returns the dependencies of the cluster's routes.
 func (d *daemon) clusterOptions() clusterapi.Options {
 	return clusterapi.Options{
 		Self: d.Node, Members: d.Members, Policy: d.policy, Agent: d.reporting(), Guard: d.guard,
-		Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil,
+		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil,
 		Logger: d.Logger, State: d.raft.State, View: d.controller.View, Leader: d.raft.Leader,
-		Servers: d.raft.Servers, Change: d.controller.Change, Identify: d.nodes.IdentityAt, Lost: d.pools.Lost, Lease: d.lease, Ready: d.ready,
-		RunningSettings: d.agent.RunningSettings, Folder: d.known,
+		Servers: d.raft.Servers, Change: d.controller.Change, Identify: d.nodes.IdentityAt, Lost: d.pools.Lost, Lease: d.lease, Ready: d.checkReady,
+		RunningSettings: d.agent.RunningSettings, Folder: d.knownFolderName,
 	}
+}
+
+// clusterRoutes returns the routes of the cluster, including those of backups and major upgrades.
+func clusterRoutes(d *daemon) route.Table {
+	o := d.clusterOptions()
+	o.Repositories, o.Upgrades = d.backups.repositories(), d.agent
+	o.Surveyor, _ = d.agent.(clusterapi.Surveyor)
+	return clusterapi.Table(o)
 }
 
 // handler serves every route of the daemon.
 func (d *daemon) handler() http.Handler {
 	return d.service.Handler(api.Node{
-		Ready: d.ready, Metrics: d.metrics(), Served: d.served.observe,
-		Routes: []func(chi.Router){
-			clusterapi.New(d.clusterOptions()),
-			clusterapi.BackupRoutes(d.clusterOptions(), d.backups.repositories()),
-			clusterapi.SurveyRoutes(d.clusterOptions(), d.agent),
-			clusterapi.UpgradeRoutes(d.clusterOptions(), d.agent),
-			tuningapi.Routes(d.facts, d.guard, d.Logger),
-			tuningapi.QueriesRoutes(d.queries, d.guard, d.Logger),
-			tuningapi.StatisticsRoutes(d.statistics, d.guard, d.Logger),
-			tuningapi.ActivityRoutes(onlooker(d), d.guard, d.Logger),
-			notifyapi.Routes(d.courier, d.guard, d.Logger),
+		Ready: d.checkReady, Metrics: d.metricsHandler(), Served: d.requestStats.observe,
+		Tables: []route.Table{
+			clusterRoutes(d),
 			sinkRoutes(d),
+			notifyapi.Table(d.dispatcher, d.guard, d.Logger),
 			modelRoutes(d),
-			feedapi.Routes(feedStore(d), d.guard, d.Logger),
-			func(r chi.Router) { r.With(d.guard.Nodes).Post(session.Path, d.sessions.ServeHTTP) },
-		},
-		OpenAPI: []json.RawMessage{
-			clusterapi.OpenAPI(), clusterapi.BackupOpenAPI(), tuningapi.OpenAPI(), tuningapi.QueriesOpenAPI(), tuningapi.StatisticsOpenAPI(), session.OpenAPI(),
-			notifyapi.OpenAPI(), sinkapi.OpenAPI(), feedapi.OpenAPI(), tuningapi.ActivityOpenAPI(), clusterapi.SurveyOpenAPI(),
-			clusterapi.UpgradeOpenAPI(),
-			recommendapi.OpenAPI(),
+			feedapi.Table(feedStore(d), d.guard, d.Logger),
+			tuningapi.Table(tuningapi.Options{
+				Facts: d.readFacts, Statistics: d.readStatistics, Queries: d.analyzeQueries, Activity: newActivitySampler(d), Guard: d.guard, Logger: d.Logger,
+			}),
+			session.Table(d.sessions, d.guard),
 		},
 	})
 }

@@ -10,60 +10,60 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/xpd-platform/xpd/experiment"
-	"github.com/xpd-platform/xpd/experiment/pgstore"
+	"github.com/xpd-platform/xpd/migrations"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// Bounds of the pools: connections to each node from each xpd, and requests that
-// may wait for a primary.
+// Limits of the pools: the connections from each xpd to each PostgreSQL server, and the requests that may wait for a
+// primary.
 const (
 	minConns   = 4
 	maxConns   = 16
 	maxWaiting = 10_000
 )
 
-// errNoPrimary is returned by what needs the primary while none is open.
+// errNoPrimary means that an operation needs the primary and no primary is open.
 var errNoPrimary = errors.New("no primary is open")
 
-// database is the pools in the words of the experiment side.
+// database adapts the connection pools to the interfaces and errors of the experiment packages.
 type database struct {
 	pools    *pool.Pools
 	member   func(pgcluster.NodeID) (pgcluster.Member, bool)
 	password string
-	tls      func() *tls.Config // nil: in plain
+	tls      func() *tls.Config // nil disables TLS
 
-	// migrated is closed once the schema is up to date. Nothing is asked before: in an upgrade
-	// the nodes of the version before have a schema that lacks what this one asks for.
+	// migrated is closed once the schema is up to date. Queries wait for that, because during a rolling upgrade the
+	// older schema may lack objects that this version uses.
 	migrated chan struct{}
 }
 
 // Do implements pgstore.DB.
 func (d database) Do(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := d.wait(ctx); err != nil {
+	if err := d.awaitSchema(ctx); err != nil {
 		return err
 	}
-	return translate(d.pools.Do(ctx, fn))
+	return translatePoolError(d.pools.Do(ctx, fn))
 }
 
 // Read runs fn, which only reads, on the primary.
 func (d database) Read(ctx context.Context, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := d.wait(ctx); err != nil {
+	if err := d.awaitSchema(ctx); err != nil {
 		return err
 	}
-	return translate(d.pools.Read(ctx, fn))
+	return translatePoolError(d.pools.Read(ctx, fn))
 }
 
-// ReadLong runs fn, which only reads and takes long, on a standby if one is fit for it.
+// ReadLong runs the long, read-only fn on a suitable standby or, if there is none, on the primary.
 func (d database) ReadLong(ctx context.Context, tables string, fn func(ctx context.Context, c *pgx.Conn) error) error {
-	if err := d.wait(ctx); err != nil {
+	if err := d.awaitSchema(ctx); err != nil {
 		return err
 	}
-	return translate(d.pools.ReadLong(ctx, tables, fn))
+	return translatePoolError(d.pools.ReadLong(ctx, tables, fn))
 }
 
-func (d database) wait(ctx context.Context) error {
+func (d database) awaitSchema(ctx context.Context) error {
 	select {
 	case <-d.migrated:
 		return nil
@@ -72,15 +72,15 @@ func (d database) wait(ctx context.Context) error {
 	}
 }
 
-func translate(err error) error {
+func translatePoolError(err error) error {
 	if errors.Is(err, pool.ErrOverloaded) || errors.Is(err, pool.ErrClosed) {
 		return fmt.Errorf("%w: %w", experiment.ErrOverloaded, err)
 	}
 	return err
 }
 
-// config returns how to connect to the open primary outside the pools.
-func (d database) config() (*pgx.ConnConfig, error) {
+// primaryConfig returns the configuration for a connection to the open primary outside the pools.
+func (d database) primaryConfig() (*pgx.ConnConfig, error) {
 	target := d.pools.Target()
 	if !target.Open {
 		return nil, errNoPrimary
@@ -108,21 +108,20 @@ func (d database) config() (*pgx.ConnConfig, error) {
 
 // connect opens a session on the primary that is not part of the pools.
 func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
-	conf, err := d.config()
+	conf, err := d.primaryConfig()
 	if err != nil {
 		return nil, err
 	}
 	return pgx.ConnectConfig(ctx, conf)
 }
 
-// migrate brings the schema up to date on whichever primary opens first, once. It
-// tries until that is done or ctx ends.
+// migrate updates the schema once, on the first primary that opens. It retries until it succeeds or ctx ends.
 func (d database) migrate(ctx context.Context, failed func(error)) error {
 	const pause = 250 * time.Millisecond
 	for {
-		conf, err := d.config()
+		conf, err := d.primaryConfig()
 		if err == nil {
-			err = pgstore.Migrate(ctx, conf)
+			err = migrations.Apply(ctx, conf)
 		}
 		if err == nil {
 			close(d.migrated)

@@ -13,8 +13,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/hostfacts"
 )
 
-// facts are what this node's host has, and the settings of its own PostgreSQL.
-func (d *daemon) facts(ctx context.Context) (tuning.Facts, error) {
+// readFacts returns the host's resources and the settings of the local PostgreSQL, for tuning.
+func (d *daemon) readFacts(ctx context.Context) (tuning.Facts, error) {
 	f := tuning.Facts{Node: d.Node}
 	local, ok := d.agent.(interface {
 		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
@@ -32,12 +32,12 @@ func (d *daemon) facts(ctx context.Context) (tuning.Facts, error) {
 	if f.Settings, err = hostfacts.Settings(ctx, c); err != nil {
 		return f, err
 	}
-	f.Host, err = d.host(disks[i].Path)
+	f.Host, err = d.readHostShare(disks[i].Path)
 	return f, err
 }
 
-// host is this node's part of its host.
-func (o Options) host(data string) (tuning.Host, error) {
+// readHostShare returns the host's resources, with memory and CPUs divided by HostShare.
+func (o Options) readHostShare(data string) (tuning.Host, error) {
 	h, err := hostfacts.Read(data, filepath.Join(data, "pg_wal"))
 	share := max(1, o.HostShare)
 	h.Memory /= int64(share)
@@ -45,22 +45,22 @@ func (o Options) host(data string) (tuning.Host, error) {
 	return h, err
 }
 
-// initialSettings are what suits this node's part of its host.
+// initialSettings returns the PostgreSQL settings that suit this node's share of the host.
 func (o Options) initialSettings(data string, chosen map[string]string) (map[string]string, error) {
-	h, err := o.host(data)
+	h, err := o.readHostShare(data)
 	if err != nil {
 		return nil, err
 	}
 	all := tuning.Initial(h, chosen)
-	if !o.alone() {
-		// The PostgreSQL of another host may be built without lz4, and could not read this one's WAL.
+	if !o.isSingleHost() {
+		// PostgreSQL on another host may be built without lz4, and could then not read this node's WAL.
 		delete(all, "wal_compression")
 	}
 	return all, nil
 }
 
-// alone reports whether the whole cluster is on this host.
-func (o Options) alone() bool {
+// isSingleHost reports whether all data nodes of the cluster run on this host.
+func (o Options) isSingleHost() bool {
 	n := 0
 	for _, m := range o.Members {
 		if m.Data() {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/feed/loader"
 	feedsource "github.com/xpd-platform/xpd/feed/source"
 	"github.com/xpd-platform/xpd/internal/keys"
@@ -18,31 +17,38 @@ import (
 )
 
 const (
-	feedEvery    = time.Second // a run begins as much later
-	feedPatience = 2 * time.Minute
+	feedPollInterval  = time.Second // maximum delay before a due run starts
+	feedSourceTimeout = 2 * time.Minute
 )
 
-func feedStore(d *daemon) loader.Store { return loader.Store{DB: d.database, Now: time.Now} }
+func feedStore(d *daemon) loader.Store {
+	return loader.Store{DB: d.database, Now: time.Now, Forbidden: d.listPrivatePaths}
+}
 
-// newFeeds returns the chore that runs them.
-func newFeeds(c chores) *loader.Runner {
+// listPrivatePaths returns the paths with the node's data and secrets, which no feed may read.
+func (d *daemon) listPrivatePaths() []string {
+	return []string{d.Dir, d.pgData, d.TLSDir, d.TokenFile, filepath.Dir(d.Keys)}
+}
+
+// newFeeds returns the runner of the feeds.
+func newFeeds(d *daemon) *loader.Runner {
 	return loader.New(loader.Options{
-		Store: feedStore(c.daemon), Rows: pgstore.FeedingOf(c.service.Store), Here: c.here, Tick: feedEvery, Logger: c.Logger, Registry: c.Registry,
+		Store: feedStore(d), Rows: d.service.Store.Feeding(), Here: d.isPrimary, Tick: feedPollInterval, Logger: d.Logger, Registry: d.Registry,
 		Open: func(o feedsource.Options) (loader.Source, error) {
-			file, err := keys.Read(c.Keys)
+			file, err := keys.Read(d.Keys)
 			if err != nil {
 				return nil, err
 			}
 			o.Keys = func(part string) string {
-				found, _ := file.Get(o.Feed.KeyName(part)) // the source says which it lacks
+				found, _ := file.Get(o.Feed.KeyName(part)) // The source reports missing credentials itself.
 				return found[o.Feed.KeyName(part)]
 			}
-			o.Dir, o.Patience = c.Dir, feedPatience
-			o.Forbidden = []string{c.Dir, c.data, c.TLSDir, c.TokenFile, filepath.Dir(c.Keys)}
+			o.Dir, o.Patience = d.Dir, feedSourceTimeout
+			o.Forbidden = d.listPrivatePaths()
 			return feedsource.Open(o)
 		},
 		Connect: func(ctx context.Context, role string) (*pgx.Conn, error) {
-			local, ok := c.agent.(*agent.Agent)
+			local, ok := d.agent.(*agent.Agent)
 			if !ok {
 				return nil, errWitness
 			}
@@ -51,7 +57,7 @@ func newFeeds(c chores) *loader.Runner {
 	})
 }
 
-// connectLocally uses the socket, which only root and PostgreSQL's own user can reach.
+// connectLocally connects through the Unix socket, which only root and PostgreSQL's OS user can access.
 func connectLocally(ctx context.Context, site agent.Site, role string) (*pgx.Conn, error) {
 	conf, err := pgx.ParseConfig("sslmode=disable target_session_attrs=any")
 	if err != nil {

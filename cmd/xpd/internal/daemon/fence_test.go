@@ -8,7 +8,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/fence"
 )
 
-func TestNewBeat(t *testing.T) {
+func TestNewHeartbeat(t *testing.T) {
 	t.Parallel()
 	open := pgcluster.Report{
 		Process: pgcluster.ProcessRunning, Role: pgcluster.RolePrimary, SyncNames: "ANY 1 (n2)",
@@ -39,7 +39,7 @@ func TestNewBeat(t *testing.T) {
 			t.Parallel()
 			for mode, fenced := range map[FenceMode]bool{FenceAuto: tt.auto, FenceAlways: tt.always, FenceOff: false} {
 				want := fence.Beat{Until: time.Minute, Data: "/data", Primary: tt.primary, Fenced: fenced}
-				if got := newBeat(tt.r, mode, fence.Beat{Until: time.Minute, Data: "/data"}); got != want {
+				if got := newHeartbeat(tt.r, mode, fence.Beat{Until: time.Minute, Data: "/data"}); got != want {
 					t.Errorf("%s: newBeat() = %+v, want %+v", mode, got, want)
 				}
 			}

@@ -11,7 +11,7 @@ import (
 )
 
 // Package simulation/alerts reads the open port of a whole node.
-func TestNameless(t *testing.T) {
+func TestWithoutNamedMetrics(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()
 	for name, label := range map[string]string{
@@ -22,7 +22,7 @@ func TestNameless(t *testing.T) {
 		c.WithLabelValues("b").Add(2)
 	}
 	w := httptest.NewRecorder()
-	scraped(nameless(registry)).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+	newScrapeHandler(withoutNamedMetrics(registry)).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 	var got strings.Builder
 	for line := range strings.Lines(w.Body.String()) {
 		if line[0] != '#' {

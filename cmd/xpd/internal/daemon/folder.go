@@ -9,7 +9,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// openFolder reads which node the folder belongs to. Which nodes to ask about it is known
+// openFolder reads the identity of the node's directory. The Ask callback defers the use of d.nodes, which is created
 // later.
 func (d *daemon) openFolder() (err error) {
 	d.folder, err = folder.Open(folder.Options{
@@ -22,7 +22,7 @@ func (d *daemon) openFolder() (err error) {
 	return err
 }
 
-// folderName returns the name of this node's folder, "" before it is known to be the right one.
+// folderName returns the name of this node's directory, or "" until the directory has been verified.
 func (d *daemon) folderName() string {
 	if d.folder == nil {
 		return ""
@@ -30,17 +30,17 @@ func (d *daemon) folderName() string {
 	return d.folder.Name()
 }
 
-// known returns the name of this node's folder, "" if it is new.
-func (d *daemon) known() string {
+// knownFolderName returns the name of this node's directory, or "" if the directory is new.
+func (d *daemon) knownFolderName() string {
 	if d.folder == nil {
 		return ""
 	}
 	return d.folder.Known()
 }
 
-// afterFolderCheck answers no orders, and tells no leader how this node is, before its folder is
-// known to be the right one.
-func (d *daemon) afterFolderCheck(next http.Handler) http.Handler {
+// requireVerifiedFolder is middleware that rejects orders and report requests until the node's directory has been
+// verified.
+func (d *daemon) requireVerifiedFolder(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if d.folder.Taken() || (r.URL.Path != "/v1/node/report" && r.URL.Path != "/v1/node/orders") {
 			next.ServeHTTP(w, r)
@@ -50,6 +50,6 @@ func (d *daemon) afterFolderCheck(next http.Handler) http.Handler {
 			Kind:   problem.Kind{Slug: "unavailable", Title: "The node cannot answer now", Status: http.StatusServiceUnavailable},
 			Detail: "it is not known yet whether this node's folder is the right one",
 		}
-		_ = p.Write(w) // the client has gone: nobody is left to tell
+		_ = p.Write(w) // A write error means that the client has disconnected.
 	})
 }

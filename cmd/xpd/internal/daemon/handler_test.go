@@ -76,13 +76,13 @@ func newDaemon(t *testing.T, change ...func(*Options)) *daemon {
 	for _, f := range change {
 		f(&d.Options)
 	}
-	if err := d.protect(t.Context()); err != nil {
+	if err := d.initProtection(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.cluster(); err != nil {
+	if err := d.initCluster(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.experiments(); err != nil {
+	if err := d.initExperiments(); err != nil {
 		t.Fatal(err)
 	}
 	var err error
@@ -100,6 +100,6 @@ func newDaemon(t *testing.T, change ...func(*Options)) *daemon {
 			t.Errorf("close Raft: %v", err)
 		}
 	})
-	d.control()
+	d.initController()
 	return d
 }

@@ -20,39 +20,38 @@ import (
 	clusterapi "github.com/xpd-platform/xpd/failover/httpapi"
 )
 
-// Bounds of connections. A service keeps up to 256 open to a node (see package client),
-// so that there is room for many; each costs some 50 kB with TLS.
+// Connection limits. A client keeps up to 256 connections to a node (see package client), so maxClients has room for
+// many clients. Each TLS connection costs about 50 kB.
 const (
 	maxClients = 4096
-	maxProbes  = 256 // of load balancers and Prometheus
+	maxProbes  = 256 // for load balancers and Prometheus
 )
 
-// Bounds of what is read from a connection and written to it. No answer takes longer to
-// make than a report or an import, 30 s, and all of them are small. Refusals, and what
-// everybody may read, are made at once: a caller that does not read them holds nothing for
-// long.
+// Timeouts and size limits of the HTTP servers. The slowest responses, reports and imports, take at most 30 s, and all
+// responses are small. Refusals and public responses are produced immediately, so a client that does not read them
+// cannot hold a connection for long.
 const (
-	headerTimeout = 5 * time.Second // also for the handshake
-	readTimeout   = 30 * time.Second
-	pageTimeout   = 5 * time.Second  // for the body of a page, which anybody can send slowly
-	writeTimeout  = 90 * time.Second // once a request was authorised
-	openTimeout   = 5 * time.Second  // until then
-	idleTimeout   = 2 * time.Minute
-	restTimeout   = time.Second // for what is left of a body that no handler wanted
-	scrapeTimeout = 30 * time.Second
-	maxHeader     = 64 << 10
-	maxScrapes    = 8
+	headerTimeout      = 5 * time.Second // also limits the TLS handshake
+	readTimeout        = 30 * time.Second
+	browserBodyTimeout = 5 * time.Second  // for a browser client's body, which anyone can send slowly
+	writeTimeout       = 90 * time.Second // after a request is authorized
+	publicWriteTimeout = 5 * time.Second  // before a request is authorized
+	idleTimeout        = 2 * time.Minute
+	unreadBodyTimeout  = time.Second // for the part of a body that no handler read
+	scrapeTimeout      = 30 * time.Second
+	maxHeader          = 64 << 10
+	maxScrapes         = 8
 )
 
-// listener is a net.Listener and what is served there.
+// listener is a net.Listener with its handler and limits.
 type listener struct {
-	name    string
-	ln      net.Listener
-	tls     *tls.Config // nil: HTTP is spoken in plain
-	most    int         // connections
-	open    bool        // no token is asked for
-	hold    func(conn net.Conn, peer []*x509.Certificate) (release func())
-	handler func() http.Handler
+	name      string
+	ln        net.Listener
+	tls       *tls.Config // nil for plain HTTP
+	maxConns  int
+	public    bool // no token is required
+	watchCert func(conn net.Conn, peer []*x509.Certificate) (release func())
+	handler   func() http.Handler
 }
 
 type listeners []listener
@@ -65,15 +64,15 @@ func (ds listeners) close() error {
 	return errors.Join(errs...)
 }
 
-// listen opens the listeners. No connection is accepted before serving.
+// listen binds the listeners. They accept no connections until the stages from serverStages run.
 func (d *daemon) listen(ctx context.Context) (listeners, error) {
 	wanted := []struct {
 		listener
 
 		addr string
 	}{
-		{listener{name: "http", tls: d.serverTLS(), hold: d.revocationWatch(), most: maxClients, handler: d.site}, d.self.HTTPAddr()},
-		{listener{name: "health", most: maxProbes, open: true, handler: d.healthHandler}, d.HealthListen},
+		{listener{name: "http", tls: d.serverTLS(), watchCert: d.revocationWatch(), maxConns: maxClients, handler: d.rootHandler}, d.self.HTTPAddr()},
+		{listener{name: "health", maxConns: maxProbes, public: true, handler: d.healthHandler}, d.HealthListen},
 	}
 	var open listeners
 	for _, w := range wanted {
@@ -90,62 +89,64 @@ func (d *daemon) listen(ctx context.Context) (listeners, error) {
 	return open, nil
 }
 
-// serving returns the stages that let people in, after the one that reads what they scrape.
-func (d *daemon) serving(ds listeners) []stage {
-	all := d.figures.stages()
+// serverStages returns a stage for each HTTP server, preceded by the stage that collects PostgreSQL's metrics.
+func (d *daemon) serverStages(ds listeners) []stage {
+	all := d.pgMetrics.stages()
 	for _, listener := range ds {
 		all = append(all, stage{listener.name, func(ctx context.Context) error { return listener.serve(ctx, d.Drain, d.Logger) }})
 	}
 	return all
 }
 
-// site serves the API and, beside it, the console for people, which asks nothing else.
-func (d *daemon) site() http.Handler {
-	return console.Beside(d.unlessRemoved(d.afterFolderCheck(d.served.following(d.handler()))), console.Options{
+// rootHandler serves the API and the web console, which uses only that API.
+func (d *daemon) rootHandler() http.Handler {
+	return console.Beside(d.rejectIfRemoved(d.requireVerifiedFolder(d.requestStats.trackInFlight(d.handler()))), console.Options{
 		Tokens: d.tokens, Sessions: d.sessions, Proxy: d.Proxy, Forward: d.guard.Forward,
-		Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil, Logger: d.Logger,
+		Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil, Logger: d.Logger,
 	})
 }
 
-// healthHandler serves what load balancers and Prometheus ask.
+// healthHandler serves the health checks and metrics for load balancers and Prometheus.
 func (d *daemon) healthHandler() http.Handler {
 	r := chi.NewRouter()
 	r.Use(middleware.GetHead)
 	r.Group(clusterapi.Health(d.clusterOptions()))
-	r.Method(http.MethodGet, "/metrics", withScrapeDeadline(scraped(nameless(d.figures.all(d.Registry)))))
+	r.Method(http.MethodGet, "/metrics", withScrapeDeadline(newScrapeHandler(withoutNamedMetrics(d.pgMetrics.mergeWith(d.Registry)))))
 	return r
 }
 
-// withScrapeDeadline gives next more time than openTimeout: a machine that is short of processors,
-// of which the figures tell, needs seconds to put them together.
+// withScrapeDeadline gives next more time than publicWriteTimeout. A host that is short of CPU needs seconds to gather
+// the metrics that would reveal the shortage.
 func withScrapeDeadline(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(scrapeTimeout)) // on a closed connection it changes nothing
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(scrapeTimeout)) // Fails only on a closed connection.
 		next.ServeHTTP(w, r)
 	})
 }
 
-func (d *daemon) metrics() http.Handler { return scraped(d.figures.all(d.Registry)) }
+func (d *daemon) metricsHandler() http.Handler {
+	return newScrapeHandler(d.pgMetrics.mergeWith(d.Registry))
+}
 
 // serve serves until ctx ends, then lets requests in flight finish for at most drain.
-func (d listener) serve(ctx context.Context, drain time.Duration, logger *slog.Logger) error {
-	// HTTP/2 is off: over one connection a lost packet holds up all requests, and the
-	// bounds here are those of HTTP/1.
+func (lis listener) serve(ctx context.Context, drain time.Duration, logger *slog.Logger) error {
+	// HTTP/2 is disabled because one lost packet would block all requests on a connection, and because the limits here
+	// assume HTTP/1.
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
-	limiter := newConnLimiter(d.most, d.hold)
-	limiter.open = d.open
+	limiter := newConnLimiter(lis.maxConns, lis.watchCert)
+	limiter.public = lis.public
 	srv := &http.Server{
-		Handler:           limitUnreadBody(d.handler()),
+		Handler:           limitUnreadBody(lis.handler()),
 		Protocols:         &protocols,
-		TLSConfig:         d.tls,
+		TLSConfig:         lis.tls,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
-		WriteTimeout:      openTimeout,
+		WriteTimeout:      publicWriteTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
-		ConnState:         limiter.changed,
-		ConnContext:       limiter.context,
+		ConnState:         limiter.onStateChange,
+		ConnContext:       limiter.connContext,
 		ErrorLog:          slog.NewLogLogger(logger.Handler(), slog.LevelDebug), // failed handshakes
 		BaseContext:       func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 	}
@@ -160,10 +161,10 @@ func (d listener) serve(ctx context.Context, drain time.Duration, logger *slog.L
 		stopped <- err
 	})
 	serve := srv.Serve
-	if d.tls != nil {
+	if lis.tls != nil {
 		serve = func(l net.Listener) error { return srv.ServeTLS(l, "", "") }
 	}
-	if err := serve(d.ln); !errors.Is(err, http.ErrServerClosed) {
+	if err := serve(lis.ln); !errors.Is(err, http.ErrServerClosed) {
 		stop()
 		return fmt.Errorf("serve HTTP: %w", err)
 	}
@@ -173,34 +174,33 @@ func (d listener) serve(ctx context.Context, drain time.Duration, logger *slog.L
 	return nil
 }
 
-// limitUnreadBody bounds how long a server waits for the rest of a body that next did not want, as
-// of a request that it refused: an unauthenticated client must not hold connections with
-// it.
+// limitUnreadBody limits how long the server waits for the part of a request body that next did not read, for example
+// after a refusal. Otherwise an unauthenticated client could hold connections by sending slowly.
 func limitUnreadBody(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength == 0 {
 			next.ServeHTTP(w, r)
 			return
 		}
-		b := &body{ReadCloser: r.Body}
+		b := &trackedBody{ReadCloser: r.Body}
 		r.Body = b
 		next.ServeHTTP(w, r)
-		// Not where the body has ended: the server reads on by then, to hear of clients that
-		// leave, and takes a deadline for one that has left.
+		// Set no deadline after the end of the body. The server then reads in the background to detect disconnects, and
+		// would mistake the timeout for one.
 		if !b.ended {
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(restTimeout)) // the server sets the next one itself
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(unreadBodyTimeout)) // The server sets the next deadline itself.
 		}
 	})
 }
 
-// body knows whether it was read to its end.
-type body struct {
+// trackedBody records whether a request body was read to EOF.
+type trackedBody struct {
 	io.ReadCloser
 
 	ended bool
 }
 
-func (b *body) Read(p []byte) (int, error) {
+func (b *trackedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.ended = b.ended || errors.Is(err, io.EOF)
 	return n, err

@@ -6,8 +6,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// latencies are how long the API's requests took on this node, by method and route.
-func latencies(from prometheus.Gatherer) ([]queries.Latency, error) {
+// gatherLatencies returns this node's histograms of API request durations, by method and route.
+func gatherLatencies(from prometheus.Gatherer) ([]queries.Latency, error) {
 	families, err := from.Gather()
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ func TestLatencies_nameTheRouteWithDelayedAcks(t *testing.T) {
 	t.Parallel()
 	d := newDaemon(t)
 	d.handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/healthz", nil))
-	served, err := latencies(d.Registry)
+	served, err := gatherLatencies(d.Registry)
 	if err != nil || len(served) != 1 {
 		t.Fatalf("latencies() = %v, %v; want those of one route", served, err)
 	}
@@ -27,7 +27,7 @@ func TestLatencies_nameTheRouteWithDelayedAcks(t *testing.T) {
 		took.WithLabelValues("/v1/treatments", "POST", "200").Observe(0.044)
 		took.WithLabelValues("/v1/events", "POST", "200").Observe(float64(i) / 3000)
 	}
-	all, err := latencies(registry)
+	all, err := gatherLatencies(registry)
 	if got := queries.DelayedAcks(all); err != nil || len(got) != 1 || got[0].Route != "POST /v1/treatments" {
 		t.Errorf("findings: %+v, %v; want one about treatments", got, err)
 	}

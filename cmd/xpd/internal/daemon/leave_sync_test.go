@@ -33,25 +33,25 @@ func (a *reluctant) Submit(_ context.Context, o pgcluster.Order) error {
 
 // The PostgreSQL of a removed node is ordered to stop until the order is accepted; an end
 // of xpd ends that, too.
-func TestDaemon_stopForGood(t *testing.T) {
+func TestDaemon_stopPostgresWithRetry(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		refuses, want int
 		took          time.Duration
 	}{
 		"at once":       {0, 1, 0},
-		"the third one": {2, 3, 2 * removalAgain},
-		"never":         {1000, 10, 10 * removalAgain},
+		"the third one": {2, 3, 2 * stopRetryInterval},
+		"never":         {1000, 10, 10 * stopRetryInterval},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				a := &reluctant{refuses: tt.refuses}
 				d := &daemon{agent: a, Options: Options{Node: "n3", Logger: slog.New(slog.DiscardHandler)}}
-				ctx, cancel := context.WithTimeout(t.Context(), 9*removalAgain+removalAgain/2)
+				ctx, cancel := context.WithTimeout(t.Context(), 9*stopRetryInterval+stopRetryInterval/2)
 				defer cancel()
 				began := time.Now()
-				d.stopForGood(ctx, "7")
+				d.stopPostgresWithRetry(ctx, "7")
 				if len(a.orders) != tt.want || time.Since(began) > tt.took {
 					t.Errorf("%d orders in %s, want %d in %s", len(a.orders), time.Since(began), tt.want, tt.took)
 				}

@@ -19,41 +19,41 @@ import (
 )
 
 const (
-	removalCheck = time.Second // between questions to the others whether this node is still a member
-	removalAsk   = 700 * time.Millisecond
-	removalStop  = 10 * time.Second
-	removalAgain = time.Second // between orders to stop that are not accepted
+	removalCheckInterval = time.Second // between checks of whether this node is still a member
+	removalQueryTimeout  = 700 * time.Millisecond
+	stopOrderTimeout     = 10 * time.Second
+	stopRetryInterval    = time.Second // between attempts to stop PostgreSQL
 
-	rememberAgain = 10 * time.Second
+	snapshotRetryInterval = 10 * time.Second
 )
 
-// errRemoved is why a node that is no member any more serves nothing.
+// errRemoved is the reason why a removed node serves no requests.
 var errRemoved = errors.New("this node was removed from the cluster; its data can be deleted")
 
-// membership brings what the members have agreed on to the parts of this node.
+// membership shares the latest Raft state and this node's removal status with the node's components.
 type membership struct {
 	removed atomic.Bool
-	agreed  atomic.Pointer[failover.State] // nil: what this node knows of it is not read yet
-	compare sync.Once                      // of the command line with what was agreed on
+	state   atomic.Pointer[failover.State] // nil until the stored state has been read
+	compare sync.Once                      // compares --cluster with the Raft state
 }
 
-// banned reports whether id is known to be no member any more. Nobody gets in before this
-// node has read what it knows, milliseconds after it has begun to listen.
-func (m *membership) banned(id pgcluster.NodeID) bool {
-	s := m.agreed.Load()
+// isBanned reports whether id was removed from the cluster. It bans every node until the stored state has been read,
+// which happens milliseconds after the node starts listening.
+func (m *membership) isBanned(id pgcluster.NodeID) bool {
+	s := m.state.Load()
 	return s == nil || s.Removed(id)
 }
 
-// remember sees that this node knows the removed ones as soon as it starts again: of what
-// is only in the log it hears from the others that it counts. kept is what it knew as it
-// started, before it heard of more.
-func (d *daemon) remember(ctx context.Context, kept []pgcluster.NodeID) error {
+// persistRemovals takes a Raft snapshot whenever the list of removed members changes, so that this node knows the list
+// immediately after a restart. Entries that are only in the log take effect only after other nodes confirm that they
+// are committed. persisted is the list that the node knew at startup.
+func (d *daemon) persistRemovals(ctx context.Context, persisted []pgcluster.NodeID) error {
 	for {
 		state, index := d.raft.State()
 		changed := d.raft.Changed(index)
-		if !slices.Equal(state.Gone, kept) {
+		if !slices.Equal(state.Gone, persisted) {
 			if err := d.raft.Snapshot(); err == nil {
-				kept = state.Gone
+				persisted = state.Gone
 			} else {
 				d.Logger.InfoContext(ctx, "removed members are in the log only, will retry", "error", err)
 			}
@@ -62,37 +62,36 @@ func (d *daemon) remember(ctx context.Context, kept []pgcluster.NodeID) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-time.After(rememberAgain):
+		case <-time.After(snapshotRetryInterval):
 		}
 	}
 }
 
-// plannedPause is how much longer a request may wait that comes during an upgrade, so that its pause is no error.
-// Its bound leaves their answers within writeTimeout.
+// plannedPause returns the extra time that a request may wait during a major upgrade, so that the planned pause causes
+// no errors. The cap keeps responses within writeTimeout.
 func (m *membership) plannedPause() time.Duration {
-	if s := m.agreed.Load(); s != nil {
+	if s := m.state.Load(); s != nil {
 		return min(s.PlannedPause(), 45*time.Second)
 	}
 	return 0
 }
 
-// follow applies each agreed state as soon as it is applied on this node: which nodes
-// the pools connect to and where they point, which nodes their client knows, and how
-// PostgreSQL is configured.
-func (d *daemon) follow(ctx context.Context) error {
+// followState passes each new Raft state to the node's components: the members and the primary to the pools, the
+// members to the node client, and the configuration to the agent. It also detects a restore and this node's removal.
+func (d *daemon) followState(ctx context.Context) error {
 	restored, served := d.Restored, false
 	for !d.membership.removed.Load() {
 		state, index := d.raft.State()
 		changed := d.raft.Changed(index)
 		if state.Restored > restored && served {
 			d.pools.Retarget(pool.Target{Node: state.Primary.Node, Epoch: state.Primary.Epoch})
-			_ = d.raft.Snapshot() // or the next start passes through here again
+			_ = d.raft.Snapshot() // Without a snapshot, the next start would replay the restore and end here again.
 			return &RestoredError{state.Restored}
 		}
 		restored = max(restored, state.Restored)
 		open := state.Primary.Access == failover.AccessOpen && state.Restored == restored
 		served = served || open
-		d.membership.agreed.Store(&state)
+		d.membership.state.Store(&state)
 		if len(state.Members) > 0 {
 			d.membership.compare.Do(func() { d.compareMembers(ctx, state) })
 			d.nodes.SetMembers(state.Members)
@@ -108,8 +107,8 @@ func (d *daemon) follow(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-changed:
-		case <-time.After(removalCheck):
-			if d.missed(state) && d.wasRemoved(ctx, state, index, changed) {
+		case <-time.After(removalCheckInterval):
+			if d.mayBeRemoved(state) && d.wasRemoved(ctx, state, index, changed) {
 				return d.leave(ctx, state)
 			}
 		}
@@ -118,7 +117,7 @@ func (d *daemon) follow(ctx context.Context) error {
 	return nil
 }
 
-// compareMembers tells of a command line that does not say what was agreed on.
+// compareMembers logs a message if --cluster differs from the members in the Raft state.
 func (d *daemon) compareMembers(ctx context.Context, s failover.State) {
 	if d.raft.Fresh() {
 		return
@@ -129,27 +128,27 @@ func (d *daemon) compareMembers(ctx context.Context, s failover.State) {
 	}
 }
 
-// missed reports whether there is reason to ask whether this node is still a member:
-// it is not in the state, or hears no leader that could tell.
-func (d *daemon) missed(s failover.State) bool {
+// mayBeRemoved reports whether this node should ask its peers if it is still a member: it is missing from the state, or
+// it has no Raft leader that would send a removal.
+func (d *daemon) mayBeRemoved(s failover.State) bool {
 	_, member := s.Member(d.Node)
 	return len(s.Members) > 0 && (!member || d.raft.Leader() == "")
 }
 
-// wasRemoved is askRemoved with a bound on its time.
+// wasRemoved calls askPeersIfRemoved with a timeout.
 func (d *daemon) wasRemoved(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
-	ctx, cancel := context.WithTimeout(ctx, removalAsk)
+	ctx, cancel := context.WithTimeout(ctx, removalQueryTimeout)
 	defer cancel()
-	return d.askRemoved(ctx, s, index, changed)
+	return d.askPeersIfRemoved(ctx, s, index, changed)
 }
 
-// askRemoved reports whether a member has applied what this node has, or more, and
-// knows this node as no member. States are ordered: so it was one and is one no more,
-// even if the entry that removed it never got here.
-// It asks all at once, and gives up as soon as changed is closed: what this node serves
-// from must not wait for nodes that are lost.
-func (d *daemon) askRemoved(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
-	answers := make(chan bool, len(s.Members)) // room for all: nobody waits for a reader that has gone
+// askPeersIfRemoved reports whether a peer that has applied at least index no longer lists this node as a member.
+// Because states are ordered, that proves the removal even if its log entry never reached this node.
+//
+// It queries all peers concurrently, and gives up when changed is closed, because applying a new state must not wait
+// for unreachable nodes.
+func (d *daemon) askPeersIfRemoved(ctx context.Context, s failover.State, index uint64, changed <-chan struct{}) bool {
+	answers := make(chan bool, len(s.Members)) // Buffered so that no goroutine blocks after an early return.
 	asked := 0
 	for _, m := range s.Members {
 		if m.ID == d.Node {
@@ -174,8 +173,7 @@ func (d *daemon) askRemoved(ctx context.Context, s failover.State, index uint64,
 	return false
 }
 
-// knowsRemoval reports whether the node that answered as who knows that self is no member any
-// more.
+// knowsRemoval reports whether a peer's identity, who, shows that self is no longer a member.
 func knowsRemoval(self pgcluster.NodeID, system string, index uint64, who pgcluster.Identity) bool {
 	if who.Cluster != system || who.Applied < index || len(who.Members) == 0 {
 		return false
@@ -183,8 +181,7 @@ func knowsRemoval(self pgcluster.NodeID, system string, index uint64, who pgclus
 	return !slices.Contains(who.Members, self)
 }
 
-// leave ends this node's part in the cluster: its PostgreSQL is stopped and nothing is
-// served. It returns when ctx ends.
+// leave stops PostgreSQL and all serving after this node was removed. It returns when ctx ends.
 func (d *daemon) leave(ctx context.Context, s failover.State) error {
 	d.membership.removed.Store(true)
 	d.Logger.ErrorContext(ctx, "this node was removed from the cluster: PostgreSQL is stopped and nothing is served; "+
@@ -193,14 +190,14 @@ func (d *daemon) leave(ctx context.Context, s failover.State) error {
 	t.Open = false
 	d.pools.Retarget(t)
 	d.pools.SetMembers(nil)
-	d.stopForGood(ctx, cmp.Or(d.agent.Report().SystemID, s.SystemID)) // it may have missed an upgrade
+	d.stopPostgresWithRetry(ctx, cmp.Or(d.agent.Report().SystemID, s.SystemID)) // This node may have missed an upgrade that changed the system ID.
 	<-ctx.Done()
 	return nil
 }
 
-// stopForGood orders the local PostgreSQL to stop until the agent has accepted that, or ctx
-// ends: its disk may be full, or an order of before may just have been newer.
-func (d *daemon) stopForGood(ctx context.Context, system string) {
+// stopPostgresWithRetry repeats the stop order until the agent accepts it or ctx ends. The order can fail if the disk
+// is full or if another order has just superseded it.
+func (d *daemon) stopPostgresWithRetry(ctx context.Context, system string) {
 	for ctx.Err() == nil {
 		err := d.stopPostgres(ctx, system)
 		if err == nil {
@@ -209,14 +206,14 @@ func (d *daemon) stopForGood(ctx context.Context, system string) {
 		d.Logger.ErrorContext(ctx, "PostgreSQL was not stopped, will retry", "error", err)
 		select {
 		case <-ctx.Done():
-		case <-time.After(removalAgain):
+		case <-time.After(stopRetryInterval):
 		}
 	}
 }
 
-// stopPostgres orders the local agent to stop, as the newest order there is.
+// stopPostgres sends the local agent a stop order with a stamp that is newer than all earlier orders.
 func (d *daemon) stopPostgres(ctx context.Context, system string) error {
-	ctx, cancel := context.WithTimeout(ctx, removalStop)
+	ctx, cancel := context.WithTimeout(ctx, stopOrderTimeout)
 	defer cancel()
 	now, done := context.WithCancel(ctx)
 	done()
@@ -232,9 +229,9 @@ func (d *daemon) stopPostgres(ctx context.Context, system string) error {
 	return nil
 }
 
-// unlessRemoved refuses at once what only a member can answer, so that clients go on
-// to the next node. What tells how this node is stays.
-func (d *daemon) unlessRemoved(next http.Handler) http.Handler {
+// rejectIfRemoved is middleware that makes a removed node reject API requests immediately, so that clients try the next
+// node. The routes that describe the node itself stay available.
+func (d *daemon) rejectIfRemoved(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !d.membership.removed.Load() || !strings.HasPrefix(r.URL.Path, "/v1/") || strings.HasPrefix(r.URL.Path, "/v1/node/") {
 			next.ServeHTTP(w, r)
@@ -244,6 +241,6 @@ func (d *daemon) unlessRemoved(next http.Handler) http.Handler {
 			Kind:   problem.Kind{Slug: "removed", Title: "The node is no part of the cluster any more", Status: http.StatusServiceUnavailable},
 			Detail: errRemoved.Error(),
 		}
-		_ = p.Write(w) // the client has gone: nobody is left to tell
+		_ = p.Write(w) // A write error means that the client has disconnected.
 	})
 }

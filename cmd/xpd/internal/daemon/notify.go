@@ -1,32 +1,31 @@
 package daemon
 
 import (
-	"context"
 	"path/filepath"
 
-	"github.com/xpd-platform/xpd/experiment/pgstore"
 	"github.com/xpd-platform/xpd/failover"
 	clusterapi "github.com/xpd-platform/xpd/failover/httpapi"
 	"github.com/xpd-platform/xpd/notify"
 	"github.com/xpd-platform/xpd/notify/courier"
 	"github.com/xpd-platform/xpd/pgcluster"
-	"github.com/xpd-platform/xpd/report/lookout"
 )
 
-// newCourier returns what tells people. It is a chore that cannot be the primary's alone: it has
-// most to say when there is none.
-func newCourier(d *daemon) *courier.Courier {
+// newDispatcher returns the dispatcher of notifications. It runs on every node, outside the task runner, because
+// notifications matter most when there is no primary.
+func newDispatcher(d *daemon) *courier.Courier {
 	keys := courier.Keys(d.Keys)
 	return courier.New(courier.Options{
 		Self: d.Node, Cluster: d.NotifyAs, Receivers: d.Notify, File: filepath.Join(d.Dir, "notify.json"),
-		Sight: func() (notify.Sight, []pgcluster.NodeID, bool) { return sightOf(d) },
-		Ask:   d.nodes.NotifyStatus, Send: keys.Send, Check: keys.Check, Logger: d.Logger,
+		Sight: func() (notify.Sight, []pgcluster.NodeID, bool) { return observeCluster(d) },
+		Ask:   d.nodes.NotifyStatus, Send: keys.Send, Check: keys.Check, Warn: keys.Warn, Logger: d.Logger,
 	})
 }
 
-func sightOf(d *daemon) (sight notify.Sight, others []pgcluster.NodeID, member bool) {
+// observeCluster returns the observation that notifications are based on, the IDs of the other members, and whether
+// this node is a member.
+func observeCluster(d *daemon) (sight notify.Sight, others []pgcluster.NodeID, member bool) {
 	s, _ := d.raft.State()
-	if len(s.Members) == 0 && !d.Join { // as after a start without a majority
+	if len(s.Members) == 0 && !d.Join { // for example, after a start without a majority
 		s.Members = d.Members
 	}
 	v := d.controller.View()
@@ -44,12 +43,4 @@ func sightOf(d *daemon) (sight notify.Sight, others []pgcluster.NodeID, member b
 		}
 	}
 	return sight, others, len(others) < len(s.Members) && !d.membership.removed.Load()
-}
-
-// lookOut tells of experiments.
-func lookOut(ctx context.Context, c chores) error {
-	return lookout.Run(ctx, lookout.Options{
-		Experiments: c.service.Store.Experiments, Versions: pgstore.NewPast(c.service.Store).Versions, Report: c.service.Reporter.Report,
-		Here: c.here, Tell: c.courier.Tell, Logger: c.Logger, Registry: c.Registry,
-	})
 }

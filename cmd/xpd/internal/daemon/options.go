@@ -14,56 +14,55 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// Options configures one daemon. Settings of PostgreSQL, where its data is, and what is
-// false may be left out; Logger and Registry may not, so that several daemons fit in one
-// process.
+// Options configures one daemon. The PostgreSQL settings, the data directory and the boolean options are optional.
+// Logger and Registry are required and have no global default, so that several daemons can run in one process.
 type Options struct {
 	Node    pgcluster.NodeID
-	Members []pgcluster.Member // of the whole cluster at its first start, sorted by name
-	Join    bool               // a cluster that exists: of Members only the node itself counts
+	Members []pgcluster.Member // all nodes at the cluster's first start, sorted by name
+	Join    bool               // join an existing cluster; only this node's entry in Members is used
 	Dir     string
-	// Replaced is the folder of this node that is lost for good, by the name that a refusal
-	// told; "": none is.
+	// Replaced names this node's permanently lost directory, as reported by a refused start. It is empty if no
+	// directory is being replaced.
 	Replaced string
 	Secret   pgcluster.Secret // shared by all nodes
 
-	Keys string // the file with those of other systems
-	// Restored is the least that failover.State.Restored is known to be: see [RestoredError].
+	Keys string // path of the credentials file for other systems
+	// Restored is a known lower bound of failover.State.Restored; see [RestoredError].
 	Restored uint64
 
 	PGBin        string
 	PGMajor      int // see agent.Options
 	PGUntried    bool
-	PGUser       string // runs PostgreSQL when xpd is root
+	PGUser       string // OS user for PostgreSQL when xpd runs as root
 	PGSettings   map[string]string
-	HostShare    int    // how many nodes this host has; 0 is 1
+	HostShare    int    // number of nodes on this host; 0 means 1
 	PGData       string // PGDATA, if it is not in Dir
-	Adopt        bool   // take PGData over: it was set up without xpd
-	StopPostgres bool   // on exit; otherwise PostgreSQL runs on, to be adopted
+	Adopt        bool   // take over PGData, which was set up without xpd
+	StopPostgres bool   // stop PostgreSQL on exit; otherwise the next xpd adopts the running server
 
 	ForbidPrograms  *bool // see agent.Options
 	BeginForbidding bool
 
 	Fence        FenceMode
-	FenceCommand []string // runs "xpd fence"; none: there is no fence
+	FenceCommand []string // command line of "xpd fence"; empty disables the fence helper
 
-	TLSDir      string // folder of this node's certificate; "": nothing is encrypted
-	TokenFile   string // tokens of services and people; "": nobody is asked for one
-	Unprotected bool   // allow addresses other than loopback without both
-	// HostNames are the cluster's beside those of its members, such as a balancer's: without
-	// tokens no other is answered.
+	TLSDir      string // directory of this node's certificate; "" disables TLS
+	TokenFile   string // tokens of services and users; "" disables authentication
+	Unprotected bool   // allow non-loopback addresses even if TLS or tokens are missing
+	// HostNames lists names of the cluster in addition to the members' hosts, such as a load balancer's. Without
+	// tokens, the node rejects requests for unknown host names.
 	HostNames []string
-	// Origins are those of pages in browsers that may ask for treatments and report.
+	// Origins lists the origins of browser clients that may request treatments and send events (CORS).
 	Origins []string
-	// PageProxy and PageRate are those of access.Options.
+	// PageProxy and PageRate configure the limits for browser clients; see access.Options.
 	PageProxy *access.Proxy
 	PageRate  int
-	// Proxy has people sign in before they come to the console; nil: tokens do for them, too.
+	// Proxy is the sign-in proxy in front of the console. If it is nil, console users sign in with tokens.
 	Proxy *access.Proxy
-	// HealthListen is an address for load balancers and Prometheus alone, without tokens;
-	// "": there is none.
+	// HealthListen is an optional extra address that serves health checks and metrics without tokens, for load
+	// balancers and Prometheus.
 	HealthListen string
-	Reload       <-chan os.Signal // asks to read TLS files again; nil: nobody does
+	Reload       <-chan os.Signal // triggers a reload of the TLS files; may be nil
 
 	Notify   []notify.Receiver
 	NotifyAs string // the cluster's name in messages
@@ -76,15 +75,15 @@ type Options struct {
 	Registry *prometheus.Registry
 }
 
-// Bounds of a cluster. One node with a PostgreSQL has nobody to be durable on.
+// Limits of a cluster's size. A single data node would have no standby to make commits durable.
 const (
-	minData    = 2
-	maxData    = 7
-	maxMembers = 9 // each votes in Raft
+	minDataNodes = 2
+	maxDataNodes = 7
+	maxMembers   = 9 // every member votes in Raft
 )
 
-// checkSize refuses clusters that could not keep the promises. Of a cluster that
-// exists package failover sees to that.
+// checkSize rejects a new cluster whose size could not provide the guarantees. Package failover enforces the limits for
+// an existing cluster.
 func (o Options) checkSize() error {
 	if o.Join {
 		return nil
@@ -95,15 +94,15 @@ func (o Options) checkSize() error {
 			data++
 		}
 	}
-	if data < minData || data > maxData || len(o.Members) > maxMembers {
+	if data < minDataNodes || data > maxDataNodes || len(o.Members) > maxMembers {
 		return fmt.Errorf("a cluster of %d node(s), %d of them with a PostgreSQL: want %d to %d with one, and at most %d in all",
-			len(o.Members), data, minData, maxData, maxMembers)
+			len(o.Members), data, minDataNodes, maxDataNodes, maxMembers)
 	}
 	return nil
 }
 
-// self returns the member that this daemon is.
-func (o Options) self() (pgcluster.Member, error) {
+// findSelf returns this node's entry in Members, and checks that its address may be served.
+func (o Options) findSelf() (pgcluster.Member, error) {
 	i := slices.IndexFunc(o.Members, func(m pgcluster.Member) bool { return m.ID == o.Node })
 	if i < 0 {
 		return pgcluster.Member{}, fmt.Errorf("node %s is not in the cluster definition", o.Node)

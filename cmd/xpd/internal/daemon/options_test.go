@@ -34,7 +34,7 @@ func TestOptions_self(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = Options{Node: pgcluster.NodeID(tt.node), Members: members, TLSDir: tt.tls, TokenFile: tt.tokens, Unprotected: tt.unprotected}.self()
+			_, err = Options{Node: pgcluster.NodeID(tt.node), Members: members, TLSDir: tt.tls, TokenFile: tt.tokens, Unprotected: tt.unprotected}.findSelf()
 			switch {
 			case tt.wantErr == "" && err != nil:
 				t.Errorf("self() = %v, want nil", err)
@@ -74,7 +74,7 @@ func TestOptions_checkSize(t *testing.T) {
 	}
 }
 
-func TestOutvoted(t *testing.T) {
+func TestKnowsRemoval(t *testing.T) {
 	t.Parallel()
 	without := pgcluster.Identity{Node: "n1", Cluster: "7", Applied: 20, Members: []pgcluster.NodeID{"n1", "n2"}}
 	with := without

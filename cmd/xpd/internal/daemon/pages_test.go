@@ -19,7 +19,7 @@ import (
 )
 
 // Pages get half of the places, and give way to servers but never the other way round.
-func TestConnLimiter_pages(t *testing.T) {
+func TestConnLimiter_browserClients(t *testing.T) {
 	t.Parallel()
 	c := newLimited(t, 8)
 	for _, name := range []string{"s1", "s2"} {
@@ -28,12 +28,12 @@ func TestConnLimiter_pages(t *testing.T) {
 	}
 	for _, name := range []string{"p1", "p2", "p3", "p4"} {
 		c.comes(name, addrOne, "")
-		c.shows(name, rankPage, "", true)
+		c.shows(name, rankBrowser, "", true)
 	}
 	c.comes("p5", addrOne, "")
-	c.shows("p5", rankPage, "", false)
+	c.shows("p5", rankBrowser, "", false)
 	c.ends("p1", http.StateIdle)
-	c.shows("p5", rankPage, "p1", true)
+	c.shows("p5", rankBrowser, "p1", true)
 	c.ends("p5", http.StateIdle)
 	c.comes("s3", addrOne, "")
 	c.was("s3", rankService)
@@ -61,10 +61,10 @@ func TestListener_slowBodies(t *testing.T) {
 		page *access.Page
 		body string
 		want time.Duration
-	}{{&access.Page{}, "{", pageTimeout}, {nil, "{", readTimeout}, {&access.Page{}, "{}", 15 * time.Second}} {
+	}{{&access.Page{}, "{", browserBodyTimeout}, {nil, "{", readTimeout}, {&access.Page{}, "{}", 15 * time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			ln, start, took := make(pipes), time.Now(), make(chan time.Duration)
-			l := listener{ln: ln, most: 8, handler: func() http.Handler {
+			l := listener{ln: ln, maxConns: 8, handler: func() http.Handler {
 				return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					admit(r.Context(), access.Principal{Page: tt.page})
 					if _, err := io.ReadAll(r.Body); err == nil {

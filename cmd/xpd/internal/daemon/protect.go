@@ -22,8 +22,8 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// unprotected returns what keeps unauthenticated callers out and is not there.
-func (o Options) unprotected() []string {
+// missingProtection lists which of the flags for TLS and tokens are not set.
+func (o Options) missingProtection() []string {
 	var missing []string
 	if o.TLSDir == "" {
 		missing = append(missing, "--tls-dir (xpd certs makes the files)")
@@ -34,34 +34,34 @@ func (o Options) unprotected() []string {
 	return missing
 }
 
-// checkExposed refuses to serve others than this host unless callers authenticate.
+// checkExposed rejects a non-loopback address without TLS and tokens, unless Unprotected is set.
 func (o Options) checkExposed(self pgcluster.Member) error {
-	missing := o.unprotected()
-	if o.Unprotected || len(missing) == 0 || loopback(self.Host) {
+	missing := o.missingProtection()
+	if o.Unprotected || len(missing) == 0 || isLoopback(self.Host) {
 		return nil
 	}
 	return fmt.Errorf("%s would serve %s to everybody who reaches it: give it %s, use a loopback address, or --unprotected on a network that you trust",
 		o.Node, self.Host, strings.Join(missing, " and "))
 }
 
-func loopback(host string) bool {
+func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
 }
 
-// protection is what keeps unauthenticated callers out.
+// protection holds the node's TLS and authentication state.
 type protection struct {
-	certs  *certs.Store   // nil: nothing is encrypted
-	tokens *access.Tokens // nil: nobody is asked for a token
+	certs  *certs.Store   // nil if TLS is disabled
+	tokens *access.Tokens // nil if no tokens are required
 	guard  *access.Guard
 
-	sessions *session.Store // of the console
+	sessions *session.Store // console sessions
 
-	dropReplaced func(context.Context) error // with tokens
+	dropReplaced func(context.Context) error // set only if tokens are required
 }
 
-// protect reads this node's certificate and the tokens that it accepts.
-func (d *daemon) protect(ctx context.Context) (err error) {
+// initProtection loads this node's certificate and tokens, and creates the access guard and the session store.
+func (d *daemon) initProtection(ctx context.Context) (err error) {
 	if err := d.checkHostNames(); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (d *daemon) protect(ctx context.Context) (err error) {
 	if d.Proxy != nil && d.TokenFile == "" {
 		return errors.New("--sign-in-proxy needs --tokens: without them everybody may do everything, whoever they are")
 	}
-	if missing := d.unprotected(); len(missing) > 0 && !loopback(d.self.Host) {
+	if missing := d.missingProtection(); len(missing) > 0 && !isLoopback(d.self.Host) {
 		d.Logger.WarnContext(ctx, "this node is unprotected: anyone who reaches it can change experiments and the cluster",
 			"address", d.self.Host, "missing", strings.Join(missing, ", "))
 	}
@@ -90,31 +90,31 @@ func (d *daemon) protect(ctx context.Context) (err error) {
 		if d.tokens, err = access.Open(d.TokenFile, d.Logger); err != nil {
 			return fmt.Errorf("--tokens: %w", err)
 		}
-		d.tokens.Follow(func() *pgcluster.Roster { return d.raft.Roster() }) // which is opened later
+		d.tokens.Follow(func() *pgcluster.Roster { return d.raft.Roster() }) // d.raft is opened later.
 		d.dropReplaced = func(ctx context.Context) error { return clusterapi.DropReplaced(ctx, d.clusterOptions()) }
 	}
 	d.guard = access.New(access.Options{
 		Tokens: d.tokens, NodeToken: d.Secret.Password(pgcluster.PasswordNode), RequireNodeCert: d.certs != nil,
 		SigningSecret: d.Secret, SignIn: d.Proxy, PageProxy: d.PageProxy, PageRate: d.PageRate,
-		Banned: d.membership.banned, Called: d.called, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
+		Banned: d.membership.isBanned, Called: d.isKnownHostName, Origins: d.Origins, Admit: admit, Logger: d.Logger, Registry: d.Registry,
 	})
 	d.sessions, err = openSessions(ctx, d)
 	return err
 }
 
-// called reports whether the nodes of the cluster are asked by name: a node that joins
-// knows the others' only since they have agreed, and a certificate may be good for more.
-func (d *daemon) called(name string) bool {
+// isKnownHostName reports whether name is a valid host name for the cluster. Besides the flags, it checks the Raft
+// state, where a joining node learns its peers' names, and the certificate, which may list more names.
+func (d *daemon) isKnownHostName(name string) bool {
 	same := func(other string) bool { return strings.EqualFold(name, other) }
 	hosts := func(m pgcluster.Member) bool { return same(m.Host) }
-	agreed := d.membership.agreed.Load()
+	agreed := d.membership.state.Load()
 	return slices.ContainsFunc(d.HostNames, same) || slices.ContainsFunc(d.Members, hosts) ||
 		agreed != nil && slices.ContainsFunc(agreed.Members, hosts) ||
 		d.certs != nil && d.certs.GoodFor(name)
 }
 
-// checkHostNames refuses names that no request could be found to be for, and none at all,
-// which would be any request that leaves it out.
+// checkHostNames rejects names that could never match a request, and the empty name, which would match every request
+// without a host.
 func (o Options) checkHostNames() error {
 	for _, name := range o.HostNames {
 		if name == "" || strings.ContainsAny(name, ":/ ") || strings.HasSuffix(name, ".") {
@@ -124,7 +124,7 @@ func (o Options) checkHostNames() error {
 	return nil
 }
 
-// openCerts reads the TLS folder and checks what the other nodes will check.
+// openCerts loads the TLS directory and checks the node name and host in the certificate, as the other nodes will.
 func openCerts(o Options, self pgcluster.Member) (*certs.Store, error) {
 	s, err := certs.Open(o.TLSDir, o.Logger)
 	if err != nil {
@@ -145,15 +145,15 @@ func openCerts(o Options, self pgcluster.Member) (*certs.Store, error) {
 	return s, nil
 }
 
-// trust is what this node shows the others; nil: it speaks plain HTTP.
-func (p *protection) trust() func() *tls.Config {
+// clientTLS returns the source of the TLS configuration for connections to other nodes, or nil without TLS.
+func (p *protection) clientTLS() func() *tls.Config {
 	if p.certs == nil {
 		return nil
 	}
 	return p.certs.NodeClientConfig
 }
 
-// serverTLS is for HTTP to this node; nil: in plain.
+// serverTLS returns the TLS configuration of the HTTP server, or nil without TLS.
 func (p *protection) serverTLS() *tls.Config {
 	if p.certs == nil {
 		return nil
@@ -161,7 +161,7 @@ func (p *protection) serverTLS() *tls.Config {
 	return p.certs.ServerConfig()
 }
 
-// raftTLS is for Raft; nil: every caller is believed to be a node.
+// raftTLS returns the TLS configuration for Raft. Without TLS it returns nil, and Raft trusts every caller.
 func (d *daemon) raftTLS() *raftstore.TLS {
 	if d.certs == nil {
 		return nil
@@ -170,9 +170,10 @@ func (d *daemon) raftTLS() *raftstore.TLS {
 }
 
 // mayConnect reports whether the node id may open connections to this one.
-func (d *daemon) mayConnect(id pgcluster.NodeID) bool { return !d.membership.banned(id) }
+func (d *daemon) mayConnect(id pgcluster.NodeID) bool { return !d.membership.isBanned(id) }
 
-// revocationWatch returns what closes connections that would not be let in any more; nil: nothing does.
+// revocationWatch returns a function that watches a connection and closes it once its certificate would be rejected. It
+// returns nil without TLS.
 func (d *daemon) revocationWatch() func(net.Conn, []*x509.Certificate) func() {
 	if d.certs == nil {
 		return nil
@@ -180,8 +181,8 @@ func (d *daemon) revocationWatch() func(net.Conn, []*x509.Certificate) func() {
 	return func(conn net.Conn, peer []*x509.Certificate) func() { return d.certs.Hold(conn, peer, d.mayConnect) }
 }
 
-// followFiles returns the stages that follow the files.
-func (p *protection) followFiles(o Options) []stage {
+// reloadStages returns the stages that keep the certificates and tokens current.
+func (p *protection) reloadStages(o Options) []stage {
 	var all []stage
 	if p.certs != nil {
 		all = append(all, stage{"certificates", p.certs.Run})
@@ -190,14 +191,14 @@ func (p *protection) followFiles(o Options) []stage {
 		all = append(all, stage{"tokens", p.tokens.Run}, stage{"replaced tokens", p.dropReplaced})
 	}
 	if o.Reload != nil {
-		all = append(all, stage{"reload", func(ctx context.Context) error { return p.reload(ctx, o) }})
+		all = append(all, stage{"reload", func(ctx context.Context) error { return p.reloadOnSignal(ctx, o) }})
 	}
 	return all
 }
 
-// reload reads the TLS files when it is asked for, and says what became of it. Both
-// those and the tokens are followed anyway.
-func (p *protection) reload(ctx context.Context, o Options) error {
+// reloadOnSignal reloads the TLS files on each signal from o.Reload and logs the result. Certificates and tokens are
+// also reloaded automatically.
+func (p *protection) reloadOnSignal(ctx context.Context, o Options) error {
 	for {
 		select {
 		case <-ctx.Done():

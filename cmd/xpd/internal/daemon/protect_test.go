@@ -28,14 +28,14 @@ func TestOptions_hostNames(t *testing.T) {
 	want := func(when string, names ...string) {
 		t.Helper()
 		for _, name := range []string{"db1.example", "DB1.example", "lb.example", "pool", "db2.example", "n1.example", "evil.example", ""} {
-			if got := d.called(name); got != slices.Contains(names, name) {
+			if got := d.isKnownHostName(name); got != slices.Contains(names, name) {
 				t.Errorf("%s: called(%q) = %v", when, name, got)
 			}
 		}
 	}
 	said := []string{"db1.example", "DB1.example", "lb.example", "pool"}
 	want("at first", said...)
-	d.membership.agreed.Store(&failover.State{Members: []pgcluster.Member{{ID: "n1", Host: "db1.example"}, {ID: "n2", Host: "db2.example"}}})
+	d.membership.state.Store(&failover.State{Members: []pgcluster.Member{{ID: "n1", Host: "db1.example"}, {ID: "n2", Host: "db2.example"}}})
 	want("once they have agreed", append(said, "db2.example")...)
 	d.certs = store
 	want("with a certificate", append(said, "db2.example", "n1.example")...)
@@ -65,7 +65,7 @@ func TestReload(t *testing.T) {
 	p := protection{certs: store}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { done <- p.reload(ctx, o) }()
+	go func() { done <- p.reloadOnSignal(ctx, o) }()
 	ask := func(want string) {
 		t.Helper()
 		reload <- syscall.SIGHUP

@@ -10,8 +10,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/queries"
 )
 
-// queries are what would make the statements of this node's own PostgreSQL faster.
-func (d *daemon) queries(ctx context.Context) (queries.Report, error) {
+// analyzeQueries returns findings about how to speed up the statements of the local PostgreSQL.
+func (d *daemon) analyzeQueries(ctx context.Context) (queries.Report, error) {
 	local, ok := d.agent.(interface {
 		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
 	})
@@ -22,7 +22,7 @@ func (d *daemon) queries(ctx context.Context) (queries.Report, error) {
 	if err != nil {
 		return report, err
 	}
-	taken, err := latencies(d.Registry)
+	taken, err := gatherLatencies(d.Registry)
 	report.Node = d.Node
 	report.Findings = append(report.Findings, queries.DelayedAcks(taken)...)
 	return report, err

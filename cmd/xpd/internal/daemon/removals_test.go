@@ -11,7 +11,7 @@ import (
 )
 
 // No node gets in before the removed ones are known; at a first start there are none.
-func TestMembership_banned(t *testing.T) {
+func TestMembership_isBanned(t *testing.T) {
 	t.Parallel()
 	var m membership
 	for _, step := range []struct {
@@ -23,15 +23,15 @@ func TestMembership_banned(t *testing.T) {
 		{"a first start", &failover.State{}, false, false},
 		{"n4 was removed", &failover.State{Members: []pgcluster.Member{{ID: "n2"}}, Gone: []pgcluster.NodeID{"n4"}}, false, true},
 	} {
-		m.agreed.Store(step.agreed)
-		if n2, n4 := m.banned("n2"), m.banned("n4"); n2 != step.n2 || n4 != step.n4 {
+		m.state.Store(step.agreed)
+		if n2, n4 := m.isBanned("n2"), m.isBanned("n4"); n2 != step.n2 || n4 != step.n4 {
 			t.Errorf("%s: banned(n2) = %v, banned(n4) = %v, want %v and %v", step.what, n2, n4, step.n2, step.n4)
 		}
 	}
 }
 
 // A removal that is applied before anybody looks is kept, too.
-func TestDaemon_remember_removedMeanwhile(t *testing.T) {
+func TestDaemon_persistRemovals_removedMeanwhile(t *testing.T) {
 	t.Parallel()
 	d := newDaemon(t)
 	known, _ := d.raft.State()
@@ -47,10 +47,10 @@ func TestDaemon_remember_removedMeanwhile(t *testing.T) {
 		}
 		return err == nil
 	})
-	d.membership.agreed.Store(&removed) // follow was first
+	d.membership.state.Store(&removed) // follow was first
 	ctx, cancel := canceled(t)
 	ended := make(chan error, 1)
-	go func() { ended <- d.remember(ctx, known.Gone) }()
+	go func() { ended <- d.persistRemovals(ctx, known.Gone) }()
 	eventually(t, "a snapshot", func() bool {
 		found, err := filepath.Glob(filepath.Join(d.Dir, "raft", "snapshots", "*", "state.bin"))
 		return err == nil && len(found) > 0

@@ -11,11 +11,11 @@ import (
 	"github.com/xpd-platform/xpd/tuning/activity"
 )
 
-// requestSeconds is how far back the figures of requests go.
+// requestSeconds is the length of the window of request statistics, in seconds.
 const requestSeconds = 10
 
-// requestTimes are upper bounds of how long requests take; what takes longer counts as the last.
-var requestTimes = func() [45]time.Duration { //nolint:gochecknoglobals // a constant table
+// latencyBuckets are the upper bounds of the latency histogram. Slower requests count in the last bucket.
+var latencyBuckets = func() [45]time.Duration { //nolint:gochecknoglobals // a constant table
 	var all [45]time.Duration
 	for i, d := 0, 100*time.Microsecond; i < len(all); i++ {
 		all[i] = d
@@ -24,35 +24,35 @@ var requestTimes = func() [45]time.Duration { //nolint:gochecknoglobals // a con
 	return all
 }()
 
-// requests counts how long requests about units take and how many fail, for the trials of
-// settings and for pgctl top. It is on the way of every request, so there is no lock.
-type requests struct {
-	seconds [requestSeconds + 1]second // the one that begins is emptied first
+// requestStats records the latency and failures of unit requests, for settings trials and pgctl top. It is lock-free
+// because it is on the path of every request.
+type requestStats struct {
+	seconds [requestSeconds + 1]secondStats // ring buffer; a slot is cleared when its second begins
 
-	underWay atomic.Int64
+	inFlight atomic.Int64
 }
 
-type second struct {
-	at     atomic.Int64 // in seconds since 1970
+type secondStats struct {
+	at     atomic.Int64 // Unix time in seconds
 	failed atomic.Int64
-	took   [len(requestTimes)]atomic.Int64
+	took   [len(latencyBuckets)]atomic.Int64
 }
 
-// ofUnits reports whether a route or path is one that people's pages wait for.
-func ofUnits(path string) bool {
+// isUnitRoute reports whether a route or path serves treatments, exposures or events, which end users wait for.
+func isUnitRoute(path string) bool {
 	begins := func(prefix string) bool { return strings.HasPrefix(path, prefix) }
 	return slices.ContainsFunc([]string{"/v1/treatments", "/v1/exposures", "/v1/events", "/ofrep/v1/evaluate"}, begins)
 }
 
-// observe counts an answer.
-func (q *requests) observe(route string, code int, now time.Time, took time.Duration) {
-	if !ofUnits(route) {
+// observe records a response.
+func (q *requestStats) observe(route string, code int, now time.Time, took time.Duration) {
+	if !isUnitRoute(route) {
 		return
 	}
 	at := now.Unix()
 	s := &q.seconds[at%int64(len(q.seconds))]
 	if was := s.at.Load(); was != at && s.at.CompareAndSwap(was, at) {
-		s.failed.Store(0) // a count of another goroutine may be lost with it
+		s.failed.Store(0) // A concurrent increment may be lost here.
 		for i := range s.took {
 			s.took[i].Store(0)
 		}
@@ -60,19 +60,19 @@ func (q *requests) observe(route string, code int, now time.Time, took time.Dura
 	if code >= http.StatusInternalServerError {
 		s.failed.Add(1)
 	}
-	i, _ := slices.BinarySearch(requestTimes[:], took)
+	i, _ := slices.BinarySearch(latencyBuckets[:], took)
 	s.took[min(i, len(s.took)-1)].Add(1)
 }
 
-// answers are those of some seconds.
-type answers struct {
+// requestTotals sums the statistics of several seconds.
+type requestTotals struct {
 	count, failed int
-	took          [len(requestTimes)]int
+	took          [len(latencyBuckets)]int
 }
 
-// between returns the answers of the seconds from first to last.
-func (q *requests) between(first, last int64) answers {
-	var a answers
+// sumSeconds returns the totals of the Unix seconds from first to last, inclusive.
+func (q *requestStats) sumSeconds(first, last int64) requestTotals {
+	var a requestTotals
 	for i := range q.seconds {
 		s := &q.seconds[i]
 		if at := s.at.Load(); at < first || at > last {
@@ -88,30 +88,30 @@ func (q *requests) between(first, last int64) answers {
 	return a
 }
 
-// percentile returns how long so many of a hundred took at most; 0 if there are none.
-func (a answers) percentile(p int) time.Duration {
+// percentile returns an upper bound of the p-th percentile of latency, or 0 if there were no requests.
+func (a requestTotals) percentile(p int) time.Duration {
 	below := 0
 	for i, n := range a.took {
 		if below += n; below > 0 && below*100 >= a.count*p {
-			return requestTimes[i]
+			return latencyBuckets[i]
 		}
 	}
 	return 0
 }
 
-// recent returns the figures of the last seconds, or nil if there were no requests.
-func (q *requests) recent(now time.Time) *pgcluster.Requests {
-	a := q.between(now.Unix()-requestSeconds, now.Unix())
+// recent returns the statistics of the last requestSeconds seconds, or nil if there were no requests.
+func (q *requestStats) recent(now time.Time) *pgcluster.Requests {
+	a := q.sumSeconds(now.Unix()-requestSeconds, now.Unix())
 	if a.count == 0 {
 		return nil
 	}
 	return &pgcluster.Requests{Count: a.count, Failed: a.failed, P95: a.percentile(95)}
 }
 
-// rates returns the figures of the last whole seconds, as many as an onlooker takes.
-func (q *requests) rates(now time.Time) activity.Requests {
+// rates returns the request rates and latencies over the last complete seconds of activity.Window.
+func (q *requestStats) rates(now time.Time) activity.Requests {
 	const seconds = activity.Window / time.Second
-	a := q.between(now.Unix()-int64(seconds), now.Unix()-1)
+	a := q.sumSeconds(now.Unix()-int64(seconds), now.Unix()-1)
 	return activity.Requests{
 		PerSecond: float64(a.count) / float64(seconds), Failed: float64(a.failed) / float64(seconds),
 		P50: a.percentile(50), P95: a.percentile(95), P99: a.percentile(99),

@@ -10,9 +10,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestRequests(t *testing.T) {
+func TestRequestStats(t *testing.T) {
 	t.Parallel()
-	var q requests
+	var q requestStats
 	start := time.Date(2026, 11, 21, 12, 0, 0, 0, time.UTC)
 	if got := q.recent(start); got != nil {
 		t.Errorf("before any: %+v, want nothing", got)

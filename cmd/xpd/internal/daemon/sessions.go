@@ -11,9 +11,9 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-// openSessions makes what keeps people signed in to the console.
+// openSessions opens the store of console sessions.
 func openSessions(ctx context.Context, d *daemon) (*session.Store, error) {
-	nodes := session.Client{Transport: client.NodeTransport(d.trust()), Secure: d.certs != nil, NodeToken: d.Secret.Password(pgcluster.PasswordNode)}
+	nodes := session.Client{Transport: client.NodeTransport(d.clientTLS()), Secure: d.certs != nil, NodeToken: d.Secret.Password(pgcluster.PasswordNode)}
 	return session.Open(ctx, session.Options{
 		Secret: d.Secret, File: filepath.Join(d.Dir, "sign-outs.json"), Exchange: nodes.Exchange, Now: time.Now, Logger: d.Logger,
 		Peers: func() []pgcluster.Member {

@@ -8,10 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/go-chi/chi/v5"
-
 	"github.com/xpd-platform/xpd/failover"
 	"github.com/xpd-platform/xpd/internal/keys"
+	"github.com/xpd-platform/xpd/internal/route"
 	"github.com/xpd-platform/xpd/pgcluster"
 	"github.com/xpd-platform/xpd/pipeline"
 	"github.com/xpd-platform/xpd/pipeline/clickhouse"
@@ -22,30 +21,31 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/parquet"
 )
 
-const placeEvery = 500 * time.Millisecond
+const sinkPollInterval = 500 * time.Millisecond
 
-// newSinks returns the chore that feeds them. It is asked for nothing before Raft is open.
-func newSinks(c chores) *outbox.Runner {
+// newSinks returns the runner of the sinks. Raft must be open before its first step.
+func newSinks(d *daemon) *outbox.Runner {
 	return outbox.New(outbox.Options{
-		Store: outbox.Store{DB: c.database}, Tick: placeEvery, Logger: c.Logger, Registry: c.Registry,
-		Open: sinkOpener{keys: c.Keys, own: []string{c.Dir, c.data}}.open,
+		Store: outbox.Store{DB: d.database}, Tick: sinkPollInterval, Logger: d.Logger, Registry: d.Registry,
+		Open: sinkOpener{keys: d.Keys, own: []string{d.Dir, d.pgData}}.open,
 		Here: func() (outbox.Term, bool) {
-			t := c.pools.Target()
-			return outbox.Term{Epoch: t.Epoch, Timeline: uint32(t.Timeline)}, t.Node == c.Node && c.here()
+			t := d.pools.Target()
+			return outbox.Term{Epoch: t.Epoch, Timeline: uint32(t.Timeline)}, t.Node == d.Node && d.isPrimary()
 		},
 		Judge: func(earlier outbox.Term) outbox.Past {
-			s, _ := c.raft.State()
-			return pastOf(s, earlier)
+			s, _ := d.raft.State()
+			return classifyTerm(s, earlier)
 		},
 	})
 }
 
-func sinkRoutes(d *daemon) func(chi.Router) {
-	return sinkapi.Routes(sinkapi.Options{Store: d.sinks.Store, Open: d.sinks.Open, Guard: d.guard, Logger: d.Logger})
+func sinkRoutes(d *daemon) route.Table {
+	return sinkapi.Table(sinkapi.Options{Store: d.sinks.Store, Open: d.sinks.Open, Guard: d.guard, Logger: d.Logger})
 }
 
-// pastOf says what has become of the changes of a term that the data know of.
-func pastOf(s failover.State, t outbox.Term) outbox.Past {
+// classifyTerm determines whether the changes of an earlier term, which is recorded in the database, were kept, may
+// have been reverted, or belong to another cluster.
+func classifyTerm(s failover.State, t outbox.Term) outbox.Past {
 	ours := slices.ContainsFunc(s.Epochs, func(e failover.Epoch) bool { return e.Epoch == t.Epoch && e.Timeline == pgcluster.Timeline(t.Timeline) })
 	lost := slices.ContainsFunc(s.History, func(e failover.Event) bool { return e.Lost != nil && e.Epoch > t.Epoch })
 	switch {
@@ -57,16 +57,16 @@ func pastOf(s failover.State, t outbox.Term) outbox.Past {
 	return outbox.Kept
 }
 
-// sinkOpener opens sinks with this host's keys, which it reads anew each time.
+// sinkOpener opens sinks with this host's credentials, which it rereads every time.
 type sinkOpener struct {
-	keys string   // the file
-	own  []string // folders that no sink may fill
+	keys string   // path of the credentials file
+	own  []string // the node's own directories, to which no sink may write
 }
 
-func (o sinkOpener) keysOf(s pipeline.Sink) (pipeline.Keys, error) {
+func (o sinkOpener) loadCredentials(s pipeline.Sink) (pipeline.Keys, error) {
 	file, err := keys.Read(o.keys)
 	return func(part string) string {
-		found, _ := file.Get(s.KeyName(part)) // the sink says which it lacks
+		found, _ := file.Get(s.KeyName(part)) // The sink reports missing credentials itself.
 		return found[s.KeyName(part)]
 	}, err
 }
@@ -78,7 +78,7 @@ func (o sinkOpener) open(ctx context.Context, s pipeline.Sink) (pipeline.Writer,
 			return nil, fmt.Errorf("%s is the node's own folder: name one that all hosts share, on another disk", whole)
 		}
 	}
-	keys, err := o.keysOf(s)
+	keys, err := o.loadCredentials(s)
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/xpd-platform/xpd/pipeline/outbox"
 )
 
-func TestPastOf(t *testing.T) {
+func TestClassifyTerm(t *testing.T) {
 	t.Parallel()
 	epochs := []failover.Epoch{{Epoch: 1, Timeline: 1}, {Epoch: 3, Timeline: 2}, {Epoch: 4, Timeline: 3}}
 	lostIn := func(epoch uint64) []failover.Event {
@@ -26,7 +26,7 @@ func TestPastOf(t *testing.T) {
 		"both before the term":        {failover.State{Epochs: epochs, History: lostIn(3), Restored: 3}, outbox.Kept},
 		"a new cluster from a backup": {failover.State{Epochs: []failover.Epoch{{Epoch: 3, Timeline: 7}}}, outbox.Foreign},
 	} {
-		if got := pastOf(tt.state, outbox.Term{Epoch: 3, Timeline: 2}); got != tt.want {
+		if got := classifyTerm(tt.state, outbox.Term{Epoch: 3, Timeline: 2}); got != tt.want {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)
 		}
 	}

@@ -8,16 +8,15 @@ import (
 	"sync"
 )
 
-// stage is a part of the daemon: run blocks until ctx ends and returns after all
-// that it started has ended.
+// stage is a long-running component of the daemon. run blocks until ctx ends, and returns after all its goroutines have
+// ended.
 type stage struct {
 	name string
 	run  func(ctx context.Context) error
 }
 
-// runStages runs all stages at once until ctx ends or one of them returns. Then it
-// ends them one by one, last first, so that a part always stops before what it
-// uses. It returns the errors of all of them.
+// runStages runs all stages concurrently until ctx ends or one stage returns. It then stops the stages one at a time in
+// reverse order, so that each stage stops before its dependencies. It returns the joined errors of all stages.
 func runStages(ctx context.Context, stages []stage) error {
 	type running struct {
 		cancel context.CancelFunc

@@ -11,12 +11,13 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/pool"
 )
 
-// maxBacklog is how many bytes of WAL a standby may have yet to replay and still be read from. It
-// needs less than a second for them.
+// maxBacklog is the maximum replay lag, in bytes of WAL, of a standby that serves reads. Replaying that much takes less
+// than a second.
 const maxBacklog = 16 << 20
 
-// standbysOf returns what asks the primary of a target who streams from it.
-func standbysOf(d *daemon) func(context.Context, pool.Target) []pgcluster.NodeID {
+// newStandbyLister returns a function that asks a target's primary for the standbys that can serve reads. Delayed
+// standbys are excluded.
+func newStandbyLister(d *daemon) func(context.Context, pool.Target) []pgcluster.NodeID {
 	return func(ctx context.Context, t pool.Target) []pgcluster.NodeID {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -24,13 +25,13 @@ func standbysOf(d *daemon) func(context.Context, pool.Target) []pgcluster.NodeID
 		if err != nil || r.Open != t.Epoch {
 			return nil
 		}
-		return slices.DeleteFunc(readable(r), func(id pgcluster.NodeID) bool { m, _ := d.member(id); return m.Delay > 0 })
+		return slices.DeleteFunc(readableStandbys(r), func(id pgcluster.NodeID) bool { m, _ := d.member(id); return m.Delay > 0 })
 	}
 }
 
-// readable returns the standbys of a primary that can be read from, those first for which no
-// commit waits.
-func readable(primary pgcluster.Report) []pgcluster.NodeID {
+// readableStandbys returns the streaming standbys within maxBacklog of the primary. Asynchronous standbys come first,
+// because no commit waits for them.
+func readableStandbys(primary pgcluster.Report) []pgcluster.NodeID {
 	senders := slices.DeleteFunc(slices.Clone(primary.Senders), func(s pgcluster.Sender) bool {
 		return !s.Streaming || s.Replayed+maxBacklog < primary.Position.LSN
 	})

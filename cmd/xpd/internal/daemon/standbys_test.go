@@ -7,7 +7,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster"
 )
 
-func TestReadable(t *testing.T) {
+func TestReadableStandbys(t *testing.T) {
 	t.Parallel()
 	primary := pgcluster.Report{Position: pgcluster.Position{LSN: 100 << 20}, Senders: []pgcluster.Sender{
 		{Node: "behind", Streaming: true, Replayed: 80 << 20},
@@ -16,7 +16,7 @@ func TestReadable(t *testing.T) {
 		{Node: "sync", Streaming: true, SyncPriority: 2, Replayed: 100 << 20},
 		{Node: "async", Streaming: true, Replayed: 99 << 20},
 	}}
-	if got, want := readable(primary), []pgcluster.NodeID{"async", "sync", "slower"}; !slices.Equal(got, want) {
+	if got, want := readableStandbys(primary), []pgcluster.NodeID{"async", "sync", "slower"}; !slices.Equal(got, want) {
 		t.Errorf("readable() = %v, want %v", got, want)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/xpd-platform/xpd/tuning/pgfacts"
 )
 
-// statistics are what this node's own PostgreSQL has counted, be it primary or standby.
-func (d *daemon) statistics(ctx context.Context) (checks.Facts, error) {
+// readStatistics returns the statistics of the local PostgreSQL, whether it is a primary or a standby.
+func (d *daemon) readStatistics(ctx context.Context) (checks.Facts, error) {
 	local, ok := d.agent.(interface {
 		ReadAs(ctx context.Context, database, role string) (*pgx.Conn, error)
 	})

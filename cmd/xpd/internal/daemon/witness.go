@@ -12,7 +12,7 @@ import (
 	"github.com/xpd-platform/xpd/pgcluster/agent"
 )
 
-// nodeAgent is what the daemon asks of the agent of the local PostgreSQL, or of a witness.
+// nodeAgent is the daemon's interface to the agent of the local PostgreSQL, or to a witness.
 type nodeAgent interface {
 	clusterapi.Agent
 	stateFollower
@@ -22,7 +22,7 @@ type nodeAgent interface {
 	RunningSettings(ctx context.Context) ([]pgcluster.RunningSetting, error)
 }
 
-// stateFollower is what an agent does by the agreed state, without orders.
+// stateFollower is the part of an agent that follows the Raft state directly, without orders.
 type stateFollower interface {
 	clusterapi.UpgradeSource
 
@@ -35,7 +35,7 @@ var (
 	_ nodeAgent = (*witness)(nil)
 )
 
-// errWitness is what a witness answers to every order.
+// errWitness is a witness's response to every request that needs PostgreSQL.
 var errWitness = errors.New("this node is a witness and has no PostgreSQL")
 
 // witness stands in for an agent on a node without PostgreSQL.
@@ -99,7 +99,7 @@ func (w *witness) Changed(ctx context.Context, after uint64) pgcluster.Report {
 	}
 }
 
-// Configure implements nodeAgent: that the version is known is all there is to do.
+// Configure implements nodeAgent. A witness only records the configuration's version.
 func (w *witness) Configure(c pgcluster.Config) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

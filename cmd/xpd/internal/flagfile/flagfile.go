@@ -1,18 +1,16 @@
-// Package flagfile lets the flags of a command stand in a file, by their names:
+// Package flagfile reads a command's flags from a YAML file whose keys are the flag names:
 //
 //	node: n1
 //	host-name: [lb.example, pool]
 //	pg-setting:
 //	  work_mem: 64MB
 //
-// A flag on the command line wins over its variable in the environment, that over the
-// file, and the file over the default.
+// The order of precedence is the command line, the environment, the file, and then the default.
 package flagfile
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"reflect"
 	"slices"
@@ -20,15 +18,17 @@ import (
 
 	"github.com/alecthomas/kong"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/xpd-platform/xpd/internal/yamlfile"
 )
 
-// Path is the flag that names the file. It belongs to the command whose flags are in it.
+// Path is the type of the flag that names the file. Declare that flag on the command that the file configures.
 type Path string
 
-// Read adds what the file of the flag called name says to the flags of the selected
-// command. Call it before kong resolves, from the command's BeforeResolve.
+// Read loads the file that the flag called name points to, and makes its values available to the selected command. Call
+// Read from the command's BeforeResolve hook.
 func Read(ctx *kong.Context, name string) error {
-	flags := flagsOf(ctx)
+	flags := configurableFlags(ctx)
 	i := slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == name })
 	if i < 0 {
 		return fmt.Errorf("there is no flag --%s", name)
@@ -40,12 +40,12 @@ func Read(ctx *kong.Context, name string) error {
 	if path == "" {
 		return nil
 	}
-	flags = slices.Delete(slices.Clone(flags), i, i+1) // a file names no other file
+	flags = slices.Delete(slices.Clone(flags), i, i+1) // The file cannot name another file.
 	text, err := os.ReadFile(string(path))
 	if err != nil {
 		return fmt.Errorf("--%s: %w", name, err)
 	}
-	found, err := parse(string(path), strings.NewReader(string(text)), flags)
+	found, err := parse(string(path), text, flags)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func Read(ctx *kong.Context, name string) error {
 	return nil
 }
 
-func flagsOf(ctx *kong.Context) []*kong.Flag {
+func configurableFlags(ctx *kong.Context) []*kong.Flag {
 	var all []*kong.Flag
 	for _, f := range ctx.Selected().Flags {
 		if !f.Hidden && f.Name != "help" {
@@ -72,48 +72,46 @@ func fromEnvironment(f *kong.Flag) string {
 	return ""
 }
 
-// values are what a file says, by flag.
-type values map[*kong.Flag]any
+// fileValues holds the values in the file, by flag.
+type fileValues map[*kong.Flag]any
 
-// Validate implements kong.Resolver: parse has looked at everything.
-func (v values) Validate(*kong.Application) error { return nil }
+// Validate implements kong.Resolver. It does nothing, because parse has validated the file.
+func (v fileValues) Validate(*kong.Application) error { return nil }
 
 // Resolve implements kong.Resolver.
-func (v values) Resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
+func (v fileValues) Resolve(_ *kong.Context, _ *kong.Path, f *kong.Flag) (any, error) {
 	for _, name := range f.Envs {
 		if _, ok := os.LookupEnv(name); ok {
-			return nil, nil //nolint:nilnil // what kong takes for: not from here
+			return nil, nil //nolint:nilnil // tells kong that this resolver has no value
 		}
 	}
 	return v[f], nil
 }
 
-// parse returns an error that names the line for what no flag would take.
-func parse(path string, r io.Reader, flags []*kong.Flag) (values, error) {
-	var doc yaml.Node
-	if err := yaml.NewDecoder(r).Decode(&doc); err != nil {
-		if errors.Is(err, io.EOF) { // nothing but comments
-			return values{}, nil
-		}
+// parse reads the flag values in text. The error for an unknown key or an invalid value includes the line number.
+func parse(path string, text []byte, flags []*kong.Flag) (fileValues, error) {
+	top, err := yamlfile.Parse(text)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	top := doc.Content[0]
+	if top == nil { // The file has only comments.
+		return fileValues{}, nil
+	}
 	if top.Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("%s:%d: want lines such as node: n1", path, top.Line)
 	}
-	out := values{}
-	for i := 0; i < len(top.Content); i += 2 {
-		key, value := top.Content[i], top.Content[i+1]
-		f, err := find(flags, key.Value)
-		if again := twice(value); err == nil && again != nil && !f.IsMap() { // of NAME=VALUE the last counts, as on the command line
+	out := fileValues{}
+	for key, value := range yamlfile.Fields(top) {
+		f, err := findFlag(flags, key.Value)
+		if again := findNestedDuplicate(value); err == nil && again != nil && !f.IsMap() { // In a map flag the last duplicate wins, as on the command line.
 			key, err = again, errors.New("is given twice")
 		}
 		if err == nil && out[f] != nil {
 			err = errors.New("is given twice")
 		}
-		if err == nil && value.Tag != "!!null" { // a name without a value says nothing
+		if err == nil && value.Tag != "!!null" { // A key without a value is ignored.
 			out[f] = Plain(value)
-			err = try(f, out[f])
+			err = checkValue(f, out[f])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: %s: %w", path, key.Line, key.Value, err)
@@ -122,32 +120,24 @@ func parse(path string, r io.Reader, flags []*kong.Flag) (values, error) {
 	return out, nil
 }
 
-// twice returns a name in n that would hide an earlier one, or nil.
-func twice(n *yaml.Node) *yaml.Node {
-	seen := map[string]bool{}
-	for i, c := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 0 {
-			if seen[c.Value] {
-				return c
-			}
-			seen[c.Value] = true
-		}
-		if again := twice(c); again != nil {
-			return again
-		}
+// findNestedDuplicate returns a duplicate key in n or its descendants, or nil.
+func findNestedDuplicate(n *yaml.Node) *yaml.Node {
+	duplicate := yamlfile.FindDuplicate(n)
+	for i := 0; duplicate == nil && i < len(n.Content); i++ {
+		duplicate = findNestedDuplicate(n.Content[i])
 	}
-	return nil
+	return duplicate
 }
 
-func find(flags []*kong.Flag, name string) (*kong.Flag, error) {
-	const enough = 3 // letters in common
-	near, most := "", enough-1
+func findFlag(flags []*kong.Flag, name string) (*kong.Flag, error) {
+	const minPrefix = 3 // shortest common prefix for a suggestion
+	near, most := "", minPrefix-1
 	plain := strings.ReplaceAll(name, "_", "-")
 	for _, f := range flags {
 		if f.Name == plain {
 			return f, nil
 		}
-		if n := common(f.Name, plain); n > most {
+		if n := commonPrefixLen(f.Name, plain); n > most {
 			near, most = f.Name, n
 		}
 	}
@@ -157,8 +147,8 @@ func find(flags []*kong.Flag, name string) (*kong.Flag, error) {
 	return nil, errors.New("there is no such setting; the flags that --help lists are, without their dashes")
 }
 
-// common returns how many letters a and b begin with in common.
-func common(a, b string) int {
+// commonPrefixLen returns the length of the common prefix of a and b.
+func commonPrefixLen(a, b string) int {
 	n := 0
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
@@ -166,12 +156,10 @@ func common(a, b string) int {
 	return n
 }
 
-// Plain returns what kong would read from the command line: texts, also of numbers.
+// Plain converts a YAML node to lists, maps and strings. Numbers also become strings, as kong would read them from the
+// command line.
 func Plain(n *yaml.Node) any {
-	if n.Alias != nil {
-		n = n.Alias
-	}
-	switch n.Kind {
+	switch n = yamlfile.Resolve(n); n.Kind {
 	case yaml.SequenceNode:
 		list := make([]any, len(n.Content))
 		for i, c := range n.Content {
@@ -180,8 +168,8 @@ func Plain(n *yaml.Node) any {
 		return list
 	case yaml.MappingNode:
 		set := make(map[string]any, len(n.Content)/2)
-		for i := 0; i < len(n.Content); i += 2 {
-			set[n.Content[i].Value] = Plain(n.Content[i+1])
+		for key, value := range yamlfile.Fields(n) {
+			set[key.Value] = Plain(value)
 		}
 		return set
 	case yaml.ScalarNode, yaml.DocumentNode, yaml.AliasNode:
@@ -189,8 +177,8 @@ func Plain(n *yaml.Node) any {
 	return n.Value
 }
 
-// try returns why the flag does not take value.
-func try(f *kong.Flag, value any) error {
+// checkValue returns an error if the flag does not accept value. It leaves the flag unchanged.
+func checkValue(f *kong.Flag, value any) error {
 	target := reflect.New(f.Target.Type()).Elem()
 	set := f.Set
 	defer func() { f.Set = set }()

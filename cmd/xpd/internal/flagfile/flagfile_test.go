@@ -84,7 +84,7 @@ func TestRead_mistakes(t *testing.T) {
 		"node: n1\nfence-dir: x\n":         "xpd.yaml:2: fence-dir: there is no such setting",
 		"node: n1\nconfig: x\n":            "xpd.yaml:2: config: there is no such setting",
 		"node n1\n":                        "xpd.yaml:1: want lines such as node: n1",
-		"node: n1\n  drain: 5s\n":          "xpd.yaml: yaml: line 2",
+		"node: n1\n  drain: 5s\n":          "xpd.yaml: line 2: has a colon",
 		"node: n1\nadopt: x\npg-data: y\n": "can't be used together",
 		"drain: 1s\n":                      "missing flags: --node",
 	} {

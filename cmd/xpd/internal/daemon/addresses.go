@@ -1,0 +1,144 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/folder"
+	"github.com/xpd-platform/xpd/failover/raftstore"
+	"github.com/xpd-platform/xpd/pgcluster"
+)
+
+const (
+	announceRetryInterval = 300 * time.Millisecond
+	announceTimeout       = 4 * time.Second
+	electionGracePeriod   = 5 * time.Second // long enough for a Raft election
+	warningInterval       = 30 * time.Second
+)
+
+// addressAnnouncer announces this node's addresses to the cluster if they differ from those in the Raft state. Other
+// nodes cannot reach this node until then.
+type addressAnnouncer struct {
+	self   pgcluster.Member
+	listed []pgcluster.Member // from --cluster
+	raft   *raftstore.Store
+	folder *folder.Keeper
+	nodes  *client.NodeClient
+	log    *slog.Logger
+}
+
+// run announces the addresses if necessary, and returns when ctx ends.
+func (a addressAnnouncer) run(ctx context.Context) error {
+	if ip, err := netip.ParseAddr(a.self.Host); err != nil || !ip.IsUnspecified() { // A wildcard address cannot be announced.
+		if known, was, ok := a.awaitMembers(ctx); ok {
+			a.announce(ctx, known, was)
+		}
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// awaitMembers returns the members that this node knows, and this node's own entry. A new node waits until it receives
+// them. The result is false if ctx ends first.
+func (a addressAnnouncer) awaitMembers(ctx context.Context) ([]pgcluster.Member, pgcluster.Member, bool) {
+	s, index := failover.State{Members: a.raft.Remembered()}, uint64(0)
+	for {
+		if was, member := s.Member(a.self.ID); member {
+			return s.Members, was, true
+		}
+		select {
+		case <-ctx.Done():
+			return nil, pgcluster.Member{}, false
+		case <-a.raft.Changed(index):
+			s, index = a.raft.State()
+		}
+	}
+}
+
+// announce returns once the cluster has accepted or refused this node's addresses, or ctx has ended.
+func (a addressAnnouncer) announce(ctx context.Context, known []pgcluster.Member, was pgcluster.Member) {
+	if was.SameAddresses(a.self) {
+		a.announceWhileLeaderless(ctx, known)
+		return
+	}
+	log := a.log.With("agreed", was.Addresses(), "here", a.self.Addresses())
+	log.InfoContext(ctx, "this node has other addresses than the cluster knows: it tells the others")
+	for nextWarning := time.Now().Add(electionGracePeriod); ; {
+		settled := a.folder.Known() != "" // The leader may learn of a new directory before this node does.
+		err := a.sendAddresses(ctx, known)
+		if refused, ok := errors.AsType[*failover.RefusedError](err); ok && settled {
+			// Do not retry: a copy of a node would otherwise take over when the original reboots.
+			log.WarnContext(ctx, "the cluster keeps the addresses that it knows; to ask again, restart xpd", "reason", refused.Reason)
+			return
+		}
+		if err == nil {
+			log.InfoContext(ctx, "the cluster has taken this node's addresses")
+			return
+		}
+		if time.Now().After(nextWarning) && ctx.Err() == nil {
+			nextWarning = time.Now().Add(warningInterval)
+			log.WarnContext(ctx, "no Raft leader has taken this node's addresses, will retry; "+
+				"if most nodes have new ones, stop xpd and run xpd recover with them on every node", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(announceRetryInterval):
+		}
+	}
+}
+
+// announceWhileLeaderless handles a node whose addresses match its own Raft state. While this node has no leader, the
+// other nodes may have stored a different address without its knowledge.
+func (a addressAnnouncer) announceWhileLeaderless(ctx context.Context, remembered []pgcluster.Member) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(electionGracePeriod):
+		}
+		if a.raft.Leader() != "" {
+			return
+		}
+		err := a.sendAddresses(ctx, remembered)
+		if _, refused := errors.AsType[*failover.RefusedError](err); err == nil || refused {
+			return
+		}
+	}
+}
+
+// sendAddresses tries every known address of every member, including this node, until the Raft leader responds.
+func (a addressAnnouncer) sendAddresses(ctx context.Context, remembered []pgcluster.Member) error {
+	if !a.folder.Taken() {
+		return errors.New("it is not known yet whether this node's folder is the right one")
+	}
+	s, _ := a.raft.State()
+	leader, asked := a.raft.Leader(), map[string]bool{}
+	errs := []error{failover.ErrNotLeader}
+	for _, to := range slices.Concat(a.raft.Readdressed(), a.listed, s.Members, remembered) {
+		if to.ID == a.self.ID {
+			to = a.self
+		}
+		key := string(to.ID) + "=" + to.HTTPAddr()
+		if asked[key] || leader != "" && to.ID != leader {
+			continue
+		}
+		asked[key] = true
+		bounded, cancel := context.WithTimeout(ctx, announceTimeout)
+		err := a.nodes.TellAddresses(bounded, to, a.self)
+		cancel()
+		if _, refused := errors.AsType[*failover.RefusedError](err); err == nil || refused {
+			return err
+		}
+		if !errors.Is(err, failover.ErrNotLeader) {
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,65 @@
+package daemon
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/xpd-platform/xpd/failover"
+	"github.com/xpd-platform/xpd/failover/controller"
+	"github.com/xpd-platform/xpd/feed/loader"
+	"github.com/xpd-platform/xpd/internal/finding"
+	"github.com/xpd-platform/xpd/notify/courier"
+	"github.com/xpd-platform/xpd/pgcluster"
+	"github.com/xpd-platform/xpd/pipeline/outbox"
+)
+
+// reportingAgent is the agent as other nodes see it: its reports also describe the rest of the
+// daemon. Raft must be open before the first report.
+type reportingAgent struct {
+	nodeAgent
+
+	daemon *daemon
+}
+
+func (d *daemon) reporting() reportingAgent { return reportingAgent{d.agent, d} }
+
+// Changed waits for the agent's next report and completes it.
+func (a reportingAgent) Changed(ctx context.Context, after uint64) pgcluster.Report {
+	r, d := a.nodeAgent.Changed(ctx, after), a.daemon
+	r.LeaseLeft = d.lease.Left()
+	r.LeaderFor, r.Leaderless = d.raft.Touch()
+	r.Folder, r.AnyName, r.Roster = d.folderName(), true, true
+	r.Tries, r.Upgrades, r.Requests = true, true, d.requestStats.recent(time.Now())
+	r.Backups = d.backups.status()
+	finding.AddToReport(&r, slices.Concat(d.dispatcher.Findings(), d.tasks.Findings()))
+	r.Untold, r.Sinks, r.Feeds = d.dispatcher.Failing(), d.sinks.Troubles(), d.feeds.Troubles() // Release e40197a4 reads only these.
+	if d.pools.Exhausted() {
+		r.Pool = new(d.pools.Use())
+	}
+	if d.certs != nil {
+		r.UnusedTLS, r.CertificateEnds = d.certs.Unused(), d.certs.NotAfter()
+	}
+	state, _ := d.raft.State()
+	for _, p := range failover.Peers(d.Node, state, d.controller.View(), d.pools.Lost()) {
+		if !p.Hears() && p.Heard >= 0 { // A peer that never responded may not have been queried yet.
+			r.Unheard = append(r.Unheard, p.Node)
+		}
+		if !p.Reaches() {
+			r.Unreached = append(r.Unreached, p.Node)
+		}
+	}
+	return r
+}
+
+// mixedReleaseNodes reads the reports of other nodes, which may still run release e40197a4.
+type mixedReleaseNodes struct{ controller.Nodes }
+
+// Report converts the lists that release e40197a4 sends instead of findings.
+func (n mixedReleaseNodes) Report(ctx context.Context, id pgcluster.NodeID, after uint64, wait time.Duration) (pgcluster.Report, error) {
+	r, err := n.Nodes.Report(ctx, id, after, wait)
+	if len(r.Findings) == 0 {
+		finding.AddToReport(&r, slices.Concat(courier.WarnAboutReceivers(r.Untold), outbox.WarnAboutSinks(r.Sinks), loader.WarnAboutFeeds(r.Feeds)))
+	}
+	return r, err
+}

@@ -1,0 +1,47 @@
+package daemon
+
+import (
+	"errors"
+	"time"
+
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/task"
+	"github.com/xpd-platform/xpd/recommend/modelstore"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/autopause"
+	"github.com/xpd-platform/xpd/report/lookout"
+)
+
+const (
+	guardrailInterval = 5 * time.Second // An experiment can exceed its unit limit for this long.
+	aggregateInterval = 5 * time.Second // A report from incremental aggregates can be this old.
+)
+
+// newTaskRunner lists the background tasks that run on the primary's node.
+func (d *daemon) newTaskRunner() *task.Runner {
+	store, reporter := d.service.Store, d.service.Reporter
+	return task.NewRunner(task.Options{IsPrimary: d.isPrimary, IsExpected: d.isExpectedTaskError, Logger: d.Logger, Registry: d.Registry},
+		autopause.NewTask(autopause.Options{
+			Experiments: store, Versions: store.Versions, Report: reporter.Report, Every: guardrailInterval, Logger: d.Logger,
+		}),
+		lookout.NewTask(lookout.Options{
+			Experiments: store.Experiments, Versions: store.Versions, Report: reporter.Report, Tell: d.dispatcher.Tell, Registry: d.Registry,
+		}),
+		report.Keeper{DB: d.database, Experiments: store, Past: store, Every: aggregateInterval, Logger: d.Logger}.Task(),
+		modelstore.Trainer{Server: d.models, Here: d.isPrimary}.Task(),
+		d.sinks.Task(),
+		d.feeds.Task(),
+	)
+}
+
+// isPrimary reports whether this node has the open primary and can serve requests.
+func (d *daemon) isPrimary() bool {
+	t := d.pools.Target()
+	return t.Open && t.Node == d.Node && d.checkReady() == nil
+}
+
+// isExpectedTaskError reports whether an overload or a major upgrade explains a task's error.
+// Both have findings of their own.
+func (d *daemon) isExpectedTaskError(err error) bool {
+	return errors.Is(err, experiment.ErrOverloaded) || d.membership.plannedPause() > 0
+}

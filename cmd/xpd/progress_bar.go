@@ -1,0 +1,37 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// progressBar is a one-line progress display for a terminal. The zero value is ready to use.
+type progressBar struct{ began time.Time }
+
+const clearLine = "\r\x1b[K"
+
+// draw redraws the bar. If total is 0 (unknown), draw shows only the label.
+func (b *progressBar) draw(w io.Writer, label string, done, total int64) {
+	const width = 20
+	if b.began.IsZero() {
+		b.began = time.Now()
+	}
+	if total > 0 && done > 0 {
+		share := min(1, float64(done)/float64(total))
+		label += fmt.Sprintf(" |%-*s| %3.0f %%", width, strings.Repeat("█", int(share*width)), 100*share)
+		if left := time.Duration(float64(time.Since(b.began)) * (1/share - 1)); left >= time.Second {
+			label += ", " + words.Span(left) + " left"
+		}
+	}
+	fmt.Fprint(w, clearLine+label)
+}
+
+func (b *progressBar) erase(w io.Writer) {
+	if !b.began.IsZero() {
+		fmt.Fprint(w, clearLine)
+	}
+}

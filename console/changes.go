@@ -1,0 +1,92 @@
+package console
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// formatChange formats the old and the new value of a change. If both are lists, it omits their common elements.
+func formatChange(c experiment.Change) (from, to string) {
+	was, is := c.From, c.To
+	if c.Field == "slots" {
+		return slotsText(was), slotsText(is)
+	}
+	if c.Field == "holdout" {
+		return holdoutText(was), holdoutText(is)
+	}
+	a, isList := was.([]any)
+	b, both := is.([]any)
+	if isList && both && c.Field != "treatments" { // for treatments, the change is their order
+		was, is = subtractList(a, b), subtractList(b, a)
+	}
+	return formatJSONValue(was), formatJSONValue(is)
+}
+
+// subtractList returns the elements of a that are not in b.
+func subtractList(a, b []any) []any {
+	return slices.DeleteFunc(slices.Clone(a), func(x any) bool {
+		return slices.ContainsFunc(b, func(y any) bool { return reflect.DeepEqual(x, y) })
+	})
+}
+
+func holdoutText(v any) string {
+	slots, _ := v.(float64) // a missing holdout is 0
+	return percent(slots / experiment.SlotCount)
+}
+
+func slotsText(v any) string {
+	text, err := json.Marshal(v)
+	var slots []experiment.SlotRange
+	if err != nil || json.Unmarshal(text, &slots) != nil {
+		return formatJSONValue(v)
+	}
+	return percent(shareOf(slots)) + " of the units"
+}
+
+// formatJSONValue formats a decoded JSON value for display, without quotes and brackets.
+func formatJSONValue(v any) string {
+	switch x := v.(type) {
+	case nil:
+		return "nothing"
+	case string:
+		return x
+	case bool:
+		return map[bool]string{true: "yes", false: "no"}[x]
+	case float64:
+		return strconv.FormatFloat(x, 'f', -1, 64)
+	case []any:
+		parts := make([]string, len(x))
+		for i, one := range x {
+			parts[i] = formatJSONValue(one)
+		}
+		if len(parts) == 0 {
+			return "nothing"
+		}
+		return strings.Join(parts, ", ")
+	case map[string]any:
+		return formatJSONObject(x)
+	}
+	return fmt.Sprint(v)
+}
+
+// formatJSONObject formats an object. If the object has a key, as a metric does, the key comes first.
+func formatJSONObject(x map[string]any) string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(x)) {
+		if name != "key" {
+			parts = append(parts, strings.ReplaceAll(name, "_", " ")+": "+formatJSONValue(x[name]))
+		}
+	}
+	text := strings.Join(parts, ", ")
+	if key, ok := x["key"].(string); ok {
+		return key + " (" + text + ")"
+	}
+	return text
+}

@@ -1,0 +1,70 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/client/manifest"
+)
+
+// addRefusal shows the API's refusal in the form.
+func (p *formPage) addRefusal(problem *client.Problem) {
+	switch {
+	case problem.Type == client.ProblemBias:
+		p.Bias = sentence(strings.TrimSuffix(problem.Detail, ". To change it all the same, say accept_bias=1"))
+	case problem.Field == "" || problem.Type == client.ProblemStaleETag:
+		p.General = append(p.General, problemText(problem))
+	default:
+		p.addFieldError(problem.Field, problem.Detail)
+	}
+}
+
+// addFieldError shows a message at the input where the user can fix the field.
+func (p *formPage) addFieldError(field, message string) {
+	if line := manifest.LineOf(p.More, field); line > 0 && p.Problems["more"] == "" {
+		p.Problems["more"] = formatLineError(line, field, message)
+		return
+	}
+	name := strings.TrimSuffix(field, "key") + "name"
+	switch {
+	case strings.HasSuffix(field, "key") && p.Problems[name] != "": // the key is derived from the name, which already has an error
+	case strings.HasPrefix(field, "ramp") && p.Problems["slots"] != "":
+	case strings.Contains(message, "the factor's levels"):
+		way := "Press “Make a treatment of each combination”, or give"
+		if p.Ran() {
+			way = "Give"
+		}
+		p.addError(p.inputNames(), "factors", "Each treatment must be one combination of the levels. "+way+" each a level of every factor among its values")
+	default:
+		p.addError(p.inputNames(), field, message)
+	}
+}
+
+// inputNames returns the names of all inputs, in page order.
+func (p *formPage) inputNames() []string {
+	all := []string{"name", "key", "description", "owner", "treatments"}
+	list := func(name string, rows int, fields ...string) {
+		for i := range rows {
+			for _, field := range fields {
+				all = append(all, fmt.Sprintf("%s[%d].%s", name, i, field))
+			}
+		}
+	}
+	list("treatments", len(p.Treatments), "name", "key", "weight", "values")
+	all = append(all, "aa", "factors")
+	list("factors", len(p.Factors), "name", "levels")
+	all = append(all, "slots", "unit_type", "layer", "domain", "eligible", "requires")
+	list("requires", len(p.Requires), "experiment", "treatments")
+	all = append(all, "start", "end", "max_units", "ramp")
+	list("ramp", len(p.Ramp), "at", "slots")
+	all = append(all, "metrics")
+	list("metrics", len(p.Metrics), metricFields()...)
+	return append(all, "fixed_horizon", "planned_units", "rate", "lift", "follow_up_hours", "expected_units", "more", "reason")
+}
+
+// Wrong returns the names of the fields that have errors, in page order.
+func (p *formPage) Wrong() []string {
+	return slices.DeleteFunc(p.inputNames(), func(name string) bool { return p.Problems[name] == "" })
+}

@@ -1,0 +1,200 @@
+package console
+
+import (
+	"html/template"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// templateFuncs returns the functions that all templates can call.
+func templateFuncs(files staticAssets) template.FuncMap {
+	return template.FuncMap{
+		"static":   files.url,
+		"count":    words.Count[int64],
+		"sentence": sentence,
+		"unbroken": withNoBreakSpaces,
+		"state":    stateOf,
+		"counts":   words.Count[int],
+		"counted":  words.Counted[int],
+		"brief":    truncateText,
+		"join":     strings.Join,
+		"add":      func(a, b int) int { return a + b },
+		"plot":     func(a axis, i *interval) intervalPlot { return intervalPlot{a, i} },
+		"slots":    func(n int) string { return percent(float64(n) / experiment.SlotCount) },
+		"harmed":   harmedGuardrails,
+	}
+}
+
+// link leads to a section of the console.
+type link struct {
+	Path, Name string
+	Current    bool
+}
+
+// timestamp is a time in a display format and in a machine-readable format.
+type timestamp struct{ Text, Machine string }
+
+const dayLayout = "2 Jan 2006"
+
+// At formats a date and time in the viewer's time zone.
+func (f frame) At(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format(dayLayout + ", 15:04"), t.Format(time.RFC3339)}
+}
+
+// Exactly is like At, with seconds.
+func (f frame) Exactly(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format(dayLayout + ", 15:04:05"), t.Format(time.RFC3339)}
+}
+
+// Clock is like At, without the date.
+func (f frame) Clock(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format("15:04"), t.Format(time.RFC3339)}
+}
+
+// Day is like At, without the time of day.
+func (f frame) Day(t time.Time) timestamp {
+	t = t.In(f.zone)
+	return timestamp{t.Format(dayLayout), t.Format(time.DateOnly)}
+}
+
+// Lately formats t as a time of day if t is today, and as a date otherwise.
+func (f frame) Lately(t time.Time) timestamp {
+	if f.Day(t) == f.Day(f.Now) {
+		return f.Clock(t)
+	}
+	return f.Day(t)
+}
+
+// State returns the label for an experiment's state, taking its schedule into account.
+func (f frame) State(e client.Experiment) label {
+	switch going := e.State == experiment.StateRunning && !e.SwitchedOff; {
+	case going && e.End != nil && !f.Now.Before(*e.End):
+		return label{"paused", "◷", "ended"}
+	case going && e.Start != nil && f.Now.Before(*e.Start):
+		return label{"draft", "◷", "scheduled"}
+	}
+	return stateOf(e.State, e.SwitchedOff)
+}
+
+// truncateText shortens user-written text to a line or two.
+func truncateText(text string) string {
+	const most = 160
+	if all := []rune(text); len(all) > most {
+		return string(all[:most-1]) + "…"
+	}
+	return text
+}
+
+// Since says how long ago t was.
+func (f frame) Since(t time.Time) string { return words.Span(f.Now.Sub(t)) }
+
+// sentence capitalizes an API message and ends it with a period.
+func sentence(text string) string {
+	first, size := utf8.DecodeRuneInString(text)
+	if text == "" {
+		return ""
+	}
+	if word, _, _ := strings.Cut(text, " "); !strings.ContainsAny(word, "_@") && word != "xpd" && word != "pgctl" { // identifiers and email addresses keep their case
+		text = string(unicode.ToUpper(first)) + text[size:]
+	}
+	if strings.ContainsRune(".!?:", rune(text[len(text)-1])) {
+		return text
+	}
+	return text + "."
+}
+
+const undefined = "–"
+
+// typeset formats a number for display, with a Unicode minus sign and a no-break space before its unit.
+func typeset(text string) string {
+	if text == "-" {
+		return undefined
+	}
+	return strings.ReplaceAll(strings.ReplaceAll(text, "-", "−"), " ", nbsp)
+}
+
+func significant(v float64, digits int) string { return typeset(words.Significant(v, digits)) }
+
+// nbsp is the no-break space that keeps a number and its unit on one line.
+const nbsp = "\u00a0"
+
+func percent(v float64) string { return typeset(words.Percent(v)) }
+
+// formatEffect formats an effect's estimate and confidence interval as a report does.
+func formatEffect(e figure.Effect, s content.Scale) (estimate, within string) {
+	estimate, within = undefined, undefined
+	if e.Estimate.Defined {
+		estimate = typeset(s.Change(e.Estimate.Value))
+	}
+	if e.Interval.Defined {
+		within = typeset(s.Change(e.Interval.Low)) + " to " + typeset(s.Change(e.Interval.High))
+	}
+	return estimate, within
+}
+
+func pValue(p figure.Number) string {
+	if !p.Defined {
+		return undefined
+	}
+	return words.PValue(p.Value)
+}
+
+// formatMoney formats an amount in minor units with its currency.
+func formatMoney(minor float64, currency string) string {
+	return typeset(words.RoundedMoney(minor, currency))
+}
+
+// withNoBreakSpaces keeps the percentages and p-values in a report's text from breaking across lines.
+func withNoBreakSpaces(answer string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(answer, " %", nbsp+"%"), "(p ", "(p"+nbsp)
+}
+
+// label is a status text with a CSS class and a symbol, so that it can be recognized without color.
+type label struct{ Class, Sign, Text string }
+
+// stateOf returns the label for an experiment's state and kill switch.
+func stateOf(s experiment.State, off bool) label {
+	switch {
+	case off && s.Live():
+		return label{"off", "⊘", "switched off"}
+	case off && s != experiment.StateArchived:
+		return label{"off", "⊘", string(s) + ", switched off"}
+	}
+	switch s {
+	case experiment.StateDraft:
+		return label{"draft", "○", "draft"}
+	case experiment.StateRunning:
+		return label{"running", "●", "running"}
+	case experiment.StatePaused:
+		return label{"paused", "‖", "paused"}
+	case experiment.StateStopped:
+		return label{"stopped", "■", "stopped"}
+	case experiment.StateArchived:
+		return label{"archived", "▫", "archived"}
+	}
+	return label{"", "?", string(s)}
+}
+
+// shareOf returns the fraction of all slots that the ranges cover.
+func shareOf(slots []experiment.SlotRange) float64 {
+	return float64(slotsIn(slots)) / experiment.SlotCount
+}
+
+func slotsIn(ranges []experiment.SlotRange) int {
+	n := 0
+	for _, r := range ranges {
+		n += r.To - r.From
+	}
+	return n
+}

@@ -1,0 +1,174 @@
+package console_test
+
+import (
+	"fmt"
+	"log/slog"
+	"math"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/api"
+	"github.com/xpd-platform/xpd/api/apitest"
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/pgtest"
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// timedShop is a shop whose clock the test moves.
+type timedShop struct {
+	shop
+
+	db     pgtest.DB
+	passed *atomic.Int64
+}
+
+func newTimedShop(t *testing.T) timedShop {
+	t.Helper()
+	s := timedShop{db: pgtest.DB{Pool: pgtest.New(t)}, passed: new(atomic.Int64)}
+	node := apitest.Serve(t, s.db.Pool, func(o *api.Options) { o.Now = s.now })
+	f := &service{store: node.Store}
+	f.Handle("/", node.Routes)
+	c, err := client.New([]string{node.URL}, nil)
+	check(t, err)
+	s.shop = shop{f, newBrowser(t, f), c}
+	return s
+}
+
+func (s timedShop) now() time.Time {
+	return time.Date(2024, 1, 1, 0, 30, 0, 0, time.UTC).Add(time.Duration(s.passed.Load()))
+}
+
+func (s timedShop) wait(d time.Duration) { s.passed.Add(int64(d)) }
+
+// score counts the runs of TestKnownEffects by what they concluded.
+type score struct{ runs, winners, wrongWinners, wrongSets, analyses int }
+
+// TestKnownEffects runs random experiments with known true effects through the store, the API and the
+// console. Each run is decided by its seed: see newTrial. XPD_BENCH=stats takes more seeds.
+func TestKnownEffects(t *testing.T) { //nolint:tparallel // the runs share a score
+	t.Parallel()
+	const perDatabase = 12
+	seeds := perDatabase
+	if os.Getenv("XPD_BENCH") == "stats" {
+		seeds = 12 * perDatabase
+	}
+	var total score
+	for first := 0; first < seeds; first += perDatabase {
+		t.Run(fmt.Sprint("from seed ", first), func(t *testing.T) {
+			s := newTimedShop(t)
+			for seed := first; seed < first+perDatabase && !t.Failed(); seed++ {
+				tr := newTrial(seed)
+				total.add(tr, tr.run(t, s))
+			}
+		})
+	}
+	limit := 0.05 + 3*math.Sqrt(0.05*0.95/float64(total.runs))
+	t.Logf("%d runs with %d analyses: %d name a winner, %d a wrong one (%.1f %%); %d say that a treatment beats the control that does not (%.1f %%)",
+		total.runs, total.analyses, total.winners, total.wrongWinners, 100*float64(total.wrongWinners)/float64(total.runs),
+		total.wrongSets, 100*float64(total.wrongSets)/float64(total.runs))
+	if float64(max(total.wrongWinners, total.wrongSets)) > limit*float64(total.runs) {
+		t.Errorf("more than %.1f %% of the runs are wrong", 100*limit)
+	}
+	if total.winners < total.runs/5 || total.analyses == 0 {
+		t.Error("too few runs name a winner or have an analysis for this test to show anything")
+	}
+}
+
+// add scores a final report. A winner is wrong unless its true rate is above that of every other treatment.
+func (s *score) add(tr *trial, r content.Report) {
+	s.runs++
+	s.analyses += len(r.Analyses)
+	if slices.ContainsFunc(r.BeatControl, func(key string) bool { return tr.lifts[key] <= 0 }) {
+		s.wrongSets++
+	}
+	if r.Winner == "" {
+		return
+	}
+	s.winners++
+	if slices.ContainsFunc(r.Treatments, func(o content.Treatment) bool {
+		return o.Treatment != r.Winner && o.Exposed > 0 && tr.lifts[o.Treatment] >= tr.lifts[r.Winner]
+	}) {
+		s.wrongWinners++
+	}
+}
+
+// run plays the trial day by day, checks every report, and returns the one after the stop.
+func (tr *trial) run(t *testing.T, s timedShop) content.Report {
+	t.Helper()
+	tr.start(t, s)
+	for day := range tr.days {
+		tr.edit(t, s, day)
+		tr.live(t, s, day)
+		r, err := s.api.Report(t.Context(), tr.d.Key)
+		check(t, err)
+		if tr.checkCounts(t, r); day == tr.days/2 {
+			tr.checkViews(t, s, r)
+		}
+		if tr.stopsAtAnswer && r.Answered() {
+			break
+		}
+	}
+	s.wait(time.Minute)
+	_, err := s.store.MoveExperiment(t.Context(), tr.d.Key, experiment.StateStopped, 0)
+	check(t, err)
+	tr.stopped = s.now()
+	s.wait(3 * 24 * time.Hour)
+	tr.deliver(t, s) // what happens after the stop must not count
+	if tr.keepsSums {
+		_, err := s.db.Pool.Exec(t.Context(), `INSERT INTO kept_run SELECT run_id, '', now() FROM experiment WHERE key = $1 ON CONFLICT DO NOTHING`, tr.d.Key)
+		check(t, err)
+		check(t, report.Keeper{DB: s.db, Experiments: s.store, Logger: slog.New(slog.DiscardHandler), Now: s.now}.Step(t.Context()))
+	}
+	r, err := s.api.Report(t.Context(), tr.d.Key)
+	check(t, err)
+	tr.checkCounts(t, r)
+	tr.checkViews(t, s, r)
+	return r
+}
+
+// checkViews compares the text, the console and the CSV file with a report that came as JSON.
+func (tr *trial) checkViews(t *testing.T, s timedShop, r content.Report) {
+	t.Helper()
+	var b strings.Builder
+	check(t, r.WriteText(&b))
+	path, m := "/console/experiments/"+tr.d.Key+"?wait=1", r.Metrics[0]
+	text, page, file, scale := flat(b.String()), s.read(path+"&part=1"), s.file(t, path+"&download=result.csv"), m.Scale(r.Method)
+	has(t, text, r.Answer)
+	has(t, page, r.Answer)
+	if len(file) != 1+len(m.Results) {
+		t.Fatalf("%s: the file is %q", tr, file)
+	}
+	for i, result := range m.Results {
+		cell := func(name string) string { return file[i+1][slices.Index(file[0], name)] }
+		value := scale.Value(result.Shown())
+		has(t, text, fmt.Sprint(result.Treatment, " ", words.Count(result.Units), " ", value))
+		has(t, page, words.Count(result.Converted)+" of "+words.Count(result.Units))
+		got := []string{cell("Treatment"), cell("Units"), cell("Converted"), cell("Value")}
+		want := []string{result.Treatment, strconv.FormatInt(result.Units, 10), strconv.FormatInt(result.Converted, 10), strings.Trim(strings.ReplaceAll(value, " ", ""), "-")}
+		if c := result.Comparison; c != nil && c.Decided() {
+			difference, lift, p := c.Shown(r.Method)
+			change, verdict := scale.Change(scale.Effect(difference, lift).Estimate.Value), string(r.Find(m, *c))
+			if caveat := r.Caveat(m, *c); caveat != "" {
+				verdict += " (" + caveat + ")"
+			}
+			has(t, page, verdict+" "+change, words.PValue(p.Value))
+			has(t, text, " "+words.PValue(p.Value)+" lift")
+			got, want = append(got, cell("Verdict"), cell("p")), append(want, verdict, strconv.FormatFloat(p.Value, 'g', 4, 64))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: the file has %q, want %q", tr, got, want)
+		}
+	}
+	for _, a := range r.AnalysisSummaries() {
+		has(t, text, a.Name+": "+words.Count(a.Units)+" units")
+		has(t, page, a.Name+" "+words.Count(a.Units))
+	}
+}

@@ -1,0 +1,173 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/words"
+)
+
+// launchSummary is what an author or an approver should check before an experiment goes live.
+type launchSummary struct {
+	Metrics  []metricSummary
+	Method   string
+	Warnings []string
+}
+
+// metricSummary says what a metric measures and how it affects the decision.
+type metricSummary struct{ Role, Title, Measures, Effect string }
+
+func (v *visit) launchSummary(ctx context.Context, d experiment.Definition) *launchSummary {
+	s := &launchSummary{Method: analysisMethod(d)}
+	for _, m := range d.Metrics {
+		s.Metrics = append(s.Metrics, summarizeMetric(m, len(d.Ramp) > 0))
+	}
+	if !slices.ContainsFunc(d.Metrics, experiment.Metric.IsGoal) {
+		s.Warnings = append(s.Warnings, "There is no goal metric, so the result cannot name a winner.")
+	}
+	s.Warnings = append(s.Warnings, v.unknownEvents(ctx, d.Metrics)...)
+	for _, w := range d.ValueWarnings() {
+		s.Warnings = append(s.Warnings, sentence(strings.TrimPrefix(w, "treatments: ")))
+	}
+	return s
+}
+
+func summarizeMetric(m experiment.Metric, ramped bool) metricSummary {
+	better, worse := "An increase", "A decrease"
+	if m.LowerIsBetter {
+		better, worse = worse, better
+	}
+	s := metricSummary{Role: "Goal", Title: m.Title(), Measures: sentence(describeMetric(m)), Effect: better + " counts as a win."}
+	switch {
+	case m.Guardrail:
+		if m.Margin > 0 {
+			worse += " of more than " + percent(m.Margin)
+		}
+		s.Role, s.Effect = "Guardrail", worse+" counts as harm"
+		if m.OnHarm == experiment.OnHarmSwitchOff {
+			s.Effect += " and switches the experiment off"
+		} else if m.OnHarm == experiment.OnHarmPause || ramped {
+			s.Effect += " and pauses the experiment"
+		}
+		s.Effect += "."
+	case !m.IsGoal():
+		s.Role, s.Effect = "Observed", "This metric does not affect the decision."
+	}
+	return s
+}
+
+func analysisMethod(d experiment.Definition) string {
+	switch {
+	case d.FixedHorizon:
+		return "Fixed-horizon test: the goals are evaluated once, after the experiment stops."
+	case d.PlannedUnits > 0:
+		return fmt.Sprintf("Planned for %s exposed units, with an interim analysis after each quarter. Each analysis waits for the goal's window, or for %g hours without one.",
+			words.Count(d.PlannedUnits), d.FollowUp().Hours())
+	}
+	return "Sequential test: you can check the result at any time."
+}
+
+// unknownEvents warns of each event that a metric needs and that xpd has not received. The check is
+// advice, so a slow or failed request does not fail the page.
+func (v *visit) unknownEvents(ctx context.Context, metrics []experiment.Metric) (warnings []string) {
+	if len(metrics) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, budgetWithoutScript)
+	defer cancel()
+	received, err := v.api.EventTypes(ctx)
+	if err != nil {
+		return []string{"The event names could not be checked against the received events."}
+	}
+	needed := map[string]bool{}
+	for _, m := range metrics {
+		needed[m.Event], needed[m.Per] = true, true
+		if m.Steps != nil {
+			for _, step := range *m.Steps {
+				needed[step] = true
+			}
+		}
+	}
+	text := "No “%s” event has been received. Check the spelling, and that your application sends the event."
+	if !received.Complete {
+		text = "No “%s” event was found in a sample of the received events. Check the spelling, unless the event is rare or new."
+	}
+	for _, event := range slices.Sorted(maps.Keys(needed)) {
+		if event != "" && !slices.Contains(received.Types, event) {
+			warnings = append(warnings, fmt.Sprintf(text, event))
+		}
+	}
+	return warnings
+}
+
+// rewrittenNumbers warns of each value in the form that is stored as a number with other digits than
+// were typed, such as the version 1.10.
+func (d *draft) rewrittenNumbers() (warnings []string) {
+	var typed []string
+	for _, t := range d.Treatments {
+		for line := range strings.Lines(t.Values) {
+			_, value, _ := cutValue(line)
+			typed = append(typed, value)
+		}
+	}
+	slices.Sort(typed)
+	for _, text := range slices.Compact(typed) {
+		v := valueFrom(text)
+		if _, isFloat := v.Any().(float64); isFloat && valueText(v) != text {
+			warnings = append(warnings, fmt.Sprintf("%s is saved as the number %s. To keep it as text, write %s.", text, valueText(v), strconv.Quote(text)))
+		}
+	}
+	return warnings
+}
+
+// traffic converts the slots of a layer to shares of all units.
+type traffic struct {
+	domain     string
+	enrollable float64 // the share of all units that are in the domain and not held out
+}
+
+func trafficOf(layer client.Layer, domains []experiment.Domain) traffic {
+	return traffic{layer.Domain, experiment.EnrollableShare(layer.Domain, domains)}
+}
+
+// Of returns the share of all units that a number of the layer's slots have.
+func (t traffic) Of(slots int) string {
+	return percent(t.enrollable * float64(slots) / experiment.SlotCount)
+}
+
+// At returns the share of all units that d enrolls at a time. Before a ramp begins, it returns the share of the first step.
+func (t traffic) At(d experiment.Definition, at time.Time) string {
+	slots := slotsIn(d.Slots)
+	for i, step := range d.Ramp {
+		if i == 0 || !step.At.After(at) {
+			slots = step.Slots
+		}
+	}
+	return t.Of(slots)
+}
+
+// Limit explains why the shares are smaller than the shares of the layer. It is empty if they are not.
+func (t traffic) Limit() string {
+	switch {
+	case t.enrollable == 1:
+		return ""
+	case t.domain == "" || t.domain == experiment.EveryoneDomain:
+		return fmt.Sprintf("The holdout leaves %s of all units to the layer.", percent(t.enrollable))
+	}
+	return fmt.Sprintf("The layer is in the domain %s, whose experiments can enroll %s of all units.", t.domain, percent(t.enrollable))
+}
+
+// lastEnrolling returns the time at which e stopped, or now if e has not stopped.
+func lastEnrolling(e client.Experiment, now time.Time) time.Time {
+	if e.Run != nil && e.Run.StoppedAt != nil {
+		return *e.Run.StoppedAt
+	}
+	return now
+}

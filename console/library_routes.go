@@ -1,0 +1,90 @@
+package console
+
+import (
+	"context"
+	"slices"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/internal/access"
+)
+
+func libraryRoutes(*console) map[string]handler {
+	files := newUploadStore()
+	return map[string]handler{
+		"GET metrics":                    listSharedMetrics,
+		"GET new-metric":                 editSharedMetric,
+		"POST new-metric":                editSharedMetric,
+		"GET metrics/{key}":              editSharedMetric,
+		"POST metrics/{key}":             editSharedMetric,
+		"GET domains":                    listDomains,
+		"GET new-domain":                 editDomain,
+		"POST new-domain":                editDomain,
+		"GET domains/{key}":              editDomain,
+		"POST domains/{key}":             editDomain,
+		"GET segments":                   listSegments,
+		"GET new-segment":                editSegment,
+		"POST new-segment":               editSegment,
+		"GET segments/{key}":             editSegment,
+		"POST segments/{key}":            editSegment,
+		"POST upload/segments/{key}":     withUpload(editSegment),
+		"GET excluded":                   excludedUnits,
+		"POST excluded":                  excludedUnits,
+		"GET experiments/{key}/testers":  serveTesters,
+		"POST experiments/{key}/testers": serveTesters,
+		"GET upload":                     files.serveUpload,
+		"POST upload":                    withUpload(files.serveUpload),
+		"GET upload/rejects":             files.serveRejects,
+		"GET upload/definitions":         uploadDefinitions,
+		"POST upload/definitions":        withUpload(uploadDefinitions),
+	}
+}
+
+func libraryNavEntries() []navEntry {
+	return []navEntry{
+		{Path: "customers", Name: "Customers", Roles: []access.Role{access.RoleAssign, access.RoleExperimenter}, Order: 20},
+		{Path: "metrics", Name: "Library", Roles: readerRoles(), Order: 40, Also: []string{
+			"new-metric", "domains", "new-domain", "segments", "new-segment", "excluded", "upload",
+		}},
+	}
+}
+
+// Library returns the tabs of the library section that the viewer may open.
+func (f frame) Library() []link {
+	all := []link{{Path: "metrics", Name: "Metrics"}, {Path: "domains", Name: "Domains and holdouts"}, {Path: "segments", Name: "Segments"}}
+	if f.May(access.RoleExperimenter) {
+		all = append(all, link{Path: "excluded", Name: "Left out"}, link{Path: "upload", Name: "Upload data"})
+	}
+	if f.May(access.RoleExperimenter, access.RoleOwner) {
+		all = append(all, link{Path: "upload/definitions", Name: "Upload definitions"})
+	}
+	for i := range all {
+		all[i].Current = f.visit.r.URL.Path == Root+all[i].Path
+	}
+	return all
+}
+
+// definitionNotices holds the notices that an experiment's page shows about its schedule and its shared metrics.
+type definitionNotices struct {
+	Newer   []newerMetric
+	Ended   bool // the end time has passed, but the experiment is not stopped
+	Waiting bool // the experiment is started, but its start time is in the future
+}
+
+// newerMetric is a shared metric that has changed since an experiment adopted it.
+type newerMetric struct{ Key, Title, Here, Now string }
+
+func newDefinitionNotices(ctx context.Context, v *visit, e client.Experiment) (definitionNotices, error) {
+	now := v.c.Now()
+	part := definitionNotices{Ended: e.State.Live() && e.End != nil && !e.End.After(now), Waiting: e.State.Live() && e.Start != nil && e.Start.After(now)}
+	if e.State == experiment.StateArchived || !slices.ContainsFunc(e.Metrics, func(m experiment.Metric) bool { return m.Shared }) {
+		return part, nil
+	}
+	shared, err := v.api.SharedMetrics().List(ctx)
+	for _, m := range e.Metrics {
+		if newer, ok := m.Newer(shared); ok {
+			part.Newer = append(part.Newer, newerMetric{m.Key, m.Title(), describeMetric(m), describeMetric(newer.Metric)})
+		}
+	}
+	return part, err
+}

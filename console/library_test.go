@@ -1,0 +1,317 @@
+package console_test
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"mime/multipart"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// answer sends the form of a page again, with some fields changed.
+func (b *browser) answer(path string, page *httptest.ResponseRecorder, more url.Values) *httptest.ResponseRecorder {
+	b.t.Helper()
+	form := controls(b.t, page.Body.String())
+	maps.Copy(form, more)
+	return b.send(path, form)
+}
+
+func (b *browser) sendFile(path, name, content string, form map[string]string) *httptest.ResponseRecorder {
+	b.t.Helper()
+	b.get("/console/upload")
+	var body bytes.Buffer
+	parts := multipart.NewWriter(&body)
+	check(b.t, parts.WriteField("form", b.cookies["xpd_form"]))
+	for field, value := range form {
+		check(b.t, parts.WriteField(field, value))
+	}
+	file, err := parts.CreateFormFile("file", name)
+	check(b.t, err)
+	_, err = file.Write([]byte(content))
+	check(b.t, err)
+	check(b.t, parts.Close())
+	r := httptest.NewRequestWithContext(b.t.Context(), http.MethodPost, path, &body)
+	r.Header.Set("Content-Type", parts.FormDataContentType())
+	return b.do(r)
+}
+
+func saved(t *testing.T, w *httptest.ResponseRecorder) {
+	t.Helper()
+	if w.Code != http.StatusSeeOther {
+		_, main, _ := strings.Cut(w.Body.String(), "<main")
+		t.Fatalf("status %d: %s", w.Code, main)
+	}
+}
+
+// The parts share a database, which costs more than all that they do.
+func TestLibrary(t *testing.T) { //nolint:tparallel // and so they take turns
+	t.Parallel()
+	s := newShop(t)
+	s.get("/console/new-experiment")
+	for _, part := range []struct { //nolint:paralleltest // see above
+		name string
+		test func(*testing.T, shop)
+	}{
+		{"names", makingNames},
+		{"all mistakes at once", makingMistakes},
+		{"a new run", makingNewRun},
+		{"dates", makingDates},
+		{"domains", makingDomains},
+		{"shared metrics", makingShared},
+		{"segments", makingSegments},
+		{"left out", makingExcluded},
+		{"assignments", makingAssignments},
+		{"events", makingEvents},
+		{"corrected orders", uploadCorrectedOrders},
+		{"definitions", makingDefinitions},
+	} {
+		t.Run(part.name, func(t *testing.T) {
+			s.t = t
+			part.test(t, s)
+		})
+	}
+}
+
+func makingNames(t *testing.T, s shop) {
+	t.Helper()
+	saved(t, s.send("/console/new-experiment", filled(url.Values{
+		"key": {""}, "name": {"Größe: Café"}, "slots": {"12,5 %"}, "max_units": {"10,000"}, "more": {"bucketing: {method: unleash, seed: x}"},
+		"treatments[0].key": {""}, "treatments[0].name": {"50 %"}, "treatments[1].key": {"50 €"},
+		"treatments[2].key": {""}, "treatments[2].name": {"绿"}, "treatments[2].weight": {"50 %"}, "metrics[0].key": {"Orders"}, "metrics[0].event": {"Purchase"},
+	})))
+	e, err := s.api.Experiment(t.Context(), "groesse_cafe")
+	check(t, err)
+	got := fmt.Sprint(e.Name, e.Slots, e.MaxUnits, e.Metrics[0].Key, e.Metrics[0].Name, e.Metrics[0].Event, e.Bucketing.Seed)
+	for _, arm := range e.Treatments {
+		got += fmt.Sprintf("|%s=%s", arm.Key, arm.Name)
+	}
+	if want := "Größe: Café[{0 1250}] 10000ordersOrderspurchasex|50=50 %|50_2=50 €|treatment_3=绿"; got != want {
+		t.Errorf("stored %s, want %s", got, want)
+	}
+}
+
+func makingMistakes(t *testing.T, s shop) {
+	t.Helper()
+	w := s.send("/console/new-experiment", filled(url.Values{
+		"key": {""}, "treatments[0].weight": {"x"}, "treatments[1].weight": {"9999999"}, "metrics[0].kind": {"retention"}, "eligible": {`country = "DE"`},
+	}))
+	shows(t, w.Body.String(), "Name: Give it a name", "Treatment 1, weight: Must be a whole", "Treatment 2, weight: Must be between", "Metric 1, window from hours:", "Rule: ")
+}
+
+// Who targets an experiment that runs, and begins a new run for it, biases neither of the two.
+func makingNewRun(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "aimed")
+	s.expose(t, "aimed", "new", daysAgo(1), "ann")
+	const path = "/console/experiments/aimed/edit"
+	saved(t, s.answer(path, s.get(path), url.Values{"do": {"rerun"}, "eligible": {"age > 7"}}))
+	e, err := s.api.Experiment(t.Context(), "aimed")
+	check(t, err)
+	if e.State != experiment.StateRunning || e.Run.No != 2 || e.Eligible != "age > 7" {
+		t.Errorf("it is %+v", e)
+	}
+	for run, units := range map[int]int64{1: 1, 2: 0} {
+		r, err := s.api.ReportWith(t.Context(), "aimed", content.Settings{Run: run})
+		check(t, err)
+		if len(r.Edits) > 0 || r.Treatments[1].Exposed != units {
+			t.Errorf("run %d has %+v and the edits %+v", run, r.Treatments, r.Edits)
+		}
+	}
+}
+
+func makingDates(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "dated")
+	const path = "/console/experiments/dated/edit"
+	w := s.answer(path, s.get(path), url.Values{"do": {"preview"}, "end": {"2026-05-05T09:30"}})
+	shows(t, w.Body.String(), "<ins>5 May 2026, 09:30</ins>")
+	saved(t, s.answer(path, w, url.Values{"do": {"save"}}))
+	has(t, s.read("/console/experiments/dated"), "Its time is over: nobody has joined since 5 May 2026, 09:30")
+}
+
+func makingDomains(t *testing.T, s shop) {
+	t.Helper()
+	const everyone = "/console/domains/everyone"
+	before := s.get(everyone)
+	saved(t, s.answer(everyone, before, url.Values{"do": {"save"}, "holdout": {"2.5"}, "second_person": {"on"}, "description": {nasty}}))
+	shows(t, s.answer(everyone, before, url.Values{"do": {"save"}, "holdout": {"9"}}).Body.String(), "Somebody else has changed it meanwhile")
+	has(t, s.read(everyone), "2.5 % of them are held out", "A start needs a second person.", "holdout : 0 % → 2.5 %")
+	if found := inline.FindString(s.get(everyone).Body.String()); found != "" {
+		t.Errorf("the page has %q", found)
+	}
+	shows(t, s.answer(everyone, s.get(everyone), url.Values{"holdout": {"9"}}).Body.String(), "biases the result")
+	form := controls(t, s.get(everyone).Body.String())
+	form.Del("second_person")
+	form.Set("do", "save")
+	saved(t, s.send(everyone, form))
+
+	made := func(key, share string) *httptest.ResponseRecorder {
+		return s.send("/console/new-domain", url.Values{"do": {"save"}, "key": {key}, "parent": {"everyone"}, "slots": {share}})
+	}
+	saved(t, made("Web shop", "70"))
+	shows(t, made("web_shop", "1").Body.String(), "There is one called web_shop already")
+	shows(t, made("app", "31").Body.String(), "Only 30 % of everyone is free")
+	saved(t, s.send("/console/new-experiment", filled(url.Values{"key": {"inside"}, "domain": {"web_shop"}})))
+	has(t, s.read("/console/domains/web_shop"), "In it: inside")
+	shows(t, s.get("/console/new-experiment?copy=inside").Body.String(), `value="web_shop" selected`, `value="Copy of inside"`)
+}
+
+func makingShared(t *testing.T, s shop) {
+	t.Helper()
+	const metric, edit = "/console/metrics/orders", "/console/experiments/sharing/edit"
+	saved(t, s.send("/console/new-metric", url.Values{"do": {"save"}, "name": {"Orders"}, "kind": {"conversion"}, "event": {"purchase"}, "role": {"guardrail"}}))
+	s.open(t, "sharing")
+	saved(t, s.answer(edit, s.answer(edit, s.get(edit), url.Values{"do": {"add-shared"}, "shared": {"orders"}}), url.Values{"do": {"save"}, "slots": {"1"}}))
+	saved(t, s.answer(metric, s.get(metric), url.Values{"do": {"save"}, "kind": {"count"}}))
+	saved(t, s.answer(edit, s.get(edit), url.Values{"do": {"save"}, "owner": {"Checkout"}}))
+	has(t, s.read("/console/experiments/sharing"), "has a newer definition", "Here: Share of customers with a purchase Newer: Number of purchases per customer")
+	has(t, s.read(metric), "These keep an older definition, with which their run began: sharing")
+	saved(t, s.answer(edit, s.get(edit), url.Values{"do": {"save"}, "metrics[0].newest": {"2"}}))
+	lacks(t, s.read("/console/experiments/sharing"), "has a newer definition")
+
+	saved(t, s.answer(metric, s.get(metric), url.Values{"do": {"delete"}}))
+	saved(t, s.answer("/console/new-experiment", s.get("/console/new-experiment?copy=sharing"), url.Values{"do": {"save"}}))
+	saved(t, s.answer(edit, s.answer(edit, s.get(edit), url.Values{"do": {"own-metric 0"}}), url.Values{"do": {"save"}}))
+	for _, key := range []string{"sharing", "copy_of_sharing"} {
+		e, err := s.api.Experiment(t.Context(), key)
+		check(t, err)
+		if want := (experiment.Metric{Key: "orders", Name: "Orders", Kind: experiment.MetricCount, Event: "purchase"}); e.Metrics[0] != want {
+			t.Errorf("%s has %+v, want %+v", key, e.Metrics[0], want)
+		}
+	}
+}
+
+func makingSegments(t *testing.T, s shop) {
+	t.Helper()
+	made := func(rule string) *httptest.ResponseRecorder {
+		return s.send("/console/new-segment", url.Values{"do": {"save"}, "key": {"Staff"}, "rule": {rule}})
+	}
+	shows(t, made("a b").Body.String(), `id="rule-problem"`)
+	saved(t, made("age > 7"))
+	const list = "/console/upload/segments/staff"
+	form := map[string]string{"do": "list", "type": "user", "ids": "cleo"}
+	shows(t, s.sendFile(list, "ids.csv", "anna\r\nbob;Berlin\r\n", form).Body.String(), "Line 2: has several columns")
+	saved(t, s.sendFile(list, "ids.csv", "\ufeffid\r\nanna\r\nbob\r\n", form))
+	has(t, s.read("/console/segments/staff"), "all who match age > 7 , and the 3 on its list")
+}
+
+func makingExcluded(t *testing.T, s shop) {
+	t.Helper()
+	const path = "/console/excluded"
+	shows(t, s.send(path, url.Values{"id": {"bot/7"}}).Body.String(), "Say why")
+	saved(t, s.send(path, url.Values{"id": {" bot/7 "}, "reason": {"a crawler"}}))
+	has(t, s.read(path), "bot/7 user a crawler")
+	saved(t, s.send(path, url.Values{"id": {"bot/7"}, "do": {"include"}}))
+	has(t, s.read(path), "Nobody is left out.")
+}
+
+func makingAssignments(t *testing.T, s shop) {
+	t.Helper()
+	s.open(t, "moved")
+	const path = "/console/upload"
+	w := s.sendFile(path, "old.csv", "userid,variant\nu1,old\nu2,new\nu3,purple\n", map[string]string{"kind": "assignments"})
+	w = s.answer(path, w, url.Values{"do": {"import"}, "experiment": {"moved"}}) // which nobody has seen like that
+	shows(t, w.Body.String(), "3 lines, of which 0 would be left out", "Nothing is stored yet")
+	lacks(t, s.read("/console/customers?id=u2"), "Saw “new”")
+	rejects := path + "/rejects?upload=" + controls(t, w.Body.String()).Get("upload")
+	shows(t, s.answer(path, w, url.Values{"do": {"import"}}).Body.String(), "2 assignments stored", "Left out: 1.")
+	has(t, s.read("/console/customers?id=u2"), "Saw “new”")
+	shows(t, s.get(rejects).Body.String(), "u3", "purple")
+	if w := newBrowser(t, s.service).get(rejects); w.Code != http.StatusNotFound {
+		t.Errorf("another browser gets the rejects: %d", w.Code)
+	}
+}
+
+func uploadCorrectedOrders(t *testing.T, s shop) {
+	t.Helper()
+	const path = "/console/upload"
+	for _, tt := range []struct{ row, want string }{
+		{"k1,100.00", "1 event stored"}, {"k1,60.00", "1 event stored"}, {"k1,100.00", "corrected the total of 1 order"}, {"k2,100.00", "corrected the buyer of 1 order"},
+	} {
+		w := s.sendFile(path, "orders.csv", "order,time,currency,user,total\nK1,2024-04-03T10:00:00Z,EUR,"+tt.row+"\n", nil)
+		shows(t, s.answer(path, w, url.Values{"do": {"import"}}).Body.String(), tt.want)
+	}
+	has(t, s.read("/console/customers?id=k2"), "Ordered K1 for 100.00 EUR")
+	lacks(t, s.read("/console/customers?id=k1"), "Ordered K1")
+}
+
+func makingEvents(t *testing.T, s shop) {
+	t.Helper()
+	const path = "/console/upload"
+	w := s.sendFile(path, "log.csv", "Orders of spring\n\nuser,event,date,total,currency,device\ne1,purchase,03/04/2024,19.99,EUR,"+"<i>\n", nil)
+	shows(t, w.Body.String(), "“Order of dates” dmy or mdy")
+	lacks(t, w.Body.String(), "xpd-upload-", "--date")
+	w = s.answer(path, w, url.Values{"date-order": {"dmy"}, "property": {"device"}})
+	for _, want := range []string{"1 event stored", "1 stored before"} {
+		shows(t, s.answer(path, w, url.Values{"do": {"import"}, "property": {"device"}}).Body.String(), want)
+	}
+	has(t, s.read("/console/customers?id=e1"), "3 Apr 2024", "Ordered for 19.99 EUR device: <i>")
+	shows(t, s.answer(path, w, url.Values{"upload": {"gone"}}).Body.String(), "choose it again")
+	for _, file := range []string{
+		"Customer ID;Total\nc1;19,99\n", "Orders, by day\nCustomer ID\tTotal\nc1\t19.99\n", "Customer ID,Total\nc1,\"19,99\"\n", `[{"Customer ID": "c1", "Total": 19.99}]`,
+	} {
+		w := s.answer(path, s.sendFile(path, "orders", file, nil), url.Values{"currency": {"eur"}})
+		shows(t, w.Body.String(), "1 line, of which 0 would be left out", "19.99")
+	}
+	shows(t, s.sendFile(path, "empty.csv", "", nil).Body.String(), `id="file-problem"`)
+}
+
+func makingDefinitions(t *testing.T, s shop) {
+	t.Helper()
+	const path = "/console/upload/definitions"
+	w := s.sendFile(path, "a.yaml", "segments:\r\n  - key: filed\r\n", nil)
+	shows(t, w.Body.String(), "create segment filed")
+	_, err := s.api.Targets().PutSegment(t.Context(), experiment.Segment{Key: "filed", Rule: "age > 7"}, 0)
+	check(t, err)
+	w = s.answer(path, w, url.Values{"do": {"apply"}})
+	shows(t, w.Body.String(), "is no longer what you saw", "change segment filed")
+	has(t, s.read("/console/segments/filed"), "all who match age > 7")
+	shows(t, s.answer(path, w, url.Values{"do": {"apply"}}).Body.String(), "<h2>Done</h2>")
+	lacks(t, s.read("/console/segments/filed"), "all who match")
+}
+
+// An experimenter looks customers up, and no page grows with the number of experiments.
+func TestLibrary_manyObjects(t *testing.T) {
+	t.Parallel()
+	api := newService(t, withTokens(t))
+	var all []client.Experiment
+	var layers []client.Layer
+	var accounts []client.Account
+	for i := range 1000 {
+		d := sampleDefinition()
+		d.Key, d.Name = fmt.Sprint("free_shipping_banner_", i), fmt.Sprint("Free shipping banner ", i)
+		d.Layer, d.Eligible = d.Key, `segment("staff")`
+		all, layers = append(all, client.Experiment{Definition: d, State: experiment.StateRunning}), append(layers, client.Layer{Key: d.Key, UnitType: "user"})
+		accounts = append(accounts, client.Account{Decision: client.Treatment{Experiment: d.Key}, Name: d.Name, Why: "Only 50 % take part, and chance has left this customer out."})
+	}
+	events := make([]experiment.Event, 1000)
+	for i := range events {
+		events[i] = bought("ann", fmt.Sprint("order-", i), began.Add(-time.Duration(i)*time.Hour), 1999, "EUR")
+	}
+	_, err := api.store.ImportEvents(t.Context(), events)
+	check(t, err)
+	_, err = api.store.PutSegment(t.Context(), experiment.Segment{Key: "staff"}, 0)
+	check(t, err)
+	api.HandleFunc("GET /v1/experiments", answer(map[string]any{"experiments": all}))
+	api.HandleFunc("GET /v1/layers", answer(map[string]any{"layers": layers}))
+	api.HandleFunc("GET /v1/explain", answer(map[string]any{"experiments": accounts}))
+	b := newBrowser(t, api)
+	b.get("/console/sign-in")
+	b.send("/console/sign-in", url.Values{"token": {goodToken}})
+	for _, path := range []string{"new-experiment", "experiments/button/edit", "domains/everyone", "segments/staff", "customers?id=ann"} {
+		if w := b.get("/console/" + path); w.Code != http.StatusOK || w.Body.Len() > 150_000 {
+			t.Errorf("%s: status %d, %d bytes", path, w.Code, w.Body.Len())
+		} else {
+			t.Logf("%s: %d bytes", path, w.Body.Len())
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package console
+
+import (
+	"math"
+	"slices"
+
+	"github.com/xpd-platform/xpd/report/content"
+	"github.com/xpd-platform/xpd/stats/figure"
+)
+
+// The sizes of plots in pixels. Plots are not scaled, so their text matches the page's font size.
+const (
+	plotWidth = 280.0
+	plotEdge  = 36.0 // space for half of a tick label
+	barWidth  = 120.0
+)
+
+// bar shows an actual share as a width, and the expected share as a mark.
+type bar struct{ Width, Mark float64 }
+
+// axis is the horizontal axis for the confidence intervals of a metric.
+type axis struct {
+	Zero  float64
+	Ticks []tick
+
+	low, high float64
+}
+
+// tick is a labeled position on an axis.
+type tick struct {
+	X    float64
+	Text string
+}
+
+// interval is a confidence interval in plot coordinates.
+type interval struct {
+	Class             string
+	Low, High, Mark   float64
+	OpenLow, OpenHigh bool // the interval extends beyond the plot
+}
+
+// intervalPlot is a confidence interval with its axis.
+type intervalPlot struct {
+	Axis     axis
+	Interval *interval
+}
+
+// newAxis returns an axis that includes zero and the confidence intervals of all effects.
+func newAxis(all []figure.Effect, scale content.Scale) axis {
+	a := axis{}
+	for _, e := range all {
+		if i := e.Interval; i.Defined {
+			a.low, a.high = min(a.low, i.Low), max(a.high, i.High)
+		}
+	}
+	if a.low == a.high {
+		return axis{}
+	}
+	// Clip a very wide upper bound, which would leave no space for the other intervals.
+	if scale.Relative {
+		a.high = min(a.high, max(4, -4*a.low))
+	}
+	step := niceStep((a.high - a.low) / 4)
+	a.low, a.high = step*math.Floor(a.low/step), step*math.Ceil(a.high/step)
+	a.Zero = a.x(0)
+	for n := math.Round(a.low / step); n*step <= a.high+step/2; n++ {
+		a.Ticks = append(a.Ticks, tick{a.x(n * step), typeset(scale.Change(n * step))})
+	}
+	if len(a.Ticks) > 5 || len(a.Ticks) > 3 && !scale.Relative { // labels with units need more space
+		a.Ticks = slices.DeleteFunc(a.Ticks, func(t tick) bool { return int(math.Round((t.X-a.Zero)/(a.x(step)-a.Zero)))%2 != 0 })
+	}
+	return a
+}
+
+// niceStep rounds v up to 1, 2 or 5 times a power of ten.
+func niceStep(v float64) float64 {
+	power := math.Pow10(int(math.Floor(math.Log10(v))))
+	for _, n := range []float64{1, 2, 5} {
+		if n*power >= v*0.999 {
+			return n * power
+		}
+	}
+	return 10 * power
+}
+
+func (a axis) x(v float64) float64 {
+	return roundPixel(plotEdge + (plotWidth-2*plotEdge)*(v-a.low)/(a.high-a.low))
+}
+
+// interval places an effect's confidence interval on the axis. It returns nil if the effect has no interval.
+func (a axis) interval(e figure.Effect, class string) *interval {
+	if !e.Interval.Defined || !e.Estimate.Defined || a.Ticks == nil {
+		return nil
+	}
+	inside := func(v float64) float64 { return a.x(min(max(v, a.low), a.high)) }
+	return &interval{
+		Class: class, Low: inside(e.Interval.Low), High: inside(e.Interval.High), Mark: inside(e.Estimate.Value),
+		OpenLow: e.Interval.Low < a.low, OpenHigh: e.Interval.High > a.high,
+	}
+}
+
+// roundPixel rounds to a tenth of a pixel. More digits would only make pages larger.
+func roundPixel(v float64) float64 { return math.Round(10*v) / 10 }

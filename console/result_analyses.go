@@ -1,0 +1,42 @@
+package console
+
+import (
+	"time"
+
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+// analysisRow is one treatment's result at one interim analysis of a group sequential test.
+type analysisRow struct {
+	resultRow
+
+	Name    string
+	Metric  string
+	Units   int64
+	Until   time.Time
+	Waiting bool
+}
+
+// analysisRows converts interim analyses to rows, using the display names of treatments and metrics.
+func analysisRows(all []content.AnalysisSummary, names content.Names) (rows []analysisRow) {
+	for _, a := range all {
+		row := analysisRow{Name: a.Name, Metric: names.Metric(a.Metric), Units: a.Units, Until: a.Until, Waiting: a.Metric == ""}
+		if row.Waiting {
+			row.First, row.Verdict = true, label{"none", "◷", "waits for outcomes"}
+			rows = append(rows, row)
+		}
+		for i, r := range a.Results {
+			row.resultRow = resultRow{First: i == 0, Treatment: names.Treatment(r.Treatment), Control: r.Difference == nil, Value: typeset(a.Scale.Value(r.Value))}
+			row.File.Value, row.File.Currency = withoutUnit(a.Scale.Value(r.Value)), a.Scale.Currency
+			if !row.Control {
+				row.setEffect(a.Scale.Effect(*r.Difference, *r.Lift), r.P, a.Scale)
+				row.Verdict = labelOf(r.Verdict)
+			}
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// AnalysisRows lists the analyses of the result on the page.
+func (p experimentPage) AnalysisRows() []analysisRow { return p.Result.analyses }

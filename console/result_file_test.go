@@ -1,0 +1,111 @@
+package console_test
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/xuri/excelize/v2"
+
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// Every figure in a downloaded result is a number in a column of its own.
+func TestResultFiles_haveNumbers(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	d := s.open(t, "numbers", buyers(),
+		experiment.Metric{Key: "sales", Kind: experiment.MetricSales, Event: "purchase"},
+		experiment.Metric{Key: "steps", Kind: experiment.MetricFunnel, Event: "purchase", Steps: &experiment.Steps{"session"}},
+	)
+	for _, ago := range []int{4, 2} {
+		s.come(t, daysAgo(ago), "device", "phone", slices.Concat(s.crowd(t, "numbers", "old", daysAgo(ago), 600, 100), s.crowd(t, "numbers", "new", daysAgo(ago), 600*d.Treatments[1].Weight, 180)))
+		d.Treatments[1].Weight = 2
+		_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+		check(t, err)
+	}
+	const page = "/console/experiments/numbers"
+	number := regexp.MustCompile(`^(-?[\d.]+(e-\d+)?%?)?$`)
+	for _, path := range []string{
+		"?download=result.csv", "?download=buyers.csv", "?download=sales-EUR.csv", "?download=steps-steps.csv", "?download=took-part.csv",
+		"/breakdown?by=device&download=buyers.csv", "/breakdown?by=device&download=result.csv", "/history?download=days.csv",
+	} {
+		lines := s.file(t, page+path+"&wait=1")
+		for i, head := range lines[0] {
+			for _, cell := range column(lines, i) {
+				if head != "Day" && strings.ContainsAny(cell, "0123456789") && !number.MatchString(cell) {
+					t.Errorf("%s: the column %q has %q", path, head, cell)
+				}
+			}
+		}
+	}
+	for _, file := range []string{"result.xlsx", "sales-EUR.xlsx"} {
+		book, err := excelize.OpenReader(s.get(page + "?wait=1&download=" + file).Body)
+		check(t, err)
+		rows, err := book.GetRows("Sheet1", excelize.Options{RawCellValue: true})
+		check(t, err)
+		check(t, book.Close())
+		if !slices.ContainsFunc(rows, func(row []string) bool { return slices.Contains(row, "EUR") && slices.Contains(row, "1800") }) {
+			t.Errorf("%s has no row with the currency and the units: %q", file, rows)
+		}
+	}
+}
+
+// A treatment that joins in a good week is compared with that week's control, and its rate cannot fall by more than 100 %.
+func TestResult_ofALateTreatment(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	d := s.open(t, "late", buyers())
+	s.crowd(t, "late", "old", daysAgo(4), 200, 10)
+	s.crowd(t, "late", "new", daysAgo(4), 200, 10)
+	d.Treatments = append(d.Treatments, experiment.Treatment{Key: "third", Weight: 1})
+	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+	check(t, err)
+	for treatment, converted := range map[string]int{"old": 40, "new": 40, "third": 3} {
+		s.crowd(t, "late", treatment, daysAgo(2), 100, converted)
+	}
+	for _, file := range []string{"result.csv", "buyers.csv"} {
+		lines := s.file(t, "/console/experiments/late?wait=1&download="+file)
+		if i := slices.Index(lines[0], "Control in the same periods"); i < 0 || lines[3][i] != "40%" {
+			t.Errorf("%s does not give the late treatment's baseline of 40%%: %q", file, lines)
+		}
+	}
+	r, err := s.api.Report(t.Context(), "late")
+	check(t, err)
+	c := r.Metrics[0].Results[2].Comparison
+	if c.Lift.Interval.Low != -1 || c.Watched.Lift.Low != -1 {
+		t.Errorf("the lift's intervals are %+v and %+v, want both to start at -100 %%", c.Lift.Interval, c.Watched.Lift)
+	}
+	has(t, s.read("/console/experiments/late/steps/stop"), "Everybody gets third")
+	d.Treatments[2].Weight, d.Treatments[2].Emptied = 0, true
+	_, err = s.store.ReviseExperiment(experiment.WithNote(t.Context(), experiment.Note{AcceptBias: true}), d, 0)
+	check(t, err)
+	has(t, s.read("/console/experiments/late/steps/stop"), "Everybody gets third (withdrawn during the run)")
+}
+
+// The result, its history and their files list the analyses of a plan, and a breakdown by an outcome has a warning.
+func TestResult_analysesAndWarnings(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	d := s.open(t, "plan", buyers())
+	d.PlannedUnits, d.Treatments[1].Name, d.Metrics[0].Name = 2000, "Green", "Customers"
+	_, err := s.store.ReviseExperiment(t.Context(), d, 0)
+	check(t, err)
+	ids := slices.Concat(s.crowd(t, "plan", "old", daysAgo(3), 500, 50), s.crowd(t, "plan", "new", daysAgo(3), 500, 110))
+	s.come(t, daysAgo(2), "coupon", "yes", ids[:50])
+	for _, path := range []string{"/console/experiments/plan?wait=1", "/console/experiments/plan/history?wait=1"} {
+		has(t, s.read(path), "Analyses of the plan", "interim 2 of 4 1,000", "Customers Green 22 % ▲ better +120 %")
+		if lines := s.file(t, path+"&download=analyses.csv"); len(lines) != 3 || !slices.Equal(lines[2][3:10], []string{"Customers", "Green", "22%", "", "120%", "%", "better"}) {
+			t.Errorf("the file of %s is %q", path, lines)
+		}
+	}
+	has(t, s.read("/console/experiments/plan/breakdown?by=coupon&wait=1"), "coupon came with the outcome or after the exposure")
+
+	paused := experiment.WithNote(t.Context(), experiment.Note{Author: "xpd", Reason: "buyers is worse in new than in the control"})
+	_, err = s.store.MoveExperiment(paused, "plan", experiment.StatePaused, 0)
+	check(t, err)
+	page := s.read("/console/experiments/plan?wait=1")
+	has(t, page, "Customers is worse in Green than in the control")
+	lacks(t, page, "buyers is worse")
+}

@@ -1,0 +1,166 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/xpd-platform/xpd/internal/words"
+	"github.com/xpd-platform/xpd/report/content"
+)
+
+type seriesPage struct { //nolint:recvcheck // templates receive it by value
+	pending
+	content.SeriesQuery
+
+	Keys     []string // the keys of the experiments that have a run
+	Problems problems
+	Series   *content.Series
+	Charts   []chart
+	Head     []string
+	Lines    [][]string
+	Dated    []note
+}
+
+// File returns the URL of the full series as CSV, including the currencies that the page omits.
+func (p seriesPage) File() string { return Root + "figures/series.csv?" + p.Query().Encode() }
+
+// Ask returns the template data for one form input.
+func (p seriesPage) Ask(name, label, value, kind string) field {
+	return field{Name: name, Label: label, Value: value, Type: kind, Problem: p.Problems[name]}
+}
+
+func (c *console) serveSeries(v *visit) error {
+	q := v.seriesQuery()
+	page := seriesPage{SeriesQuery: q, Problems: problems{}}
+	all, err := v.api.Experiments(v.ctx, "")
+	if err != nil {
+		return err
+	}
+	var names content.Names
+	for _, e := range all {
+		if e.Key == q.Experiment {
+			names = content.NamesOf(e.Definition)
+		}
+		if e.Run != nil {
+			page.Keys = append(page.Keys, e.Key)
+		}
+	}
+	slices.Sort(page.Keys)
+	page.pending, err = v.runOrDefer(func(ctx context.Context) error {
+		s, err := v.api.Reports().Series(ctx, q)
+		if err == nil {
+			page.fill(s.Shown(), names)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if page.Field != "" && !v.r.URL.Query().Has(partParam) {
+		page.Problems[page.Field], page.Problem = page.Problem, ""
+		return v.show(http.StatusUnprocessableEntity, "figures", "Figures", page)
+	}
+	if q.Experiment != "" && page.Charts != nil {
+		notes, err := v.loadNotes(v.ctx, q.Experiment)
+		if err != nil {
+			return err
+		}
+		page.Dated = markCharts(page.Charts, notes, false)
+	}
+	return v.showOrPart("figures", "Figures", page)
+}
+
+func (p *seriesPage) fill(s content.Series, names content.Names) {
+	for i, point := range s.Points {
+		s.Points[i].Treatment = names.Treatment(point.Treatment)
+	}
+	p.Series, p.Charts = &s, seriesCharts(s)
+	table := s.Table(words.PlainAmount)
+	p.Head, p.Lines = table[0], table[1:]
+	for i, name := range p.Head {
+		p.Head[i] = sentenceCase(strings.ReplaceAll(name, "_", " "))
+	}
+	p.From, p.To = s.From, s.To
+}
+
+// seriesQuery reads the query from the form. The time zone defaults to the viewer's.
+func (v *visit) seriesQuery() content.SeriesQuery {
+	get := func(name string) string { return strings.TrimSpace(v.r.FormValue(name)) }
+	return content.SeriesQuery{
+		By: cmp.Or(content.Period(get("by")), content.ByDay), TimeZone: cmp.Or(get("tz"), v.zone.String()),
+		From: get("from"), To: get("to"), Experiment: get("experiment"), Event: get("event"), Settings: content.Settings{Run: v.requestedRun()},
+	}
+}
+
+// serveSeriesCSV serves the page's time series as a CSV file.
+func (c *console) serveSeriesCSV(v *visit) error {
+	s, err := v.api.Reports().Series(v.ctx, v.seriesQuery())
+	if err != nil {
+		return err
+	}
+	var b bytes.Buffer
+	if err := s.WriteSheet(&b); err != nil {
+		return err
+	}
+	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8; header=present")
+	v.w.Header().Set("Content-Disposition", `attachment; filename="series.csv"`)
+	_, _ = v.w.Write(b.Bytes()) // a write fails only if the client has disconnected
+	return nil
+}
+
+// seriesCharts returns a chart for each quantity of s that is not always 0.
+func seriesCharts(s content.Series) []chart {
+	type figure struct {
+		name string
+		show func(float64) string
+		of   func(content.SeriesPoint) float64
+	}
+	whole := func(v float64) string { return significant(v, 4) }
+	all := []figure{
+		{"Sessions", whole, func(p content.SeriesPoint) float64 { return float64(p.Sessions) }},
+		{"People who did anything", whole, func(p content.SeriesPoint) float64 { return float64(p.Units) }},
+		{"Orders", whole, func(p content.SeriesPoint) float64 { return float64(p.Orders) }},
+	}
+	if s.Event != "" {
+		all = append(all, figure{"Events “" + s.Event + "”", whole, func(p content.SeriesPoint) float64 {
+			if p.Events == nil {
+				return 0
+			}
+			return float64(*p.Events)
+		}})
+	}
+	if len(s.Points) > 0 {
+		for i, m := range s.Points[0].Money {
+			if m.Currency == "" {
+				continue
+			}
+			show := func(v float64) string { return formatMoney(v, m.Currency) }
+			all = append(all,
+				figure{"Sales in " + m.Currency, show, func(p content.SeriesPoint) float64 { return float64(p.Money[i].Sales) }},
+				figure{"Discounts in " + m.Currency, show, func(p content.SeriesPoint) float64 { return float64(p.Money[i].Discounts) }})
+		}
+	}
+	var out []chart
+	for _, f := range all {
+		if c := newChart(f.name, f.show, s, f.of); c.Lines != nil {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// treatmentsOf returns the treatments of a series. An empty name stands for all units.
+func treatmentsOf(s content.Series) []string {
+	var names []string
+	for _, p := range s.Points {
+		if slices.Contains(names, p.Treatment) {
+			break
+		}
+		names = append(names, p.Treatment)
+	}
+	return names
+}

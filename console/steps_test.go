@@ -1,0 +1,181 @@
+package console_test
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/xpd-platform/xpd/client"
+	"github.com/xpd-platform/xpd/experiment"
+)
+
+// draft creates a draft in a layer of its own, with the treatments old and new.
+func (s shop) draft(t *testing.T, key, domain string, change func(*experiment.Definition)) {
+	t.Helper()
+	_, err := s.store.CreateLayer(t.Context(), experiment.Layer{Key: key, UnitType: "user", Domain: domain})
+	check(t, err)
+	d := experiment.Definition{
+		Key: key, Layer: key, Slots: []experiment.SlotRange{{From: 0, To: 1000}},
+		Treatments: []experiment.Treatment{{Key: "old", Control: true, Weight: 1}, {Key: "new", Weight: 1}},
+	}
+	if change != nil {
+		change(&d)
+	}
+	_, err = s.store.CreateExperiment(t.Context(), d)
+	check(t, err)
+}
+
+func (s shop) move(t *testing.T, key string, steps ...client.Step) client.Experiment {
+	t.Helper()
+	for _, step := range steps {
+		_, err := s.api.MoveExperiment(t.Context(), key, step, 0)
+		check(t, err)
+	}
+	e, err := s.api.Experiment(t.Context(), key)
+	check(t, err)
+	return e
+}
+
+// In every state, the page offers exactly the steps with which the API would change the experiment.
+func TestSteps_matchTheAPI(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	dryRun := experiment.WithNote(t.Context(), experiment.Note{DryRun: true})
+	for i, path := range [][]client.Step{
+		{},
+		{client.SwitchOff},
+		{client.Archive},
+		{client.Start},
+		{client.Start, client.SwitchOff},
+		{client.Start, client.Pause},
+		{client.Start, client.Pause, client.SwitchOff},
+		{client.Start, client.Stop},
+		{client.Start, client.Stop, client.SwitchOff},
+		{client.Start, client.Stop, client.SwitchOff, client.Archive},
+	} {
+		key := fmt.Sprint("e", i)
+		s.draft(t, key, "", nil)
+		e := s.move(t, key, path...)
+		page := s.get("/console/experiments/" + key).Body.String()
+		lacks(t, page, "⏻") // common fonts such as DejaVu have no glyph for it
+		for _, step := range []client.Step{client.Start, client.Pause, client.Resume, client.Stop, client.Archive, client.SwitchOff, client.SwitchOn, client.NewRun} {
+			next, err := s.api.MoveExperiment(dryRun, key, step, e.Version)
+			if step == client.Stop {
+				next, err = s.api.StopExperiment(dryRun, key, experiment.Outcome{Ship: "new"}, e.Version)
+			}
+			allowed, offered := err == nil && next.Version > e.Version, strings.Contains(page, "/steps/"+string(step)+`"`)
+			if allowed != offered {
+				t.Errorf("after %v: the API allows %s: %t, the console offers it: %t", path, step, allowed, offered)
+			}
+		}
+	}
+}
+
+func TestShipping(t *testing.T) {
+	t.Parallel()
+	const page, stop = "/console/experiments/price", "/console/experiments/price/steps/stop"
+	s := newShop(t)
+	_, err := s.store.PutDomain(t.Context(), experiment.Domain{Key: "half", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}}, 0)
+	check(t, err)
+	s.draft(t, "price", "half", func(d *experiment.Definition) { d.Eligible = `country == "DE"` })
+	s.move(t, "price", client.Start)
+	has(t, s.read(stop), `country == "DE"`, "outside the domain half")
+	s.move(t, "price", client.Stop)
+	has(t, s.read(page), "Ship treatment")
+
+	// The form's default is the tested audience.
+	saved(t, s.answer(stop, s.get(stop), url.Values{"outcome": {"ship:new"}}))
+	has(t, s.read(page), "new is shipped to the tested audience")
+	lacks(t, s.read(page), "everybody gets", "All users get")
+	if got, err := s.api.Treatment(t.Context(), client.Unit{Type: "user", ID: "no-country"}, "price"); err != nil || got.Treatment != "" {
+		t.Errorf("a unit outside the audience gets %+v, %v", got, err)
+	}
+
+	saved(t, s.answer(stop, s.get(stop), url.Values{"audience": {"everyone"}}))
+	has(t, s.read(page), "everybody gets new")
+
+	// Sending the form unchanged changes nothing.
+	before := s.move(t, "price")
+	saved(t, s.answer(stop, s.get(stop), nil))
+	if after := s.move(t, "price"); after.Outcome != before.Outcome {
+		t.Errorf("the outcome changed from %+v to %+v", before.Outcome, after.Outcome)
+	}
+}
+
+// The page claims that units get a treatment only while they do.
+func TestOutcomeNotice(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	claims := []string{"everybody gets", "All users get", "people keep the treatment", "Those who took part keep"}
+	for key, c := range map[string]struct {
+		outcome  experiment.Outcome
+		archived string
+	}{"shipped": {experiment.Outcome{Ship: "new"}, "new was shipped until"}, "kept": {experiment.Outcome{Keep: true}, "kept their treatments until"}} {
+		page := "/console/experiments/" + key
+		s.draft(t, key, "", nil)
+		s.move(t, key, client.Start)
+		_, err := s.api.StopExperiment(t.Context(), key, c.outcome, 0)
+		check(t, err)
+		s.move(t, key, client.SwitchOff)
+		has(t, s.read("/console/experiments?q="+key), "switched off")
+		lacks(t, s.read(page), claims...)
+		s.move(t, key, client.SwitchOn, client.Archive)
+		has(t, s.read(page), c.archived)
+		lacks(t, s.read(page), claims...)
+	}
+}
+
+func TestSteps_withApproval(t *testing.T) {
+	t.Parallel()
+	const page = "/console/experiments/outside"
+	s := guardedShop(t)
+	price := map[string]experiment.Value{"price": experiment.IntValue(0)}
+	_, err := s.store.PutDomain(t.Context(), experiment.Domain{
+		Key: "money", Parent: "everyone", Slots: []experiment.SlotRange{{From: 0, To: 5000}}, SecondPerson: true, Values: price,
+	}, 0)
+	check(t, err)
+	s.draft(t, "outside", "", func(d *experiment.Definition) { d.Treatments[1].Values = price })
+	_, err = s.store.StepExperiment(t.Context(), "outside", experiment.Step{SwitchOff: true}, 0)
+	check(t, err)
+	s.browser = s.signedIn(t, "experimenter")
+	has(t, s.read(page), "sets the value price , which the domain money guards", "There is no goal metric", "Agree to version 2")
+
+	// Switching a draft on gives nobody a treatment, so only the start waits for the approval.
+	links := s.get(page).Body.String()
+	has(t, links, "/steps/switch-on")
+	lacks(t, links, "/steps/start")
+}
+
+func TestSwitchOn_namesTheShippedTreatment(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.draft(t, "price", "", nil)
+	s.move(t, "price", client.Start, client.SwitchOff)
+	_, err := s.api.StopExperiment(t.Context(), "price", experiment.Outcome{Ship: "new"}, 0)
+	check(t, err)
+	page := s.read("/console/experiments/price/steps/switch-on")
+	has(t, page, "ships new to everyone")
+	lacks(t, page, "that they had")
+}
+
+func TestSteps_warnAboutDependentExperiments(t *testing.T) {
+	t.Parallel()
+	const warning = "the experiment upsell requires gift"
+	s := newShop(t)
+	s.draft(t, "gift", "", nil)
+	s.draft(t, "upsell", "", func(d *experiment.Definition) { d.Requires = []experiment.Requirement{{Experiment: "gift"}} })
+	s.move(t, "gift", client.Start)
+	s.move(t, "upsell", client.Start)
+	shipped, err := s.api.StopExperiment(t.Context(), "gift", experiment.Outcome{Ship: "new"}, 0)
+	check(t, err)
+	lacks(t, strings.Join(shipped.Warnings, "\n"), warning)
+	_, err = s.api.StopExperiment(t.Context(), "upsell", experiment.Outcome{Ship: "new", TestedAudience: true}, 0)
+	check(t, err)
+	for _, step := range []string{"archive", "switch-off"} {
+		has(t, s.read("/console/experiments/gift/steps/"+step), warning)
+	}
+	archived, err := s.api.MoveExperiment(t.Context(), "gift", client.Archive, 0)
+	check(t, err)
+	has(t, strings.Join(archived.Warnings, "\n"), warning)
+}
